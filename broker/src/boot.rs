@@ -14,7 +14,7 @@ use crate::schemas::Schemas;
 use crate::shared::Shared;
 use crate::transactions::Transactions;
 use crate::view::{Node, View};
-use auth::sasl::Tokens;
+use auth::sasl::{Kerberos, Tokens};
 use auth::{Encryption, NodeSecret};
 use base::{BrokerId, Now, Rng, Uuid};
 use cluster::Endpoint;
@@ -52,6 +52,8 @@ pub struct Boot {
     pub audit: Arc<dyn AuditLog>,
     /// Checks the tokens by which clients log in.
     pub tokens: Arc<dyn Tokens>,
+    /// Checks the Kerberos tickets by which clients log in.
+    pub kerberos: Arc<dyn Kerberos>,
     /// Encrypts the secrets in the metadata.
     pub encryption: Arc<dyn Encryption>,
 }
@@ -223,6 +225,7 @@ fn start(
         secret: boot.secret,
         audit,
         tokens: boot.tokens,
+        kerberos: boot.kerberos,
         encryption: boot.encryption,
     });
     let identity = Identity {

@@ -474,6 +474,7 @@ impl Member {
             secret: auth::NodeSecret::new([7; 32]),
             audit: Arc::new(crate::audit::NoAudit),
             tokens: Arc::new(auth::sasl::NoTokens),
+            kerberos: Arc::new(auth::sasl::NoKerberos),
             encryption: Arc::new(auth::NoEncryption),
         }
     }

@@ -109,6 +109,7 @@ impl TestNode {
             secret: auth::NodeSecret::new([7; 32]),
             audit: Arc::new(crate::audit::NoAudit),
             tokens: Arc::new(auth::sasl::NoTokens),
+            kerberos: Arc::new(auth::sasl::NoKerberos),
             encryption: keys.clone(),
         };
         let booted = boot_with(boot_now, now, authorizer).unwrap();

@@ -5,7 +5,7 @@ use crate::audit::AuditLog;
 use crate::authorizer::Authorizer;
 use crate::departures::Departures;
 use crate::peer::Address;
-use auth::sasl::Tokens;
+use auth::sasl::{Kerberos, Tokens};
 use auth::{Encryption, NodeSecret};
 use base::{BrokerId, LeaderEpoch, PartitionIndex, Span, TopicId, Uuid};
 use cluster::config::{ConfigError, ConnectionLimits, Layers, NodeConfig, Overrides};
@@ -37,6 +37,8 @@ pub struct Node {
     pub audit: Arc<dyn AuditLog>,
     /// Checks the tokens by which clients log in.
     pub tokens: Arc<dyn Tokens>,
+    /// Checks the Kerberos tickets by which clients log in.
+    pub kerberos: Arc<dyn Kerberos>,
     /// Encrypts the secrets in the metadata.
     pub encryption: Arc<dyn Encryption>,
 }

@@ -16,6 +16,7 @@ mod inbox;
 mod issuers;
 mod jobs;
 mod key_file;
+mod keytabs;
 mod links;
 mod listen;
 mod logging;

@@ -9,6 +9,7 @@ use crate::http::{self, HttpSockets, HttpState, Phase};
 use crate::inbox::Arriving;
 use crate::issuers::Issuers;
 use crate::key_file::KeyFile;
+use crate::keytabs::Keytabs;
 use crate::listen::{self, BoundListener};
 use crate::logging::Logging;
 use crate::owner::{self, OwnerLoop};
@@ -211,6 +212,7 @@ impl Process {
             secret: NodeSecret::new(entropy().map_err(failed)?),
             audit: Arc::new(AuditLines),
             tokens: self.issuers.clone(),
+            kerberos: Arc::new(Keytabs::open(&config.sasl).map_err(ServerError)?),
             encryption: self.encryption(),
         })
     }

@@ -42,8 +42,14 @@ pub(crate) fn capture(program: &str, arguments: &[&str]) -> Result<String, Strin
 
 /// True when a program of this name is there.
 pub(crate) fn has(program: &str) -> bool {
+    locate(program).is_some()
+}
+
+/// Where a program is. Servers are in `/usr/sbin`, which only root has in its path.
+pub(crate) fn locate(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
-    std::env::split_paths(&path).any(|dir| dir.join(program).is_file())
+    let folders = std::env::split_paths(&path).chain([PathBuf::from("/usr/sbin")]);
+    folders.map(|folder| folder.join(program)).find(|file| file.is_file())
 }
 
 /// Prints a message to the user.

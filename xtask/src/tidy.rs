@@ -34,7 +34,8 @@ const EDGES: &[(&str, &[&str])] = &[
     ("mirror", &["base", "wire", "auth", "cluster", "broker", "client"]),
     ("tls", &[]),
     ("oauth", &["base", "auth"]),
-    ("client", &["base", "wire", "auth", "codec", "oauth", "tls"]),
+    ("kerberos", &["auth"]),
+    ("client", &["base", "wire", "auth", "codec", "kerberos", "oauth", "tls"]),
     (
         "server",
         &[
@@ -51,6 +52,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "mirror",
             "client",
             "schema-registry",
+            "kerberos",
             "oauth",
             "tls",
         ],

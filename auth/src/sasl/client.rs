@@ -1,8 +1,9 @@
 //! The client's side of a login.
 
 use super::scram::client::ScramClient;
-use super::{Mechanism, oauth, plain};
+use super::{Mechanism, Refusal, SecurityContext, gssapi, oauth, plain};
 use crate::secret::Secret;
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
@@ -27,6 +28,7 @@ enum State {
     Plain(Account),
     Scram(ScramClient),
     OAuthBearer(Secret),
+    Gssapi(gssapi::Client),
 }
 
 /// Why a client gives up a login.
@@ -55,14 +57,24 @@ impl fmt::Display for ClientError {
 impl core::error::Error for ClientError {}
 
 impl Client {
-    /// A login that has not begun. `nonce` is random; only SCRAM uses it.
+    /// A login that has not begun. `nonce` is random; only SCRAM uses it. `None` for GSSAPI, which has no password: see
+    /// [`Client::kerberos`].
     #[must_use]
-    pub fn new(mechanism: Mechanism, account: Account, nonce: String) -> Self {
-        Self(match mechanism {
+    pub fn new(mechanism: Mechanism, account: Account, nonce: String) -> Option<Self> {
+        Some(Self(match mechanism {
             Mechanism::Plain => State::Plain(account),
             Mechanism::Scram(mechanism) => State::Scram(ScramClient::new(mechanism, account, nonce)),
             Mechanism::OAuthBearer => State::OAuthBearer(account.password),
-        })
+            Mechanism::Gssapi => return None,
+        }))
+    }
+
+    /// A login by GSSAPI that has not begun. The context may have to wait for a ticket.
+    ///
+    /// # Errors
+    /// When the client gets no ticket.
+    pub fn kerberos(context: Box<dyn SecurityContext>) -> Result<Self, Refusal> {
+        gssapi::Client::new(context).map(|client| Self(State::Gssapi(client)))
     }
 
     /// The first message.
@@ -72,6 +84,7 @@ impl Client {
             State::Plain(Account { user, password, .. }) => plain::message(user, password),
             State::Scram(client) => client.first(),
             State::OAuthBearer(token) => oauth::message(token),
+            State::Gssapi(client) => client.ticket.clone(),
         }
     }
 
@@ -84,6 +97,7 @@ impl Client {
             State::Plain(_) => Ok(None),
             State::Scram(client) => client.step(message),
             State::OAuthBearer(_) => Ok(oauth::reply(message)),
+            State::Gssapi(client) => client.step(message),
         }
     }
 }

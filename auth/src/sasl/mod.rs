@@ -1,12 +1,14 @@
 //! SASL: the server's side of a login, and the client's.
 
 pub mod client;
+mod gssapi;
 mod oauth;
 mod plain;
 pub mod scram;
 
 pub use client::{Account, Client, ClientError};
-pub use oauth::{Bearer, NoTokens, Refusal, Tokens};
+pub use gssapi::{Kerberos, NoKerberos, SecurityContext};
+pub use oauth::{Bearer, NoTokens, Tokens};
 pub use plain::PasswordDigest;
 
 use crate::secret::NodeSecret;
@@ -27,15 +29,18 @@ pub enum Mechanism {
     Scram(ScramMechanism),
     /// A token of an issuer that the server trusts (RFC 7628).
     OAuthBearer,
+    /// A Kerberos ticket (RFC 4752).
+    Gssapi,
 }
 
 impl Mechanism {
     /// All mechanisms.
-    pub const ALL: [Self; 4] = [
+    pub const ALL: [Self; 5] = [
         Self::Plain,
         Self::Scram(ScramMechanism::Sha256),
         Self::Scram(ScramMechanism::Sha512),
         Self::OAuthBearer,
+        Self::Gssapi,
     ];
 
     /// The registered name.
@@ -45,6 +50,7 @@ impl Mechanism {
             Self::Plain => "PLAIN",
             Self::Scram(mechanism) => mechanism.name(),
             Self::OAuthBearer => "OAUTHBEARER",
+            Self::Gssapi => "GSSAPI",
         }
     }
 
@@ -68,6 +74,34 @@ pub trait Users {
     /// # Errors
     /// When the token is not accepted.
     fn token(&self, token: &str) -> Result<Bearer, Refusal>;
+    /// The server's side of a new Kerberos exchange.
+    ///
+    /// # Errors
+    /// When the server has no keys.
+    fn kerberos(&self) -> Result<Box<dyn SecurityContext>, Refusal>;
+    /// The user of a Kerberos principal, if it has one.
+    fn kerberos_user(&self, principal: &str) -> Option<String>;
+    /// Records for the log why a token or a ticket was refused.
+    fn note(&self, refusal: &Refusal);
+}
+
+/// Why a token or a ticket is not accepted. The client does not receive the reason.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Refusal {
+    /// It is invalid.
+    Invalid(String),
+    /// Another attempt may succeed, for instance once the issuer's keys are fetched. The client is disconnected, so that it tries
+    /// again.
+    NotYet(String),
+}
+
+impl Refusal {
+    /// The reason.
+    #[must_use]
+    pub fn reason(&self) -> &str {
+        let (Self::Invalid(reason) | Self::NotYet(reason)) = self;
+        reason
+    }
 }
 
 /// A delegation token, for a login by SCRAM.
@@ -93,6 +127,7 @@ enum State {
     Plain,
     Scram(Box<scram::Server>),
     OAuthBearer(oauth::Server),
+    Gssapi(gssapi::Server),
     Over,
 }
 
@@ -153,6 +188,7 @@ impl Login {
             Mechanism::Plain => State::Plain,
             Mechanism::Scram(mechanism) => State::Scram(Box::new(scram::Server::new(mechanism, nonce))),
             Mechanism::OAuthBearer => State::OAuthBearer(oauth::Server::default()),
+            Mechanism::Gssapi => State::Gssapi(gssapi::Server::default()),
         };
         Self { mechanism, state }
     }
@@ -169,7 +205,7 @@ impl Login {
         match &self.state {
             State::Plain => plain::user(message),
             State::Scram(server) => server.user(),
-            State::OAuthBearer(_) | State::Over => None,
+            State::OAuthBearer(_) | State::Gssapi(_) | State::Over => None,
         }
     }
 
@@ -179,6 +215,7 @@ impl Login {
             State::Plain => plain::authenticate(message, users),
             State::Scram(server) => server.step(message, users, secret),
             State::OAuthBearer(server) => server.step(message, users),
+            State::Gssapi(server) => server.step(message, users),
             State::Over => Step::Failed(Failure::Generic),
         };
         if !matches!(step, Step::Continue(_)) {

@@ -3,7 +3,7 @@
 //! This module reads and writes the messages. [`Tokens`] checks signatures and claims, because that needs keys and a clock.
 
 use super::scram::escape;
-use super::{Authenticated, Failure, Step, Users};
+use super::{Authenticated, Failure, Refusal, Step, Users};
 use crate::secret::Secret;
 use alloc::format;
 use alloc::string::String;
@@ -25,15 +25,6 @@ pub struct Bearer {
     pub lifetime: Span,
     /// The groups of the user.
     pub groups: Vec<String>,
-}
-
-/// Why a token is not accepted.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Refusal {
-    /// The token is invalid, for this reason. The client does not receive the reason.
-    Invalid(String),
-    /// The issuer's keys are being fetched. The client is disconnected, so that it tries again.
-    NotYet(String),
 }
 
 /// Checks tokens.
@@ -70,14 +61,15 @@ impl Server {
         let Some(First { authorization_id, token }) = First::parse(message) else {
             return Step::Failed(Failure::Generic);
         };
-        let Bearer { user, lifetime, groups } = match users.token(token) {
-            Ok(bearer) => bearer,
-            Err(Refusal::NotYet(_)) => return Step::Failed(Failure::Silent),
-            Err(Refusal::Invalid(_)) => {
-                self.is_refused = true;
-                return Step::Continue(INVALID_TOKEN.into());
-            }
-        };
+        let Bearer { user, lifetime, groups } =
+            match users.token(token).inspect_err(|refusal| users.note(refusal)) {
+                Ok(bearer) => bearer,
+                Err(Refusal::NotYet(_)) => return Step::Failed(Failure::Silent),
+                Err(Refusal::Invalid(_)) => {
+                    self.is_refused = true;
+                    return Step::Continue(INVALID_TOKEN.into());
+                }
+            };
         if !authorization_id.is_empty() && authorization_id != escape(&user) {
             let text = format!(
                 "Authentication failed: Client requested an authorization id ({authorization_id}) that is different from the token's principal name ({user})"

@@ -1,3 +1,5 @@
+mod kerberos;
+
 use super::*;
 use crate::delegation::{DelegationKey, hmac_of, password_of};
 use crate::secret::Secret;
@@ -5,6 +7,13 @@ use alloc::format;
 use alloc::vec;
 use base::{Rng, Span};
 use scram::{ITERATIONS_MIN, salt_password};
+
+const WITH_PASSWORD: [Mechanism; 4] = [
+    Mechanism::Plain,
+    Mechanism::Scram(ScramMechanism::Sha256),
+    Mechanism::Scram(ScramMechanism::Sha512),
+    Mechanism::OAuthBearer,
+];
 
 /// `alice` with the password `secret`, and the user of the RFC.
 struct Known {
@@ -57,6 +66,13 @@ impl Users for Known {
             _ => Err(Refusal::Invalid("it has expired".into())),
         }
     }
+    fn kerberos(&self) -> Result<Box<dyn SecurityContext>, Refusal> {
+        Ok(Box::<kerberos::Transparent>::default())
+    }
+    fn kerberos_user(&self, principal: &str) -> Option<String> {
+        principal.strip_suffix("@HERE").map(Into::into)
+    }
+    fn note(&self, _: &Refusal) {}
 }
 
 fn secret() -> NodeSecret {
@@ -75,7 +91,7 @@ fn key() -> DelegationKey {
 /// Lets a client log in.
 fn log_in(mechanism: Mechanism, account: Account) -> (Step, Result<Option<Vec<u8>>, ClientError>) {
     let mut login = Login::new(mechanism, secret().nonce(1));
-    let mut client = Client::new(mechanism, account, "client".into());
+    let mut client = Client::new(mechanism, account, "client".into()).unwrap();
     let mut message = client.first();
     loop {
         let step = login.step(&message, &Known::new(), &secret());
@@ -93,7 +109,7 @@ fn log_in(mechanism: Mechanism, account: Account) -> (Step, Result<Option<Vec<u8
 
 #[test]
 fn the_right_password_logs_in_with_each_mechanism() {
-    for mechanism in Mechanism::ALL {
+    for mechanism in WITH_PASSWORD {
         let (step, client) = log_in(mechanism, account("alice", "secret"));
         assert!(matches!(step, Step::Done(Authenticated { user, .. }) if user == "alice"), "{mechanism:?}");
         assert_eq!(client, Ok(None));
@@ -102,7 +118,7 @@ fn the_right_password_logs_in_with_each_mechanism() {
 
 #[test]
 fn a_wrong_password_and_an_unknown_user_fail_alike() {
-    for mechanism in Mechanism::ALL {
+    for mechanism in WITH_PASSWORD {
         let (wrong, _) = log_in(mechanism, account("alice", "Secret"));
         let password = if mechanism == Mechanism::OAuthBearer { "other" } else { "secret" };
         let (unknown, _) = log_in(mechanism, account("alicf", password));
@@ -130,7 +146,7 @@ fn the_example_of_the_rfc_gives_its_messages() {
 fn with_last_message(change: impl FnOnce(String) -> String) -> Step {
     let mechanism = Mechanism::Scram(ScramMechanism::Sha512);
     let mut login = Login::new(mechanism, secret().nonce(1));
-    let mut client = Client::new(mechanism, account("alice", "secret"), "client".into());
+    let mut client = Client::new(mechanism, account("alice", "secret"), "client".into()).unwrap();
     let Step::Continue(reply) = login.step(&client.first(), &Known::new(), &secret()) else {
         panic!("it must go on")
     };
@@ -226,7 +242,7 @@ fn a_message_of_plain_has_three_parts() {
 #[test]
 fn a_client_gives_up_on_a_server_without_its_keys() {
     let mechanism = Mechanism::Scram(ScramMechanism::Sha256);
-    let client = || Client::new(mechanism, account("alice", "secret"), "client".into());
+    let client = || Client::new(mechanism, account("alice", "secret"), "client".into()).unwrap();
     assert_eq!(client().step(b"r=clientserver,s=AAAA,i=1"), Err(ClientError::Iterations(1)));
     assert_eq!(client().step(b"r=clientserver,s=AAAA,i=99999999"), Err(ClientError::Iterations(99_999_999)));
     assert_eq!(client().step(b"r=client,s=AAAA,i=4096"), Err(ClientError::FalseServer));
@@ -242,18 +258,18 @@ fn a_client_gives_up_on_a_server_without_its_keys() {
 fn garbled_messages_never_log_in() {
     let (mut rng, known) = (Rng::new(1), Known::new());
     for _ in 0..base::rounds(1_000) {
-        let mechanism = Mechanism::ALL[rng.index(4)];
+        let mechanism = WITH_PASSWORD[rng.index(4)];
         let mut login = Login::new(mechanism, "n".into());
         let first: &[u8] = match mechanism {
             Mechanism::Plain => b"\0alice\0secreT",
             Mechanism::Scram(_) => b"n,a=alice,n=alice,r=x,a=b",
-            Mechanism::OAuthBearer => b"n,,\x01auth=Bearer secreT\x01\x01",
+            Mechanism::OAuthBearer | Mechanism::Gssapi => b"n,,\x01auth=Bearer secreT\x01\x01",
         };
         for message in [first, b"c=bixhPWFsaWNlLA==,r=xn,a=b,p=AAAA"] {
             let step = login.step(&garbled(message, &mut rng), &known, &secret());
             assert!(!matches!(step, Step::Done(_)), "{step:?}");
         }
-        let mut client = Client::new(mechanism, account("alice", "secret"), "x".into());
+        let mut client = Client::new(mechanism, account("alice", "secret"), "x".into()).unwrap();
         for message in [&b"r=xn,s=AAAA,i=1"[..], b"v=AAAA"] {
             let _any = client.step(&garbled(message, &mut rng));
         }
@@ -301,7 +317,7 @@ fn a_token_logs_in_for_as_long_as_it_is_valid() {
 #[test]
 fn a_refused_token_fails_after_the_reply_of_the_client() {
     let mut login = Login::new(Mechanism::OAuthBearer, String::new());
-    let mut client = Client::new(Mechanism::OAuthBearer, account("", "expired"), String::new());
+    let mut client = Client::new(Mechanism::OAuthBearer, account("", "expired"), String::new()).unwrap();
     let text = r#"{"status":"invalid_token"}"#;
     assert_eq!(login.step(&client.first(), &Known::new(), &secret()), Step::Continue(text.into()));
     let reply = client.step(text.as_bytes()).unwrap().unwrap();

@@ -147,7 +147,7 @@ impl Reactor {
         let outcome = session.authenticate(message, &directory);
         let refusal = directory.refusal.take();
         if let Some(reason) = &refusal {
-            fx.log(Level::Info, format!("The token of {} is refused: {reason}", connection.caller()));
+            fx.log(Level::Info, format!("Login of {} failed: {reason}", connection.caller()));
         }
         if let Some(user) = user {
             let client = (connection.caller().host, user.as_str());
@@ -162,7 +162,7 @@ impl Reactor {
             Outcome::Done { principal, .. } => {
                 connection.change_caller(|caller| caller.principal = principal.clone());
             }
-            Outcome::Failed(None) if refusal.is_some() => {}
+            Outcome::Failed(_) if refusal.is_some() => {}
             Outcome::Failed(reason) => {
                 let reason = reason.as_deref().unwrap_or("it is not that of the first login");
                 fx.log(Level::Info, format!("Login of {} failed: {reason}", connection.caller()));

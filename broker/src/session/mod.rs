@@ -14,7 +14,8 @@ use crate::caller::Principal;
 use crate::view::View;
 use auth::sasl::scram::{Credential, ScramMechanism};
 use auth::sasl::{
-    Authenticated, Bearer, Delegation, Failure, Login, Mechanism, PasswordDigest, Refusal, Step, Users,
+    Authenticated, Bearer, Delegation, Failure, Login, Mechanism, PasswordDigest, Refusal, SecurityContext,
+    Step, Users,
 };
 use base::{Instant, Now, Span};
 use cluster::DelegationTokens;
@@ -115,7 +116,7 @@ pub(crate) struct Directory<'a> {
     pub(crate) view: &'a View,
     pub(crate) token_credentials: &'a TokenCredentials,
     pub(crate) now: Now,
-    /// Why the token of a client was refused. The client does not receive this.
+    /// Why the token or the ticket of a client was refused. The client does not receive this.
     pub(crate) refusal: RefCell<Option<String>>,
 }
 
@@ -143,11 +144,19 @@ impl Users for Directory<'_> {
     }
 
     fn token(&self, token: &str) -> Result<Bearer, Refusal> {
-        let checked = self.view.node.tokens.check(&self.listener.name, token, self.now.wall);
-        if let Err(Refusal::Invalid(reason) | Refusal::NotYet(reason)) = &checked {
-            self.refusal.replace(Some(reason.clone()));
-        }
-        checked
+        self.view.node.tokens.check(&self.listener.name, token, self.now.wall)
+    }
+
+    fn kerberos(&self) -> Result<Box<dyn SecurityContext>, Refusal> {
+        self.view.node.kerberos.accept(&self.listener.name)
+    }
+
+    fn kerberos_user(&self, principal: &str) -> Option<String> {
+        self.listener.kerberos.as_ref()?.rules.user(principal, self.view.node.kerberos.default_realm())
+    }
+
+    fn note(&self, refusal: &Refusal) {
+        self.refusal.replace(Some(refusal.reason().to_owned()));
     }
 }
 

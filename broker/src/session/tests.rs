@@ -34,6 +34,7 @@ impl World {
             sessions_max: sessions_max.into_iter().collect(),
             passwords: BTreeMap::from([digest("alice"), digest("bob")]),
             issuer: None,
+            kerberos: None,
         };
         let sasl = SaslConfig {
             listeners: vec![listener],
@@ -72,7 +73,8 @@ impl World {
     fn prove(&mut self, account: Account) -> Outcome {
         self.session = Session::new();
         self.choose(1, "SCRAM-SHA-256");
-        let mut client = Client::new(Mechanism::Scram(ScramMechanism::Sha256), account, "client".into());
+        let mut client =
+            Client::new(Mechanism::Scram(ScramMechanism::Sha256), account, "client".into()).unwrap();
         let Outcome::Continue(reply) = self.say(&client.first()) else { panic!("it must go on") };
         self.say(&client.step(&reply).unwrap().unwrap())
     }
@@ -101,6 +103,7 @@ fn view(sasl: SaslConfig) -> View {
         secret: NodeSecret::new([1; 32]),
         audit: Arc::new(NoAudit),
         tokens: Arc::new(Names),
+        kerberos: Arc::new(auth::sasl::NoKerberos),
         encryption: Arc::new(auth::NoEncryption),
     };
     View {

@@ -39,19 +39,52 @@ pub struct Security {
 enum Login {
     Password(Mechanism, Account),
     Token(Arc<Tokens>),
+    /// The client, and the name of the brokers' service.
+    Ticket(kerberos::Identity, String),
 }
 
 impl Login {
-    async fn credentials(&self) -> Result<(Mechanism, Account), String> {
+    const fn mechanism(&self) -> Mechanism {
         match self {
-            Self::Password(mechanism, account) => Ok((*mechanism, account.clone())),
-            Self::Token(tokens) => {
-                let account =
-                    Account { user: String::new(), password: tokens.token().await?, is_token: false };
-                Ok((Mechanism::OAuthBearer, account))
-            }
+            Self::Password(mechanism, _) => *mechanism,
+            Self::Token(_) => Mechanism::OAuthBearer,
+            Self::Ticket(..) => Mechanism::Gssapi,
         }
     }
+
+    /// The user, if the settings name it.
+    fn user(&self) -> Option<&str> {
+        match self {
+            Self::Password(_, account) => Some(&account.user),
+            Self::Token(_) => None,
+            Self::Ticket(identity, _) => identity.principal.as_deref(),
+        }
+    }
+
+    /// Prepares a login at a host, with a token or a ticket if it needs one.
+    async fn begin(&self, host: &str) -> Result<Client, String> {
+        let account = match self {
+            Self::Password(_, account) => account.clone(),
+            Self::Token(tokens) => {
+                Account { user: String::new(), password: tokens.token().await?, is_token: false }
+            }
+            Self::Ticket(identity, service) => {
+                return with_ticket(identity.clone(), service.clone(), host.to_owned()).await;
+            }
+        };
+        let nonce = tls::nonce().map_err(|error| error.to_string())?;
+        Ok(Client::new(self.mechanism(), account, nonce).expect("only logins with tickets have no password"))
+    }
+}
+
+/// Waits for the KDC on another thread.
+async fn with_ticket(identity: kerberos::Identity, service: String, host: String) -> Result<Client, String> {
+    let begin = move || {
+        let context = kerberos::library()?.initiate(&identity, &service, &host)?;
+        Client::kerberos(context)
+            .map_err(|refusal| format!("no Kerberos ticket for {service}/{host}: {}", refusal.reason()))
+    };
+    tokio::task::spawn_blocking(begin).await.map_err(|error| error.to_string())?
 }
 
 /// Settings by which no secure connection can be made: one sentence with the remedy.
@@ -126,6 +159,9 @@ impl<'a> Settings<'a> {
         if mechanism == Mechanism::OAuthBearer {
             return Ok(Login::Token(Arc::new(Tokens::new(self.token_source()?))));
         }
+        if mechanism == Mechanism::Gssapi {
+            return self.ticket();
+        }
         if let (Some(user), Some(password)) = (self.get("sasl.username"), self.get("sasl.password")) {
             let account = Account { user: user.to_owned(), password: password.into(), is_token: false };
             return Ok(Login::Password(mechanism, account));
@@ -134,6 +170,21 @@ impl<'a> Settings<'a> {
             "a login needs sasl.jaas.config with username and password, or sasl.username and sasl.password";
         let account = self.jaas()?.and_then(|module| module.account());
         Ok(Login::Password(mechanism, account.ok_or_else(|| SecurityError(missing.to_owned()))?))
+    }
+
+    /// The options of Java's `Krb5LoginModule`, or librdkafka's keys.
+    fn ticket(&self) -> Result<Login, SecurityError> {
+        kerberos::library().map_err(|error| SecurityError(format!("sasl.mechanism: {error}")))?;
+        let jaas = self.jaas()?;
+        let option = |name: &str| Some(jaas.as_ref()?.option(name)?.expose_text().to_owned());
+        let get = |key: &str, name: &str| self.get(key).map(str::to_owned).or_else(|| option(name));
+        let identity = kerberos::Identity {
+            principal: get("sasl.kerberos.principal", "principal"),
+            keytab: get("sasl.kerberos.keytab", "keyTab"),
+            ticket_cache: option("ticketCache"),
+        };
+        let service = get("sasl.kerberos.service.name", "serviceName");
+        Ok(Login::Ticket(identity, service.unwrap_or_else(|| "kafka".to_owned())))
     }
 
     fn jaas(&self) -> Result<Option<LoginModule>, SecurityError> {
@@ -242,9 +293,9 @@ impl Security {
             }
         };
         if let Some(login) = &self.login {
-            let (mechanism, account) = login.credentials().await?;
-            let user = if account.user.is_empty() { "the client".to_owned() } else { account.user.clone() };
-            log_in(&mut *stream, mechanism, account).await?;
+            let (mechanism, user) = (login.mechanism(), login.user().unwrap_or("the client"));
+            let mut client = login.begin(&address.host).await?;
+            log_in(&mut *stream, mechanism, &mut client).await?;
             report(format!("{user} has logged in by {}", mechanism.name()));
         }
         Ok(stream)
@@ -280,7 +331,7 @@ fn handshake_failed(error: &io::Error) -> String {
     format!("TLS handshake failed: {error}{advice}")
 }
 
-async fn log_in(stream: &mut dyn Stream, mechanism: Mechanism, account: Account) -> Result<(), String> {
+async fn log_in(stream: &mut dyn Stream, mechanism: Mechanism, client: &mut Client) -> Result<(), String> {
     let request = SaslHandshakeRequest { mechanism: mechanism.name().into() };
     let response = call(stream, &request).await?;
     if response.error_code != ErrorCode::None.code() {
@@ -290,8 +341,6 @@ async fn log_in(stream: &mut dyn Stream, mechanism: Mechanism, account: Account)
             _ => format!("the broker does not accept {}, only {}", mechanism.name(), enabled.join(", ")),
         });
     }
-    let nonce = tls::nonce().map_err(|error| error.to_string())?;
-    let mut client = Client::new(mechanism, account, nonce);
     let mut message = Some(client.first());
     while let Some(auth_bytes) = message {
         let request =

@@ -396,6 +396,7 @@ impl Machine {
             secret: auth::NodeSecret::new([1; 32]),
             audit: Arc::new(broker::audit::NoAudit),
             tokens: Arc::new(auth::sasl::NoTokens),
+            kerberos: Arc::new(auth::sasl::NoKerberos),
             encryption: Arc::new(auth::NoEncryption),
         })
     }

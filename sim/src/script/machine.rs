@@ -218,6 +218,7 @@ fn boot(disk: &MemDisk, settings: &Overrides, now: Instant) -> Result<Booted, St
         secret: auth::NodeSecret::new([1; 32]),
         audit: Arc::new(broker::audit::NoAudit),
         tokens: Arc::new(auth::sasl::NoTokens),
+        kerberos: Arc::new(auth::sasl::NoKerberos),
         encryption: Arc::new(auth::NoEncryption),
     };
     broker::boot(boot, wall(now)).map_err(|error| error.to_string())

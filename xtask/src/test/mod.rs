@@ -49,7 +49,14 @@ impl Extent {
     }
 }
 
+/// Every lane compiles the program with the feature `gssapi`.
+const COMPILER_NEEDS: &[(&str, &str)] =
+    &[("clang", "clang"), ("krb5-config", "libkrb5-dev"), ("pkg-config", "pkg-config")];
+
 const CLIENT_NEEDS: &[(&str, &str)] = &[
+    ("krb5kdc", "krb5-kdc"),
+    ("kadmin.local", "krb5-admin-server"),
+    ("kinit", "krb5-user"),
     ("kcat", "kcat"),
     ("java", "default-jdk-headless"),
     ("mvn", "maven"),
@@ -162,9 +169,7 @@ const LANES: &[Lane] = &[
 /// Runs the lanes that the arguments name, or all.
 pub(crate) fn main(arguments: &[&str]) -> Result<(), String> {
     let selection = Selection::parse(arguments)?;
-    for lane in &selection.lanes {
-        provide(lane, selection.installs)?;
-    }
+    provide(&selection.lanes, selection.installs)?;
     let ended = match selection.lanes.as_slice() {
         [lane] => vec![lane.run_here(selection.extent)],
         lanes => lanes::run_all(lanes, selection.extent),
@@ -214,24 +219,28 @@ fn find(name: &str) -> Result<&'static Lane, String> {
     lane.ok_or_else(|| format!("there is no lane {name:?}; there are {}", names.join(", ")))
 }
 
-/// Makes sure that a lane has the programs it needs; a lane is never skipped because one is missing.
-fn provide(lane: &Lane, install: bool) -> Result<(), String> {
-    let missing: Vec<&str> =
-        lane.needs.iter().filter(|(program, _)| !has(program)).map(|(_, package)| *package).collect();
+/// Makes sure that the lanes have the programs they need; a lane is never skipped because one is missing.
+fn provide(lanes: &[&Lane], install: bool) -> Result<(), String> {
+    let needs = COMPILER_NEEDS.iter().chain(lanes.iter().flat_map(|lane| lane.needs));
+    let mut missing: Vec<&str> =
+        needs.filter(|(program, _)| !has(program)).map(|(_, package)| *package).collect();
+    missing.sort_unstable();
+    missing.dedup();
     if missing.is_empty() {
         return Ok(());
     }
     let packages = missing.join(" ");
     if !install {
         return Err(format!(
-            "lane {} needs {packages}: run `apt-get install {packages}`, or `cargo xtask test --install` as root",
-            lane.name
+            "the tests need more programs: run `apt-get install {packages}`, or `cargo xtask test --install` as root"
         ));
     }
     run("apt-get", &["update", "-qq"])?;
-    let mut arguments = vec!["install", "-y", "-qq", "--no-install-recommends"];
+    // The packages of Kerberos would ask for a realm.
+    let mut arguments =
+        vec!["DEBIAN_FRONTEND=noninteractive", "apt-get", "install", "-y", "-qq", "--no-install-recommends"];
     arguments.extend(missing);
-    run("apt-get", &arguments)
+    run("env", &arguments)
 }
 
 fn print_table(ended: &[LaneResult]) {

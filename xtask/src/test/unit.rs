@@ -3,10 +3,13 @@
 use super::Extent;
 use crate::shell::run;
 
+/// What the tests have beyond the usual binary.
+const FEATURES: &str = "--features=ottla-cli/gssapi";
+
 /// Compiles every program, test and example of the workspace in the form that all lanes share: other selections of crates
 /// would have other features, and be compiled again.
 pub(super) fn compile() -> Result<(), String> {
-    run("cargo", &["build", "--quiet", "--locked", "--workspace", "--all-targets"])
+    run("cargo", &["build", "--quiet", "--locked", "--workspace", FEATURES, "--all-targets"])
 }
 
 /// Lane `build`.
@@ -14,7 +17,10 @@ pub(super) fn build(extent: Extent) -> Result<(), String> {
     run("cargo", &["fmt", "--all", "--check"])?;
     crate::codegen::check()?;
     crate::tidy::check()?;
-    run("cargo", &["clippy", "--quiet", "--locked", "--workspace", "--all-targets", "--", "-D", "warnings"])?;
+    run(
+        "cargo",
+        &["clippy", "--quiet", "--locked", "--workspace", FEATURES, "--all-targets", "--", "-D", "warnings"],
+    )?;
     compile()?;
     // It compiles the dependencies once more, with the features that each package has alone.
     if extent.is_long { package() } else { Ok(()) }
@@ -22,12 +28,20 @@ pub(super) fn build(extent: Extent) -> Result<(), String> {
 
 /// Lane `unit`.
 pub(super) fn tests(_: Extent) -> Result<(), String> {
-    run("cargo", &["test", "--quiet", "--locked", "--workspace"])
+    run("cargo", &["test", "--quiet", "--locked", "--workspace", FEATURES])
 }
 
 /// The public crates, and the one that they have in common.
-const PUBLIC: [&str; 6] =
-    ["ottla-base", "ottla-wire", "ottla-codec", "ottla-auth", "ottla-tls", "ottla-client"];
+const PUBLIC: [&str; 8] = [
+    "ottla-base",
+    "ottla-wire",
+    "ottla-codec",
+    "ottla-auth",
+    "ottla-tls",
+    "ottla-oauth",
+    "ottla-kerberos",
+    "ottla-client",
+];
 
 /// Packs the public crates as for their registry and builds each from what was packed, and from nothing else of this
 /// repository. With the profile and the target directory of the workspace, what they depend on is there already.
@@ -41,7 +55,7 @@ fn package() -> Result<(), String> {
 /// Lane `fuzz`: the unit tests run the same less often; `cargo xtask fuzz` lets a fuzzer look for more.
 pub(super) fn fuzz(extent: Extent) -> Result<(), String> {
     let factor = format!("FUZZ_FACTOR={}", extent.choose(20, 400));
-    let cargo = [&factor, "cargo", "test", "--quiet", "--locked", "--workspace"];
+    let cargo = [&factor, "cargo", "test", "--quiet", "--locked", "--workspace", FEATURES];
     let tests: [&[&str]; 4] =
         [&["--test", "proof", "smoke"], &["--test", "smoke"], &["--lib", "damage"], &["--lib", "garbled"]];
     tests.iter().try_for_each(|tests| run("env", &[&cargo[..], tests].concat()))

@@ -128,6 +128,7 @@ impl World {
             secret,
             audit: Arc::new(crate::audit::NoAudit),
             tokens: Arc::new(auth::sasl::NoTokens),
+            kerberos: Arc::new(auth::sasl::NoKerberos),
             encryption: Arc::new(auth::NoEncryption),
         });
         let dir = LogDir::open(Arc::new(disk.clone()), &format!("boot-{}", disk.operations())).unwrap();

@@ -1,6 +1,7 @@
 //! How clients log in to the listeners of a node. The keys are in `security.rs`.
 
 use super::issuer::IssuerConfig;
+use super::kerberos::KerberosConfig;
 use super::listeners::{Listener, ListenerConfig};
 use super::quorum::QuorumConfig;
 use crate::config::getter::{Getter, wrong};
@@ -40,6 +41,8 @@ pub struct SaslListener {
     pub passwords: BTreeMap<String, PasswordDigest>,
     /// The issuer of tokens, if the listener has OAUTHBEARER.
     pub issuer: Option<IssuerConfig>,
+    /// The keytab and the rules, if the listener has GSSAPI.
+    pub kerberos: Option<KerberosConfig>,
 }
 
 impl SaslConfig {
@@ -63,7 +66,7 @@ impl SaslConfig {
         let has_peers = quorum.voters.len() > 1 || !quorum.bootstrap_servers.is_empty();
         match listeners.for_peers() {
             Some(Listener { name, .. }) if has_peers && self.listener(name).is_some() => {
-                let why = "nodes cannot log in to each other yet: add a PLAINTEXT listener that only nodes can reach, and name it in controller.listener.names";
+                let why = "nodes identify each other by certificates, not by SASL: add an SSL listener with ssl.client.auth=required, and name it in controller.listener.names";
                 Err(wrong("listeners", name, why))
             }
             _ => Ok(()),
@@ -82,8 +85,9 @@ impl SaslListener {
         let key = "sasl.enabled.mechanisms";
         let enabled = get.of_listener(name, None, key).unwrap_or_default();
         let mechanism = |item| {
-            let why =
-                format!("the listener {name} supports PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER");
+            let why = format!(
+                "the listener {name} supports PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER and GSSAPI"
+            );
             Mechanism::from_name(item).ok_or_else(|| wrong(key, item, &why))
         };
         let mechanisms: Vec<Mechanism> = items(&enabled).map(mechanism).collect::<Result<_, _>>()?;
@@ -103,7 +107,9 @@ impl SaslListener {
         let passwords = if has_plain { passwords(get, name)? } else { BTreeMap::new() };
         let has_tokens = mechanisms.contains(&Mechanism::OAuthBearer);
         let issuer = has_tokens.then(|| IssuerConfig::resolve(get, name)).transpose()?;
-        Ok(Self { name: name.to_string(), mechanisms, sessions_max, passwords, issuer })
+        let has_tickets = mechanisms.contains(&Mechanism::Gssapi);
+        let kerberos = has_tickets.then(|| KerberosConfig::resolve(get, name)).transpose()?;
+        Ok(Self { name: name.to_string(), mechanisms, sessions_max, passwords, issuer, kerberos })
     }
 }
 

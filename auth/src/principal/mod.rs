@@ -4,6 +4,10 @@
 //! case. The first rule whose pattern matches the whole name decides. Patterns take linear time, which is why references and
 //! assertions within them are refused.
 
+mod kerberos;
+
+pub use kerberos::KerberosRules;
+
 use alloc::borrow::ToOwned;
 use alloc::format;
 use alloc::string::String;
@@ -126,18 +130,8 @@ fn split_at_slash(text: &str) -> Option<(&str, &str)> {
 
 impl Rule {
     fn replace(Parts { pattern, replacement, case }: Parts<'_>) -> Result<Self, RuleError> {
-        let regex = |text: &str| {
-            Regex::new(text).map_err(|error| RuleError(format!("the pattern `{pattern}`: {error}")))
-        };
         let replacement = replacement.to_owned();
-        // The pattern by itself first: it may close more groups than it opens.
-        let pattern_alone = regex(pattern)?;
-        Ok(Self::Replace {
-            pattern: pattern_alone,
-            whole: regex(&format!("^(?:{pattern})$"))?,
-            replacement,
-            case,
-        })
+        Ok(Self::Replace { pattern: regex(pattern)?, whole: whole_regex(pattern)?, replacement, case })
     }
 
     fn apply(&self, name: &str) -> Option<String> {
@@ -146,12 +140,29 @@ impl Rule {
             return None;
         }
         let user = pattern.replace_all(name, |captures: &Captures<'_>| expand(replacement, captures));
-        Some(match case {
-            Case::Kept => user.into_owned(),
-            Case::Lower => user.to_lowercase(),
-            Case::Upper => user.to_uppercase(),
-        })
+        Some(case.apply(&user))
     }
+}
+
+impl Case {
+    fn apply(self, name: &str) -> String {
+        match self {
+            Self::Kept => name.to_owned(),
+            Self::Lower => name.to_lowercase(),
+            Self::Upper => name.to_uppercase(),
+        }
+    }
+}
+
+fn regex(pattern: &str) -> Result<Regex, RuleError> {
+    Regex::new(pattern).map_err(|error| RuleError(format!("the pattern `{pattern}`: {error}")))
+}
+
+/// A pattern that matches whole names only.
+fn whole_regex(pattern: &str) -> Result<Regex, RuleError> {
+    // The pattern by itself first: it may close more groups than it opens.
+    regex(pattern)?;
+    regex(&format!("^(?:{pattern})$"))
 }
 
 /// Puts groups in the place of `$1`. A number without a group loses its last digits until it has one, and else remains as text.
