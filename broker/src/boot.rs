@@ -6,6 +6,7 @@ use crate::effects::Owner;
 use crate::founding::Founding;
 use crate::gateway::Gateway;
 use crate::groups::Groups;
+use crate::key_stores::CheckStores;
 use crate::metadata::{Metadata, RaftStore, Start, StoreError};
 use crate::peer::{Address, Identity};
 use crate::reactor::Reactor;
@@ -54,6 +55,8 @@ pub struct Boot {
     pub tokens: Arc<dyn Tokens>,
     /// Checks the Kerberos tickets by which clients log in.
     pub kerberos: Arc<dyn Kerberos>,
+    /// Tries the key stores that are set at run time.
+    pub check_stores: CheckStores,
     /// Encrypts the secrets in the metadata.
     pub encryption: Arc<dyn Encryption>,
 }
@@ -211,23 +214,7 @@ fn start(
     let stored = RaftStore::open(&dir, (cluster_id, directory_id), boot.seed, now);
     let stored = stored.map_err(BootError::Metadata)?;
     let peer_address = boot.peer_address()?;
-    let audit: Arc<dyn AuditLog> = match boot.config.has_audit_topic {
-        true => Arc::new(WithRecords { log: boot.audit, records: AuditRecords::new(boot.config.node_id) }),
-        false => boot.audit,
-    };
-    let node = Arc::new(Node {
-        config: boot.config,
-        fixed: boot.fixed,
-        cluster_id: cluster_id.to_string(),
-        directory_id,
-        directory: boot.directory,
-        authorizer,
-        secret: boot.secret,
-        audit,
-        tokens: boot.tokens,
-        kerberos: boot.kerberos,
-        encryption: boot.encryption,
-    });
+    let node = Arc::new(node_of(boot.clone(), (cluster_id, directory_id), authorizer));
     let identity = Identity {
         cluster_id,
         node: node.config.node_id,
@@ -274,6 +261,27 @@ fn start(
         gateway,
         latest_view,
     })
+}
+
+fn node_of(boot: Boot, (cluster_id, directory_id): (Uuid, Uuid), authorizer: Arc<dyn Authorizer>) -> Node {
+    let audit: Arc<dyn AuditLog> = match boot.config.has_audit_topic {
+        true => Arc::new(WithRecords { log: boot.audit, records: AuditRecords::new(boot.config.node_id) }),
+        false => boot.audit,
+    };
+    Node {
+        config: boot.config,
+        fixed: boot.fixed,
+        cluster_id: cluster_id.to_string(),
+        directory_id,
+        directory: boot.directory,
+        authorizer,
+        secret: boot.secret,
+        audit,
+        tokens: boot.tokens,
+        kerberos: boot.kerberos,
+        check_stores: boot.check_stores,
+        encryption: boot.encryption,
+    }
 }
 
 /// Refuses to form a cluster whose authorizer would deny every request, including those that create ACLs.

@@ -475,6 +475,7 @@ impl Member {
             audit: Arc::new(crate::audit::NoAudit),
             tokens: Arc::new(auth::sasl::NoTokens),
             kerberos: Arc::new(auth::sasl::NoKerberos),
+            check_stores: crate::NO_STORES,
             encryption: Arc::new(auth::NoEncryption),
         }
     }

@@ -1,6 +1,7 @@
 //! Keys for the secrets of a test node. They only turn the text around, so that tests can read what is stored.
 
 use auth::{Encryption, NoEncryption, Secret};
+use cluster::config::{StoreConfig, TlsConfig};
 use std::sync::atomic::{AtomicU8, Ordering};
 
 /// The number of the key in use; none at first. All keys decrypt.
@@ -32,5 +33,14 @@ impl Encryption for TestKeys {
         let current = format!("{}|", self.0.load(Ordering::Relaxed));
         let secret = self.decrypt(place, stored).ok().filter(|_| !stored.starts_with(&current))?;
         self.encrypt(place, secret.expose_text()).ok()
+    }
+}
+
+/// A test node can read all PEM files, and other stores with the password `right`.
+pub(crate) fn check_stores(config: &TlsConfig) -> Result<(), String> {
+    match &config.key_store {
+        StoreConfig::File { location, .. } if location.ends_with(".pem") => Ok(()),
+        StoreConfig::File { password: Some(password), .. } if password.expose_text() == "right" => Ok(()),
+        StoreConfig::File { .. } | StoreConfig::Inline { .. } => Err("the password is wrong".to_owned()),
     }
 }

@@ -110,6 +110,7 @@ impl TestNode {
             audit: Arc::new(crate::audit::NoAudit),
             tokens: Arc::new(auth::sasl::NoTokens),
             kerberos: Arc::new(auth::sasl::NoKerberos),
+            check_stores: crate::test_keys::check_stores,
             encryption: keys.clone(),
         };
         let booted = boot_with(boot_now, now, authorizer).unwrap();

@@ -4,6 +4,7 @@
 use crate::audit::AuditLog;
 use crate::authorizer::Authorizer;
 use crate::departures::Departures;
+use crate::key_stores::CheckStores;
 use crate::peer::Address;
 use auth::sasl::{Kerberos, Tokens};
 use auth::{Encryption, NodeSecret};
@@ -39,6 +40,8 @@ pub struct Node {
     pub tokens: Arc<dyn Tokens>,
     /// Checks the Kerberos tickets by which clients log in.
     pub kerberos: Arc<dyn Kerberos>,
+    /// Tries the key stores that are set at run time.
+    pub check_stores: CheckStores,
     /// Encrypts the secrets in the metadata.
     pub encryption: Arc<dyn Encryption>,
 }

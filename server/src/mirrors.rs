@@ -6,7 +6,7 @@ use crate::router::{End, Router};
 use crate::{settings, thread};
 use base::{BrokerId, Instant, Span};
 use broker::{Caller, GatewayError, MirrorLinks, Target, View};
-use cluster::config::{MIRROR_CLIENT_KEY, Overrides, secret_place};
+use cluster::config::{MIRROR_CLIENT_KEY, Overrides, link_secret_place};
 use std::future::Future;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -39,7 +39,7 @@ impl mirror::Node for Node {
 
     fn stored_settings(&self, link: &str, stored: &str) -> Result<Overrides, String> {
         let encryption = self.view().node.encryption.clone();
-        let secret = encryption.decrypt(&secret_place(link, MIRROR_CLIENT_KEY), stored)?;
+        let secret = encryption.decrypt(&link_secret_place(link, MIRROR_CLIENT_KEY), stored)?;
         // The error would show the line, which may have a password.
         settings::parse_properties(secret.expose_text())
             .map_err(|_| format!("{MIRROR_CLIENT_KEY} has a line that is no KEY=VALUE"))

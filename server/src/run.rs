@@ -114,7 +114,7 @@ pub fn run(options: Options) -> Result<(), ServerError> {
         let mut accepting = JoinSet::new();
         accepting.spawn(descriptors::watch());
         accepting.spawn(disk_space::watch(shared));
-        accepting.spawn(tls_files::watch(encrypted, process.clock));
+        accepting.spawn(tls_files::watch(encrypted.clone(), node.view.clone(), process.clock));
         process.issuers.watch(&mut accepting);
         if let Some(key_file) = process.key_file.clone() {
             accepting.spawn(key_file.watch());
@@ -126,6 +126,7 @@ pub fn run(options: Options) -> Result<(), ServerError> {
         if !lifecycle.serving().await? {
             return Ok(());
         }
+        node.refresh(&encrypted);
         acceptor.accept_on(late, &mut accepting).map_err(failed)?;
         node.copy_from_others(process.end.clone()).map_err(failed)?;
         process.http.enter(Phase::Ready);
@@ -213,6 +214,7 @@ impl Process {
             audit: Arc::new(AuditLines),
             tokens: self.issuers.clone(),
             kerberos: Arc::new(Keytabs::open(&config.sasl).map_err(ServerError)?),
+            check_stores: tls_files::check,
             encryption: self.encryption(),
         })
     }
@@ -405,6 +407,12 @@ impl Running {
         drive("gateway", gateway, mailboxes.gateway, clock, &router)?;
         drive("metadata", metadata, mailboxes.metadata, clock, &router)?;
         Ok(Self { router, cluster_id, shared, view: latest_view, clock })
+    }
+
+    /// Lets listeners use the stores that the metadata names, before the first client connects.
+    fn refresh(&self, listeners: &[Arc<ListenerTls>]) {
+        let view = self.view.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        listeners.iter().for_each(|listener| listener.refresh(&view));
     }
 
     fn copy_from_others(&self, end: UnboundedSender<End>) -> std::io::Result<()> {

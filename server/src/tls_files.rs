@@ -1,8 +1,10 @@
-//! The TLS configurations of a node, from the files that its settings name. Changed files are read again.
+//! The TLS configurations of a node, from the files that its settings name. They are read again when the files or the
+//! settings change.
 
 use crate::clock::Clock;
 use auth::Secret;
 use base::Timestamp;
+use broker::View;
 use cluster::config::{ClientCertificates, StoreConfig, TlsConfig};
 use rustls::{ClientConfig, ServerConfig};
 use std::fs::Metadata;
@@ -19,7 +21,6 @@ const WARN_DAYS: i64 = 30;
 #[derive(Debug)]
 pub(crate) struct ListenerTls {
     pub(crate) listener: String,
-    settings: TlsConfig,
     /// Whether this node connects to the same listener of other nodes.
     is_for_peers: bool,
     /// Whether connections may do without TLS.
@@ -29,7 +30,10 @@ pub(crate) struct ListenerTls {
 
 #[derive(Debug)]
 struct Current {
+    settings: TlsConfig,
     files: Vec<Stamp>,
+    /// Why newer settings or files cannot be used. The log has each reason once.
+    error: Option<String>,
     server: Arc<ServerConfig>,
     client: Option<Arc<ClientConfig>>,
     /// When the certificate expires, in seconds since 1970.
@@ -43,8 +47,8 @@ impl ListenerTls {
     pub(crate) fn open(listener: &str, settings: &TlsConfig, is_for_peers: bool) -> Result<Self, String> {
         let current =
             load(settings, is_for_peers).map_err(|error| format!("listener {listener}: {error}"))?;
-        let (listener, settings) = (listener.to_owned(), settings.clone());
-        Ok(Self { listener, settings, is_for_peers, is_optional: false, current: Mutex::new(current) })
+        let listener = listener.to_owned();
+        Ok(Self { listener, is_for_peers, is_optional: false, current: Mutex::new(current) })
     }
 
     /// The same for a listener whose connections may do without TLS.
@@ -71,25 +75,26 @@ impl ListenerTls {
         self.current().expires
     }
 
-    /// Reads the files again if one has changed. While they cannot be used, the listener keeps what it has.
-    pub(crate) fn refresh(&self) {
-        let files = stamps(&self.settings);
-        if self.current().files == files {
-            return;
-        }
+    /// Reads the stores again if they have changed. While they cannot be used, the listener keeps what it has.
+    pub(crate) fn refresh(&self, view: &View) {
         let listener = &self.listener;
-        let loaded = load(&self.settings, self.is_for_peers);
+        let error = view.tls_config(listener).and_then(|settings| self.reload(&settings)).err();
         let mut current = self.current();
-        match loaded {
-            Ok(new) => {
-                *current = new;
-                tracing::info!(target: broker::loggers::NETWORK, listener, "new connections use the changed certificate");
-            }
-            Err(error) => {
-                current.files = files;
-                tracing::error!(target: broker::loggers::NETWORK, listener, %error, "the changed certificate cannot be used: the old one stays");
-            }
+        if error.is_some() && error != current.error {
+            tracing::error!(target: broker::loggers::NETWORK, listener, error, "the changed certificate cannot be used: the old one stays");
         }
+        current.error = error;
+    }
+
+    fn reload(&self, settings: &TlsConfig) -> Result<(), String> {
+        let files = stamps(settings);
+        let is_loaded = |current: &Current| current.files == files && current.settings == *settings;
+        if !is_loaded(&self.current()) {
+            let loaded = load(settings, self.is_for_peers).map_err(|error| error.0)?;
+            *self.current() = loaded;
+            tracing::info!(target: broker::loggers::NETWORK, listener = self.listener, "new connections use the changed certificate");
+        }
+        Ok(())
     }
 
     /// Warns if the certificate expires soon.
@@ -106,20 +111,26 @@ impl ListenerTls {
 }
 
 /// Keeps the configurations of listeners up to date.
-pub(crate) async fn watch(listeners: Vec<Arc<ListenerTls>>, clock: Clock) {
+pub(crate) async fn watch(listeners: Vec<Arc<ListenerTls>>, view: Arc<Mutex<Arc<View>>>, clock: Clock) {
     const CHECKS_PER_DAY: u64 = 24 * 3_600 / CHECK_EVERY.as_secs();
     for check in 0_u64.. {
         for listener in &listeners {
             if check.is_multiple_of(CHECKS_PER_DAY) {
                 listener.warn(clock.now().wall);
             }
-            listener.refresh();
+            let view = view.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            listener.refresh(&view);
         }
         if listeners.is_empty() {
             return;
         }
         tokio::time::sleep(CHECK_EVERY).await;
     }
+}
+
+/// Tries the stores of a listener.
+pub(crate) fn check(settings: &TlsConfig) -> Result<(), String> {
+    load(settings, false).map(drop).map_err(|error| error.0)
 }
 
 fn load(settings: &TlsConfig, is_for_peers: bool) -> Result<Current, TlsError> {
@@ -139,7 +150,14 @@ fn load(settings: &TlsConfig, is_for_peers: bool) -> Result<Current, TlsError> {
     let client =
         is_for_peers.then(|| tls::client(Some(identity.clone()), trusted.as_ref(), names, &versions));
     let server = tls::server(identity, trusted.as_ref(), auth, &versions)?;
-    Ok(Current { files, server, client: client.transpose()?, expires })
+    Ok(Current {
+        settings: settings.clone(),
+        files,
+        error: None,
+        server,
+        client: client.transpose()?,
+        expires,
+    })
 }
 
 fn store(config: &StoreConfig) -> Store<'_> {

@@ -160,6 +160,7 @@ impl SimNode {
             audit: Arc::new(broker::audit::NoAudit),
             tokens: Arc::new(auth::sasl::NoTokens),
             kerberos: Arc::new(auth::sasl::NoKerberos),
+            check_stores: broker::NO_STORES,
             encryption: Arc::new(auth::NoEncryption),
         };
         self.open(boot, now)

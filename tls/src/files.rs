@@ -1,6 +1,10 @@
 //! Stores as settings name them: in a file, or as text in the setting itself (KIP-651).
 
 use crate::{Certificates, Identity, Source, TlsError};
+use std::io;
+
+/// The largest store. The certificates of all public authorities take a tenth of it.
+const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// Where a key store or a trust store is.
 #[derive(Clone, Copy)]
@@ -45,7 +49,7 @@ impl Store<'_> {
     ) -> Result<T, TlsError> {
         match *self {
             Self::File { location, password } => {
-                let bytes = std::fs::read(location);
+                let bytes = read_file(location);
                 let bytes = bytes.map_err(|error| TlsError(format!("{location} cannot be read: {error}")))?;
                 parse(Source { name: location, bytes: &bytes, password, key_password: None })
             }
@@ -55,4 +59,13 @@ impl Store<'_> {
             }
         }
     }
+}
+
+/// A request can name the file, so it may be a device, a pipe or a log segment.
+fn read_file(location: &str) -> io::Result<Vec<u8>> {
+    let metadata = std::fs::metadata(location)?;
+    if !metadata.is_file() || metadata.len() > FILE_BYTES_MAX {
+        return Err(io::Error::other(format!("expected a regular file of at most {FILE_BYTES_MAX} bytes")));
+    }
+    std::fs::read(location)
 }

@@ -37,14 +37,34 @@ impl<'a> Wanted<'a> {
     }
 }
 
+/// Tries the key stores that a request sets. Only the broker that has the files can do that, so the request has to be sent to it.
+pub(super) fn check_stores(
+    (cx, access): (&ViewContext<'_>, &Access<'_>),
+    wanted: &[Wanted<'_>],
+    replace: bool,
+) -> Outcome<()> {
+    for one in wanted.iter().filter(|one| one.kind == ResourceKind::Broker as i8 && !one.name.is_empty()) {
+        let changes = one.changes.as_deref().unwrap_or_default();
+        if changes.iter().any(|change| config::store_key(&change.key).is_some()) {
+            access.cluster()?;
+            if one.name.as_str() != cx.view.node.config.node_id.to_string() {
+                return Err(ErrorCode::BrokerIdNotRegistered.into());
+            }
+            cx.view.check_stores(changes, replace).or_else(refuse)?;
+        }
+    }
+    Ok(())
+}
+
 /// The longest secret. A certificate authority fits.
 const SECRET_BYTES_MAX: usize = 16 << 10;
 
 /// The same with encrypted secrets. A resource with a secret that cannot be encrypted is refused.
 pub(super) fn encrypted<'a>(cx: &ViewContext<'_>, mut wanted: Vec<Wanted<'a>>) -> Vec<Wanted<'a>> {
-    for one in wanted.iter_mut().filter(|one| one.kind == ResourceKind::MirrorLink as i8) {
+    for one in &mut wanted {
+        let Some(kind) = ResourceKind::from_wire(one.kind) else { continue };
         let mut changes = one.changes.iter_mut().flatten();
-        let encrypted = changes.try_for_each(|change| encrypt(cx, one.name, change));
+        let encrypted = changes.try_for_each(|change| encrypt(cx, (kind, one.name), change));
         if let Err(refusal) = encrypted {
             one.changes = Err(refusal);
         }
@@ -52,16 +72,18 @@ pub(super) fn encrypted<'a>(cx: &ViewContext<'_>, mut wanted: Vec<Wanted<'a>>) -
     wanted
 }
 
-fn encrypt(cx: &ViewContext<'_>, link: &str, change: &mut ConfigChange) -> Outcome<()> {
+fn encrypt(
+    cx: &ViewContext<'_>,
+    (kind, name): (ResourceKind, &str),
+    change: &mut ConfigChange,
+) -> Outcome<()> {
     let ConfigOp::Set(value) = &mut change.op else { return Ok(()) };
-    if !config::is_stored_secret(&change.key) {
-        return Ok(());
-    }
+    let Some(place) = config::secret_place(kind, name, &change.key) else { return Ok(()) };
     let refuse = |message| Err(Refusal { code: ErrorCode::InvalidConfig, message });
     if value.len() > SECRET_BYTES_MAX {
         return refuse(format!("{} has more than {SECRET_BYTES_MAX} bytes.", change.key));
     }
-    match cx.view.node.encryption.encrypt(&config::secret_place(link, &change.key), value) {
+    match cx.view.node.encryption.encrypt(&place, value) {
         Ok(encrypted) => *value = encrypted,
         Err(reason) => return refuse(format!("{} cannot be stored: {reason}.", change.key)),
     }
@@ -110,6 +132,11 @@ pub(super) fn altered(
     (cx, access): (&ViewContext<'_>, &Access<'_>),
     reply: Reply,
 ) -> Vec<Altered> {
+    let reply = if let Reply::Done(refused @ Err(_)) = reply {
+        Reply::Changed(vec![refused; wanted.len()])
+    } else {
+        reply
+    };
     let Reply::Changed(outcomes) = reply else { return Vec::new() };
     let mut outcomes = outcomes.into_iter();
     let one = |(at, wanted_one): (usize, &Wanted<'_>)| {

@@ -1,7 +1,8 @@
 //! AlterConfigs (33): replaces all configs of a resource. Superseded by IncrementalAlterConfigs, still used.
 
-use super::alter::{Altered, NEEDS, Wanted, altered, command, encrypted, without_value};
-use super::{Api, Handled, Need, OnController, ResponseOf, ViewContext};
+use super::alter::{Altered, NEEDS, Wanted, altered, check_stores, command, encrypted, without_value};
+use super::{Api, Handled, Need, OnController, ResponseOf, ViewContext, decode};
+use crate::effects::RawRequest;
 use cluster::controller::{ConfigChange, ConfigOp, Outcome, Reply};
 use wire::alter_configs::{
     AlterConfigsRequest, AlterConfigsResourceResponse, AlterConfigsResponse, AlterableConfig,
@@ -15,6 +16,12 @@ impl Api for AlterConfigs {
 }
 
 impl OnController for AlterConfigs {
+    fn admit(cx: &ViewContext<'_>, raw: &RawRequest) -> Outcome<()> {
+        // The controller deals with a request that cannot be read.
+        let Ok(request) = decode::<Self>(raw) else { return Ok(()) };
+        check_stores((cx, &cx.access::<Self>()), &wanted(&request), true)
+    }
+
     fn command(cx: &ViewContext<'_>, request: AlterConfigsRequest) -> Handled<ResponseOf<Self>> {
         Handled::Command(command(&encrypted(cx, wanted(&request)), true, request.validate_only))
     }

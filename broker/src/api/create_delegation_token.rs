@@ -4,9 +4,10 @@
 
 use super::delegation::{admit, outcome, parts};
 use super::{Api, Handled, Need, OnController, Operation, ResourceType, ResponseOf, ViewContext, refused};
+use crate::effects::RawRequest;
 use base::Span;
 use cluster::DelegationToken;
-use cluster::controller::{Command, DelegationCommand, NewDelegationToken, Reply};
+use cluster::controller::{Command, DelegationCommand, NewDelegationToken, Outcome, Reply};
 use wire::create_delegation_token::{
     CreatableRenewers, CreateDelegationTokenRequest, CreateDelegationTokenResponse,
 };
@@ -31,8 +32,8 @@ impl Api for CreateDelegationToken {
 }
 
 impl OnController for CreateDelegationToken {
-    fn admit(cx: &ViewContext<'_>) -> Result<(), ErrorCode> {
-        admit(cx)
+    fn admit(cx: &ViewContext<'_>, _: &RawRequest) -> Outcome<()> {
+        Ok(admit(cx)?)
     }
 
     fn command(cx: &ViewContext<'_>, request: CreateDelegationTokenRequest) -> Handled<ResponseOf<Self>> {

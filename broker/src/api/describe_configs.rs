@@ -63,7 +63,10 @@ fn describe(
     }
     let kept = match kind {
         Some(ResourceKind::Topic) => describe_topic(cx, name),
-        Some(ResourceKind::Broker) => describe_broker(cx, name),
+        Some(ResourceKind::Broker) => {
+            let known = describe_broker(cx, name)?.into_iter().map(|item| result(request, item));
+            return Ok(known.chain(describe_stores(cx, request, name)).collect());
+        }
         Some(ResourceKind::Group) if name.is_empty() => {
             refuse(ErrorCode::InvalidRequest, "The name of the group is empty.".into())
         }
@@ -124,6 +127,22 @@ fn describe_broker(cx: &ViewContext<'_>, name: &str) -> Outcome<Vec<Described>> 
             message: format!("Broker id must be an integer, but it is: {name}"),
         }),
     }
+}
+
+/// The settings of stores that were changed at run time. Their names have the prefix of a listener.
+fn describe_stores(
+    cx: &ViewContext<'_>,
+    request: &DescribeConfigsRequest,
+    broker: &str,
+) -> Vec<DescribeConfigsResourceResult> {
+    let describe = |(name, value): (&String, &String)| {
+        let (_, key) = config::store_key(name)?;
+        let value = (!key.is_sensitive()).then(|| value.clone());
+        let item = Described { key, value, source: Source::DynamicBroker, synonyms: Vec::new() };
+        Some(DescribeConfigsResourceResult { name: name.into(), ..result(request, item) })
+    };
+    let set = cx.view.image.overrides(ResourceKind::Broker, broker);
+    set.into_iter().flat_map(|set| set.iter()).filter_map(describe).collect()
 }
 
 /// Kafka does not list some keys before they are set, and has no default for them.

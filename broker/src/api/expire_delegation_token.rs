@@ -2,8 +2,9 @@
 
 use super::delegation::{admit, outcome};
 use super::{Api, Handled, Need, OnController, ResponseOf, ViewContext};
+use crate::effects::RawRequest;
 use base::Span;
-use cluster::controller::{Command, DelegationCommand, Reply, TokenChange};
+use cluster::controller::{Command, DelegationCommand, Outcome, Reply, TokenChange};
 use wire::ErrorCode;
 use wire::expire_delegation_token::{ExpireDelegationTokenRequest, ExpireDelegationTokenResponse};
 
@@ -16,8 +17,8 @@ impl Api for ExpireDelegationToken {
 }
 
 impl OnController for ExpireDelegationToken {
-    fn admit(cx: &ViewContext<'_>) -> Result<(), ErrorCode> {
-        admit(cx)
+    fn admit(cx: &ViewContext<'_>, _: &RawRequest) -> Outcome<()> {
+        Ok(admit(cx)?)
     }
 
     fn command(cx: &ViewContext<'_>, request: ExpireDelegationTokenRequest) -> Handled<ResponseOf<Self>> {

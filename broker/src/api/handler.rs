@@ -18,7 +18,7 @@ use crate::view::View;
 use base::{Instant, PartitionIndex, Rng, Span};
 use bytes::Bytes;
 use cluster::QuotaKey;
-use cluster::controller::{Command, Reply as ControllerReply};
+use cluster::controller::{Command, Outcome, Reply as ControllerReply};
 use coordinator::Token;
 use coordinator::group::{Command as GroupCommand, GroupId};
 use core::ops::RangeInclusive;
@@ -119,9 +119,9 @@ pub(crate) trait OnView: Api {
 
 /// An API that changes the metadata.
 pub(crate) trait OnController: Api {
-    /// Refuses clients that may not send the request over their connection. The node that they are connected to checks this,
-    /// before it passes the request on to the controller.
-    fn admit(_cx: &ViewContext<'_>) -> Result<(), ErrorCode> {
+    /// Checks what only the node that the client is connected to can check, such as the client's connection or the node's files.
+    /// It runs before the request is passed on to the controller.
+    fn admit(_cx: &ViewContext<'_>, _raw: &RawRequest) -> Outcome<()> {
         Ok(())
     }
 

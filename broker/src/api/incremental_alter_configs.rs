@@ -1,7 +1,10 @@
 //! IncrementalAlterConfigs (44): set, unset, append to and subtract from single configs (KIP-339).
 
-use super::alter::{Altered, NEEDS, Wanted, altered, command, encrypted, refuse, without_value};
-use super::{Api, Handled, Need, OnController, ResponseOf, ViewContext};
+use super::alter::{
+    Altered, NEEDS, Wanted, altered, check_stores, command, encrypted, refuse, without_value,
+};
+use super::{Api, Handled, Need, OnController, ResponseOf, ViewContext, decode};
+use crate::effects::RawRequest;
 use cluster::controller::{ConfigChange, ConfigOp, Outcome, Reply};
 use wire::incremental_alter_configs::{
     AlterConfigsResourceResponse, AlterableConfig, IncrementalAlterConfigsRequest,
@@ -16,6 +19,12 @@ impl Api for IncrementalAlterConfigs {
 }
 
 impl OnController for IncrementalAlterConfigs {
+    fn admit(cx: &ViewContext<'_>, raw: &RawRequest) -> Outcome<()> {
+        // The controller deals with a request that cannot be read.
+        let Ok(request) = decode::<Self>(raw) else { return Ok(()) };
+        check_stores((cx, &cx.access::<Self>()), &wanted(&request), false)
+    }
+
     fn command(cx: &ViewContext<'_>, request: IncrementalAlterConfigsRequest) -> Handled<ResponseOf<Self>> {
         Handled::Command(command(&encrypted(cx, wanted(&request)), false, request.validate_only))
     }

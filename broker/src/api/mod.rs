@@ -99,12 +99,12 @@ use crate::authorizer::{Operation, ResourceType};
 use crate::effects::{Owner, RawRequest};
 use access::NODE;
 use bytes::Bytes;
-use cluster::controller::Reply as ControllerReply;
+use cluster::controller::{Outcome, Reply as ControllerReply};
 use coordinator::transaction::TransactionMachine;
 use core::ops::RangeInclusive;
 use handler::{OnController, OnView, check_on_controller, run_command, run_response, run_view};
 use outcomes::{cluster_refusal, error_of, fenced_before, keep_first, outcome, refusal, refusal_code};
-use wire::{ApiKey, ErrorCode, Request};
+use wire::{ApiKey, Request};
 
 pub(crate) use access::Access;
 pub use access::{Denial, Need, Right};
@@ -188,7 +188,7 @@ pub struct Row {
 pub(crate) enum Run {
     View(fn(&ViewContext<'_>, &RawRequest) -> Result<Handled<Bytes>, Malformed>),
     Controller {
-        admit: fn(&ViewContext<'_>) -> Result<(), ErrorCode>,
+        admit: fn(&ViewContext<'_>, &RawRequest) -> Outcome<()>,
         command: fn(&ViewContext<'_>, &mut RawRequest) -> Result<Handled<Bytes>, Malformed>,
         response: fn(&ViewContext<'_>, &RawRequest, ControllerReply) -> Result<Bytes, Malformed>,
     },

@@ -1,4 +1,5 @@
 mod copies;
+mod key_stores;
 mod rights;
 mod scram_keys;
 mod secrets;

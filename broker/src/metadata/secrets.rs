@@ -4,7 +4,7 @@ use super::Metadata;
 use super::forwarding::Requester;
 use crate::effects::Effects;
 use base::{Now, Span};
-use cluster::config::{ResourceKind, is_stored_secret, secret_place};
+use cluster::config::{ResourceKind, secret_place};
 use cluster::controller::{Command, ConfigChange, ConfigOp, Subject};
 use cluster::{Image, Resource};
 
@@ -19,10 +19,11 @@ impl Metadata {
             return;
         }
         if self.controller.secrets_due <= now.mono {
-            let renewed = secrets(image).filter_map(|(link, key, value)| {
-                let value = self.node.encryption.renew(&secret_place(&link.name, key), value)?;
+            let renewed = secrets(image).filter_map(|(resource, key, value)| {
+                let value =
+                    self.node.encryption.renew(&secret_place(resource.kind, &resource.name, key)?, value)?;
                 let changes = vec![ConfigChange { key: key.to_owned(), op: ConfigOp::Set(value) }];
-                Some(Subject { resource: link.clone(), changes, replace: false })
+                Some(Subject { resource: resource.clone(), changes, replace: false })
             });
             let subjects: Vec<Subject> = renewed.collect();
             self.controller.secrets_due = now.mono + CHECK_EVERY;
@@ -35,10 +36,12 @@ impl Metadata {
     }
 }
 
-/// The encrypted settings of all links.
+/// The encrypted settings of all links and brokers.
 fn secrets(image: &Image) -> impl Iterator<Item = (&Resource, &str, &str)> {
-    image.configs_of(ResourceKind::MirrorLink).flat_map(|(link, set)| {
-        let secrets = set.iter().filter(|(key, _)| is_stored_secret(key));
-        secrets.map(move |(key, value)| (link, key.as_str(), value.as_str()))
+    let all = image.configs_of(ResourceKind::MirrorLink).chain(image.configs_of(ResourceKind::Broker));
+    all.flat_map(|(resource, set)| {
+        let secrets =
+            set.iter().filter(|(key, _)| secret_place(resource.kind, &resource.name, key).is_some());
+        secrets.map(move |(key, value)| (resource, key.as_str(), value.as_str()))
     })
 }

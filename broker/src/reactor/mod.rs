@@ -275,8 +275,8 @@ impl Reactor {
             Run::Controller { admit, response, .. } => {
                 let caller = raw.caller.clone();
                 let cx = ViewContext::new(&self.view, &self.shared, &caller, now.mono);
-                if let Err(code) = admit(&cx) {
-                    let response = response(&cx, &raw, api::refused(code));
+                if let Err(refusal) = admit(&cx, &raw) {
+                    let response = response(&cx, &raw, cluster::controller::Reply::Done(Err(refusal)));
                     response.map(|bytes| self.complete(raw.token, EncodedFrame::bytes(bytes), fx))
                 } else {
                     fx.send_mail(Owner::Metadata, Mail::Request(raw));

@@ -104,6 +104,7 @@ fn view(sasl: SaslConfig) -> View {
         audit: Arc::new(NoAudit),
         tokens: Arc::new(Names),
         kerberos: Arc::new(auth::sasl::NoKerberos),
+        check_stores: crate::NO_STORES,
         encryption: Arc::new(auth::NoEncryption),
     };
     View {

@@ -154,14 +154,13 @@ pub(super) const LINK_KEYS: &[ConfigKey] = &[
 ];
 
 /// Whether a setting of links is stored encrypted.
-#[must_use]
-pub fn is_stored_secret(key: &str) -> bool {
+pub(super) fn is_stored_secret(key: &str) -> bool {
     LINK_KEYS.iter().any(|known| known.name == key && known.is_sensitive())
 }
 
-/// Where a secret is stored. It cannot be decrypted in another place.
+/// Where a secret of a link is stored. It cannot be decrypted in another place.
 #[must_use]
-pub fn secret_place(link: &str, key: &str) -> String {
+pub fn link_secret_place(link: &str, key: &str) -> String {
     format!("link {link}: {key}")
 }
 

@@ -15,6 +15,7 @@ mod mirror;
 mod node;
 mod own_keys;
 mod schemas;
+mod stores;
 mod throttle;
 mod topic;
 mod topic_keys;
@@ -27,7 +28,7 @@ pub use layers::{Described, Layers, Overrides, Source, Synonym};
 pub use mirror::{
     Cut, Cuts, MIRROR_CLIENT_KEY, MIRROR_COMPARING, MIRROR_CUTS_KEY, MIRROR_LINK_KEY, MIRROR_NOT_A_COPY,
     MIRROR_PAUSED, MIRROR_PROMOTING, MIRROR_SOURCE_ID_KEY, MIRROR_SOURCE_KEY, MIRROR_SOURCE_STOPPED,
-    MIRROR_STATE_KEY, MIRROR_STOPPED, MIRROR_STOPPING_SOURCE, Mirroring, is_stored_secret, secret_place,
+    MIRROR_STATE_KEY, MIRROR_STOPPED, MIRROR_STOPPING_SOURCE, Mirroring, link_secret_place,
 };
 pub use node::{
     ClientCertificates, ConsoleMode, ControllerConfig, DelegationConfig, FetchConfig, GroupCoordinatorConfig,
@@ -36,6 +37,7 @@ pub use node::{
     SaslListener, SecurityProtocol, StoreConfig, TlsConfig, TransactionCoordinatorConfig, Voter,
 };
 pub use schemas::{SchemaCheck, SchemaChecks, SubjectName};
+pub use stores::store_key;
 pub use throttle::{
     FOLLOWER_RATE_KEY, FOLLOWER_THROTTLED_KEY, LEADER_RATE_KEY, LEADER_THROTTLED_KEY, ThrottleRates,
     Throttled,
@@ -43,6 +45,7 @@ pub use throttle::{
 pub use topic::{Cleanup, Compression, Durability, TimestampType, TopicConfig};
 
 use alloc::format;
+use alloc::string::String;
 
 /// The key that sets the durability of topics that do not choose their own: `flushed` or `replicated`.
 pub const DURABILITY_KEY: &str = "ottla.durability";
@@ -147,10 +150,29 @@ fn hidden_keys() -> impl Iterator<Item = &'static ConfigKey> {
     node::quotas::RATE_KEYS.iter().chain(node::security::AUTHORIZER_KEYS)
 }
 
-/// True for the broker keys of TLS. The metadata never has them: some are passwords.
+/// True for the broker keys of TLS. The metadata has them only with the prefix of a listener.
 #[must_use]
 pub fn is_of_listeners(name: &str) -> bool {
     name.starts_with("ssl.")
+}
+
+/// True for the broker keys of logins. A node reads them at its start only, and some are passwords: the metadata never has them.
+pub(crate) fn is_of_logins(name: &str) -> bool {
+    name.starts_with("sasl.") || name.starts_with("principal.")
+}
+
+/// For a setting that the metadata has encrypted: where it is stored. It cannot be decrypted in another place.
+#[must_use]
+pub fn secret_place(kind: ResourceKind, resource: &str, key: &str) -> Option<String> {
+    match kind {
+        ResourceKind::MirrorLink => mirror::is_stored_secret(key).then(|| link_secret_place(resource, key)),
+        ResourceKind::Broker => store_key(key)?.1.is_sensitive().then(|| format!("broker {resource}: {key}")),
+        ResourceKind::Topic
+        | ResourceKind::BrokerLogger
+        | ResourceKind::ClientMetrics
+        | ResourceKind::Group
+        | ResourceKind::Role => None,
+    }
 }
 
 /// Every group key.

@@ -221,7 +221,8 @@ fn check_value(resource: &Resource, key: &str, value: &str) -> Result<(), Config
 
 fn check_broker_value(resource: &Resource, key: &str, value: &str) -> Result<(), ConfigError> {
     config::check_broker(key, value)?;
-    match config::broker_key(key).map(|known| known.update) {
+    let known = config::broker_key(key).or_else(|| Some(config::store_key(key)?.1));
+    match known.filter(|_| !config::is_of_logins(key)).map(|known| known.update) {
         Some(Update::Dynamic) => Ok(()),
         Some(Update::PerBroker) if config::is_of_listeners(key) => Err(ConfigError(format!(
             "These security configs can be dynamically updated only per-listener using the listener prefix: {key}"

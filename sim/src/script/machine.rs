@@ -219,6 +219,7 @@ fn boot(disk: &MemDisk, settings: &Overrides, now: Instant) -> Result<Booted, St
         audit: Arc::new(broker::audit::NoAudit),
         tokens: Arc::new(auth::sasl::NoTokens),
         kerberos: Arc::new(auth::sasl::NoKerberos),
+        check_stores: broker::NO_STORES,
         encryption: Arc::new(auth::NoEncryption),
     };
     broker::boot(boot, wall(now)).map_err(|error| error.to_string())

@@ -129,6 +129,7 @@ impl World {
             audit: Arc::new(crate::audit::NoAudit),
             tokens: Arc::new(auth::sasl::NoTokens),
             kerberos: Arc::new(auth::sasl::NoKerberos),
+            check_stores: crate::NO_STORES,
             encryption: Arc::new(auth::NoEncryption),
         });
         let dir = LogDir::open(Arc::new(disk.clone()), &format!("boot-{}", disk.operations())).unwrap();

@@ -135,7 +135,11 @@ impl<'a> OfListener<'_, 'a> {
 }
 
 impl TlsConfig {
-    pub(super) fn resolve(get: &Getter<'_>, listener: &str, is_sasl: bool) -> Result<Self, ConfigError> {
+    pub(in crate::config) fn resolve(
+        get: &Getter<'_>,
+        listener: &str,
+        is_sasl: bool,
+    ) -> Result<Self, ConfigError> {
         let own = OfListener { get, listener };
         let key_store = own.key_store().ok_or_else(|| {
             wrong(
