@@ -445,9 +445,7 @@ impl Running {
     fn is_early(&self, config: &NodeConfig, listening: &BoundListener) -> bool {
         let is_for_peers = config.listeners.for_peers().is_some_and(|peers| *peers.name == *listening.name);
         let census = Census::take(&self.view.lock().unwrap_or_else(PoisonError::into_inner));
-        let has_peers = config.quorum.voters.len() > 1
-            || !config.quorum.bootstrap_servers.is_empty()
-            || census.active_brokers + census.fenced_brokers > 1;
+        let has_peers = config.quorum.has_peers() || census.active_brokers + census.fenced_brokers > 1;
         listening.for_nodes || (is_for_peers && has_peers)
     }
 

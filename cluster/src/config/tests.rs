@@ -348,3 +348,32 @@ fn the_authorizer_has_settings_of_its_own() {
     assert!(policy(&[class, ("super.users", "admin")]).unwrap_err().contains("User:admin"));
     assert!(policy(&[class, ("allow.everyone.if.no.acl.found", "yes")]).is_err());
 }
+
+#[test]
+fn a_node_is_not_less_secure_than_its_file_says() {
+    let file = [
+        ("listeners", "OUT://h:1,CONTROLLER://h:2"),
+        ("listener.security.protocol.map", "OUT:SSL,CONTROLLER:PLAINTEXT,ELSEWHERE:SSL"),
+        ("controller.listener.names", "CONTROLLER"),
+        ("controller.quorum.voters", "1@h:2,2@i:2,3@j:2"),
+        ("ssl.keystore.location", "node.pem"),
+        ("listener.name.out.ssl.client.auth", "required"),
+        ("listener.name.elsewhere.ssl.client.auth", "required"),
+        ("ssl.engine.factory.class", "org.apache.kafka.common.security.ssl.DefaultSslEngineFactory"),
+    ];
+    assert_eq!(node(&file).err(), None);
+    let cases = [
+        (("listener.security.protocol.map", "OUTT:SSL,CONTROLLER:PLAINTEXT"), "the listener OUT is missing"),
+        (("inter.broker.listener.name", "OUT"), "set CONTROLLER:SSL"),
+        (("security.inter.broker.protocol", "SSL"), "set CONTROLLER:SSL"),
+        (("listener.name.controller.ssl.client.auth", "required"), "has no TLS"),
+        (("listener.name.outt.ssl.client.auth", "required"), "no listener OUTT"),
+        (("listener.name.OUT.ssl.client.auth", "required"), "lower case"),
+        (("principal.builder.class", "org.example.Spiffe"), "ssl.principal.mapping.rules"),
+        (("listener.name.out.plain.sasl.server.callback.handler.class", "org.example.Ldap"), "no Java class"),
+    ];
+    for (line, expected) in cases {
+        let refusal = node(&[&file[..], &[line]].concat()).unwrap_err();
+        assert!(refusal.contains(expected), "{line:?}: {refusal}");
+    }
+}

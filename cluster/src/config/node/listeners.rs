@@ -28,7 +28,7 @@ impl SecurityProtocol {
         ("SASL_SSL", Self::SaslSsl),
     ];
 
-    fn from_name(name: &str) -> Option<Self> {
+    pub(super) fn from_name(name: &str) -> Option<Self> {
         Self::NAMES.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, protocol)| *protocol)
     }
 

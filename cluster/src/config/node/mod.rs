@@ -15,6 +15,7 @@ mod quorum;
 pub(super) mod quotas;
 mod remote_log;
 mod replication;
+mod safeguards;
 mod sasl;
 pub(super) mod security;
 mod share_groups;
@@ -115,6 +116,7 @@ impl NodeConfig {
         let quorum = QuorumConfig::resolve(get, node_id, roles)?;
         let sasl = SaslConfig::resolve(get, &listeners)?;
         sasl.check_peers(&listeners, &quorum)?;
+        safeguards::check(get, &listeners, &quorum)?;
         Ok(Self {
             node_id,
             roles,

@@ -33,6 +33,12 @@ pub struct QuorumConfig {
 }
 
 impl QuorumConfig {
+    /// Whether the settings name other nodes.
+    #[must_use]
+    pub const fn has_peers(&self) -> bool {
+        self.voters.len() > 1 || !self.bootstrap_servers.is_empty()
+    }
+
     pub(super) fn resolve(get: &Getter<'_>, node_id: BrokerId, roles: Roles) -> Result<Self, ConfigError> {
         let config = Self {
             voters: get.list("controller.quorum.voters", "expected ID@HOST:PORT", parse_voter)?,

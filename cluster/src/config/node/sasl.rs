@@ -63,9 +63,8 @@ impl SaslConfig {
         listeners: &ListenerConfig,
         quorum: &QuorumConfig,
     ) -> Result<(), ConfigError> {
-        let has_peers = quorum.voters.len() > 1 || !quorum.bootstrap_servers.is_empty();
         match listeners.for_peers() {
-            Some(Listener { name, .. }) if has_peers && self.listener(name).is_some() => {
+            Some(Listener { name, .. }) if quorum.has_peers() && self.listener(name).is_some() => {
                 let why = "nodes identify each other by certificates, not by SASL: add an SSL listener with ssl.client.auth=required, and name it in controller.listener.names";
                 Err(wrong("listeners", name, why))
             }
