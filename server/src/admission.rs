@@ -9,6 +9,9 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+/// How many handshakes the listener for nodes has at a time: at least, and at most. Any host that reaches it can begin one.
+const NODE_HANDSHAKES: (u32, u32) = (32, 1_000);
+
 /// Counts connections.
 #[derive(Debug)]
 pub(crate) struct Admission {
@@ -21,7 +24,15 @@ pub(crate) struct Admission {
 struct Open {
     all: u32,
     per_ip: HashMap<IpAddr, u32>,
-    unauthenticated: Unauthenticated,
+    unauthenticated_clients: Unauthenticated,
+    /// Connections to the listener for nodes, until they have shown a certificate.
+    unauthenticated_nodes: Unauthenticated,
+}
+
+impl Open {
+    const fn unauthenticated(&mut self, is_for_nodes: bool) -> &mut Unauthenticated {
+        if is_for_nodes { &mut self.unauthenticated_nodes } else { &mut self.unauthenticated_clients }
+    }
 }
 
 /// The right to be connected; given back when it is dropped.
@@ -29,6 +40,7 @@ struct Open {
 pub(crate) struct Admitted {
     admission: Arc<Admission>,
     ip: IpAddr,
+    is_for_nodes: bool,
     /// Until the client has authenticated: its number, and what notifies it when it is replaced.
     unauthenticated: Option<(u64, Arc<Notify>)>,
 }
@@ -37,7 +49,12 @@ impl Admitted {
     /// The client has authenticated, or does not have to.
     pub(crate) fn note_authenticated(&mut self) {
         if let Some((number, _)) = self.unauthenticated.take() {
-            self.admission.open.lock().unwrap_or_else(PoisonError::into_inner).unauthenticated.remove(number);
+            self.admission
+                .open
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .unauthenticated(self.is_for_nodes)
+                .remove(number);
         }
     }
 
@@ -66,7 +83,8 @@ impl Admission {
             return Err("max.connections is reached");
         }
         // Connections of nodes have no bound, nor a number to spare.
-        if open.all >= self.room && limits.max != u32::MAX {
+        let is_for_nodes = limits.max == u32::MAX;
+        if open.all >= self.room && !is_for_nodes {
             return Err(
                 "the process may open too few files for more connections: raise the limit (LimitNOFILE= in the systemd unit, ulimit -n)",
             );
@@ -74,18 +92,17 @@ impl Admission {
         if open.per_ip.get(&ip).copied().unwrap_or(0) >= limits.of(ip) {
             return Err("max.connections.per.ip is reached");
         }
-        let unauthenticated = if limits.max == u32::MAX {
-            None
-        } else {
-            // Half of all, so that clients without credentials cannot take all connections.
-            let unauthenticated_max = (self.room.min(limits.max) / 2).max(1) as usize;
-            let unauthenticated = open.unauthenticated.add(unauthenticated_max, Instant::now());
-            Some(unauthenticated.ok_or("too many clients have not logged in yet")?)
+        // A part of all, so that hosts without credentials cannot take all connections.
+        let max = match is_for_nodes {
+            true => (self.room / 4).clamp(NODE_HANDSHAKES.0, NODE_HANDSHAKES.1),
+            false => (self.room.min(limits.max) / 2).max(1),
         };
+        let unauthenticated = open.unauthenticated(is_for_nodes).add(ip, max as usize, Instant::now());
+        let unauthenticated = Some(unauthenticated.ok_or("too many clients have not logged in yet")?);
         let of_ip = open.per_ip.entry(ip).or_default();
         *of_ip += 1;
         open.all += 1;
-        Ok(Admitted { admission: self.clone(), ip, unauthenticated })
+        Ok(Admitted { admission: self.clone(), ip, is_for_nodes, unauthenticated })
     }
 }
 
@@ -163,6 +180,9 @@ mod tests {
         let ip = IpAddr::from([127, 0, 0, 1]);
         let _first = admission.admit(ip, &clients).unwrap();
         assert!(admission.admit(ip, &clients).unwrap_err().contains("LimitNOFILE"));
+        let mut silent: Vec<_> = (0..100).filter_map(|_| admission.admit(ip, &nodes).ok()).collect();
+        assert_eq!(silent.len(), NODE_HANDSHAKES.0 as usize);
+        silent[0].note_authenticated();
         assert!(admission.admit(ip, &nodes).is_ok());
     }
 

@@ -9,6 +9,9 @@ const OTHERS: u64 = 64;
 /// More files than these are not kept open: each takes memory of the kernel's, and opening one takes microseconds.
 const FILES_MAX: u64 = 32_768;
 const FILES_MIN: u64 = 16;
+/// The bounds for the connections of an HTTP listener.
+const HTTP_MAX: usize = 1_000;
+const HTTP_MIN: usize = 32;
 /// How often the open files are counted.
 const COUNT_EVERY: Duration = Duration::from_secs(10);
 
@@ -35,6 +38,11 @@ impl Descriptors {
                 Self::within(current)
             }
         }
+    }
+
+    /// The connections of one HTTP listener. They are taken from what [`Self::within`] leaves over.
+    pub(crate) fn http_connections(self) -> usize {
+        (self.connections as usize / 8).clamp(HTTP_MIN, HTTP_MAX)
     }
 
     /// Half for files, half for connections.

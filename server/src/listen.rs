@@ -54,13 +54,13 @@ pub(crate) fn open(config: &ListenerConfig) -> Result<Vec<BoundListener>, String
 }
 
 /// Binds the HTTP listeners of a node.
-pub(crate) fn open_http(config: &HttpConfig) -> Result<HttpSockets, String> {
+pub(crate) fn open_http(config: &HttpConfig, connections_max: usize) -> Result<HttpSockets, String> {
     let tls = config.tls.as_ref().map(|tls| ListenerTls::open(HTTP_LISTENER, tls, false));
     let tls = tls.transpose()?.map(Arc::new);
     let open = |listeners: &[HttpListener], key: &str| {
         let open = |listener: &HttpListener| {
             let (socket, _) = bind(&listener.host, listener.port, key)?;
-            Ok(HttpSocket { socket, tls: tls.clone().filter(|_| listener.is_tls) })
+            Ok(HttpSocket { socket, tls: tls.clone().filter(|_| listener.is_tls), connections_max })
         };
         listeners.iter().map(open).collect::<Result<_, String>>()
     };

@@ -1,6 +1,7 @@
 //! The connections of an HTTP listener: TLS, time limits, and how many there may be.
 
 use crate::tls_files::ListenerTls;
+use crate::unauthenticated::Unauthenticated;
 use broker::loggers::NETWORK;
 use bytes::Bytes;
 use http_body_util::{BodyExt as _, Full, Limited};
@@ -14,18 +15,15 @@ use std::future::Future;
 use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
-use tokio::sync::Semaphore;
 use tokio::sync::mpsc::Receiver;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsAcceptor;
 
-/// How many connections a listener has at most. More have to wait until others end.
-const CONNECTIONS_MAX: usize = 1_000;
 /// How long a TLS handshake may take.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a connection may be silent before the next request is complete up to its body.
@@ -102,15 +100,17 @@ pub(super) trait Service: Clone + Send + Sync + 'static {
 pub(crate) struct HttpSocket {
     pub(crate) socket: std::net::TcpListener,
     pub(crate) tls: Option<Arc<ListenerTls>>,
+    /// How many connections it has at most. Further ones replace old ones.
+    pub(crate) connections_max: usize,
 }
 
 /// Serves the connections of a listener until the process ends.
 pub(super) async fn serve(listener: HttpSocket, service: impl Service) -> io::Result<()> {
-    let HttpSocket { socket, tls } = listener;
+    let HttpSocket { socket, tls, connections_max } = listener;
     let listener = tokio::net::TcpListener::from_std(socket)?;
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    // HTTP authenticates requests, never connections.
+    let open = Arc::new(Mutex::new(Unauthenticated::default()));
     loop {
-        let place = places.clone().acquire_owned().await.map_err(io::Error::other)?;
         let (socket, peer) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
@@ -119,12 +119,23 @@ pub(super) async fn serve(listener: HttpSocket, service: impl Service) -> io::Re
                 continue;
             }
         };
-        let (tls, service) = (tls.clone(), service.clone());
+        let host = peer.ip().to_canonical();
+        let added =
+            open.lock().unwrap_or_else(PoisonError::into_inner).add(host, connections_max, Instant::now());
+        let Some((number, replaced)) = added else {
+            tracing::warn!(target: NETWORK, %peer, connections_max, "an HTTP connection is refused: too many are open");
+            continue;
+        };
+        let (tls, service, open) = (tls.clone(), service.clone(), open.clone());
         tokio::spawn(async move {
-            if let Err(error) = serve_one(socket, peer.ip().to_canonical(), tls, service).await {
+            let ended = tokio::select! {
+                ended = serve_one(socket, host, tls, service) => ended,
+                () = replaced.notified() => Err("a new connection has replaced it".into()),
+            };
+            if let Err(error) = ended {
                 tracing::debug!(target: NETWORK, %peer, %error, "an HTTP connection has ended");
             }
-            drop(place);
+            open.lock().unwrap_or_else(PoisonError::into_inner).remove(number);
         });
     }
 }
