@@ -8,11 +8,17 @@ use std::io::{self, BufRead as _, Read, Write};
 use std::sync::Arc;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
 
 /// What is read from an encrypted connection at once.
 const READ_BYTES: usize = 64 << 10;
 
+/// How many messages of handshakes a thread handles before it serves its other connections again. Each costs up to a millisecond.
+const HANDSHAKES_PER_TURN: usize = 4;
+
 thread_local! {
+    /// Handshakes wait here in the order of their arrival.
+    static HANDSHAKES: Arc<Semaphore> = Arc::new(Semaphore::new(HANDSHAKES_PER_TURN));
     /// All connections of a thread read here; nothing stays in it.
     static ENCRYPTED: RefCell<Vec<u8>> = RefCell::new(vec![0; READ_BYTES]);
 }
@@ -103,6 +109,7 @@ impl Transport {
                 return Ok(());
             }
             self.socket.readable().await?;
+            handshake_turn().await;
             match inbox.read(self) {
                 Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
                 Ok(_) => {}
@@ -155,6 +162,12 @@ impl Transport {
     }
 }
 
+/// Waits until a handshake may use the thread. The runtime looks at all sockets before a task that yields continues.
+async fn handshake_turn() {
+    let _turn = HANDSHAKES.with(Arc::clone).acquire_owned().await;
+    tokio::task::yield_now().await;
+}
+
 /// Whether the first byte is that of a TLS handshake. A request begins with its size, which is never that large.
 async fn begins_tls(socket: &TcpStream) -> io::Result<bool> {
     const HANDSHAKE: u8 = 22;
@@ -182,4 +195,25 @@ fn decrypt(session: &mut Connection, mut bytes: &[u8], into: &mut BytesMut) -> i
         }
     }
     Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+    #[tokio::test]
+    async fn other_tasks_run_between_handshakes() {
+        static DONE: AtomicUsize = AtomicUsize::new(0);
+        for _ in 0..100 {
+            tokio::spawn(async {
+                handshake_turn().await;
+                DONE.fetch_add(1, Relaxed);
+            });
+        }
+        while let before @ ..100 = DONE.load(Relaxed) {
+            tokio::task::yield_now().await;
+            assert!(DONE.load(Relaxed) - before <= 2 * HANDSHAKES_PER_TURN);
+        }
+    }
 }

@@ -25,6 +25,9 @@ pub(crate) struct KnownPasswords(Mutex<BTreeMap<String, (Arc<Credential>, Passwo
 /// How many there are at most.
 const KNOWN_MAX: usize = 10_000;
 
+/// Keys are derived from one password at a time, so that guesses with ever new names take one core at most.
+static DERIVATIONS: tokio::sync::Semaphore = tokio::sync::Semaphore::const_new(1);
+
 impl KnownPasswords {
     fn has(&self, user: &str, credential: &Arc<Credential>, digest: PasswordDigest) -> bool {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -140,7 +143,12 @@ impl State {
         // An unknown user takes the time of a wrong password.
         let (mechanism, checked) =
             own.clone().unwrap_or_else(|| (ScramMechanism::Sha256, Arc::new(nobody())));
-        let is_right = tokio::task::spawn_blocking(move || checked.is_of(mechanism, &password)).await;
+        let turn = DERIVATIONS.acquire().await;
+        let is_right = tokio::task::spawn_blocking(move || {
+            let _turn = turn;
+            checked.is_of(mechanism, &password)
+        });
+        let is_right = is_right.await;
         let (_, credential) = own.filter(|_| is_right.unwrap_or(false))?;
         self.passwords.add(&user, credential, digest);
         Some(user)
