@@ -23,6 +23,7 @@ use broker::loggers::NODE;
 use broker::{Boot, Booted, Census, Founding, Input, Mail, OpenedDirectory, Owner};
 use cluster::Endpoint;
 use cluster::config::{ConnectionLimits, Layers, ListenerConfig, NodeConfig, Overrides};
+use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 use seglog::disk::{HandleCache, RealDisk};
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -86,6 +87,7 @@ fn failed(error: impl fmt::Display) -> ServerError {
 pub fn run(options: Options) -> Result<(), ServerError> {
     let Options { settings, logging, shutdown_timeout, announce } = options;
     let config = settings::resolve(&settings).map_err(failed)?;
+    protect_secrets(&config)?;
     let descriptors = Descriptors::of_process();
     let listening = listen::open(&config.listeners).map_err(ServerError)?;
     let endpoints = listen::endpoints(&config.listeners, &listening).map_err(ServerError)?;
@@ -148,6 +150,16 @@ pub fn run(options: Options) -> Result<(), ServerError> {
     // Requests to issuers may take seconds.
     runtime.shutdown_background();
     ended
+}
+
+/// A process with private keys or passwords leaves no core dump, and other processes of its user cannot read its memory or its
+/// environment.
+fn protect_secrets(config: &NodeConfig) -> Result<(), ServerError> {
+    if config.has_secrets() {
+        set_dumpable_behavior(DumpableBehavior::NotDumpable).map_err(failed)
+    } else {
+        Ok(())
+    }
 }
 
 /// The advertised addresses, for the log.

@@ -141,6 +141,16 @@ impl NodeConfig {
         })
     }
 
+    /// Whether the node has private keys or passwords in its memory.
+    #[must_use]
+    pub fn has_secrets(&self) -> bool {
+        let has_tls = !self.listeners.tls.is_empty() || self.http.tls.is_some();
+        has_tls
+            || !self.sasl.listeners.is_empty()
+            || self.secrets_key_file.is_some()
+            || self.delegation.key.is_some()
+    }
+
     /// Checks that every key is known and every value fits its key.
     ///
     /// # Errors
