@@ -1,6 +1,6 @@
 //! The client's side of a login.
 
-use super::scram::client::ScramClient;
+use super::scram::client::{SaltedPassword, ScramClient};
 use super::{Mechanism, Refusal, SecurityContext, gssapi, oauth, plain};
 use crate::secret::Secret;
 use alloc::boxed::Box;
@@ -75,6 +75,15 @@ impl Client {
     /// When the client gets no ticket.
     pub fn kerberos(context: Box<dyn SecurityContext>) -> Result<Self, Refusal> {
         gssapi::Client::new(context).map(|client| Self(State::Gssapi(client)))
+    }
+
+    /// What SCRAM derives from the password; `None` for other mechanisms. Read it after a login, and set it before the next one of
+    /// the same account.
+    pub const fn salted_password(&mut self) -> Option<&mut Option<SaltedPassword>> {
+        match &mut self.0 {
+            State::Scram(client) => Some(&mut client.salted),
+            State::Plain(_) | State::OAuthBearer(_) | State::Gssapi(_) => None,
+        }
     }
 
     /// The first message.

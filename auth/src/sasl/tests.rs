@@ -346,3 +346,18 @@ fn a_message_of_oauthbearer_has_one_token() {
         assert_eq!(with_token(message), Step::Failed(Failure::Generic), "{message:?}");
     }
 }
+
+#[test]
+fn a_salted_password_is_used_until_the_salt_changes() {
+    let prove = |password: &str, known, first: &str| {
+        let mechanism = Mechanism::Scram(ScramMechanism::Sha256);
+        let mut client = Client::new(mechanism, account("alice", password), "x".into()).unwrap();
+        *client.salted_password().unwrap() = known;
+        (client.step(first.as_bytes()).unwrap(), client.salted_password().unwrap().take())
+    };
+    let (proof, known) = prove("secret", None, "r=xn,s=AAAA,i=4096");
+    assert_eq!(prove("not used", known.clone(), "r=xn,s=AAAA,i=4096").0, proof);
+    for other in ["r=xn,s=BBBB,i=4096", "r=xn,s=AAAA,i=4097"] {
+        assert_eq!(prove("secret", known.clone(), other).0, prove("secret", None, other).0);
+    }
+}

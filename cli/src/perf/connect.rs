@@ -69,14 +69,15 @@ impl Logins {
     }
 }
 
-/// Connects, logs in and disconnects until the run is over. Each time all of it is done anew.
+/// Connects, logs in and disconnects until the run is over. The broker does all of its part each time.
 fn connect(run: &Run, settings: &ClusterSettings) -> Done<Tally> {
     let mut tally = Tally::new()?;
     let address = settings.bootstrap.first().ok_or_else(|| Failure::usage("no broker is named"))?;
+    let security = settings.security.clone().with_full_handshakes();
     block_on(async {
         while !run.is_over() {
             let begun = now();
-            match settings.security.check(address, &mut |_| {}).await {
+            match security.check(address, &mut |_| {}).await {
                 Ok(()) if run.counts(begun) => {
                     tally.records += 1;
                     tally.note(begun.elapsed());

@@ -5,6 +5,7 @@ use super::tokens::Tokens;
 use crate::core::Address;
 use auth::Secret;
 use auth::jaas::LoginModule;
+use auth::sasl::scram::SaltedPassword;
 use auth::sasl::{Account, Client, Mechanism};
 use bytes::{Bytes, BytesMut};
 use oauth::TokenSource;
@@ -13,7 +14,7 @@ use rustls::{CertificateError, ClientConfig, Error};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use tls::{HostNames, Identity, Store, Versions};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -33,6 +34,8 @@ pub struct Security {
     dialler: Option<Arc<dyn Dial>>,
     tls: Option<Arc<ClientConfig>>,
     login: Option<Login>,
+    /// Of the latest login by SCRAM.
+    salted: Arc<Mutex<Option<SaltedPassword>>>,
 }
 
 #[derive(Clone, Debug)]
@@ -244,13 +247,22 @@ impl Security {
         };
         let tls = has_tls.then(|| settings.tls()).transpose()?;
         let login = has_login.then(|| settings.login()).transpose()?;
-        Ok(Self { dialler: None, tls, login })
+        Ok(Self { dialler: None, tls, login, salted: Arc::default() })
     }
 
     /// Opens connections by `dialler` instead of TCP.
     #[must_use]
     pub fn over(self, dialler: Arc<dyn Dial>) -> Self {
         Self { dialler: Some(dialler), ..self }
+    }
+
+    /// Begins each TLS session anew instead of resuming an earlier one, as separate clients would.
+    #[must_use]
+    pub fn with_full_handshakes(mut self) -> Self {
+        if let Some(tls) = &mut self.tls {
+            Arc::make_mut(tls).resumption = rustls::client::Resumption::disabled();
+        }
+        self
     }
 
     /// Connects, encrypts and logs in.
@@ -295,7 +307,12 @@ impl Security {
         if let Some(login) = &self.login {
             let (mechanism, user) = (login.mechanism(), login.user().unwrap_or("the client"));
             let mut client = login.begin(&address.host).await?;
+            let known = || self.salted.lock().unwrap_or_else(PoisonError::into_inner);
+            if let Some(salted) = client.salted_password() {
+                salted.clone_from(&known());
+            }
             log_in(&mut *stream, mechanism, &mut client).await?;
+            *known() = client.salted_password().and_then(Option::take);
             report(format!("{user} has logged in by {}", mechanism.name()));
         }
         Ok(stream)

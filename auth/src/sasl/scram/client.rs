@@ -3,6 +3,7 @@
 use super::messages::{ServerFirst, encode, escape, server_signature};
 use super::{ITERATIONS_MIN, ScramMechanism, hash, hmac, salt_password, xor};
 use crate::sasl::client::{Account, ClientError};
+use crate::secret::Secret;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -14,8 +15,18 @@ const CLIENT_ITERATIONS_MAX: u32 = 1_000_000;
 /// No authorization id, no channel binding.
 const HEADER: &str = "n,,";
 
+/// What a client has derived from its password. That is nearly all the work of a login, and it holds for further logins of the
+/// account until the server names another salt (RFC 5802, section 5.1).
+#[derive(Clone, Debug)]
+pub struct SaltedPassword {
+    salt: Vec<u8>,
+    iterations: u32,
+    key: Secret,
+}
+
 #[derive(Debug)]
 pub(crate) struct ScramClient {
+    pub(crate) salted: Option<SaltedPassword>,
     mechanism: ScramMechanism,
     account: Account,
     nonce: String,
@@ -25,7 +36,7 @@ pub(crate) struct ScramClient {
 
 impl ScramClient {
     pub(crate) const fn new(mechanism: ScramMechanism, account: Account, nonce: String) -> Self {
-        Self { mechanism, account, nonce, expected: None }
+        Self { salted: None, mechanism, account, nonce, expected: None }
     }
 
     pub(crate) fn first(&self) -> Vec<u8> {
@@ -44,6 +55,15 @@ impl ScramClient {
         if bool::from(signature.ct_eq(&expected)) { Ok(None) } else { Err(ClientError::FalseServer) }
     }
 
+    fn salt(&mut self, salt: &[u8], iterations: u32) -> Secret {
+        self.salted.take_if(|known| known.salt != salt || known.iterations != iterations);
+        let derive = || {
+            let key = salt_password(self.mechanism, &self.account.password, salt, iterations);
+            SaltedPassword { salt: salt.to_vec(), iterations, key }
+        };
+        self.salted.get_or_insert_with(derive).key.clone()
+    }
+
     fn prove(&mut self, message: &[u8]) -> Result<Vec<u8>, ClientError> {
         let first = ServerFirst::parse(message).ok_or(ClientError::Malformed)?;
         if first.nonce.strip_prefix(&*self.nonce).is_none_or(str::is_empty) {
@@ -53,7 +73,7 @@ impl ScramClient {
             return Err(ClientError::Iterations(first.iterations));
         }
         let mechanism = self.mechanism;
-        let salted = salt_password(mechanism, &self.account.password, &first.salt, first.iterations);
+        let salted = self.salt(&first.salt, first.iterations);
         let without_proof = format!("c={},r={}", encode(HEADER.as_bytes()), first.nonce);
         let bare = self.bare();
         let signed = [bare.as_bytes(), b",", message, b",", without_proof.as_bytes()];

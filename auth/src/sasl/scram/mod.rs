@@ -6,6 +6,7 @@ pub(super) mod client;
 mod messages;
 mod server;
 
+pub use client::SaltedPassword;
 pub(super) use messages::escape;
 pub(super) use server::Server;
 
