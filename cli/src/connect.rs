@@ -1,5 +1,6 @@
 //! What all commands that talk to a cluster share: the address, the runtime, and how a failure is told.
 
+use crate::profile::{BROKERS, ClientConfig};
 use base::Span;
 use clap::Args;
 use client::core::parse_addresses;
@@ -9,11 +10,9 @@ use client::{
 };
 use cluster::config::Overrides;
 use mirror::admin::MirrorError;
-use server::settings;
 use std::fmt;
 use std::future::Future;
 use std::io;
-use std::path::PathBuf;
 
 /// Where `ottla dev` listens.
 const DEFAULT_ADDRESS: &str = "127.0.0.1:9092";
@@ -21,13 +20,12 @@ const DEFAULT_ADDRESS: &str = "127.0.0.1:9092";
 /// How to reach the cluster.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Connect {
-    /// Brokers to begin with, as HOST:PORT, separated by commas. Default: those of --command-config, else
+    /// Brokers to begin with, as HOST:PORT, separated by commas. Default: those of --command-config or the profile, else
     /// 127.0.0.1:9092.
     #[arg(short, long, env = "OTTLA_BOOTSTRAP_SERVER", value_name = "HOST:PORT")]
     bootstrap_server: Option<String>,
-    /// A file with the settings of a Kafka client: security.protocol, ssl.…, sasl.…
-    #[arg(long, env = "OTTLA_COMMAND_CONFIG", value_name = "FILE")]
-    command_config: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) config: ClientConfig,
     /// How many seconds an answer may take.
     #[arg(long, default_value_t = 15, value_name = "S")]
     timeout: u64,
@@ -50,11 +48,8 @@ const UNHEALTHY: u8 = 4;
 impl Connect {
     /// The settings of a client that gives up soon: somebody is looking at the terminal.
     pub(crate) fn settings(&self) -> Done<ClusterSettings> {
-        let file = match &self.command_config {
-            Some(file) => settings::read_file(file).map_err(|error| Failure::usage(error.0))?,
-            None => Overrides::new(),
-        };
-        let bootstrap = self.bootstrap_server.as_ref().or_else(|| file.get("bootstrap.servers"));
+        let file = self.client_settings()?;
+        let bootstrap = self.bootstrap_server.as_ref().or_else(|| file.get(BROKERS));
         let bootstrap = parse_addresses(bootstrap.map_or(DEFAULT_ADDRESS, String::as_str))
             .map_err(|error| Failure::usage(format!("--bootstrap-server: {error}")))?;
         let security = Security::from_settings(&file).map_err(|error| Failure::usage(error.to_string()))?;
@@ -73,9 +68,9 @@ impl Connect {
         std::time::Duration::from_secs(self.timeout)
     }
 
-    /// The file with the settings of a client.
-    pub(crate) const fn command_config(&self) -> Option<&PathBuf> {
-        self.command_config.as_ref()
+    /// The settings of the client, for this cluster.
+    pub(crate) fn client_settings(&self) -> Done<Overrides> {
+        self.config.read(BROKERS, self.bootstrap_server.as_deref())
     }
 
     /// A consumer and a producer that give up as soon as the other commands.

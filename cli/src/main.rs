@@ -20,6 +20,7 @@ mod output;
 mod perf;
 mod place;
 mod produce;
+mod profile;
 mod quota;
 mod redrive;
 mod role;
@@ -104,6 +105,9 @@ enum Command {
     /// Make certificates and settings for secure connections, and check a connection.
     #[command(subcommand)]
     Secure(secure::Secure),
+    /// Keep the address and the login of a cluster under a name.
+    #[command(subcommand)]
+    Profile(profile::Profile),
     /// Measure a cluster under load.
     #[command(subcommand)]
     Perf(perf::Perf),
@@ -148,6 +152,7 @@ impl Cli {
             Command::Quota(quota) => quota.run(),
             Command::Mirror(mirror) => mirror.run(),
             Command::Secure(secure) => secure.run(),
+            Command::Profile(profile) => profile.run(),
             Command::Perf(perf) => perf.run(),
             Command::Cluster(cluster) => cluster.run(),
         }

@@ -87,10 +87,10 @@ impl Init {
              Next:\n  \
              1. Copy node.pem, ca.pem and secrets.key to every node, and the lines of server.properties into its config file.\n  \
              2. Start the nodes.\n  \
-             3. export OTTLA_COMMAND_CONFIG={admin}\n     \
-             ottla secure check -b {host}:9092\n     \
-             ottla user set alice -b {host}:9092\n     \
-             ottla acl add --user alice --operation read,write --topic orders -b {host}:9092",
+             3. ottla profile set admin --from {admin} -b {host}:9092 --use\n     \
+             ottla secure check\n     \
+             ottla user set alice\n     \
+             ottla acl add --user alice --operation read,write --topic orders",
             admin = files.client.display(),
         ))
     }

@@ -237,3 +237,39 @@ fn the_way_to_a_secure_cluster_begins_with_certificates() {
     let (code, words) = node.fail(&["secure", "upgrade", files]);
     assert!(code == 1 && words.contains("no listener for nodes alone"), "{words}");
 }
+
+#[test]
+fn a_profile_logs_in_to_its_own_cluster_only() {
+    let node = Node::start_with(&[
+        "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT",
+        "sasl.enabled.mechanisms=PLAIN",
+        "listener.name.plaintext.plain.sasl.jaas.config=Plain required user_alice=sesame;",
+    ]);
+    let (other, home) = (Node::start(), tempfile::tempdir().unwrap());
+    let run = |line: &str, exit: i32| {
+        let output =
+            Command::new(OTTLA).args(line.split(' ')).env("XDG_CONFIG_HOME", home.path()).output().unwrap();
+        let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert_eq!(output.status.code(), Some(exit), "{line}: {printed}");
+        printed
+    };
+    let login = "security.protocol=SASL_PLAINTEXT sasl.mechanism=PLAIN sasl.username=alice";
+    run(&format!("profile set prod -b {} {login}", node.address), 2);
+    run("profile set ../prod -b a:1", 2);
+    run("topic list --profile prod", 3);
+    run(&format!("profile set prod -b {} {login} sasl.password=sesame", node.address), 0);
+    run("topic create orders --profile prod", 0);
+    run("profile use prod", 0);
+    assert!(run("topic list", 0).contains("orders"));
+    assert!(run(&format!("topic list -b {}", node.address), 0).contains("orders"));
+    // This node would refuse a login.
+    assert!(!run(&format!("topic list -b {}", other.address), 0).contains("orders"));
+    let described = run("profile describe prod", 0);
+    assert!(described.contains("alice") && !described.contains("sesame"), "{described}");
+    let file = home.path().join("ottla/profiles/prod.properties");
+    assert_eq!(std::os::unix::fs::MetadataExt::mode(&file.metadata().unwrap()) & 0o777, 0o600);
+    assert!(run("profile list --output json", 0).contains("\"current\":true"));
+    run("profile delete prod", 0);
+    assert_eq!(run("profile list --output json", 0), "[]\n");
+    run(&format!("topic list -b {}", other.address), 0);
+}

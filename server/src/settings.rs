@@ -26,8 +26,14 @@ impl From<ConfigError> for SettingsError {
 /// The prefix of environment variables that are settings: `OTTLA_NUM_PARTITIONS` is `num.partitions`.
 const PREFIX: &str = "OTTLA_";
 /// Variables with that prefix that are not settings of a node. Builds set `OTTLA_COMMIT`, and Cargo passes it on to tests.
-const NOT_SETTINGS: &[&str] =
-    &["OTTLA_BOOTSTRAP_SERVER", "OTTLA_COMMAND_CONFIG", "OTTLA_COMMIT", "OTTLA_LOG", "OTTLA_SCHEMA_REGISTRY"];
+const NOT_SETTINGS: &[&str] = &[
+    "OTTLA_BOOTSTRAP_SERVER",
+    "OTTLA_COMMAND_CONFIG",
+    "OTTLA_COMMIT",
+    "OTTLA_LOG",
+    "OTTLA_PROFILE",
+    "OTTLA_SCHEMA_REGISTRY",
+];
 
 /// Reads a properties file.
 ///

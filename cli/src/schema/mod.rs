@@ -9,6 +9,7 @@ pub(crate) use registry::At;
 
 use crate::connect::{Connect, Done, Failure};
 use crate::output::{Output, say, table};
+use crate::profile::ClientConfig;
 use clap::{Args, Subcommand, ValueEnum};
 use registry::{Registry, escaped};
 use serde_json::{Value, json};
@@ -59,14 +60,6 @@ pub(crate) struct List {
     at: At,
     #[command(flatten)]
     config: ClientConfig,
-}
-
-/// Where credentials can be.
-#[derive(Clone, Debug, Args)]
-pub(crate) struct ClientConfig {
-    /// A file with the settings of a client: schema.registry.url, basic.auth.user.info.
-    #[arg(long, env = "OTTLA_COMMAND_CONFIG", value_name = "FILE")]
-    command_config: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
@@ -204,14 +197,18 @@ impl Schema {
 
 impl ClientConfig {
     fn open(&self, at: &At) -> Done<Registry> {
-        at.open(self.command_config.as_ref())
+        at.open(&self.read(registry::URL_KEY, at.registry.as_deref())?)
     }
 }
 
 impl At {
     /// The registry for commands that also connect to the cluster.
     pub(crate) fn open_with(&self, connect: &Connect) -> Done<Schemas> {
-        self.open(connect.command_config()).map(Schemas::new)
+        let registry = match self.registry {
+            Some(_) => connect.config.open(self),
+            None => self.open(&connect.client_settings()?),
+        };
+        registry.map(Schemas::new)
     }
 }
 

@@ -2,12 +2,13 @@
 
 use crate::connect::{Done, Failure};
 use clap::Args;
+use cluster::config::Overrides;
 use serde_json::Value;
-use server::settings;
-use std::path::PathBuf;
 use ureq::Agent;
 use ureq::http::Request;
 
+/// The key of the registry in the settings of a client.
+pub(super) const URL_KEY: &str = "schema.registry.url";
 /// Where `ottla dev` serves the registry.
 const DEFAULT_URL: &str = "http://127.0.0.1:8081";
 /// The largest response: as much as the registry lists at once.
@@ -19,15 +20,13 @@ pub(crate) struct At {
     /// The schema registry, as http://HOST:PORT or https://USER:PASSWORD@HOST:PORT. Default: schema.registry.url in
     /// the client's settings, else http://127.0.0.1:8081.
     #[arg(long, env = "OTTLA_SCHEMA_REGISTRY", value_name = "URL")]
-    registry: Option<String>,
+    pub(super) registry: Option<String>,
 }
 
 impl At {
-    /// The client. `config` is the file with the settings of a Kafka client.
-    pub(crate) fn open(&self, config: Option<&PathBuf>) -> Done<Registry> {
-        let file = config.map(|file| settings::read_file(file)).transpose();
-        let file = file.map_err(|error| Failure::usage(error.0))?.unwrap_or_default();
-        let url = self.registry.as_ref().or_else(|| file.get("schema.registry.url"));
+    /// The client. `file` has the settings of a Kafka client.
+    pub(crate) fn open(&self, file: &Overrides) -> Done<Registry> {
+        let url = self.registry.as_ref().or_else(|| file.get(URL_KEY));
         let url =
             url.map_or(DEFAULT_URL, |url| url.split(',').next().unwrap_or_default()).trim_end_matches('/');
         let (scheme, rest) = url
@@ -113,7 +112,7 @@ mod tests {
 
     #[test]
     fn the_url_may_have_a_login() {
-        let at = |url: &str| At { registry: Some(url.to_owned()) }.open(None);
+        let at = |url: &str| At { registry: Some(url.to_owned()) }.open(&Overrides::new());
         let registry = at("http://alice:secret@h:1/").unwrap();
         assert_eq!(
             (&*registry.url, registry.authorization.as_deref()),

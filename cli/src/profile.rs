@@ -1,0 +1,242 @@
+//! `ottla profile …`: the settings for a cluster under a name. Each profile is a file of a Kafka client in the user's directory for
+//! configuration, so Kafka's tools can read it as well.
+
+use crate::connect::{Done, Failure};
+use crate::output::{Json, Output, say, show, table};
+use crate::topic::key_value;
+use clap::{Args, Subcommand};
+use client::Security;
+use client::core::parse_addresses;
+use cluster::config::{Overrides, items};
+use server::settings;
+use std::fs::{self, DirBuilder, OpenOptions};
+use std::io::{ErrorKind, Write as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+
+/// The key of the brokers in the settings of a client.
+pub(crate) const BROKERS: &str = "bootstrap.servers";
+const SUFFIX: &str = ".properties";
+/// The file with the name of the current profile.
+const CURRENT: &str = "current";
+
+/// `ottla profile …`
+#[derive(Debug, Subcommand)]
+pub(crate) enum Profile {
+    /// Create a profile, or change its settings.
+    Set(Set),
+    /// Make a profile the current one: commands use it unless they name another cluster.
+    Use {
+        /// The profile.
+        #[arg(required_unless_present = "none")]
+        name: Option<String>,
+        /// Use no profile.
+        #[arg(long, conflicts_with = "name")]
+        none: bool,
+    },
+    /// List the profiles.
+    List {
+        #[arg(long, value_enum, default_value_t)]
+        output: Output,
+    },
+    /// Show the file and the settings of a profile, without its secrets.
+    Describe {
+        /// The profile.
+        name: String,
+    },
+    /// Delete a profile.
+    Delete {
+        /// The profile.
+        name: String,
+    },
+}
+
+/// `ottla profile set`
+#[derive(Debug, Args)]
+pub(crate) struct Set {
+    /// The profile.
+    name: String,
+    /// Settings of a Kafka client, such as security.protocol=SSL or schema.registry.url=URL.
+    #[arg(value_name = "KEY=VALUE", value_parser = key_value)]
+    settings: Vec<(String, String)>,
+    /// Brokers to begin with, separated by commas.
+    #[arg(short, long, value_name = "HOST:PORT")]
+    bootstrap_server: Option<String>,
+    /// Copy the settings of this file, such as admin.properties of `ottla secure init`.
+    #[arg(long, value_name = "FILE")]
+    from: Option<PathBuf>,
+    /// A key to remove. May be repeated.
+    #[arg(short, long, value_name = "KEY")]
+    delete: Vec<String>,
+    /// Also make it the current profile.
+    #[arg(long = "use")]
+    is_used: bool,
+}
+
+/// Where a command has the settings of its client from.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct ClientConfig {
+    /// A file with the settings of a Kafka client: security.protocol, ssl.…, sasl.…, schema.registry.url.
+    #[arg(long, env = "OTTLA_COMMAND_CONFIG", value_name = "FILE")]
+    command_config: Option<PathBuf>,
+    /// The profile with these settings. Default: the current one (`ottla profile use`).
+    #[arg(long, env = "OTTLA_PROFILE", value_name = "NAME", conflicts_with = "command_config")]
+    profile: Option<String>,
+}
+
+impl ClientConfig {
+    /// The settings. `addresses` are those that the command names in the place of `key`. The current profile counts only if it has
+    /// them, so that its password is not sent to another cluster by mistake.
+    pub(crate) fn read(&self, key: &str, addresses: Option<&str>) -> Done<Overrides> {
+        if let Some(file) = &self.command_config {
+            return read_file(file);
+        }
+        if let Some(name) = &self.profile {
+            return read(name);
+        }
+        let set = current()?.map(|name| read(&name)).transpose()?.unwrap_or_default();
+        let is_own = |address| set.get(key).is_some_and(|own| items(own).any(|own| own == address));
+        Ok(if items(addresses.unwrap_or_default()).all(is_own) { set } else { Overrides::new() })
+    }
+}
+
+impl Profile {
+    pub(crate) fn run(self) -> Done {
+        match self {
+            Self::Set(set) => set.run(),
+            Self::Use { name, .. } => choose(name.as_deref()),
+            Self::List { output } => list(output),
+            Self::Describe { name } => describe(&name),
+            Self::Delete { name } => delete(&name),
+        }
+    }
+}
+
+impl Set {
+    fn run(self) -> Done {
+        let file = file_of(&self.name)?;
+        let mut set = if file.exists() { read_file(&file)? } else { Overrides::new() };
+        set.extend(self.from.as_deref().map(read_file).transpose()?.unwrap_or_default());
+        set.extend(self.settings);
+        set.extend(self.bootstrap_server.map(|brokers| (BROKERS.to_owned(), brokers)));
+        set.retain(|key, _| !self.delete.contains(key));
+        // A profile is used from any directory.
+        for (_, path) in set.iter_mut().filter(|(key, path)| {
+            (key.ends_with(".location") || key.ends_with(".keytab")) && !path.is_empty()
+        }) {
+            *path = std::path::absolute(&path)?.display().to_string();
+        }
+        let brokers =
+            set.get(BROKERS).ok_or_else(|| Failure::usage("a profile needs brokers: add -b HOST:PORT"))?;
+        parse_addresses(brokers).map_err(|error| Failure::usage(format!("{BROKERS}: {error}")))?;
+        Security::from_settings(&set).map_err(|error| Failure::usage(error.0))?;
+        replace(&file, &settings::to_properties(&set))?;
+        say(&format!("profile {} is in {}", self.name, file.display()))?;
+        if self.is_used { choose(Some(&self.name)) } else { Ok(()) }
+    }
+}
+
+fn choose(name: Option<&str>) -> Done {
+    name.map(read).transpose()?;
+    replace(&directory()?.join(CURRENT), name.unwrap_or_default())?;
+    say(&name.map_or("commands use no profile".to_owned(), |name| format!("commands use the profile {name}")))
+}
+
+fn list(output: Output) -> Done {
+    let (directory, current) = (directory()?, current()?);
+    let mut all = Vec::new();
+    for entry in directory.exists().then(|| fs::read_dir(&directory)).transpose()?.into_iter().flatten() {
+        if let Some(name) = entry?.file_name().to_string_lossy().strip_suffix(SUFFIX) {
+            let brokers = read(name)?.remove(BROKERS).unwrap_or_default();
+            all.push((name.to_owned(), brokers, current.as_deref() == Some(name)));
+        }
+    }
+    all.sort();
+    let row =
+        |(name, brokers, is_current)| vec![name, brokers, String::from(if is_current { "yes" } else { "" })];
+    let object = |(name, brokers, is_current): (String, String, bool)| {
+        Json::Object(vec![("name", name.into()), ("brokers", brokers.into()), ("current", is_current.into())])
+    };
+    let all = || all.iter().cloned();
+    show(output, || table(&["profile", "brokers", "current"], all().map(row)), || all().map(object).collect())
+}
+
+fn describe(name: &str) -> Done {
+    let mut set = read(name)?;
+    for (key, value) in &mut set {
+        let is_secret =
+            ["password", "secret", "passphrase", "jaas.config", ".key", ".pem", "user.info", ".token"]
+                .iter()
+                .any(|end| key.ends_with(end));
+        if is_secret || (key.ends_with(".url") && value.contains('@')) {
+            "(hidden)".clone_into(value);
+        }
+    }
+    say(format!("# {}\n{}", file_of(name)?.display(), settings::to_properties(&set)).trim_end())
+}
+
+fn delete(name: &str) -> Done {
+    let file = existing(name)?;
+    if current()?.as_deref() == Some(name) {
+        choose(None)?;
+    }
+    fs::remove_file(file)?;
+    say(&format!("deleted profile {name}"))
+}
+
+fn current() -> Done<Option<String>> {
+    let Ok(file) = directory().map(|directory| directory.join(CURRENT)) else { return Ok(None) };
+    match fs::read_to_string(&file) {
+        Ok(name) => Ok(Some(name.trim().to_owned()).filter(|name| !name.is_empty())),
+        // Services and containers often have a home that they cannot enter.
+        Err(error) if error.kind() == ErrorKind::NotFound || !file.exists() => Ok(None),
+        Err(error) => Err(Failure::failed(format!("{}: {error}", file.display()))),
+    }
+}
+
+fn read(name: &str) -> Done<Overrides> {
+    read_file(&existing(name)?)
+}
+
+fn read_file(file: &Path) -> Done<Overrides> {
+    settings::read_file(file).map_err(|error| Failure::usage(error.0))
+}
+
+fn existing(name: &str) -> Done<PathBuf> {
+    let missing = || {
+        Failure::not_found(format!(
+            "there is no profile {name}; see `ottla profile list` and `ottla profile use`"
+        ))
+    };
+    Some(file_of(name)?).filter(|file| file.exists()).ok_or_else(missing)
+}
+
+fn file_of(name: &str) -> Done<PathBuf> {
+    if name.is_empty() || !name.chars().all(|sign| sign.is_alphanumeric() || "-_.".contains(sign)) {
+        return Err(Failure::usage(format!(
+            "the name of a profile has letters, digits, hyphens, underscores and dots, not {name:?}"
+        )));
+    }
+    Ok(directory()?.join(format!("{name}{SUFFIX}")))
+}
+
+fn directory() -> Done<PathBuf> {
+    let chosen = std::env::var_os("XDG_CONFIG_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
+    let base = chosen.or_else(|| Some(std::env::home_dir()?.join(".config")));
+    Ok(base
+        .ok_or_else(|| Failure::usage("profiles need a directory: set HOME or XDG_CONFIG_HOME"))?
+        .join("ottla/profiles"))
+}
+
+/// Replaces a file as a whole by one that only its owner can read.
+fn replace(file: &Path, content: &str) -> Done {
+    let (directory, new) = (directory()?, file.with_extension(format!("{}.new", std::process::id())));
+    let write = || {
+        DirBuilder::new().recursive(true).mode(0o700).create(&directory)?;
+        let mut opened = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(&new)?;
+        opened.write_all(content.as_bytes())?;
+        opened.sync_all()?;
+        fs::rename(&new, file)
+    };
+    write().map_err(|error| Failure::failed(format!("{} cannot be written: {error}", file.display())))
+}
