@@ -1,11 +1,12 @@
 //! `ottla secure …`: certificates, a first administrator and client files, so that secure connections need no reading.
 
+mod check;
 mod steps;
 mod upgrade;
 
 use crate::clock::now;
-use crate::connect::{Connect, Done, Failure, block_on};
-use crate::output::{note, say};
+use crate::connect::{Done, Failure, block_on};
+use crate::output::say;
 use clap::{Args, Subcommand};
 use cluster::config::Overrides;
 use server::settings;
@@ -23,7 +24,7 @@ pub(crate) enum Secure {
     /// Make a key for secrets in the metadata, or add one to the file.
     Key(Key),
     /// Connect step by step, and say which step fails.
-    Check(Check),
+    Check(check::Check),
     /// Show the next step from a plaintext cluster to a secure one.
     Upgrade(upgrade::Upgrade),
 }
@@ -43,13 +44,6 @@ pub(crate) struct Init {
 pub(crate) struct Key {
     /// The file for `ottla.secrets.key.file`.
     file: PathBuf,
-}
-
-/// `ottla secure check`
-#[derive(Debug, Args)]
-pub(crate) struct Check {
-    #[command(flatten)]
-    connect: Connect,
 }
 
 /// The user of the administrator, who may do everything.
@@ -238,17 +232,4 @@ fn write(file: &Path, content: &str) -> Done {
         let advice = "choose another directory, or remove it: clients may rely on its certificates";
         Failure::failed(format!("{}: {error}; {advice}", file.display()))
     })
-}
-
-impl Check {
-    async fn run(self) -> Done {
-        let settings = self.connect.settings()?;
-        for address in &settings.bootstrap {
-            let mut report = |step| note(&format!("{address}: {step}"));
-            let checked = settings.security.check(address, &mut report).await;
-            checked.map_err(|error| Failure::unhealthy(format!("{address}: {error}")))?;
-        }
-        let cluster = self.connect.admin()?.describe_cluster().await?;
-        say(&format!("metadata: {} brokers", cluster.brokers.len()))
-    }
 }

@@ -13,6 +13,7 @@ mod quorum;
 mod quotas;
 mod reassignments;
 mod retry;
+mod rights;
 mod topics;
 mod transactions;
 mod users;
