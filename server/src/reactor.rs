@@ -284,6 +284,7 @@ async fn serve<C: Core>(
     let login_until = tokio::time::Instant::now() + LOGIN_MAX;
     let mut has_to_log_in = true;
     // The first request may have come with the end of the handshake.
+    inbox.limit(shell.core.borrow().login_bytes_max(conn).unwrap_or(shell.limits.frame_bytes_max));
     if !inbox.is_empty() && !hand_on(shell, conn, stream, &mut inbox) {
         return Ok(());
     }
