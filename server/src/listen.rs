@@ -85,6 +85,9 @@ fn is_reported(config: &ListenerConfig, listener: &Listener) -> bool {
     named || config.advertised.is_empty() || config.is_controller_listener(&listener.name)
 }
 
+/// Connections that the kernel holds until they are accepted. A client beyond them waits a second, and Rust's default is 128.
+const BACKLOG: i32 = 4_096;
+
 /// Binds `host:port`; `flag` is what the operator changes if that fails.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the system has many errors, these have advice")]
 pub(crate) fn bind(host: &str, port: u16, flag: &str) -> Result<(TcpListener, SocketAddr), String> {
@@ -105,6 +108,7 @@ pub(crate) fn bind(host: &str, port: u16, flag: &str) -> Result<(TcpListener, So
         _ => format!("Cannot listen on {host}:{port} ({flag}): {error}"),
     })?;
     let address = listener.local_addr().map_err(|error| error.to_string())?;
+    rustix::net::listen(&listener, BACKLOG).map_err(|error| error.to_string())?;
     listener.set_nonblocking(true).map_err(|error| error.to_string())?;
     Ok((listener, address))
 }
