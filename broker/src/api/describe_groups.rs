@@ -68,7 +68,10 @@ impl OnCoordinator for DescribeGroups {
             }
             other => {
                 let code = error_of(other).code();
-                places.into_iter().for_each(|at| response.groups[at].error_code = code);
+                for at in places {
+                    response.groups[at].error_code = code;
+                    response.groups[at].authorized_operations = NOT_ASKED;
+                }
             }
         }
     }

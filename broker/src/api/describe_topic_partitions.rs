@@ -100,6 +100,9 @@ impl Page {
         let operations = access.operations(ResourceType::Topic, name);
         let topic = match access.find_topic(name, Uuid::ZERO) {
             Ok(topic) => topic,
+            Err(code @ ErrorCode::TopicAuthorizationFailed) => {
+                return self.topics.push(missing(name, code, NOT_ASKED));
+            }
             Err(code) => return self.topics.push(missing(name, code, operations)),
         };
         let end = topic.partitions.len().min(first + self.left);
