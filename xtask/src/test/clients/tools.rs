@@ -184,7 +184,8 @@ const CALLS: &[Call] = &[
     call(
         "kafka-producer-perf-test",
         "org.apache.kafka.tools.ProducerPerformance",
-        &["--topic", "tools", "--num-records", "20000", "--record-size", "100", "--throughput", "-1"],
+        // It has to run for longer than the interval of its metrics.
+        &["--topic", "tools", "--num-records", "20000", "--record-size", "100", "--throughput", "5000"],
         &["20000 records sent"],
     ),
     call(
