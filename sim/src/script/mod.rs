@@ -23,6 +23,7 @@ mod records;
 mod schemas;
 mod socket;
 mod value;
+mod verdict;
 
 use cluster::config::Overrides;
 use file::{Script, Side};

@@ -8,6 +8,7 @@ use super::names::Names;
 use super::print;
 use super::schemas::Schemas;
 use super::value::Value;
+use super::verdict::verdict;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -75,6 +76,8 @@ struct ShownPart {
     without: Vec<String>,
     /// Elements of these names are left out.
     except: Vec<String>,
+    /// Only the verdict about this request.
+    verdict_of: Option<String>,
 }
 
 impl ShownPart {
@@ -103,6 +106,8 @@ pub(super) struct Player<'a, T: Target> {
     received: Vec<(usize, Vec<String>)>,
     /// Requests so far; also the next correlation id.
     request_count: usize,
+    /// The requests that the command `probe` sends.
+    probes: Vec<String>,
 }
 
 /// APIs after which a broker may need a moment to follow its controller.
@@ -115,6 +120,8 @@ const CHANGES: &[&str] = &[
     "UpdateFeatures",
     "AlterUserScramCredentials",
     "AlterClientQuotas",
+    "CreateAcls",
+    "DeleteAcls",
     "CreateDelegationToken",
     "RenewDelegationToken",
     "ExpireDelegationToken",
@@ -127,7 +134,16 @@ const PREPARE_LAST_PAUSE: Duration = Duration::from_secs(2);
 
 /// Waits until the coordinators are there, which on a fresh broker takes a moment.
 pub(super) fn prepare<T: Target>(schemas: &Schemas, target: &mut T) -> Result<(), String> {
-    let text = r#"a: FindCoordinator v6 {coordinator_keys: ["a", "b", "c", "d", "e", "f", "g", "h"]}
+    // A listener without logins refuses the first two requests, and serves the others all the same.
+    let text = r#"a: SaslHandshake v1 {mechanism: "PLAIN"}
+----
+a: {}
+
+a: SaslAuthenticate v2 {auth_bytes: 0x00616c69636500736563726574}
+----
+a: {}
+
+a: FindCoordinator v6 {coordinator_keys: ["a", "b", "c", "d", "e", "f", "g", "h"]}
 
 a: FindCoordinator v6 {coordinator_keys: ["a"], key_type: 1}
 
@@ -166,6 +182,7 @@ pub(super) fn play<T: Target>(
         waiting: BTreeMap::new(),
         received: Vec::new(),
         request_count: 0,
+        probes: Vec::new(),
     };
     let mut outcomes = Vec::new();
     for block in &script.blocks {
@@ -211,6 +228,13 @@ impl<T: Target> Player<'_, T> {
         }
         let (connection, rest) = command.split_once(": ").ok_or("expected `connection: command`")?;
         match rest.split_once(' ') {
+            _ if connection == "probe" => {
+                self.probes.push(rest.to_owned());
+                Ok(())
+            }
+            None if rest == "probe" => {
+                self.probes.clone().iter().try_for_each(|probe| self.probe(connection, probe))
+            }
             None if rest == "close" => {
                 self.target.close(connection);
                 self.waiting.remove(connection);
@@ -227,8 +251,30 @@ impl<T: Target> Player<'_, T> {
         }
     }
 
+    /// Sends a request and waits for its response, of which only the verdict is shown.
+    fn probe(&mut self, connection: &str, request: &str) -> Result<(), String> {
+        let (name, rest) = request.split_once(' ').ok_or("expected `API vN {fields}`")?;
+        let (version, rest) = version(rest, "v")?;
+        let (value, rest) = literal::read(rest)?;
+        let shown = ShownPart { verdict_of: Some(request.to_owned()), ..ShownPart::parse(rest)? };
+        let frame =
+            self.frame(name, (version, version), &value).map_err(|error| format!("{name}: {error}"))?;
+        self.ask(connection, name, version, shown, &frame)?;
+        self.receive(connection, Wait::Long).map(drop)
+    }
+
+    fn frame(
+        &self,
+        name: &str,
+        (version, body_version): (i16, i16),
+        value: &Value,
+    ) -> Result<Vec<u8>, String> {
+        let correlation = i32::try_from(self.request_count).map_err(|e| e.to_string())?;
+        let head = Head { version, correlation, client: "script" };
+        encode::request(self.schemas.find(name)?, &head, body_version, &self.names.resolve(value)?)
+    }
+
     fn request(&mut self, connection: &str, name: &str, rest: &str, last: bool) -> Result<(), String> {
-        let api = self.schemas.find(name)?;
         let (version, rest) = version(rest, "v")?;
         let (body_version, rest) = match rest.strip_prefix("as ") {
             Some(rest) => self::version(rest, "v")?,
@@ -236,10 +282,7 @@ impl<T: Target> Player<'_, T> {
         };
         let (value, rest) = literal::read(rest)?;
         let shown = ShownPart::parse(rest)?;
-        let value = self.names.resolve(&value)?;
-        let correlation = i32::try_from(self.request_count).map_err(|e| e.to_string())?;
-        let head = Head { version, correlation, client: "script" };
-        let frame = encode::request(api, &head, body_version, &value)?;
+        let frame = self.frame(name, (version, body_version), &value)?;
         if name == "Produce" && value.field("acks") == Some(&Value::Int(0)) {
             self.request_count += 1;
             return self.target.send(connection, &frame);
@@ -309,7 +352,16 @@ impl<T: Target> Player<'_, T> {
         }
         let value = if waiting.shown.own { self.names.own(value) } else { value };
         let value = value.without(&waiting.shown.without).except(&waiting.shown.except);
-        Ok(print::lines(&format!("{connection}: "), &self.names.canonical(&waiting.api, value)))
+        let value = self.names.canonical(&waiting.api, value);
+        Ok(match &waiting.shown.verdict_of {
+            Some(request) => vec![format!(
+                "{connection}: {} v{}: {}",
+                waiting.api,
+                waiting.version,
+                verdict(request, &value)
+            )],
+            None => print::lines(&format!("{connection}: "), &value),
+        })
     }
 
     /// Waits for what is expected, then a moment for what is not.
