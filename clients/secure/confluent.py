@@ -1,10 +1,17 @@
-"""confluent-kafka over TLS: BROKER CA USER PASSWORD. Logs in by each mechanism, and is refused what it may not do."""
+"""confluent-kafka over TLS: BROKER CA USER PASSWORD ISSUER. Logs in by each mechanism, and is refused what it may not do."""
 
 import sys
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
 
-broker, ca, user, password = sys.argv[1:]
+broker, ca, user, password, issuer = sys.argv[1:6]
+WITH_PASSWORD = {"sasl.username": user, "sasl.password": password}
+WITH_TOKEN = {
+    "sasl.oauthbearer.method": "oidc",
+    "sasl.oauthbearer.token.endpoint.url": f"{issuer}/token",
+    "sasl.oauthbearer.client.id": "robot-1",
+    "sasl.oauthbearer.client.secret": "secret",
+}
 
 
 def settings(mechanism, **more):
@@ -13,8 +20,7 @@ def settings(mechanism, **more):
         "security.protocol": "SASL_SSL",
         "ssl.ca.location": ca,
         "sasl.mechanism": mechanism,
-        "sasl.username": user,
-        "sasl.password": password,
+        **(WITH_TOKEN if mechanism == "OAUTHBEARER" else WITH_PASSWORD),
         **more,
     }
 
@@ -26,7 +32,7 @@ def deliver(producer, topic, value):
     return errors[0]
 
 
-for mechanism in ("SCRAM-SHA-256", "SCRAM-SHA-512"):
+for mechanism in ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"):
     producer = Producer(settings(mechanism))
     assert deliver(producer, "orders", mechanism) is None
     consumer = Consumer(settings(mechanism, **{"group.id": "readers-confluent", "auto.offset.reset": "earliest"}))

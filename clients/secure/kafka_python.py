@@ -1,13 +1,24 @@
-"""kafka-python over TLS: BROKER CA USER PASSWORD. Logs in by each mechanism, and is refused what it may not do."""
+"""kafka-python over TLS: BROKER CA USER PASSWORD ISSUER. Logs in by each mechanism, and is refused what it may not do."""
 
+import base64
+import json
 import sys
+import urllib.request
 
 from kafka import KafkaConsumer, KafkaProducer
 from kafka.errors import TopicAuthorizationFailedError
+from kafka.net.sasl.oauth import AbstractTokenProvider
 
-broker, ca, user, password = sys.argv[1:]
+broker, ca, user, password, issuer = sys.argv[1:6]
 
-for mechanism in ("SCRAM-SHA-256", "SCRAM-SHA-512"):
+
+class Tokens(AbstractTokenProvider):
+    def token(self):
+        login = {"Authorization": "Basic " + base64.b64encode(b"robot-3:secret").decode()}
+        return json.load(urllib.request.urlopen(urllib.request.Request(f"{issuer}/token", b"", login)))["access_token"]
+
+
+for mechanism in ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"):
     settings = {
         "bootstrap_servers": broker,
         "security_protocol": "SASL_SSL",
@@ -15,6 +26,7 @@ for mechanism in ("SCRAM-SHA-256", "SCRAM-SHA-512"):
         "sasl_mechanism": mechanism,
         "sasl_plain_username": user,
         "sasl_plain_password": password,
+        "sasl_oauth_token_provider": Tokens(),
     }
     producer = KafkaProducer(**settings)
     producer.send("orders", mechanism.encode()).get(timeout=20)

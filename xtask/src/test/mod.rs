@@ -57,6 +57,9 @@ const CLIENT_NEEDS: &[(&str, &str)] = &[
     ("krb5kdc", "krb5-kdc"),
     ("kadmin.local", "krb5-admin-server"),
     ("kinit", "krb5-user"),
+    // It has only a library, in a folder that depends on the processor.
+    ("/usr/share/doc/libsasl2-modules-gssapi-mit/copyright", "libsasl2-modules-gssapi-mit"),
+    ("openssl", "openssl"),
     ("kcat", "kcat"),
     ("java", "default-jdk-headless"),
     ("mvn", "maven"),

@@ -7,7 +7,6 @@ mod matrix;
 mod reset;
 mod schemas;
 mod secure;
-mod tokens;
 mod tools;
 
 use super::node::Node;
@@ -29,7 +28,7 @@ pub(super) fn run(_: Extent) -> Result<(), String> {
     let (columns, tools) = std::thread::scope(|scope| {
         let programs: Vec<_> = PROGRAMS.iter().map(|program| scope.spawn(|| program(&node))).collect();
         let tools = scope.spawn(|| tools::run(&node));
-        let secure = scope.spawn(secure::run);
+        let secure = scope.spawn(|| secure::run().and_then(|()| secure::attacks()));
         let schemas = scope.spawn(|| schemas::run(&node));
         let reset = scope.spawn(|| reset::run(&node));
         let columns: Result<Vec<Column>, String> = programs.into_iter().map(join).collect();

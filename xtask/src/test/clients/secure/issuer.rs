@@ -1,14 +1,8 @@
-//! Clients that log in with tokens of an issuer (OAUTHBEARER). They have their rights by a role of the group that the tokens name.
+//! An issuer of tokens (OAUTHBEARER).
 
-use super::super::packages::jars;
-use super::secure::{Program, python};
-use crate::shell::{capture, root};
+use crate::shell::root;
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
-
-pub(super) const MECHANISMS: [&str; 1] = ["OAUTHBEARER"];
-pub(super) const CLIENTS: [(&str, Program); 2] =
-    [("confluent-kafka with tokens", confluent), ("Java with tokens", java)];
 
 /// The program `clients/secure/issuer.py`.
 pub(super) struct Issuer {
@@ -37,7 +31,6 @@ impl Issuer {
     pub(super) fn settings(&self) -> Vec<String> {
         let url = &self.url;
         vec![
-            "sasl.enabled.mechanisms=SCRAM-SHA-512,SCRAM-SHA-256,PLAIN,OAUTHBEARER".to_owned(),
             format!("sasl.oauthbearer.jwks.endpoint.url={url}/keys"),
             format!("sasl.oauthbearer.expected.issuer={url}"),
             "sasl.oauthbearer.expected.audience=kafka".to_owned(),
@@ -51,15 +44,4 @@ impl Drop for Issuer {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
-}
-
-fn confluent(arguments: &[&str]) -> Result<String, String> {
-    python("confluent", "confluent_tokens.py", arguments)
-}
-
-/// The Java client reads tokens by a library that only Kafka's tools bring along.
-fn java(arguments: &[&str]) -> Result<String, String> {
-    let jars = jars("tools.xml", "tools")?;
-    let java = ["-Xmx256m", "-cp", &jars, "clients/java/Tokens.java"];
-    capture("java", &[&java, arguments].concat())
 }
