@@ -139,6 +139,12 @@ impl Broker {
         let partitions = partitions.to_string();
         let mut args = vec!["topic", "create", topic, "-b", &self.address, "-p", &partitions];
         configs.iter().for_each(|config| args.extend(["-c", config]));
+        self.command(&args)
+    }
+
+    /// Runs our command line with the settings of this broker's clients.
+    fn command(&self, args: &[&str]) -> Result<(), String> {
+        let mut args = args.to_vec();
         let clients = self.clients.as_ref().map(|file| file.to_string_lossy());
         args.extend(clients.iter().flat_map(|file| ["--command-config", file]));
         capture(&ottla().to_string_lossy(), &args).map(|_| ())
@@ -151,7 +157,7 @@ impl Broker {
     }
 
     pub(crate) fn delete(&self, topic: &str) -> Result<(), String> {
-        capture(&ottla().to_string_lossy(), &["topic", "delete", topic, "-b", &self.address]).map(|_| ())
+        self.command(&["topic", "delete", topic, "-b", &self.address])
     }
 
     /// Sends a signal and waits for the process to end.

@@ -32,7 +32,7 @@ const RULE: &[&str] = &["flush.messages=9223372036854775807", "message.timestamp
 /// 1 KiB records in batches of 128 KiB, six partitions.
 const LARGE: Shape =
     Shape { partitions: 6, record: 1024, batch: 128 << 10, codec: "none", conf: &[], bytes: 2_000_000_000 };
-const SMALL: Shape = Shape { record: 100, batch: 16 << 10, bytes: 500_000_000, ..LARGE };
+pub(super) const SMALL: Shape = Shape { record: 100, batch: 16 << 10, bytes: 500_000_000, ..LARGE };
 const SLOW: Shape = Shape { bytes: 600_000_000, ..LARGE };
 const LZ4: Shape = Shape { codec: "lz4", bytes: 1_200_000_000, ..LARGE };
 const ZSTD: Shape = Shape { codec: "zstd", ..LZ4 };

@@ -287,6 +287,16 @@ pub(crate) const ROWS: &[Row] = &[
         &[kafka("connections/s, Kafka", LOGINS, AtLeast(3.0))],
     ),
     row(
+        "acls",
+        secure::acls,
+        "the row `small` without an authorizer, and with 1,000 ACLs",
+        &[MB, CPU],
+        &[
+            ratio("throughput, with : without", "ours with ACLs", "ours", MB, AtLeast(0.95)),
+            ratio("CPU, with : without", "ours with ACLs", "ours", CPU, AtMost(1.05)),
+        ],
+    ),
+    row(
         "mirror",
         mirror::copy,
         "copying a topic of 1 GB from Apache Kafka: over a link, and with MirrorMaker 2 (its CPU, and that of the Kafka broker that \

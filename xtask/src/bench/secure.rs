@@ -1,9 +1,9 @@
-//! What encryption and logins cost.
+//! What encryption, logins and ACLs cost.
 
 use super::Bench;
 use super::broker::{Broker, On, class_path, cpu_of};
 use super::load::{self, Shape, after};
-use super::produce::{REPLICATED, rounds};
+use super::produce::{REPLICATED, SMALL, rounds};
 use super::series::{Sample, Series};
 use crate::bench::ottla;
 use crate::shell::capture;
@@ -99,6 +99,7 @@ pub(super) fn encrypted(bench: &mut Bench) -> Result<Series, String> {
             bench.settle()?;
             let mut sample = load::java(broker, &topic, SENT)?;
             sample.extend(read(broker, &topic)?);
+            broker.delete(&topic)?;
             Ok(sample)
         },
     )
@@ -154,4 +155,46 @@ pub(super) fn logins(bench: &mut Bench) -> Result<Series, String> {
             Ok(Sample::from([("logins_per_s", per_second), ("cpu_ms", cpu / count * 1e3)]))
         },
     )
+}
+
+/// Small batches in plaintext, without an authorizer and with 1,000 ACLs.
+pub(super) fn acls(bench: &mut Bench) -> Result<Series, String> {
+    let dir = bench.fresh_dir("acls")?;
+    let guarded = [
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+    ];
+    let brokers = [
+        Broker::start(On::Ours, &dir.join("open"), &[])?,
+        Broker::start(On::Ours, &dir.join("guarded"), &guarded)?,
+    ];
+    let file = dir.join("acls.json");
+    std::fs::write(&file, thousand_acls()).map_err(|error| error.to_string())?;
+    capture(
+        &ottla().to_string_lossy(),
+        &["acl", "apply", &file.to_string_lossy(), "-b", &brokers[1].address],
+    )?;
+    let measure = |bench: &mut Bench, at: usize| {
+        let (broker, topic) = (&brokers[at], bench.topic_name(SMALL.partitions));
+        broker.create(&topic, SMALL.partitions, REPLICATED)?;
+        bench.settle()?;
+        let sample = load::librdkafka(&broker.target(), &topic, SMALL, bench.seconds)?;
+        broker.delete(&topic).map(|()| sample)
+    };
+    rounds(bench, &["ours", "ours with ACLs"], |_| false, measure)
+}
+
+/// One ACL allows the producer its topics. Half of the others are about the same topics, and half about the same user.
+fn thousand_acls() -> String {
+    let acl = |number: usize| {
+        let (user, prefix) = match number {
+            0 => ("ANONYMOUS".to_owned(), "bench-".to_owned()),
+            1..500 => (format!("user-{number}"), "bench-".to_owned()),
+            _ => ("ANONYMOUS".to_owned(), format!("bench-{number}-other")),
+        };
+        format!(
+            r#"{{"principal":"User:{user}","operation":"all","resource":"topic","pattern":"prefixed","name":"{prefix}"}}"#
+        )
+    };
+    format!("[{}]", (0..1_000).map(acl).collect::<Vec<_>>().join(","))
 }
