@@ -82,7 +82,10 @@ impl Versions {
 
 #[expect(deprecated, reason = "the provider with post-quantum algorithms needs cmake and minutes to build")]
 fn ring_provider() -> CryptoProvider {
-    ring::default_provider()
+    // The order of Java and OpenSSL. With rustls's own, P-384 first, each handshake costs a millisecond more, and their clients need a
+    // second round trip.
+    let kx_groups = vec![ring::kx_group::X25519, ring::kx_group::SECP256R1, ring::kx_group::SECP384R1];
+    CryptoProvider { kx_groups, ..ring::default_provider() }
 }
 
 /// Random text for a login, from the provider's generator.
