@@ -9,32 +9,50 @@ use std::process::Command;
 
 pub(super) fn run(_: Extent) -> Result<(), String> {
     unit::compile()?;
-    let mut rows = String::from("\n| runner | settings | outcome |\n|---|---|---|\n");
-    let mut failed = Vec::new();
-    play("machine", "", None, &mut rows, &mut failed)?;
-    let common = settings()?;
-    for own in capture(SCRIPT, &["--list-settings"])?.lines() {
-        let mut settings = common.clone();
-        settings.extend(own.split_whitespace().map(str::to_owned));
-        // Kafka takes as long to start as the scripts take with a node of ours.
-        let kafka = std::thread::scope(|scope| {
-            let kafka = scope.spawn(|| Kafka::start("script-kafka", &settings));
-            let node = Node::start_with("script", settings.clone())?;
-            play("server", own, Some(("--server", &node.address)), &mut rows, &mut failed)?;
-            kafka.join().map_err(|_| "Kafka could not be started".to_owned())?
-        })?;
-        play("Kafka 4.4.0", own, Some(("--kafka", &kafka.address)), &mut rows, &mut failed)?;
-        if own.is_empty() {
-            // Our command line uses only Kafka's protocol, so all of it works with Kafka, too.
-            super::clients::own_command_line(&kafka.address)
-                .map_err(|error| format!("ottla against Kafka: {error}"))?;
-            rows.push_str(
-                "| our command line against Kafka 4.4.0 | | every cell of its column in docs/clients.md |\n",
-            );
-        }
-    }
-    say(&rows);
+    let listed = capture(SCRIPT, &["--list-settings"])?;
+    // The scripts without settings of their own take as long as all others, and both mostly wait.
+    let (usual, others) = std::thread::scope(|scope| {
+        let usual = scope.spawn(|| play_on_nodes("script", ""));
+        let others =
+            listed.lines().filter(|own| !own.is_empty()).map(|own| play_on_nodes("script-settings", own));
+        let others: Result<Vec<_>, _> = others.collect();
+        (usual.join().map_err(|_| "the scripts panicked".to_owned()).flatten(), others)
+    });
+    let all: Vec<Played> =
+        [vec![play("machine", "", None)?], usual?].into_iter().chain(others?).flatten().collect();
+    say("\n| runner | settings | outcome |\n|---|---|---|");
+    all.iter().for_each(|played| say(&played.row));
+    let failed: Vec<_> = all.iter().filter_map(|played| played.failed_on).collect();
     if failed.is_empty() { Ok(()) } else { Err(format!("scripts failed on {}", failed.join(", "))) }
+}
+
+/// The result of the scripts with the same settings on one runner.
+struct Played {
+    row: String,
+    failed_on: Option<&'static str>,
+}
+
+/// Runs the scripts with these settings against our server and against Kafka. `name` is that of their directories.
+fn play_on_nodes(name: &str, own: &str) -> Result<Vec<Played>, String> {
+    let mut settings = settings()?;
+    settings.extend(own.split_whitespace().map(str::to_owned));
+    // Kafka takes as long to start as the scripts take with a node of ours.
+    let (ours, kafka) = std::thread::scope(|scope| {
+        let kafka = scope.spawn(|| Kafka::start(&format!("{name}-kafka"), &settings));
+        let ours = Node::start_with(name, settings.clone())
+            .and_then(|node| play("server", own, Some(("--server", &node.address))));
+        (ours, kafka.join().map_err(|_| "Kafka could not be started".to_owned()).flatten())
+    });
+    let kafka = kafka?;
+    let mut played = vec![ours?, play("Kafka 4.4.0", own, Some(("--kafka", &kafka.address)))?];
+    if own.is_empty() {
+        // Our command line uses only Kafka's protocol, so all of it works with Kafka, too.
+        super::clients::own_command_line(&kafka.address)
+            .map_err(|error| format!("ottla against Kafka: {error}"))?;
+        let row = "| our command line against Kafka 4.4.0 | | every cell of its column in docs/clients.md |";
+        played.push(Played { row: row.to_owned(), failed_on: None });
+    }
+    Ok(played)
 }
 
 const SCRIPT: &str = "target/debug/ottla-script";
@@ -47,13 +65,7 @@ fn settings() -> Result<Vec<String>, String> {
 }
 
 /// Runs the scripts and keeps the last line that the runner prints.
-fn play(
-    name: &'static str,
-    settings: &str,
-    node: Option<(&str, &str)>,
-    rows: &mut String,
-    failed: &mut Vec<&'static str>,
-) -> Result<(), String> {
+fn play(name: &'static str, settings: &str, node: Option<(&str, &str)>) -> Result<Played, String> {
     let mut command = Command::new(SCRIPT);
     if let Some((flag, address)) = node {
         command.args([flag, address, "--settings", settings]);
@@ -63,9 +75,10 @@ fn play(
     let text = String::from_utf8_lossy(&output.stdout);
     if !output.status.success() {
         say(&format!("{name}:\n{text}"));
-        failed.push(name);
     }
     let last = text.lines().last().unwrap_or("it said nothing");
-    rows.push_str(&format!("| {name} | {settings} | {last} |\n"));
-    Ok(())
+    Ok(Played {
+        row: format!("| {name} | {settings} | {last} |"),
+        failed_on: (!output.status.success()).then_some(name),
+    })
 }
