@@ -12,10 +12,11 @@ const VERSION: &str = "/ui/a/VERSION/";
 
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=assets");
-    let assets = Path::new(env!("CARGO_MANIFEST_DIR")).join("assets");
+    // No absolute path is compiled in, here or in the list: a copied `target` would serve the files of the other checkout.
+    let assets = Path::new("assets");
     let out = PathBuf::from(std::env::var_os("OUT_DIR").ok_or("OUT_DIR is not set")?);
     let mut files = Vec::new();
-    find(&assets, &assets, &mut files)?;
+    find(assets, assets, &mut files)?;
     files.sort();
     let mut hash = 0xcbf2_9ce4_8422_2325_u64;
     for (name, content) in &files {
@@ -35,17 +36,19 @@ fn main() -> Result<(), Box<dyn Error>> {
         };
         let mut compressed = GzEncoder::new(Vec::new(), Compression::best());
         compressed.write_all(&content)?;
-        let (plain, gzip) = (out.join(format!("{number}")), out.join(format!("{number}.gz")));
-        fs::write(&plain, &content)?;
-        fs::write(&gzip, compressed.finish()?)?;
-        writeln!(
-            list,
-            "File {{ name: {name:?}, plain: include_bytes!({plain:?}), gzip: include_bytes!({gzip:?}) }},"
-        )?;
+        let plain = include(&out, &format!("{number}"), &content)?;
+        let gzip = include(&out, &format!("{number}.gz"), &compressed.finish()?)?;
+        writeln!(list, "File {{ name: {name:?}, plain: {plain}, gzip: {gzip} }},")?;
     }
     list.push_str("];\n");
     fs::write(out.join("assets.rs"), list)?;
     Ok(())
+}
+
+/// Writes a file, and returns the expression that includes it.
+fn include(out: &Path, name: &str, content: &[u8]) -> std::io::Result<String> {
+    fs::write(out.join(name), content)?;
+    Ok(format!(r#"include_bytes!(concat!(env!("OUT_DIR"), "/{name}"))"#))
 }
 
 /// Adds all files below a directory, with their names below `root`.
