@@ -2,7 +2,6 @@
 
 use crate::drain;
 use crate::facts::Facts;
-use crate::load::{Load, add};
 use crate::node::Cluster;
 use crate::problem::Problem;
 use crate::session::Session;
@@ -24,7 +23,7 @@ const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// What a broker carries.
 #[derive(Clone, Copy, Debug, Default)]
-struct Share {
+pub(crate) struct Share {
     leads: usize,
     follows: usize,
     out_of_sync: usize,
@@ -32,7 +31,6 @@ struct Share {
     moving: usize,
     /// Partitions that would refuse writes without it.
     stop_refuses: usize,
-    written: Option<f64>,
 }
 
 /// `GET brokers`.
@@ -40,7 +38,8 @@ pub(crate) async fn list<C: Cluster>(session: &Session<C>) -> Result<Value, Prob
     let load = session.load().await;
     let image = session.cluster.image();
     let quorum = quorum(session).await;
-    let shares = shares(&image, &load, &session.facts(&image));
+    let facts = session.facts(&image);
+    let shares = facts.shares.get_or_init(|| shares(&image, &facts));
     let row = |broker: &std::sync::Arc<Registration>| {
         let share = shares.get(&broker.id).copied().unwrap_or_default();
         let for_clients = broker.endpoints.iter().find(|endpoint| endpoint.listener != broker.peer_listener);
@@ -60,7 +59,7 @@ pub(crate) async fn list<C: Cluster>(session: &Session<C>) -> Result<Value, Prob
             "out_of_sync": share.out_of_sync,
             "cordoned": drain::is_cordoned(&image, broker.id),
             "moving": share.moving,
-            "in": if_it_serves(json!(share.written)),
+            "in": if_it_serves(json!(load.written.get(&broker.id))),
             "disk": load.disks.get(&broker.id),
             "stop_refuses": if_it_serves(json!(share.stop_refuses)),
         })
@@ -69,17 +68,16 @@ pub(crate) async fn list<C: Cluster>(session: &Session<C>) -> Result<Value, Prob
     Ok(json!({ "rows": rows, "missing": load.missing, "at": load.taken_at }))
 }
 
-fn shares(image: &Image, load: &Load, facts: &Facts) -> BTreeMap<BrokerId, Share> {
+fn shares(image: &Image, facts: &Facts) -> BTreeMap<BrokerId, Share> {
     let mut shares: BTreeMap<BrokerId, Share> = BTreeMap::new();
     for topic in image.topics() {
         let min_isr = facts.of(&topic.name).min_isr;
-        for (state, rate) in topic.partitions.iter().zip(load.rates(topic)) {
+        for state in &topic.partitions {
             for id in &state.replicas {
                 let share = shares.entry(*id).or_default();
                 let is_in_sync = state.isr.contains(id);
                 if state.leader == Some(*id) {
                     share.leads += 1;
-                    share.written = add(share.written, rate.bytes);
                 } else {
                     share.follows += 1;
                 }

@@ -4,7 +4,8 @@ use crate::node::Cluster;
 use crate::session::Session;
 use base::{BrokerId, TopicId};
 use cluster::{Image, PartitionState};
-use serde_json::{Value, json};
+use serde_json::json;
+use std::cell::LazyCell;
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -133,32 +134,37 @@ fn moves(old: &Image, new: &Image) -> Vec<Move> {
     moves
 }
 
-/// `GET cluster/changes`. Partitions are numbered as in the picture.
-pub(crate) fn list<C: Cluster>(session: &Session<C>) -> Value {
-    let image = session.cluster.image();
-    let mut count = 0;
-    let mut first = HashMap::new();
-    for topic in session.topics(&image) {
-        first.insert(topic.id, count);
-        count += topic.partitions.len();
-    }
+/// `GET cluster/changes`. Partitions are numbered as in the picture. It returns text, because a tree of JSON values for 100,000
+/// changes would take more memory than all the rest of the console.
+pub(crate) fn list<C: Cluster>(session: &Session<C>) -> String {
+    let first = LazyCell::new(|| first_numbers(session));
     let shown = |Change { at, what }: &Change| match what {
-        What::Gone(id) => Some(json!({ "at": at, "broker": id.0, "gone": true })),
-        What::Back(id) => Some(json!({ "at": at, "broker": id.0, "gone": false })),
+        What::Gone(id) => Some(json!({ "at": at, "broker": id.0, "gone": true }).to_string()),
+        What::Back(id) => Some(json!({ "at": at, "broker": id.0, "gone": false }).to_string()),
         What::Partitions(moves) => {
             let values = |of: fn(&Move) -> (u8, u8)| {
                 let known = moves.iter().filter(|one| of(one).0 != of(one).1);
                 let known = known.filter_map(|one| {
                     let (now, before) = of(one);
-                    Some(json!([first.get(&one.topic)? + one.partition, now, before]))
+                    Some((first.get(&one.topic)? + one.partition, now, before))
                 });
-                known.collect::<Vec<_>>()
+                serde_json::to_string(&known.collect::<Vec<_>>()).ok()
             };
-            let (leader, isr) = (values(|one| one.leader), values(|one| one.isr));
-            let is_seen = !leader.is_empty() || !isr.is_empty();
-            is_seen.then(|| json!({ "at": at, "leader": leader, "isr": isr }))
+            let (leader, isr) = (values(|one| one.leader)?, values(|one| one.isr)?);
+            let is_seen = leader != "[]" || isr != "[]";
+            is_seen.then(|| format!(r#"{{"at":{at},"leader":{leader},"isr":{isr}}}"#))
         }
     };
     let state = session.shared.changes.0.lock().unwrap_or_else(PoisonError::into_inner);
-    json!({ "changes": state.all.iter().filter_map(shown).collect::<Vec<_>>() })
+    format!(r#"{{"changes":[{}]}}"#, state.all.iter().filter_map(shown).collect::<Vec<_>>().join(","))
+}
+
+/// The number of the first partition of each topic in the picture.
+fn first_numbers<C: Cluster>(session: &Session<C>) -> HashMap<TopicId, usize> {
+    let (mut first, mut count) = (HashMap::new(), 0);
+    for topic in session.topics(&session.cluster.image()) {
+        first.insert(topic.id, count);
+        count += topic.partitions.len();
+    }
+    first
 }

@@ -1,10 +1,12 @@
-//! What pages show of the settings of topics.
+//! What pages show of the settings of topics and of their replicas. It is computed once for each change of the metadata.
 
-use cluster::Image;
-use cluster::PartitionState;
+use crate::brokers::Share;
+use crate::overview::Layout;
+use base::{BrokerId, TopicId};
 use cluster::config::{ResourceKind, TopicConfig};
-use std::collections::HashMap;
-use std::sync::Arc;
+use cluster::{Image, PartitionState, Topic};
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, OnceLock};
 
 /// What follows from the settings of a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,19 +35,56 @@ impl TopicFacts {
     }
 }
 
+/// How many partitions of a topic are not as they should be.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Faults {
+    /// Fewer replicas are in sync than there are.
+    pub(crate) lacking: usize,
+    /// They refuse writes.
+    pub(crate) refusing: usize,
+}
+
+impl Faults {
+    fn of(topic: &Topic, facts: TopicFacts) -> Self {
+        Self {
+            lacking: topic.partitions.iter().filter(|state| state.isr.len() < state.replicas.len()).count(),
+            refusing: topic.partitions.iter().filter(|state| facts.refuses_writes(state)).count(),
+        }
+    }
+}
+
 /// The facts about all topics at one index of the metadata. Most topics have no settings of their own.
 #[derive(Debug)]
 pub(crate) struct Facts {
     pub(crate) index: u64,
     common: TopicFacts,
     own: HashMap<Arc<str>, TopicFacts>,
+    /// Only of topics that have some.
+    faults: HashMap<TopicId, Faults>,
+    /// Computed for the first page of brokers.
+    pub(crate) shares: OnceLock<BTreeMap<BrokerId, Share>>,
+    /// Computed for the first picture of all topics.
+    pub(crate) layout: OnceLock<Layout>,
 }
 
 impl Facts {
     pub(crate) fn new(image: &Image, of: impl Fn(&str) -> TopicFacts) -> Self {
         let topics = image.configs().filter(|(resource, _)| resource.kind == ResourceKind::Topic);
         let own = topics.map(|(resource, _)| (resource.name.clone(), of(&resource.name))).collect();
-        Self { index: image.index, common: of(""), own }
+        let facts = Self {
+            index: image.index,
+            common: of(""),
+            own,
+            faults: HashMap::new(),
+            shares: OnceLock::new(),
+            layout: OnceLock::new(),
+        };
+        let faults = image.topics().map(|topic| (topic.id, Faults::of(topic, facts.of(&topic.name))));
+        Self { faults: faults.filter(|(_, faults)| *faults != Faults::default()).collect(), ..facts }
+    }
+
+    pub(crate) fn faults(&self, topic: TopicId) -> Faults {
+        self.faults.get(&topic).copied().unwrap_or_default()
     }
 
     pub(crate) fn of(&self, topic: &str) -> TopicFacts {

@@ -5,20 +5,20 @@
 //! are the intervals, and the less this costs. If all nodes did so, the requests would grow with the square of their number.
 //! Therefore only a few always do, and the others do while their console is used.
 
+use crate::figures::Figures;
 use crate::groups::{self, Groups};
 use crate::load::{Load, number};
 use crate::node::Cluster;
 use crate::problem::Problem;
 use crate::query::Query;
 use crate::session::Session;
-use crate::tasks;
 use crate::written::Position;
 use base::{BrokerId, Instant, Span, TopicId};
 use broker::{CLUSTER_NAME, Operation, ResourceType};
 use cluster::Image;
 use serde_json::{Value, json};
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 
 /// How far back it goes, and how many intervals that has at most and at least.
 const KEPT_FOR: Span = Span::from_secs(60 * 60);
@@ -44,7 +44,7 @@ pub(crate) struct History(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     /// What the latest sample was taken from.
-    latest: Option<(Arc<Load>, Arc<Groups>)>,
+    latest: Option<Load>,
     /// When the samples were taken, oldest first. Series that began later have fewer values.
     times: VecDeque<i64>,
     topics: HashMap<TopicId, Track>,
@@ -78,10 +78,17 @@ fn samples(partitions: usize, others: usize) -> usize {
 }
 
 fn push(values: &mut VecDeque<f32>, value: f64, kept: usize) {
+    make_room(values, 1, kept);
     #[expect(clippy::cast_possible_truncation, reason = "figures for people")]
     values.push_back(value as f32);
-    while values.len() > kept {
-        values.pop_front();
+}
+
+/// Makes room for `more` values in a ring of at most `most`. A queue that grows by itself may take twice the memory.
+fn make_room<T>(values: &mut VecDeque<T>, more: usize, most: usize) {
+    values.drain(..(values.len() + more).saturating_sub(most));
+    values.shrink_to(most);
+    if values.len() + more > values.capacity() {
+        values.reserve_exact((2 * values.len() + more).min(most) - values.len());
     }
 }
 
@@ -97,6 +104,7 @@ impl Track {
         if self.ends.len() != sizes.len() {
             *self = Self { ends: vec![UNKNOWN; sizes.len()], ..Self::default() };
         }
+        make_room(&mut self.added, sizes.len(), kept * sizes.len());
         let mut written = Vec::with_capacity(sizes.len());
         let (mut bytes_known, mut records_known) = (0.0, 0.0);
         for ((end, size), grown) in self.ends.iter_mut().zip(sizes).zip(grown) {
@@ -118,9 +126,6 @@ impl Track {
             self.record_bytes = bytes_known / records_known;
         }
         push(&mut self.written, written.iter().sum::<f64>() / seconds, kept);
-        while self.added.len() > kept * sizes.len() {
-            self.added.pop_front();
-        }
         written
     }
 
@@ -159,11 +164,11 @@ impl State {
     }
 
     /// Adds a sample, and returns how many there are in an hour.
-    fn add(&mut self, at: i64, image: &Image, load: &Arc<Load>, groups: &Arc<Groups>) -> usize {
+    fn add(&mut self, at: i64, image: &Image, load: &Load, groups: &Groups) -> usize {
         let partitions = image.topics().map(|topic| topic.partitions.len()).sum();
         let kept = samples(partitions, image.topics().count() + groups.all.len());
         let seconds = self.times.back().map_or(1.0, |last| number((at - last).max(1)) / 1_000.0);
-        let before = self.latest.as_ref().map(|(load, _)| load.clone());
+        let before = self.latest.replace(load.without_rates());
         self.times.push_back(at);
         while self.times.len() > kept {
             self.times.pop_front();
@@ -171,7 +176,7 @@ impl State {
         let mut by_leader: HashMap<BrokerId, f64> = image.brokers().map(|broker| (broker.id, 0.0)).collect();
         for topic in image.topics() {
             let count = topic.partitions.len();
-            let mut sizes = load.sizes(topic.id).to_vec();
+            let mut sizes: Vec<_> = load.sizes(topic.id).collect();
             sizes.resize_with(count, Default::default);
             let mut grown = before.as_ref().map(|before| load.growth(before, topic.id)).unwrap_or_default();
             grown.resize(count, None);
@@ -190,7 +195,6 @@ impl State {
         for (id, written) in by_leader {
             push(self.brokers.entry(id).or_default(), written, kept);
         }
-        self.latest = Some((load.clone(), groups.clone()));
         kept
     }
 
@@ -245,11 +249,6 @@ impl History {
         }
     }
 
-    /// The latest figures of the whole cluster, to compare with.
-    pub(crate) fn latest(&self) -> Option<(Arc<Load>, Arc<Groups>)> {
-        self.lock().latest.clone()
-    }
-
     /// When records were written, as far as that was in the last hour. `load` has the ends of the partitions now.
     pub(crate) fn written_at(&self, positions: &[Position], load: &Load) -> HashMap<Position, i64> {
         let state = self.lock();
@@ -271,10 +270,8 @@ impl<C: Cluster> Session<C> {
     /// Takes a sample, and returns how long to wait for the next one.
     pub(crate) async fn sample(&self) -> Span {
         let history = &self.shared.history;
-        let (load, groups) = history.latest().unzip();
-        let (load, groups) = tasks::both(self.measure(load), self.ask_for_groups(groups)).await;
-        let (load, groups) = (Arc::new(load), Arc::new(groups));
-        let (image, now) = (self.cluster.image(), self.cluster.now().wall.0);
+        let Figures { load, groups } = self.renew_figures().await;
+        let (image, now) = (self.cluster.image(), load.taken_at);
         let kept = history.lock().add(now, &image, &load, &groups);
         let behind: Vec<Option<Position>> =
             groups.all.iter().map(|group| groups::behind(group, &image, &load).into_iter().next()).collect();
@@ -342,9 +339,9 @@ fn values<C: Cluster>(
             Some(merge(topics.map(|track| &track.written), state.times.len(), |a, b| a + b))
         }
         ("cluster", "lag") => {
-            let groups = &state.latest.as_ref()?.1.all;
+            let groups = session.shared.figures.any()?.groups;
             let groups: Vec<&str> =
-                groups.iter().filter(|group| !group.is_empty()).map(|group| group.id.as_str()).collect();
+                groups.all.iter().filter(|group| !group.is_empty()).map(|group| group.id.as_str()).collect();
             let allowed =
                 session.cluster.allows(&session.caller, Operation::Describe, ResourceType::Group, &groups);
             let groups = groups.iter().zip(allowed).filter(|(_, is_allowed)| *is_allowed);
@@ -410,6 +407,7 @@ mod tests {
             track.add(&sizes(&[end, end]), &[None, None], 1.0, 5);
         }
         assert_eq!((track.added.len(), track.written.len()), (10, 5));
+        assert_eq!((track.added.capacity(), track.written.capacity()), (10, 5));
         assert_eq!(samples(10_000, 11_000), SAMPLES_MAX);
         assert!(samples(100_000, 20_000) * 120_000 * 4 <= BYTES_MAX);
     }

@@ -1,8 +1,8 @@
 //! Ottla's console: the pages, and the JSON that they are made of.
 //!
-//! It does no input and output of its own. Every figure and every change goes through Kafka requests of the user, by the trait
-//! [`Cluster`], so that rights, quotas and the audit log are those of all other clients. One node answers for the whole cluster:
-//! it asks the others, shares the answers among the pages that a user has open, and names the brokers that are silent. While
+//! It does no input and output of its own. Records and changes go through Kafka requests of the user, by the trait [`Cluster`], so
+//! that rights, quotas and the audit log are those of all other clients. One node answers for the whole cluster: it requests offsets
+//! and sizes from the others, gives each user the part that the ACLs allow, and names the brokers that are silent. While
 //! no page is open, only the figures of the last hour are sampled ([`Console::watch`]), in large clusters by a few nodes.
 #![forbid(unsafe_code)]
 
@@ -13,6 +13,7 @@ mod changes;
 mod drain;
 mod events;
 mod facts;
+mod figures;
 mod files;
 mod groups;
 mod history;
@@ -195,6 +196,7 @@ impl<C: Cluster> Console<C> {
             self.shared.changes.note(self.cluster.image(), now.wall.0);
             if !session.is_sampling() {
                 self.shared.history.forget();
+                self.shared.figures.forget();
             } else if now.mono >= next {
                 next = now.mono + session.sample().await;
             }
@@ -299,7 +301,7 @@ impl<C: Cluster> Session<C> {
             Place::Brokers => brokers::list(self).await,
             Place::BrokerDrain => drain::begin(self, (name, body)).await,
             Place::BrokerDrainCancel => drain::cancel(self, name).await,
-            Place::Changes => Ok(changes::list(self)),
+            Place::Changes => return Ok(Response::Json(200, changes::list(self))),
             Place::Cluster => overview::picture(self, query).await,
             Place::Group => groups::one(self, name).await,
             Place::GroupDelete => groups::delete(self, (name, query)).await,

@@ -60,15 +60,19 @@ pub(crate) fn part<R: Row>(mut rows: Vec<R>, query: &Query) -> Result<Part<R>, P
     let limit = query.number("limit")?.unwrap_or(ROWS).clamp(1, ROWS_MAX);
     let (shown, until) = (rows.len(), from.saturating_add(limit));
     let next = Some(until).filter(|next| *next < shown);
-    let mut keyed: Vec<(Option<f64>, R)> = rows.into_iter().map(|row| (row.figure(column), row)).collect();
-    let compare = |a: &(Option<f64>, R), b: &(Option<f64>, R)| order(a, b, is_descending);
+    // Pairs of a figure and a place are sorted, because rows may be large.
+    let mut keyed: Vec<(Option<f64>, usize)> = rows.iter().map(|row| row.figure(column)).zip(0..).collect();
+    let compare = |a: &(Option<f64>, usize), b: &(Option<f64>, usize)| {
+        order((a.0, &rows[a.1]), (b.0, &rows[b.1]), is_descending)
+    };
     if until < shown {
         // Only the rows of this page and of those before it have to be in order.
         keyed.select_nth_unstable_by(until, compare);
         keyed.truncate(until);
     }
     keyed.sort_unstable_by(compare);
-    let rows = keyed.into_iter().skip(from).map(|(_, row)| row).collect();
+    let mut rows: Vec<Option<R>> = rows.into_iter().map(Some).collect();
+    let rows = keyed.into_iter().skip(from).filter_map(|(_, place)| rows[place].take()).collect();
     Ok(Part { rows, total, shown, next, only })
 }
 
@@ -85,7 +89,7 @@ impl<R> Part<R> {
 }
 
 /// Figures in their order, unknown ones last, and equal ones by name.
-fn order<R: Row>(a: &(Option<f64>, R), b: &(Option<f64>, R), is_descending: bool) -> Ordering {
+fn order<R: Row>(a: (Option<f64>, &R), b: (Option<f64>, &R), is_descending: bool) -> Ordering {
     let directed = |order: Ordering| if is_descending { order.reverse() } else { order };
     let by_name = || a.1.name().cmp(b.1.name());
     match (a.0, b.0) {

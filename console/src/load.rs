@@ -1,18 +1,19 @@
-//! Offsets, sizes and rates of all partitions that a user may see: one question to each broker.
+//! Offsets, sizes and rates of all partitions.
 
 use crate::node::Cluster;
 use crate::session::{Missing, Session};
-use crate::tasks;
-use base::{BrokerId, Instant, Span, TopicId};
-use broker::{CLUSTER_NAME, Operation, ResourceType};
+use base::{BrokerId, Instant, PartitionIndex, Span, TopicId};
 use cluster::Topic;
 use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
 use std::sync::Arc;
 use wire::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResponse};
-use wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
+use wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsResponse, ListOffsetsTopic};
 
 /// Over how long rates are taken at least.
 const RATE_SPAN: Span = Span::from_secs(5);
+/// For how many topics per broker the ends are requested at a time. A reactor serves no producer while it handles a request.
+const TOPICS_AT_ONCE: usize = 100;
 /// The timestamp in ListOffsets for the end of a log.
 pub(crate) const LATEST: i64 = -1;
 /// The one for its start.
@@ -27,6 +28,13 @@ pub(crate) struct PartitionSize {
     pub(crate) bytes: Option<i64>,
 }
 
+/// The same in half of the memory: negative values are not known.
+#[derive(Clone, Copy, Debug)]
+struct Stored {
+    end: i64,
+    bytes: i64,
+}
+
 /// A new partition.
 const EMPTY: PartitionSize = PartitionSize { end: Some(0), bytes: Some(0) };
 
@@ -34,12 +42,16 @@ const EMPTY: PartitionSize = PartitionSize { end: Some(0), bytes: Some(0) };
 #[derive(Debug)]
 struct Snapshot {
     at: Instant,
-    topics: HashMap<TopicId, Vec<PartitionSize>>,
+    /// Where the partitions of each topic are. Snapshots of the same topics share it.
+    topics: Arc<HashMap<TopicId, Range<usize>>>,
+    partitions: Vec<Stored>,
 }
 
 /// All partitions now, with an earlier time to compare with.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Load {
+    /// False for a user without the right to see sizes.
+    has_sizes: bool,
     now: Arc<Snapshot>,
     /// Two earlier times. Rates are taken since the first one.
     earlier: [Arc<Snapshot>; 2],
@@ -49,6 +61,8 @@ pub(crate) struct Load {
     pub(crate) missing: Missing,
     /// The disk of each broker: used bytes and all. Empty without the right to describe the cluster.
     pub(crate) disks: BTreeMap<BrokerId, (i64, i64)>,
+    /// Bytes written per second, by leader. Empty without the same right.
+    pub(crate) written: BTreeMap<BrokerId, f64>,
 }
 
 /// Offsets by partition.
@@ -61,49 +75,81 @@ pub(crate) struct Rate {
     pub(crate) records: Option<f64>,
 }
 
+impl Snapshot {
+    fn of(&self, topic: TopicId) -> &[Stored] {
+        self.topics.get(&topic).map_or(&[], |range| &self.partitions[range.clone()])
+    }
+}
+
 impl Load {
+    pub(crate) fn without_sizes(&self) -> Self {
+        Self { has_sizes: false, disks: BTreeMap::new(), written: BTreeMap::new(), ..self.clone() }
+    }
+
+    /// A copy that does not keep the earlier times in memory.
+    pub(crate) fn without_rates(&self) -> Self {
+        Self { earlier: [self.now.clone(), self.now.clone()], ..self.clone() }
+    }
+
+    /// When the figures were taken, by the monotonic clock.
+    pub(crate) fn at(&self) -> Instant {
+        self.now.at
+    }
+
+    pub(crate) fn partition_count(&self) -> usize {
+        self.now.partitions.len()
+    }
+
+    fn size(&self, Stored { end, bytes }: Stored) -> PartitionSize {
+        PartitionSize {
+            end: (end >= 0).then_some(end),
+            bytes: (self.has_sizes && bytes >= 0).then_some(bytes),
+        }
+    }
+
     /// The partitions of a topic, as far as they are known.
-    pub(crate) fn sizes(&self, topic: TopicId) -> &[PartitionSize] {
-        self.now.topics.get(&topic).map_or(&[], Vec::as_slice)
+    pub(crate) fn sizes(&self, topic: TopicId) -> impl Iterator<Item = PartitionSize> {
+        self.now.of(topic).iter().map(|stored| self.size(*stored))
     }
 
     pub(crate) fn partition(&self, topic: TopicId, index: usize) -> PartitionSize {
-        self.sizes(topic).get(index).copied().unwrap_or_default()
+        self.now.of(topic).get(index).map(|stored| self.size(*stored)).unwrap_or_default()
     }
 
     /// The size of a topic, without its other replicas.
     pub(crate) fn bytes(&self, topic: &Topic) -> Option<i64> {
-        self.sizes(topic.id).iter().filter_map(|size| size.bytes).reduce(|sum, bytes| sum + bytes)
+        self.sizes(topic.id).filter_map(|size| size.bytes).reduce(|sum, bytes| sum + bytes)
     }
 
-    /// What is written per second to each partition.
-    pub(crate) fn rates(&self, topic: &Topic) -> Vec<Rate> {
+    /// What is written per second to each partition. Deleted segments hide what was written in the same seconds.
+    pub(crate) fn rates(&self, topic: &Topic) -> impl Iterator<Item = Rate> {
         let [before, _] = &self.earlier;
-        let both = [before.topics.get(&topic.id), self.now.topics.get(&topic.id)];
-        (0..topic.partitions.len()).map(|index| self.growth_rate(both, index)).collect()
+        let (old, new) = (before.of(topic.id), self.now.of(topic.id));
+        let span = self.now.at.since(before.at);
+        let seconds = seconds(span);
+        let rate = move |old: Option<i64>, new: Option<i64>| Some(number((new? - old?).max(0)) / seconds);
+        (0..topic.partitions.len()).map(move |index| {
+            let Some(new) = new.get(index).filter(|_| span > Span::ZERO) else { return Rate::default() };
+            // A partition that did not exist was empty.
+            let (old, new) = (old.get(index).map_or(EMPTY, |old| self.size(*old)), self.size(*new));
+            Rate { bytes: rate(old.bytes, new.bytes), records: rate(old.end, new.end) }
+        })
     }
 
-    /// The same for one partition.
-    pub(crate) fn rate(&self, topic: TopicId, index: usize) -> Rate {
-        let [before, _] = &self.earlier;
-        self.growth_rate([before.topics.get(&topic), self.now.topics.get(&topic)], index)
-    }
-
-    /// Deleted segments hide what was written in the same seconds.
-    fn growth_rate(&self, [old, new]: [Option<&Vec<PartitionSize>>; 2], index: usize) -> Rate {
-        let span = self.now.at.since(self.earlier[0].at);
-        let new = new.and_then(|all| all.get(index)).filter(|_| span > Span::ZERO);
-        let Some(new) = new else { return Rate::default() };
-        // A partition that did not exist was empty.
-        let old = old.and_then(|all| all.get(index)).unwrap_or(&EMPTY);
-        let rate = |old: Option<i64>, new: Option<i64>| Some(number((new? - old?).max(0)) / seconds(span));
-        Rate { bytes: rate(old.bytes, new.bytes), records: rate(old.end, new.end) }
+    fn by_leader(&self, topics: &[&Arc<Topic>]) -> BTreeMap<BrokerId, f64> {
+        let mut written = BTreeMap::new();
+        for (state, rate) in topics.iter().flat_map(|topic| topic.partitions.iter().zip(self.rates(topic))) {
+            if let (Some(leader), Some(bytes)) = (state.leader, rate.bytes) {
+                *written.entry(leader).or_default() += bytes;
+            }
+        }
+        written
     }
 
     /// By how much each partition of a topic has grown since an earlier time.
     pub(crate) fn growth(&self, earlier: &Self, topic: TopicId) -> Vec<Option<i64>> {
-        let before = earlier.sizes(topic).iter().chain(std::iter::repeat(&EMPTY));
-        self.sizes(topic).iter().zip(before).map(|(now, old)| Some(now.bytes? - old.bytes?)).collect()
+        let before = earlier.sizes(topic).chain(std::iter::repeat(EMPTY));
+        self.sizes(topic).zip(before).map(|(now, old)| Some(now.bytes? - old.bytes?)).collect()
     }
 
     /// Whether the topic existed.
@@ -113,8 +159,8 @@ impl Load {
 }
 
 impl Rate {
-    pub(crate) fn sum(rates: &[Self]) -> Self {
-        rates.iter().fold(Self::default(), |sum, rate| Self {
+    pub(crate) fn sum(rates: impl Iterator<Item = Self>) -> Self {
+        rates.fold(Self::default(), |sum, rate| Self {
             bytes: add(sum.bytes, rate.bytes),
             records: add(sum.records, rate.records),
         })
@@ -140,28 +186,6 @@ pub(crate) fn seconds(span: Span) -> f64 {
 }
 
 impl<C: Cluster> Session<C> {
-    /// The figures of all partitions, a few seconds old at most.
-    pub(crate) async fn load(&self) -> Arc<Load> {
-        match self.shared.load.latest(&self.user(), self.cluster.now().mono) {
-            Some((load, false)) => load,
-            Some((load, true)) => {
-                let session = self.clone();
-                self.cluster.spawn(async move { drop(session.new_load().await) });
-                load
-            }
-            None => self.new_load().await,
-        }
-    }
-
-    async fn new_load(&self) -> Arc<Load> {
-        let now = || self.cluster.now().mono;
-        let measure = |before: Option<Arc<Load>>| {
-            let sampled = self.shared.history.latest().map(|(load, _)| load);
-            self.measure(before.into_iter().chain(sampled).max_by_key(|load| load.now.at))
-        };
-        self.shared.load.get(&self.user(), now, measure).await
-    }
-
     /// The offsets of the first records at or after a time. It is -1 where there is none.
     pub(crate) async fn offsets_at(
         &self,
@@ -187,68 +211,97 @@ impl<C: Cluster> Session<C> {
     /// Asks all brokers. Rates are taken since `earlier`.
     pub(crate) async fn measure(&self, earlier: Option<Arc<Load>>) -> Load {
         let image = self.cluster.image();
-        let topics = self.topics(&image);
-        let mut missing = Missing::new();
-        let ends = self.read_all(end_requests(&topics), &mut missing);
-        let mut unmeasured = Missing::new();
-        let sizes = async {
-            if !self.may(Operation::Describe, ResourceType::Cluster, CLUSTER_NAME) {
-                return Vec::new();
-            }
-            let brokers = image.brokers().filter(|broker| !broker.fenced).map(|broker| broker.id);
-            let requests =
-                brokers.map(|id| (id, DescribeLogDirsRequest { topics: None, ..Default::default() }));
-            self.read_all(requests.collect(), &mut unmeasured).await
-        };
-        let (ends, sizes) = tasks::both(ends, sizes).await;
-        missing.append(&mut unmeasured);
-        let mut found: Vec<Vec<PartitionSize>> =
-            topics.iter().map(|topic| vec![PartitionSize::default(); topic.partitions.len()]).collect();
-        let mut places = Places { topics: &topics, next: 0 };
-        for topic in ends.into_iter().flat_map(|(_, response)| response.topics) {
-            let Some(place_of_topic) = places.find(&topic.name) else { continue };
-            let all = &mut found[place_of_topic];
-            for partition in topic.partitions.iter().filter(|partition| partition.error_code == 0) {
-                if let Some(size) = place(all, partition.partition_index) {
-                    size.end = Some(partition.offset);
-                }
+        let topics: Vec<&Arc<Topic>> = image.topics().collect();
+        let brokers: Vec<BrokerId> =
+            image.brokers().filter(|broker| !broker.fenced).map(|broker| broker.id).collect();
+        let (mut draft, mut missing, mut disks) = (Draft::new(&topics), Missing::new(), BTreeMap::new());
+        for some in topics.chunks(TOPICS_AT_ONCE * brokers.len().max(1)) {
+            for (_, response) in self.read_all(end_requests(some), &mut missing).await {
+                draft.add_ends(&response);
             }
         }
-        let mut disks = BTreeMap::new();
-        for (broker, response) in sizes {
-            disks.extend(disk(&response).map(|disk| (broker, disk)));
-            for topic in response.results.into_iter().flat_map(|directory| directory.topics) {
-                let Some(place_of_topic) = places.find(&topic.name) else { continue };
-                let (topic_now, all) = (topics[place_of_topic], &mut found[place_of_topic]);
-                for partition in topic.partitions.iter().filter(|partition| !partition.is_future_key) {
-                    let index = usize::try_from(partition.partition_index).unwrap_or(usize::MAX);
-                    let leader = topic_now.partitions.get(index).and_then(|state| state.leader);
-                    if let Some(size) = all.get_mut(index)
-                        && leader == Some(broker)
-                    {
-                        size.bytes = Some(partition.partition_size);
-                    }
-                }
+        // One broker at a time, because each response lists all of its replicas.
+        for id in brokers {
+            let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
+            for (_, response) in self.read_all(vec![(id, request)], &mut missing).await {
+                disks.extend(disk(&response).map(|disk| (id, disk)));
+                draft.add_sizes(id, &response);
             }
         }
-        let found = topics.iter().map(|topic| topic.id).zip(found).collect();
-        let now = Arc::new(Snapshot { at: self.cluster.now().mono, topics: found });
+        let now = Arc::new(draft.finish(self.cluster.now().mono, earlier.as_deref()));
         let earlier = match earlier.map(|load| load.earlier.clone()) {
             Some([_, newer]) if now.at.since(newer.at) >= RATE_SPAN => [newer, now.clone()],
             Some(earlier) => earlier,
             None => [now.clone(), now.clone()],
         };
-        Load { now, earlier, taken_at: self.cluster.now().wall.0, missing, disks }
+        let taken_at = self.cluster.now().wall.0;
+        let load = Load { has_sizes: true, now, earlier, taken_at, missing, disks, written: BTreeMap::new() };
+        Load { written: load.by_leader(&topics), ..load }
     }
 }
 
-/// Finds topics of responses by their names. They mostly come in order, so that the next one is that after the last.
-struct Places<'a> {
+/// A snapshot to which responses are still added.
+struct Draft<'a> {
+    /// By name.
     topics: &'a [&'a Arc<Topic>],
+    /// Where the partitions of each of them are.
+    ranges: Vec<Range<usize>>,
+    partitions: Vec<Stored>,
+    /// The place after the topic that was found last.
     next: usize,
 }
 
-impl Places<'_> {
+impl<'a> Draft<'a> {
+    fn new(topics: &'a [&'a Arc<Topic>]) -> Self {
+        let mut count = 0;
+        let range = |topic: &&Arc<Topic>| {
+            let first = count;
+            count += topic.partitions.len();
+            first..count
+        };
+        let ranges = topics.iter().map(range).collect();
+        Self { topics, ranges, partitions: vec![Stored { end: -1, bytes: -1 }; count], next: 0 }
+    }
+
+    fn add_ends(&mut self, response: &ListOffsetsResponse) {
+        for topic in &response.topics {
+            let Some(place) = self.find(&topic.name) else { continue };
+            for partition in topic.partitions.iter().filter(|partition| partition.error_code == 0) {
+                if let Some(stored) = self.partition(place, partition.partition_index) {
+                    stored.end = partition.offset;
+                }
+            }
+        }
+    }
+
+    fn add_sizes(&mut self, broker: BrokerId, response: &DescribeLogDirsResponse) {
+        for topic in response.results.iter().flat_map(|directory| &directory.topics) {
+            let Some(place) = self.find(&topic.name) else { continue };
+            for partition in topic.partitions.iter().filter(|partition| !partition.is_future_key) {
+                let state = self.topics[place].partition(PartitionIndex(partition.partition_index));
+                if state.is_some_and(|state| state.leader == Some(broker))
+                    && let Some(stored) = self.partition(place, partition.partition_index)
+                {
+                    stored.bytes = partition.partition_size;
+                }
+            }
+        }
+    }
+
+    fn finish(self, at: Instant, earlier: Option<&Load>) -> Snapshot {
+        let ranges = || self.topics.iter().map(|topic| topic.id).zip(self.ranges.iter().cloned());
+        let known = earlier.map(|load| &load.now.topics).filter(|known| {
+            known.len() == self.topics.len() && ranges().all(|(id, range)| known.get(&id) == Some(&range))
+        });
+        let topics = known.cloned().unwrap_or_else(|| Arc::new(ranges().collect()));
+        Snapshot { at, topics, partitions: self.partitions }
+    }
+
+    fn partition(&mut self, place: usize, index: i32) -> Option<&mut Stored> {
+        self.partitions[self.ranges[place].clone()].get_mut(usize::try_from(index).ok()?)
+    }
+
+    /// The place of a topic. Those of a response mostly come in order, so that the next one is that after the last.
     fn find(&mut self, name: &str) -> Option<usize> {
         let is_next = self.topics.get(self.next).is_some_and(|topic| *topic.name == *name);
         let found = if is_next {
@@ -291,10 +344,6 @@ pub(crate) fn offset_requests<'a>(
         }
     }
     requests.into_iter().collect()
-}
-
-fn place(all: &mut [PartitionSize], index: i32) -> Option<&mut PartitionSize> {
-    all.get_mut(usize::try_from(index).ok()?)
 }
 
 /// The used and all bytes of a broker's disks.

@@ -1,13 +1,14 @@
 //! Is the cluster healthy, and if not, why? And the picture of all partitions.
 
 use crate::changes::{isr_bits, leader_place};
+use crate::figures::Figures;
 use crate::groups::GroupRow;
 use crate::list::Row as _;
 use crate::load::Rate;
 use crate::node::Cluster;
 use crate::problem::Problem;
 use crate::query::Query;
-use crate::session::{Missing, Session};
+use crate::session::Session;
 use base::{BrokerId, Instant, Span};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -68,23 +69,23 @@ struct Partitions {
 
 /// `GET health`.
 pub(crate) async fn health<C: Cluster>(session: &Session<C>) -> Result<Value, Problem> {
-    let (groups, load, rows) = session.group_rows().await;
+    let figures = session.figures().await;
+    let Figures { load, groups } = &figures;
     let image = session.cluster.image();
     let (topics, facts) = (session.topics(&image), session.facts(&image));
     let mut partitions = Partitions::default();
-    for (topic, state) in
-        topics.iter().flat_map(|topic| topic.partitions.iter().map(move |state| (topic, state)))
-    {
-        partitions.all += 1;
-        partitions.lacking += usize::from(state.isr.len() < state.replicas.len());
-        partitions.refusing += usize::from(facts.of(&topic.name).refuses_writes(state));
+    for topic in &topics {
+        let faults = facts.faults(topic.id);
+        partitions.all += topic.partitions.len();
+        partitions.lacking += faults.lacking;
+        partitions.refusing += faults.refusing;
     }
     let gone = image.brokers().filter(|broker| broker.fenced).map(|broker| broker.id);
     let gone: Vec<_> = gone.map(|id| (id, session.shared.changes.gone_since(id))).collect();
     let all = image.brokers().count();
     let mut findings = of_partitions(partitions, &gone);
     findings.extend(load.disks.iter().filter_map(|(id, disk)| of_disk(*id, *disk)));
-    findings.extend(of_groups(&rows));
+    findings.extend(of_groups(&groups.all));
     // What is worst comes first. The pages of topics, groups and brokers have the rest.
     findings.sort_by_key(|finding| !finding.is_bad);
     findings.truncate(FINDINGS_MAX);
@@ -106,7 +107,6 @@ pub(crate) async fn health<C: Cluster>(session: &Session<C>) -> Result<Value, Pr
         (0, false) => "degraded",
         _ => "bad",
     };
-    let missing: Missing = groups.missing.union(&load.missing).copied().collect();
     Ok(json!({
         "verdict": verdict,
         "says": says(partitions, gone.len(), all),
@@ -117,7 +117,7 @@ pub(crate) async fn health<C: Cluster>(session: &Session<C>) -> Result<Value, Pr
             "groups": groups.all.len(),
             "brokers": [all - gone.len(), all],
         },
-        "missing": missing,
+        "missing": figures.missing(),
         "at": load.taken_at,
     }))
 }
@@ -188,7 +188,7 @@ fn of_groups(rows: &[GroupRow]) -> Vec<Finding> {
     let is =
         |wanted: &str, row: &GroupRow| GroupRow::ONLY.iter().any(|(name, test)| *name == wanted && test(row));
     let mut behind: Vec<&GroupRow> = rows.iter().filter(|row| is("behind", row)).collect();
-    behind.sort_by_key(|row| std::cmp::Reverse(row.lag));
+    behind.sort_by_cached_key(|row| std::cmp::Reverse(row.lag));
     let shown = if behind.len() <= GROUPS_MAX { behind.len() } else { GROUPS_MAX - 1 };
     let (shown, others) = behind.split_at(shown);
     let one = |row: &&GroupRow| {
@@ -235,30 +235,20 @@ pub(crate) async fn picture<C: Cluster>(session: &Session<C>, query: &Query) -> 
     let topics = session.topics(&image);
     let controller = crate::brokers::quorum(session).await.map(|quorum| quorum.leader);
     let now = session.cluster.now().wall.0;
-    let rates: Vec<(Option<BrokerId>, Rate)> = topics
-        .iter()
-        .flat_map(|topic| topic.partitions.iter().map(|state| state.leader).zip(load.rates(topic)))
-        .collect();
-    let mut written: HashMap<BrokerId, f64> = HashMap::new();
-    for (leader, rate) in &rates {
-        if let (Some(leader), Some(bytes)) = (leader, rate.bytes) {
-            *written.entry(*leader).or_default() += bytes;
-        }
-    }
     let brokers = image.brokers().map(|broker| {
         json!({
             "id": broker.id.0,
             "rack": broker.rack,
             "gone_since": broker.fenced.then(|| session.shared.changes.gone_since(broker.id).unwrap_or(now)),
             "disk": load.disks.get(&broker.id),
-            "in": written.get(&broker.id),
+            "in": load.written.get(&broker.id),
             "controller": controller == Some(broker.id),
         })
     });
     let mut body = json!({
         "offset": image.index,
         "brokers": brokers.collect::<Vec<_>>(),
-        "load": BASE64_STANDARD.encode(powers(rates.iter().map(|(_, rate)| *rate))),
+        "load": BASE64_STANDARD.encode(powers(topics.iter().flat_map(|topic| load.rates(topic)))),
         "missing": load.missing,
         "at": now,
     });
@@ -273,7 +263,7 @@ fn powers(rates: impl Iterator<Item = Rate>) -> Vec<u8> {
     let steps: [f64; 14] = std::array::from_fn(|power| 10_f64.powi(i32::try_from(power).unwrap_or(0)));
     let power = |rate: Rate| {
         let bytes = rate.bytes.unwrap_or(0.0);
-        let above = steps.iter().filter(|step| bytes >= **step).count();
+        let above = steps.iter().take_while(|step| bytes >= **step).count();
         u8::try_from(above).unwrap_or(0).max(u8::from(bytes > 0.0))
     };
     let all: Vec<u8> = rates.map(power).collect();
@@ -286,23 +276,44 @@ fn add_partitions<C: Cluster>(
     (image, topics): (&Image, &[&Arc<Topic>]),
 ) {
     let facts = session.facts(image);
-    let all = || topics.iter().flat_map(|topic| &topic.partitions);
-    let width = all().map(|state| state.replicas.len()).max().unwrap_or(0).min(8);
-    let mut replicas = Vec::new();
-    for state in all() {
-        let ids = state.replicas.iter().map(|id| u16::try_from(id.0).unwrap_or(NO_REPLICA));
-        let ids = ids.chain(std::iter::repeat(NO_REPLICA)).take(width);
-        replicas.extend(ids.flat_map(u16::to_le_bytes));
-    }
-    let places: Vec<u8> = all().map(|state| leader_place(state)).collect();
-    let bits: Vec<u8> = all().map(|state| isr_bits(state)).collect();
+    let layout = if topics.len() == image.topic_count() {
+        facts.layout.get_or_init(|| Layout::new(topics))
+    } else {
+        &Layout::new(topics)
+    };
     body["topics"] = topics.iter().map(|topic| &*topic.name).collect();
     body["partitions"] = topics.iter().map(|topic| topic.partitions.len()).collect();
     body["min_isr"] = topics.iter().map(|topic| facts.of(&topic.name).min_isr).collect();
-    body["width"] = width.into();
-    body["replicas"] = BASE64_STANDARD.encode(replicas).into();
-    body["leader"] = BASE64_STANDARD.encode(places).into();
-    body["isr"] = BASE64_STANDARD.encode(bits).into();
+    body["width"] = layout.width.into();
+    body["replicas"] = BASE64_STANDARD.encode(&layout.replicas).into();
+    body["leader"] = BASE64_STANDARD.encode(&layout.leaders).into();
+    body["isr"] = BASE64_STANDARD.encode(&layout.in_sync).into();
+}
+
+/// Where the replicas of partitions are, in the form of the picture.
+#[derive(Debug, Default)]
+pub(crate) struct Layout {
+    /// For how many replicas each partition has room.
+    width: usize,
+    replicas: Vec<u8>,
+    leaders: Vec<u8>,
+    in_sync: Vec<u8>,
+}
+
+impl Layout {
+    fn new(topics: &[&Arc<Topic>]) -> Self {
+        let all = || topics.iter().flat_map(|topic| &topic.partitions);
+        let width = all().map(|state| state.replicas.len()).max().unwrap_or(0).min(8);
+        let mut layout = Self { width, ..Self::default() };
+        for state in all() {
+            let ids = state.replicas.iter().map(|id| u16::try_from(id.0).unwrap_or(NO_REPLICA));
+            let ids = ids.chain(std::iter::repeat(NO_REPLICA)).take(width);
+            layout.replicas.extend(ids.flat_map(u16::to_le_bytes));
+            layout.leaders.push(leader_place(state));
+            layout.in_sync.push(isr_bits(state));
+        }
+        layout
+    }
 }
 
 #[cfg(test)]

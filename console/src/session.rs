@@ -2,10 +2,9 @@
 
 use crate::changes::Changes;
 use crate::facts::{Facts, TopicFacts};
-use crate::groups::Groups;
+use crate::figures::LatestFigures;
 use crate::history::History;
 use crate::kept::Kept;
-use crate::load::Load;
 use crate::mirrors::Mirrors;
 use crate::node::Cluster;
 use crate::overview::Since;
@@ -20,7 +19,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::Semaphore;
-use wire::{ErrorCode, Request};
+use wire::{ApiKey, ErrorCode, Request};
 
 /// How long a broker may take to answer for a page.
 const READ_TIMEOUT: Span = Span::from_secs(1);
@@ -31,10 +30,8 @@ const CHANGE_TIMEOUT: Span = Span::from_secs(15);
 /// How long a change takes to get to this broker at most, and how often that is looked up.
 const SEEN_WITHIN: Span = Span::from_secs(2);
 const SEEN_EVERY: Span = Span::from_millis(10);
-/// How old figures of the cluster may be.
-const LOAD_AGE_MAX: Span = Span::from_secs(1);
-/// How old figures of groups and of copies may be, which cost more.
-const GROUPS_AGE_MAX: Span = Span::from_secs(3);
+/// How old figures of copies may be.
+const MIRRORS_AGE_MAX: Span = Span::from_secs(3);
 /// How many searches run at a time.
 const SEARCHES_MAX: usize = 4;
 /// How many live views there are at a time.
@@ -46,8 +43,7 @@ pub(crate) type User = (String, IpAddr);
 /// The state of the console on this node. Nothing is kept that cannot be asked again.
 #[derive(Debug)]
 pub(crate) struct Shared {
-    pub(crate) load: Kept<User, Load>,
-    pub(crate) groups: Kept<User, Groups>,
+    pub(crate) figures: LatestFigures,
     pub(crate) mirrors: Kept<User, Mirrors>,
     pub(crate) history: History,
     pub(crate) changes: Changes,
@@ -63,9 +59,8 @@ pub(crate) struct Shared {
 impl Default for Shared {
     fn default() -> Self {
         Self {
-            load: Kept::new(LOAD_AGE_MAX),
-            groups: Kept::new(GROUPS_AGE_MAX),
-            mirrors: Kept::new(GROUPS_AGE_MAX),
+            figures: LatestFigures::default(),
+            mirrors: Kept::new(MIRRORS_AGE_MAX),
             history: History::default(),
             changes: Changes::default(),
             silent: Mutex::default(),
@@ -98,12 +93,22 @@ impl<C: Cluster> Session<C> {
         target: Target,
         request: R,
     ) -> Result<R::Response, GatewayError> {
+        self.read_within(READ_TIMEOUT, target, request).await
+    }
+
+    /// The same for a request that may take longer.
+    pub(crate) async fn read_within<R: Request + Send + 'static>(
+        &self,
+        timeout: Span,
+        target: Target,
+        request: R,
+    ) -> Result<R::Response, GatewayError> {
         if let Target::Broker(id) = &target
             && self.is_silent(*id)
         {
             return Err(GatewayError::Unavailable(*id));
         }
-        let answered = self.cluster.call(&self.caller, target, request, READ_TIMEOUT).await;
+        let answered = self.cluster.call(&self.caller, target, request, timeout).await;
         if let Err(GatewayError::Unavailable(id)) = &answered {
             let now = self.cluster.now().mono;
             self.shared.silent.lock().unwrap_or_else(PoisonError::into_inner).insert(*id, now);
@@ -126,9 +131,10 @@ impl<C: Cluster> Session<C> {
         request: R,
     ) -> Result<R::Response, Problem> {
         let response = self.cluster.call(&self.caller, target, request, CHANGE_TIMEOUT).await;
-        // The next page shows the change.
-        self.shared.load.outdate(&self.user());
-        self.shared.groups.outdate(&self.user());
+        // The next page shows the change. New records are counted with the next figures, like those of other producers.
+        if R::KEY != ApiKey::Produce {
+            self.shared.figures.outdate(self.user());
+        }
         self.shared.mirrors.outdate(&self.user());
         Ok(response?)
     }

@@ -29,32 +29,6 @@ pub(crate) async fn all<T: Send>(futures: Vec<Boxed<'_, T>>) -> Vec<T> {
     running.into_iter().filter_map(|(_, result)| result).collect()
 }
 
-/// Waits for two futures.
-pub(crate) async fn both<A, B>(
-    a: impl Future<Output = A> + Send,
-    b: impl Future<Output = B> + Send,
-) -> (A, B) {
-    let (mut a, mut b) = (pin!(a), pin!(b));
-    let (mut first, mut second) = (None, None);
-    poll_fn(|context| {
-        if first.is_none()
-            && let Poll::Ready(value) = a.as_mut().poll(context)
-        {
-            first = Some(value);
-        }
-        if second.is_none()
-            && let Poll::Ready(value) = b.as_mut().poll(context)
-        {
-            second = Some(value);
-        }
-        if first.is_none() || second.is_none() {
-            return Poll::Pending;
-        }
-        first.take().zip(second.take()).map_or(Poll::Pending, Poll::Ready)
-    })
-    .await
-}
-
 /// Runs `work` until it or `end` is ready.
 pub(crate) async fn until(end: impl Future<Output = ()> + Send, work: impl Future<Output = ()> + Send) {
     let (mut end, mut work) = (pin!(end), pin!(work));

@@ -314,7 +314,7 @@ fn fetch(state: &State, request: &FetchRequest) -> FetchResponse {
 
 pub(crate) const OPEN: Access = Access { is_read_only: false, needs_login: false, has_schemas: false };
 
-fn caller(user: &'static str) -> Arc<Caller> {
+pub(crate) fn caller(user: &'static str) -> Arc<Caller> {
     let principal = Principal::user(user);
     let (host, listener) = ([127, 0, 0, 1].into(), "HTTP".into());
     Arc::new(Caller { principal, host, port: 0, listener, client_id: None, software: None, node: None })
@@ -499,7 +499,7 @@ fn in_large_clusters_most_nodes_take_samples_only_while_someone_looks() {
     fake.state.lock().unwrap().second = 3_700;
     assert!(!session.is_sampling());
     console.shared.history.forget();
-    assert!(console.shared.history.latest().is_none());
+    assert_eq!(get(&console, "series?of=topic%3Aorders&name=in")["series"], json!([]));
 }
 
 #[test]

@@ -17,11 +17,11 @@ use wire::record::Batch;
 pub(crate) type Position = (TopicId, i32, i64);
 
 /// How many times are kept. They never change.
-const KEPT_MAX: usize = 100_000;
+const KEPT_MAX: usize = 20_000;
 /// How many brokers' answers may be in memory at a time; each has one batch.
 const AT_ONCE: usize = 16;
 /// How long a page waits for times.
-const WAIT_MAX: Span = Span::from_millis(100);
+const WAIT_MAX: Span = Span::from_millis(50);
 
 /// Times that were found.
 #[derive(Debug, Default)]

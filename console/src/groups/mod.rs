@@ -10,17 +10,17 @@ pub(crate) use reset::reset;
 pub(crate) use sample::{Committed, Group, Groups};
 
 use crate::facts::Facts;
+use crate::figures::Figures;
 use crate::list::{self, Row};
 use crate::load::{Load, add, number};
 use crate::node::Cluster;
 use crate::problem::Problem;
 use crate::query::Query;
 use crate::session::{Missing, Session};
-use crate::tasks;
 use crate::written::Position;
 use cluster::Image;
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use trend::Trend;
 
@@ -30,28 +30,23 @@ const TIMED_PARTITIONS: usize = 4;
 /// More than any lag.
 const LAG_MAX: f64 = 1e15;
 
-/// A group with its lag.
-#[derive(Clone, Debug)]
-pub(crate) struct GroupRow {
-    pub(crate) group: Arc<Group>,
-    pub(crate) lag: i64,
-    pub(crate) trend: Trend,
-}
+/// A group in a list.
+pub(crate) type GroupRow = Arc<Group>;
 
 impl Row for GroupRow {
     const ONLY: &'static [(&'static str, fn(&Self) -> bool)] = &[
         ("behind", |row| matches!(row.trend, Trend::Behind | Trend::Stands(_))),
         ("stands", |row| matches!(row.trend, Trend::Stands(_))),
-        ("empty", |row| row.group.is_empty()),
+        ("empty", |row| row.is_empty()),
     ];
 
     fn name(&self) -> &str {
-        &self.group.id
+        &self.id
     }
 
     fn has(&self, word: &str) -> bool {
         let is_in = |text: &str| text.to_lowercase().contains(word);
-        is_in(&self.group.id) || self.group.topics().any(is_in)
+        is_in(&self.id) || self.topics().any(is_in)
     }
 
     fn figure(&self, column: &str) -> Option<f64> {
@@ -74,50 +69,38 @@ impl Row for GroupRow {
 }
 
 impl<C: Cluster> Session<C> {
-    /// The groups that the user may see, with their lag.
-    pub(crate) async fn group_rows(&self) -> (Arc<Groups>, Arc<Load>, Vec<GroupRow>) {
-        let (load, groups) = tasks::both(self.load(), self.groups()).await;
-        let image = self.cluster.image();
-        let now = self.cluster.now().mono;
-        let row = |group: &Arc<Group>| {
-            let lags = lags(&image, &load, &group.offsets);
-            let written = written(&image, &load, &group.offsets);
-            let trend = trend::of(group, &lags, written, now);
-            GroupRow { group: group.clone(), lag: lags.iter().sum(), trend }
-        };
-        let rows = groups.all.iter().map(row).collect();
-        (groups, load, rows)
-    }
-
     /// The rows of a page with what costs more: members and the lag in time.
-    pub(crate) async fn group_json(&self, rows: &[GroupRow], missing: &mut Missing) -> Vec<Value> {
-        let (load, image) = (self.load().await, self.cluster.image());
+    pub(crate) async fn group_json(
+        &self,
+        rows: &[GroupRow],
+        load: &Load,
+        missing: &mut Missing,
+    ) -> Vec<Value> {
+        let image = self.cluster.image();
         let facts = self.facts(&image);
         let members = self.member_counts(rows, missing).await;
-        let wanted = rows.iter().flat_map(|row| behind(&row.group, &image, &load));
-        let times = self.appended_at(&image, &load, wanted.collect()).await;
-        let now = self.cluster.now().wall.0;
+        let wanted = rows.iter().flat_map(|row| behind(row, &image, load));
+        let times = self.appended_at(&image, load, wanted.collect()).await;
         let json = |row: &GroupRow| {
-            let lag_ms = lag_ms(&row.group, (&image, &load), &times, now);
-            row_json(row, members.get(&*row.group.id).copied(), lag_ms, &facts)
+            let lag_ms = lag_ms(row, (&image, load), &times, load.taken_at);
+            row_json(row, members.get(&*row.id).copied(), lag_ms, &facts)
         };
         rows.iter().map(json).collect()
     }
 }
 
 /// Committed offsets by topic. Looking up the topic of each offset would take most of the time of a page.
-fn by_their_topics(offsets: &[Committed]) -> impl Iterator<Item = (&str, &[Committed])> {
-    let of_topics = offsets.chunk_by(|a, b| a.topic == b.topic);
-    of_topics.filter_map(|of_topic| Some((&*of_topic.first()?.topic, of_topic)))
+fn by_their_topics(offsets: &[Committed]) -> impl Iterator<Item = (&Arc<str>, &[Committed])> {
+    let of_topics = offsets.chunk_by(|a, b| Arc::ptr_eq(&a.topic, &b.topic) || a.topic == b.topic);
+    of_topics.filter_map(|of_topic| Some((&of_topic.first()?.topic, of_topic)))
 }
 
 /// The unread records at each committed offset.
 fn lags(image: &Image, load: &Load, offsets: &[Committed]) -> Vec<i64> {
     let mut lags = Vec::with_capacity(offsets.len());
     for (name, offsets) in by_their_topics(offsets) {
-        let sizes = image.topic(name).map_or(&[][..], |topic| load.sizes(topic.id));
-        let end = |at: &Committed| sizes.get(usize::try_from(at.partition).ok()?)?.end;
-        lags.extend(offsets.iter().map(|at| end(at).map_or(0, |end| (end - at.offset).max(0))));
+        let id = image.topic(name).map(|topic| topic.id);
+        lags.extend(offsets.iter().map(|at| id.and_then(|id| at.lag(id, load)).unwrap_or(0)));
     }
     lags
 }
@@ -127,7 +110,7 @@ fn written(image: &Image, load: &Load, offsets: &[Committed]) -> Option<f64> {
     let mut sum = None;
     for (name, offsets) in by_their_topics(offsets) {
         let Some(topic) = image.topic(name) else { continue };
-        let rates = load.rates(topic);
+        let rates: Vec<_> = load.rates(topic).collect();
         let rate = |at: &Committed| rates.get(usize::try_from(at.partition).ok()?)?.records;
         sum = offsets.iter().map(rate).fold(sum, add);
     }
@@ -135,22 +118,19 @@ fn written(image: &Image, load: &Load, offsets: &[Committed]) -> Option<f64> {
 }
 
 /// The records that a group has not read in a partition.
-pub(crate) fn lag(image: &Image, load: &Load, at: &Committed) -> Option<i64> {
-    let topic = image.topic(&at.topic)?;
-    let end = load.partition(topic.id, usize::try_from(at.partition).ok()?).end?;
-    Some((end - at.offset).max(0))
+fn lag(image: &Image, load: &Load, at: &Committed) -> Option<i64> {
+    at.lag(image.topic(&at.topic)?.id, load)
 }
 
 /// The next records of the partitions in which a group is behind most.
 pub(crate) fn behind(group: &Group, image: &Image, load: &Load) -> Vec<Position> {
-    let mut partitions: Vec<(i64, Position)> = group
-        .offsets
-        .iter()
-        .filter_map(|at| {
-            let lag = lag(image, load, at).filter(|lag| *lag > 0)?;
-            Some((lag, (image.topic(&at.topic)?.id, at.partition, at.offset)))
-        })
-        .collect();
+    let mut partitions: Vec<(i64, Position)> = Vec::new();
+    for (name, offsets) in by_their_topics(&group.offsets) {
+        let Some(id) = image.topic(name).map(|topic| topic.id) else { continue };
+        let behind =
+            |at: &Committed| Some((at.lag(id, load).filter(|lag| *lag > 0)?, (id, at.partition, at.offset)));
+        partitions.extend(offsets.iter().filter_map(behind));
+    }
     partitions.sort_unstable_by_key(|(lag, _)| std::cmp::Reverse(*lag));
     partitions.into_iter().take(TIMED_PARTITIONS).map(|(_, position)| position).collect()
 }
@@ -175,8 +155,7 @@ fn expires<'a>(facts: &Facts, topics: impl Iterator<Item = &'a str>, lag_s: Opti
     Some((number(i64::try_from(kept).ok()?) / 1_000.0 - lag_s?).max(0.0))
 }
 
-fn row_json(row: &GroupRow, members: Option<usize>, lag_ms: Option<i64>, facts: &Facts) -> Value {
-    let group = &row.group;
+fn row_json(group: &Group, members: Option<usize>, lag_ms: Option<i64>, facts: &Facts) -> Value {
     let topics: Vec<&str> = group.topics().collect();
     let seconds = |millis: i64| number(millis) / 1_000.0;
     json!({
@@ -185,21 +164,21 @@ fn row_json(row: &GroupRow, members: Option<usize>, lag_ms: Option<i64>, facts: 
         "state": group.state,
         "members": members.or_else(|| group.is_empty().then_some(0)),
         "topics": topics,
-        "lag": row.lag,
+        "lag": group.lag,
         "lag_s": lag_ms.map(seconds),
-        "trend": row.trend.name(),
-        "stands": row.trend.stands_in(),
-        "done_s": row.trend.done_in(),
+        "trend": group.trend.name(),
+        "stands": group.trend.stands_in(),
+        "done_s": group.trend.done_in(),
         "expires_s": expires(facts, topics.iter().copied(), lag_ms.map(seconds)),
     })
 }
 
 /// `GET groups`.
 pub(crate) async fn list<C: Cluster>(session: &Session<C>, query: &Query) -> Result<Value, Problem> {
-    let (groups, load, rows) = session.group_rows().await;
-    let part = list::part(rows, query)?;
+    let Figures { load, groups } = session.figures().await;
+    let part = list::part(groups.all.clone(), query)?;
     let mut missing: Missing = groups.missing.union(&load.missing).copied().collect();
-    let rows = session.group_json(&part.rows, &mut missing).await;
+    let rows = session.group_json(&part.rows, &load, &mut missing).await;
     Ok(part.json(rows, &missing, load.taken_at))
 }
 
@@ -207,28 +186,18 @@ pub(crate) async fn list<C: Cluster>(session: &Session<C>, query: &Query) -> Res
 pub(crate) async fn of_topic<C: Cluster>(session: &Session<C>, name: &str) -> Result<Value, Problem> {
     let image = session.cluster.image();
     session.topic(&image, name)?;
-    let (groups, load, rows) = session.group_rows().await;
-    let now = session.cluster.now().mono;
-    let only_here = |row: GroupRow| {
-        let offsets: Vec<Committed> =
-            row.group.offsets.iter().filter(|at| &*at.topic == name).cloned().collect();
-        if offsets.is_empty() {
-            return None;
-        }
-        let lags = lags(&image, &load, &offsets);
-        let trend = match (row.trend, trend::stands_in(&offsets, &lags, now)) {
-            // It stands still in another topic.
-            (Trend::Stands(_), 0) => Trend::Unknown,
-            (Trend::Stands(_), partitions) => Trend::Stands(partitions),
-            (trend, _) => trend,
-        };
-        let group = Arc::new(Group { offsets, ..(*row.group).clone() });
-        Some(GroupRow { group, lag: lags.iter().sum(), trend })
+    let Figures { load, groups } = session.figures().await;
+    let only_here = |group: &GroupRow| {
+        let here = group.only_in(|topic| topic == name, (&image, &load));
+        // It may stand still in another topic only.
+        let trend = if matches!(group.trend, Trend::Stands(_)) { here.trend } else { group.trend };
+        Arc::new(Group { trend, ..here })
     };
-    let mut rows: Vec<GroupRow> = rows.into_iter().filter_map(only_here).collect();
+    let readers = groups.all.iter().filter(|group| group.topics().any(|topic| topic == name));
+    let mut rows: Vec<GroupRow> = readers.map(only_here).collect();
     rows.sort_by_key(|row| std::cmp::Reverse(row.lag));
     let mut missing: Missing = groups.missing.union(&load.missing).copied().collect();
-    let rows = session.group_json(&rows, &mut missing).await;
+    let rows = session.group_json(&rows, &load, &mut missing).await;
     Ok(json!({ "rows": rows, "missing": missing }))
 }
 
@@ -238,28 +207,19 @@ pub(crate) async fn readers<C: Cluster>(
     (name, partition, offset): (&str, i32, i64),
 ) -> Result<Value, Problem> {
     session.topic(&session.cluster.image(), name)?;
-    let groups = session.groups().await;
+    let (groups, now) = (session.figures().await.groups, session.cluster.now());
     let (mut read, mut next, mut before) = (Vec::new(), Vec::new(), Vec::new());
     for group in &groups.all {
-        let Some(at) = group.offsets.iter().find(|at| &*at.topic == name && at.partition == partition) else {
+        let Some(at) = group.offsets.iter().find(|at| at.partition == partition && &*at.topic == name) else {
             continue;
         };
         match at.offset {
             committed if committed > offset => read.push(group.id.as_str()),
             committed if committed == offset => {
-                next.push(json!({ "group": group.id, "since": at.moved_at.map(|time| time.0) }));
+                next.push(json!({ "group": group.id, "since": at.moved_at(now) }));
             }
             committed => before.push(json!({ "group": group.id, "records": offset - committed })),
         }
     }
     Ok(json!({ "read": read, "next": next, "before": before, "missing": groups.missing }))
-}
-
-/// How many groups read each topic.
-pub(crate) fn by_topic(groups: &Groups) -> BTreeMap<&str, usize> {
-    let mut counts = BTreeMap::new();
-    for topic in groups.all.iter().flat_map(|group| group.topics()) {
-        *counts.entry(topic).or_default() += 1;
-    }
-    counts
 }

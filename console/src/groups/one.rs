@@ -1,7 +1,8 @@
 //! One group with its members and partitions.
 
 use super::{Group, GroupRow, expires, lag};
-use crate::load::number;
+use crate::figures::Figures;
+use crate::load::{Load, number};
 use crate::node::Cluster;
 use crate::problem::Problem;
 use crate::query::Query;
@@ -30,25 +31,24 @@ pub(super) struct Member {
 
 /// `GET groups/G`.
 pub(crate) async fn one<C: Cluster>(session: &Session<C>, name: &str) -> Result<Value, Problem> {
-    let row = row(session, name).await?;
-    let (load, image) = (session.load().await, session.cluster.image());
+    let (group, load) = row(session, name).await?;
+    let image = session.cluster.image();
     let mut missing: Missing = load.missing.clone();
-    let row_json = session.group_json(std::slice::from_ref(&row), &mut missing).await;
-    let (protocol, members) = members(session, &row.group, &image).await?;
-    let group = &row.group;
+    let row_json = session.group_json(std::slice::from_ref(&group), &load, &mut missing).await;
+    let (protocol, members) = members(session, &group, &image).await?;
     let position = |at: &super::Committed| -> Option<written::Position> {
         let is_behind = lag(&image, &load, at).is_some_and(|lag| lag > 0);
         Some((image.topic(&at.topic).filter(|_| is_behind)?.id, at.partition, at.offset))
     };
     let behind = group.offsets.iter().filter_map(position).collect();
     let times = session.appended_at(&image, &load, behind).await;
-    let (facts, now) = (session.facts(&image), session.cluster.now().wall.0);
+    let (facts, now) = (session.facts(&image), session.cluster.now());
     let partition = |at: &super::Committed| {
         let lag = lag(&image, &load, at);
         let written = position(at).and_then(|position| times.get(&position));
         let lag_s = match lag {
             Some(0) => Some(0.0),
-            Some(_) | None => written.map(|written| number((now - written).max(0)) / 1_000.0),
+            Some(_) | None => written.map(|written| number((load.taken_at - written).max(0)) / 1_000.0),
         };
         let reads = |member: &&Member| {
             member.partitions.get(&*at.topic).is_some_and(|own| own.contains(&at.partition))
@@ -62,7 +62,7 @@ pub(crate) async fn one<C: Cluster>(session: &Session<C>, name: &str) -> Result<
             "lag_s": lag_s,
             "expires_s": expires(&facts, std::iter::once(&*at.topic), lag_s),
             "member": members.iter().find(reads).map(|member| &*member.id),
-            "moved_at": at.moved_at.map(|time| time.0),
+            "moved_at": at.moved_at(now),
         })
     };
     let member = |member: &Member| json!({ "id": member.id, "client": member.client, "host": member.host, "partitions": member.partitions });
@@ -77,15 +77,26 @@ pub(crate) async fn one<C: Cluster>(session: &Session<C>, name: &str) -> Result<
         "delete": may_change && session.may(Operation::Delete, ResourceType::Group, name),
     });
     body["missing"] = json!(missing);
+    body["at"] = load.taken_at.into();
     Ok(body)
 }
 
-/// The group of this name, with its lag.
-pub(super) async fn row<C: Cluster>(session: &Session<C>, name: &str) -> Result<GroupRow, Problem> {
+/// The group of this name, and the partitions at the same time.
+pub(super) async fn row<C: Cluster>(
+    session: &Session<C>,
+    name: &str,
+) -> Result<(GroupRow, Arc<Load>), Problem> {
     session.require(Operation::Describe, ResourceType::Group, name)?;
-    let (_, _, rows) = session.group_rows().await;
+    let find = |Figures { load, groups }| Some((groups.group(name)?.clone(), load));
+    if let Some(found) = find(session.figures().await) {
+        return Ok(found);
+    }
+    // The group may be newer than the figures.
+    if session.latest_offsets(name, &session.cluster.image()).await.is_ok_and(|offsets| !offsets.is_empty()) {
+        session.shared.figures.outdate(session.user());
+    }
     let missing = || Problem::kafka(ErrorCode::GroupIdNotFound, Some(&format!("There is no group {name}")));
-    rows.into_iter().find(|row| row.group.id == name).ok_or_else(missing)
+    find(session.figures().await).ok_or_else(missing)
 }
 
 /// The assignor or protocol of a group, and its members.
@@ -144,9 +155,9 @@ pub(crate) async fn delete<C: Cluster>(
     session: &Session<C>,
     (name, query): (&str, &Query),
 ) -> Result<Value, Problem> {
-    let row = row(session, name).await?;
-    let seen = json!({ "delete": name, "offsets": row.group.offsets.len() });
-    let planned = || json!({ "plan": plan::write(&seen), "partitions": row.group.offsets.len() });
+    let (group, _) = row(session, name).await?;
+    let seen = json!({ "delete": name, "offsets": group.offsets.len() });
+    let planned = || json!({ "plan": plan::write(&seen), "partitions": group.offsets.len() });
     if query.has("dry_run") {
         return Ok(planned());
     }

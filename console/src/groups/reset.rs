@@ -65,7 +65,7 @@ async fn make_plan<C: Cluster>(
     (name, request): (&str, &Value),
     image: &Image,
 ) -> Result<Value, Problem> {
-    let row = one::row(session, name).await?;
+    let (group, _) = one::row(session, name).await?;
     let is_wanted = |at: &&Committed| match request["partitions"].as_object() {
         Some(some) => some
             .get(&*at.topic)
@@ -92,7 +92,7 @@ async fn make_plan<C: Cluster>(
     let short: Vec<Value> = changes.iter().map(short).collect();
     let kept = json!({ "to": request["to"], "partitions": request["partitions"] });
     let text = plan::write(&json!({ "group": name, "request": kept, "changes": short }));
-    let (_, members) = one::members(session, &row.group, image).await?;
+    let (_, members) = one::members(session, &group, image).await?;
     Ok(json!({ "plan": text, "rows": rows, "members": members.len(), "rejoins": true }))
 }
 

@@ -1,27 +1,43 @@
-//! All groups that a user may see with their committed offsets: two questions to each broker.
+//! All groups with their committed offsets, and the part of them that a user may see.
 
-use super::GroupRow;
+use super::trend::{self, Trend};
+use super::{GroupRow, by_their_topics, lags, written};
+use crate::load::Load;
 use crate::node::Cluster;
 use crate::problem::Problem;
 use crate::session::{Missing, Session};
-use base::{BrokerId, Instant, Timestamp};
-use broker::Target;
+use base::{BrokerId, Instant, Now, TopicId};
+use broker::{Operation, ResourceType, Target};
 use cluster::Image;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use wire::consumer_group_describe::ConsumerGroupDescribeRequest;
 use wire::describe_groups::DescribeGroupsRequest;
-use wire::list_groups::ListGroupsRequest;
+use wire::list_groups::{ListGroupsRequest, ListedGroup};
 use wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponseGroup};
+
+/// For how many groups the offsets are requested at a time. A coordinator serves no consumer while it handles a request.
+const GROUPS_AT_ONCE: usize = 200;
 
 /// The groups at one time.
 #[derive(Debug)]
 pub(crate) struct Groups {
-    at: Instant,
     /// By id.
     pub(crate) all: Vec<Arc<Group>>,
     /// Brokers that have not answered.
     pub(crate) missing: Missing,
+    /// By topic.
+    pub(crate) readers: HashMap<Arc<str>, Readers>,
+    /// How many committed offsets there are.
+    pub(crate) offset_count: usize,
+}
+
+/// The groups that read a topic.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Readers {
+    pub(crate) count: usize,
+    /// The greatest lag of a group with members, with its partition and the committed offset there.
+    pub(crate) worst: Option<(i64, i32, i64)>,
 }
 
 /// A group.
@@ -36,6 +52,9 @@ pub(crate) struct Group {
     pub(crate) offsets: Vec<Committed>,
     /// Two earlier times with the sum of all offsets then, to see how fast the group reads.
     pub(crate) speed_since: [(Instant, i64); 2],
+    /// The records that it has not read.
+    pub(crate) lag: i64,
+    pub(crate) trend: Trend,
 }
 
 /// A committed offset.
@@ -46,11 +65,51 @@ pub(crate) struct Committed {
     pub(crate) offset: i64,
     /// Since when the offset is known to be the same.
     pub(crate) same_since: Instant,
+    /// Whether it was another one before that.
+    pub(crate) has_moved: bool,
+}
+
+impl Committed {
+    /// The records after it. `topic` is the id of its topic.
+    pub(super) fn lag(&self, topic: TopicId, load: &Load) -> Option<i64> {
+        let end = load.partition(topic, usize::try_from(self.partition).ok()?).end?;
+        Some((end - self.offset).max(0))
+    }
+
     /// When it was seen to move last.
-    pub(crate) moved_at: Option<Timestamp>,
+    pub(super) fn moved_at(&self, now: Now) -> Option<i64> {
+        self.has_moved.then(|| now.wall.0 - now.mono.since(self.same_since).as_millis().cast_signed())
+    }
 }
 
 impl Group {
+    fn new(listed: &ListedGroup, coordinator: BrokerId, offsets: Vec<Committed>) -> Self {
+        Self {
+            id: listed.group_id.to_string(),
+            kind: listed.group_type.to_lowercase(),
+            state: listed.group_state.to_string(),
+            coordinator,
+            offsets,
+            speed_since: [(Instant::ZERO, 0); 2],
+            lag: 0,
+            trend: Trend::Unknown,
+        }
+    }
+
+    /// The group as if it read only some topics. Its speed in them is not known.
+    pub(super) fn only_in(&self, is_wanted: impl Fn(&str) -> bool, (image, load): (&Image, &Load)) -> Self {
+        let mut group = self.clone();
+        group.offsets.retain(|at| is_wanted(&at.topic));
+        group.set_lag(None, (image, load));
+        group
+    }
+
+    fn set_lag(&mut self, written: Option<f64>, (image, load): (&Image, &Load)) {
+        let lags = lags(image, load, &self.offsets);
+        self.lag = lags.iter().sum();
+        self.trend = trend::of(self, &lags, written, load.at());
+    }
+
     /// True without members.
     pub(crate) fn is_empty(&self) -> bool {
         matches!(&*self.state, "Empty" | "Dead")
@@ -58,9 +117,7 @@ impl Group {
 
     /// The topics that it reads.
     pub(crate) fn topics(&self) -> impl Iterator<Item = &str> {
-        self.offsets
-            .chunk_by(|a, b| a.topic == b.topic)
-            .filter_map(|of_topic| Some(&*of_topic.first()?.topic))
+        by_their_topics(&self.offsets).map(|(name, _)| &**name)
     }
 
     pub(super) fn committed(&self) -> i64 {
@@ -69,6 +126,33 @@ impl Group {
 }
 
 impl Groups {
+    /// Computes the lags once, for all pages that show them.
+    pub(crate) fn with_lags(
+        mut all: Vec<Arc<Group>>,
+        missing: Missing,
+        (image, load): (&Image, &Load),
+    ) -> Self {
+        for group in all.iter_mut().map(Arc::make_mut) {
+            group.set_lag(written(image, load, &group.offsets), (image, load));
+        }
+        Self::new(all, missing, (image, load))
+    }
+
+    fn new(all: Vec<Arc<Group>>, missing: Missing, (image, load): (&Image, &Load)) -> Self {
+        let mut readers: HashMap<Arc<str>, Readers> = HashMap::new();
+        for group in &all {
+            for (name, offsets) in by_their_topics(&group.offsets) {
+                let readers = readers.entry(name.clone()).or_default();
+                readers.count += 1;
+                let Some(topic) = image.topic(name).filter(|_| !group.is_empty()) else { continue };
+                let behind = |at: &Committed| Some((at.lag(topic.id, load)?, at.partition, at.offset));
+                readers.worst = readers.worst.max(offsets.iter().filter_map(behind).max());
+            }
+        }
+        let offset_count = all.iter().map(|group| group.offsets.len()).sum();
+        Self { all, missing, readers, offset_count }
+    }
+
     pub(crate) fn group(&self, id: &str) -> Option<&Arc<Group>> {
         let at = self.all.binary_search_by(|group| group.id.as_str().cmp(id)).ok()?;
         self.all.get(at)
@@ -76,65 +160,72 @@ impl Groups {
 }
 
 impl<C: Cluster> Session<C> {
-    /// All groups, a few seconds old at most.
-    pub(crate) async fn groups(&self) -> Arc<Groups> {
-        match self.shared.groups.latest(&self.user(), self.cluster.now().mono) {
-            Some((groups, false)) => groups,
-            Some((groups, true)) => {
-                let session = self.clone();
-                self.cluster.spawn(async move { drop(session.new_groups().await) });
-                groups
-            }
-            None => self.new_groups().await,
+    /// The groups and the offsets that OffsetFetch would return to the user.
+    pub(crate) fn allowed_groups(&self, groups: Arc<Groups>, load: &Load) -> Arc<Groups> {
+        let ids = self.hidden(ResourceType::Group, groups.all.iter().map(|group| &*group.id).collect());
+        let topics = self.hidden(ResourceType::Topic, groups.readers.keys().map(|name| &**name).collect());
+        if ids.is_empty() && topics.is_empty() {
+            return groups;
         }
-    }
-
-    async fn new_groups(&self) -> Arc<Groups> {
-        let now = || self.cluster.now().mono;
-        let ask = |before: Option<Arc<Groups>>| {
-            let sampled = self.shared.history.latest().map(|(_, groups)| groups);
-            self.ask_for_groups(before.into_iter().chain(sampled).max_by_key(|groups| groups.at))
+        let image = self.cluster.image();
+        let is_allowed = |topic: &str| !topics.contains(topic);
+        let allowed = |group: &Arc<Group>| {
+            if group.topics().all(is_allowed) {
+                group.clone()
+            } else {
+                Arc::new(group.only_in(is_allowed, (&image, load)))
+            }
         };
-        self.shared.groups.get(&self.user(), now, ask).await
+        let all = groups.all.iter().filter(|group| !ids.contains(&*group.id)).map(allowed).collect();
+        Arc::new(Groups::new(all, groups.missing.clone(), (&image, load)))
     }
 
-    /// Asks all coordinators. Movement is seen since `before`.
-    pub(crate) async fn ask_for_groups(&self, before: Option<Arc<Groups>>) -> Groups {
-        let (image, mut missing) = (self.cluster.image(), Missing::new());
+    /// The names that the user may not describe.
+    fn hidden<'a>(&self, resource: ResourceType, names: Vec<&'a str>) -> HashSet<&'a str> {
+        let allowed = self.cluster.allows(&self.caller, Operation::Describe, resource, &names);
+        names.into_iter().zip(allowed).filter(|(_, is_allowed)| !is_allowed).map(|(name, _)| name).collect()
+    }
+
+    /// Asks all coordinators, and returns the groups by id, without their lags. Movement is seen since `before`.
+    pub(crate) async fn ask_for_groups(&self, before: Option<Arc<Groups>>) -> (Vec<Arc<Group>>, Missing) {
+        let (image, mut missing, mut all) = (self.cluster.image(), Missing::new(), Vec::new());
         let brokers = image.brokers().filter(|broker| !broker.fenced).map(|broker| broker.id);
         let requests = brokers.map(|id| (id, ListGroupsRequest::default())).collect();
-        let listed = self.read_all(requests, &mut missing).await;
-        let offsets = |(broker, listed): &(BrokerId, wire::list_groups::ListGroupsResponse)| {
-            let groups = listed.groups.iter().map(|group| OffsetFetchRequestGroup {
-                group_id: group.group_id.detached(),
-                topics: None,
-                ..Default::default()
-            });
-            (*broker, OffsetFetchRequest { groups: groups.collect(), ..Default::default() })
-        };
-        let requests = listed.iter().filter(|(_, listed)| !listed.groups.is_empty()).map(offsets).collect();
-        let fetched = self.read_all(requests, &mut missing).await;
-        let fetched = fetched.into_iter().flat_map(|(_, response)| response.groups);
-        let mut fetched: HashMap<String, OffsetFetchResponseGroup> =
-            fetched.map(|group| (group.group_id.to_string(), group)).collect();
-        let mut all = Vec::new();
-        for (coordinator, response) in listed {
-            for group in response.groups {
-                let id = group.group_id.to_string();
-                let offsets = fetched.remove(&id).map(|found| committed(&image, found)).unwrap_or_default();
-                let kind = group.group_type.to_lowercase();
-                let state = group.group_state.to_string();
-                let speed_since = [(Instant::ZERO, 0); 2];
-                all.push(Group { id, kind, state, coordinator, offsets, speed_since });
+        for (coordinator, listed) in self.read_all(requests, &mut missing).await {
+            for some in listed.groups.chunks(GROUPS_AT_ONCE) {
+                let mut offsets = self.offsets_of((coordinator, some), &image, &mut missing).await;
+                let now = self.cluster.now();
+                for listed in some {
+                    let mut group = Group::new(
+                        listed,
+                        coordinator,
+                        offsets.remove(&*listed.group_id).unwrap_or_default(),
+                    );
+                    let earlier = before.as_ref().and_then(|before| before.group(&group.id));
+                    trend::compare(&mut group, earlier.map(|earlier| &**earlier), now);
+                    all.push(Arc::new(group));
+                }
             }
         }
         all.sort_by(|a, b| a.id.cmp(&b.id));
-        let now = self.cluster.now();
-        for group in &mut all {
-            let earlier = before.as_ref().and_then(|before| before.group(&group.id));
-            super::trend::compare(group, earlier.map(|earlier| &**earlier), now);
-        }
-        Groups { at: now.mono, all: all.into_iter().map(Arc::new).collect(), missing }
+        (all, missing)
+    }
+
+    async fn offsets_of(
+        &self,
+        (coordinator, groups): (BrokerId, &[ListedGroup]),
+        image: &Image,
+        missing: &mut Missing,
+    ) -> HashMap<String, Vec<Committed>> {
+        let group = |group: &ListedGroup| OffsetFetchRequestGroup {
+            group_id: group.group_id.clone(),
+            topics: None,
+            ..Default::default()
+        };
+        let request = OffsetFetchRequest { groups: groups.iter().map(group).collect(), ..Default::default() };
+        let responses = self.read_all(vec![(coordinator, request)], missing).await;
+        let groups = responses.into_iter().flat_map(|(_, response)| response.groups);
+        groups.map(|group| (group.group_id.to_string(), committed(image, group))).collect()
     }
 
     /// The offsets of one group, as they are now.
@@ -157,7 +248,7 @@ impl<C: Cluster> Session<C> {
             BTreeMap::<BrokerId, ConsumerGroupDescribeRequest>::new(),
             BTreeMap::<BrokerId, DescribeGroupsRequest>::new(),
         );
-        for group in rows.iter().map(|row| &row.group).filter(|group| !group.is_empty()) {
+        for group in rows.iter().filter(|group| !group.is_empty()) {
             let id = group.id.as_str().into();
             match &*group.kind {
                 "consumer" => consumer.entry(group.coordinator).or_default().group_ids.push(id),
@@ -179,12 +270,12 @@ impl<C: Cluster> Session<C> {
 
 /// The committed offsets of topics that exist.
 fn committed(image: &Image, group: OffsetFetchResponseGroup) -> Vec<Committed> {
-    let mut offsets = Vec::new();
+    let mut offsets = Vec::with_capacity(group.topics.iter().map(|topic| topic.partitions.len()).sum());
     for topic in group.topics {
         let known = if topic.topic_id.is_zero() {
             image.topic(&topic.name)
         } else {
-            image.topic_by_id(base::TopicId(topic.topic_id))
+            image.topic_by_id(TopicId(topic.topic_id))
         };
         let Some(name) = known.map(|topic| topic.name.clone()) else { continue };
         let set = topic.partitions.iter().filter(|partition| partition.committed_offset >= 0);
@@ -193,7 +284,7 @@ fn committed(image: &Image, group: OffsetFetchResponseGroup) -> Vec<Committed> {
             partition: partition.partition_index,
             offset: partition.committed_offset,
             same_since: Instant::ZERO,
-            moved_at: None,
+            has_moved: false,
         }));
     }
     offsets.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));

@@ -64,10 +64,10 @@ pub(super) fn compare(group: &mut Group, earlier: Option<&Group>, now: Now) {
         offsets.get(found.ok()?)
     };
     for at in &mut group.offsets {
-        (at.same_since, at.moved_at) = match find(at) {
-            Some(old) if old.offset == at.offset => (old.same_since, old.moved_at),
-            Some(_) => (now.mono, Some(now.wall)),
-            None => (now.mono, None),
+        (at.same_since, at.has_moved) = match find(at) {
+            Some(old) if old.offset == at.offset => (old.same_since, old.has_moved),
+            Some(_) => (now.mono, true),
+            None => (now.mono, false),
         };
     }
     let latest = (now.mono, group.committed());
@@ -79,7 +79,7 @@ pub(super) fn compare(group: &mut Group, earlier: Option<&Group>, now: Now) {
 }
 
 /// In how many partitions the group stands still. `lags` has the unread records of each committed offset.
-pub(super) fn stands_in(offsets: &[Committed], lags: &[i64], now: Instant) -> usize {
+fn stands_in(offsets: &[Committed], lags: &[i64], now: Instant) -> usize {
     let stands = |(at, lag): &(&Committed, &i64)| **lag > 0 && now.since(at.same_since) >= STANDS_AFTER;
     offsets.iter().zip(lags).filter(stands).count()
 }
@@ -126,8 +126,13 @@ mod tests {
     }
 
     fn group(offset: i64, earlier: Option<&Group>, second: u64) -> Group {
-        let committed =
-            Committed { topic: "t".into(), partition: 0, offset, same_since: Instant::ZERO, moved_at: None };
+        let committed = Committed {
+            topic: "t".into(),
+            partition: 0,
+            offset,
+            same_since: Instant::ZERO,
+            has_moved: false,
+        };
         let mut group = Group {
             id: "g".into(),
             kind: "classic".into(),
@@ -135,6 +140,8 @@ mod tests {
             coordinator: BrokerId(1),
             offsets: vec![committed],
             speed_since: [(Instant::ZERO, 0); 2],
+            lag: 0,
+            trend: Trend::Unknown,
         };
         compare(&mut group, earlier, at(second));
         group
@@ -165,7 +172,7 @@ mod tests {
         assert_eq!(of(&third, &[1], None, at(160).mono), Trend::Stands(1));
         assert_eq!(of(&third, &[0], None, at(160).mono), Trend::KeepsUp);
         let moved = group(8, Some(&third), 165);
-        assert_eq!(moved.offsets[0].moved_at, Some(at(165).wall));
+        assert_eq!(moved.offsets[0].moved_at(at(170)), Some(at(165).wall.0));
     }
 
     #[test]

@@ -126,7 +126,7 @@ impl<C: Cluster> Session<C> {
     async fn mirrors(&self) -> Result<Arc<Mirrors>, Problem> {
         self.require(Operation::Describe, ResourceType::Cluster, CLUSTER_NAME)?;
         let now = || self.cluster.now().mono;
-        Ok(self.shared.mirrors.get(&self.user(), now, |_| self.ask_for_mirrors()).await)
+        Ok(self.shared.mirrors.get(&self.user(), now, || self.ask_for_mirrors()).await)
     }
 
     async fn ask_for_mirrors(&self) -> Mirrors {

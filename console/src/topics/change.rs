@@ -1,5 +1,6 @@
 //! Creating and deleting topics.
 
+use crate::figures::Figures;
 use crate::load::EARLIEST;
 use crate::node::Cluster;
 use crate::plan;
@@ -96,7 +97,9 @@ pub(crate) async fn delete<C: Cluster>(
 }
 
 async fn what_goes<C: Cluster>(session: &Session<C>, topic: &Arc<Topic>) -> Value {
-    let (load, groups) = (session.load().await, session.groups().await);
+    // The user decides by these figures, so they must not be old.
+    session.shared.figures.outdate(session.user());
+    let Figures { load, groups } = session.figures().await;
     let indexes = 0..i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
     let all: Vec<(Arc<Topic>, i32)> = indexes.map(|index| (topic.clone(), index)).collect();
     let starts = session.offsets_at(&all, EARLIEST, &mut Missing::new()).await;

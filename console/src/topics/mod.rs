@@ -8,26 +8,25 @@ pub(crate) use change::{create, delete};
 pub(crate) use configs::{alter, configs};
 pub(crate) use producers::{abort, producers};
 
-use crate::facts::TopicFacts;
-use crate::groups::{self, Groups};
+use crate::facts::{Facts, Faults, TopicFacts};
+use crate::figures::Figures;
 use crate::list::{self, Row};
-use crate::load::{EARLIEST, Load, Rate, number};
+use crate::load::{EARLIEST, LATEST, Load, Rate, number};
 use crate::node::Cluster;
 use crate::problem::Problem;
 use crate::query::Query;
-use crate::session::{Missing, Session};
-use crate::tasks;
+use crate::session::Session;
+use crate::written::Position;
 use broker::{Operation, ResourceType};
 use cluster::{PartitionState, Topic};
 use serde_json::{Value, json};
-use std::collections::HashMap;
 use std::sync::Arc;
 
 /// A topic with its figures.
 struct TopicRow {
     topic: Arc<Topic>,
     facts: TopicFacts,
-    strip: String,
+    faults: Faults,
     rate: Rate,
     bytes: Option<i64>,
     groups: usize,
@@ -35,8 +34,8 @@ struct TopicRow {
 
 impl Row for TopicRow {
     const ONLY: &'static [(&'static str, fn(&Self) -> bool)] = &[
-        ("replica-missing", |row| row.strip.bytes().any(|mark| mark.is_ascii_alphabetic())),
-        ("refuses-writes", |row| row.strip.bytes().any(|mark| mark.is_ascii_uppercase())),
+        ("replica-missing", |row| row.faults != Faults::default()),
+        ("refuses-writes", |row| row.faults.refusing > 0),
         ("not-read", |row| row.groups == 0),
         ("idle", |row| row.rate.records == Some(0.0)),
         ("compacted", |row| row.facts.is_compacted),
@@ -64,24 +63,24 @@ fn count(value: usize) -> f64 {
 }
 
 impl TopicRow {
-    fn new(topic: &Arc<Topic>, facts: TopicFacts, load: &Load, groups: usize) -> Self {
-        let rates = load.rates(topic);
-        let marks = topic.partitions.iter().zip(&rates).map(|(state, rate)| mark(state, facts, *rate));
+    fn new(topic: &Arc<Topic>, facts: &Facts, Figures { load, groups }: &Figures) -> Self {
         Self {
             topic: topic.clone(),
-            facts,
-            strip: marks.collect(),
-            rate: Rate::sum(&rates),
+            facts: facts.of(&topic.name),
+            faults: facts.faults(topic.id),
+            rate: Rate::sum(load.rates(topic)),
             bytes: load.bytes(topic),
-            groups,
+            groups: groups.readers.get(&topic.name).map_or(0, |readers| readers.count),
         }
     }
 
-    fn json(&self, lag_s: Option<f64>) -> Value {
+    fn json(&self, load: &Load, lag_s: Option<f64>) -> Value {
+        let partitions = self.topic.partitions.iter().zip(load.rates(&self.topic));
+        let strip: String = partitions.map(|(state, rate)| mark(state, self.facts, rate)).collect();
         json!({
             "name": &*self.topic.name,
             "partitions": self.topic.partitions.len(),
-            "strip": self.strip,
+            "strip": strip,
             "in": self.rate.bytes,
             "records": self.rate.records,
             "bytes": self.bytes,
@@ -115,63 +114,44 @@ fn heat(rate: Rate) -> usize {
 
 /// `GET topics`.
 pub(crate) async fn list<C: Cluster>(session: &Session<C>, query: &Query) -> Result<Value, Problem> {
-    let (load, groups) = tasks::both(session.load(), session.groups()).await;
+    let figures = session.figures().await;
     let image = session.cluster.image();
-    let (facts, readers) = (session.facts(&image), groups::by_topic(&groups));
-    let row = |topic: &Arc<Topic>| {
-        let groups = readers.get(&*topic.name).copied().unwrap_or(0);
-        TopicRow::new(topic, facts.of(&topic.name), &load, groups)
-    };
-    let part = list::part(session.topics(&image).into_iter().map(row).collect(), query)?;
-    let missing: Missing = groups.missing.union(&load.missing).copied().collect();
-    let lags = worst_lags(session, &part.rows, (&load, &groups)).await;
-    let rows = part.rows.iter().map(|row| row.json(lags.get(&*row.topic.name).copied())).collect();
-    Ok(part.json(rows, &missing, load.taken_at))
+    let facts = session.facts(&image);
+    let rows = session.topics(&image).into_iter().map(|topic| TopicRow::new(topic, &facts, &figures));
+    let part = list::part(rows.collect(), query)?;
+    let rows = rows_json(session, &part.rows, &figures).await;
+    Ok(part.json(rows, &figures.missing(), figures.load.taken_at))
 }
 
-/// By how many seconds the last group of each topic is behind, as far as that is found soon.
-async fn worst_lags<C: Cluster>(
+/// The rows of a page, with the seconds by which the last group of each topic is behind, as far as that is found soon.
+async fn rows_json<C: Cluster>(
     session: &Session<C>,
     rows: &[TopicRow],
-    (load, groups): (&Load, &Groups),
-) -> HashMap<String, f64> {
-    let image = session.cluster.image();
-    let shown: HashMap<&str, &TopicRow> = rows.iter().map(|row| (&*row.topic.name, row)).collect();
-    let mut worst: HashMap<&str, (i64, Option<crate::written::Position>)> = HashMap::new();
-    for at in groups.all.iter().filter(|group| !group.is_empty()).flat_map(|group| &group.offsets) {
-        let Some(row) = shown.get(&*at.topic) else { continue };
-        let Some(lag) = groups::lag(&image, load, at) else { continue };
-        let worst = worst.entry(&row.topic.name).or_default();
-        if lag > worst.0 {
-            *worst = (lag, Some((row.topic.id, at.partition, at.offset)));
-        }
-    }
-    let behind = worst.values().filter_map(|(_, position)| *position).collect();
-    let times = session.appended_at(&image, load, behind).await;
-    let now = session.cluster.now().wall.0;
-    let seconds = |(name, (_, position)): (&str, (i64, Option<crate::written::Position>))| {
-        let behind = match position {
-            Some(position) => number((now - times.get(&position)?).max(0)) / 1_000.0,
-            None => 0.0,
-        };
-        Some((name.to_owned(), behind))
+    Figures { load, groups }: &Figures,
+) -> Vec<Value> {
+    let worst = |row: &TopicRow| -> Option<(i64, Position)> {
+        let (lag, partition, offset) = groups.readers.get(&row.topic.name)?.worst?;
+        Some((lag, (row.topic.id, partition, offset)))
     };
-    worst.into_iter().filter_map(seconds).collect()
+    let behind =
+        rows.iter().filter_map(worst).filter(|(lag, _)| *lag > 0).map(|(_, position)| position).collect();
+    let times = session.appended_at(&session.cluster.image(), load, behind).await;
+    let seconds = |row: &TopicRow| match worst(row)? {
+        (0, _) => Some(0.0),
+        (_, position) => Some(number((load.taken_at - times.get(&position)?).max(0)) / 1_000.0),
+    };
+    rows.iter().map(|row| row.json(load, seconds(row))).collect()
 }
 
 /// `GET topics/T`.
 pub(crate) async fn one<C: Cluster>(session: &Session<C>, name: &str) -> Result<Value, Problem> {
     let image = session.cluster.image();
     let topic = session.topic(&image, name)?;
-    let (load, groups) = tasks::both(session.load(), session.groups()).await;
-    let readers = groups::by_topic(&groups).get(name).copied().unwrap_or(0);
-    let row = TopicRow::new(&topic, session.facts(&image).of(name), &load, readers);
-    let rows = [row];
-    let lags = worst_lags(session, &rows, (&load, &groups)).await;
-    let mut body = rows[0].json(lags.get(name).copied());
+    let figures = session.figures().await;
+    let row = TopicRow::new(&topic, &session.facts(&image), &figures);
+    let mut body = rows_json(session, &[row], &figures).await.pop().unwrap_or_default();
     let may = |operation| session.may(operation, ResourceType::Topic, name);
     let may_change = |operation| !session.is_read_only && may(operation);
-    let missing: Missing = groups.missing.union(&load.missing).copied().collect();
     body["id"] = topic.id.to_string().into();
     body["replication"] = topic.partitions.first().map_or(0, |state| state.replicas.len()).into();
     body["internal"] = topic.is_internal().into();
@@ -181,7 +161,8 @@ pub(crate) async fn one<C: Cluster>(session: &Session<C>, name: &str) -> Result<
         "alter": may_change(Operation::AlterConfigs),
         "delete": may_change(Operation::Delete),
     });
-    body["missing"] = json!(missing);
+    body["missing"] = json!(figures.missing());
+    body["at"] = figures.load.taken_at.into();
     Ok(body)
 }
 
@@ -194,6 +175,8 @@ pub(crate) async fn partitions<C: Cluster>(session: &Session<C>, name: &str) -> 
     let indexes = 0..i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
     let wanted: Vec<(Arc<Topic>, i32)> = indexes.map(|index| (topic.clone(), index)).collect();
     let starts = session.offsets_at(&wanted, EARLIEST, &mut missing).await;
+    let ends = session.offsets_at(&wanted, LATEST, &mut missing).await;
+    let rates: Vec<Rate> = load.rates(&topic).collect();
     let mut rows = Vec::with_capacity(wanted.len());
     for (index, (state, (_, id))) in topic.partitions.iter().zip(&wanted).enumerate() {
         let size = load.partition(topic.id, index);
@@ -203,9 +186,9 @@ pub(crate) async fn partitions<C: Cluster>(session: &Session<C>, name: &str) -> 
             "replicas": state.replicas.iter().map(|id| id.0).collect::<Vec<_>>(),
             "isr": state.isr.iter().map(|id| id.0).collect::<Vec<_>>(),
             "from": starts.get(&(topic.id, *id)),
-            "to": size.end,
+            "to": ends.get(&(topic.id, *id)),
             "bytes": size.bytes,
-            "in": load.rate(topic.id, index).bytes,
+            "in": rates[index].bytes,
         }));
     }
     Ok(json!({ "rows": rows, "missing": missing }))
