@@ -15,6 +15,8 @@ use std::collections::{BTreeSet, HashMap};
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
+/// The largest value whose fields are parsed. A tree of fields can take 16 times the memory of its text, or more.
+pub(crate) const PARSED_BYTES_MAX: usize = 2 << 20;
 /// How long a schema is used before the registry is asked again, because rights may change.
 const KEPT_FOR: Span = Span::from_secs(60);
 /// The same for schemas that were not found.
@@ -120,6 +122,9 @@ impl Schemas {
     ) -> Content {
         let header = { headers }.find(|header| header.key == part.header()).and_then(|header| header.value);
         let Some((schema, data)) = split(payload, header) else { return Content::Plain };
+        if data.len() > PARSED_BYTES_MAX {
+            return Content::Unknown(format!("It has the schema {schema}, but is too large to be decoded"));
+        }
         match self.found.get(&schema) {
             Some(Ok(found)) => match found.parsed.decode(&data) {
                 Ok(value) => Content::Json(value, found.json(topic, part)),

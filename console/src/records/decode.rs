@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use codec::Codec;
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use wire::fetch::AbortedTransaction;
 use wire::record::{Batch, BatchHeader, Compression, EndTxn, EndTxnMarker, Records, TimestampType};
@@ -120,13 +121,13 @@ const fn name(compression: Compression) -> &'static str {
     }
 }
 
-fn decompress(header: &BatchHeader, payload: &[u8]) -> Option<Vec<u8>> {
+fn decompress<'a>(header: &BatchHeader, payload: &'a [u8]) -> Option<Cow<'a, [u8]>> {
     let id = header.attributes.compression().ok()?.id();
     let codec = Codec::from_id(u8::try_from(id).ok()?)?;
     if matches!(codec, Codec::None) {
-        return Some(payload.to_vec());
+        return Some(payload.into());
     }
-    codec::decompress(codec, payload, BATCH_BYTES_MAX).ok()
+    codec::decompress(codec, payload, BATCH_BYTES_MAX).ok().map(Cow::Owned)
 }
 
 #[cfg(test)]

@@ -7,12 +7,15 @@ use crate::problem::Problem;
 use crate::schemas::Schemas;
 use crate::session::Session;
 use crate::written::fetch_request;
-use base::PartitionIndex;
+use base::{PartitionIndex, Span};
 use broker::{Operation, ResourceType, Target};
 use bytes::Bytes;
 use cluster::Topic;
 use wire::fetch::AbortedTransaction;
 use wire::{ErrorCode, Records};
+
+/// A batch may be very large, and may have to be read from a slow disk.
+const FETCH_TIMEOUT: Span = Span::from_secs(10);
 
 /// The batches from an offset on.
 #[derive(Clone, Debug, Default)]
@@ -38,7 +41,7 @@ impl<C: Cluster> Session<C> {
         let leader = state.and_then(|state| state.leader);
         let leader = leader.ok_or_else(|| Problem::kafka(ErrorCode::LeaderNotAvailable, None))?;
         let request = fetch_request(topic, vec![(partition, offset)], bytes_max);
-        let response = self.read(Target::Broker(leader), request).await?;
+        let response = self.read_within(FETCH_TIMEOUT, Target::Broker(leader), request).await?;
         Problem::check(response.error_code, None)?;
         let partition =
             response.responses.into_iter().next().and_then(|topic| topic.partitions.into_iter().next());

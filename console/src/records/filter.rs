@@ -3,7 +3,7 @@
 //! `text`, `"two words"`, `key:text`, `header.trace-id=value`, `merchant.city=Praha`, `amount>500`, `amount<5`.
 
 use super::decode::Record;
-use crate::schemas::{Content, Part, Schemas};
+use crate::schemas::{Content, PARSED_BYTES_MAX, Part, Schemas};
 use serde_json::Value;
 
 /// A filter. Without words, it matches every record.
@@ -34,10 +34,18 @@ impl Filter {
         Self(split(text).iter().map(|word| Word::parse(word)).collect())
     }
 
+    /// Whether the record is too large for a comparison of its fields. It does not match then, and the caller counts it.
+    pub(crate) fn skips(&self, record: &Record<'_>) -> bool {
+        record.value.is_some_and(|value| value.len() > PARSED_BYTES_MAX) && self.has_fields()
+    }
+
+    fn has_fields(&self) -> bool {
+        self.0.iter().any(|word| matches!(word, Word::Field(..)))
+    }
+
     pub(crate) fn matches(&self, topic: &str, record: &Record<'_>, schemas: &mut Schemas) -> bool {
-        let has_fields = self.0.iter().any(|word| matches!(word, Word::Field(..)));
         let mut json = || {
-            let value = record.value?;
+            let value = record.value.filter(|_| !self.skips(record))?;
             match schemas.decode((topic, Part::Value), value, record.headers) {
                 Content::Plain => serde_json::from_slice::<Value>(value).ok(),
                 Content::Json(value, _) => Some(value),
@@ -49,7 +57,8 @@ impl Filter {
         if !self.0.iter().filter(is_cheap).all(|word| word.matches(record, None)) {
             return false;
         }
-        !has_fields || json().is_some_and(|json| self.0.iter().all(|word| word.matches(record, Some(&json))))
+        !self.has_fields()
+            || json().is_some_and(|json| self.0.iter().all(|word| word.matches(record, Some(&json))))
     }
 }
 

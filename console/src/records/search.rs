@@ -289,6 +289,7 @@ impl<C: Cluster> Search<C> {
         let (mut found, mut found_bytes, mut times) = (VecDeque::new(), 0, None);
         // The first record for which there is no room.
         let mut full_at = None;
+        let mut skipped = 0;
         let walked = walk(&fetched.records, &fetched.aborted, (from, until), |one| {
             if full_at.is_some() {
                 return;
@@ -298,6 +299,7 @@ impl<C: Cluster> Search<C> {
                 return;
             }
             times = Some((times.map_or(one.timestamp, |(first, _)| first), one.timestamp));
+            skipped += u64::from(filter.skips(one));
             if filter.matches(name, one, schemas) {
                 let text = record((name, partition), one, schemas, LISTED_BYTES_MAX);
                 found_bytes += text.len();
@@ -315,7 +317,7 @@ impl<C: Cluster> Search<C> {
             return true;
         }
         self.searched += walked.records;
-        self.unreadable += walked.unreadable;
+        self.unreadable += walked.unreadable + skipped;
         if let Some((first, last)) = times {
             head.reached = Some(if self.is_backward { first } else { last });
         }

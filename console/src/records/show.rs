@@ -43,12 +43,18 @@ pub(crate) fn record(
     };
     let (key, value) = (shown(Part::Key, record.key), shown(Part::Value, record.value));
     let length = |bytes: Option<&[u8]>| bytes.map_or(0, <[u8]>::len);
+    let is_whole = |bytes: &[u8]| bytes.len() <= HEADER_BYTES_MAX && std::str::from_utf8(bytes).is_ok();
+    let are_whole = record
+        .headers
+        .enumerate()
+        .all(|(at, header)| at < HEADERS_MAX && is_whole(header.key) && header.value.is_none_or(is_whole));
     let rest = json!({
         "p": partition,
         "o": record.offset,
         "t": record.timestamp,
         "schema": schema,
         "headers": headers.collect::<Vec<_>>(),
+        "headers_cut": !are_whole,
         "bytes": length(record.key) + length(record.value),
         "codec": record.codec,
     });

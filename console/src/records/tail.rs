@@ -23,6 +23,8 @@ const EVERY: Span = Span::from_millis(250);
 /// Records in one event: of each partition, and of all.
 const PARTITION_MAX: usize = 40;
 const EVENT_MAX: usize = 200;
+/// How many of the newest records of a partition are compared with a filter for one event.
+const FILTERED_MAX: usize = 5_000;
 /// Partitions that are read at a time, and bytes of each.
 const AT_ONCE: usize = 16;
 const FETCH_BYTES: i32 = 256 << 10;
@@ -112,7 +114,8 @@ async fn partition_news<C: Cluster>(
     (partition, from, end): (i32, i64, i64),
     most: usize,
 ) -> Option<News> {
-    let start = from.max(end - i64::try_from(most).unwrap_or(i64::MAX));
+    let looked_at = if *filter == Filter::default() { most } else { FILTERED_MAX };
+    let start = from.max(end - i64::try_from(looked_at).unwrap_or(i64::MAX));
     let fetched = session.fetch(topic, (partition, start), FETCH_BYTES).await.ok()?;
     // Records of open transactions come later.
     let to = end.min(fetched.stable_end);
@@ -120,21 +123,31 @@ async fn partition_news<C: Cluster>(
         return None;
     }
     let (mut schemas, mut records) = (Schemas::default(), Vec::new());
-    let walked = loop {
+    let (walked, skipped) = loop {
         records.clear();
+        let mut skipped = 0;
         let walked = walk(&fetched.records, &fetched.aborted, (start, to), |one| {
-            if filter.matches(&topic.name, one, &mut schemas) {
+            if !filter.matches(&topic.name, one, &mut schemas) {
+                skipped += i64::from(filter.skips(one));
+                return;
+            }
+            if records.len() < most {
                 let shown = record((&topic.name, partition), one, &mut schemas, LISTED_BYTES_MAX);
                 records.push((one.timestamp, shown));
+            } else {
+                skipped += 1;
             }
         });
         if schemas.is_complete() {
-            break walked;
+            break (walked, skipped);
         }
         session.find_schemas(&mut schemas).await;
     };
     let read_to = walked.end.unwrap_or(start).clamp(start.min(to), to);
-    let left_out = (start.min(to) - from) + (to - read_to);
+    // A batch that cannot be read may begin before `start`.
+    let unreadable =
+        walked.unreadable.cast_signed().min(read_to - start.min(to) - walked.records.cast_signed());
+    let left_out = (start.min(to) - from) + skipped + unreadable + (to - read_to);
     Some(News { partition, from, to, left_out, records })
 }
 
