@@ -50,12 +50,14 @@ pub(crate) enum Place {
     Topics,
     TopicsCreate,
     Transactions,
+    Users,
     WhoCan,
 }
 
 /// Every address. A part in braces stands for any text.
 pub(crate) const ADDRESSES: &[(Method, &str, Place)] = &[
     (Method::Get, "access", Place::Access),
+    (Method::Get, "access/users", Place::Users),
     (Method::Get, "access/who-can", Place::WhoCan),
     (Method::Get, "brokers", Place::Brokers),
     (Method::Post, "brokers/{broker}/drain", Place::BrokerDrain),

@@ -75,6 +75,7 @@ const PAGES: &[&str] = &[
     "topics/groups",
     "topics/configs",
     "topics/producers",
+    "topics/access",
     "topics/readers",
     "topics/timeline",
     "groups",
@@ -336,6 +337,7 @@ impl<C: Cluster> Session<C> {
             Place::Topics => topics::list(self, query).await,
             Place::TopicsCreate => topics::create(self, body).await,
             Place::Transactions => rules::transactions(self).await,
+            Place::Users => rules::users(self).await,
             Place::WhoCan => who_can::answer(self, query).await,
         };
         Ok(Response::Json(200, value?.to_string()))

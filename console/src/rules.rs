@@ -10,6 +10,9 @@ use wire::acl::{ANY, Operation, PatternType, Permission, ResourceType};
 use wire::describe_acls::{DescribeAclsRequest, DescribeAclsResponse};
 use wire::describe_client_quotas::DescribeClientQuotasRequest;
 use wire::describe_transactions::{DescribeTransactionsRequest, TransactionState};
+use wire::describe_user_scram_credentials::{
+    DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResult,
+};
 use wire::list_transactions::ListTransactionsRequest;
 use wire::{ErrorCode, Str};
 
@@ -100,6 +103,28 @@ pub(crate) async fn access<C: Cluster>(session: &Session<C>) -> Result<Value, Pr
         }
     }
     Ok(json!({ "enabled": true, "rows": rows }))
+}
+
+/// `GET access/users`: the users of SCRAM.
+pub(crate) async fn users<C: Cluster>(session: &Session<C>) -> Result<Value, Problem> {
+    let request = DescribeUserScramCredentialsRequest { users: None, ..Default::default() };
+    let response = session.read(Target::Own, request).await?;
+    Problem::check(response.error_code, response.error_message.as_deref())?;
+    let row = |user: &DescribeUserScramCredentialsResult| {
+        let mechanisms: Vec<&str> =
+            user.credential_infos.iter().map(|info| mechanism(info.mechanism)).collect();
+        json!({ "name": user.user.as_str(), "mechanisms": mechanisms })
+    };
+    Ok(json!({ "rows": response.results.iter().map(row).collect::<Vec<_>>() }))
+}
+
+/// The numbers are those of KIP-554.
+const fn mechanism(number: i8) -> &'static str {
+    match number {
+        1 => "SCRAM-SHA-256",
+        2 => "SCRAM-SHA-512",
+        _ => "unknown",
+    }
 }
 
 /// `GET quotas`.

@@ -534,6 +534,7 @@ export function cluster({ state, topics: wanted, brokers: many }) {
           ],
         },
       };
+    if (what === 'access' && name === 'users') return { body: { rows: [{ name: 'jana', mechanisms: ['SCRAM-SHA-512'] }] } };
     if (what === 'access')
       return {
         body: {

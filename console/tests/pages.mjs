@@ -87,6 +87,8 @@ const INVENTED = [
   ],
   ['producers', 'lost', '/ui/topics/payments.authorized/producers'],
   ['producers-abort', 'lost', '/ui/topics/payments.authorized/producers?abort=1'],
+  ['topic-schema', 'lost', '/ui/topics/payments.authorized/schema'],
+  ['topic-access', 'lost', '/ui/topics/payments.authorized/access'],
   ['topic-delete', 'lost', '/ui/topics/payments.authorized/configs?delete=1'],
   ['topic-unknown', 'lost', '/ui/topics/nothing.here', ['404']],
   ['topic-forbidden', 'forbidden', '/ui/topics/payments.authorized', ['403']],
@@ -108,6 +110,7 @@ const INVENTED = [
   ],
   ['schemas', 'lost', '/ui/schemas'],
   ['subject', 'lost', '/ui/schemas/payments.authorized-value'],
+  ['subject-try', 'lost', '/ui/schemas/payments.authorized-value?try=1'],
   ['transactions', 'lost', '/ui/transactions'],
   ['mirrors', 'lost', '/ui/mirrors?at=east'],
   [

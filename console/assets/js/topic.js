@@ -7,12 +7,15 @@ import { has, me, useData } from './data.js';
 import { marksOf } from './charts.js';
 import { bytes, count, duration, plural, rate, shell } from './format.js';
 
+/** address, name, and the name in the server's list of pages if it is another one */
 const TABS = [
   ['messages', 'Messages'],
   ['partitions', 'Partitions'],
   ['groups', 'Groups'],
   ['configs', 'Configs'],
   ['producers', 'Producers'],
+  ['schema', 'Schema', 'schemas'],
+  ['access', 'Access'],
 ];
 
 /** The topic of the address, as the server describes it. */
@@ -54,7 +57,7 @@ export function TopicHead({ topic }) {
             ><p><a href=${to(['topics'], { q: name.slice(0, 6) })}>Topics with a name like it</a></p><//
           >`
         : html`<nav class="tabs" aria-label="Views of this topic">
-            ${TABS.filter(([k]) => has(`topics/${k}`)).map(
+            ${TABS.filter(([k, , listed = k]) => has(`topics/${listed}`)).map(
               ([k, label]) =>
                 html`<a key=${k} href=${to(['topics', name, k])} aria-current=${k === tab ? 'page' : null}
                   >${label}${figures[k] !== undefined && html`<span class="soft"> ${count(figures[k])}</span>`}</a

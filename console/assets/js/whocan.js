@@ -3,11 +3,25 @@
 import { here, settle } from './address.js';
 import { useData } from './data.js';
 import { shell } from './format.js';
-import { Blank, Command, Notices, Problem, Waiting, html } from './ui.js';
+import { Blank, Command, Notices, Problem, Waiting, html, usePage } from './ui.js';
 import { Table } from './table.js';
 
 const TYPES = { topic: 'topic', group: 'group', 'transactional-id': 'transactional id', cluster: 'the cluster' };
 const OPERATIONS = ['read', 'write', 'create', 'delete', 'alter', 'describe', 'describe-configs', 'alter-configs'];
+
+const Operation = ({ can }) =>
+  html`<select aria-label="Operation" value=${can} onChange=${(e) => settle({ can: e.target.value })}>
+    ${OPERATIONS.map((word) => html`<option value=${word}>${word}</option>`)}
+  </select>`;
+
+/** The same for the topic of a page. */
+export function TopicAccess({ name }) {
+  const can = here.value.query.get('can') ?? 'read';
+  const said = useData(`access/who-can?${new URLSearchParams({ operation: can, type: 'topic', name })}`, 15000);
+  usePage(name, `ottla acl who-can --operation ${shell(can)} --topic ${shell(name)}`);
+  return html`<div class="bar"><span>Who can</span><${Operation} can=${can} /><span>this topic?</span></div>
+    <${Users} said=${said} />`;
+}
 
 /** The form, whose fields stand in the address, and what the ACLs say. */
 export function WhoCan() {
@@ -23,9 +37,7 @@ export function WhoCan() {
   return html`<section class="about">
     <h2>Who can …</h2>
     <form class="bar" onSubmit=${enter}>
-      <select aria-label="Operation" value=${can} onChange=${(e) => settle({ can: e.target.value })}>
-        ${OPERATIONS.map((word) => html`<option value=${word}>${word}</option>`)}
-      </select>
+      <${Operation} can=${can} />
       <select aria-label="Type of resource" value=${on} onChange=${(e) => settle({ on: e.target.value })}>
         ${Object.entries(TYPES).map(([word, label]) => html`<option value=${word}>${label}</option>`)}
       </select>
@@ -34,7 +46,7 @@ export function WhoCan() {
     </form>
     ${whole && html`<${Users} said=${said} />`}
     <${Command}
-      text=${`ottla acl who-can --operation ${can} ${on === 'cluster' ? '--cluster' : `--${on} ${shell(of || 'NAME')}`}`}
+      text=${`ottla acl who-can --operation ${shell(can)} ${on === 'cluster' ? '--cluster' : `${shell(`--${on}`)} ${shell(of || 'NAME')}`}`}
       small
     />
   </section>`;

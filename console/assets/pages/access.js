@@ -1,6 +1,6 @@
 // Who may do what?
 
-import { here } from '../js/address.js';
+import { here, to } from '../js/address.js';
 import { filtered } from '../js/command.js';
 import { useData } from '../js/data.js';
 import { count, plural } from '../js/format.js';
@@ -69,6 +69,35 @@ export default function Access() {
         <section class="about">
           <p class="soft">Whether a user may do something, and which ACL decides:</p>
           <${Command} text="ottla acl explain --user alice --operation write --topic payments" small />
-        </section>`
+        </section>
+        <${Users} words=${words} acls=${all} />`
     }`;
+}
+
+/** The users whose passwords the cluster stores. */
+function Users({ words, acls }) {
+  const { data, error } = useData('access/users', 15000);
+  if (!data) return error && html`<${Problem} error=${error} what="The list of users" />`;
+  const rows = data.rows.filter((user) => words.every((w) => user.name.toLowerCase().includes(w)));
+  const own = Map.groupBy(acls, (a) => a.principal);
+  return html`<section class="about">
+    <h2>Users</h2>
+    <p class="soft">${plural(data.rows.length, 'user')} of SCRAM. Users of PLAIN, of certificates and of tokens are not listed.</p>
+    ${
+      rows.length > 0 &&
+      html`<${Table}
+        label="Users"
+        main=${false}
+        rows=${rows}
+        id=${(user) => user.name}
+        href=${(user) => to(['access'], { q: user.name })}
+        columns=${[
+          { label: 'User', cell: (user) => user.name },
+          { label: 'Logs in with', cell: (user) => user.mechanisms.join(', ') },
+          { label: 'Own ACLs', align: 'r', cell: (user) => count(own.get(`User:${user.name}`)?.length ?? 0) },
+        ]}
+      />`
+    }
+    <${Command} text="ottla user list" small />
+  </section>`;
 }

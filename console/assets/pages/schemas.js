@@ -6,8 +6,7 @@ import { useData } from '../js/data.js';
 import { count, plural } from '../js/format.js';
 import { Blank, Command, Filter, Notices, Problem, Waiting, html, usePage } from '../js/ui.js';
 import { Table } from '../js/table.js';
-
-const TYPES = { AVRO: 'Avro', JSON: 'JSON Schema', PROTOBUF: 'Protobuf' };
+import { typeOf } from '../js/schema.js';
 
 export default function Schemas() {
   const q = here.value.query.get('q') ?? '';
@@ -48,7 +47,7 @@ export default function Schemas() {
               columns=${[
                 { label: 'Subject', cell: (s) => s.subject },
                 { label: 'Latest version', width: 120, align: 'r', cell: (s) => s.version },
-                { label: 'Type', width: 130, from: 'mid', cell: (s) => TYPES[s.schemaType ?? 'AVRO'] ?? s.schemaType },
+                { label: 'Type', width: 130, from: 'mid', cell: typeOf },
                 { label: 'Id', width: 90, align: 'r', from: 'mid', cell: (s) => s.id },
               ]}
             />`

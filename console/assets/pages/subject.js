@@ -1,14 +1,14 @@
 // What has changed between two versions of a schema, and which changes are allowed?
 
 import { useMemo } from '../vendor/hooks.js';
-import { here, to, withQuery } from '../js/address.js';
+import { here, settle, to, withQuery } from '../js/address.js';
 import { has, useData } from '../js/data.js';
 import { plural, shell } from '../js/format.js';
 import { Facts, Notices, Problem, Waiting, copy, html, usePage } from '../js/ui.js';
 import { Diff } from '../js/diff.js';
 import { linesOf } from '../js/lines.js';
+import { TryOut, typeOf } from '../js/schema.js';
 
-const TYPES = { AVRO: 'Avro', JSON: 'JSON Schema', PROTOBUF: 'Protobuf' };
 /** What a compatibility level asks of a new version. */
 const LEVELS = {
   NONE: ['Any change is allowed.', 'Nothing is checked, so readers may meet records that they cannot read.'],
@@ -98,16 +98,18 @@ export default function Subject() {
         <h1>${name}</h1>
         <${Facts}
           of=${[
-            ['type', TYPES[newer.schemaType ?? 'AVRO'] ?? newer.schemaType],
+            ['type', typeOf(newer)],
             word && ['compatibility', html`<code>${word}</code>`],
             ['id', newer.id],
             topic && has('topics') && ['topic', html`<a href=${to(['topics', topic])}>${topic}</a>`],
           ]}
         />
         <button class="end" onClick=${() => copy(newer.schema, 'Schema copied')}>Copy schema</button>
+        <button onClick=${() => settle({ try: 1 })}>Try a new version</button>
       </div>
       <${Notices} from=${versions} />
       ${asked && html`<p class="lead"><b>${asked[0]} </b>${asked[1]}</p>`}
+      ${query.has('try') && html`<${TryOut} of=${newer} />`}
     </header>
     <div class="subject">
       <ol class="versions" aria-label="Versions">

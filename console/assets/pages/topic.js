@@ -26,9 +26,11 @@ import { Table } from '../js/table.js';
 import { TopicHead, useTopic } from '../js/topic.js';
 import { Moves } from '../js/moves.js';
 import { Producers } from '../js/producers.js';
+import { TopicSchemas } from '../js/schema.js';
+import { TopicAccess } from '../js/whocan.js';
 import { needsSomebody, trend } from '../js/trend.js';
 
-const VIEWS = { partitions: Partitions, groups: Groups, configs: Configs, producers: Producers };
+const VIEWS = { partitions: Partitions, groups: Groups, configs: Configs, producers: Producers, schema: TopicSchemas, access: TopicAccess };
 
 export default function Topic() {
   const [, name, tab] = here.value.parts;

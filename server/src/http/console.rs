@@ -250,7 +250,9 @@ impl ConsoleService {
     ) -> Result<Answer, Refused> {
         let query = head.uri.query().unwrap_or_default();
         if let Some(path) = path.strip_prefix("registry/") {
-            console.check_user(&caller, method).map_err(|refused| Box::new(respond(refused)))?;
+            // A check of compatibility changes nothing, so a console that is read only allows it.
+            let effect = if path.starts_with("compatibility/") { Method::Get } else { method };
+            console.check_user(&caller, effect).map_err(|refused| Box::new(respond(refused)))?;
             let method = match (method, &head.method) {
                 (Method::Get, _) => api::Method::Get,
                 (Method::Delete, _) => api::Method::Delete,
