@@ -9,6 +9,10 @@ import { Act, None, Problem, Time, copy, html } from './ui.js';
 const PREVIEW = 400;
 export const short = (text) => visible(text.length > PREVIEW ? `${text.slice(0, PREVIEW)}…` : text);
 
+/** Whether the editor can hold all of a record. It writes keys as text, without a schema. */
+export const isWhole = ({ key, value, headers_cut: cut }) =>
+  !cut && key?.json === undefined && [key, value].every((part) => !part?.cut && part?.hex === undefined);
+
 /** The fields of a value as [path, text], but only as many as fit in a row. */
 function leaves(value, path = '', out = [], depth = 0) {
   if (out.length > 24) return out;
@@ -231,12 +235,7 @@ export function Detail({ name, at, row, columns, may }) {
         <p class="actions">
           <button onClick=${() => copy(location.href, 'Link copied')}>Copy link</button>
           ${value && html`<button onClick=${() => copy(value.text ?? (value.json !== undefined ? writeJson(value.json, 2) : value.hex), 'Value copied')}>Copy value</button>`}
-          <${Act}
-            may=${may && value?.hex === undefined}
-            why="Values that are not text cannot be sent from here"
-            onClick=${() => settle({ produce: at })}
-            >Send again<//
-          >
+          <${Act} may=${may} why=${`You lack Write on Topic ${name}`} onClick=${() => settle({ produce: at })}>Send again<//>
         </p>`
     }
   </aside>`;

@@ -215,7 +215,7 @@ export default function Messages() {
           }
           ${selected && html`<${Detail} key=${selected} name=${name} at=${selected} row=${rows.find((r) => idOf(r) === selected)} columns=${columns} may=${t.may?.write && !me.value.read_only} />`}
         </div>
-        ${query.has('produce') && html`<${Produce} name=${name} from=${rows.find((r) => idOf(r) === query.get('produce'))} />`}
+        ${query.has('produce') && html`<${Produce} name=${name} again=${query.get('produce')} />`}
         ${query.has('import') && html`<${Import} name=${name} />`}`
     }
   </div>`;
@@ -250,7 +250,7 @@ function Search({ q }) {
 /** What a search could not look at is said, because the record may be there. */
 const Lacks = ({ missing, unreadable }) =>
   html`${missing.length > 0 && html` <span class="warn">Broker ${missing.join(', ')} did not answer, its partitions are not included.</span>`}${
-    unreadable > 0 && html` <span class="warn">${plural(unreadable, 'batch', 'batches')} could not be read.</span>`
+    unreadable > 0 && html` <span class="warn">${plural(unreadable, 'record')} could not be read: too large or damaged.</span>`
   }`;
 
 function Found({ rows, searched, back, more, busy, further, at, p, q }) {
