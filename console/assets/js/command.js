@@ -39,7 +39,7 @@ export const filtered = (command, q) =>
 export function consume({ topic, at, p, q, live, limit, partitions = 1, back = null, schema = false }) {
   const words = q.match(/(?:[^\s"]+|"[^"]*")+/g) ?? [];
   const plain = words.every((w) => !/^[\w.-]+[=<>:]/.test(w));
-  const place = at && at !== 'oldest' ? `-o ${isTime(at) ? '@' : ''}${at}` : '';
+  const place = at && at !== 'oldest' ? `-o ${isTime(at) ? '@' : ''}${shell(at)}` : '';
   const range = () => {
     if (live) return ['-o end'];
     if (words.length > 0) return at ? [place, back ? `--to @${back + 1}` : '-e'] : [back && `-o @${back}`, '-e'];
@@ -48,7 +48,7 @@ export function consume({ topic, at, p, q, live, limit, partitions = 1, back = n
   const parts = [
     `ottla consume ${shell(topic)}`,
     ...range(),
-    p && `-p ${p}`,
+    p && `-p ${shell(p)}`,
     schema && '--schema',
     plain ? "-f '%T %p/%o %k %v\\n'" : '--output json',
     ...(plain

@@ -234,7 +234,7 @@ function Reset({ name, path, rows: all, done }) {
     say(`${name} continues from the new offsets`);
   };
   const where = { time: `--to @${target.time}`, shift: `--shift-by=${by}`, earliest: '--to beginning', latest: '--to end' }[way];
-  const of = topic ? ` ${shell(topic)}${p === null ? '' : `:${p}`}` : '';
+  const of = topic ? ` ${shell(topic)}${p === null ? '' : `:${shell(p)}`}` : '';
   return html`<${Dialog} title=${`Reset offsets of ${name}`} wide onclose=${close}>
     <div class="bar">
       <${Choice} name="Way" options=${WAYS} value=${way} onpick=${(w) => settle({ reset: w })} />

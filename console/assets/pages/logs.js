@@ -22,7 +22,7 @@ export default function Logs() {
   const { rows = [], brokers = [], older = [] } = said.data ?? {};
   usePage(
     'Logs',
-    ['ottla cluster logs', level && `--level ${level}`, broker && `--broker ${broker}`, q && `--match ${shell(q)}`]
+    ['ottla cluster logs', level && `--level ${shell(level)}`, broker && `--broker ${shell(broker)}`, q && `--match ${shell(q)}`]
       .filter(Boolean)
       .join(' '),
   );
