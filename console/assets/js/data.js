@@ -24,6 +24,11 @@ export const outdated = signal(false);
 /** Health and counts, for the list of places on each page. */
 export const health = signal(null);
 
+/** A connection has ended in the middle of a response. @returns {never} */
+function lost() {
+  throw new Refused(0, { name: 'UNREACHABLE', says: 'The connection to the broker is lost' });
+}
+
 let version = null;
 /** @param {string} path below /ui/api/ @param {{method?: string, body?: object, signal?: AbortSignal}} [how] */
 export async function ask(path, { method = 'GET', body, signal: end } = {}) {
@@ -42,13 +47,15 @@ export async function ask(path, { method = 'GET', body, signal: end } = {}) {
     version ??= now;
     outdated.value = now !== version;
   }
-  const text = await answer.text();
+  const text = await answer.text().catch(lost);
   let said;
   try {
     said = text ? (path.includes('/records/') ? parseJson(text) : JSON.parse(text)) : null;
   } catch {
     throw new Refused(answer.status, { says: `The answer to ${path} is not JSON` });
   }
+  // By the broker's clock, which may differ from the browser's.
+  if (said?.at) said.age = Date.parse(answer.headers.get('Date')) - said.at;
   if (answer.ok) return said;
   if (answer.status === 401 && said?.login) login.value = true;
   const error = typeof said?.error === 'object' ? said.error : { says: said?.error ?? said?.message };
@@ -84,6 +91,9 @@ function later(ms, run) {
   return () => clearTimeout(timer);
 }
 
+/** In a large cluster, the first page gets the last sample at once, and new figures a moment later. */
+export const isOld = (data) => data?.age > 30000;
+const SOON = 1000;
 const WAITS = [1000, 2000, 4000, 8000, 15000];
 
 /**
@@ -107,7 +117,7 @@ export function useData(path, every = 5000) {
         failed = 0;
         keep(path, data);
         set({ data, at: Date.now(), error: null, retry: 0 });
-        if (every) stop = later(every, load);
+        if (every) stop = later(isOld(data) ? SOON : every, load);
       } catch (error) {
         if (end.signal.aborted) return;
         const wait = WAITS[Math.min(failed++, WAITS.length - 1)];
@@ -120,7 +130,7 @@ export function useData(path, every = 5000) {
     const fresh = kept.get(path);
     if (fresh && Date.now() - fresh.at < 1000) {
       set({ ...fresh, error: null, retry: 0 });
-      if (every) stop = later(every, load);
+      if (every) stop = later(isOld(fresh.data) ? SOON : every, load);
     } else load();
     return () => {
       end.abort();
@@ -242,7 +252,7 @@ async function read(path, handlers, signal) {
   const text = answer.body.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';
   for (;;) {
-    const { value, done } = await text.read();
+    const { value, done } = await text.read().catch(lost);
     if (done) return;
     const events = (rest + value).replaceAll('\r\n', '\n').split('\n\n');
     rest = events.pop();

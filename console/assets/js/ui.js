@@ -6,7 +6,7 @@ import { signal } from '../vendor/signals.js';
 import htm from '../vendor/htm.js';
 import { clock, count, duration, moment, sized, span, utc } from './format.js';
 import { here, settle, to } from './address.js';
-import { ask } from './data.js';
+import { ask, isOld } from './data.js';
 
 export const html = htm.bind(h);
 
@@ -85,6 +85,8 @@ export function Notices({ from }) {
       ${retry > 0 && html`${wait > 0 ? `Next attempt in ${wait} s. ` : 'Trying again. '}<button class="text" onClick=${again}>Try now</button>`}
     </p>`;
   }
+  if (isOld(data) && missing.length === 0)
+    return html`<p class="soft" role="status">The figures are ${duration(data.age / 1000)} old. New ones are being requested.</p>`;
   return missing.length > 0
     ? html`<p class="banner" role="status">
         <b>${missing.length === 1 ? `Broker ${missing[0]} does` : `Brokers ${missing.join(', ')} do`} not answer. </b>The figures
@@ -279,7 +281,7 @@ export function usePlan(path, request, method = 'POST') {
           : ask(path, { method, body: id ? { plan: id } : request }))) ?? {}
       );
     } catch (error) {
-      set((s) => ({ plan: error.plan ?? s.plan, error: error.plan ? null : error, changed: Boolean(error.plan), busy: false }));
+      set((s) => ({ ...s, plan: error.plan ?? s.plan, error: error.plan ? null : error, changed: Boolean(error.plan), busy: false }));
       return null;
     }
   };
