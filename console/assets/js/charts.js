@@ -55,12 +55,17 @@ export function Strip({ strip }) {
           return { heat: Math.max(...part.map((m) => m.heat)), warn: part.some((m) => m.warn), bad: part.some((m) => m.bad) };
         });
   const label = [plural(marks.length, 'partition'), lacks && `${lacks} without a replica`, refuses && `${refuses} refuse writes`];
+  // One element for each colour, because a list has thousands of marks.
+  const shapes = {};
+  const add = (colour, i, y, height) => {
+    shapes[colour] = `${shapes[colour] ?? ''}M${i * 4} ${y}h3v${height}h-3z`;
+  };
+  shown.forEach((m, i) => {
+    add(`l${m.heat}`, i, 0, 10);
+    add(m.bad ? 'bad' : m.warn ? 'warn' : 'c0', i, 11, 3);
+  });
   return html`<svg class="strip" width=${shown.length * 4} height="14" role="img" aria-label=${label.filter(Boolean).join(', ')}>
-    ${shown.map(
-      (m, i) =>
-        html`<rect x=${i * 4} y="0" width="3" height="10" class=${`l${m.heat}`} />
-          <rect x=${i * 4} y="11" width="3" height="3" class=${m.bad ? 'bad' : m.warn ? 'warn' : 'c0'} />`,
-    )}
+    ${Object.entries(shapes).map(([colour, d]) => html`<path class=${colour} d=${d} />`)}
   </svg>`;
 }
 

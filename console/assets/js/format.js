@@ -5,8 +5,8 @@ export const MINUTE = 60 * SECOND;
 export const HOUR = 60 * MINUTE;
 export const DAY = 24 * HOUR;
 
-/** @param {number} n */
-export const count = (n) => Math.round(n).toLocaleString('en');
+/** Not by `toLocaleString`, whose first call delays a page while it loads its tables. @param {number} n */
+export const count = (n) => String(Math.round(n)).replace(/\B(?=(\d{3})+$)/g, ',');
 /** @param {number} n @param {string} one @param {string} [many] */
 export const plural = (n, one, many = `${one}s`) => `${count(n)} ${n === 1 ? one : many}`;
 

@@ -2,7 +2,7 @@
 
 import { render } from '../vendor/preact.js';
 import { effect, signal } from '../vendor/signals.js';
-import { useEffect, useRef, useState } from '../vendor/hooks.js';
+import { useEffect, useLayoutEffect, useRef, useState } from '../vendor/hooks.js';
 import { ask, has, health, listPath, login, me, outdated, prime } from './data.js';
 import { asked, go, here, to } from './address.js';
 import { count } from './format.js';
@@ -180,7 +180,7 @@ function Page() {
   const main = useRef(null);
   const first = useRef(true);
   const place = asked.value.parts.join('\u0000');
-  useEffect(() => {
+  useLayoutEffect(() => {
     let late = false;
     const next = pageOf(asked.value);
     const load = async () => {
@@ -451,6 +451,9 @@ async function start() {
   clearInterval(beat);
   beat = setInterval(() => document.visibilityState === 'visible' && me.value && look(), 5000);
 }
+// The code of the first page is loaded while the user is looked up. The page reports a failure.
+const [firstFile] = pageOf(asked.value) ?? [];
+if (firstFile) import(`../pages/${firstFile}.js`).catch(() => {});
 render(html`<${Console} />`, document.body);
 start().catch((error) => {
   if (!login.value)

@@ -5,7 +5,7 @@
 // busiest next to the line. The size of a cell follows from the room, so ten partitions and ten thousand fill the same
 // picture: few are bricks with names, many are squares, very many are grain.
 
-import { useEffect, useLayoutEffect, useMemo, useRef, useState } from '../vendor/hooks.js';
+import { useLayoutEffect, useMemo, useRef, useState } from '../vendor/hooks.js';
 import { go, to } from './address.js';
 import { ask } from './data.js';
 import { count, plural, sized } from './format.js';
@@ -15,7 +15,12 @@ const CELLS = [22, 18, 14, 12, 10, 8, 7, 6, 5, 4, 3, 2, 1.5, 1];
 const ROOM = 380;
 const NO_LEADER = 255;
 
-const bytesOf = (text) => Uint8Array.from(atob(text), (c) => c.charCodeAt(0));
+function bytesOf(base64) {
+  const text = atob(base64);
+  const bytes = new Uint8Array(text.length);
+  for (let i = 0; i < bytes.length; i++) bytes[i] = text.charCodeAt(i);
+  return bytes;
+}
 /** A shade from the power of ten of bytes per second: idle, below 1 kB/s, below 10, below 100, and above. */
 const shade = (power) => (power === 0 ? 0 : Math.max(1, Math.min(4, power - 2)));
 
@@ -50,7 +55,7 @@ export function decode(said) {
 /** The cluster as it is now, asked every 5 s: the whole of it only when the metadata has changed. */
 export function useCluster() {
   const [state, set] = useState({ data: null, error: null });
-  useEffect(() => {
+  useLayoutEffect(() => {
     let data = null;
     const end = new AbortController();
     const look = async () => {
@@ -170,16 +175,23 @@ function plan(width, brokers, state) {
       dash,
       up,
       down,
-      gap: cell > 2 ? 1 : dot === 1 ? 0 : dot,
+      gap: cell > 2 ? 1 : 0,
       rift: cell > 2 ? 1 : dot,
       bricks: false,
     };
-    if (up + down <= ROOM || cell <= 2 * dot || cell === 1) return small;
+    if (up + down <= ROOM) return small;
   }
-  return { ...base, column: span, across: span, w: 1, h: 1, dash: 1, up: most, down: deepest, gap: 0, rift: 0, bricks: false };
+  // Rows of two pixels, in which cells may be narrower than a pixel: the canvas then mixes their colours.
+  const across = Math.ceil((most + deepest) / (ROOM / 2 - 2));
+  const [up, down] = [most, deepest].map((cells) => 2 * Math.ceil(cells / across));
+  return { ...base, column: span, across, w: span / across, h: 2, dash: 2, up, down, gap: 0, rift: dot, bricks: false };
 }
+/** With room for the word beside the lower half. */
+const heightOf = (at) => at.up + 7 + Math.max(at.down, 16);
 
-const INKS = ['l0', 'l1', 'l2', 'l3', 'l4', 'c0', 'c1', 'c2', 'warn', 'bad', 'soft', 'ink', 'paper'];
+const LOADS = ['l0', 'l1', 'l2', 'l3', 'l4'];
+const COPIES = ['c0', 'c1', 'c2'];
+const INKS = [...LOADS, ...COPIES, 'warn', 'bad', 'soft', 'ink', 'paper'];
 /** The colours of the theme in force, as a canvas needs them. */
 function inks(node) {
   const probe = document.createElement('i');
@@ -212,34 +224,40 @@ function placeOf(at, broker, index, above) {
 }
 
 function draw(canvas, at, c, state, lit) {
-  const height = at.up + 7 + at.down;
-  const ctx = pen(canvas, at.width, height);
+  const ctx = pen(canvas, at.width, heightOf(at));
   const ink = inks(canvas.parentNode);
   const font = getComputedStyle(canvas).fontFamily;
-  const cell = (fill, broker, k, above, p) => {
+  const isLit = (p) => lit === null || lit.has(c.topicOf[p]);
+  const cells = (fill, broker, k, above, p, many) => {
     const [x, y, high] = placeOf(at, broker, k, above);
-    ctx.globalAlpha = lit === null || lit.has(c.topicOf[p]) ? 1 : 0.13;
+    ctx.globalAlpha = isLit(p) ? 1 : 0.13;
     if (fill === 'warn' && high >= 6) {
       ctx.strokeStyle = ink.warn;
       ctx.strokeRect(x + 0.5, y + 0.5, at.w - at.gap - 1, high - 2);
     } else {
       ctx.fillStyle = ink[fill];
-      ctx.fillRect(x, y, at.w - at.gap, high - at.rift);
+      ctx.fillRect(x, y, many * at.w - at.gap, high - at.rift);
     }
     if (!at.bricks) return;
     ctx.fillStyle = fill === 'l3' || fill === 'l4' || fill === 'bad' ? ink.paper : ink.ink;
     ctx.font = `11px ${font}`;
     ctx.fillText(`${c.topics[c.topicOf[p]]} ${p - c.first[c.topicOf[p]]}`, x + 6, y + 13.5, at.w - 12);
   };
-  c.brokers.forEach((_, i) => {
-    state.led[i].forEach((p, k) =>
-      cell(bits(c.isr[p]) < c.min_isr[c.topicOf[p]] ? 'bad' : `l${shade(load(c, p))}`, i, k, true, p),
-    );
-    state.followed[i].forEach((p, k) => {
-      let place = 0;
-      while (c.replicas[p * c.width + place] !== c.brokers[i].id) place++;
+  // Equal neighbours without a gap are one rectangle, because 100,000 single ones take a second.
+  const half = (list, broker, above, fillOf) => {
+    for (let k = 0, end = 1; k < list.length; k = end++) {
+      const [fill, bright] = [fillOf(list[k]), isLit(list[k])];
+      const last = at.gap > 0 ? end : Math.min(list.length, k - (k % at.across) + at.across);
+      while (end < last && fillOf(list[end]) === fill && isLit(list[end]) === bright) end++;
+      cells(fill, broker, k, above, list[k], end - k);
+    }
+  };
+  c.brokers.forEach(({ id }, i) => {
+    half(state.led[i], i, true, (p) => (bits(c.isr[p]) < c.min_isr[c.topicOf[p]] ? 'bad' : LOADS[shade(load(c, p))]));
+    half(state.followed[i], i, false, (p) => {
+      const place = c.replicas.indexOf(id, p * c.width) - p * c.width;
       const busy = Math.max(0, shade(load(c, p)) - (at.bricks ? 1 : 0));
-      cell((c.isr[p] >> place) & 1 ? `c${Math.ceil(busy / 2)}` : 'warn', i, k, false, p);
+      return (c.isr[p] >> place) & 1 ? COPIES[Math.ceil(busy / 2)] : 'warn';
     });
   });
   ctx.globalAlpha = 1;
@@ -254,7 +272,7 @@ function draw(canvas, at, c, state, lit) {
 
 /** A partition and where its replicas are, joined by lines. */
 function join(canvas, at, c, state, p) {
-  const ctx = pen(canvas, at.width, at.up + 7 + at.down);
+  const ctx = pen(canvas, at.width, heightOf(at));
   if (p === undefined) return;
   ctx.strokeStyle = inks(canvas.parentNode).ink;
   const half = at.w / 2;
@@ -348,6 +366,7 @@ export function Picture({ cluster: c, lit, onread }) {
   useLayoutEffect(() => {
     const watch = new ResizeObserver(() => box.current && measure(box.current.clientWidth));
     watch.observe(box.current);
+    measure(box.current.clientWidth);
     const again = () => repaint((n) => n + 1);
     document.addEventListener('theme', again);
     return () => {
@@ -355,7 +374,7 @@ export function Picture({ cluster: c, lit, onread }) {
       document.removeEventListener('theme', again);
     };
   }, []);
-  useEffect(() => {
+  useLayoutEffect(() => {
     if (!at) return;
     draw(base.current, at, c, state, lit);
     join(over.current, at, c, state, undefined);

@@ -3,7 +3,7 @@
 import { useEffect, useMemo, useState } from '../vendor/hooks.js';
 import { to } from '../js/address.js';
 import { has, health, useData, useSeries } from '../js/data.js';
-import { HOUR, clock, count, duration, plural, rate } from '../js/format.js';
+import { HOUR, clock, duration, plural, rate } from '../js/format.js';
 import { Blank, Bytes, Command, Notices, Span, Time, Waiting, html, usePage } from '../js/ui.js';
 import { Sparkline, TimeChart, pointed } from '../js/charts.js';
 import { Picture, asItWas, useCluster } from '../js/picture.js';
@@ -149,7 +149,7 @@ function Behind({ light }) {
     ? html`<div>
         <p class="soft listed">Groups that fall behind</p>
         <p class="soft">
-          None. ${data.total === 1 ? 'The only group keeps up.' : `All ${count(data.total)} groups keep up or have no members.`}
+          None of ${plural(data.total, 'group')} stands still or falls further behind.
         </p>
       </div>`
     : html`<${Table}
