@@ -105,6 +105,11 @@ impl<C: Cluster> Session<C> {
         Arc::new(load.without_sizes())
     }
 
+    /// When the figures were taken, unless they have to be renewed.
+    pub(crate) fn fresh_since(&self) -> Option<Instant> {
+        self.figures_within(fresh_for).map(|figures| figures.load.at())
+    }
+
     async fn all_figures(&self) -> Figures {
         if let Some(fresh) = self.figures_within(fresh_for) {
             return fresh;

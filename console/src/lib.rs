@@ -29,6 +29,7 @@ mod plan;
 mod problem;
 mod query;
 mod records;
+mod responses;
 mod rules;
 mod schemas;
 mod session;
@@ -49,7 +50,7 @@ pub use trust::{MARKER, Origin};
 pub use who_can::{Decided, NO_HOST, RoleMember, acl_set, who_can};
 
 use addresses::Place;
-use base::Span;
+use base::{Instant, Span};
 use broker::{CLUSTER_NAME, Caller, Operation, Principal, ResourceType};
 use problem::Problem;
 use query::Query;
@@ -91,6 +92,10 @@ const PAGES: &[&str] = &[
 
 /// The same if there is a schema registry.
 const SCHEMA_PAGES: &[&str] = &["schemas", "topics/schemas"];
+
+/// The responses that are kept until the figures or the metadata change.
+const REPEATED: &[Place] =
+    &[Place::Health, Place::Cluster, Place::Series, Place::Topics, Place::Topic, Place::Groups];
 
 /// How often it is noted whether brokers have gone or partitions have other leaders.
 const LOOK_EVERY: Span = Span::from_secs(1);
@@ -260,7 +265,33 @@ impl<C: Cluster> Session<C> {
                 .map_err(|error| Problem::invalid(format!("The body is no JSON: {error}")))?,
         };
         self.check_change(place, (request.method, &query, &body))?;
-        self.respond(place, (&names, &query, &body), access).await
+        let response = self.respond(place, (&names, &query, &body), access);
+        match self.fresh_since().filter(|_| REPEATED.contains(&place)) {
+            Some(since) => self.kept_or((request, since), response).await,
+            None => response.await,
+        }
+    }
+
+    /// The response that the same request has got with the figures of this time, or else a new one.
+    async fn kept_or(
+        &self,
+        (request, since): (&Request<'_>, Instant),
+        new: impl Future<Output = Result<Response, Problem>> + Send,
+    ) -> Result<Response, Problem> {
+        let address = format!("{}?{}", request.path, request.query);
+        let key = responses::Key::new((since, self.cluster.image().index), address, &self.caller);
+        if let Some(body) = self.shared.responses.get(&key) {
+            return Ok(Response::Json(200, body));
+        }
+        let times = self.shared.written.count();
+        let response = new.await?;
+        // While times of records are still being looked up, the next response is more complete.
+        if let Response::Json(200, body) = &response
+            && times == self.shared.written.count()
+        {
+            self.shared.responses.add(key, body);
+        }
+        Ok(response)
     }
 
     /// Changes are made or planned, but not both. Plans change nothing, so that they are allowed for all.

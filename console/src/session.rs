@@ -9,6 +9,7 @@ use crate::mirrors::Mirrors;
 use crate::node::Cluster;
 use crate::overview::Since;
 use crate::problem::Problem;
+use crate::responses::Responses;
 use crate::schemas;
 use crate::tasks;
 use crate::written::WrittenAt;
@@ -19,7 +20,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::Semaphore;
-use wire::{ApiKey, ErrorCode, Request};
+use wire::{ErrorCode, Request};
 
 /// How long a broker may take to answer for a page.
 const READ_TIMEOUT: Span = Span::from_secs(1);
@@ -44,6 +45,7 @@ pub(crate) type User = (String, IpAddr);
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub(crate) figures: LatestFigures,
+    pub(crate) responses: Responses,
     pub(crate) mirrors: Kept<User, Mirrors>,
     pub(crate) history: History,
     pub(crate) changes: Changes,
@@ -60,6 +62,7 @@ impl Default for Shared {
     fn default() -> Self {
         Self {
             figures: LatestFigures::default(),
+            responses: Responses::default(),
             mirrors: Kept::new(MIRRORS_AGE_MAX),
             history: History::default(),
             changes: Changes::default(),
@@ -131,10 +134,7 @@ impl<C: Cluster> Session<C> {
         request: R,
     ) -> Result<R::Response, Problem> {
         let response = self.cluster.call(&self.caller, target, request, CHANGE_TIMEOUT).await;
-        // The next page shows the change. New records are counted with the next figures, like those of other producers.
-        if R::KEY != ApiKey::Produce {
-            self.shared.figures.outdate(self.user());
-        }
+        // The next page shows the change.
         self.shared.mirrors.outdate(&self.user());
         Ok(response?)
     }

@@ -28,6 +28,10 @@ const WAIT_MAX: Span = Span::from_millis(50);
 pub(crate) struct WrittenAt(Mutex<HashMap<Position, i64>>);
 
 impl WrittenAt {
+    pub(crate) fn count(&self) -> usize {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).len()
+    }
+
     fn get(&self, position: &Position) -> Option<i64> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).get(position).copied()
     }

@@ -169,5 +169,6 @@ pub(crate) async fn delete<C: Cluster>(
     for result in &response.results {
         Problem::check(result.error_code, result.error_message.as_deref())?;
     }
+    session.shared.figures.outdate(session.user());
     Ok(json!({}))
 }

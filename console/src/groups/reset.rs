@@ -56,6 +56,7 @@ pub(crate) async fn reset<C: Cluster>(
     } else {
         Problem::check(code.code(), None)?;
     }
+    session.shared.figures.outdate(session.user());
     Ok(json!({ "done": true }))
 }
 

@@ -7,7 +7,7 @@ use crate::plan;
 use crate::problem::Problem;
 use crate::query::Query;
 use crate::session::{Missing, Session};
-use broker::Target;
+use broker::{Operation, ResourceType, Target};
 use cluster::Topic;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -98,7 +98,9 @@ pub(crate) async fn delete<C: Cluster>(
 
 async fn what_goes<C: Cluster>(session: &Session<C>, topic: &Arc<Topic>) -> Value {
     // The user decides by these figures, so they must not be old.
-    session.shared.figures.outdate(session.user());
+    if !session.is_read_only && session.may(Operation::Delete, ResourceType::Topic, &topic.name) {
+        session.shared.figures.outdate(session.user());
+    }
     let Figures { load, groups } = session.figures().await;
     let indexes = 0..i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
     let all: Vec<(Arc<Topic>, i32)> = indexes.map(|index| (topic.clone(), index)).collect();
