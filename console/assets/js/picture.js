@@ -411,7 +411,8 @@ export function Picture({ cluster: c, lit, onread }) {
 }
 
 function Labels({ c, at, about }) {
-  const narrow = at.column < 34;
+  // Without room for titles at the left, each number needs room for its own.
+  const narrow = at.column < (at.gutter > 0 ? 34 : 90);
   const tight = at.column < 66;
   const every = at.column < 9 ? 10 : at.column < 20 ? 5 : 1;
   const rates = c.brokers.map((b) => b.in).filter((n) => n !== null && n !== undefined);
@@ -421,7 +422,7 @@ function Labels({ c, at, about }) {
   const line = (kind, title, cell) =>
     html`<div class=${`row ${kind}`}>
       ${at.gutter > 0 && html`<span class="title">${title}</span>`}
-      ${c.brokers.map((b, i) => html`<span key=${b.id} class="at" style=${{ left: `${at.columns[i]}px`, width: `${at.column}px` }}>${cell(b, i)}</span>`)}
+      ${c.brokers.map((b, i) => html`<span key=${b.id} class="at" style=${{ left: `${at.columns[i]}px`, width: `${at.column}px` }}>${cell(b, i)}${at.gutter === 0 && kind === 'nums' && html` <span class="soft">${title}</span>`}</span>`)}
     </div>`;
   const racks = [];
   c.brokers.forEach((b, i) => {
@@ -447,7 +448,7 @@ function Labels({ c, at, about }) {
         >`,
     )}
     ${!narrow && rates.length > 0 && line('nums', `${unit}/s in`, (b) => (b.gone_since || b.in === null || b.in === undefined ? '–' : (b.in / scale).toFixed(1)))}
-    ${!narrow && c.brokers.some((b) => b.disk) && line('nums', 'Disk %', (b) => (b.gone_since || !b.disk ? '–' : html`<span class=${full(b) > 0.9 ? 'warn' : null}>${Math.round(full(b) * 100)}</span>`))}
+    ${!narrow && c.brokers.some((b) => b.disk) && line('nums', at.gutter > 0 ? 'Disk %' : '% of disk', (b) => (b.gone_since || !b.disk ? '–' : html`<span class=${full(b) > 0.9 ? 'warn' : null}>${Math.round(full(b) * 100)}</span>`))}
     ${
       racks.length > 1 &&
       html`<div class="row racks">

@@ -6,7 +6,7 @@ import { signal } from '../vendor/signals.js';
 import htm from '../vendor/htm.js';
 import { clock, count, duration, moment, sized, span, utc } from './format.js';
 import { here, settle, to } from './address.js';
-import { ask, isOld } from './data.js';
+import { ask, isOld, me } from './data.js';
 
 export const html = htm.bind(h);
 
@@ -299,9 +299,10 @@ export const Refusal = ({ error, changed }) =>
         </p>`
       : null;
 
+const whyNot = (why = 'You lack the right to do this') => (me.value?.read_only ? 'The console of this broker is read only' : why);
 /** A button for a change, which says why it cannot be used. */
 export const Act = ({ may = true, why, onClick, children, class: more }) =>
-  html`<button class=${more} disabled=${!may} title=${may ? null : (why ?? 'You lack the right to do this')} onClick=${onClick}>
+  html`<button class=${more} disabled=${!may} title=${may ? null : whyNot(why)} onClick=${onClick}>
     ${children}
   </button>`;
 

@@ -140,14 +140,14 @@ function Verdict({ g, stuck, rows }) {
   if (g.members === 0)
     return html`<b>The group has no members. </b
       >${g.lag > 0 ? `${plural(g.lag, 'record')} wait for it.` : 'It has read everything.'}`;
-  return html`<b>${words === '–' ? 'It reads. ' : `It ${words}. `}</b
-    >${g.lag_s > 0 ? `The next record to read is ${duration(g.lag_s)} old.` : 'It has read everything.'}`;
+  return html`<b>${words === '–' ? 'It reads. ' : words === 'steady' ? 'Its lag is steady. ' : `It ${words}. `}</b
+    >${g.lag_s > 0 ? `The next record to read is ${duration(g.lag_s)} old.` : g.lag > 0 ? `It has ${plural(g.lag, 'record')} to read.` : 'It has read everything.'}`;
 }
 
 function Lag({ name, warn }) {
   const { data } = useData(`series?of=${encodeURIComponent(`group:${name}`)}&name=lag&points=180`, 10000);
   const values = data?.series[0]?.values;
-  if (!values) return html`<div class="chart empty"></div>`;
+  if (!values) return html`<div class="chart empty soft">${data && 'The chart of the last hour begins with the next sample.'}</div>`;
   const until = data.to ?? Date.now();
   return html`<${TimeChart}
     label="Behind, in time"
@@ -309,7 +309,7 @@ function Reset({ name, path, rows: all, done }) {
         ${blocked ? `Offsets can only be reset while the group has no members. ${plural(members, 'member')} must stop first.` : `${plural(members, 'member')} join again and continue from the new offsets.`}
       </p>`
     }
-    <${Command} text=${`ottla group reset ${shell(name)}${of} ${where} --dry-run`} small />
+    <${Command} text=${`ottla group reset ${shell(name)}${of} ${where}${members > 0 ? ' --live' : ''} --dry-run`} small />
     <p class="actions">
       <button class="do" disabled=${blocked || again + skip === 0 || plan.busy || !plan.plan} onClick=${apply}>
         ${blocked ? `Stop ${plural(members, 'member')} first` : `Reset ${plural(rows.length, 'partition')}`}
