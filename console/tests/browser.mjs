@@ -23,14 +23,19 @@ ${[
   )
   .join('\n')}</fontconfig>`;
 
-export async function browser() {
+/** The environment for a browser. */
+export async function withFonts() {
   const fonts = join(await mkdtemp(join(tmpdir(), 'ottla-fonts-')), 'fonts.conf');
   await writeFile(fonts, FONTS);
+  return { ...process.env, FONTCONFIG_FILE: fonts };
+}
+
+export async function browser() {
   const executablePath = process.env.CHROMIUM ?? ['/usr/bin/chromium', '/usr/bin/google-chrome'].find(existsSync);
   return chromium.launch({
     executablePath,
     args: ['--no-sandbox', '--font-render-hinting=none'],
-    env: { ...process.env, FONTCONFIG_FILE: fonts },
+    env: await withFonts(),
   });
 }
 
@@ -57,8 +62,8 @@ export async function open(chrome, url, { width = 1440, height = 900, theme = 'l
 }
 
 const axe = await readFile(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
-/** What is wrong with a page as it is now: sideways scrolling, headings, markup of a record that was run, findings of axe-core. */
-export async function findings(page) {
+/** What is wrong with a page as it is now: sideways scrolling, headings, markup of a record that was run. */
+export async function layoutFindings(page) {
   const found = [];
   const seen = await page.evaluate(() => {
     const main = document.getElementById('page');
@@ -71,7 +76,13 @@ export async function findings(page) {
   if (seen.wide > 0) found.push(`scrolls sideways by ${seen.wide} px`);
   if (seen.heads !== 1) found.push(`${seen.heads} h1`);
   if (seen.title.includes('broken')) found.push('a record was run as a script');
-  await page.evaluate(axe);
+  return found;
+}
+
+/** The same, and the findings of axe-core. */
+export async function findings(page) {
+  const found = await layoutFindings(page);
+  if (await page.evaluate(() => !globalThis.axe)) await page.evaluate(axe);
   const { violations } = await page.evaluate(() => globalThis.axe.run(document, { resultTypes: ['violations'] }));
   for (const v of violations)
     found.push(

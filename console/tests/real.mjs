@@ -1,41 +1,35 @@
-// The console of a running cluster: `node real.mjs http://127.0.0.1:8080 127.0.0.1:9092`.
+// The console of three real nodes: `node real.mjs DIRECTORY`. The directory gets the logs of the nodes and pictures of all pages.
 //
 // By keyboard alone, a topic is created, a record is written to it, seen in the live view, and found by a filter. Then a group
-// that has read everything is reset. Kafka clients (the command `ottla`, or the one that OTTLA names) write and read as well, and
-// check what the pages say; each command at the foot of a page is run. Ends with exit code 1 and a sentence if anything fails.
+// that has read everything is reset, and a node is killed. Kafka clients (the command `ottla`, or the one that OTTLA names) write
+// and read as well, and check what the pages say; each command at the foot of a page is run. Ends with exit code 1 and a sentence
+// if anything fails.
 
-import { execFile, spawn } from 'node:child_process';
-import { readFile, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { spawn } from 'node:child_process';
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { promisify } from 'node:util';
 import { browser, findings, open } from './browser.mjs';
+import { AUTHORIZER, Cluster, ottla, until } from './cluster.mjs';
+import { inFirefox } from './firefox.mjs';
+import { furnish, schema, views } from './views.mjs';
 
-const LIMIT = 180000;
-const [address, bootstrap] = process.argv.slice(2);
-if (!bootstrap) {
-  console.error('usage: node real.mjs ADDRESS BOOTSTRAP, such as http://127.0.0.1:8080 127.0.0.1:9092');
+const LIMIT = 400000;
+const [results] = process.argv.slice(2);
+if (!results) {
+  console.error('usage: node real.mjs DIRECTORY');
   process.exit(2);
 }
-const site = address.replace(/\/(ui\/?)?$/, '');
-const ottla = process.env.OTTLA ?? fileURLToPath(new URL('../../target/debug/ottla', import.meta.url));
-const env = { ...process.env, OTTLA: ottla, OTTLA_BOOTSTRAP_SERVER: bootstrap };
-/** Runs a command line in a shell, and resolves to what it prints. */
-const run = async (line) => {
-  try {
-    return (await promisify(execFile)('/bin/sh', ['-c', `ottla() { "$OTTLA" "$@"; }\n${line}`], { env, timeout: 40000, maxBuffer: 1 << 26 })).stdout;
-  } catch (error) {
-    throw new Error(`the command "${line}" fails: ${(error.stderr || error.message).trim().split('\n').slice(-3).join(' ')}`);
-  }
-};
+await mkdir(results, { recursive: true });
+// The ports are below those that the other lanes look for.
+const cluster = await Cluster.create(15000, results);
+const site = cluster.site(1);
+const { run } = cluster;
 
 let other = null;
-const data = join(tmpdir(), `ottla-other-${process.pid}`);
+const data = join(cluster.data, 'other');
 /** Starts another cluster, of one node, and resolves to its address. */
 const otherCluster = async () => {
   other = spawn(ottla, ['dev', '--listen', '127.0.0.1:0', '--http', '127.0.0.1:0', '--data-dir', data], {
-    env,
     stdio: ['ignore', 'pipe', 'ignore'],
   });
   for await (const text of other.stdout) {
@@ -47,7 +41,7 @@ const otherCluster = async () => {
 
 const name = `console-test-${Date.now().toString(36)}`;
 const group = `${name}-group`;
-const [link, copy, moved, again] = ['link', 'copy', 'moved', 'again'].map((word) => `${name}-${word}`);
+const [link, copy, moved, again, hostile] = ['link', 'copy', 'moved', 'again', 'hostile'].map((word) => `${name}-${word}`);
 const RECORDS = 20;
 const began = Date.now();
 let doing = 'the browser starts';
@@ -56,9 +50,10 @@ const fail = (why) => {
   failed ??= `FAILED while ${doing}: ${why}`;
 };
 
-const chrome = await browser();
+const [chrome] = await Promise.all([browser(), cluster.start({ 'authorizer.class.name': AUTHORIZER, 'super.users': 'User:ANONYMOUS' })]);
+await until('the schema registry serves', () => cluster.get('registry/subjects'));
 const { page, wrong, close } = await open(chrome, `${site}/ui/`);
-page.setDefaultTimeout(30000);
+page.setDefaultTimeout(60000);
 const limit = setTimeout(() => {
   fail(`the test takes more than ${LIMIT / 1000} s`);
   chrome.close();
@@ -89,7 +84,7 @@ const says = async (text, where = 'body') => {
 /** Walks with the tabulator key to a control with this text. */
 const walkTo = async (text) => {
   for (let i = 0; i < 80; i++) {
-    const here = await page.evaluate(() => document.activeElement?.textContent ?? '');
+    const here = await page.evaluate(() => (document.activeElement.labels?.[0] ?? document.activeElement).textContent.trim());
     // `Producers` is not `Produce`.
     if (new RegExp(`^${text}\\b`).test(here)) return;
     await press('Tab');
@@ -108,9 +103,19 @@ const step = async (what, act) => {
     fail(error.message.split('\n')[0]);
   }
 };
-/** What the page looks like, and whether the command at its foot can be run. */
-const check = async () => {
+/** The browser logs each request that fails. During `act`, these messages are expected. */
+const despite = async (expected, act) => {
+  const before = wrong.length;
+  await act();
+  wrong.push(...wrong.splice(before).filter((message) => !expected.test(message)));
+};
+const dialogCommand = () => page.textContent('dialog .command code');
+const pictured = new Set();
+/** What the page looks like, and whether the command at its foot can be run. With a name, a picture of it is kept. */
+const check = async (picture) => {
   const found = await findings(page);
+  if (picture) await page.screenshot({ path: join(results, `chromium-${picture}.png`) });
+  pictured.add(picture);
   if (found.length > 0) throw new Error(found.join('; '));
   const line = await page.evaluate(() => document.querySelector('#foot .command code')?.textContent);
   if (!line) throw new Error('the page has no command at its foot');
@@ -161,7 +166,7 @@ await step(`the live view has all ${RECORDS} records of another client`, async (
   await run(`printf '%s\\n' ${lines.map((l) => `'${l}'`).join(' ')} | ottla produce ${name}`);
   await says(`${RECORDS + 1} came`);
   await says('none skipped');
-  await check();
+  await check('live');
 });
 
 await step('a filter finds one of them', async () => {
@@ -171,7 +176,7 @@ await step('a filter finds one of them', async () => {
   await page.keyboard.type('n=7 city=Brno');
   await press('Enter');
   await says('1 record found');
-  await check();
+  await check('messages');
   await press('ArrowDown', 'Enter');
   await says('"Brno"', 'aside.side .json');
   await press('Escape');
@@ -223,32 +228,79 @@ await step('a group that has read everything is there', async () => {
   await press('/');
   await page.keyboard.type(group);
   await page.waitForFunction(() => document.querySelectorAll('a.row').length === 1);
-  await check();
+  await check('groups');
   await press('ArrowDown', 'Enter');
   await says(group, 'h1');
   await says('It has read everything');
-  await check();
+  await check('group');
 });
 
 await step('its reset is shown before it is done', async () => {
-  await page.getByRole('button', { name: 'Reset offsets' }).click();
-  await page.getByText('To earliest').click();
+  await walkTo('Reset offsets');
+  await press('Enter');
+  await page.waitForSelector('dialog[open]');
+  await walkTo('To time');
+  await press('ArrowRight', 'ArrowRight');
+  await page.waitForURL(/reset=earliest/);
+  await says('--to beginning', 'dialog');
+  await ready();
   await says(`${RECORDS + 3} records are read again`, 'dialog');
-  await run(await page.evaluate(() => document.querySelector('dialog .command code').textContent));
-  const found = await findings(page);
-  if (found.length > 0) throw new Error(found.join('; '));
-  await page.locator('dialog .do').click();
+  await run(await dialogCommand());
+  await check('reset');
+  // The group commits after the plan was made, so that the plan is refused and replaced.
+  await run(`echo late | ottla produce ${name} && ottla consume ${name} -G ${group} -n 1`);
+  await despite(/status of 409/, async () => {
+    await walkTo('Reset \\d');
+    await press('Enter');
+    await says(`${RECORDS + 4} records are read again`, 'dialog');
+  });
+  await ready();
+  await walkTo('Reset \\d');
+  await press('Enter');
   await says('continues from the new offsets');
-  const read = await run(`ottla consume ${name} -G ${group} -n ${RECORDS + 3}`);
-  if (read.replace(/\n$/, '').split('\n').length !== RECORDS + 3) throw new Error('the group does not read the records again');
+  const read = await run(`ottla consume ${name} -G ${group} -n ${RECORDS + 4}`);
+  if (read.replace(/\n$/, '').split('\n').length !== RECORDS + 4) throw new Error('the group does not read the records again');
 });
 
-await step('the other pages are in order', async () => {
-  for (const path of [`topics/${name}/partitions`, `topics/${name}/groups`, `topics/${name}/configs`, `topics/${name}/producers`, 'brokers']) {
-    await page.goto(`${site}/ui/${path}`);
-    await page.waitForSelector('tbody tr');
-    await check();
+let firefox;
+await step('a new version of a schema is tried, and a record is written with the schema', async () => {
+  await run(furnish(name));
+  // It runs beside the next steps, which leave the topic and its group in place.
+  firefox = inFirefox(site, views(name, group), results).catch((error) => [error.message]);
+  await page.goto(`${site}/ui/schemas/${name}-value?try=1`);
+  await page.locator('dialog .do').click();
+  await says('It is compatible', 'dialog');
+  await run(await dialogCommand());
+  await page.fill('dialog textarea', schema({ name: 'street', type: 'string' }));
+  await page.locator('dialog .do').click();
+  await says('street', 'dialog .changes');
+  await check('try');
+  await page.goto(`${site}/ui/topics/${name}/messages?produce=1`);
+  await says('has to fit version 2', 'dialog');
+  await page.fill('dialog textarea[name=value]', '{"n":9007199254740993,"city":"Graz"}');
+  await page.locator('dialog .do').click();
+  await page.getByRole('button', { name: 'Show', exact: true }).click();
+  await says('9007199254740993', 'aside.side .json');
+  await says('version 2', 'aside.side');
+  await check('record');
+});
+
+await step('hostile and long records are shown safely, and sent again whole or not at all', async () => {
+  const values = ['x'.repeat(100000), `{"a":[${'1,'.repeat(1500000)}1]}`, '<img src=x onerror="document.title=`broken`">\u202e\u0007'];
+  await run(`ottla topic create ${hostile} -p 1 -c max.message.bytes=9000000`);
+  for (const text of values) {
+    const request = { method: 'POST', headers: { 'Ottla-Console': '1' }, body: JSON.stringify({ value: { text } }) };
+    await until('a record is written', async () => (await fetch(`${site}/ui/api/topics/${hostile}/records`, request)).ok);
   }
+  await page.goto(`${site}/ui/topics/${hostile}/messages?r=0-2&produce=0-0`);
+  await page.locator('dialog .do').click();
+  await says('Written to partition');
+  if ((await run(`ottla consume ${hostile} -o 3 -n 1`)).trim() !== values[0]) throw new Error('the copy differs');
+  await says('">\\u202e\u2407', 'aside.side .json');
+  await check('hostile');
+  await page.goto(`${site}/ui/topics/${hostile}/messages?q=a%3D1&produce=0-1`);
+  await says('too long for the editor', 'dialog');
+  await says('1 record could not be read');
 });
 
 await step('a topic of another cluster is copied, and clients can write to the copy', async () => {
@@ -261,7 +313,7 @@ await step('a topic of another cluster is copied, and clients can write to the c
   await says('The other cluster answers');
   await page.locator('dialog .do').click();
   await page.waitForSelector(`a.row[href$="/${copy}"]`);
-  await check();
+  await check('mirrors');
   await page.goto(`${site}/ui/mirrors?at=${link}&over=promote`);
   await says('Nothing is missing', 'dialog');
   await ready();
@@ -274,26 +326,56 @@ await step('a topic of another cluster is copied, and clients can write to the c
   await run(`echo 2 | ottla produce ${copy}`);
 });
 
+await step('the other pages are in order', async () => {
+  for (const [view, path, selector] of views(name, group).filter(([view]) => !pictured.has(view))) {
+    await page.goto(`${site}/ui/${path}`);
+    await page.waitForSelector(selector);
+    await check(view);
+  }
+});
+
+await step('all pages are in order in Firefox', async () => {
+  const found = await firefox;
+  if (found.length > 0) throw new Error(found.join('; '));
+});
+
 await step('a replica moves to a chosen broker', async () => {
-  const brokers = (await (await fetch(`${site}/ui/api/brokers`)).json()).rows;
-  if (brokers.length < 2) return;
+  const brokers = (await cluster.get('brokers')).rows;
   await run(`ottla topic create ${moved} -p 1 -r 1`);
-  const path = `/ui/api/topics/${moved}/partitions`;
-  const [now] = (await (await fetch(site + path)).json()).rows[0].replicas;
+  const replicas = async () => (await cluster.get(`topics/${moved}/partitions`)).rows[0].replicas;
+  const [now] = await until('node 1 has the topic', replicas);
   const { id } = brokers.find((broker) => broker.id !== now);
   await page.goto(`${site}/ui/topics/${moved}/partitions?move=1`);
   await page.getByLabel(String(id), { exact: true }).check();
   await says('1 partition would move', 'dialog');
   await ready();
   await page.locator('dialog .do').click();
-  await page.waitForFunction(async ([at, to]) => (await (await fetch(at)).json()).rows[0].replicas.join() === to, [path, String(id)]);
+  await until('the replica has moved', async () => (await replicas()).join() === String(id));
   await check();
 });
 
+await step('a killed node is seen on another one, and its own live view continues when it is back', async () => {
+  const own = await open(chrome, `${cluster.site(3)}/ui/topics/${name}/messages?live=1&q=needle`);
+  const ownSays = (text) => own.page.getByText(text).first().waitFor({ timeout: 60000 });
+  await ownSays('0 came');
+  await cluster.kill(3);
+  await until('the node counts as gone', async () => (await cluster.get('health')).counts.brokers[0] === 2);
+  await press('g', 'o');
+  await says('Broker 3 is gone', '.findings');
+  await check('node-gone');
+  await ownSays('Connecting again');
+  await cluster.startNode(3);
+  await until('all replicas are in sync', async () => (await cluster.get('brokers')).rows.every((b) => b.state === 'serves' && b.out_of_sync === 0));
+  // A live view without a filter would skip the first of so many records.
+  await until('the live view finds a record', async () => {
+    await run(`(echo a-needle; seq 200) | ottla produce ${name} -p 0`);
+    return own.page.getByText('a-needle').count();
+  });
+  await own.close();
+});
+
 await step('a broker is drained, and gets replicas again', async () => {
-  const brokers = (await (await fetch(`${site}/ui/api/brokers`)).json()).rows;
-  // A single broker has nowhere to move its replicas.
-  if (brokers.length < 2) return;
+  const brokers = (await cluster.get('brokers')).rows;
   const drained = brokers.find((broker) => !broker.controller);
   await page.goto(`${site}/ui/brokers?at=${drained.id}&drain=1`);
   await ready();
@@ -315,14 +397,13 @@ await step('the topic is deleted', async () => {
 });
 
 if (!failed && wrong.length > 0) failed = `FAILED: the browser complains: ${[...new Set(wrong)].slice(0, 5).join('; ')}`;
-if (failed) await page.screenshot({ path: process.env.SHOT ?? 'real-failed.png' }).catch(() => {});
+if (failed) await page.screenshot({ path: join(results, 'failed.png') }).catch(() => {});
 clearTimeout(limit);
 await close().catch(() => {});
 await chrome.close();
 other?.kill('SIGKILL');
-await rm(data, { recursive: true, force: true }).catch(() => {});
-// What a step that failed may have left.
-await run(`ottla group delete ${group} --if-exists; ottla topic delete ${name} --if-exists; ottla topic delete ${copy} ${moved} ${again} --if-exists`).catch(() => {});
+await firefox;
+await cluster.stop();
 if (failed) console.error(failed);
 else
   console.log(

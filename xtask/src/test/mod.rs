@@ -111,8 +111,8 @@ const LANES: &[Lane] = &[
     },
     Lane {
         name: "console",
-        what: "the console's pages in Chromium, beside Kafka clients",
-        needs: &[("chromium", "chromium"), ("npm", "npm")],
+        what: "the console's pages in Chromium and Firefox, beside Kafka clients",
+        needs: &[("chromium", "chromium"), ("firefox-esr", "firefox-esr"), ("npm", "npm")],
         minutes: 1,
         schedule: Schedule::Waiting,
         run: console::run,
