@@ -364,7 +364,12 @@ await step('a killed node is seen on another one, and its own live view continue
   await says('Broker 3 is gone', '.findings');
   await check('node-gone');
   await ownSays('Connecting again');
-  await cluster.startNode(3);
+  const answer = async () => {
+    const { status } = await fetch(`${cluster.site(3)}/ui/api/topics/${name}`);
+    return status !== 503 && status;
+  };
+  const [, status] = await Promise.all([cluster.startNode(3), until('its console answers', answer)]);
+  if (status !== 200) throw new Error(`a starting node answers with status ${status} for a topic that exists`);
   await until('all replicas are in sync', async () => (await cluster.get('brokers')).rows.every((b) => b.state === 'serves' && b.out_of_sync === 0));
   // A live view without a filter would skip the first of so many records.
   await until('the live view finds a record', async () => {

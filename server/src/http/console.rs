@@ -5,7 +5,7 @@ use super::console_login::{Login, Logins, cookie, token};
 use super::console_ticket::{EndedTickets, Ticket};
 use super::login::caller;
 use super::schemas::SchemaService;
-use super::{HttpState, State};
+use super::{HttpState, Phase, State};
 use crate::{gateway, settings};
 use auth::Secret;
 use auth::sasl::PasswordDigest;
@@ -23,7 +23,7 @@ use hyper::{HeaderMap, Request, StatusCode};
 use schema_registry::api;
 use std::future::Future;
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, PoisonError};
 use std::time::Duration;
 
 /// The largest request: a record of 1 MB as text in JSON takes up to twice as much.
@@ -34,6 +34,10 @@ const OTHER_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// How often a starting node is looked at.
 const START_LOOK: Duration = Duration::from_secs(1);
+
+/// The response of a starting node to requests for data.
+const STARTING: &str =
+    r#"{"error":{"name":"BROKER_NOT_AVAILABLE","code":8,"says":"The broker is starting"}}"#;
 
 /// The console of a node on one of its HTTP listeners.
 #[derive(Clone)]
@@ -204,6 +208,10 @@ impl ConsoleService {
         }
         if !path.starts_with(console::API) {
             return Ok(file(&request));
+        }
+        // Until the node has loaded the metadata, topics and users seem not to exist, and open pages would stop their requests.
+        if *self.http.phase.lock().unwrap_or_else(PoisonError::into_inner) == Phase::Starting {
+            return Ok(json(StatusCode::SERVICE_UNAVAILABLE, STARTING.to_owned()));
         }
         self.data(console, (node, client), method, request).await
     }
