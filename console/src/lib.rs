@@ -1,8 +1,8 @@
 //! Ottla's console: the pages, and the JSON that they are made of.
 //!
-//! It does no input and output of its own. Every figure and every change goes through Kafka requests of the user, by the trait
-//! [`Cluster`], so that rights, quotas and the audit log are those of all other clients. One node answers for the whole cluster:
-//! it asks the others, shares the answers among the pages that a user has open, and names the brokers that are silent. While
+//! It does no input and output of its own. Records and changes go through Kafka requests of the user, by the trait [`Cluster`], so
+//! that rights, quotas and the audit log are those of all other clients. One node answers for the whole cluster: it requests offsets
+//! and sizes from the others, gives each user the part that the ACLs allow, and names the brokers that are silent. While
 //! no page is open, only the figures of the last hour are sampled ([`Console::watch`]), in large clusters by a few nodes.
 #![forbid(unsafe_code)]
 
@@ -13,6 +13,7 @@ mod changes;
 mod drain;
 mod events;
 mod facts;
+mod figures;
 mod files;
 mod groups;
 mod history;
@@ -28,6 +29,7 @@ mod plan;
 mod problem;
 mod query;
 mod records;
+mod responses;
 mod rules;
 mod schemas;
 mod session;
@@ -48,7 +50,7 @@ pub use trust::{MARKER, Origin};
 pub use who_can::{Decided, NO_HOST, RoleMember, acl_set, who_can};
 
 use addresses::Place;
-use base::Span;
+use base::{Instant, Span};
 use broker::{CLUSTER_NAME, Caller, Operation, Principal, ResourceType};
 use problem::Problem;
 use query::Query;
@@ -74,6 +76,7 @@ const PAGES: &[&str] = &[
     "topics/groups",
     "topics/configs",
     "topics/producers",
+    "topics/access",
     "topics/readers",
     "topics/timeline",
     "groups",
@@ -89,6 +92,10 @@ const PAGES: &[&str] = &[
 
 /// The same if there is a schema registry.
 const SCHEMA_PAGES: &[&str] = &["schemas", "topics/schemas"];
+
+/// The responses that are kept until the figures or the metadata change.
+const REPEATED: &[Place] =
+    &[Place::Health, Place::Cluster, Place::Series, Place::Topics, Place::Topic, Place::Groups];
 
 /// How often it is noted whether brokers have gone or partitions have other leaders.
 const LOOK_EVERY: Span = Span::from_secs(1);
@@ -195,6 +202,7 @@ impl<C: Cluster> Console<C> {
             self.shared.changes.note(self.cluster.image(), now.wall.0);
             if !session.is_sampling() {
                 self.shared.history.forget();
+                self.shared.figures.forget();
             } else if now.mono >= next {
                 next = now.mono + session.sample().await;
             }
@@ -257,7 +265,33 @@ impl<C: Cluster> Session<C> {
                 .map_err(|error| Problem::invalid(format!("The body is no JSON: {error}")))?,
         };
         self.check_change(place, (request.method, &query, &body))?;
-        self.respond(place, (&names, &query, &body), access).await
+        let response = self.respond(place, (&names, &query, &body), access);
+        match self.fresh_since().filter(|_| REPEATED.contains(&place)) {
+            Some(since) => self.kept_or((request, since), response).await,
+            None => response.await,
+        }
+    }
+
+    /// The response that the same request has got with the figures of this time, or else a new one.
+    async fn kept_or(
+        &self,
+        (request, since): (&Request<'_>, Instant),
+        new: impl Future<Output = Result<Response, Problem>> + Send,
+    ) -> Result<Response, Problem> {
+        let address = format!("{}?{}", request.path, request.query);
+        let key = responses::Key::new((since, self.cluster.image().index), address, &self.caller);
+        if let Some(body) = self.shared.responses.get(&key) {
+            return Ok(Response::Json(200, body));
+        }
+        let times = self.shared.written.count();
+        let response = new.await?;
+        // While times of records are still being looked up, the next response is more complete.
+        if let Response::Json(200, body) = &response
+            && times == self.shared.written.count()
+        {
+            self.shared.responses.add(key, body);
+        }
+        Ok(response)
     }
 
     /// Changes are made or planned, but not both. Plans change nothing, so that they are allowed for all.
@@ -299,7 +333,7 @@ impl<C: Cluster> Session<C> {
             Place::Brokers => brokers::list(self).await,
             Place::BrokerDrain => drain::begin(self, (name, body)).await,
             Place::BrokerDrainCancel => drain::cancel(self, name).await,
-            Place::Changes => Ok(changes::list(self)),
+            Place::Changes => return Ok(Response::Json(200, changes::list(self))),
             Place::Cluster => overview::picture(self, query).await,
             Place::Group => groups::one(self, name).await,
             Place::GroupDelete => groups::delete(self, (name, query)).await,
@@ -334,6 +368,7 @@ impl<C: Cluster> Session<C> {
             Place::Topics => topics::list(self, query).await,
             Place::TopicsCreate => topics::create(self, body).await,
             Place::Transactions => rules::transactions(self).await,
+            Place::Users => rules::users(self).await,
             Place::WhoCan => who_can::answer(self, query).await,
         };
         Ok(Response::Json(200, value?.to_string()))

@@ -2,14 +2,14 @@
 
 use crate::changes::Changes;
 use crate::facts::{Facts, TopicFacts};
-use crate::groups::Groups;
+use crate::figures::LatestFigures;
 use crate::history::History;
 use crate::kept::Kept;
-use crate::load::Load;
 use crate::mirrors::Mirrors;
 use crate::node::Cluster;
 use crate::overview::Since;
 use crate::problem::Problem;
+use crate::responses::Responses;
 use crate::schemas;
 use crate::tasks;
 use crate::written::WrittenAt;
@@ -31,10 +31,8 @@ const CHANGE_TIMEOUT: Span = Span::from_secs(15);
 /// How long a change takes to get to this broker at most, and how often that is looked up.
 const SEEN_WITHIN: Span = Span::from_secs(2);
 const SEEN_EVERY: Span = Span::from_millis(10);
-/// How old figures of the cluster may be.
-const LOAD_AGE_MAX: Span = Span::from_secs(1);
-/// How old figures of groups and of copies may be, which cost more.
-const GROUPS_AGE_MAX: Span = Span::from_secs(3);
+/// How old figures of copies may be.
+const MIRRORS_AGE_MAX: Span = Span::from_secs(3);
 /// How many searches run at a time.
 const SEARCHES_MAX: usize = 4;
 /// How many live views there are at a time.
@@ -46,8 +44,8 @@ pub(crate) type User = (String, IpAddr);
 /// The state of the console on this node. Nothing is kept that cannot be asked again.
 #[derive(Debug)]
 pub(crate) struct Shared {
-    pub(crate) load: Kept<User, Load>,
-    pub(crate) groups: Kept<User, Groups>,
+    pub(crate) figures: LatestFigures,
+    pub(crate) responses: Responses,
     pub(crate) mirrors: Kept<User, Mirrors>,
     pub(crate) history: History,
     pub(crate) changes: Changes,
@@ -63,9 +61,9 @@ pub(crate) struct Shared {
 impl Default for Shared {
     fn default() -> Self {
         Self {
-            load: Kept::new(LOAD_AGE_MAX),
-            groups: Kept::new(GROUPS_AGE_MAX),
-            mirrors: Kept::new(GROUPS_AGE_MAX),
+            figures: LatestFigures::default(),
+            responses: Responses::default(),
+            mirrors: Kept::new(MIRRORS_AGE_MAX),
             history: History::default(),
             changes: Changes::default(),
             silent: Mutex::default(),
@@ -98,12 +96,22 @@ impl<C: Cluster> Session<C> {
         target: Target,
         request: R,
     ) -> Result<R::Response, GatewayError> {
+        self.read_within(READ_TIMEOUT, target, request).await
+    }
+
+    /// The same for a request that may take longer.
+    pub(crate) async fn read_within<R: Request + Send + 'static>(
+        &self,
+        timeout: Span,
+        target: Target,
+        request: R,
+    ) -> Result<R::Response, GatewayError> {
         if let Target::Broker(id) = &target
             && self.is_silent(*id)
         {
             return Err(GatewayError::Unavailable(*id));
         }
-        let answered = self.cluster.call(&self.caller, target, request, READ_TIMEOUT).await;
+        let answered = self.cluster.call(&self.caller, target, request, timeout).await;
         if let Err(GatewayError::Unavailable(id)) = &answered {
             let now = self.cluster.now().mono;
             self.shared.silent.lock().unwrap_or_else(PoisonError::into_inner).insert(*id, now);
@@ -127,8 +135,6 @@ impl<C: Cluster> Session<C> {
     ) -> Result<R::Response, Problem> {
         let response = self.cluster.call(&self.caller, target, request, CHANGE_TIMEOUT).await;
         // The next page shows the change.
-        self.shared.load.outdate(&self.user());
-        self.shared.groups.outdate(&self.user());
         self.shared.mirrors.outdate(&self.user());
         Ok(response?)
     }

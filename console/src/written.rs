@@ -17,17 +17,21 @@ use wire::record::Batch;
 pub(crate) type Position = (TopicId, i32, i64);
 
 /// How many times are kept. They never change.
-const KEPT_MAX: usize = 100_000;
+const KEPT_MAX: usize = 20_000;
 /// How many brokers' answers may be in memory at a time; each has one batch.
 const AT_ONCE: usize = 16;
 /// How long a page waits for times.
-const WAIT_MAX: Span = Span::from_millis(100);
+const WAIT_MAX: Span = Span::from_millis(50);
 
 /// Times that were found.
 #[derive(Debug, Default)]
 pub(crate) struct WrittenAt(Mutex<HashMap<Position, i64>>);
 
 impl WrittenAt {
+    pub(crate) fn count(&self) -> usize {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).len()
+    }
+
     fn get(&self, position: &Position) -> Option<i64> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).get(position).copied()
     }
