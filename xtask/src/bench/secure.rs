@@ -128,6 +128,11 @@ pub(super) fn logins(bench: &mut Bench) -> Result<Series, String> {
         capture("sh", &["-c", set, PASSWORD, &program.to_string_lossy(), USER, &broker.address, &admin])?;
     }
     let user = certificates.clients("SASL_SSL", "SCRAM-SHA-256", (USER, PASSWORD))?.display().to_string();
+    // The JVM needs this long to compile its cryptography.
+    capture(
+        &ottla().to_string_lossy(),
+        &["perf", "connect", "-b", &brokers[1].address, "--command-config", &user, "-d", "45"],
+    )?;
     rounds(
         bench,
         &SIDES.map(|(label, _)| label),
