@@ -50,7 +50,7 @@ impl Authority {
         let mut params = params(name, &[], (now, AUTHORITY_DAYS))?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let key = new_key()?;
+        let key = KeyPair::generate().map_err(failed)?;
         CertifiedIssuer::self_signed(params, key).map(Self).map_err(failed)
     }
 
@@ -69,13 +69,8 @@ impl Authority {
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        let key = new_key()?;
+        let key = KeyPair::generate().map_err(failed)?;
         let certificate = params.signed_by(&key, &self.0).map_err(failed)?;
         Ok(Issued { key: key.serialize_pem(), certificate: certificate.pem() })
     }
-}
-
-/// A key on the curve P-256. Each handshake needs a signature, which costs far more with rcgen's default, P-384.
-fn new_key() -> Result<KeyPair, TlsError> {
-    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(failed)
 }

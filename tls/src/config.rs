@@ -7,7 +7,7 @@ use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, NamedGroup, RootCertStore, ServerConfig,
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, ServerConfig,
     SignatureScheme, SupportedProtocolVersion, version,
 };
 use std::sync::Arc;
@@ -82,9 +82,7 @@ impl Versions {
 
 #[expect(deprecated, reason = "the provider with post-quantum algorithms needs cmake and minutes to build")]
 fn ring_provider() -> CryptoProvider {
-    // The order of Java and OpenSSL. rustls's own begins with P-384, which costs a millisecond per handshake.
-    let kx_groups = vec![ring::kx_group::X25519, ring::kx_group::SECP256R1, ring::kx_group::SECP384R1];
-    CryptoProvider { kx_groups, ..ring::default_provider() }
+    ring::default_provider()
 }
 
 /// Random text for a login, from the provider's generator.
@@ -113,16 +111,6 @@ fn unusable(error: impl std::fmt::Display) -> TlsError {
     TlsError(format!("TLS cannot be set up: {error}"))
 }
 
-/// A server of rustls chooses P-384 whenever the client supports it, whatever order both have. That is most of the cost of a
-/// connection, and most clients need another round trip for it. So only listeners whose own key is P-384 offer it.
-fn for_listener(mut provider: Arc<CryptoProvider>, identity: &Identity) -> Arc<CryptoProvider> {
-    let key = provider.key_provider.load_private_key(identity.key.clone_key());
-    if key.is_ok_and(|key| key.choose_scheme(&[SignatureScheme::ECDSA_NISTP384_SHA384]).is_none()) {
-        Arc::make_mut(&mut provider).kx_groups.retain(|group| group.name() != NamedGroup::secp384r1);
-    }
-    provider
-}
-
 /// The configuration of a listener.
 ///
 /// # Errors
@@ -133,7 +121,7 @@ pub fn server(
     auth: ClientAuth,
     versions: &Versions,
 ) -> Result<Arc<ServerConfig>, TlsError> {
-    let provider = for_listener(versions.provider()?, &identity);
+    let provider = versions.provider()?;
     let builder = ServerConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&versions.protocols()?)
         .map_err(unusable)?;
@@ -243,25 +231,5 @@ impl ServerCertVerifier for AnyName {
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.verifier.supported_verify_schemes()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::Store;
-
-    #[test]
-    fn only_a_listener_with_a_key_of_p384_exchanges_keys_by_it() {
-        for (algorithm, expected) in
-            [(&rcgen::PKCS_ECDSA_P256_SHA256, false), (&rcgen::PKCS_ECDSA_P384_SHA384, true)]
-        {
-            let key = rcgen::KeyPair::generate_for(algorithm).unwrap();
-            let certificates = &rcgen::CertificateParams::default().self_signed(&key).unwrap().pem();
-            let identity = Store::Text { key: &key.serialize_pem(), certificates }.identity(None).unwrap();
-            let config = server(identity, None, ClientAuth::None, &Versions::default()).unwrap();
-            let groups = &config.crypto_provider().kx_groups;
-            assert_eq!(groups.iter().any(|group| group.name() == NamedGroup::secp384r1), expected);
-        }
     }
 }
