@@ -10,7 +10,7 @@ use std::process::Command;
 pub(super) fn run(_: Extent) -> Result<(), String> {
     unit::compile()?;
     let listed = capture(SCRIPT, &["--list-settings"])?;
-    // The scripts without settings of their own take as long as all others, and both mostly wait.
+    // Scripts mostly wait, and most of them have no settings of their own.
     let (usual, others) = std::thread::scope(|scope| {
         let usual = scope.spawn(|| play_on_nodes("script", ""));
         let others =
