@@ -1,6 +1,6 @@
 //! HTTP requests to issuers, and files in their place.
 
-use rustls::crypto::CryptoProvider;
+use rustls::crypto::aws_lc_rs::default_provider;
 use std::sync::Arc;
 use std::time::Duration;
 use ureq::http::Response;
@@ -48,17 +48,12 @@ pub fn agent(url: &str) -> Result<Agent, String> {
     let roots = found.certs.iter().map(|root| Certificate::from_der(root).to_owned()).collect();
     let tls = TlsConfig::builder()
         .root_certs(RootCerts::Specific(Arc::new(roots)))
-        .unversioned_rustls_crypto_provider(Arc::new(ring_provider()));
+        .unversioned_rustls_crypto_provider(Arc::new(default_provider()));
     let config = Agent::config_builder()
         .tls_config(tls.build())
         .timeout_global(Some(TIMEOUT))
         .http_status_as_error(false);
     Ok(config.build().new_agent())
-}
-
-#[expect(deprecated, reason = "the provider with post-quantum algorithms needs cmake and minutes to build")]
-fn ring_provider() -> CryptoProvider {
-    rustls::crypto::ring::default_provider()
 }
 
 fn text(url: &str, response: Result<Response<Body>, ureq::Error>) -> Result<String, String> {

@@ -1,6 +1,6 @@
 //! Tokens of SASL OAUTHBEARER. An issuer signs them. Servers check them with its public keys, and clients fetch them.
 //!
-//! Signatures are those of `ring`, the format is that of the crate `jsonwebtoken`. This crate adds which keys and claims are
+//! Signatures are those of AWS-LC, the format is that of the crate `jsonwebtoken`. This crate adds which keys and claims are
 //! accepted. It starts no threads and has no clock, but its HTTP requests wait for the network.
 #![forbid(unsafe_code)]
 

@@ -1,12 +1,12 @@
-//! Connects the crate `jsonwebtoken` to the signatures of `ring`, which TLS uses as well.
+//! Connects the crate `jsonwebtoken` to the signatures of AWS-LC, which TLS uses as well.
 
+use aws_lc_rs::signature::{
+    self as methods, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm,
+};
 use jsonwebtoken::crypto::{CryptoProvider, JwtVerifier, KeyUtils};
 use jsonwebtoken::errors::{ErrorKind, Result};
 use jsonwebtoken::signature::{Error, Verifier};
 use jsonwebtoken::{Algorithm, DecodingKey, DecodingKeyKind};
-use ring::signature::{
-    self as methods, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey, VerificationAlgorithm,
-};
 
 static PROVIDER: CryptoProvider = CryptoProvider {
     signer_factory: |_, _| Err(ErrorKind::UnsupportedAlgorithm.into()),
@@ -14,19 +14,19 @@ static PROVIDER: CryptoProvider = CryptoProvider {
     key_utils: KeyUtils::new_unimplemented(),
 };
 
-/// Makes `jsonwebtoken` use `ring` in this process.
+/// Makes `jsonwebtoken` use AWS-LC in this process.
 pub(crate) fn install() {
     // An error says that there is a provider already: this one, since nothing else in the process installs any.
     let _installed = PROVIDER.install_default();
 }
 
-/// Which of ring's algorithms checks a signature.
+/// Which of AWS-LC's algorithms checks a signature.
 enum Method {
     Rsa(&'static RsaParameters),
     Other(&'static dyn VerificationAlgorithm),
 }
 
-struct RingVerifier {
+struct KeyVerifier {
     algorithm: Algorithm,
     method: Method,
     key: DecodingKey,
@@ -51,16 +51,16 @@ fn verifier(algorithm: &Algorithm, key: &DecodingKey) -> Result<Box<dyn JwtVerif
     if key.family() != algorithm.family() {
         return Err(ErrorKind::InvalidKeyFormat.into());
     }
-    Ok(Box::new(RingVerifier { algorithm: *algorithm, method, key: key.clone() }))
+    Ok(Box::new(KeyVerifier { algorithm: *algorithm, method, key: key.clone() }))
 }
 
-impl JwtVerifier for RingVerifier {
+impl JwtVerifier for KeyVerifier {
     fn algorithm(&self) -> Algorithm {
         self.algorithm
     }
 }
 
-impl Verifier<Vec<u8>> for RingVerifier {
+impl Verifier<Vec<u8>> for KeyVerifier {
     fn verify(&self, message: &[u8], signature: &Vec<u8>) -> std::result::Result<(), Error> {
         let is_valid = match (&self.method, self.key.kind()) {
             (Method::Rsa(method), DecodingKeyKind::RsaModulusExponent { n, e }) => {
@@ -76,7 +76,7 @@ impl Verifier<Vec<u8>> for RingVerifier {
     }
 }
 
-/// Some issuers write numbers with leading zeros, which `ring` does not accept.
+/// Some issuers write numbers with leading zeros, which AWS-LC does not accept.
 fn without_zeros(number: &[u8]) -> &[u8] {
     let zeros = number.iter().take_while(|byte| **byte == 0).count();
     &number[zeros..]

@@ -3,7 +3,8 @@
 use crate::{Certificates, Identity, TlsError};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::CryptoProvider;
+use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::{
@@ -60,7 +61,7 @@ impl Versions {
     }
 
     fn provider(&self) -> Result<Arc<CryptoProvider>, TlsError> {
-        let mut provider = ring_provider();
+        let mut provider = default_provider();
         if self.ciphers.is_empty() {
             return Ok(Arc::new(provider));
         }
@@ -70,7 +71,7 @@ impl Versions {
         };
         provider.cipher_suites.retain(|suite| self.ciphers.contains(&name(suite)));
         if provider.cipher_suites.is_empty() {
-            let served: Vec<_> = ring_provider().cipher_suites.iter().map(name).collect();
+            let served: Vec<_> = default_provider().cipher_suites.iter().map(name).collect();
             return Err(TlsError(format!(
                 "ssl.cipher.suites: none of these is served; there are {}",
                 served.join(", ")
@@ -80,18 +81,13 @@ impl Versions {
     }
 }
 
-#[expect(deprecated, reason = "the provider with post-quantum algorithms needs cmake and minutes to build")]
-fn ring_provider() -> CryptoProvider {
-    ring::default_provider()
-}
-
 /// Random text for a login, from the provider's generator.
 ///
 /// # Errors
 /// When the system has no random numbers.
 pub fn nonce() -> Result<String, TlsError> {
     let mut bytes = [0; 18];
-    ring_provider()
+    default_provider()
         .secure_random
         .fill(&mut bytes)
         .map_err(|_| TlsError("the system has no random numbers".into()))?;

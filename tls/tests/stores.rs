@@ -212,3 +212,13 @@ fn encrypted_keys_need_their_password() {
     assert_eq!(error(None), "node.store: the private key is encrypted: set ssl.key.password");
     assert_eq!(error(Some("x")), "node.store: ssl.key.password does not fit the private key");
 }
+
+#[test]
+fn the_key_exchange_is_post_quantum_if_the_client_supports_it() {
+    let authority = Authority::new();
+    let node = authority.issue("localhost", &[(DnType::CommonName, "node")]);
+    let client = client(None, Some(&authority.trusted()), HostNames::Checked, &Versions::default()).unwrap();
+    let connection =
+        shake_hands(listener(node.identity(), None, ClientAuth::None), client, "localhost").unwrap();
+    assert!(connection.negotiated_key_exchange_group().unwrap().name().post_quantum_secure());
+}

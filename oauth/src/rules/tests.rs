@@ -1,14 +1,14 @@
 use super::*;
-use base::Rng;
-use base64::Engine as _;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use ring::rand::SystemRandom;
-use ring::rsa::PublicKeyComponents;
-use ring::signature::{
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::rsa::PublicKeyComponents;
+use aws_lc_rs::signature::{
     ECDSA_P256_SHA256_FIXED_SIGNING, ECDSA_P384_SHA384_FIXED_SIGNING, EcdsaKeyPair, EcdsaSigningAlgorithm,
     Ed25519KeyPair, KeyPair, RSA_PKCS1_SHA256, RSA_PKCS1_SHA384, RSA_PKCS1_SHA512, RSA_PSS_SHA256,
     RSA_PSS_SHA384, RSA_PSS_SHA512, RsaEncoding, RsaKeyPair,
 };
+use base::Rng;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::json;
 
 const NOW: i64 = 1_800_000_000;
@@ -66,14 +66,14 @@ fn accepted() -> Result<Bearer, Refusal> {
 #[test]
 fn rsa_signatures_are_checked() {
     let pair = RsaKeyPair::from_pkcs8(include_bytes!("rsa-of-tests.der")).unwrap();
-    let PublicKeyComponents::<Vec<u8>> { n, e } = pair.public().into();
+    let PublicKeyComponents::<Vec<u8>> { n, e } = pair.public_key().into();
     // Some issuers write a leading zero.
     let n = encoded([vec![0], n].concat());
     let keys = json!({"keys": [{"kty": "RSA", "use": "sig", "kid": "1", "n": n, "e": encoded(e)}]});
     let keys = KeySet::parse(&keys.to_string()).unwrap();
     for (name, padding) in RSA {
         let sign = |message: &[u8]| {
-            let mut signature = vec![0; pair.public().modulus_len()];
+            let mut signature = vec![0; pair.public_modulus_len()];
             pair.sign(padding, &SystemRandom::new(), message, &mut signature).unwrap();
             signature
         };
@@ -91,7 +91,7 @@ fn signatures_of_elliptic_curves_are_checked() {
     for (name, curve, algorithm) in algorithms {
         let random = SystemRandom::new();
         let document = EcdsaKeyPair::generate_pkcs8(algorithm, &random).unwrap();
-        let pair = EcdsaKeyPair::from_pkcs8(algorithm, document.as_ref(), &random).unwrap();
+        let pair = EcdsaKeyPair::from_pkcs8(algorithm, document.as_ref()).unwrap();
         let point = &pair.public_key().as_ref()[1..];
         let (x, y) = point.split_at(point.len() / 2);
         let keys =
@@ -147,14 +147,14 @@ fn only_a_signature_by_a_key_of_the_issuer_counts() {
     let changed = good
         .replace(&encoded(claims().to_string()), &encoded(claims().to_string().replace("alice", "admin")));
     assert_ne!(changed, good);
-    let secret = ring::hmac::Key::new(ring::hmac::HMAC_SHA256, pair.public_key().as_ref());
+    let secret = aws_lc_rs::hmac::Key::new(aws_lc_rs::hmac::HMAC_SHA256, pair.public_key().as_ref());
     let refused = [
         changed,
         token(&header, &claims(), |message| other.sign(message).as_ref().to_vec()),
         token(&json!({"alg": "none", "kid": "1"}), &claims(), |_| Vec::new()),
         token(&json!({"kid": "1"}), &claims(), sign),
         token(&json!({"alg": "HS256", "kid": "1"}), &claims(), |message| {
-            ring::hmac::sign(&secret, message).as_ref().to_vec()
+            aws_lc_rs::hmac::sign(&secret, message).as_ref().to_vec()
         }),
         token(&json!({"alg": "EdDSA", "kid": "1", "crit": ["x"], "x": 1}), &claims(), sign),
         good.rsplit_once('.').unwrap().0.to_owned(),
