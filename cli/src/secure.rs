@@ -1,5 +1,6 @@
 //! `ottla secure …`: certificates, a first administrator and client files, so that secure connections need no reading.
 
+mod certificate;
 mod check;
 mod steps;
 mod upgrade;
@@ -21,6 +22,8 @@ use tls::{Authority, SecretKeys};
 pub(crate) enum Secure {
     /// Make a certificate authority, a certificate for the nodes, an administrator, and files for clients.
     Init(Init),
+    /// Make a certificate for a new node or a client, or to replace one that expires.
+    Certificate(certificate::Certificate),
     /// Make a key for secrets in the metadata, or add one to the file.
     Key(Key),
     /// Connect step by step, and say which step fails.
@@ -57,6 +60,7 @@ impl Secure {
     pub(crate) fn run(self) -> Done {
         match self {
             Self::Init(init) => init.run(),
+            Self::Certificate(certificate) => certificate.run(),
             Self::Key(key) => key.run(),
             Self::Check(check) => block_on(check.run()),
             Self::Upgrade(upgrade) => upgrade.run(),
@@ -229,7 +233,7 @@ fn write(file: &Path, content: &str) -> Done {
     let opened = OpenOptions::new().write(true).create_new(true).mode(0o600).open(file);
     let written = opened.and_then(|mut opened| opened.write_all(content.as_bytes()));
     written.map_err(|error| {
-        let advice = "choose another directory, or remove it: clients may rely on its certificates";
+        let advice = "choose another path. Files are never replaced, because clients may rely on them";
         Failure::failed(format!("{}: {error}; {advice}", file.display()))
     })
 }

@@ -12,6 +12,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 use tls::{ClientAuth, HostNames, Store, TlsError, Versions};
 
+/// What to do about a certificate that expires.
+const RENEW: &str = "Replace its file; `ottla secure certificate` renews one of `ottla secure init`";
 /// How often files are looked at.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 /// From when on a certificate's end is worth a warning.
@@ -103,9 +105,9 @@ impl ListenerTls {
         let listener = &self.listener;
         let days = (expires - now.0 / 1_000).div_euclid(24 * 3_600);
         if days < 0 {
-            tracing::error!(target: broker::loggers::NETWORK, listener, "the certificate has expired: clients refuse it");
+            tracing::error!(target: broker::loggers::NETWORK, listener, "the certificate has expired: clients refuse it. {RENEW}");
         } else if days < WARN_DAYS {
-            tracing::warn!(target: broker::loggers::NETWORK, listener, days, "the certificate expires soon");
+            tracing::warn!(target: broker::loggers::NETWORK, listener, days, "the certificate expires soon. {RENEW}");
         }
     }
 }

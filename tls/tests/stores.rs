@@ -222,3 +222,26 @@ fn the_key_exchange_is_post_quantum_if_the_client_supports_it() {
         shake_hands(listener(node.identity(), None, ClientAuth::None), client, "localhost").unwrap();
     assert!(connection.negotiated_key_exchange_group().unwrap().name().post_quantum_secure());
 }
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "rustls checks certificates against the real clock")]
+fn a_saved_authority_issues_certificates_for_nodes_and_clients() {
+    let now = std::time::SystemTime::now();
+    let [first, other] = ["one", "other"].map(|name| ottla_tls::Authority::new(name, now).unwrap());
+    let trusted = Certificates::read(&source(first.pem().certificate.as_bytes())).unwrap();
+    let saved = ottla_tls::Authority::read(first.pem()).unwrap();
+    let issue = |name, hosts: &[String]| {
+        let issued = saved.issue(name, hosts, now).unwrap();
+        Identity::read(&source((issued.key + &issued.certificate).as_bytes())).unwrap()
+    };
+    let connect = |node| {
+        let alice =
+            client(Some(issue("alice", &[])), Some(&trusted), HostNames::Unchecked, &Versions::default());
+        shake_hands(listener(node, Some(&trusted), ClientAuth::Required), alice.unwrap(), "localhost")
+    };
+    let connection = connect(issue("node", &["localhost".to_owned()])).unwrap();
+    assert_eq!(subject(&connection.peer_certificates().unwrap()[0]).unwrap(), "CN=alice");
+    assert!(connect(issue("bob", &[])).is_err(), "a client cannot be a server");
+    let mixed = ottla_tls::Issued { key: other.pem().key, ..first.pem() };
+    assert!(ottla_tls::Authority::read(mixed).is_err());
+}
