@@ -24,6 +24,11 @@ pub trait Encryption: Debug + Send + Sync {
 
     /// The same secret, encrypted with the key that is in use now. `None` if it is already, or cannot be decrypted.
     fn renew(&self, place: &str, stored: &str) -> Option<String>;
+
+    /// A secret for this purpose that is the same on all nodes with the same keys, and does not reveal them.
+    fn derive(&self, _purpose: &str) -> Option<Secret> {
+        None
+    }
 }
 
 /// A node without keys.

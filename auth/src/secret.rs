@@ -81,9 +81,9 @@ impl NodeSecret {
         random.iter().take(SALT_LENGTH).map(character).collect()
     }
 
-    /// The salt of a user that does not exist, and of a token: the same at each login, as though it was stored.
-    pub(crate) fn salt(&self, user: &str) -> Vec<u8> {
-        let random = self.derive(b"salt", user.as_bytes());
+    /// The salt of a delegation token: the same at each login, as though it was stored.
+    pub(crate) fn salt(&self, token_id: &str) -> Vec<u8> {
+        let random = self.derive(b"salt", token_id.as_bytes());
         random.iter().take(SALT_LENGTH).map(|byte| character(byte) as u8).collect()
     }
 

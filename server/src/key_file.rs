@@ -72,6 +72,10 @@ impl Encryption for KeyFile {
         })
     }
 
+    fn derive(&self, purpose: &str) -> Option<Secret> {
+        self.keys().derive(purpose).map(Secret::from)
+    }
+
     fn renew(&self, place: &str, stored: &str) -> Option<String> {
         let keys = self.keys();
         let secret = keys.decrypt(place, stored).filter(|_| !keys.is_current(stored))?;

@@ -3,6 +3,7 @@
 use crate::TlsError;
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use aws_lc_rs::digest::{SHA256, digest};
+use aws_lc_rs::hkdf::{HKDF_SHA256, Prk, Salt};
 use aws_lc_rs::rand::{SecureRandom as _, SystemRandom};
 use std::fmt;
 
@@ -16,6 +17,7 @@ pub struct SecretKeys(Vec<Key>);
 struct Key {
     id: String,
     key: LessSafeKey,
+    derivation: Prk,
 }
 
 impl fmt::Debug for SecretKeys {
@@ -53,7 +55,7 @@ impl SecretKeys {
     /// # Errors
     /// When the system has no random numbers.
     pub fn encrypt(&self, place: &str, secret: &[u8]) -> Result<String, TlsError> {
-        let Key { id, key } = &self.0[0];
+        let Key { id, key, .. } = &self.0[0];
         let nonce = random::<NONCE_LEN>()?;
         let mut bytes = secret.to_vec();
         key.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::from(place), &mut bytes)
@@ -73,6 +75,14 @@ impl SecretKeys {
         key.open_in_place(nonce, Aad::from(place), &mut sealed).ok().map(|secret| secret.to_vec())
     }
 
+    /// Derives a secret for another purpose from the first key (HKDF).
+    #[must_use]
+    pub fn derive(&self, purpose: &str) -> Option<Vec<u8>> {
+        let mut secret = vec![0; KEY_BYTES];
+        self.0[0].derivation.expand(&[purpose.as_bytes()], HKDF_SHA256).ok()?.fill(&mut secret).ok()?;
+        Some(secret)
+    }
+
     /// True if the other file has the same keys in the same order.
     #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {
@@ -90,7 +100,8 @@ impl Key {
     fn parse(line: &str) -> Option<Self> {
         let bytes = from_hex(line).filter(|bytes| bytes.len() == KEY_BYTES)?;
         let key = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &bytes).ok()?);
-        Some(Self { id: hex(&digest(&SHA256, &bytes).as_ref()[..ID_BYTES]), key })
+        let derivation = Salt::new(HKDF_SHA256, b"ottla").extract(&bytes);
+        Some(Self { id: hex(&digest(&SHA256, &bytes).as_ref()[..ID_BYTES]), key, derivation })
     }
 }
 
@@ -131,6 +142,15 @@ mod tests {
         let both = SecretKeys::parse(&(new + &old)).unwrap();
         assert_eq!(both.decrypt("a", &stored).unwrap(), b"secret");
         assert!(before.is_current(&stored) && !both.is_current(&stored));
+    }
+
+    #[test]
+    fn a_derived_secret_depends_on_the_key_and_the_purpose_only() {
+        let (one, other) = (SecretKeys::generate().unwrap(), SecretKeys::generate().unwrap());
+        let derive = |file, purpose| SecretKeys::parse(file).unwrap().derive(purpose).unwrap();
+        assert_eq!(derive(&one, "a"), derive(&one, "a"));
+        assert_ne!(derive(&one, "a"), derive(&one, "b"));
+        assert_ne!(derive(&one, "a"), derive(&other, "a"));
     }
 
     #[test]

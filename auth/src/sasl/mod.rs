@@ -11,7 +11,7 @@ pub use gssapi::{Kerberos, NoKerberos, SecurityContext};
 pub use oauth::{Bearer, NoTokens, Tokens};
 pub use plain::PasswordDigest;
 
-use crate::secret::NodeSecret;
+use crate::secret::{NodeSecret, Secret};
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -67,6 +67,10 @@ pub trait Users {
     fn password(&self, name: &str) -> Option<PasswordDigest>;
     /// The credential of a user of SCRAM.
     fn credential(&self, mechanism: ScramMechanism, name: &str) -> Option<Arc<Credential>>;
+    /// A few credentials of SCRAM, the same on all nodes. Those of unknown users are made to look like them.
+    fn some_credentials(&self, mechanism: ScramMechanism) -> Vec<&Credential>;
+    /// A secret that all nodes have, if there is one. The salts of unknown users are derived from it.
+    fn cluster_secret(&self) -> Option<Secret>;
     /// The delegation token of this id, if it has not expired.
     fn delegation(&self, mechanism: ScramMechanism, token_id: &str) -> Option<Delegation>;
     /// The user of a token.

@@ -2,7 +2,6 @@ mod kerberos;
 
 use super::*;
 use crate::delegation::{DelegationKey, hmac_of, password_of};
-use crate::secret::Secret;
 use alloc::format;
 use alloc::vec;
 use base::{Rng, Span};
@@ -49,6 +48,12 @@ impl Users for Known {
             "user" => Some(self.user.clone()),
             _ => None,
         }
+    }
+    fn some_credentials(&self, _: ScramMechanism) -> Vec<&Credential> {
+        vec![&self.user]
+    }
+    fn cluster_secret(&self) -> Option<Secret> {
+        Some("cluster".into())
     }
     fn delegation(&self, mechanism: ScramMechanism, token_id: &str) -> Option<Delegation> {
         let credential = Arc::new(key().credential(mechanism, token_id, &secret()));
@@ -125,6 +130,25 @@ fn a_wrong_password_and_an_unknown_user_fail_alike() {
         assert!(matches!(wrong, Step::Failed(_)), "{mechanism:?}: {wrong:?}");
         assert_eq!(wrong, unknown);
     }
+}
+
+#[test]
+fn an_unknown_user_looks_like_a_real_one_on_all_nodes() {
+    let mut known = Known::new();
+    Arc::make_mut(&mut known.user).iterations = 8_192;
+    let reply = |node, mechanism, user: &str| {
+        let mut login = Login::new(Mechanism::Scram(mechanism), "n".into());
+        let step = login.step(format!("n,,n={user},r=x").as_bytes(), &known, &NodeSecret::new([node; 32]));
+        let Step::Continue(reply) = step else { panic!("{step:?}") };
+        reply
+    };
+    let [sha256, sha512] = ScramMechanism::ALL;
+    let unknown = reply(1, sha256, "bob");
+    assert!(unknown.ends_with(b",i=8192"));
+    assert_eq!(unknown.len(), reply(1, sha256, "user").len());
+    assert_eq!(unknown, reply(2, sha256, "bob"));
+    assert_ne!(unknown, reply(1, sha512, "bob"));
+    assert_ne!(unknown, reply(1, sha256, "carol"));
 }
 
 #[test]

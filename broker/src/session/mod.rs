@@ -12,6 +12,7 @@ pub(crate) use credentials::TokenCredentials;
 
 use crate::caller::Principal;
 use crate::view::View;
+use auth::Secret;
 use auth::sasl::scram::{Credential, ScramMechanism};
 use auth::sasl::{
     Authenticated, Bearer, Delegation, Failure, Login, Mechanism, PasswordDigest, Refusal, SecurityContext,
@@ -23,6 +24,9 @@ use cluster::config::SaslListener;
 use std::cell::RefCell;
 use std::sync::Arc;
 use wire::{ApiKey, ErrorCode};
+
+/// So many credentials serve as examples for those of unknown users.
+const EXAMPLES_MAX: usize = 64;
 
 /// The login of one connection.
 #[derive(Debug)]
@@ -127,6 +131,15 @@ impl Users for Directory<'_> {
 
     fn credential(&self, mechanism: ScramMechanism, name: &str) -> Option<Arc<Credential>> {
         self.view.image.scram_users.credential(name, mechanism).cloned()
+    }
+
+    fn some_credentials(&self, mechanism: ScramMechanism) -> Vec<&Credential> {
+        let first = self.view.image.scram_users.iter().take(EXAMPLES_MAX);
+        first.filter(|(_, of, _)| *of == mechanism).map(|(_, _, credential)| credential).collect()
+    }
+
+    fn cluster_secret(&self) -> Option<Secret> {
+        self.view.node.encryption.derive("salts of unknown users")
     }
 
     fn delegation(&self, mechanism: ScramMechanism, token_id: &str) -> Option<Delegation> {

@@ -3,6 +3,7 @@
 //! The server never sees the password and derives no key. There is no channel binding: Kafka has none.
 
 pub(super) mod client;
+mod decoy;
 mod messages;
 mod server;
 

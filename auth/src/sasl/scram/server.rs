@@ -4,7 +4,7 @@
 //! that no password fits.
 
 use super::messages::{ClientFinal, ClientFirst, encode};
-use super::{Credential, ITERATIONS_MIN, ScramMechanism, hash, hmac, xor};
+use super::{Credential, ScramMechanism, decoy, hash, hmac, xor};
 use crate::sasl::{Authenticated, Delegation, Failure, OTHER_AUTHORIZATION_ID, Step, Users};
 use crate::secret::NodeSecret;
 use alloc::format;
@@ -58,26 +58,21 @@ impl Server {
         if first.authorization_id.as_ref().is_some_and(|id| *id != first.user) {
             return Err(OTHER_AUTHORIZATION_ID);
         }
-        let decoy = self.decoy(&first.user, secret);
-        // The id of a token must not pass for the name of a user.
-        let (known, delegation) = if first.is_token {
-            let delegation = users.delegation(self.mechanism, &first.user);
-            (delegation.as_ref().map(|token| token.credential.clone()), delegation)
+        // The id of a token must not pass for the name of a user. The decoy is always made, so that the time is the same.
+        let (mechanism, name) = (self.mechanism, &first.user);
+        let (credential, delegation) = if first.is_token {
+            let decoy = Arc::new(decoy::of_token(mechanism, name, secret));
+            let delegation = users.delegation(mechanism, name);
+            (delegation.as_ref().map_or(decoy, |token| token.credential.clone()), delegation)
         } else {
-            (users.credential(self.mechanism, &first.user), None)
+            let decoy = Arc::new(decoy::of_user(mechanism, name, users, secret));
+            (users.credential(mechanism, name).unwrap_or(decoy), None)
         };
-        let credential = known.unwrap_or(decoy);
         let Credential { salt, iterations, .. } = &*credential;
         let reply = format!("r={}{},s={},i={iterations}", first.nonce, self.nonce, encode(salt));
         let message = reply.clone().into_bytes();
         self.exchange = Some(Exchange { first, reply, credential, delegation });
         Ok(Step::Continue(message))
-    }
-
-    /// The credential of a user that does not exist.
-    fn decoy(&self, user: &str, secret: &NodeSecret) -> Arc<Credential> {
-        let key = secret.derive(b"password", user.as_bytes());
-        Arc::new(Credential::of_salted(self.mechanism, &key, &secret.salt(user), ITERATIONS_MIN))
     }
 
     fn finish(&self, exchange: &Exchange, message: &[u8]) -> Result<Authenticated, Failure> {
