@@ -1,8 +1,14 @@
 //! Writes seeds into `corpus/`: without them a fuzzer spends its first hours on finding out what a message is.
 
+#[allow(dead_code, reason = "only its seeds are used here")]
+mod certificates;
+#[allow(dead_code, reason = "only its seeds are used here")]
+mod logins;
 #[path = "messages.rs"]
 #[allow(dead_code, reason = "the same file serves every target, each of which uses a part")]
 mod messages;
+#[allow(dead_code, reason = "only its seeds are used here")]
+mod tokens;
 
 use ottla_codec::{Codec, compress};
 use ottla_wire::record::{BatchBuilder, BatchMeta, RecordFields};
@@ -68,6 +74,13 @@ ottla_wire::with_stored!(stored);
 fn main() -> io::Result<()> {
     apis()?;
     stored()?;
+    let security =
+        [("logins", logins::seeds()), ("certificates", certificates::seeds()), ("tokens", tokens::seeds())];
+    for (target, seeds) in security {
+        for (index, seed) in seeds.iter().enumerate() {
+            write(target, &format!("seed-{index}"), seed)?;
+        }
+    }
     for records in [0, 1, 3] {
         let mut builder = BatchBuilder::new(BatchMeta::default());
         for k in 0..records {

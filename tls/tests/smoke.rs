@@ -1,24 +1,16 @@
 //! Damaged stores and certificates: they are refused or read, and nothing panics.
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+#[path = "../../fuzz/src/certificates.rs"]
+mod body;
+#[path = "../../fuzz/src/damage.rs"]
+mod damage;
 
 use base::{Rng, rounds};
+use damage::damaged;
 use ottla_tls::rustls::pki_types::CertificateDer;
 use ottla_tls::{Certificates, Identity, Source, expires, subject};
 use p12_keystore::{Certificate, KeyStore, KeyStoreEntry, PrivateKey, PrivateKeyChain};
 use rcgen::{CertificateParams, KeyPair};
-
-/// Changes a few bytes, and sometimes cuts the end off.
-fn damaged(bytes: &[u8], rng: &mut Rng) -> Vec<u8> {
-    let mut bytes = bytes.to_vec();
-    for _ in 0..=rng.below(3) {
-        let at = rng.index(bytes.len());
-        bytes[at] = u8::try_from(rng.below(256)).unwrap();
-    }
-    if rng.below(4) == 0 {
-        bytes.truncate(rng.index(bytes.len()));
-    }
-    bytes
-}
 
 fn read(bytes: &[u8]) -> bool {
     let source = Source { name: "store", bytes, password: Some("secret"), key_password: Some("secret") };
@@ -48,4 +40,9 @@ fn damaged_stores_do_not_panic() {
     for _ in 0..rounds(8) {
         let _any = read(&damaged(&pkcs12, &mut rng));
     }
+}
+
+#[test]
+fn the_fuzz_target_passes_with_damaged_seeds() {
+    damage::feed(body::certificates, &body::seeds());
 }

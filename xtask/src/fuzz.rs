@@ -4,7 +4,8 @@ use std::path::Path;
 use std::process::Command;
 
 /// The targets of `fuzz/Cargo.toml`.
-const TARGETS: [&str; 6] = ["requests", "responses", "stored", "batches", "codecs", "schemas"];
+const TARGETS: [&str; 9] =
+    ["requests", "responses", "stored", "batches", "codecs", "schemas", "logins", "certificates", "tokens"];
 const SECONDS: u32 = 60;
 
 /// Runs the targets that `args` name, or all: `[TARGET] [SECONDS]`.

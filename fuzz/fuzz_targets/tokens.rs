@@ -1,0 +1,7 @@
+#![no_main]
+
+#[path = "../src/tokens.rs"]
+#[allow(dead_code, reason = "the file also makes the seeds")]
+mod body;
+
+libfuzzer_sys::fuzz_target!(|data: &[u8]| body::tokens(data));
