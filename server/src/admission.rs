@@ -25,7 +25,7 @@ struct Open {
     all: u32,
     per_ip: HashMap<IpAddr, u32>,
     unauthenticated_clients: Unauthenticated,
-    /// Connections to the listener for nodes, until they have shown a certificate.
+    /// Connections to the listener for nodes, until a node has identified itself.
     unauthenticated_nodes: Unauthenticated,
 }
 
@@ -46,8 +46,14 @@ pub(crate) struct Admitted {
 }
 
 impl Admitted {
-    /// The client has authenticated, or does not have to.
-    pub(crate) fn note_authenticated(&mut self) {
+    /// The client has logged in, or does not have to. On the listener for nodes, that is enough only for a node.
+    pub(crate) fn note_logged_in(&mut self, is_node: impl FnOnce() -> bool) {
+        if self.unauthenticated.is_some() && (!self.is_for_nodes || is_node()) {
+            self.note_authenticated();
+        }
+    }
+
+    fn note_authenticated(&mut self) {
         if let Some((number, _)) = self.unauthenticated.take() {
             self.admission
                 .open
@@ -79,7 +85,8 @@ impl Admission {
         limits: &ConnectionLimits,
     ) -> Result<Admitted, &'static str> {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
-        if open.all >= limits.max {
+        // Strangers on the listener for nodes have a bound of their own.
+        if open.all as usize - open.unauthenticated_nodes.len() >= limits.max as usize {
             return Err("max.connections is reached");
         }
         // Connections of nodes have no bound, nor a number to spare.
@@ -182,8 +189,14 @@ mod tests {
         assert!(admission.admit(ip, &clients).unwrap_err().contains("LimitNOFILE"));
         let mut silent: Vec<_> = (0..100).filter_map(|_| admission.admit(ip, &nodes).ok()).collect();
         assert_eq!(silent.len(), NODE_HANDSHAKES.0 as usize);
-        silent[0].note_authenticated();
+        silent[0].note_logged_in(|| false);
+        assert!(admission.admit(ip, &nodes).is_err(), "a client is no node");
+        silent[0].note_logged_in(|| true);
         assert!(admission.admit(ip, &nodes).is_ok());
+
+        let admission = Admission::new(100);
+        let _silent: Vec<_> = (0..100).filter_map(|_| admission.admit(ip, &nodes).ok()).collect();
+        assert!(admission.admit(ip, &clients).is_ok(), "they do not count for max.connections");
     }
 
     #[test]

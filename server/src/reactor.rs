@@ -302,13 +302,14 @@ async fn serve<C: Core>(
             tokio::task::yield_now().await;
             continue;
         }
-        if has_to_log_in {
+        // The core has forgotten a connection that is being closed. Its deadline for the login remains.
+        if has_to_log_in && !*handle.closing.borrow() {
             let login_bytes_max = shell.core.borrow().login_bytes_max(conn);
             has_to_log_in = login_bytes_max.is_some();
-            if !has_to_log_in {
-                admitted.note_authenticated();
-            }
             inbox.limit(login_bytes_max.unwrap_or(shell.limits.frame_bytes_max));
+        }
+        if !has_to_log_in {
+            admitted.note_logged_in(|| shell.core.borrow().is_peer(conn));
         }
         let needs = inbox.needs();
         let reads = needs.is_none() && shell.may_read(conn, handle);
@@ -327,11 +328,11 @@ async fn serve<C: Core>(
             () = login_timeout(login_until), if has_to_log_in => {
                 return Err(io::Error::new(io::ErrorKind::TimedOut, "the client does not log in"));
             }
-            () = admitted.replaced(), if has_to_log_in => return Err(replaced()),
+            () = admitted.replaced() => return Err(replaced()),
             over = idle_timeout.wait() => {
                 inbox.release();
                 let waits_for_us = !reads || sent != Sent::All || !shell.is_quiet(conn);
-                if over && !waits_for_us {
+                if over && (!waits_for_us || *handle.closing.borrow()) {
                     return Ok(());
                 }
             }

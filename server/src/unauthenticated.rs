@@ -45,6 +45,10 @@ impl Unauthenticated {
         Some((number, replaced))
     }
 
+    pub(crate) fn len(&self) -> usize {
+        self.connections.len()
+    }
+
     /// Removes a connection that has authenticated or is closed.
     pub(crate) fn remove(&mut self, number: u64) {
         if let Some(Connection { address, .. }) = self.connections.remove(&number) {

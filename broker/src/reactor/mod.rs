@@ -70,6 +70,8 @@ pub struct Reactor {
 
 /// The bound of `done`. The simulator does not note latencies.
 const DONE_MAX: usize = 4_096;
+/// The most requests before the end of a login, because their responses take memory. Kerberos needs seven.
+const LOGIN_REQUESTS_MAX: u64 = 16;
 
 impl Reactor {
     pub(crate) fn new(id: u16, view: Arc<View>, shared: Arc<Shared>) -> Self {
@@ -184,6 +186,11 @@ impl Reactor {
         };
         let arrival = Arrival { api_key: head.api_key, version: head.version, at: now.mono };
         let token = Token { reactor: self.id, conn, slot: connection.open(arrival) };
+        if token.slot >= LOGIN_REQUESTS_MAX
+            && connection.session.as_ref().is_some_and(|session| !session.is_open())
+        {
+            return self.refuse(conn, "the client sends too many requests before its login", fx);
+        }
         let caller = connection.caller_as(head.client_id.as_ref());
         let (checks, body) = (Checks::default(), reader.rest());
         let raw = RawRequest { token, head, caller, envelope: None, checks, body };

@@ -134,3 +134,13 @@ fn the_rules_of_the_listener_make_users_of_certificates() {
     assert_eq!(node.closed, [refused]);
     assert!(node.log.iter().any(|line| line.contains("ssl.principal.mapping.rules")), "{:?}", node.log);
 }
+
+#[test]
+fn a_client_gets_few_responses_before_its_login() {
+    let mut node = TestNode::new();
+    let conn = node.connect_by("LOGIN");
+    for _ in 0..1_000 {
+        node.send_on(conn, 0, &ApiVersionsRequest::default());
+    }
+    assert_eq!((node.replies[&conn].len(), &*node.closed), (16, &[conn][..]));
+}
