@@ -13,7 +13,7 @@ use crate::peer::{Address, Identity, LinkEvent, Links, PeerIdentity, forming_fro
 use base::{BrokerId, Instant, Now, Rng, Span, Uuid, hit};
 use bytes::Bytes;
 use charter::CharterFile;
-use cluster::config::QuorumConfig;
+use cluster::config::{NodeIdentities, QuorumConfig};
 use quorum::RaftId;
 use quorum::forming::{Charter, DirectoryState, Forming, Founder, Message, Outcome, Output};
 use seglog::dir::LogDir;
@@ -52,6 +52,7 @@ enum Mode {
 #[derive(Debug)]
 pub struct Founding {
     config: QuorumConfig,
+    identities: NodeIdentities,
     dir: Arc<LogDir>,
     own: Founder,
     links: Links<Target>,
@@ -110,6 +111,7 @@ impl Founding {
         };
         Ok(Some(Self {
             config: config.clone(),
+            identities: boot.config.node_identities(),
             dir: dir.clone(),
             own,
             links: Links::new(identity, rng.fork(1)),
@@ -160,8 +162,12 @@ impl Founding {
     /// Handles an input.
     pub fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
         let event = match input {
-            Input::Connected { conn, .. } => {
+            Input::Connected { conn, subject, .. } => {
                 self.peers.insert(conn, None);
+                if let Err(reason) = self.identities.check_subject(subject.as_deref()) {
+                    self.log_once(Level::Warn, reason, fx);
+                    self.close(conn, fx);
+                }
                 None
             }
             Input::Closed { conn } => {

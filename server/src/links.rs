@@ -189,13 +189,14 @@ impl Links {
 
     async fn connect(&self, dial: &Dial, inbox: &mut Inbox) -> Result<Transport, LinkFailure> {
         let socket = connect(&dial.host, dial.port).await?;
-        let tls = self.tls.as_ref().and_then(|tls| Some((tls.client()?, tls.is_optional)));
-        let Some((config, is_optional)) = tls else { return Ok(Transport::plain(socket)) };
+        let tls = self.tls.as_ref().and_then(|tls| Some((tls.client()?, tls)));
+        let Some((config, tls)) = tls else { return Ok(Transport::plain(socket)) };
         let begin = async {
             let name = ServerName::try_from(dial.host.clone()).map_err(io::Error::other)?;
             let session = ClientConnection::new(config, name).map_err(io::Error::other)?;
             let transport = Transport::tls(socket, session.into());
             transport.handshake(inbox).await?;
+            tls.check_node(transport.subject().as_deref()).map_err(io::Error::other)?;
             Ok::<_, io::Error>(transport)
         };
         let begun = timeout(HANDSHAKE_MAX, begin).await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()));
@@ -204,7 +205,7 @@ impl Links {
             Err(error) => error,
         };
         tracing::warn!(target: NETWORK, host = dial.host, port = dial.port, %error, "TLS handshake with another node failed");
-        if !is_optional {
+        if !tls.is_optional {
             return Err(LinkFailure::Lost);
         }
         // The other node does not use TLS yet.

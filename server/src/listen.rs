@@ -3,7 +3,7 @@
 use crate::http::{HttpSocket, HttpSockets};
 use crate::tls_files::ListenerTls;
 use cluster::Endpoint;
-use cluster::config::{HTTP_LISTENER, HttpConfig, HttpListener, Listener, ListenerConfig};
+use cluster::config::{HTTP_LISTENER, HttpConfig, HttpListener, Listener, ListenerConfig, NodeIdentities};
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, TcpListener, ToSocketAddrs};
 use std::sync::Arc;
@@ -33,8 +33,11 @@ impl BoundListener {
     }
 }
 
+const OPEN_TO_ALL: &str = "clients must authenticate, but every host that reaches this listener can act as a node: use SSL with \
+    listener.name.NAME.ssl.client.auth=required, or a firewall";
+
 /// Binds all listeners of a node.
-pub(crate) fn open(config: &ListenerConfig) -> Result<Vec<BoundListener>, String> {
+pub(crate) fn open(config: &ListenerConfig, peers: &NodeIdentities) -> Result<Vec<BoundListener>, String> {
     let open = |listener: &Listener| {
         let key = match config.all.as_slice() {
             [_] => "--listen (listeners)".to_owned(),
@@ -45,7 +48,14 @@ pub(crate) fn open(config: &ListenerConfig) -> Result<Vec<BoundListener>, String
             (listener.name.as_str().into(), config.is_controller_listener(&listener.name));
         let is_for_peers = config.for_peers().is_some_and(|peers| peers.name == listener.name);
         let tls = config.tls.get(&listener.name);
-        let tls = tls.map(|tls| ListenerTls::open(&listener.name, tls, is_for_peers));
+        let tls = tls.map(|tls| ListenerTls::open(&listener.name, tls, is_for_peers.then(|| peers.clone())));
+        if is_for_peers
+            && config.authenticates_clients()
+            && !config.authenticates(&listener.name)
+            && !address.ip().is_loopback()
+        {
+            tracing::warn!(target: broker::loggers::NETWORK, listener = listener.name, "{OPEN_TO_ALL}");
+        }
         let is_optional = is_for_peers && config.is_tls_optional;
         let tls = tls.transpose()?.map(|tls| Arc::new(tls.with_optional(is_optional)));
         Ok(BoundListener { name, for_nodes, tls, socket, address })
@@ -55,7 +65,7 @@ pub(crate) fn open(config: &ListenerConfig) -> Result<Vec<BoundListener>, String
 
 /// Binds the HTTP listeners of a node.
 pub(crate) fn open_http(config: &HttpConfig, connections_max: usize) -> Result<HttpSockets, String> {
-    let tls = config.tls.as_ref().map(|tls| ListenerTls::open(HTTP_LISTENER, tls, false));
+    let tls = config.tls.as_ref().map(|tls| ListenerTls::open(HTTP_LISTENER, tls, None));
     let tls = tls.transpose()?.map(Arc::new);
     let open = |listeners: &[HttpListener], key: &str| {
         let open = |listener: &HttpListener| {
@@ -153,7 +163,7 @@ mod tests {
 
     fn reported(settings: &[(&str, &str)]) -> Result<Vec<(String, String, bool)>, String> {
         let config = config(settings);
-        let listening = open(&config)?;
+        let listening = open(&config, &NodeIdentities::Any)?;
         let endpoints = endpoints(&config, &listening)?;
         let port = |name: &str| listening.iter().find(|open| *open.name == *name).unwrap().address.port();
         let row = |e: Endpoint| (e.listener.clone(), e.host, e.port == port(&e.listener));

@@ -89,7 +89,7 @@ pub fn run(options: Options) -> Result<(), ServerError> {
     let config = settings::resolve(&settings).map_err(failed)?;
     protect_secrets(&config)?;
     let descriptors = Descriptors::of_process();
-    let listening = listen::open(&config.listeners).map_err(ServerError)?;
+    let listening = listen::open(&config.listeners, &config.node_identities()).map_err(ServerError)?;
     let endpoints = listen::endpoints(&config.listeners, &listening).map_err(ServerError)?;
     let http = listen::open_http(&config.http, descriptors.http_connections()).map_err(ServerError)?;
     let (http_address, registry_address) = http.addresses();

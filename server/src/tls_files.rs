@@ -5,7 +5,7 @@ use crate::clock::Clock;
 use auth::Secret;
 use base::Timestamp;
 use broker::View;
-use cluster::config::{ClientCertificates, StoreConfig, TlsConfig};
+use cluster::config::{ClientCertificates, NodeIdentities, StoreConfig, TlsConfig};
 use rustls::{ClientConfig, ServerConfig};
 use std::fs::Metadata;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -23,8 +23,8 @@ const WARN_DAYS: i64 = 30;
 #[derive(Debug)]
 pub(crate) struct ListenerTls {
     pub(crate) listener: String,
-    /// Whether this node connects to the same listener of other nodes.
-    is_for_peers: bool,
+    /// If this node connects to the same listener of other nodes: whose certificates it accepts there.
+    peers: Option<NodeIdentities>,
     /// Whether connections may do without TLS.
     pub(crate) is_optional: bool,
     current: Mutex<Current>,
@@ -46,11 +46,15 @@ struct Current {
 type Stamp = Option<(SystemTime, u64)>;
 
 impl ListenerTls {
-    pub(crate) fn open(listener: &str, settings: &TlsConfig, is_for_peers: bool) -> Result<Self, String> {
+    pub(crate) fn open(
+        listener: &str,
+        settings: &TlsConfig,
+        peers: Option<NodeIdentities>,
+    ) -> Result<Self, String> {
         let current =
-            load(settings, is_for_peers).map_err(|error| format!("listener {listener}: {error}"))?;
+            load(settings, peers.is_some()).map_err(|error| format!("listener {listener}: {error}"))?;
         let listener = listener.to_owned();
-        Ok(Self { listener, is_for_peers, is_optional: false, current: Mutex::new(current) })
+        Ok(Self { listener, peers, is_optional: false, current: Mutex::new(current) })
     }
 
     /// The same for a listener whose connections may do without TLS.
@@ -70,6 +74,11 @@ impl ListenerTls {
     /// For connections to other nodes. They are shown the certificate of this listener.
     pub(crate) fn client(&self) -> Option<Arc<ClientConfig>> {
         self.current().client.clone()
+    }
+
+    /// Checks that the certificate at the other end of such a connection is that of a node.
+    pub(crate) fn check_node(&self, subject: Option<&str>) -> Result<(), String> {
+        self.peers.as_ref().unwrap_or(&NodeIdentities::None).check_subject(subject)
     }
 
     /// When the certificate expires, in seconds since 1970.
@@ -92,7 +101,7 @@ impl ListenerTls {
         let files = stamps(settings);
         let is_loaded = |current: &Current| current.files == files && current.settings == *settings;
         if !is_loaded(&self.current()) {
-            let loaded = load(settings, self.is_for_peers).map_err(|error| error.0)?;
+            let loaded = load(settings, self.peers.is_some()).map_err(|error| error.0)?;
             *self.current() = loaded;
             tracing::info!(target: broker::loggers::NETWORK, listener = self.listener, "new connections use the changed certificate");
         }

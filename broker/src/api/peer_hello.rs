@@ -2,6 +2,7 @@
 
 use super::access::Access;
 use super::{Api, Malformed, NODE, Need};
+use crate::authorizer::{CLUSTER_NAME, Operation, ResourceType};
 use crate::effects::{Effects, EncodedFrame, RawRequest};
 use crate::peer::{Address, Identity};
 use crate::reactor::Reactor;
@@ -46,6 +47,9 @@ pub(super) fn handle(
     let access = Access::of::<PeerHello>(&reactor.view, &raw.caller).cluster();
     let response = if let Err(code) = access {
         refused(code, format!("{} is not allowed {}", raw.caller.principal, NODE[0]))
+    } else if let Err(message) = node.config.node_identities().check_user(&raw.caller.principal.name) {
+        node.audit.refused(&raw.caller, Operation::ClusterAction, ResourceType::Cluster, CLUSTER_NAME);
+        refused(ErrorCode::ClusterAuthorizationFailed, message)
     } else if is_other {
         hit!(node_of_another_cluster_refused);
         let (id, theirs) = (node.config.node_id, request.cluster_id);

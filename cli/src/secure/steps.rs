@@ -101,9 +101,9 @@ impl Node {
     /// The listener by which nodes reach each other, if it is for them alone.
     pub(super) fn for_nodes(&self) -> Option<Listener> {
         let names = self.get("controller.listener.names");
-        self.listeners()
-            .into_iter()
-            .find(|listener| items(names).any(|name| name.eq_ignore_ascii_case(&listener.name)))
+        items(names).find_map(|name| {
+            self.listeners().into_iter().find(|listener| name.eq_ignore_ascii_case(&listener.name))
+        })
     }
 
     pub(super) fn for_clients(&self) -> Vec<Listener> {

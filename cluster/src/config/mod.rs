@@ -33,8 +33,9 @@ pub use mirror::{
 pub use node::{
     ClientCertificates, ConsoleMode, ControllerConfig, DelegationConfig, FetchConfig, GroupCoordinatorConfig,
     HTTP_LISTENER, HttpConfig, HttpListener, IssuerConfig, KerberosConfig, Listener, ListenerConfig,
-    LogConfig, NetworkConfig, NodeConfig, QuorumConfig, QuotaConfig, ReplicationConfig, Roles, SaslConfig,
-    SaslListener, SecurityProtocol, StoreConfig, TlsConfig, TransactionCoordinatorConfig, Voter,
+    LogConfig, NetworkConfig, NodeConfig, NodeIdentities, QuorumConfig, QuotaConfig, ReplicationConfig,
+    Roles, SaslConfig, SaslListener, SecurityProtocol, StoreConfig, TlsConfig, TransactionCoordinatorConfig,
+    Voter,
 };
 pub use schemas::{SchemaCheck, SchemaChecks, SubjectName};
 pub use stores::store_key;

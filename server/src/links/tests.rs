@@ -208,6 +208,10 @@ fn a_frame_beyond_the_bound_ends_the_link() {
 
 /// The certificate of a node that is its own authority's only one.
 fn tls(is_optional: bool) -> Arc<ListenerTls> {
+    tls_with("User:CN=node", is_optional)
+}
+
+fn tls_with(super_user: &str, is_optional: bool) -> Arc<ListenerTls> {
     let millis = u64::try_from(crate::clock::Clock::new().now().wall.0).unwrap();
     let now = std::time::UNIX_EPOCH + Duration::from_millis(millis);
     let authority = tls::Authority::new("test", now).unwrap();
@@ -215,13 +219,18 @@ fn tls(is_optional: bool) -> Arc<ListenerTls> {
     let settings = [
         ("listeners", "PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0".to_owned()),
         ("listener.security.protocol.map", "CONTROLLER:SSL".to_owned()),
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer".to_owned()),
+        ("super.users", super_user.to_owned()),
+        ("ssl.client.auth", "required".to_owned()),
         ("ssl.keystore.key", node.key),
         ("ssl.keystore.certificate.chain", node.certificate),
         ("ssl.truststore.certificates", authority.pem().certificate),
     ];
     let settings = settings.map(|(key, value)| (key.to_owned(), value)).into();
     let config = crate::settings::resolve(&settings).unwrap();
-    let tls = ListenerTls::open("CONTROLLER", &config.listeners.tls["CONTROLLER"], true).unwrap();
+    let tls =
+        ListenerTls::open("CONTROLLER", &config.listeners.tls["CONTROLLER"], Some(config.node_identities()))
+            .unwrap();
     Arc::new(tls.with_optional(is_optional))
 }
 
@@ -273,5 +282,17 @@ async fn the_other_node_decides_while_tls_is_optional() {
         };
         let (_client, accepted) = tokio::join!(client, server);
         assert_eq!(accepted.session().is_some(), is_encrypted);
+    }
+}
+
+#[test]
+fn a_server_with_the_certificate_of_a_client_is_no_node() {
+    for (super_user, expected) in [("User:CN=node", "linked 1"), ("User:CN=other", "down 1 Lost")] {
+        let tls = tls_with(super_user, false);
+        let (links, listener) = (TestLinks::open_with(Some(tls.clone())), listen());
+        links.want(dial(1, "127.0.0.1", listener.local_addr().unwrap().port()));
+        let (mut socket, _) = listener.accept().unwrap();
+        let _any = rustls::ServerConnection::new(tls.server()).unwrap().complete_io(&mut socket);
+        assert_eq!(links.next_event(), expected);
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::config::getter::{Getter, parse_address, wrong};
 use crate::config::key::{ConfigError, ConfigKey, Effect, Kind, Update, Valid, items, row};
-use crate::config::node::tls::TlsConfig;
+use crate::config::node::tls::{ClientCertificates, TlsConfig};
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -116,13 +116,32 @@ impl ListenerConfig {
         self.controller_names.iter().any(|controller| controller == name)
     }
 
-    /// The listener by which other nodes reach this one: the first that serves only nodes, else the one that brokers use
+    /// The listener by which other nodes reach this one: the first of `controller.listener.names`, else the one that brokers use
     /// among themselves, else the first.
     #[must_use]
     pub fn for_peers(&self) -> Option<&Listener> {
         let named = |name: &String| self.all.iter().find(|listener| listener.name == *name);
-        let own = self.all.iter().find(|listener| self.is_controller_listener(&listener.name));
+        let own = self.controller_names.iter().find_map(named);
         own.or_else(|| self.inter_broker_name.as_ref().and_then(named)).or_else(|| self.all.first())
+    }
+
+    /// True if a listener demands a login or a certificate.
+    #[must_use]
+    pub fn authenticates(&self, name: &str) -> bool {
+        self.protocol(name).is_some_and(SecurityProtocol::is_sasl)
+            || self.tls.get(name).is_some_and(|tls| tls.client_certificates == ClientCertificates::Required)
+    }
+
+    /// True if there are listeners for clients, and all of them demand a login or a certificate.
+    #[must_use]
+    pub fn authenticates_clients(&self) -> bool {
+        let mut names = self
+            .all
+            .iter()
+            .map(|listener| &listener.name)
+            .filter(|name| !self.is_controller_listener(name))
+            .peekable();
+        names.peek().is_some() && names.all(|name| self.authenticates(name))
     }
 
     /// A broker has a listener for clients.

@@ -5,6 +5,7 @@ mod delegation;
 mod fetch;
 mod group_coordinator;
 mod http;
+mod identities;
 mod issuer;
 mod kerberos;
 mod listeners;
@@ -28,6 +29,7 @@ pub use fetch::FetchConfig;
 pub use group_coordinator::GroupCoordinatorConfig;
 pub(super) use http::KEYS as HTTP_KEYS;
 pub use http::{ConsoleMode, HTTP_LISTENER, HttpConfig, HttpListener};
+pub use identities::NodeIdentities;
 pub(super) use issuer::GROUPS_CLAIM_KEY;
 pub use issuer::IssuerConfig;
 pub use kerberos::KerberosConfig;
@@ -139,6 +141,12 @@ impl NodeConfig {
             telemetry_bytes_max: get.int("telemetry.max.bytes")?,
             secrets_key_file: Some(get.text(SECRETS_KEY_FILE).into_owned()).filter(|file| !file.is_empty()),
         })
+    }
+
+    /// Which connections can be those of other nodes.
+    #[must_use]
+    pub fn node_identities(&self) -> NodeIdentities {
+        NodeIdentities::resolve(&self.listeners, self.authorizer.as_ref())
     }
 
     /// Whether the node has private keys or passwords in its memory.
