@@ -385,3 +385,16 @@ fn a_salted_password_is_used_until_the_salt_changes() {
         assert_eq!(prove("secret", known.clone(), other).0, prove("secret", None, other).0);
     }
 }
+
+#[test]
+fn a_password_that_is_changed_during_a_login_no_longer_counts() {
+    let (mechanism, mut known) = (Mechanism::Scram(ScramMechanism::Sha256), Known::new());
+    let mut login = Login::new(mechanism, "n".into());
+    let mut client = Client::new(mechanism, account("alice", "secret"), "x".into()).unwrap();
+    let Step::Continue(reply) = login.step(&client.first(), &known, &secret()) else {
+        panic!("it must go on")
+    };
+    known.alice[0] = known.user.clone();
+    let proof = client.step(&reply).unwrap().unwrap();
+    assert_eq!(login.step(&proof, &known, &secret()), Step::Failed(Failure::Generic));
+}

@@ -27,6 +27,8 @@ use wire::{ApiKey, ErrorCode};
 
 /// So many credentials serve as examples for those of unknown users.
 const EXAMPLES_MAX: usize = 64;
+/// The characters of a reason that are logged. It can quote the token of a client.
+const REASON_MAX: usize = 400;
 
 /// The login of one connection.
 #[derive(Debug)]
@@ -169,7 +171,7 @@ impl Users for Directory<'_> {
     }
 
     fn note(&self, refusal: &Refusal) {
-        self.refusal.replace(Some(refusal.reason().to_owned()));
+        self.refusal.replace(Some(refusal.reason().chars().take(REASON_MAX).collect()));
     }
 }
 
@@ -240,12 +242,11 @@ impl Session {
         Handshake::Accepted
     }
 
-    /// The user whose password a message is checked against. A client that logs in again has already proved that it has it.
+    /// The user whose password a message is checked against. `None` if the client has already proved that it has this password.
     pub(crate) fn user_to_check<'a>(&'a self, message: &'a [u8]) -> Option<&'a str> {
-        match &self.phase {
-            Phase::Login { login, .. } if self.identity.is_none() => login.user(message),
-            Phase::Login { .. } | Phase::Handshake | Phase::Open | Phase::Failed => None,
-        }
+        let Phase::Login { login, .. } = &self.phase else { return None };
+        let proved = self.identity.as_ref().filter(|before| before.token_id.is_none());
+        login.user(message).filter(|user| proved.is_none_or(|before| *before.principal.name != **user))
     }
 
     /// Handles a message of the mechanism.

@@ -265,3 +265,12 @@ fn a_session_ends_with_its_token() {
     world.choose(1, "OAUTHBEARER");
     assert_eq!(world.say(token("new").as_bytes()), Outcome::Failed(None), "the client tries again");
 }
+
+#[test]
+fn a_client_that_logs_in_again_cannot_guess_other_passwords_without_pauses() {
+    let mut world = World::new(true);
+    world.log_in("alice");
+    world.choose(1, "PLAIN");
+    assert_eq!(world.session.user_to_check(b"\0alice\0secret"), None);
+    assert_eq!(world.session.user_to_check(b"\0bob\0guess"), Some("bob"));
+}

@@ -14,7 +14,7 @@ use hyper::{HeaderMap, StatusCode, header};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 /// Passwords that were right, so that the next request does not have to derive the keys again. An entry counts as long as the
@@ -27,6 +27,19 @@ const KNOWN_MAX: usize = 10_000;
 
 /// Keys are derived from one password at a time, so that guesses with ever new names take one core at most.
 static DERIVATIONS: tokio::sync::Semaphore = tokio::sync::Semaphore::const_new(1);
+
+/// The lock that a check of a password holds. Requests of one user from one address have the same, so that each of them knows
+/// whether the one before it has failed.
+fn lock_of(host: IpAddr, user: &str) -> Arc<tokio::sync::Mutex<()>> {
+    type Locks = BTreeMap<(IpAddr, String), Weak<tokio::sync::Mutex<()>>>;
+    static LOCKS: Mutex<Locks> = Mutex::new(BTreeMap::new());
+    let mut locks = LOCKS.lock().unwrap_or_else(PoisonError::into_inner);
+    locks.retain(|_, lock| lock.strong_count() > 0);
+    let entry = locks.entry((host, user.to_owned())).or_default();
+    let lock = entry.upgrade().unwrap_or_default();
+    *entry = Arc::downgrade(&lock);
+    lock
+}
 
 impl KnownPasswords {
     fn has(&self, user: &str, credential: &Arc<Credential>, digest: PasswordDigest) -> bool {
@@ -89,9 +102,12 @@ impl State {
         password: Secret,
     ) -> Result<Option<String>, Refused> {
         let logins = &self.shared.failed_logins;
+        let mut checking = Some(lock_of(host, &user).lock_owned().await);
         let now = self.clock.now().mono;
         let turn = logins.next_turn((host, &user), now);
         if turn != Turn::Now {
+            // The pauses keep the checks apart from here on.
+            drop(checking.take());
             self.shared.counters.delayed_logins.fetch_add(1, Ordering::Relaxed);
         }
         match turn {
@@ -102,11 +118,11 @@ impl State {
                 return Err(Box::new(plain(StatusCode::TOO_MANY_REQUESTS, text)));
             }
         }
+        // Before the check, which ends if the client disconnects: a response that takes long already says that the password is wrong.
+        logins.failed((host, &user), view.node.config.sasl.failure_delay, self.clock.now().mono);
         let checked = self.check_password(view, user.clone(), password).await;
         if checked.is_some() {
             logins.succeeded((host, &user));
-        } else {
-            logins.failed((host, &user), view.node.config.sasl.failure_delay, self.clock.now().mono);
         }
         Ok(checked)
     }
@@ -141,8 +157,9 @@ impl State {
         }
         let own = credential(view, &user);
         // An unknown user takes the time of a wrong password.
+        let other = || credential(view, view.image.scram_users.iter().next()?.0);
         let (mechanism, checked) =
-            own.clone().unwrap_or_else(|| (ScramMechanism::Sha256, Arc::new(nobody())));
+            own.clone().or_else(other).unwrap_or_else(|| (ScramMechanism::Sha256, Arc::new(nobody())));
         let turn = DERIVATIONS.acquire().await;
         let is_right = tokio::task::spawn_blocking(move || {
             let _turn = turn;

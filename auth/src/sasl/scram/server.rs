@@ -27,8 +27,6 @@ struct Exchange {
     first: ClientFirst,
     reply: String,
     credential: Arc<Credential>,
-    /// The token by which the client logs in, if it is one.
-    delegation: Option<Delegation>,
 }
 
 impl Server {
@@ -48,7 +46,7 @@ impl Server {
     pub(crate) fn step(&mut self, message: &[u8], users: &dyn Users, secret: &NodeSecret) -> Step {
         let step = match self.exchange.take() {
             None => self.begin(message, users, secret),
-            Some(exchange) => self.finish(&exchange, message).map(Step::Done),
+            Some(exchange) => self.finish(&exchange, message, users).map(Step::Done),
         };
         step.unwrap_or_else(Step::Failed)
     }
@@ -58,25 +56,40 @@ impl Server {
         if first.authorization_id.as_ref().is_some_and(|id| *id != first.user) {
             return Err(OTHER_AUTHORIZATION_ID);
         }
-        // The id of a token must not pass for the name of a user. The decoy is always made, so that the time is the same.
-        let (mechanism, name) = (self.mechanism, &first.user);
-        let (credential, delegation) = if first.is_token {
-            let decoy = Arc::new(decoy::of_token(mechanism, name, secret));
-            let delegation = users.delegation(mechanism, name);
-            (delegation.as_ref().map_or(decoy, |token| token.credential.clone()), delegation)
-        } else {
-            let decoy = Arc::new(decoy::of_user(mechanism, name, users, secret));
-            (users.credential(mechanism, name).unwrap_or(decoy), None)
+        // The decoy is always made, so that the time is the same.
+        let decoy = match first.is_token {
+            true => decoy::of_token(self.mechanism, &first.user, secret),
+            false => decoy::of_user(self.mechanism, &first.user, users, secret),
         };
+        let credential = self.look_up(&first, users).map_or(Arc::new(decoy), |(known, _)| known);
         let Credential { salt, iterations, .. } = &*credential;
         let reply = format!("r={}{},s={},i={iterations}", first.nonce, self.nonce, encode(salt));
         let message = reply.clone().into_bytes();
-        self.exchange = Some(Exchange { first, reply, credential, delegation });
+        self.exchange = Some(Exchange { first, reply, credential });
         Ok(Step::Continue(message))
     }
 
-    fn finish(&self, exchange: &Exchange, message: &[u8]) -> Result<Authenticated, Failure> {
-        let Exchange { first, reply, credential, delegation } = exchange;
+    /// The id of a token must not pass for the name of a user.
+    fn look_up(
+        &self,
+        first: &ClientFirst,
+        users: &dyn Users,
+    ) -> Option<(Arc<Credential>, Option<Delegation>)> {
+        match first.is_token {
+            true => users
+                .delegation(self.mechanism, &first.user)
+                .map(|token| (token.credential.clone(), Some(token))),
+            false => users.credential(self.mechanism, &first.user).map(|credential| (credential, None)),
+        }
+    }
+
+    fn finish(
+        &self,
+        exchange: &Exchange,
+        message: &[u8],
+        users: &dyn Users,
+    ) -> Result<Authenticated, Failure> {
+        let Exchange { first, reply, credential } = exchange;
         let last = ClientFinal::parse(message).ok_or(Failure::Generic)?;
         // Older versions of librdkafka repeat their own part. What counts is that the whole nonce is there, at the end.
         let own = last.nonce.strip_suffix(&*self.nonce).and_then(|rest| rest.strip_suffix(&*first.nonce));
@@ -91,13 +104,16 @@ impl Server {
         if last.proof.len() != client_key.len() || !bool::from(is_right) {
             return Err(Failure::Generic);
         }
+        // The user may have been deleted, or its password changed, since the first message.
+        let current = self.look_up(first, users).filter(|(current, _)| current == credential);
+        let (_, delegation) = current.ok_or(Failure::Generic)?;
         let signature = hmac(self.mechanism, credential.server_key.expose(), &signed);
         let message = format!("v={}", encode(&signature)).into_bytes();
         Ok(match delegation {
             Some(Delegation { owner, lifetime, .. }) => Authenticated {
-                lifetime: Some(*lifetime),
+                lifetime: Some(lifetime),
                 token_id: Some(first.user.clone()),
-                ..Authenticated::new(owner.clone(), message)
+                ..Authenticated::new(owner, message)
             },
             None => Authenticated::new(first.user.clone(), message),
         })
