@@ -202,7 +202,7 @@ impl Links {
         let begun = timeout(HANDSHAKE_MAX, begin).await.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()));
         let error = match begun {
             Ok(transport) => return Ok(transport),
-            Err(error) => error,
+            Err(error) => tls::explained(&error),
         };
         tracing::warn!(target: NETWORK, host = dial.host, port = dial.port, %error, "TLS handshake with another node failed");
         if !tls.is_optional {

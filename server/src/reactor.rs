@@ -268,7 +268,7 @@ fn explained(error: &io::Error) -> String {
     if let Some(rustls::Error::InvalidMessage(_)) = found {
         return "the client does not use TLS; set security.protocol=SSL in its configuration".to_owned();
     }
-    error.to_string()
+    tls::explained(error)
 }
 
 /// Reads frames and sends replies until either side closes.

@@ -6,7 +6,7 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::crypto::CryptoProvider;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::WebPkiClientVerifier;
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, ServerConfig,
     SignatureScheme, SupportedProtocolVersion, version,
@@ -57,7 +57,10 @@ impl Versions {
         if self.protocols.is_empty() {
             return Ok(vec![&version::TLS13, &version::TLS12]);
         }
-        self.protocols.iter().map(known).collect()
+        // Many files for Kafka also list versions that Java has disabled for years.
+        let is_old = |name: &&String| matches!(name.as_str(), "TLSv1" | "TLSv1.1");
+        let has_new = self.protocols.iter().any(|name| !is_old(&name));
+        self.protocols.iter().filter(|name| !has_new || !is_old(name)).map(known).collect()
     }
 
     fn provider(&self) -> Result<Arc<CryptoProvider>, TlsError> {
@@ -107,6 +110,28 @@ fn unusable(error: impl std::fmt::Display) -> TlsError {
     TlsError(format!("TLS cannot be set up: {error}"))
 }
 
+/// The text of an error, with the remedy for certificates that Java accepts and rustls does not.
+#[must_use]
+pub fn explained(error: &impl std::fmt::Display) -> String {
+    // rustls has no variants of its own for these.
+    const REMEDIES: [(&str, &str); 3] = [
+        (
+            "UnsupportedCertVersion",
+            "the certificate is X.509 version 1: issue it again with an extension, such as subjectAltName",
+        ),
+        (
+            "CaUsedAsEndEntity",
+            "the certificate is that of an authority: issue it again with basicConstraints=CA:FALSE",
+        ),
+        (
+            "not valid for any names",
+            "the certificate has no host names: issue it again with subjectAltName=DNS:HOST",
+        ),
+    ];
+    let text = error.to_string();
+    REMEDIES.iter().find(|(part, _)| text.contains(part)).map_or(text, |(_, remedy)| (*remedy).to_owned())
+}
+
 /// The configuration of a listener.
 ///
 /// # Errors
@@ -135,12 +160,16 @@ pub fn server(
             builder.with_client_cert_verifier(verifier.build().map_err(unusable)?)
         }
     };
-    let config = builder.with_single_cert(identity.chain, identity.key).map_err(|error| {
+    let mut config = builder.with_single_cert(identity.chain, identity.key).map_err(|error| {
         if matches!(error, Error::InconsistentKeys(_)) {
             return TlsError("ssl.keystore: the certificate is not that of the private key".into());
         }
-        unusable(error)
+        unusable(explained(&error))
     })?;
+    // A resumed session does not show its certificate again, so it would outlast the certificate.
+    if auth != ClientAuth::None {
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+    }
     Ok(Arc::new(config))
 }
 
@@ -177,7 +206,9 @@ pub fn client(
     };
     let config = match identity {
         None => builder.with_no_client_auth(),
-        Some(identity) => builder.with_client_auth_cert(identity.chain, identity.key).map_err(unusable)?,
+        Some(identity) => builder
+            .with_client_auth_cert(identity.chain, identity.key)
+            .map_err(|error| unusable(explained(&error)))?,
     };
     Ok(Arc::new(config))
 }

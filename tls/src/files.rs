@@ -16,7 +16,7 @@ pub enum Store<'a> {
         /// The password of the store.
         password: Option<&'a str>,
     },
-    /// PEM text, with `\n` at the ends of lines as properties files have it.
+    /// PEM text, whose line ends may be `\n`, spaces or missing, as in properties files.
     Text {
         /// `ssl.keystore.key`; empty for a trust store.
         key: &'a str,
@@ -54,11 +54,26 @@ impl Store<'_> {
                 parse(Source { name: location, bytes: &bytes, password, key_password: None })
             }
             Self::Text { key, certificates } => {
-                let text = format!("{key}\n{certificates}").replace("\\n", "\n");
+                let text = with_lines(&format!("{key}\n{certificates}").replace("\\n", "\n"));
                 parse(Source { name: setting, bytes: text.as_bytes(), password: None, key_password: None })
             }
         }
     }
+}
+
+/// The sections of PEM text with the usual lines.
+fn with_lines(text: &str) -> String {
+    const LINE_LENGTH: usize = 64;
+    let section = |text: &str| {
+        let (label, rest) = text.split_once("-----")?;
+        let body: Vec<char> =
+            rest.split_once("-----END")?.0.chars().filter(|char| !char.is_whitespace()).collect();
+        let lines: String = body.chunks(LINE_LENGTH).flat_map(|line| line.iter().chain(&['\n'])).collect();
+        Some(format!("-----BEGIN {label}-----\n{lines}-----END {label}-----\n"))
+    };
+    let sections: Option<String> = text.split("-----BEGIN ").skip(1).map(section).collect();
+    // The parser says what is wrong with other text.
+    sections.filter(|all| !all.is_empty()).unwrap_or_else(|| text.to_owned())
 }
 
 /// A request can name the file, so it may be a device, a pipe or a log segment.

@@ -12,7 +12,7 @@ mod store;
 mod subject;
 
 pub use authority::{Authority, Issued};
-pub use config::{ClientAuth, HostNames, Versions, client, nonce, server};
+pub use config::{ClientAuth, HostNames, Versions, client, explained, nonce, server};
 pub use files::Store;
 pub use rustls;
 pub use secret_keys::SecretKeys;

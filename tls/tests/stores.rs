@@ -245,3 +245,39 @@ fn a_saved_authority_issues_certificates_for_nodes_and_clients() {
     let mixed = ottla_tls::Issued { key: other.pem().key, ..first.pem() };
     assert!(ottla_tls::Authority::read(mixed).is_err());
 }
+
+#[test]
+fn settings_from_kafkas_documentation_are_accepted() {
+    let node = Authority::new().issue("localhost", &[(DnType::CommonName, "node")]);
+    let versions =
+        Versions { protocols: ["TLSv1.2", "TLSv1.1", "TLSv1"].map(Into::into).into(), ciphers: vec![] };
+    for line_end in ["", " ", "\\n", "\r\n"] {
+        let store = ottla_tls::Store::Text { key: &node.pem().replace('\n', line_end), certificates: "" };
+        server(store.identity(None).unwrap(), None, ClientAuth::None, &versions).unwrap();
+    }
+}
+
+#[test]
+fn a_client_shows_its_certificate_in_every_handshake() {
+    let authority = Authority::new();
+    let (own, trusted) = (authority.issue("localhost", &[(DnType::CommonName, "node")]), authority.trusted());
+    for (auth, resumes) in [(ClientAuth::None, true), (ClientAuth::Required, false)] {
+        let server = listener(own.identity(), Some(&trusted), auth);
+        let client =
+            client(Some(own.identity()), Some(&trusted), HostNames::Checked, &Versions::default()).unwrap();
+        shake_hands(server.clone(), client.clone(), "localhost").unwrap();
+        let second = shake_hands(server, client, "localhost").unwrap().handshake_kind();
+        assert_eq!(second == Some(ottla_tls::rustls::HandshakeKind::Resumed), resumes);
+    }
+}
+
+#[test]
+fn a_self_signed_authority_as_a_server_is_explained() {
+    let authority = Authority::new();
+    let own =
+        Identity::read(&source((authority.0.key().serialize_pem() + &authority.0.pem()).as_bytes())).unwrap();
+    let client =
+        client(None, Some(&authority.trusted()), HostNames::Unchecked, &Versions::default()).unwrap();
+    let error = shake_hands(listener(own, None, ClientAuth::None), client, "localhost").unwrap_err();
+    assert!(ottla_tls::explained(&error).contains("CA:FALSE"), "{error}");
+}

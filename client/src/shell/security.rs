@@ -345,7 +345,7 @@ fn handshake_failed(error: &io::Error) -> String {
         Some(_) | None if error.kind() == io::ErrorKind::UnexpectedEof => "; the listener may not use TLS",
         Some(_) | None => "",
     };
-    format!("TLS handshake failed: {error}{advice}")
+    format!("TLS handshake failed: {}{advice}", tls::explained(error))
 }
 
 async fn log_in(stream: &mut dyn Stream, mechanism: Mechanism, client: &mut Client) -> Result<(), String> {
