@@ -21,6 +21,7 @@ mod throttle;
 mod topics;
 
 pub use node::Node;
+pub use settings::without_files;
 
 use broker::View;
 use cluster::config::{Overrides, ResourceKind};

@@ -98,9 +98,25 @@ fn security(node: &impl Node, link: &str, stored: &str, file: &str) -> Result<Se
                 node.read_settings(file).map_err(|error| format!("client.config.file: {error}. {advice}"));
             (file, set?)
         }
-        (stored, _) => (MIRROR_CLIENT_KEY, node.stored_settings(link, stored)?),
+        (stored, _) => (MIRROR_CLIENT_KEY, without_files(node.stored_settings(link, stored)?)?),
     };
     Security::from_settings(&set).map_err(|error| format!("{from}: {error}"))
+}
+
+/// Stored settings come from a client. It must not make the broker send a file to a server, or log in with the broker's TLS key.
+///
+/// # Errors
+/// Names the setting that refers to such a file.
+pub fn without_files(set: Overrides) -> Result<Overrides, String> {
+    let names_file = |(key, value): &(&String, &String)| {
+        *key == "ssl.keystore.location" || (key.ends_with(".url") && value.starts_with("file:"))
+    };
+    match set.iter().find(names_file) {
+        Some((key, _)) => Err(format!(
+            "{MIRROR_CLIENT_KEY}: {key} names a file of the broker; use client.config.file for that"
+        )),
+        None => Ok(set),
+    }
 }
 
 fn source(link: &str, servers: &str, security: Security) -> Result<ClusterSettings, String> {
@@ -127,6 +143,14 @@ mod tests {
             include: patterns("topics", include).unwrap(),
             exclude: patterns("topics.exclude", exclude).unwrap(),
         }
+    }
+
+    #[test]
+    fn stored_settings_name_no_secret_files() {
+        let check = |key: &str, value: &str| without_files([(key.into(), value.into())].into());
+        assert!(check("sasl.oauthbearer.token.endpoint.url", "https://issuer").is_ok());
+        assert!(check("sasl.oauthbearer.token.endpoint.url", "file:///node.pem").is_err());
+        assert!(check("ssl.keystore.location", "node.pem").is_err());
     }
 
     #[test]

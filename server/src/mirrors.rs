@@ -8,7 +8,6 @@ use base::{BrokerId, Instant, Span};
 use broker::{Caller, GatewayError, MirrorLinks, Target, View};
 use cluster::config::{MIRROR_CLIENT_KEY, Overrides, link_secret_place};
 use std::future::Future;
-use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -34,15 +33,14 @@ impl mirror::Node for Node {
     }
 
     fn read_settings(&self, file: &str) -> Result<Overrides, String> {
-        settings::read_file(Path::new(file)).map_err(|error| error.0)
+        settings::read_requested_file(file)
     }
 
     fn stored_settings(&self, link: &str, stored: &str) -> Result<Overrides, String> {
         let encryption = self.view().node.encryption.clone();
         let secret = encryption.decrypt(&link_secret_place(link, MIRROR_CLIENT_KEY), stored)?;
-        // The error would show the line, which may have a password.
         settings::parse_properties(secret.expose_text())
-            .map_err(|_| format!("{MIRROR_CLIENT_KEY} has a line that is no KEY=VALUE"))
+            .map_err(|error| format!("{MIRROR_CLIENT_KEY}: {error}"))
     }
 
     fn view(&self) -> Arc<View> {

@@ -45,10 +45,19 @@ pub fn read_file(path: &Path) -> Result<Overrides, SettingsError> {
     parse_properties(&text).map_err(|line| SettingsError(format!("{}: {line}", path.display())))
 }
 
+/// Reads a properties file that a request names, which may be a device, a pipe or a log segment.
+pub(crate) fn read_requested_file(file: &str) -> Result<Overrides, String> {
+    const BYTES_MAX: u64 = 1 << 20;
+    if std::fs::metadata(file).is_ok_and(|found| !found.is_file() || found.len() > BYTES_MAX) {
+        return Err(format!("{file}: expected a regular file of at most {BYTES_MAX} bytes"));
+    }
+    read_file(Path::new(file)).map_err(|error| error.0)
+}
+
 /// Parses `key=value` lines; `#` and `!` begin comments, a backslash at the end continues a line.
 ///
 /// # Errors
-/// Names the line that is none.
+/// Has the number of a line that is none, and not its text, which may be secret.
 pub fn parse_properties(text: &str) -> Result<Overrides, String> {
     let mut settings = Overrides::new();
     let mut lines = (1..).zip(text.lines());
@@ -62,10 +71,26 @@ pub fn parse_properties(text: &str) -> Result<Overrides, String> {
             line.push_str(lines.next().map_or("", |(_, next)| next.trim_start()));
         }
         let (key, value) =
-            line.split_once(['=', ':']).ok_or_else(|| format!("line {number} is no key=value: {line}"))?;
-        settings.insert(key.trim().to_owned(), value.trim().replace("\\\\", "\\"));
+            line.split_once(['=', ':']).ok_or_else(|| format!("line {number} is no key=value"))?;
+        settings.insert(key.trim().to_owned(), unescaped(value.trim()));
     }
     Ok(settings)
+}
+
+/// Decodes the escapes that Java writes. Other backslashes stay, as in regular expressions.
+fn unescaped(mut text: &str) -> String {
+    let mut plain = String::new();
+    while let Some((before, rest)) = text.split_once('\\') {
+        let code = || char::from_u32(u32::from_str_radix(rest.strip_prefix('u')?.get(..4)?, 16).ok()?);
+        let (sign, length) = match rest.chars().next() {
+            Some(sign @ ('\\' | '=' | ':' | '#' | '!' | ' ')) => (sign, 1),
+            Some(_) | None => code().map_or(('\\', 0), |sign| (sign, 5)),
+        };
+        plain.push_str(before);
+        plain.push(sign);
+        text = &rest[length..];
+    }
+    plain + text
 }
 
 /// Settings as `key=value` lines. Line ends in values become `\\n`, as certificates may have them.
@@ -119,7 +144,8 @@ mod tests {
         assert_eq!(settings["log.dirs"], "/ab");
         assert_eq!(settings["listeners"], "PLAINTEXT://h:1");
         assert_eq!(settings["empty"], "");
-        assert_eq!(parse_properties("a=1\nnonsense").unwrap_err(), "line 2 is no key=value: nonsense");
+        assert_eq!(parse_properties("a=1\nnonsense").unwrap_err(), "line 2 is no key=value");
+        assert_eq!(parse_properties(r"a=User\:CN\=J\u00f6rg\\=\d\u").unwrap()["a"], r"User:CN=Jörg\=\d\u");
     }
 
     #[test]

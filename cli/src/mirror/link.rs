@@ -136,6 +136,7 @@ fn resource(name: &str) -> ConfigResource {
 /// The settings in a file, as a link stores them.
 fn stored(client_config: Option<&Path>) -> Done<Option<String>> {
     let set = client_config.map(client_file::read).transpose()?;
+    let set = set.map(::mirror::without_files).transpose().map_err(Failure::usage)?;
     Ok(set.as_ref().map(settings::to_properties))
 }
 

@@ -22,7 +22,6 @@ use hyper::http::request::Parts;
 use hyper::{HeaderMap, Request, StatusCode};
 use schema_registry::api;
 use std::future::Future;
-use std::path::Path;
 use std::sync::{Arc, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -354,7 +353,7 @@ impl ConsoleService {
 async fn look_at_other(servers: &str, client_config: &str) -> Result<(String, usize), String> {
     let set = match client_config {
         "" => Overrides::new(),
-        file => settings::read_file(Path::new(file)).map_err(|error| error.0)?,
+        file => settings::read_requested_file(file)?,
     };
     let security = Security::from_settings(&set).map_err(|error| error.to_string())?;
     let servers = parse_addresses(servers).map_err(|error| error.to_string())?;
