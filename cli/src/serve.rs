@@ -177,7 +177,7 @@ impl Server {
 
 /// `ottla config check`.
 pub(crate) fn check(file: &Path) -> Done {
-    settings::resolve(&settings::read_file(file)?)?;
+    settings::resolve(&settings::provide(settings::read_file(file)?)?)?;
     say(&format!("{}: every key is known and every value fits", file.display()));
     Ok(())
 }

@@ -86,6 +86,7 @@ fn failed(error: impl fmt::Display) -> ServerError {
 /// When it cannot start, or must not go on.
 pub fn run(options: Options) -> Result<(), ServerError> {
     let Options { settings, logging, shutdown_timeout, announce } = options;
+    let settings = settings::provide(settings).map_err(failed)?;
     let config = settings::resolve(&settings).map_err(failed)?;
     protect_secrets(&config)?;
     let descriptors = Descriptors::of_process();

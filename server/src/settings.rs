@@ -1,5 +1,9 @@
 //! Reads settings from a file in the syntax of Kafka's `server.properties`, the environment, and the command line.
 
+mod providers;
+
+pub use providers::provide;
+
 use cluster::config::{ConfigError, Layers, NodeConfig, Overrides};
 use std::collections::BTreeMap;
 use std::fmt;
