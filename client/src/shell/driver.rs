@@ -222,7 +222,11 @@ async fn connection(
     inputs: mpsc::Sender<Input>,
 ) {
     let reason = match security.connect(&address).await {
-        Ok(stream) => {
+        Ok((stream, Some(lifetime))) => {
+            let _closed = inputs.send(Input::Connected(id)).await;
+            super::reauthentication::run(id, (stream, lifetime), (&address, &security), outbox, &inputs).await
+        }
+        Ok((stream, None)) => {
             let _closed = inputs.send(Input::Connected(id)).await;
             let (reader, writer) = tokio::io::split(stream);
             tokio::select! {

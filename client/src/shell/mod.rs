@@ -10,6 +10,7 @@ mod consumer;
 mod dial;
 mod driver;
 mod producer;
+mod reauthentication;
 mod security;
 mod tokens;
 

@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 use tls::{HostNames, Identity, Store, Versions};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -27,6 +28,11 @@ use wire::{ErrorCode, Message as _, Reader, Request};
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
 /// A version that brokers from 1.0 on serve, and whose encoding has no tagged fields.
 const VERSION: i16 = 1;
+/// The correlation id of the requests of a login. No other request has a negative one.
+pub(super) const LOGIN_ID: i32 = -1;
+
+/// A connection, and how long its login is valid if it expires.
+type Connected = (Box<dyn Stream>, Option<Duration>);
 
 /// How connections are opened and secured. The default is TCP in plaintext, without a login.
 #[derive(Clone, Debug, Default)]
@@ -266,7 +272,7 @@ impl Security {
     }
 
     /// Connects, encrypts and logs in.
-    pub(super) async fn connect(&self, address: &Address) -> Result<Box<dyn Stream>, String> {
+    pub(super) async fn connect(&self, address: &Address) -> Result<Connected, String> {
         self.connect_by_steps(address, &mut |_| {}).await
     }
 
@@ -286,7 +292,7 @@ impl Security {
         &self,
         address: &Address,
         report: &mut (dyn FnMut(String) + Send),
-    ) -> Result<Box<dyn Stream>, String> {
+    ) -> Result<Connected, String> {
         let socket = match &self.dialler {
             Some(dialler) => dialler.dial(address).await,
             None => open(address).await,
@@ -304,18 +310,32 @@ impl Security {
                 Box::new(begun)
             }
         };
+        let lifetime = self.log_in(&mut *stream, address).await?;
         if let Some(login) = &self.login {
-            let (mechanism, user) = (login.mechanism(), login.user().unwrap_or("the client"));
-            let mut client = login.begin(&address.host).await?;
-            let known = || self.salted.lock().unwrap_or_else(PoisonError::into_inner);
-            if let Some(salted) = client.salted_password() {
-                salted.clone_from(&known());
-            }
-            log_in(&mut *stream, mechanism, &mut client).await?;
-            *known() = client.salted_password().and_then(Option::take);
-            report(format!("{user} has logged in by {}", mechanism.name()));
+            report(format!(
+                "{} has logged in by {}",
+                login.user().unwrap_or("the client"),
+                login.mechanism().name()
+            ));
         }
-        Ok(stream)
+        Ok((stream, lifetime))
+    }
+
+    /// Logs in if the settings have a login, and returns how long it is valid if it expires.
+    pub(super) async fn log_in(
+        &self,
+        stream: &mut dyn Stream,
+        address: &Address,
+    ) -> Result<Option<Duration>, String> {
+        let Some(login) = &self.login else { return Ok(None) };
+        let mut client = login.begin(&address.host).await?;
+        let known = || self.salted.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(salted) = client.salted_password() {
+            salted.clone_from(&known());
+        }
+        let millis = exchange(stream, login.mechanism(), &mut client).await?;
+        *known() = client.salted_password().and_then(Option::take);
+        Ok(u64::try_from(millis).ok().filter(|millis| *millis > 0).map(Duration::from_millis))
     }
 }
 
@@ -348,7 +368,8 @@ fn handshake_failed(error: &io::Error) -> String {
     format!("TLS handshake failed: {}{advice}", tls::explained(error))
 }
 
-async fn log_in(stream: &mut dyn Stream, mechanism: Mechanism, client: &mut Client) -> Result<(), String> {
+/// The messages of a login. Returns `session_lifetime_ms`.
+async fn exchange(stream: &mut dyn Stream, mechanism: Mechanism, client: &mut Client) -> Result<i64, String> {
     let request = SaslHandshakeRequest { mechanism: mechanism.name().into() };
     let response = call(stream, &request).await?;
     if response.error_code != ErrorCode::None.code() {
@@ -358,7 +379,7 @@ async fn log_in(stream: &mut dyn Stream, mechanism: Mechanism, client: &mut Clie
             _ => format!("the broker does not accept {}, only {}", mechanism.name(), enabled.join(", ")),
         });
     }
-    let mut message = Some(client.first());
+    let (mut message, mut lifetime) = (Some(client.first()), 0);
     while let Some(auth_bytes) = message {
         let request =
             SaslAuthenticateRequest { auth_bytes: auth_bytes.into(), ..SaslAuthenticateRequest::default() };
@@ -368,14 +389,15 @@ async fn log_in(stream: &mut dyn Stream, mechanism: Mechanism, client: &mut Clie
             return Err(reason.unwrap_or_else(|| "authentication failed".to_owned()));
         }
         message = client.step(&response.auth_bytes).map_err(|error| error.to_string())?;
+        lifetime = response.session_lifetime_ms;
     }
-    Ok(())
+    Ok(lifetime)
 }
 
 /// One request and its response, with nothing else under way.
 async fn call<R: Request>(stream: &mut dyn Stream, request: &R) -> Result<R::Response, String> {
-    let frame = wire::encode_request(0, None, VERSION, request).map_err(|error| error.to_string())?;
-    stream.write_all(&frame.bytes).await.map_err(|error| error.to_string())?;
+    let frame = wire::encode_request(LOGIN_ID, None, VERSION, request).map_err(|error| error.to_string())?;
+    stream.write_all(&frame.bytes).await.and(stream.flush().await).map_err(|error| error.to_string())?;
     let mut buffer = BytesMut::new();
     let frame: Bytes = loop {
         if let Some(frame) =
