@@ -56,8 +56,8 @@ pub(super) fn check_stores(
     Ok(())
 }
 
-/// The longest secret. A certificate authority fits.
-const SECRET_BYTES_MAX: usize = 16 << 10;
+/// The longest secret. Encrypted, it is twice as long and must fit into a string of the protocol.
+const SECRET_BYTES_MAX: usize = 16_000;
 
 /// The same with encrypted secrets. A resource with a secret that cannot be encrypted is refused.
 pub(super) fn encrypted<'a>(cx: &ViewContext<'_>, mut wanted: Vec<Wanted<'a>>) -> Vec<Wanted<'a>> {

@@ -40,9 +40,11 @@ impl OnController for CreateDelegationToken {
         let requester = cx.caller.principal.to_string();
         let owner = owner(cx, &request);
         let is_allowed = if owner == requester { Ok(()) } else { cx.access::<Self>().user(&owner) };
-        let has_odd_renewer = request.renewers.iter().any(|renewer| renewer.principal_type != USER);
+        // A client with the token is a user, whatever type the owner has.
+        let has_odd_type =
+            parts(&owner).0 != USER || request.renewers.iter().any(|renewer| renewer.principal_type != USER);
         let checked =
-            is_allowed.and(if has_odd_renewer { Err(ErrorCode::InvalidPrincipalType) } else { Ok(()) });
+            is_allowed.and(if has_odd_type { Err(ErrorCode::InvalidPrincipalType) } else { Ok(()) });
         if let Err(code) = checked {
             return Handled::Response(Self::response(cx, request, refused(code)));
         }

@@ -4,11 +4,17 @@ use cluster::controller::Reply as ControllerReply;
 use coordinator::group::Reply as GroupReply;
 use wire::ErrorCode;
 
+/// Messages quote names of a request, which can be as long as the longest string.
+const MESSAGE_BYTES_MAX: usize = 4 << 10;
+
 /// The code and message of an outcome, as most admin responses carry them.
 pub(crate) fn outcome<T>(outcome: &Result<T, cluster::controller::Refusal>) -> (i16, Option<wire::Str>) {
     match outcome {
         Ok(_) => (ErrorCode::None as i16, None),
-        Err(refusal) => (refusal.code as i16, Some(refusal.message.as_str().into())),
+        Err(refusal) => (
+            refusal.code as i16,
+            Some(refusal.message[..refusal.message.floor_char_boundary(MESSAGE_BYTES_MAX)].into()),
+        ),
     }
 }
 

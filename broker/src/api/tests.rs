@@ -1,4 +1,5 @@
 mod copies;
+mod hostile;
 mod key_stores;
 mod rights;
 mod scram_keys;

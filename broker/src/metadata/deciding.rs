@@ -130,8 +130,9 @@ impl Metadata {
             return self.reply_after_pending(now, decided.replies, fx);
         }
         let Ok(entries) = entries_of(&decided.records) else {
-            fx.fatal = Some("a decision of the controller cannot be encoded".into());
-            return;
+            let message = "The change cannot be stored: a name or a value is too long.".to_owned();
+            let refusal = controller::Refusal { code: wire::ErrorCode::InvalidRequest, message };
+            return self.reply_after_pending(now, vec![(token, controller::Reply::Done(Err(refusal)))], fx);
         };
         if let Some(id) = self.propose(&entries) {
             self.speculate(id, &decided.records);

@@ -330,6 +330,11 @@ impl Metadata {
             Some(envelope) => api::wrap_in_envelope(envelope, &bytes),
             None => Ok(bytes),
         });
+        // The connection of an envelope also carries the quorum's messages, so a client must not be able to close it.
+        let wrapped = wrapped.or_else(|malformed| match &raw.envelope {
+            Some(envelope) => api::refuse_envelope(envelope, ErrorCode::InvalidRequest),
+            None => Err(malformed),
+        });
         match wrapped {
             Ok(bytes) => {
                 let mail = Mail::Response { token, response: EncodedFrame::bytes(bytes) };

@@ -14,6 +14,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use base::BrokerId;
 use wire::ErrorCode;
+use wire::limits::STRING_BYTES_MAX;
 
 /// What to do with one key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -166,6 +167,12 @@ fn apply(resource: &Resource, change: &ConfigChange, set: &mut Overrides) -> Out
             list.retain(|old| !items(fewer).any(|item| item == old));
         })?,
     };
+    if value.len() > STRING_BYTES_MAX {
+        return Err(Refusal::new(
+            code,
+            format!("The value of {key} has more than {STRING_BYTES_MAX} bytes."),
+        ));
+    }
     check_value(resource, key, &value).map_err(invalid)?;
     set.insert(key.clone(), value);
     Ok(())

@@ -105,7 +105,7 @@ fn create(
     new: NewDelegationToken,
     records: &mut Vec<Record>,
 ) -> Reply {
-    let key = match enabled(image, soft) {
+    let key = match enabled(image, soft).and_then(|key| check_bounds(image, &new).map(|()| key)) {
         Ok(key) => key,
         Err(refusal) => return Reply::Delegation(Err(refusal)),
     };
@@ -125,6 +125,18 @@ fn create(
         ids.insert(digest(&key, &id), id);
     }
     write(token, records)
+}
+
+/// Every user may create tokens, and every node has them in memory.
+fn check_bounds(image: &Image, new: &NewDelegationToken) -> Outcome<()> {
+    const PRINCIPALS_BYTES_MAX: usize = 2 << 10;
+    const TOKENS_PER_REQUESTER_MAX: usize = 10_000;
+    let principals = new.renewers.iter().chain([&new.owner, &new.requester]);
+    if principals.map(|principal| principal.len()).sum::<usize>() > PRINCIPALS_BYTES_MAX {
+        return Err(ErrorCode::InvalidRequest.into());
+    }
+    let own = image.delegation_tokens.iter().filter(|token| token.requester == new.requester);
+    if own.count() < TOKENS_PER_REQUESTER_MAX { Ok(()) } else { Err(ErrorCode::PolicyViolation.into()) }
 }
 
 fn renew(
