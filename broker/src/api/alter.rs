@@ -118,11 +118,11 @@ enum Plan<'a> {
 
 /// The command for the controller.
 pub(super) fn command(wanted: &[Wanted<'_>], replace: bool, validate_only: bool) -> Command {
-    let controlled = |at| match plan(wanted, at, replace) {
+    let controlled = |plan| match plan {
         Ok(Plan::Controlled(subject)) => Some(subject),
         Ok(Plan::Loggers(_)) | Err(_) => None,
     };
-    Command::AlterConfigs { subjects: (0..wanted.len()).filter_map(controlled).collect(), validate_only }
+    Command::AlterConfigs { subjects: plans(wanted, replace).filter_map(controlled).collect(), validate_only }
 }
 
 /// What became of each resource.
@@ -139,8 +139,8 @@ pub(super) fn altered(
     };
     let Reply::Changed(outcomes) = reply else { return Vec::new() };
     let mut outcomes = outcomes.into_iter();
-    let one = |(at, wanted_one): (usize, &Wanted<'_>)| {
-        let changed = match plan(wanted, at, replace) {
+    let one = |(plan, wanted_one): (Outcome<Plan<'_>>, &Wanted<'_>)| {
+        let changed = match plan {
             Ok(Plan::Controlled(_)) => outcomes.next().unwrap_or(Ok(())),
             Ok(Plan::Loggers(changes)) => access
                 .cluster()
@@ -152,7 +152,7 @@ pub(super) fn altered(
         let (error_code, error_message) = outcome(&changed);
         Altered { kind: wanted_one.kind, name: wanted_one.name.clone(), error_code, error_message }
     };
-    wanted.iter().enumerate().map(one).collect()
+    plans(wanted, replace).zip(wanted).map(one).collect()
 }
 
 /// Kafka reports an unknown broker as one that did not receive the request.
@@ -165,12 +165,15 @@ fn explained(cx: &ViewContext<'_>, wanted: &Wanted<'_>, refusal: Refusal) -> Ref
     Refusal { code: ErrorCode::InvalidRequest, message }
 }
 
-fn plan<'a>(wanted: &'a [Wanted<'_>], at: usize, replace: bool) -> Outcome<Plan<'a>> {
-    let Wanted { kind, name, changes } = &wanted[at];
-    let same = |other: &&Wanted<'_>| other.kind == *kind && other.name == *name;
-    if wanted.iter().filter(same).count() > 1 {
-        return refuse("Each resource must appear at most once.".into());
-    }
+fn plans<'a>(wanted: &'a [Wanted<'_>], replace: bool) -> impl Iterator<Item = Outcome<Plan<'a>>> {
+    let repeated = super::repeated(wanted.iter().map(|one| (one.kind, one.name)));
+    wanted.iter().map(move |one| match repeated.contains(&(one.kind, one.name)) {
+        true => refuse("Each resource must appear at most once.".into()),
+        false => plan(one, replace),
+    })
+}
+
+fn plan<'a>(Wanted { kind, name, changes }: &'a Wanted<'_>, replace: bool) -> Outcome<Plan<'a>> {
     let Some(known) = ResourceKind::from_wire(*kind) else {
         return refuse(format!("Unexpected resource type {kind}."));
     };

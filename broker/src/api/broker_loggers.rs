@@ -29,11 +29,8 @@ pub(super) fn alter(
     changes: &[ConfigChange],
     validate_only: bool,
 ) -> Outcome<()> {
-    for (at, change) in changes.iter().enumerate() {
-        if changes[..at].iter().any(|earlier| earlier.key == change.key) {
-            let message = format!("Error due to duplicate config keys: {}", change.key);
-            return refuse(ErrorCode::InvalidRequest, message);
-        }
+    if let Some(key) = super::repeated(changes.iter().map(|change| &change.key)).first() {
+        return refuse(ErrorCode::InvalidRequest, format!("Error due to duplicate config keys: {key}"));
     }
     check_node(cx, node)?;
     let known = cx.loggers.all();

@@ -37,8 +37,7 @@ impl Api for DeleteTopics {
 
 impl OnController for DeleteTopics {
     fn command(_: &ViewContext<'_>, request: DeleteTopicsRequest) -> Handled<ResponseOf<Self>> {
-        let states = &request.topics;
-        let topics = states.iter().filter_map(|state| topic(states, state).ok()).collect();
+        let topics = topics(&request.topics).flatten().collect();
         Handled::Command(Command::DeleteTopics { topics })
     }
 
@@ -47,8 +46,8 @@ impl OnController for DeleteTopics {
         let mut outcomes = outcomes.into_iter().map(|(_, deleted)| deleted);
         let states = &request.topics;
         let mut responses = Vec::new();
-        for state in states {
-            let deleted = topic(states, state).and_then(|_| outcomes.next().unwrap_or_else(unanswered));
+        for (state, topic) in states.iter().zip(topics(states)) {
+            let deleted = topic.and_then(|_| outcomes.next().unwrap_or_else(unanswered));
             responses.push(result(state, deleted));
         }
         // A repeated topic is refused once.
@@ -57,14 +56,18 @@ impl OnController for DeleteTopics {
     }
 }
 
+fn topics(states: &[DeleteTopicState]) -> impl Iterator<Item = Outcome<TopicRef>> {
+    let repeated = super::repeated(states.iter().map(|state| (&state.name, state.topic_id)));
+    states.iter().map(move |state| topic(state, repeated.contains(&(&state.name, state.topic_id))))
+}
+
 /// The topic to delete, if the request names it once, and by name or by id only.
-fn topic(states: &[DeleteTopicState], state: &DeleteTopicState) -> Outcome<TopicRef> {
+fn topic(state: &DeleteTopicState, is_repeated: bool) -> Outcome<TopicRef> {
     let refuse = |message: &str| Err(Refusal { code: ErrorCode::InvalidRequest, message: message.into() });
-    let same = |other: &&DeleteTopicState| other.name == state.name && other.topic_id == state.topic_id;
     match &state.name {
         Some(_) if !state.topic_id.is_zero() => refuse("You may not specify both topic name and topic id."),
         None if state.topic_id.is_zero() => refuse("Neither topic name nor id were specified."),
-        _ if states.iter().filter(same).count() > 1 => refuse("Duplicate topic name or id."),
+        _ if is_repeated => refuse("Duplicate topic name or id."),
         Some(name) => Ok(TopicRef::Name(name.as_str().to_owned())),
         None => Ok(TopicRef::Id(TopicId(state.topic_id))),
     }

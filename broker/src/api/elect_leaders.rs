@@ -5,6 +5,7 @@
 use super::{Api, Handled, Need, OnController, Operation, ResourceType, ResponseOf, ViewContext, outcome};
 use base::PartitionIndex;
 use cluster::controller::{Command, Election, Reply};
+use std::collections::BTreeMap;
 use wire::ErrorCode;
 use wire::elect_leaders::{
     ElectLeadersRequest, ElectLeadersResponse, PartitionResult, ReplicaElectionResult,
@@ -52,6 +53,8 @@ impl OnController for ElectLeaders {
             // Every topic is named, though none of its partitions need be.
             results.extend(cx.view.image.topics().map(|topic| of_topic(&topic.name, Vec::new())));
         }
+        let mut places: BTreeMap<_, _> =
+            results.iter().map(|known| known.topic.to_string()).zip(0..).collect();
         for (topic, index, elected) in outcomes {
             let (error_code, error_message) = outcome(&elected);
             let result = PartitionResult {
@@ -60,10 +63,11 @@ impl OnController for ElectLeaders {
                 error_message,
                 ..PartitionResult::default()
             };
-            match results.iter_mut().find(|known| known.topic.as_str() == topic) {
-                Some(known) => known.partition_result.push(result),
-                None => results.push(of_topic(&topic, vec![result])),
-            }
+            let at = *places.entry(topic).or_insert_with_key(|topic| {
+                results.push(of_topic(topic, Vec::new()));
+                results.len() - 1
+            });
+            results[at].partition_result.push(result);
         }
         ElectLeadersResponse { replica_election_results: results, ..ElectLeadersResponse::default() }
     }

@@ -101,10 +101,12 @@ fn respond(view: &View, raw: &RawRequest, request: ListOffsetsRequest) -> Result
         if request.isolation_level == 1 { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
     let access = Access::of::<ListOffsets>(view, &raw.caller);
     let topics = request.topics.into_iter().map(|topic| {
+        // A partition that the request names repeatedly is refused once.
+        let repeated = super::repeated(topic.partitions.iter().map(|part| part.partition_index));
         let mut partitions: Vec<_> = topic
             .partitions
             .iter()
-            .map(|part| match is_repeated(&topic.partitions, part.partition_index) {
+            .map(|part| match repeated.contains(&part.partition_index) {
                 true => failed(part, ErrorCode::InvalidRequest),
                 false => response_for(&access, &topic.name, part, isolation),
             })
@@ -114,11 +116,6 @@ fn respond(view: &View, raw: &RawRequest, request: ListOffsetsRequest) -> Result
     });
     let response = ListOffsetsResponse { topics: topics.collect(), ..ListOffsetsResponse::default() };
     super::encode::<ListOffsets>(raw, response).map(EncodedFrame::bytes)
-}
-
-/// True for a partition that the request names repeatedly, which is refused once.
-fn is_repeated(partitions: &[ListOffsetsPartition], index: i32) -> bool {
-    partitions.iter().filter(|part| part.partition_index == index).count() > 1
 }
 
 fn blank(part: &ListOffsetsPartition) -> ListOffsetsPartitionResponse {

@@ -62,7 +62,13 @@ impl Api for Metadata {
 }
 
 impl OnView for Metadata {
-    fn handle(cx: &ViewContext<'_>, request: MetadataRequest) -> Handled<MetadataResponse> {
+    fn handle(cx: &ViewContext<'_>, mut request: MetadataRequest) -> Handled<MetadataResponse> {
+        // Each topic is answered once, so that a small request cannot have a huge response.
+        if let Some(topics) = &mut request.topics {
+            super::keep_first(topics, |topic| {
+                (topic.topic_id, topic.name.clone().filter(|_| topic.topic_id.is_zero()))
+            });
+        }
         let missing = to_create(cx, &request);
         if !missing.is_empty() {
             return Handled::Command(Command::CreateTopics { topics: missing, validate_only: false });

@@ -103,7 +103,9 @@ use cluster::controller::{Outcome, Reply as ControllerReply};
 use coordinator::transaction::TransactionMachine;
 use core::ops::RangeInclusive;
 use handler::{OnController, OnView, check_on_controller, run_command, run_response, run_view};
-use outcomes::{cluster_refusal, error_of, fenced_before, keep_first, outcome, refusal, refusal_code};
+use outcomes::{
+    cluster_refusal, error_of, fenced_before, keep_first, outcome, refusal, refusal_code, repeated,
+};
 use wire::{ApiKey, Request};
 
 pub(crate) use access::Access;

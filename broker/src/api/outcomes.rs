@@ -2,6 +2,7 @@
 
 use cluster::controller::Reply as ControllerReply;
 use coordinator::group::Reply as GroupReply;
+use std::collections::BTreeSet;
 use wire::ErrorCode;
 
 /// Messages quote names of a request, which can be as long as the longest string.
@@ -55,7 +56,7 @@ pub(crate) fn refused(code: ErrorCode) -> ControllerReply {
 
 /// Keeps the first item for each key.
 pub(crate) fn keep_first<T, K: Ord>(items: &mut Vec<T>, key: impl Fn(&T) -> K) {
-    let mut seen = std::collections::BTreeSet::new();
+    let mut seen = BTreeSet::new();
     items.retain(|item| seen.insert(key(item)));
 }
 
@@ -72,4 +73,10 @@ pub(crate) fn error_of(outcome: Result<GroupReply, ErrorCode>) -> ErrorCode {
         Ok(GroupReply::FetchOffsetsRefused(error)) => error.into(),
         other => other.err().unwrap_or(ErrorCode::UnknownServerError),
     }
+}
+
+/// The keys that occur more than once.
+pub(super) fn repeated<K: Ord>(keys: impl Iterator<Item = K>) -> BTreeSet<K> {
+    let mut seen = BTreeSet::new();
+    keys.filter_map(|key| seen.replace(key)).collect()
 }

@@ -9,6 +9,7 @@ use crate::config::{
 };
 use crate::image::Image;
 use crate::record::{Record, Resource};
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -71,8 +72,9 @@ fn alter_one(image: &Image, subject: &Subject) -> Outcome<Vec<Record>> {
     let Resource { kind, name } = &subject.resource;
     let before = image.overrides(*kind, name).map_or(&empty, |set| set);
     let mut after = if subject.replace { Overrides::new() } else { before.clone() };
-    for (at, change) in subject.changes.iter().enumerate() {
-        if subject.changes[..at].iter().any(|earlier| earlier.key == change.key) {
+    let mut keys = BTreeSet::new();
+    for change in &subject.changes {
+        if !keys.insert(&change.key) {
             let message = format!("Error due to duplicate config keys: {}", change.key);
             return Err(Refusal::new(ErrorCode::InvalidRequest, message));
         }
@@ -156,15 +158,12 @@ fn apply(resource: &Resource, change: &ConfigChange, set: &mut Overrides) -> Out
         }
         ConfigOp::Set(value) => value.clone(),
         ConfigOp::Append(more) => edit_list(resource, key, set, |list| {
-            list.extend(
-                items(more)
-                    .filter(|item| !list.iter().any(|old| old == item))
-                    .map(ToString::to_string)
-                    .collect::<Vec<_>>(),
-            );
+            let old: BTreeSet<String> = list.iter().cloned().collect();
+            list.extend(items(more).filter(|item| !old.contains(*item)).map(ToString::to_string));
         })?,
         ConfigOp::Subtract(fewer) => edit_list(resource, key, set, |list| {
-            list.retain(|old| !items(fewer).any(|item| item == old));
+            let fewer: BTreeSet<&str> = items(fewer).collect();
+            list.retain(|old| !fewer.contains(old.as_str()));
         })?,
     };
     if value.len() > STRING_BYTES_MAX {
