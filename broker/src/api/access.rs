@@ -98,11 +98,17 @@ pub(crate) struct Access<'a> {
     needs: &'static [Need],
     view: &'a View,
     caller: &'a Caller,
+    is_audited: bool,
 }
 
 impl<'a> Access<'a> {
     pub(crate) const fn new(needs: &'static [Need], view: &'a View, caller: &'a Caller) -> Self {
-        Self { needs, view, caller }
+        Self { needs, view, caller, is_audited: true }
+    }
+
+    /// The same without entries in the audit log: for resources that the client has not named, and for repeated checks.
+    pub(crate) const fn silent(self) -> Self {
+        Self { is_audited: false, ..self }
     }
 
     pub(crate) const fn of<A: Api>(view: &'a View, caller: &'a Caller) -> Self {
@@ -175,7 +181,9 @@ impl<'a> Access<'a> {
         if self.meets(need, name) {
             return Ok(());
         }
-        if let Some(Need { right, denial: Denial::Refused, .. }) = need {
+        if let Some(Need { right, denial: Denial::Refused, .. }) = need
+            && self.is_audited
+        {
             self.view.node.audit.refused(self.caller, right.0, resource, name);
         }
         Err(resource.refusal())

@@ -92,6 +92,19 @@ pub(super) fn handle(
     Ok(())
 }
 
+/// About how much memory a session needs for the partitions of a request that do not exist, or that the client may not read.
+pub(crate) fn unreadable_bytes(view: &View, raw: &RawRequest, request: &FetchRequest) -> usize {
+    const BYTES_PER_PARTITION: usize = 400;
+    let access = Access::of::<Fetch>(view, &raw.caller).silent();
+    let of_topic = |wanted: &wire::fetch::FetchTopic| {
+        let topic = access.find_topic(&wanted.topic, wanted.topic_id);
+        let exists = |index| topic.is_ok_and(|topic| topic.partition(PartitionIndex(index)).is_some());
+        wanted.partitions.iter().filter(|part| !exists(part.partition)).count()
+            * (BYTES_PER_PARTITION + wanted.topic.len())
+    };
+    request.topics.iter().map(of_topic).sum()
+}
+
 /// The follower that sent the request, if it is one. An earlier broker epoch is refused.
 fn follower(
     reactor: &Reactor,

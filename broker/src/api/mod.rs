@@ -124,7 +124,7 @@ pub(crate) use envelope::{
 };
 pub(crate) use fetch::{
     FetchResult, read_partitions, refusal as fetch_refusal, response as fetch_response,
-    throttled as fetch_throttled,
+    throttled as fetch_throttled, unreadable_bytes,
 };
 pub(crate) use handler::{
     Api, CoordinatorContext, Handled, Malformed, OnCoordinator, ResponseOf, ToController, ViewContext,

@@ -5,7 +5,9 @@
 use super::Reactor;
 use super::reader::{Reader, ReaderKind, TopicChange};
 use super::session::{BegunSession, FetchContext, Sessions};
-use crate::api::{FetchResult, fetch_refusal, fetch_response, fetch_throttled, read_partitions};
+use crate::api::{
+    FetchResult, fetch_refusal, fetch_response, fetch_throttled, read_partitions, unreadable_bytes,
+};
 use crate::effects::{ConnId, Effects, Level, RawRequest};
 use crate::job::{ColdRange, Job, Prefetch};
 use base::{Instant, Now, hit};
@@ -236,9 +238,15 @@ impl Reactor {
         fx: &mut Effects,
     ) -> Result<(BegunSession, u64), ErrorCode> {
         let owner = self.owner();
+        let is_consumers_session = !is_follower && request.session_epoch != -1;
+        let unreadable = if is_consumers_session { unreadable_bytes(&self.view, raw, request) } else { 0 };
         let fetches = &mut self.fetches;
         let number = fetches.next_number();
-        let begun = fetches.sessions.begin((request.session_id, request.session_epoch), || number)?;
+        let begun = fetches.sessions.begin(
+            (request.session_id, request.session_epoch),
+            (&raw.caller, unreadable),
+            || number,
+        )?;
         let reader = match begun.reader {
             Some(reader) => reader,
             None => *fetches.plain.entry(raw.token.conn).or_insert(number),

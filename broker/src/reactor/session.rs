@@ -1,7 +1,9 @@
 //! Incremental fetch sessions (KIP-227): the client names its partitions once and then only what changes.
 
+use crate::caller::Caller;
 use base::{Rng, hit};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use wire::ErrorCode;
 
 /// One client's session.
@@ -11,7 +13,20 @@ struct Session {
     /// For eviction: the session used longest ago goes first.
     used: u64,
     reader: u64,
+    creator: Arc<Caller>,
+    /// See [`Sessions::begin`].
+    unreadable_bytes: usize,
 }
+
+impl Session {
+    /// Ids can be guessed, and a session shows which partitions its client reads.
+    fn belongs_to(&self, caller: &Caller) -> bool {
+        self.creator.node == caller.node && self.creator.principal.name == caller.principal.name
+    }
+}
+
+/// The memory of a session for partitions that do not exist, or that its client may not read.
+const UNREADABLE_BYTES_MAX: usize = 16 << 10;
 
 /// The session context of a fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,20 +74,22 @@ impl Sessions {
         Self { sessions: BTreeMap::new(), max: max as usize, reactor, rng, clock: 0 }
     }
 
-    /// Finds the session of a request; `new_reader` is called for a new session.
+    /// Finds the session of a request; `new_reader` is called for a new session. `unreadable_bytes` is the memory for
+    /// those partitions of the request that its client cannot read. With too much of it, the client does without a session.
     pub(crate) fn begin(
         &mut self,
         (id, epoch): (i32, i32),
+        (caller, unreadable_bytes): (&Arc<Caller>, usize),
         new_reader: impl FnOnce() -> u64,
     ) -> Result<BegunSession, ErrorCode> {
         const FINAL_EPOCH: i32 = -1;
         const INITIAL_EPOCH: i32 = 0;
         if epoch != FINAL_EPOCH && epoch != INITIAL_EPOCH {
-            return self.resume(id, epoch);
+            return self.resume((id, epoch), caller, unreadable_bytes);
         }
-        let mut closed: Vec<u64> =
-            self.sessions.remove(&id).map(|session| session.reader).into_iter().collect();
-        if epoch == FINAL_EPOCH || self.max == 0 {
+        let is_own = self.sessions.get(&id).is_some_and(|session| session.belongs_to(caller));
+        let mut closed = Vec::from_iter(if is_own { self.end(id) } else { None });
+        if epoch == FINAL_EPOCH || self.max == 0 || unreadable_bytes > UNREADABLE_BYTES_MAX {
             return Ok(BegunSession { context: FetchContext::Full, reader: None, closed });
         }
         if self.sessions.len() >= self.max {
@@ -84,7 +101,10 @@ impl Sessions {
         let id = self.new_id();
         self.clock += 1;
         let reader = new_reader();
-        self.sessions.insert(id, Session { epoch: 1, used: self.clock, reader });
+        self.sessions.insert(
+            id,
+            Session { epoch: 1, used: self.clock, reader, creator: caller.clone(), unreadable_bytes },
+        );
         Ok(BegunSession { context: FetchContext::New(id), reader: Some(reader), closed })
     }
 
@@ -104,8 +124,17 @@ impl Sessions {
         }
     }
 
-    fn resume(&mut self, id: i32, epoch: i32) -> Result<BegunSession, ErrorCode> {
-        let session = self.sessions.get_mut(&id).ok_or(ErrorCode::FetchSessionIdNotFound)?;
+    fn resume(
+        &mut self,
+        (id, epoch): (i32, i32),
+        caller: &Caller,
+        unreadable_bytes: usize,
+    ) -> Result<BegunSession, ErrorCode> {
+        let session = self.sessions.get_mut(&id).filter(|session| {
+            session.belongs_to(caller) && session.unreadable_bytes + unreadable_bytes <= UNREADABLE_BYTES_MAX
+        });
+        let session = session.ok_or(ErrorCode::FetchSessionIdNotFound)?;
+        session.unreadable_bytes += unreadable_bytes;
         if session.epoch != epoch {
             hit!(fetch_session_epoch_refused);
             return Err(ErrorCode::InvalidFetchSessionEpoch);
