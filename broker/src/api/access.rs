@@ -156,12 +156,15 @@ impl<'a> Access<'a> {
             ResourceKind::Broker | ResourceKind::BrokerLogger | ResourceKind::ClientMetrics => self.cluster(),
             // Roles are part of the ACLs, and links bring ACLs and users with them. To change one takes the right to change
             // those.
-            ResourceKind::MirrorLink | ResourceKind::Role => {
-                let alter = Right(Operation::Alter, ResourceType::Cluster);
-                let need = self.needs.iter().find(|need| need.right == alter);
-                need.map_or_else(|| self.cluster(), |need| self.demand(Some(need), alter.1, CLUSTER_NAME))
-            }
+            ResourceKind::MirrorLink | ResourceKind::Role => self.links_and_roles(),
         }
+    }
+
+    /// Checks the row's right for links to other clusters, and for roles.
+    pub(super) fn links_and_roles(&self) -> Result<(), ErrorCode> {
+        let alter = Right(Operation::Alter, ResourceType::Cluster);
+        let need = self.needs.iter().find(|need| need.right == alter);
+        need.map_or_else(|| self.cluster(), |need| self.demand(Some(need), alter.1, CLUSTER_NAME))
     }
 
     /// Checks the right that every request of the row needs, if it has one on nothing but the cluster.

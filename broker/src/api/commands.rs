@@ -4,7 +4,10 @@
 use super::access::Access;
 use crate::view::View;
 use cluster::Topic;
-use cluster::controller::{Command, NewTopic, Outcome, Reply, TopicRef};
+use cluster::config::{
+    MIRROR_LINK_KEY, MIRROR_SOURCE_ID_KEY, MIRROR_SOURCE_KEY, MIRROR_STATE_KEY, MIRROR_STOPPING_SOURCE,
+};
+use cluster::controller::{Command, ConfigOp, NewTopic, Outcome, Reply, TopicRef};
 use std::sync::Arc;
 use wire::ErrorCode;
 
@@ -14,7 +17,11 @@ type Refusals = Vec<Option<ErrorCode>>;
 /// Removes the parts of a command that the caller is not allowed.
 pub(super) fn restrict(access: &Access<'_>, command: &mut Command) -> Refusals {
     match command {
-        Command::CreateTopics { topics, .. } => retain(topics, |topic| access.topic(&topic.name)),
+        Command::CreateTopics { topics, .. } => retain(topics, |topic| {
+            access.topic(&topic.name)?;
+            let mut set = topic.configs.iter().filter_map(|(key, value)| Some((key, value.as_ref()?)));
+            set.try_for_each(|(key, value)| check_link(access, key, value))
+        }),
         Command::DeleteTopics { topics } => retain(topics, |topic| match topic {
             TopicRef::Name(name) => access.topic(name),
             // The controller refuses unknown ids. They are no secret.
@@ -24,9 +31,13 @@ pub(super) fn restrict(access: &Access<'_>, command: &mut Command) -> Refusals {
             },
         }),
         Command::GrowTopics { topics, .. } => retain(topics, |topic| access.topic(&topic.name)),
-        Command::AlterConfigs { subjects, .. } => {
-            retain(subjects, |subject| access.configs(subject.resource.kind, &subject.resource.name))
-        }
+        Command::AlterConfigs { subjects, .. } => retain(subjects, |subject| {
+            access.configs(subject.resource.kind, &subject.resource.name)?;
+            subject.changes.iter().try_for_each(|change| match &change.op {
+                ConfigOp::Set(value) => check_link(access, &change.key, value),
+                ConfigOp::Delete | ConfigOp::Append(_) | ConfigOp::Subtract(_) => Ok(()),
+            })
+        }),
         // These need a right on the cluster, which was checked before.
         Command::AllocateProducerIds { .. }
         | Command::RegisterBroker { .. }
@@ -48,6 +59,13 @@ pub(super) fn restrict(access: &Access<'_>, command: &mut Command) -> Refusals {
         // These were checked when the command was made, or depend on the token.
         | Command::Delegation(_) => Refusals::new(),
     }
+}
+
+/// Some settings of a topic make a link read or stop a topic of another cluster, with the rights of the link.
+fn check_link(access: &Access<'_>, key: &str, value: &str) -> Result<(), ErrorCode> {
+    let uses_link = [MIRROR_LINK_KEY, MIRROR_SOURCE_KEY, MIRROR_SOURCE_ID_KEY].contains(&key)
+        || (key == MIRROR_STATE_KEY && value.trim().eq_ignore_ascii_case(MIRROR_STOPPING_SOURCE));
+    if uses_link { access.links_and_roles() } else { Ok(()) }
 }
 
 /// Removes the changes for which `check` fails, given the number of partitions that they create or delete. Changes that the

@@ -25,6 +25,7 @@ impl Api for CreateTopics {
         Need::new(Operation::DescribeConfigs, ResourceType::Topic)
             .denial(Denial::Filtered)
             .only("to see the configs"),
+        Need::new(Operation::Alter, ResourceType::Cluster).only("for copies over a link"),
     ];
     const STRICT_QUOTA_FROM: i16 = 6;
 }

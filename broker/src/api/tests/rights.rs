@@ -92,6 +92,7 @@ DescribeGroups, Describe on Group: group 30
 ListGroups, Describe on Group: nothing
 CreateTopics, Create on Topic: topic 29, configs 0
 CreateTopics, DescribeConfigs on Topic: topic 0, configs 29
+CreateTopics, Alter on Cluster: topic 31, configs 0
 DeleteTopics, Delete on Topic: topic 29
 DeleteRecords, Delete on Topic: partition 29
 InitProducerId, IdempotentWrite on Cluster: request 31

@@ -501,8 +501,19 @@ fn offset_fetch(guarded: &mut Guarded) -> Told {
 
 /// The new topic, and its configs in the response.
 fn create_topics(guarded: &mut Guarded) -> Told {
-    let topic =
-        CreatableTopic { name: "new".into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
+    let link = wire::create_topics::CreatableTopicConfig {
+        name: "ottla.mirror.link".into(),
+        value: Some("east".into()),
+        ..Default::default()
+    };
+    let configs = Vec::from_iter((guarded.need.right.1 == ResourceType::Cluster).then_some(link));
+    let topic = CreatableTopic {
+        name: "new".into(),
+        num_partitions: 1,
+        replication_factor: 1,
+        configs,
+        ..Default::default()
+    };
     let request = CreateTopicsRequest { topics: vec![topic], validate_only: true, ..Default::default() };
     let mut codes_found =
         latest(guarded, "topic", &request, |r| r.topics.into_iter().map(|topic| topic.error_code));
