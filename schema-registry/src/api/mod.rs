@@ -110,6 +110,8 @@ pub fn needs(request: &Request) -> Need {
             (true, true) => Need::Nothing,
             (true, false) => Need::Administer,
             (false, true) => Need::Read(scope),
+            // An alias gives the users of one subject the same rights on another.
+            (false, false) if sets_alias(request) => Need::Administer,
             (false, false) => Need::Write(scope),
         },
         Route::Schemas | Route::Subjects => Need::List,
@@ -130,6 +132,17 @@ pub fn needs(request: &Request) -> Need {
         | Route::Deployment
         | Route::Unsupported(_) => Need::Nothing,
     }
+}
+
+fn sets_alias(request: &Request) -> bool {
+    serde_json::from_slice::<serde_json::Value>(&request.body).is_ok_and(|body| !body["alias"].is_null())
+}
+
+/// The subjects that the schema in a request refers to. The client must have the right to read each, because it gets their text.
+#[must_use]
+pub fn referenced_subjects(request: &Request) -> Vec<String> {
+    let given = serde_json::from_slice::<registering::Given>(&request.body).unwrap_or_default();
+    given.references.into_iter().map(|reference| names::normalized(&reference.subject)).collect()
 }
 
 /// Handles a request. `now` is the time in milliseconds since 1970.

@@ -22,7 +22,7 @@ pub(super) struct Given {
     schema: String,
     schema_type: Option<String>,
     #[serde(deserialize_with = "null_is_default")]
-    references: Vec<Reference>,
+    pub(super) references: Vec<Reference>,
     metadata: Option<Metadata>,
     rule_set: Option<RuleSet>,
     #[serde(deserialize_with = "null_is_default")]

@@ -315,3 +315,16 @@ fn rights_follow_from_the_resource() {
     assert_eq!(need(Put, "/config/a"), Need::Write("a".into()));
     assert_eq!(need(Get, "/subjects"), Need::List);
 }
+
+#[test]
+fn aliases_and_references_need_further_rights() {
+    let request = |method, path: &str, body: &str| Request {
+        method,
+        path: path.into(),
+        query: String::new(),
+        body: body.into(),
+    };
+    assert_eq!(needs(&request(Method::Put, "/config/a", r#"{"alias":"b"}"#)), Need::Administer);
+    let schema = r#"{"schema":"","references":[{"name":"n","subject":"b","version":1}]}"#;
+    assert_eq!(referenced_subjects(&request(Method::Post, "/subjects/a/versions", schema)), ["b"]);
+}

@@ -171,6 +171,18 @@ impl State {
         Some(user)
     }
 
+    /// Without an authorizer, only the login keeps strangers out. So HTTP demands one if all listeners for clients do.
+    pub(super) fn check_login(&self, caller: &Caller) -> Result<(), Refused> {
+        let config = &self.view().node.config;
+        if caller.principal == Principal::ANONYMOUS
+            && config.authorizer.is_none()
+            && config.listeners.authenticates_clients()
+        {
+            return Err(login_needed("A login is needed.\n"));
+        }
+        Ok(())
+    }
+
     /// Whether the client of a request has a right.
     pub(super) fn may(
         &self,

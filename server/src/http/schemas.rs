@@ -138,6 +138,10 @@ fn topic_of(subject: &str) -> &str {
 }
 
 fn check(node: &State, caller: &Caller, request: &api::Request) -> Result<(), Refused> {
+    node.check_login(caller)?;
+    for subject in api::referenced_subjects(request) {
+        node.authorize(caller, Operation::Describe, ResourceType::Topic, topic_of(&subject))?;
+    }
     match api::needs(request) {
         Need::Nothing => Ok(()),
         Need::Read(subject) => {
