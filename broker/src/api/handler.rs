@@ -125,6 +125,11 @@ pub(crate) trait OnController: Api {
         Ok(())
     }
 
+    /// The reply to a request that is not passed on to the controller.
+    fn local_reply(cx: &ViewContext<'_>, raw: &RawRequest) -> Option<ControllerReply> {
+        Self::admit(cx, raw).err().map(|refusal| ControllerReply::Done(Err(refusal)))
+    }
+
     fn command(cx: &ViewContext<'_>, request: Self::Request) -> Handled<ResponseOf<Self>>;
     fn response(cx: &ViewContext<'_>, request: Self::Request, reply: ControllerReply) -> ResponseOf<Self>;
 }

@@ -5,6 +5,7 @@ use super::alter::{
 };
 use super::{Api, Handled, Need, OnController, ResponseOf, ViewContext, decode};
 use crate::effects::RawRequest;
+use cluster::config::ResourceKind;
 use cluster::controller::{ConfigChange, ConfigOp, Outcome, Reply};
 use wire::incremental_alter_configs::{
     AlterConfigsResourceResponse, AlterableConfig, IncrementalAlterConfigsRequest,
@@ -19,10 +20,15 @@ impl Api for IncrementalAlterConfigs {
 }
 
 impl OnController for IncrementalAlterConfigs {
-    fn admit(cx: &ViewContext<'_>, raw: &RawRequest) -> Outcome<()> {
+    fn local_reply(cx: &ViewContext<'_>, raw: &RawRequest) -> Option<Reply> {
         // The controller deals with a request that cannot be read.
-        let Ok(request) = decode::<Self>(raw) else { return Ok(()) };
-        check_stores((cx, &cx.access::<Self>()), &wanted(&request), false)
+        let request = decode::<Self>(raw).ok()?;
+        // Each node has its own loggers.
+        if request.resources.iter().all(|one| one.resource_type == ResourceKind::BrokerLogger as i8) {
+            return Some(Reply::Changed(Vec::new()));
+        }
+        let refusal = check_stores((cx, &cx.access::<Self>()), &wanted(&request), false).err()?;
+        Some(Reply::Done(Err(refusal)))
     }
 
     fn command(cx: &ViewContext<'_>, request: IncrementalAlterConfigsRequest) -> Handled<ResponseOf<Self>> {

@@ -99,7 +99,7 @@ use crate::authorizer::{Operation, ResourceType};
 use crate::effects::{Owner, RawRequest};
 use access::NODE;
 use bytes::Bytes;
-use cluster::controller::{Outcome, Reply as ControllerReply};
+use cluster::controller::Reply as ControllerReply;
 use coordinator::transaction::TransactionMachine;
 use core::ops::RangeInclusive;
 use handler::{OnController, OnView, check_on_controller, run_command, run_response, run_view};
@@ -190,7 +190,7 @@ pub struct Row {
 pub(crate) enum Run {
     View(fn(&ViewContext<'_>, &RawRequest) -> Result<Handled<Bytes>, Malformed>),
     Controller {
-        admit: fn(&ViewContext<'_>, &RawRequest) -> Outcome<()>,
+        local_reply: fn(&ViewContext<'_>, &RawRequest) -> Option<ControllerReply>,
         command: fn(&ViewContext<'_>, &mut RawRequest) -> Result<Handled<Bytes>, Malformed>,
         response: fn(&ViewContext<'_>, &RawRequest, ControllerReply) -> Result<Bytes, Malformed>,
     },
@@ -346,7 +346,11 @@ const fn view<A: OnView>() -> Row {
 }
 
 const fn controller<A: OnController>() -> Row {
-    let run = Run::Controller { admit: A::admit, command: run_command::<A>, response: run_response::<A> };
+    let run = Run::Controller {
+        local_reply: A::local_reply,
+        command: run_command::<A>,
+        response: run_response::<A>,
+    };
     row_of::<A>(StateOwner::Controller, run)
 }
 

@@ -279,11 +279,11 @@ impl Reactor {
                 fx.send_mail(Owner::Schemas, Mail::Request(raw));
                 Ok(())
             }
-            Run::Controller { admit, response, .. } => {
+            Run::Controller { local_reply, response, .. } => {
                 let caller = raw.caller.clone();
                 let cx = ViewContext::new(&self.view, &self.shared, &caller, now.mono);
-                if let Err(refusal) = admit(&cx, &raw) {
-                    let response = response(&cx, &raw, cluster::controller::Reply::Done(Err(refusal)));
+                if let Some(reply) = local_reply(&cx, &raw) {
+                    let response = response(&cx, &raw, reply);
                     response.map(|bytes| self.complete(raw.token, EncodedFrame::bytes(bytes), fx))
                 } else {
                     fx.send_mail(Owner::Metadata, Mail::Request(raw));
