@@ -171,6 +171,13 @@ impl<C: Cluster> Session<C> {
         answers.into_iter().filter_map(keep).collect()
     }
 
+    /// Waits as a Kafka client does that is over its quota.
+    pub(crate) async fn wait_for_quota(&self, millis: i32) {
+        if millis > 0 {
+            self.cluster.sleep(Span::from_wire_millis(millis.into())).await;
+        }
+    }
+
     pub(crate) fn user(&self) -> User {
         (self.caller.principal.to_string(), self.caller.host)
     }

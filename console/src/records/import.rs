@@ -199,7 +199,10 @@ async fn write_to<C: Cluster>(
         builders.push((index, batch.builder));
     }
     let response = match session.change(Target::Broker(leader), request(topic, builders)).await {
-        Ok(response) => response,
+        Ok(response) => {
+            session.wait_for_quota(response.throttle_time_ms).await;
+            response
+        }
         Err(problem) => {
             let why = format!("{}. It may have been written or not", problem.says());
             return lines.into_values().flatten().map(|line| (line, why.clone())).collect();

@@ -51,6 +51,7 @@ pub(crate) async fn produce<C: Cluster>(
     let (key, value) = (key.as_deref(), value.as_deref());
     batch.push(&RecordFields { timestamp, key, value, headers: &headers });
     let response = session.change(Target::Broker(leader), request(&topic, vec![(partition, batch)])).await?;
+    session.wait_for_quota(response.throttle_time_ms).await;
     let written = response.responses.first().and_then(|topic| topic.partition_responses.first());
     let written = written.ok_or_else(|| Problem::invalid("The response has no partition"))?;
     let message = written.record_errors.first().and_then(|error| error.batch_index_error_message.as_deref());
