@@ -8,19 +8,32 @@ pub(crate) use records::WithRecords;
 
 use crate::authorizer::{Operation, ResourceType};
 use crate::caller::Caller;
+use crate::view::View;
 use cluster::controller::{Command, DelegationCommand, Outcome, Reply, TopicRef};
 use core::fmt::Debug;
+use std::collections::BTreeMap;
 use wire::{ApiKey, ErrorCode};
 
-/// As many changes of one request are named at most.
+/// As many changes are named in one entry.
 const NAMED_MAX: usize = 20;
+/// As many entries name the changes of a request that have the same outcome. One more counts the others.
+const ENTRIES_MAX: usize = 10;
+
+/// With these outcomes, another node records the change, or it is recorded as a refusal.
+const RECORDED_ELSEWHERE: [ErrorCode; 5] = [
+    ErrorCode::NotController,
+    ErrorCode::NotCoordinator,
+    ErrorCode::TopicAuthorizationFailed,
+    ErrorCode::GroupAuthorizationFailed,
+    ErrorCode::ClusterAuthorizationFailed,
+];
 
 /// Receives what happens. It is called while requests are handled, so it must not block.
 pub trait AuditLog: Debug + Send + Sync {
     /// A client lacks a right that its request needs.
     fn refused(&self, caller: &Caller, operation: Operation, resource: ResourceType, name: &str);
 
-    /// A client has changed the metadata, or tried to. Only the controller's node reports that.
+    /// A client has changed something, or tried to. The node that makes the change reports it.
     fn changed(&self, caller: &Caller, change: &Change);
 
     /// What is to be written to the audit topic, if the node writes to it.
@@ -41,35 +54,60 @@ impl AuditLog for NoAudit {
 /// What one request has changed, or has failed to change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
-    /// The request.
-    pub api: ApiKey,
+    /// The name of the API.
+    pub api: &'static str,
     /// The changes with the same outcome, such as `topic orders, topic payments`. Without values, which may be secret.
     pub what: String,
     /// The outcome.
     pub outcome: ErrorCode,
 }
 
-/// The named changes of a command, by their outcome.
-pub(crate) fn changes(api: ApiKey, named: &[String], reply: &Reply) -> Vec<Change> {
-    let mut by_outcome: Vec<(ErrorCode, Vec<&str>)> = Vec::new();
-    for (what, outcome) in named.iter().zip(outcomes(reply)) {
-        let outcome = outcome.err().unwrap_or(ErrorCode::None);
-        // The controller of another node reports it.
-        if outcome == ErrorCode::NotController {
-            continue;
-        }
-        match by_outcome.iter_mut().find(|(other, _)| *other == outcome) {
-            Some((_, same)) => same.push(what),
-            None => by_outcome.push((outcome, vec![what])),
-        }
+/// Records what a request has changed, and the outcome of each change. Requests of nodes are left out.
+pub(crate) fn record(
+    view: &View,
+    caller: &Caller,
+    api: ApiKey,
+    changes: impl IntoIterator<Item = (String, ErrorCode)>,
+) {
+    if caller.node.is_none() {
+        grouped(api, changes).iter().for_each(|change| view.node.audit.changed(caller, change));
     }
-    by_outcome.into_iter().map(|(outcome, what)| Change { api, what: joined(&what), outcome }).collect()
 }
 
-fn joined(what: &[&str]) -> String {
-    let more = what.len().saturating_sub(NAMED_MAX);
-    let named = what[..what.len() - more].join(", ");
-    if more == 0 { named } else { format!("{named} and {more} more") }
+fn grouped(api: ApiKey, changes: impl IntoIterator<Item = (String, ErrorCode)>) -> Vec<Change> {
+    let mut by_outcome = BTreeMap::<i16, (Vec<String>, usize)>::new();
+    for (what, outcome) in changes.into_iter().filter(|(_, outcome)| !RECORDED_ELSEWHERE.contains(outcome)) {
+        let (named, more) = by_outcome.entry(outcome.code()).or_default();
+        if named.len() < NAMED_MAX * ENTRIES_MAX { named.push(what) } else { *more += 1 }
+    }
+    let entries = by_outcome.iter().flat_map(|(code, (named, more))| {
+        let texts = named.chunks(NAMED_MAX).map(|some| some.join(", "));
+        let texts = texts.chain((*more > 0).then(|| format!("{more} more")));
+        texts.map(|what| Change { api: api.name(), what, outcome: ErrorCode::from_code(*code) })
+    });
+    entries.collect()
+}
+
+/// The changes of a command with their outcomes. Some are known only from the reply.
+pub(crate) fn decided(named: &[String], reply: &Reply) -> Vec<(String, ErrorCode)> {
+    if let Reply::AclsDeleted(filters) = reply {
+        let deleted = filters.iter().flatten().flatten().map(|acl| (acl.to_string(), ErrorCode::None));
+        let failed =
+            filters.iter().filter_map(|filter| Some(("ACLs".to_owned(), filter.as_ref().err()?.code)));
+        return deleted.chain(failed).collect();
+    }
+    if let Reply::Elected(partitions) = reply {
+        let all = partitions
+            .iter()
+            .map(|(topic, index, outcome)| (format!("leader of {topic}-{index}"), code(outcome)));
+        return all.filter(|(_, outcome)| *outcome != ErrorCode::ElectionNotNeeded).collect();
+    }
+    named.iter().cloned().zip(outcomes(reply)).collect()
+}
+
+/// The error code of an outcome.
+pub(crate) fn code<T>(outcome: &Outcome<T>) -> ErrorCode {
+    outcome.as_ref().err().map_or(ErrorCode::None, |refusal| refusal.code)
 }
 
 /// The changes that a client's command names, in the order of the reply. None for those that only try, and for the
@@ -147,10 +185,7 @@ pub(crate) fn named(command: &Command) -> Vec<String> {
 }
 
 /// The outcomes in a reply. One for the whole command holds for each of its changes.
-fn outcomes(reply: &Reply) -> Box<dyn Iterator<Item = Result<(), ErrorCode>> + '_> {
-    fn code<T>(outcome: &Outcome<T>) -> Result<(), ErrorCode> {
-        outcome.as_ref().map(drop).map_err(|refusal| refusal.code)
-    }
+fn outcomes(reply: &Reply) -> Box<dyn Iterator<Item = ErrorCode> + '_> {
     match reply {
         Reply::Created(topics) => Box::new(topics.iter().map(code)),
         Reply::Deleted(topics) => Box::new(topics.iter().map(|(_, outcome)| code(outcome))),
@@ -173,6 +208,10 @@ mod tests {
     use super::*;
     use cluster::controller::Refusal;
 
+    fn changes(api: ApiKey, named: &[String], reply: &Reply) -> Vec<Change> {
+        grouped(api, decided(named, reply))
+    }
+
     #[test]
     fn changes_are_named_by_their_outcome() {
         let topics: Vec<TopicRef> = (0..23).map(|topic| TopicRef::Name(format!("t{topic}"))).collect();
@@ -180,14 +219,22 @@ mod tests {
             |topic: &TopicRef| (topic.clone(), Ok((String::new(), base::TopicId(base::Uuid::ZERO))));
         let mut reply: Vec<_> = topics.iter().map(deleted).collect();
         reply[1].1 = Err(Refusal::from(ErrorCode::TopicAuthorizationFailed));
+        reply[3].1 = Err(Refusal::from(ErrorCode::UnknownTopicOrPartition));
         let named = named(&Command::DeleteTopics { topics });
         let found = changes(ApiKey::DeleteTopics, &named, &Reply::Deleted(reply));
-        assert_eq!(found.len(), 2);
-        assert!(found[0].what.starts_with("topic t0, topic t2, ") && found[0].what.ends_with(" and 2 more"));
+        assert_eq!(found.len(), 3, "the refusal has an entry of its own");
+        assert!(found[0].what.starts_with("topic t0, topic t2, "));
+        assert_eq!((found[1].what.as_str(), found[1].outcome), ("topic t22", ErrorCode::None));
         assert_eq!(
-            (found[1].what.as_str(), found[1].outcome),
-            ("topic t1", ErrorCode::TopicAuthorizationFailed)
+            (found[2].what.as_str(), found[2].outcome),
+            ("topic t3", ErrorCode::UnknownTopicOrPartition)
         );
+    }
+
+    #[test]
+    fn one_request_has_few_entries() {
+        let entries = grouped(ApiKey::DeleteRecords, vec![("x".to_owned(), ErrorCode::None); 5_000]);
+        assert_eq!((entries.len(), &*entries[ENTRIES_MAX].what), (ENTRIES_MAX + 1, "4800 more"));
     }
 
     #[test]

@@ -143,6 +143,7 @@ impl Caller {
             name,
             token_authenticated: has_token,
             token_groups: self.principal.groups().to_vec(),
+            listener: Str::from(&*self.listener),
             ..DefaultPrincipalData::default()
         };
         Ok(EnvelopeRequest {
@@ -168,7 +169,8 @@ impl Caller {
         let principal = envelope.request_principal.clone().unwrap_or_default();
         let principal: DefaultPrincipalData =
             versioned_from_bytes(principal).map_err(|_| ErrorCode::PrincipalDeserializationFailure)?;
-        let DefaultPrincipalData { r#type, name, token_authenticated, token_groups, .. } = principal;
+        let DefaultPrincipalData { r#type, name, token_authenticated, token_groups, listener, .. } =
+            principal;
         let groups: Vec<Str> = token_groups.iter().map(Str::detached).collect();
         let principal = Principal {
             kind: r#type.detached(),
@@ -177,7 +179,8 @@ impl Caller {
             groups: (!groups.is_empty()).then(|| groups.into()),
         };
         let node = if &*principal.kind == NODE_KIND { self.node } else { None };
-        Ok(Self { principal, node, ..Self::new(host, self.listener.clone()) })
+        let listener = if listener.is_empty() { self.listener.clone() } else { listener.as_str().into() };
+        Ok(Self { principal, node, ..Self::new(host, listener) })
     }
 
     /// A node of version 0.1 names no principal, since all of its clients are anonymous, and writes the address as text.
@@ -204,7 +207,7 @@ mod tests {
     #[test]
     fn an_envelope_encodes_the_principal_as_kafka_does() {
         let mut caller = caller(Ipv4Addr::new(10, 0, 0, 7).into());
-        caller.principal.groups = None;
+        (caller.principal.groups, caller.listener) = (None, "".into());
         let envelope = caller.envelop(&HEAD, b"").unwrap();
         assert_eq!(envelope.client_host_address[..], [10, 0, 0, 7]);
         // Version, compact strings with their lengths plus one, the flag, no tagged fields.
@@ -218,7 +221,7 @@ mod tests {
         for host in [Ipv4Addr::new(10, 0, 0, 7).into(), Ipv6Addr::LOCALHOST.into()] {
             let client = caller(host);
             let behind = node.behind(&client.envelop(&HEAD, b"").unwrap()).unwrap();
-            assert_eq!(behind, Caller { listener: "PEERS".into(), ..client });
+            assert_eq!(behind, client);
         }
     }
 

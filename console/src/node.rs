@@ -49,6 +49,9 @@ pub trait Cluster: Clone + Send + Sync + 'static {
         names: &[&str],
     ) -> Vec<bool>;
 
+    /// Records in the audit log that a client lacks a right.
+    fn refused(&self, caller: &Caller, operation: Operation, resource: ResourceType, name: &str);
+
     /// The node's id.
     fn node(&self) -> BrokerId;
 

@@ -195,6 +195,7 @@ impl<C: Cluster> Session<C> {
         if self.may(operation, resource, name) {
             return Ok(());
         }
+        self.cluster.refused(&self.caller, operation, resource, name);
         Err(Problem::denied(&self.caller, operation, resource, name))
     }
 

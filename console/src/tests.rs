@@ -108,6 +108,8 @@ impl Cluster for Fake {
         names.iter().map(|name| *name != "secret").collect()
     }
 
+    fn refused(&self, _: &Caller, _: Operation, _: ResourceType, _: &str) {}
+
     fn node(&self) -> BrokerId {
         self.node
     }

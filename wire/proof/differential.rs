@@ -26,6 +26,7 @@ const ONE_SIDED: &[(&str, &str)] = &[
     ("BrokerHeartbeatRequest", "cordoned_log_dirs"),
     ("BrokerRegistrationRequest", "peer_listener"),
     ("DefaultPrincipalData", "token_groups"),
+    ("DefaultPrincipalData", "listener"),
     ("DeleteGroupsResponse", "error_message"),
     ("DescribeLogDirsResponse", "is_cordoned"),
     ("InitProducerIdRequest", "enable_2_pc"),

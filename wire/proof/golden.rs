@@ -6,7 +6,7 @@ use ottla_wire::Message;
 const GOLDEN: &str = include_str!("golden.txt");
 
 /// Fields of our own, as they are shown when they have their default: tagged, and absent from what Kafka writes.
-const OWN: &[&str] = &[", peer_listener: \"\"", ", mirror_link: None", ", token_groups: []"];
+const OWN: &[&str] = &[", peer_listener: \"\"", ", mirror_link: None", ", token_groups: [], listener: \"\""];
 
 /// Decodes to the values noted beside, and encodes to the same bytes.
 fn agrees<M: Message>(version: i16, bytes: &[u8], values: &str) {

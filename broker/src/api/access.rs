@@ -184,7 +184,7 @@ impl<'a> Access<'a> {
         if self.meets(need, name) {
             return Ok(());
         }
-        if let Some(Need { right, denial: Denial::Refused, .. }) = need
+        if let Some(Need { right, denial: Denial::Refused | Denial::FilteredFromAll, .. }) = need
             && self.is_audited
         {
             self.view.node.audit.refused(self.caller, right.0, resource, name);
@@ -195,7 +195,7 @@ impl<'a> Access<'a> {
     /// True if the caller has one of the row's further rights on a topic.
     pub(super) fn topic_for(&self, operation: Operation, name: &str) -> bool {
         let right = Right(operation, ResourceType::Topic);
-        self.meets(self.needs.iter().find(|need| need.right == right), name)
+        self.demand(self.needs.iter().find(|need| need.right == right), right.1, name).is_ok()
     }
 
     /// What the row does not list is not allowed.

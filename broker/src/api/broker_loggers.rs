@@ -1,6 +1,7 @@
 //! The loggers of this node, for DescribeConfigs and IncrementalAlterConfigs.
 
 use super::ViewContext;
+use crate::audit;
 use crate::loggers::{LogLevel, ROOT_LOGGER};
 use cluster::controller::{ConfigChange, ConfigOp, Outcome, Refusal};
 use std::collections::BTreeMap;
@@ -36,6 +37,10 @@ pub(super) fn alter(
     let known = cx.loggers.all();
     let checked: Vec<_> = changes.iter().map(|change| check(&known, change)).collect::<Outcome<_>>()?;
     if !validate_only {
+        // First, because the change may switch the audit log off.
+        let changes =
+            checked.iter().map(|(logger, _)| (format!("level of logger {logger}"), ErrorCode::None));
+        audit::record(cx.view, cx.caller, wire::ApiKey::IncrementalAlterConfigs, changes);
         cx.loggers.set(&checked);
     }
     Ok(())

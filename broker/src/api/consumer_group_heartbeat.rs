@@ -79,7 +79,9 @@ pub(super) fn is_enabled(image: &Image) -> bool {
 /// A regular expression selects only topics that the client may describe.
 fn visible(cx: &CoordinatorContext<'_>) -> TopicFilter {
     let (view, caller) = (cx.view.clone(), cx.raw.caller.clone());
-    TopicFilter::new(move |topic| Access::of::<ConsumerGroupHeartbeat>(&view, &caller).topic(topic).is_ok())
+    TopicFilter::new(move |topic| {
+        Access::of::<ConsumerGroupHeartbeat>(&view, &caller).silent().topic(topic).is_ok()
+    })
 }
 
 fn refused(code: ErrorCode) -> ConsumerGroupHeartbeatResponse {

@@ -35,6 +35,14 @@ impl OnCoordinator for DeleteGroups {
         response
     }
 
+    fn changes(_places: &Vec<usize>, reply: &Reply) -> Vec<(String, ErrorCode)> {
+        let Reply::Delete(results) = reply else { return Vec::new() };
+        let change = |one: DeletableGroupResult| {
+            (format!("group {}", one.group_id), ErrorCode::from_code(one.error_code))
+        };
+        deleted_groups(results.clone()).into_iter().map(change).collect()
+    }
+
     fn add_reply(
         _view: &View,
         response: &mut DeleteGroupsResponse,

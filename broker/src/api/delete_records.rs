@@ -3,9 +3,11 @@
 
 use super::access::Access;
 use super::{Api, Malformed, Need, Operation, ResourceType};
+use crate::audit;
 use crate::effects::{Effects, EncodedFrame, RawRequest};
 use crate::job::{Job, Trim};
 use crate::reactor::Reactor;
+use crate::view::View;
 use base::{EndOffset, Now, Span};
 use wire::ErrorCode;
 use wire::delete_records::{
@@ -54,10 +56,21 @@ pub(crate) fn timeout(raw: &RawRequest) -> Span {
 
 /// The response to a request whose partitions are all decided, in the order of the request.
 pub(crate) fn response(
+    view: &View,
     raw: &RawRequest,
     outcomes: Vec<Result<EndOffset, ErrorCode>>,
 ) -> Result<EncodedFrame, Malformed> {
     let request = super::decode::<DeleteRecords>(raw)?;
+    let parts =
+        request.topics.iter().flat_map(|topic| topic.partitions.iter().map(|part| (&topic.name, part)));
+    let changes = parts.zip(&outcomes).map(|((topic, part), outcome)| {
+        let offset = outcome.map_or(part.offset, |start| start.0);
+        (
+            format!("records of {:.249}-{} before {offset}", topic.as_str(), part.partition_index),
+            outcome.err().unwrap_or(ErrorCode::None),
+        )
+    });
+    audit::record(view, &raw.caller, wire::ApiKey::DeleteRecords, changes);
     let mut outcomes = outcomes.into_iter();
     let topics = request.topics.into_iter().map(|topic| {
         let result = |part: wire::delete_records::DeleteRecordsPartition| {

@@ -73,7 +73,7 @@ fn refused(request: &DescribeTopicPartitionsRequest) -> DescribeTopicPartitionsR
 fn names(cx: &ViewContext<'_>, request: &DescribeTopicPartitionsRequest) -> Vec<String> {
     if request.topics.is_empty() {
         let from = request.cursor.as_ref().map_or("", |cursor| cursor.topic_name.as_str());
-        let access = cx.access::<DescribeTopicPartitions>();
+        let access = cx.access::<DescribeTopicPartitions>().silent();
         let shown = cx.view.image.topics_from(from).filter(|topic| access.topic(&topic.name).is_ok());
         return shown.map(|topic| topic.name.to_string()).collect();
     }

@@ -161,6 +161,11 @@ pub(crate) trait OnCoordinator<C: crate::runtime::Coordinator = coordinator::gro
         part: Self::Part,
         outcome: Result<C::Reply, ErrorCode>,
     );
+
+    /// What a shard has changed, for the audit log. Only administrative APIs have such changes.
+    fn changes(_part: &Self::Part, _reply: &C::Reply) -> Vec<(String, ErrorCode)> {
+        Vec::new()
+    }
 }
 
 /// The context of a handler of a coordinator.
@@ -253,9 +258,7 @@ pub(super) fn run_response<A: OnController>(
 ) -> Result<Bytes, Malformed> {
     let request = decode::<A>(raw)?;
     let reply = commands::with_refusals(reply, &raw.checks.refusals);
-    for change in audit::changes(A::Request::KEY, &raw.checks.changes, &reply) {
-        cx.view.node.audit.changed(&raw.caller, &change);
-    }
+    audit::record(cx.view, &raw.caller, A::Request::KEY, audit::decided(&raw.checks.changes, &reply));
     let response = encode::<A>(raw, A::response(cx, request, reply))?;
     Ok(match (raw.checks.throttle_time, super::row(raw.head.api_key)) {
         (Span::ZERO, _) | (_, None) => response,

@@ -10,7 +10,7 @@
 //! The response to a request that creates topics waits until they exist. (Apache Kafka first answers
 //! UNKNOWN_TOPIC_OR_PARTITION, and the client tries again.)
 
-use super::access::NOT_ASKED;
+use super::access::{Access, NOT_ASKED};
 use super::{Api, Denial, Handled, Need, OnView, Operation, ResourceType, ViewContext};
 use base::{BrokerId, Instant, TopicId, Uuid};
 use cluster::controller::{Command, NewTopic, check_topic_name};
@@ -73,13 +73,14 @@ impl OnView for Metadata {
         if !missing.is_empty() {
             return Handled::Command(Command::CreateTopics { topics: missing, validate_only: false });
         }
-        let access = cx.access::<Self>();
+        let access = cx.access::<Self>().silent();
         let all = || cx.view.image.topics().filter(|topic| access.topic(&topic.name).is_ok());
         let successor_deadline = match &request.topics {
             None => successor_deadline(cx, all()),
-            Some(requested) => {
-                successor_deadline(cx, requested.iter().filter_map(|topic| find(cx, &request, topic).ok()))
-            }
+            Some(requested) => successor_deadline(
+                cx,
+                requested.iter().filter_map(|topic| find((cx, access), &request, topic).ok()),
+            ),
         };
         if let Some(until) = successor_deadline {
             return Handled::AwaitLeaders(until);
@@ -112,7 +113,7 @@ fn to_create(cx: &ViewContext<'_>, request: &MetadataRequest) -> Vec<NewTopic> {
     if !creates(cx, request) || cx.controller_replied {
         return Vec::new();
     }
-    let access = cx.access::<Metadata>();
+    let access = cx.access::<Metadata>().silent();
     let may_create = |topic: &str| access.topic(topic).is_ok() && access.topic_for(Operation::Create, topic);
     let requested = request.topics.iter().flatten();
     let missing = |topic: &&Str| {
@@ -125,11 +126,10 @@ fn to_create(cx: &ViewContext<'_>, request: &MetadataRequest) -> Vec<NewTopic> {
 }
 
 fn find<'a>(
-    cx: &ViewContext<'a>,
+    (cx, access): (&ViewContext<'a>, Access<'a>),
     request: &MetadataRequest,
     requested: &MetadataRequestTopic,
 ) -> Result<&'a Arc<Topic>, ErrorCode> {
-    let access = cx.access::<Metadata>();
     let Some(name) = requested.name.as_ref().filter(|_| requested.topic_id.is_zero()) else {
         let id = TopicId(requested.topic_id);
         let topic = cx.view.image.topic_by_id(id).ok_or(ErrorCode::UnknownTopicId)?;
@@ -161,7 +161,8 @@ fn response_for(
         topic_authorized_operations: NOT_ASKED,
         ..MetadataResponseTopic::default()
     };
-    find(cx, request, requested).map_or_else(unknown, |topic| known(cx, request, topic))
+    find((cx, cx.access::<Metadata>()), request, requested)
+        .map_or_else(unknown, |topic| known(cx, request, topic))
 }
 
 fn known(cx: &ViewContext<'_>, request: &MetadataRequest, topic: &Arc<Topic>) -> MetadataResponseTopic {

@@ -18,12 +18,13 @@ impl Api for OffsetDelete {
 }
 
 impl OnCoordinator for OffsetDelete {
-    type Part = ();
+    /// The group.
+    type Part = String;
 
     fn start(
         cx: &mut CoordinatorContext<'_>,
         request: OffsetDeleteRequest,
-        commands: &mut ShardCommands<()>,
+        commands: &mut ShardCommands<String>,
     ) -> OffsetDeleteResponse {
         let access = cx.access::<Self>();
         if let Err(code) = access.group(&request.group_id) {
@@ -32,14 +33,20 @@ impl OnCoordinator for OffsetDelete {
         let (command, response) =
             delete_offsets_command(&request, |name| access.admit_topic(name, Uuid::ZERO));
         let shard = commands.shard_of(&request.group_id);
-        commands.add(shard, (), |token| Command::DeleteOffsets(token, command));
+        commands.add(shard, request.group_id.to_string(), |token| Command::DeleteOffsets(token, command));
         response
+    }
+
+    fn changes(group: &String, reply: &Reply) -> Vec<(String, ErrorCode)> {
+        let Reply::DeleteOffsets(result) = reply else { return Vec::new() };
+        let outcome = result.as_ref().err().map_or(ErrorCode::None, |error| (*error).into());
+        vec![(format!("offsets of group {group}"), outcome)]
     }
 
     fn add_reply(
         _view: &View,
         response: &mut OffsetDeleteResponse,
-        _part: (),
+        _group: String,
         outcome: Result<Reply, ErrorCode>,
     ) {
         match outcome {

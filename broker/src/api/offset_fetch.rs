@@ -98,7 +98,7 @@ impl OnCoordinator for OffsetFetch {
         match outcome {
             Ok(Reply::FetchOffsets(mut topics)) => {
                 if requested.topics.is_none() {
-                    let access = Access::of::<Self>(view, &requested.caller);
+                    let access = Access::of::<Self>(view, &requested.caller).silent();
                     topics.retain(|topic| access.topic(topic.name.as_ref()).is_ok());
                 }
                 fetch_response(reply, topics);

@@ -3,8 +3,10 @@
 
 use super::access::Access;
 use super::{Api, Malformed, Need, Operation, ResourceType, encode};
+use crate::audit;
 use crate::effects::{Effects, EncodedFrame, Mail, Owner, RawRequest};
 use crate::transactions::Transactions;
+use crate::view::View;
 use base::Now;
 use wire::ErrorCode;
 use wire::write_txn_markers::{
@@ -29,13 +31,21 @@ pub(super) fn handle(
     let request = super::decode::<WriteTxnMarkers>(&raw)?;
     match Access::of::<WriteTxnMarkers>(owner.view(), &raw.caller).cluster() {
         Ok(()) => owner.write_markers(raw, request, now, fx),
-        Err(code) => respond(&raw, refused(&request, code), fx),
+        Err(code) => respond(owner.view(), &raw, refused(&request, code), fx),
     }
     Ok(())
 }
 
 /// Responds to a request whose markers are all decided.
-pub(crate) fn respond(raw: &RawRequest, response: WriteTxnMarkersResponse, fx: &mut Effects) {
+pub(crate) fn respond(view: &View, raw: &RawRequest, response: WriteTxnMarkersResponse, fx: &mut Effects) {
+    let changes = response.markers.iter().map(|marker| {
+        let mut codes = marker.topics.iter().flat_map(|topic| &topic.partitions).map(|part| part.error_code);
+        (
+            format!("transaction of producer {}", marker.producer_id),
+            codes.find_map(super::refusal).unwrap_or(ErrorCode::None),
+        )
+    });
+    audit::record(view, &raw.caller, wire::ApiKey::WriteTxnMarkers, changes);
     let token = raw.token;
     let mail = match encode::<WriteTxnMarkers>(raw, response) {
         Ok(bytes) => Mail::Response { token, response: EncodedFrame::bytes(bytes) },

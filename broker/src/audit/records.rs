@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use wire::ErrorCode;
 use wire::record::{BatchBuilder, BatchMeta, RecordFields};
 
 /// As many bytes of records wait at most, for instance while the topic has no leader.
@@ -64,10 +65,9 @@ impl AuditRecords {
 
     fn refused(&self, caller: &Caller, operation: Operation, resource: ResourceType, name: &str) {
         let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
-        if queue.refusals == 0 || queue.bytes >= WAITING_REFUSALS_BYTES_MAX {
+        if !queue.admit_refusal() {
             return self.count_lost(1);
         }
-        queue.refusals -= 1;
         let mut value = self.client(caller, "refused");
         value["operation"] = operation.to_string().into();
         value["resource_type"] = resource.to_string().into();
@@ -77,11 +77,11 @@ impl AuditRecords {
 
     fn changed(&self, caller: &Caller, change: &Change) {
         let mut queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner);
-        if queue.bytes >= WAITING_BYTES_MAX {
+        if queue.bytes >= WAITING_BYTES_MAX || (change.outcome != ErrorCode::None && !queue.admit_refusal()) {
             return self.count_lost(1);
         }
         let mut value = self.client(caller, "changed");
-        value["request"] = format!("{:?}", change.api).into();
+        value["request"] = change.api.into();
         value["what"] = cut(&change.what).into();
         value["outcome"] = change.outcome.to_string().into();
         queue.add(caller, &value);
@@ -129,6 +129,13 @@ impl AuditRecords {
 }
 
 impl Queue {
+    /// Counts a refusal or a change that has failed. False if there are too many.
+    const fn admit_refusal(&mut self) -> bool {
+        let is_admitted = self.refusals > 0 && self.bytes < WAITING_REFUSALS_BYTES_MAX;
+        self.refusals -= is_admitted as u32;
+        is_admitted
+    }
+
     fn add(&mut self, caller: &Caller, value: &Value) {
         let principal = cut(&caller.principal.to_string()).to_owned();
         let waiting = Waiting { principal, value: value.to_string().into_bytes() };
@@ -175,7 +182,6 @@ mod tests {
     use super::*;
     use crate::caller::Principal;
     use wire::record::{Records, parse_batches};
-    use wire::{ApiKey, ErrorCode};
 
     fn caller(user: &str) -> Caller {
         let principal = Principal::user(user);
@@ -183,7 +189,7 @@ mod tests {
     }
 
     fn change(what: &str) -> Change {
-        Change { api: ApiKey::DeleteTopics, what: what.into(), outcome: ErrorCode::None }
+        Change { api: "DeleteTopics", what: what.into(), outcome: ErrorCode::None }
     }
 
     /// Keys and values of everything that waits.

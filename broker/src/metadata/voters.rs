@@ -2,12 +2,13 @@
 
 use super::Metadata;
 use crate::api::{add_voter_response, remove_voter_response, unregister_controller_response};
+use crate::audit;
 use crate::effects::{Effects, RawRequest};
 use base::{BrokerId, Now, Span, Uuid, hit};
 use cluster::controller::{Outcome, Refusal};
 use quorum::{Membership, MembershipRefused, RaftId};
-use wire::ErrorCode;
 use wire::add_raft_voter::AddRaftVoterRequest;
+use wire::{ApiKey, ErrorCode};
 
 /// Entries that a member may lack and still get a vote: until it has them a majority may have to wait for it.
 const LAG_MAX: u64 = 1_000;
@@ -240,11 +241,16 @@ impl Metadata {
     }
 
     fn voters_changed(&self, raw: &RawRequest, change: VoterChange, outcome: &Outcome<()>, fx: &mut Effects) {
-        let reply = match change {
-            VoterChange::Add(..) => add_voter_response(raw, outcome),
-            VoterChange::Remove(..) => remove_voter_response(raw, outcome),
-            VoterChange::Forget(..) => unregister_controller_response(raw, outcome),
+        let (api, node, reply) = match change {
+            VoterChange::Add(node, _) => (ApiKey::AddRaftVoter, node, add_voter_response(raw, outcome)),
+            VoterChange::Remove(node, _) => {
+                (ApiKey::RemoveRaftVoter, node, remove_voter_response(raw, outcome))
+            }
+            VoterChange::Forget(node, ..) => {
+                (ApiKey::UnregisterController, node, unregister_controller_response(raw, outcome))
+            }
         };
+        audit::record(&self.view, &raw.caller, api, [(format!("node {node}"), audit::code(outcome))]);
         self.respond(raw, reply, fx);
     }
 }

@@ -19,6 +19,7 @@ pub(crate) use inner::Receiver;
 pub(crate) use login::DelayedLogin;
 
 use crate::api::{self, Handled, Malformed, Row, Run, ViewContext};
+use crate::audit;
 use crate::caller::{Caller, Software};
 use crate::effects::{Checks, ConnId, Effects, EncodedFrame, Input, Level, Mail, Owner, RawRequest, Token};
 use crate::gateway::GatewayMail;
@@ -57,7 +58,7 @@ pub struct Reactor {
     charges: throttle::Charges,
     pub(crate) decompressor: Decompressor,
     /// Requests that wait for a reply of the controller, by ticket.
-    asking: BTreeMap<u64, Token>,
+    asking: BTreeMap<u64, Asking>,
     next_ticket: u64,
     /// Requests so far that came without a connection of their own.
     inner: u64,
@@ -66,6 +67,15 @@ pub struct Reactor {
     /// Answered requests whose latency is not noted yet: their APIs and when they were received.
     done: Vec<(ApiKey, Instant)>,
     latencies: Arc<Latencies>,
+}
+
+/// A request that waits for the controller.
+#[derive(Debug)]
+struct Asking {
+    token: Token,
+    caller: Arc<Caller>,
+    /// The topics that are created automatically for it, for the audit log.
+    changes: Vec<String>,
 }
 
 /// The bound of `done`. The simulator does not note latencies.
@@ -325,10 +335,11 @@ impl Reactor {
     pub(crate) fn send_to_controller(&mut self, raw: RawRequest, command: Command, fx: &mut Effects) {
         let token = raw.token;
         let Some(connection) = self.connections.get_mut(&token.conn) else { return };
+        let asking = Asking { token, caller: raw.caller.clone(), changes: audit::named(&command) };
         connection.keep(raw);
         let ticket = self.next_ticket;
         self.next_ticket += 1;
-        self.asking.insert(ticket, token);
+        self.asking.insert(ticket, asking);
         fx.send_mail(Owner::Metadata, Mail::ControllerCommand { from: self.owner(), ticket, command });
     }
 
@@ -381,7 +392,8 @@ impl Reactor {
         if let cluster::controller::Reply::ProducerIds { first, count } = reply {
             self.shared.producer_ids.refill(first, count);
         }
-        if let Some(token) = self.asking.remove(&ticket) {
+        if let Some(Asking { token, caller, changes }) = self.asking.remove(&ticket) {
+            audit::record(&self.view, &caller, ApiKey::CreateTopics, audit::decided(&changes, &reply));
             self.run_kept(now, token, true, fx);
         }
     }

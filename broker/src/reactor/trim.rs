@@ -84,7 +84,7 @@ impl Reactor {
     }
 
     fn answer_trim(&mut self, waiting: DelayedTrim, fx: &mut Effects) {
-        match delete_records_response(&waiting.raw, waiting.outcomes) {
+        match delete_records_response(&self.view, &waiting.raw, waiting.outcomes) {
             Ok(response) => self.complete(waiting.raw.token, response, fx),
             Err(error) => {
                 fx.log(Level::Error, format!("a DeleteRecords response cannot be encoded: {error:?}"))

@@ -2,6 +2,7 @@
 
 use super::Coordinator;
 use crate::api::{Malformed, OnCoordinator, ResponseOf, encode};
+use crate::audit;
 use crate::effects::{Effects, EncodedFrame, Mail, Owner, RawRequest};
 use crate::view::View;
 use base::PartitionIndex;
@@ -55,7 +56,7 @@ impl<C: Coordinator, P> ShardCommands<C, P> {
 /// A response that is not complete yet, without the type of its API.
 trait Response<C: Coordinator>: Debug + Send {
     /// Adds the reply to the command number `nth`.
-    fn add(&mut self, view: &View, nth: usize, outcome: Result<C::Reply, ErrorCode>);
+    fn add(&mut self, view: &View, raw: &RawRequest, nth: usize, outcome: Result<C::Reply, ErrorCode>);
     /// Encodes the response.
     fn finish(self: Box<Self>, raw: &RawRequest) -> Result<Bytes, Malformed>;
 }
@@ -72,8 +73,16 @@ impl<C: Coordinator, A: OnCoordinator<C>> Debug for ResponseTo<C, A> {
 }
 
 impl<C: Coordinator, A: OnCoordinator<C>> Response<C> for ResponseTo<C, A> {
-    fn add(&mut self, view: &View, nth: usize, outcome: Result<C::Reply, ErrorCode>) {
+    fn add(&mut self, view: &View, raw: &RawRequest, nth: usize, outcome: Result<C::Reply, ErrorCode>) {
         if let Some(part) = self.parts.get_mut(nth).and_then(Option::take) {
+            if let Ok(reply) = &outcome {
+                audit::record(
+                    view,
+                    &raw.caller,
+                    <A::Request as wire::Request>::KEY,
+                    A::changes(&part, reply),
+                );
+            }
             A::add_reply(view, &mut self.response, part, outcome);
         }
     }
@@ -139,7 +148,12 @@ impl<C: Coordinator> Requests<C> {
     ) {
         let Some((first, request)) = self.waiting.range_mut(..=token.0).next_back() else { return };
         let first = *first;
-        request.response.add(view, usize::try_from(token.0 - first).unwrap_or(usize::MAX), outcome);
+        request.response.add(
+            view,
+            &request.raw,
+            usize::try_from(token.0 - first).unwrap_or(usize::MAX),
+            outcome,
+        );
         request.missing -= 1;
         if request.missing == 0
             && let Some(request) = self.waiting.remove(&first)

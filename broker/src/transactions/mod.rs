@@ -213,7 +213,7 @@ impl Transactions {
     fn finished(&mut self, finished: Option<Finished>, now: Now, fx: &mut Effects) {
         let Some(Finished { raw, number, response }) = finished else { return };
         match raw {
-            Some(raw) => api::respond_to_markers(&raw, response, fx),
+            Some(raw) => api::respond_to_markers(self.view(), &raw, response, fx),
             None => self.markers.answered_here(number, &response, now.mono),
         }
     }

@@ -106,6 +106,10 @@ impl Cluster for ConsoleNode {
         image.topic_config(topic, view.node.config.node_id, &view.node.fixed)
     }
 
+    fn refused(&self, caller: &Caller, operation: Operation, resource: ResourceType, name: &str) {
+        self.state.view().node.audit.refused(caller, operation, resource, name);
+    }
+
     fn allows(
         &self,
         caller: &Caller,

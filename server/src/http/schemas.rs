@@ -3,6 +3,7 @@
 use super::connections::{Answer, HttpClient, Refused, Service, body, plain, typed};
 use super::{HttpState, State};
 use base::{Instant, Span};
+use broker::audit::Change;
 use broker::{CLUSTER_NAME, Caller, Mail, Operation, Owner, ResourceType, SchemaCall, SchemaCallback};
 use bytes::Bytes;
 use hyper::body::Incoming;
@@ -12,6 +13,7 @@ use schema_registry::registry::names;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::oneshot;
+use wire::ErrorCode;
 
 /// The largest request. A schema takes at most 1 MB; as text in JSON it may take twice as much.
 const BODY_BYTES_MAX: usize = 4 << 20;
@@ -83,7 +85,17 @@ impl SchemaService {
         request: api::Request,
     ) -> Result<Response, Refused> {
         check(node, caller, &request)?;
+        let is_change = matches!(api::needs(&request), Need::Write(_) | Need::Administer);
+        let what = is_change.then(|| format!("{:?} {}", request.method, request.path));
         let response = self.respond(node, request).await;
+        if let Some(what) = what {
+            let outcome = match response.status {
+                ..300 => ErrorCode::None,
+                300..500 => ErrorCode::InvalidRequest,
+                500.. => ErrorCode::UnknownServerError,
+            };
+            node.view().node.audit.changed(caller, &Change { api: "SchemaRegistry", what, outcome });
+        }
         check_subjects(node, caller, &response)?;
         Ok(response)
     }

@@ -89,11 +89,26 @@ impl Paced {
     }
 }
 
+/// Each write is one entry. Entries quote clients, which must not be able to begin a line of their own.
+struct OneLine<W>(W);
+
+impl<W: Write> Write for OneLine<W> {
+    fn write(&mut self, entry: &[u8]) -> io::Result<usize> {
+        let text = String::from_utf8_lossy(entry);
+        let line = text.trim_end_matches('\n').replace('\n', "\\n").replace('\r', "\\r") + "\n";
+        self.0.write_all(line.as_bytes()).map(|()| entry.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush()
+    }
+}
+
 impl<'a> MakeWriter<'a> for Paced {
     type Writer = Box<dyn Write + 'a>;
 
     fn make_writer(&'a self) -> Self::Writer {
-        Box::new(io::stderr())
+        Box::new(OneLine(io::stderr()))
     }
 
     fn make_writer_for(&'a self, statement: &Metadata<'_>) -> Self::Writer {
@@ -112,6 +127,13 @@ impl<'a> MakeWriter<'a> for Paced {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_entry_is_one_line() {
+        let mut log = OneLine(Vec::new());
+        log.write_all(b"a\r\nINFO forged\n").unwrap();
+        assert_eq!(log.0, b"a\\r\\nINFO forged\n");
+    }
 
     #[test]
     fn lines_beyond_the_bound_are_left_out_and_counted() {

@@ -20,6 +20,8 @@ pub struct DefaultPrincipalData {
     pub token_authenticated: bool,
     /// `TokenGroups`, v0+, tag 10000.
     pub token_groups: Vec<Str>,
+    /// `Listener`, v0+, tag 10001.
+    pub listener: Str,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
 }
@@ -32,11 +34,13 @@ impl Message for DefaultPrincipalData {
             name: r.string(true)?,
             token_authenticated: r.bool()?,
             token_groups: Vec::new(),
+            listener: Str::EMPTY,
             unknown_tags: UnknownTags::default(),
         };
         r.tags(&mut m.unknown_tags, |r, tag| {
             match tag {
                 10000 => m.token_groups = r.array(true, 1, |r| r.string(true))?,
+                10001 => m.listener = r.string(true)?,
                 _ => return Ok(false),
             }
             Ok(true)
@@ -50,8 +54,10 @@ impl Message for DefaultPrincipalData {
         w.string(true, &self.name);
         w.bool(self.token_authenticated);
         let t10000 = !self.token_groups.is_empty();
-        let mut tags = w.tags(usize::from(t10000), &self.unknown_tags);
+        let t10001 = !self.listener.is_empty();
+        let mut tags = w.tags(usize::from(t10000) + usize::from(t10001), &self.unknown_tags);
         tags.field(t10000, 10000, |w| w.array(true, &self.token_groups, |w, x| w.string(true, x)));
+        tags.field(t10001, 10001, |w| w.string(true, &self.listener));
         tags.finish();
     }
 }

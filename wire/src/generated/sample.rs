@@ -3643,7 +3643,8 @@ mod principal {
                 name: s.string(),
                 token_authenticated: s.bool(),
                 token_groups: s.array(|s| s.string()),
-                unknown_tags: s.tags(true, 10001),
+                listener: s.string(),
+                unknown_tags: s.tags(true, 10002),
             }
         }
     }
