@@ -1,5 +1,6 @@
-//! A client without any rights. In runs with an authorizer it asks nodes for all kinds of things, also while nodes fail: it must
-//! never change or learn anything. In the end it gets a right and loses it again, which all nodes must know within a second.
+//! A client without any rights. In runs with an authorizer it asks nodes for all kinds of things, also while nodes fail and
+//! ACLs change: it must never change or learn anything. In the end a guest gets a right and loses it again, which all nodes
+//! must know within a second.
 
 use super::queue::Event;
 use super::{Span, World};
@@ -26,6 +27,8 @@ use wire::{Records, Request};
 const SEEDS_FROM: u64 = 1_000;
 /// The name of the client.
 const OUTSIDER: &str = "outsider";
+/// The client that gets a right in the end.
+const GUEST: &str = "guest";
 /// How long a node may take to answer.
 const TIMEOUT: Span = Span::from_secs(5);
 /// How long a change of rights may take until all nodes know it.
@@ -48,7 +51,7 @@ pub(crate) fn settings(seed: u64) -> Vec<(String, String)> {
 pub(super) struct Outsider {
     rng: Rng,
     got: Arc<Mutex<Option<String>>>,
-    /// It has got a right, and tries nothing more.
+    /// The run is about to end, and it tries nothing more.
     has_ended: bool,
 }
 
@@ -84,11 +87,21 @@ impl World {
         }
         let node = self.outsider.rng.index(self.nodes.len());
         if self.nodes[node].is_serving() {
+            self.change_acls(node)?;
             self.try_something(node)?;
         }
         let pause = self.outsider.rng.between(20, 400);
         self.at(Span::from_millis(pause), Event::Intrude);
         self.outsider.got.lock().unwrap_or_else(PoisonError::into_inner).take().map_or(Ok(()), Err)
+    }
+
+    /// Sometimes an administrator adds or removes rules. A node that applied only a part of one change would let the outsider in.
+    fn change_acls(&mut self, node: usize) -> Result<(), String> {
+        match self.outsider.rng.below(10) {
+            0 => self.call_as(node, "ANONYMOUS", rules_without_effect(), drop),
+            1 => self.call_as(node, "ANONYMOUS", removal(OUTSIDER), drop),
+            _ => Ok(()),
+        }
     }
 
     fn try_something(&mut self, node: usize) -> Result<(), String> {
@@ -105,8 +118,9 @@ impl World {
             2 => self.forbidden(node, creation("outside"), |response| {
                 response.topics.iter().any(|topic| topic.error_code == 0)
             }),
-            3 => self
-                .forbidden(node, right(), |response| response.results.iter().any(|one| one.error_code == 0)),
+            3 => self.forbidden(node, right(OUTSIDER), |response| {
+                response.results.iter().any(|one| one.error_code == 0)
+            }),
             4 if is_there => self.forbidden(node, deletion(topic), |response| {
                 response.responses.iter().any(|topic| topic.error_code == 0)
             }),
@@ -152,7 +166,7 @@ impl World {
         self.give(self.owner_id(node, Owner::Gateway), Input::Mail(mail))
     }
 
-    /// Gives the outsider the right to see topics, and takes it away.
+    /// Gives the guest the right to see topics, and takes it away.
     pub(super) fn check_rights(&mut self) -> Result<(), String> {
         let view = self.nodes[self.layout.first_broker()].booted().map(|booted| booted.metadata.view());
         // A cluster that an earlier build has formed may have no ACLs yet.
@@ -161,20 +175,9 @@ impl World {
             return Ok(());
         }
         self.outsider.has_ended = true;
-        self.change_rights(right(), |response| response.results.iter().all(|one| one.error_code == 0))?;
+        self.change_rights(right(GUEST), |response| response.results.iter().all(|one| one.error_code == 0))?;
         self.wait_for_rights(true)?;
-        let filter = DeleteAclsFilter {
-            resource_type_filter: ResourceType::Topic as i8,
-            resource_name_filter: None,
-            host_filter: None,
-            pattern_type_filter: PatternType::Literal as i8,
-            principal_filter: Some(format!("User:{OUTSIDER}").into()),
-            operation: Operation::Describe as i8,
-            permission_type: Permission::Allow as i8,
-            ..Default::default()
-        };
-        let request = DeleteAclsRequest { filters: vec![filter], ..Default::default() };
-        self.change_rights(request, |response| {
+        self.change_rights(removal(GUEST), |response| {
             response.filter_results.iter().all(|one| one.error_code == 0)
         })?;
         self.wait_for_rights(false)
@@ -209,7 +212,7 @@ impl World {
         }
     }
 
-    /// All brokers have to show topics to the outsider, or none.
+    /// All brokers have to show topics to the guest, or none.
     fn wait_for_rights(&mut self, may_see: bool) -> Result<(), String> {
         let until = self.now + EFFECTIVE_AFTER;
         while self.now < until {
@@ -220,7 +223,7 @@ impl World {
             let seen = Arc::new(Mutex::new(None));
             let own = seen.clone();
             let request = MetadataRequest { topics: None, ..Default::default() };
-            self.call_as(node, OUTSIDER, request, move |response| {
+            self.call_as(node, GUEST, request, move |response| {
                 let response = response.and_then(GatewayResponse::decode::<MetadataRequest>);
                 *own.lock().unwrap_or_else(PoisonError::into_inner) =
                     Some(response.is_some_and(|response| !response.topics.is_empty()));
@@ -253,18 +256,44 @@ fn deletion(topic_id: Uuid) -> DeleteTopicsRequest {
 }
 
 /// The right to see all topics.
-fn right() -> CreateAclsRequest {
+fn right(user: &str) -> CreateAclsRequest {
     let creation = AclCreation {
         resource_type: ResourceType::Topic as i8,
         resource_name: "*".into(),
         resource_pattern_type: PatternType::Literal as i8,
-        principal: format!("User:{OUTSIDER}").into(),
+        principal: format!("User:{user}").into(),
         host: "*".into(),
         operation: Operation::Describe as i8,
         permission_type: Permission::Allow as i8,
         ..Default::default()
     };
     CreateAclsRequest { creations: vec![creation], ..Default::default() }
+}
+
+/// Rules that give the outsider nothing: one for another host, and one that a further rule cancels.
+fn rules_without_effect() -> CreateAclsRequest {
+    let allowed = AclCreation { operation: Operation::All as i8, ..right(OUTSIDER).creations.remove(0) };
+    let denied = AclCreation { permission_type: Permission::Deny as i8, ..allowed.clone() };
+    let elsewhere =
+        AclCreation { resource_type: ResourceType::Group as i8, host: "10.0.0.8".into(), ..allowed.clone() };
+    CreateAclsRequest { creations: vec![allowed, denied, elsewhere], ..Default::default() }
+}
+
+/// Removes all rules of a user.
+fn removal(user: &str) -> DeleteAclsRequest {
+    /// The same number in all four enumerations.
+    const ANY: i8 = 1;
+    let filter = DeleteAclsFilter {
+        resource_type_filter: ANY,
+        resource_name_filter: None,
+        host_filter: None,
+        pattern_type_filter: ANY,
+        principal_filter: Some(format!("User:{user}").into()),
+        operation: ANY,
+        permission_type: ANY,
+        ..Default::default()
+    };
+    DeleteAclsRequest { filters: vec![filter], ..Default::default() }
 }
 
 fn record(topic_id: Uuid) -> ProduceRequest {
