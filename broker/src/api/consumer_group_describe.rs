@@ -37,9 +37,10 @@ impl OnCoordinator for ConsumerGroupDescribe {
 
     fn start(
         cx: &mut CoordinatorContext<'_>,
-        request: ConsumerGroupDescribeRequest,
+        mut request: ConsumerGroupDescribeRequest,
         commands: &mut ShardCommands<Places>,
     ) -> ConsumerGroupDescribeResponse {
+        super::limit_repetitions(&mut request.group_ids, Clone::clone);
         let access = cx.access::<Self>();
         let names = &request.group_ids;
         let is_enabled = is_enabled(&cx.view.image);

@@ -21,7 +21,10 @@ impl Api for DescribeConfigs {
 }
 
 impl OnView for DescribeConfigs {
-    fn handle(cx: &ViewContext<'_>, request: DescribeConfigsRequest) -> Handled<DescribeConfigsResponse> {
+    fn handle(cx: &ViewContext<'_>, mut request: DescribeConfigsRequest) -> Handled<DescribeConfigsResponse> {
+        super::limit_repetitions(&mut request.resources, |one| {
+            (one.resource_type, one.resource_name.clone())
+        });
         let results = request.resources.iter().map(|resource| response_for(cx, &request, resource)).collect();
         Handled::Response(DescribeConfigsResponse { results, ..DescribeConfigsResponse::default() })
     }

@@ -31,9 +31,10 @@ impl OnCoordinator for DescribeGroups {
 
     fn start(
         cx: &mut CoordinatorContext<'_>,
-        request: DescribeGroupsRequest,
+        mut request: DescribeGroupsRequest,
         commands: &mut ShardCommands<Vec<usize>>,
     ) -> DescribeGroupsResponse {
+        super::limit_repetitions(&mut request.groups, Clone::clone);
         let names = &request.groups;
         let access = cx.access::<Self>();
         let operations = |group: &str| match request.include_authorized_operations {

@@ -3,6 +3,7 @@
 use super::access::Access;
 use super::{Api, Handled, Need, OnView, Operation, ResourceType, ViewContext};
 use base::LeaderEpoch;
+use std::collections::BTreeMap;
 use wire::ErrorCode;
 use wire::describe_producers::{
     DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState, TopicResponse,
@@ -18,7 +19,10 @@ impl Api for DescribeProducers {
 impl OnView for DescribeProducers {
     fn handle(cx: &ViewContext<'_>, request: DescribeProducersRequest) -> Handled<DescribeProducersResponse> {
         let access = cx.access::<Self>();
-        let topics = request.topics.into_iter().map(|topic| {
+        let mut of_topics = BTreeMap::new();
+        let topics = request.topics.into_iter().map(|mut topic| {
+            let is_answered = of_topics.entry(topic.name.clone()).or_insert_with(super::first_two);
+            topic.partition_indexes.retain(|index| is_answered(*index));
             let partitions =
                 topic.partition_indexes.iter().map(|index| partition(&access, &topic.name, *index)).collect();
             TopicResponse { name: topic.name, partitions, ..TopicResponse::default() }

@@ -30,9 +30,10 @@ impl OnCoordinator<TransactionMachine> for DescribeTransactions {
 
     fn start(
         cx: &mut CoordinatorContext<'_>,
-        request: DescribeTransactionsRequest,
+        mut request: DescribeTransactionsRequest,
         commands: &mut ShardCommands<TransactionMachine, Self::Part>,
     ) -> DescribeTransactionsResponse {
+        super::limit_repetitions(&mut request.transactional_ids, Clone::clone);
         let access = cx.access::<Self>();
         let mut response = DescribeTransactionsResponse::default();
         for id in &request.transactional_ids {

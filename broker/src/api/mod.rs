@@ -104,7 +104,8 @@ use coordinator::transaction::TransactionMachine;
 use core::ops::RangeInclusive;
 use handler::{OnController, OnView, check_on_controller, run_command, run_response, run_view};
 use outcomes::{
-    cluster_refusal, error_of, fenced_before, keep_first, outcome, refusal, refusal_code, repeated,
+    cluster_refusal, error_of, fenced_before, first_two, keep_first, limit_repetitions, outcome, refusal,
+    refusal_code, repeated,
 };
 use wire::{ApiKey, Request};
 

@@ -12,6 +12,7 @@ use crate::view::View;
 use base::{TopicId, Uuid};
 use coordinator::group::api::{Admitted, downgrade_fetch, fetch_command, fetch_response, upgrade_fetch};
 use coordinator::group::{Command, Reply};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use wire::offset_fetch::{
     OffsetFetchRequest, OffsetFetchRequestTopics, OffsetFetchResponse, OffsetFetchResponseGroup,
@@ -68,11 +69,18 @@ impl OnCoordinator for OffsetFetch {
 
     fn start(
         cx: &mut CoordinatorContext<'_>,
-        request: OffsetFetchRequest,
+        mut request: OffsetFetchRequest,
         commands: &mut ShardCommands<RequestedGroup>,
     ) -> OffsetFetchResponse {
+        super::limit_repetitions(&mut request.groups, |group| group.group_id.clone());
         let mut response = OffsetFetchResponse::default();
-        for (at, group) in request.groups.into_iter().enumerate() {
+        for (at, mut group) in request.groups.into_iter().enumerate() {
+            let mut of_topics = BTreeMap::new();
+            for topic in group.topics.iter_mut().flatten() {
+                let is_answered =
+                    of_topics.entry((topic.name.clone(), topic.topic_id)).or_insert_with(super::first_two);
+                topic.partition_indexes.retain(|index| is_answered(*index));
+            }
             let access = cx.access::<Self>();
             let (command, reply) =
                 fetch_command(&group, request.require_stable, |topic| admit(cx.view, &access, topic));

@@ -2,7 +2,7 @@
 
 use cluster::controller::Reply as ControllerReply;
 use coordinator::group::Reply as GroupReply;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use wire::ErrorCode;
 
 /// Messages quote names of a request, which can be as long as the longest string.
@@ -58,6 +58,18 @@ pub(crate) fn refused(code: ErrorCode) -> ControllerReply {
 pub(crate) fn keep_first<T, K: Ord>(items: &mut Vec<T>, key: impl Fn(&T) -> K) {
     let mut seen = BTreeSet::new();
     items.retain(|item| seen.insert(key(item)));
+}
+
+/// Keeps two items with the same key at most. Kafka answers every repetition, by which a small request gets a huge response.
+pub(super) fn limit_repetitions<T, K: Ord>(items: &mut Vec<T>, key: impl Fn(&T) -> K) {
+    let mut is_answered = first_two();
+    items.retain(|item| is_answered(key(item)));
+}
+
+/// Returns true for the first two calls with each key.
+pub(super) fn first_two<K: Ord>() -> impl FnMut(K) -> bool {
+    let mut counts = BTreeMap::<K, usize>::new();
+    move |key| *counts.entry(key).and_modify(|count| *count += 1).or_insert(1) <= 2
 }
 
 /// Before `known_from`, clients do not know PRODUCER_FENCED and get the older code.

@@ -8,6 +8,7 @@ use crate::api::{
 };
 use crate::effects::{Effects, EncodedFrame, Mail, Owner, RawRequest};
 use crate::peer::Links;
+use crate::reactor::CONTROLLER_BYTES_MAX;
 use base::{BrokerId, Instant, Now, Span, hit};
 use bytes::{BufMut, Bytes, BytesMut};
 use cluster::controller::{Command, Reply as ControllerReply};
@@ -72,6 +73,18 @@ pub(super) struct Forwarding {
     in_flight: BTreeMap<i32, InFlightRequest>,
 }
 
+impl Forwarding {
+    /// The link to the controller also carries heartbeats, so large requests of clients take turns.
+    fn has_room_for(&self, request: &PendingRequest) -> bool {
+        const SMALL_BYTES: usize = 1 << 10;
+        let bytes = |request: &PendingRequest| {
+            if let Requester::Client(raw) = &request.requester { raw.body.len() } else { 0 }
+        };
+        bytes(request) <= SMALL_BYTES
+            || self.in_flight.values().map(|sent| bytes(&sent.request)).sum::<usize>() < CONTROLLER_BYTES_MAX
+    }
+}
+
 impl Metadata {
     /// True if this node is the controller.
     pub(crate) const fn is_controller(&self) -> bool {
@@ -112,6 +125,9 @@ impl Metadata {
         }
         let node = self.controller_node().filter(|node| self.peers.links.is_up(*node));
         match node {
+            Some(_) if request.not_before <= now.mono && !self.forwarding.has_room_for(&request) => {
+                self.retry_later(now, request, fx)
+            }
             Some(node) if request.not_before <= now.mono => self.send_to_controller(now, node, request, fx),
             Some(_) | None => self.forwarding.waiting.push_back(request),
         }

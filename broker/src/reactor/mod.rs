@@ -80,6 +80,8 @@ struct Asking {
 
 /// The bound of `done`. The simulator does not note latencies.
 const DONE_MAX: usize = 4_096;
+/// The largest request of a client to the controller, which does nothing else while it reads one.
+pub(crate) const CONTROLLER_BYTES_MAX: usize = 4 << 20;
 /// The most requests before the end of a login, because their responses take memory. Kerberos needs seven.
 const LOGIN_REQUESTS_MAX: u64 = 16;
 
@@ -288,6 +290,11 @@ impl Reactor {
             Run::Schemas(_) => {
                 fx.send_mail(Owner::Schemas, Mail::Request(raw));
                 Ok(())
+            }
+            Run::Controller { .. } | Run::Metadata(_)
+                if raw.body.len() > CONTROLLER_BYTES_MAX && raw.caller.node.is_none() =>
+            {
+                return self.refuse(conn, "a request for the controller has more than 4 MiB: split it", fx);
             }
             Run::Controller { local_reply, response, .. } => {
                 let caller = raw.caller.clone();

@@ -78,3 +78,18 @@ fn a_malformed_forwarded_request_leaves_the_link_open() {
     );
     assert!(node.closed.is_empty());
 }
+
+#[test]
+fn a_repeated_group_is_described_twice_at_most() {
+    let request =
+        wire::describe_groups::DescribeGroupsRequest { groups: vec!["g".into(); 100], ..Default::default() };
+    assert_eq!(TestNode::new().latest(&request).groups.len(), 2);
+}
+
+#[test]
+fn a_huge_request_does_not_reach_the_controller() {
+    let mut node = TestNode::new();
+    let topic_names = vec!["x".repeat(STRING_BYTES_MAX).into(); 200];
+    let sent = node.send(1, &DeleteTopicsRequest { topic_names, ..Default::default() });
+    assert_eq!(node.closed, [sent.conn]);
+}
