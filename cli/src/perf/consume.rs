@@ -138,7 +138,7 @@ pub(super) struct Got {
 
 impl Reader {
     pub(super) fn open(plan: &Plan, leader: &Leader, args: FetchArgs, tail: bool) -> Done<Self> {
-        let mut socket = Socket::connect(&leader.address, SILENCE_MAX)?;
+        let mut socket = Socket::connect(leader, SILENCE_MAX)?;
         let version = socket.version(ApiKey::Fetch, if plan.topic_id.is_zero() { 12 } else { 17 })?;
         let starts = offsets(&mut socket, plan, &leader.partitions, tail)?;
         Ok(Self {

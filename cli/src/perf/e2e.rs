@@ -70,7 +70,7 @@ impl E2e {
     }
 
     fn open(&self, plan: &Plan, leader: &Leader, lanes: usize) -> Done<Lane> {
-        let socket = Socket::connect(&leader.address, SILENCE_MAX)?;
+        let socket = Socket::connect(leader, SILENCE_MAX)?;
         let version = socket.version(ApiKey::Produce, if plan.topic_id.is_zero() { 12 } else { 13 })?;
         let shape = Shape {
             records: 1,

@@ -3,7 +3,7 @@
 use crate::connect::{Connect, Done, Failure, block_on};
 use base::Uuid;
 use client::core::Address;
-use client::{ErrorCode, NewTopic, OffsetSpec};
+use client::{ErrorCode, NewTopic, OffsetSpec, Security};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -22,6 +22,7 @@ pub(super) struct Plan {
 #[derive(Clone, Debug)]
 pub(super) struct Leader {
     pub(super) address: Address,
+    pub(super) security: Security,
     pub(super) partitions: Vec<i32>,
 }
 
@@ -32,7 +33,7 @@ impl Plan {
     }
 
     async fn look_up(connect: &Connect, topic: &str, create: Option<i32>) -> Done<Self> {
-        let admin = connect.admin()?;
+        let (admin, security) = (connect.admin()?, connect.settings()?.security);
         if let Some(partitions) = create {
             let wanted = NewTopic { partitions: Some(partitions), ..NewTopic::named(topic) };
             match admin.create_topic(wanted).await {
@@ -53,7 +54,11 @@ impl Plan {
             })?;
             let broker = cluster.brokers.iter().find(|broker| broker.id == id);
             let broker = broker.ok_or_else(|| Failure::unhealthy(format!("broker {id} is not there")))?;
-            let fresh = || Leader { address: broker.address.clone(), partitions: Vec::new() };
+            let fresh = || Leader {
+                address: broker.address.clone(),
+                security: security.clone(),
+                partitions: Vec::new(),
+            };
             leaders.entry(id).or_insert_with(fresh).partitions.push(partition.index);
         }
         let leaders = leaders.into_values().collect();
@@ -67,6 +72,7 @@ impl Plan {
             let count = per_leader.clamp(1, leader.partitions.len());
             all.extend((0..count).map(|k| Leader {
                 address: leader.address.clone(),
+                security: leader.security.clone(),
                 partitions: leader.partitions.iter().skip(k).step_by(count).copied().collect(),
             }));
         }

@@ -116,7 +116,7 @@ impl Produce {
     }
 
     fn open(&self, plan: &Plan, leader: &Leader, lanes: usize) -> Done<Lane> {
-        let mut socket = Socket::connect(&leader.address, SILENCE_MAX)?;
+        let mut socket = Socket::connect(leader, SILENCE_MAX)?;
         let version = socket.version(ApiKey::Produce, if plan.topic_id.is_zero() { 12 } else { 13 })?;
         let producer = if self.idempotent { Some(producer_id(&mut socket)?) } else { None };
         let shape = Shape {

@@ -1,11 +1,14 @@
 //! A blocking connection that knows which versions its broker speaks.
 
-use crate::connect::{Done, Failure};
+use super::plan::Leader;
+use crate::connect::{Done, Failure, block_on};
 use bytes::Bytes;
 use client::core::Address;
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write as _};
 use std::net::{TcpStream, ToSocketAddrs as _};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::time::Duration;
 use wire::api_versions::ApiVersionsRequest;
 use wire::{ApiKey, Message as _, Reader, Request, Str, decode_response_head, encode_request};
@@ -23,12 +26,15 @@ pub(super) struct Socket {
 }
 
 impl Socket {
-    pub(super) fn connect(address: &Address, timeout: Duration) -> Done<Self> {
+    pub(super) fn connect(leader: &Leader, timeout: Duration) -> Done<Self> {
+        let address = &leader.address;
         let fail = |error: io::Error| Failure::unhealthy(format!("cannot connect to {address}: {error}"));
-        let mut found = (address.host.as_str(), address.port).to_socket_addrs().map_err(fail)?;
-        let first = found.next().ok_or_else(|| Failure::unhealthy(format!("{address} has no IP address")))?;
-        let stream = TcpStream::connect_timeout(&first, timeout).map_err(fail)?;
-        stream.set_nodelay(true).map_err(fail)?;
+        let stream = if leader.security.is_plain() {
+            direct(address, timeout)
+        } else {
+            relayed(leader.clone(), timeout)
+        };
+        let stream = stream.map_err(fail)?;
         stream.set_read_timeout(Some(timeout)).map_err(fail)?;
         let mut socket =
             Self { stream, versions: BTreeMap::from([(ApiKey::ApiVersions.code(), 0)]), correlation: 0 };
@@ -59,6 +65,37 @@ impl Socket {
     pub(super) fn into_stream(self) -> TcpStream {
         self.stream
     }
+}
+
+fn direct(address: &Address, timeout: Duration) -> io::Result<TcpStream> {
+    let mut found = (address.host.as_str(), address.port).to_socket_addrs()?;
+    let first = found.next().ok_or_else(|| io::Error::other("it has no IP address"))?;
+    let stream = TcpStream::connect_timeout(&first, timeout)?;
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
+/// A connection with TLS or a login. Two threads cannot share a TLS session, so a third one has it and copies the bytes.
+fn relayed(Leader { address, security, .. }: Leader, timeout: Duration) -> io::Result<TcpStream> {
+    const BUFFER_BYTES: usize = 256 << 10;
+    let (ours, theirs) = UnixStream::pair()?;
+    theirs.set_nonblocking(true)?;
+    let (report, opened) = std::sync::mpsc::channel();
+    let relay = async move {
+        let broker = security.open(&address).await;
+        let _too_late = report.send(broker.as_ref().map(drop).map_err(ToString::to_string));
+        if let Ok(mut broker) = broker {
+            let mut local = tokio::net::UnixStream::from_std(theirs)?;
+            tokio::io::copy_bidirectional_with_sizes(&mut local, &mut broker, BUFFER_BYTES, BUFFER_BYTES)
+                .await?;
+        }
+        Ok(())
+    };
+    // An error closes the pair, which the measuring threads report.
+    std::thread::Builder::new().name("relay".into()).spawn(move || drop(block_on(relay)))?;
+    opened.recv_timeout(timeout).map_err(io::Error::other)?.map_err(io::Error::other)?;
+    // Reads, writes and timeouts are the same calls for both kinds of sockets.
+    Ok(OwnedFd::from(ours).into())
 }
 
 /// The correlation id and the response of a frame.

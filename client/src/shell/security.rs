@@ -234,6 +234,12 @@ impl Security {
         self.tls.is_some()
     }
 
+    /// True if connections have neither TLS nor a login.
+    #[must_use]
+    pub const fn is_plain(&self) -> bool {
+        self.tls.is_none() && self.login.is_none()
+    }
+
     /// What a Kafka client's settings say: `security.protocol`, `ssl.…`, `sasl.…`. Other keys are ignored.
     ///
     /// # Errors
@@ -274,6 +280,14 @@ impl Security {
     /// Connects, encrypts and logs in.
     pub(super) async fn connect(&self, address: &Address) -> Result<Connected, String> {
         self.connect_by_steps(address, &mut |_| {}).await
+    }
+
+    /// Opens a connection for a program that encodes its own requests. Its login is not repeated when it expires.
+    ///
+    /// # Errors
+    /// Says which step fails, and what to do.
+    pub async fn open(&self, address: &Address) -> Result<Box<dyn Stream>, SecurityError> {
+        self.connect(address).await.map(|(stream, _)| stream).map_err(SecurityError)
     }
 
     /// Connects, and reports each step that succeeds. The connection is closed again.
