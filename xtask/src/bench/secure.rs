@@ -89,6 +89,14 @@ fn start(bench: &mut Bench, protocol: &str) -> Result<(Certificates, [Broker; 2]
 /// Kafka's Java clients write and read over TLS.
 pub(super) fn encrypted(bench: &mut Bench) -> Result<Series, String> {
     let (_certificates, brokers) = start(bench, "SSL")?;
+    // The JVM needs several rounds to compile its cryptography.
+    for _ in 0..4 {
+        let topic = bench.topic_name(SENT.partitions);
+        brokers[1].create(&topic, SENT.partitions, REPLICATED)?;
+        load::java(&brokers[1], &topic, SENT)?;
+        read(&brokers[1], &topic)?;
+        brokers[1].delete(&topic)?;
+    }
     rounds(
         bench,
         &SIDES.map(|(label, _)| label),
