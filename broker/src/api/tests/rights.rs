@@ -1,5 +1,6 @@
 //! Tests the refusal of every API for each right that the caller lacks.
 
+mod creation;
 mod requests;
 mod tokens;
 mod users;

@@ -1,5 +1,6 @@
 //! A request of every API about topic `t`, its partition 0, group `g` or the cluster, and the error codes that it comes back with.
 
+use super::creation::create_topics;
 use super::*;
 use core::iter::once;
 use wire::Str;
@@ -9,7 +10,6 @@ use wire::alter_configs::{AlterConfigsRequest, AlterConfigsResource};
 use wire::consumer_group_describe::ConsumerGroupDescribeRequest;
 use wire::consumer_group_heartbeat::ConsumerGroupHeartbeatRequest;
 use wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
-use wire::create_topics::{CreatableTopic, CreateTopicsRequest};
 use wire::delete_groups::DeleteGroupsRequest;
 use wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use wire::delete_topics::{DeleteTopicState, DeleteTopicsRequest};
@@ -50,7 +50,7 @@ pub(super) type Told = Vec<(&'static str, i16)>;
 pub(super) type Case = fn(&mut Guarded) -> Told;
 
 /// Asks in the newest version.
-fn latest<R: Request, C: IntoIterator<Item = i16>>(
+pub(super) fn latest<R: Request, C: IntoIterator<Item = i16>>(
     guarded: &mut Guarded,
     what: &'static str,
     request: &R,
@@ -500,31 +500,6 @@ fn offset_fetch(guarded: &mut Guarded) -> Told {
 }
 
 /// The new topic, and its configs in the response.
-fn create_topics(guarded: &mut Guarded) -> Told {
-    let link = wire::create_topics::CreatableTopicConfig {
-        name: "ottla.mirror.link".into(),
-        value: Some("east".into()),
-        ..Default::default()
-    };
-    let configs = Vec::from_iter((guarded.need.right.1 == ResourceType::Cluster).then_some(link));
-    let topic = CreatableTopic {
-        name: "new".into(),
-        num_partitions: 1,
-        replication_factor: 1,
-        configs,
-        ..Default::default()
-    };
-    let request = CreateTopicsRequest { topics: vec![topic], validate_only: true, ..Default::default() };
-    let mut codes_found =
-        latest(guarded, "topic", &request, |r| r.topics.into_iter().map(|topic| topic.error_code));
-    let configs = |r: wire::create_topics::CreateTopicsResponse| {
-        r.topics.into_iter().map(|topic| topic.topic_config_error_code)
-    };
-    codes_found.extend(latest(guarded, "configs", &request, configs));
-    codes_found
-}
-
-/// The resource with configs that a need is about, as requests name it.
 /// The transactional id that requests are about.
 const ID: &str = "x";
 
@@ -565,6 +540,7 @@ fn add_partition(guarded: &mut Guarded) -> Told {
     })
 }
 
+/// The resource with configs that a need is about, as requests name it.
 fn with_configs(guarded: &Guarded) -> (i8, Str) {
     use cluster::config::ResourceKind;
     if guarded.need.right.0 == Operation::Alter {
