@@ -36,15 +36,18 @@ struct Played {
 fn play_on_nodes(name: &str, own: &str) -> Result<Vec<Played>, String> {
     let mut settings = settings()?;
     settings.extend(own.split_whitespace().map(str::to_owned));
-    // Kafka takes as long to start as the scripts take with a node of ours.
-    let (ours, kafka) = std::thread::scope(|scope| {
-        let kafka = scope.spawn(|| Kafka::start(&format!("{name}-kafka"), &settings));
+    std::thread::scope(|scope| {
+        let kafka = scope.spawn(|| play_on_kafka(name, own, &settings));
         let ours = Node::start_with(name, settings.clone())
             .and_then(|node| play("server", own, Some(("--server", &node.address))));
-        (ours, kafka.join().map_err(|_| "Kafka could not be started".to_owned()).flatten())
-    });
-    let kafka = kafka?;
-    let mut played = vec![ours?, play("Kafka 4.4.0", own, Some(("--kafka", &kafka.address)))?];
+        let kafka = kafka.join().map_err(|_| "the scripts for Kafka panicked".to_owned()).flatten();
+        Ok(std::iter::once(ours?).chain(kafka?).collect())
+    })
+}
+
+fn play_on_kafka(name: &str, own: &str, settings: &[String]) -> Result<Vec<Played>, String> {
+    let kafka = Kafka::start(&format!("{name}-kafka"), settings)?;
+    let mut played = vec![play("Kafka 4.4.0", own, Some(("--kafka", &kafka.address)))?];
     if own.is_empty() {
         // Our command line uses only Kafka's protocol, so all of it works with Kafka, too.
         super::clients::own_command_line(&kafka.address)
