@@ -2,7 +2,7 @@
 
 use super::access::Access;
 use super::commands;
-use super::{Need, refused};
+use super::{Need, Operation, ResourceType, refused};
 use crate::audit;
 use crate::caller::Caller;
 use crate::effects::{Owner, RawRequest};
@@ -24,7 +24,7 @@ use coordinator::group::{Command as GroupCommand, GroupId};
 use core::ops::RangeInclusive;
 use seglog::disk::Disk;
 use std::sync::Arc;
-use wire::{DecodeError, EncodeError, ErrorCode, Request, Str};
+use wire::{DecodeError, EncodeError, ErrorCode, Message as _, Reader, Request, Str};
 
 /// Why a request cannot be answered at all. Its connection is closed, as Kafka does.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -229,6 +229,19 @@ pub(super) fn run_view<A: OnView>(
 ) -> Result<Handled<Bytes>, Malformed> {
     let request = decode::<A>(raw)?;
     encode_handled::<A>(raw, A::handle(cx, request))
+}
+
+/// False for a request with so many entries that it would delay the controller's heartbeats. Administrators may send those.
+pub(super) fn fits_controller<A: Api>(cx: &ViewContext<'_>, raw: &RawRequest) -> bool {
+    /// No request of this size has too many.
+    const SMALL_BYTES: usize = 16 << 10;
+    /// The memory for the decoded entries. This is enough for 10,000 topics, which is Kafka's limit.
+    const ENTRIES_BYTES_MAX: usize = 2 << 20;
+    const ADMINISTRATOR: &[Need] = &[Need::new(Operation::Alter, ResourceType::Cluster)];
+    raw.body.len() <= SMALL_BYTES
+        || Access::new(ADMINISTRATOR, cx.view, cx.caller).silent().cluster().is_ok()
+        || A::Request::decode(&mut Reader::with_budget(raw.body.clone(), ENTRIES_BYTES_MAX), raw.head.version)
+            .is_ok()
 }
 
 /// Runs on the controller, also for requests that other nodes forward: rights are checked there.

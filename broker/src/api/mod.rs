@@ -191,6 +191,7 @@ pub struct Row {
 pub(crate) enum Run {
     View(fn(&ViewContext<'_>, &RawRequest) -> Result<Handled<Bytes>, Malformed>),
     Controller {
+        fits: fn(&ViewContext<'_>, &RawRequest) -> bool,
         local_reply: fn(&ViewContext<'_>, &RawRequest) -> Option<ControllerReply>,
         command: fn(&ViewContext<'_>, &mut RawRequest) -> Result<Handled<Bytes>, Malformed>,
         response: fn(&ViewContext<'_>, &RawRequest, ControllerReply) -> Result<Bytes, Malformed>,
@@ -348,6 +349,7 @@ const fn view<A: OnView>() -> Row {
 
 const fn controller<A: OnController>() -> Row {
     let run = Run::Controller {
+        fits: handler::fits_controller::<A>,
         local_reply: A::local_reply,
         command: run_command::<A>,
         response: run_response::<A>,

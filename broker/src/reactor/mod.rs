@@ -296,9 +296,16 @@ impl Reactor {
             {
                 return self.refuse(conn, "a request for the controller has more than 4 MiB: split it", fx);
             }
-            Run::Controller { local_reply, response, .. } => {
+            Run::Controller { fits, local_reply, response, .. } => {
                 let caller = raw.caller.clone();
                 let cx = ViewContext::new(&self.view, &self.shared, &caller, now.mono);
+                if !fits(&cx, &raw) {
+                    return self.refuse(
+                        conn,
+                        "a request for the controller has too many entries: split it",
+                        fx,
+                    );
+                }
                 if let Some(reply) = local_reply(&cx, &raw) {
                     let response = response(&cx, &raw, reply);
                     response.map(|bytes| self.complete(raw.token, EncodedFrame::bytes(bytes), fx))

@@ -311,3 +311,19 @@ fn nodes_need_cluster_action() {
         assert!(node.log.iter().any(|line| line.contains(&text)), "{}: {:?}", row.key.name(), node.log);
     }
 }
+
+#[test]
+fn only_administrators_send_very_many_entries_to_the_controller() {
+    use wire::create_topics::{CreatableTopic, CreateTopicsRequest};
+    let need = Need::new(Operation::Alter, ResourceType::Cluster);
+    for (denied, count, is_closed) in
+        [(&[need.right][..], 10_000, false), (&[need.right], 50_000, true), (&[], 50_000, false)]
+    {
+        let mut node = Guarded::new(need, denied).node;
+        let sent = node.send(
+            7,
+            &CreateTopicsRequest { topics: vec![CreatableTopic::default(); count], ..Default::default() },
+        );
+        assert_eq!(node.closed.contains(&sent.conn), is_closed, "{count} topics, without {denied:?}");
+    }
+}
