@@ -425,6 +425,7 @@ impl Replica {
     pub(crate) fn begins_durably(&self, start: EndOffset) {
         let mut inner = self.inner();
         inner.durable_start = inner.durable_start.max(start.min(inner.log.start()));
+        inner.log.release_deleted(start);
     }
 
     /// Notifies `reader` when more records are committed. Returns how many bytes have been committed since there were `seen`.

@@ -121,6 +121,9 @@ impl LogDir {
             .collect();
         let mut epochs = Vec::new();
         for (job, outcome) in jobs.iter().zip(&mut outcomes) {
+            if !written.is_empty() {
+                self.flush_if_files_run_out()?;
+            }
             epochs.extend(self.write_side_files(job, outcome, &mut written)?);
         }
         self.replace_epochs(&epochs)?;

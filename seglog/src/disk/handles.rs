@@ -249,14 +249,13 @@ impl Disk for HandleCache {
         let handle = shared.with_descriptor(|| shared.disk.open(path, mode))?;
         let number = shared.next.fetch_add(1, Ordering::Relaxed) + 1;
         let path: Arc<str> = path.into();
-        // What is new, or was emptied, is not flushed.
-        let is_changed = matches!(mode, OpenMode::Create | OpenMode::Replace);
         let state = State {
             path: Arc::clone(&path),
             handle: Some(handle),
             has_no_name: false,
             writes: 0,
-            unflushed: is_changed.then(|| shared.flushes.load(Ordering::Acquire)),
+            // A new or emptied file has no write that could fail, and an idle log never flushes it.
+            unflushed: None,
         };
         let file = Arc::new_cyclic(|own| CachedFile {
             shared: Arc::clone(shared),

@@ -7,7 +7,7 @@ use crate::disk::DiskFile;
 use crate::names::LEADER_EPOCHS;
 use crate::segment::{IndexWrite, Segment};
 use crate::text;
-use base::hit;
+use base::{EndOffset, hit};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -16,8 +16,8 @@ use std::sync::Arc;
 pub(super) struct FlushState {
     /// Counts truncations. The result of a flush that began before one does not apply to the log after it.
     generation: u64,
-    /// Files of closed segments, and the partition's identity.
-    rolled: Vec<Arc<dyn DiskFile>>,
+    /// Files of closed segments with their base offsets, and the partition's identity.
+    rolled: Vec<(Option<i64>, Arc<dyn DiskFile>)>,
     /// Closed segments whose indexes are not in their files.
     unsealed: BTreeSet<i64>,
     /// The partition directory has names that are not durable.
@@ -58,7 +58,7 @@ impl FlushState {
 
     /// The log was just created, and its identity written to `metadata`.
     pub(super) fn mark_new(&mut self, metadata: Arc<dyn DiskFile>) {
-        self.rolled.push(metadata);
+        self.rolled.push((None, metadata));
         self.is_new = true;
         self.dir_dirty = true;
     }
@@ -72,7 +72,7 @@ impl FlushState {
     }
 
     pub(super) fn note_rolled(&mut self, segment: &Segment) {
-        self.rolled.push(Arc::clone(&segment.file));
+        self.rolled.push((Some(segment.base), Arc::clone(&segment.file)));
         self.unsealed.insert(segment.base);
         self.dir_dirty = true;
     }
@@ -90,8 +90,8 @@ impl FlushState {
     }
 
     /// Files that may not be durable, the active segment's aside.
-    pub(super) fn rolled(&self) -> &[Arc<dyn DiskFile>] {
-        &self.rolled
+    pub(super) fn rolled(&self) -> impl Iterator<Item = &Arc<dyn DiskFile>> {
+        self.rolled.iter().map(|(_, file)| file)
     }
 
     /// Segments whose indexes exist in memory only.
@@ -137,7 +137,7 @@ impl Log {
         if self.flush.in_flight.is_some() || !self.is_dirty() {
             return None;
         }
-        let mut files = self.flush.rolled.clone();
+        let mut files: Vec<_> = self.flush.rolled().cloned().collect();
         let rolled = files.len();
         if self.end > self.flushed {
             files.push(Arc::clone(&self.active.file));
@@ -192,6 +192,18 @@ impl Log {
                 self.flush.epochs_written = None;
             }
         }
+    }
+
+    /// Closes the deleted segments that wait for a flush, once a start offset behind them is durable. An idle log has no further
+    /// flush, so it would keep their descriptors and their disk space.
+    pub fn release_deleted(&mut self, durable_start: EndOffset) {
+        let first = self.first_base();
+        let is_needed =
+            |(base, _): &(Option<i64>, _)| durable_start.0 < first || base.is_none_or(|base| base >= first);
+        if let Some(taken) = &mut self.flush.in_flight {
+            taken.files = self.flush.rolled.iter().take(taken.files).filter(|file| is_needed(file)).count();
+        }
+        self.flush.rolled.retain(is_needed);
     }
 
     /// The flush round failed: nothing of it counts. The directory is fenced then.

@@ -194,3 +194,25 @@ fn the_size_is_that_of_the_files_and_opens_none() {
     let (mut log, _) = open_with(&disk, small()).unwrap();
     assert_eq!(measured(&mut log, "when opened again"), kept);
 }
+
+#[test]
+fn idle_logs_that_retention_has_emptied_keep_no_files_open() {
+    let disk = MemDisk::new();
+    let dir = open_dir(&disk);
+    let filled = |index| {
+        let name = PartitionName::new("t", PartitionIndex(index)).unwrap();
+        let config = LogConfig { retention_bytes: Some(0), ..small() };
+        let mut log = Log::create(&dir, &name, TOPIC, config, at(0)).unwrap();
+        append(&mut log, &plain(1)).unwrap();
+        flush(&mut log);
+        log
+    };
+    let mut logs: Vec<Log> = (0..50).map(filled).collect();
+    for log in &mut logs {
+        log.plan_retention(log.end(), at(1)).unwrap().unwrap().run().unwrap().run().unwrap();
+        log.release_deleted(EndOffset(0));
+        assert_eq!(log.flush.rolled().count(), 1, "a crash could still bring the segment back");
+        log.release_deleted(log.start());
+    }
+    assert!(disk.open_files() <= 2 * OPEN_MAX, "{}", disk.open_files());
+}
