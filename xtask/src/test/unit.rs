@@ -28,7 +28,15 @@ pub(super) fn build(extent: Extent) -> Result<(), String> {
 
 /// Lane `unit`.
 pub(super) fn tests(_: Extent) -> Result<(), String> {
-    run("cargo", &["test", "--quiet", "--locked", "--workspace", FEATURES])
+    run(
+        "cargo",
+        &["test", "--quiet", "--locked", "--workspace", FEATURES, "--", "--skip", "with_deadlines::"],
+    )
+}
+
+/// The tests that the lane `unit` leaves to the lane `clients`, because they cannot wait for the processor.
+pub(super) fn with_deadlines() -> Result<(), String> {
+    run("cargo", &["test", "--quiet", "--locked", "--workspace", FEATURES, "--test", "secure"])
 }
 
 /// The public crates, and the one that they have in common.

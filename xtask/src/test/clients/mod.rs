@@ -23,6 +23,7 @@ const PROGRAMS: &[Program] = &[java, confluent, kafka_python, kafkajs, kcat, ott
 
 pub(super) fn run(_: Extent) -> Result<(), String> {
     unit::compile()?;
+    unit::with_deadlines()?;
     let node = Node::start("clients")?;
     own_examples(&node)?;
     let (columns, tools) = std::thread::scope(|scope| {

@@ -1,0 +1,90 @@
+//! Handshakes and logins have deadlines. These tests therefore run in the lane `clients`, and not at the low priority of `unit`.
+
+use super::*;
+
+const NOT_A_NODE: &str = "User:CN=mallory is not accepted as a node";
+const MALLORY: &str = "ssl.keystore.location=mallory.pem";
+
+#[test]
+fn the_certificate_of_a_client_cannot_form_a_cluster() {
+    let site = Site::new();
+    assert!(site.run("secure certificate mallory.pem --ca . --user mallory", ""));
+    let voters =
+        format!("controller.quorum.voters=1@127.0.0.1:{},2@127.0.0.1:{}", site.ports[0][1], site.ports[1][1]);
+    let (mut first, _second) = (site.start(1, &[&voters]), site.start(2, &[&voters, MALLORY]));
+    first.log_until(NOT_A_NODE);
+}
+
+#[test]
+fn the_certificate_of_a_client_cannot_join_a_cluster_without_acls() {
+    let site = Site::new();
+    assert!(site.run("secure certificate mallory.pem --ca . --user mallory", ""));
+    assert!(site.run("secure certificate new.pem --ca . --host 127.0.0.1", ""));
+    let _first = site.serve(&["allow.everyone.if.no.acl.found=true", "ssl.keystore.location=new.pem"]);
+    let servers = format!("controller.quorum.bootstrap.servers=127.0.0.1:{}", site.ports[0][1]);
+    site.start(2, &[&servers, MALLORY]).log_until(NOT_A_NODE);
+}
+
+#[test]
+fn refusals_and_changes_are_audited() {
+    let site = Site::new();
+    let mut node = site.serve(&[]);
+    let bob = "security.protocol=SASL_SSL\nssl.truststore.location=ca.pem\nsasl.mechanism=SCRAM-SHA-512\n\
+               sasl.username=bob\nsasl.password=secret";
+    std::fs::write(site.directory.path().join("bob.properties"), bob).unwrap();
+    for (user, line, input, entry) in [
+        ("admin", "user set bob", "secret\n", "password of bob"),
+        (
+            "admin",
+            "topic create t",
+            "",
+            "CreateTopics: topic t user=User:admin host=127.0.0.1 listener=CLIENTS",
+        ),
+        ("bob", "topic describe t", "", "refused: Describe on Topic t user=User:bob"),
+        ("admin", "group delete g", "", "DeleteGroups: group g"),
+        ("admin", "acl add --user ANONYMOUS --operation write --topic t", "", "CreateAcls"),
+    ] {
+        site.run_as(user, line, input);
+        node.log_until(entry);
+    }
+    assert_eq!(status(site.send("POST /subjects/t-value/versions", "", r#"{"schema":"\"int\""}"#)), 200);
+    node.log_until("SchemaRegistry: Post /subjects/t-value/versions");
+    let referring = r#"{"schema":"\"int\"","references":[{"name":"n","subject":"hidden","version":1}]}"#;
+    assert_eq!(status(site.send("POST /subjects/t-value/versions", "", referring)), 401);
+    node.log_until("refused: Describe on Topic hidden");
+}
+
+#[test]
+fn the_registry_demands_a_login_and_slows_parallel_guesses() {
+    let site = Site::new();
+    let _node = site.serve(&["authorizer.class.name="]);
+    assert_eq!(status(site.send("GET /subjects", "", "")), 401);
+    let guesses: Vec<_> =
+        (0..30).map(|_| site.send("GET /subjects", "Authorization: Basic YTpi\r\n", "")).collect();
+    let checked = guesses.into_iter().map(status).filter(|status| *status != 429).count();
+    assert!(checked < 15, "{checked} passwords were checked");
+}
+
+#[test]
+fn the_client_logs_in_again_without_a_new_connection() {
+    let site = Site::new();
+    let mut node = site.serve(&["connections.max.reauth.ms=6000"]);
+    assert!(site.run_as("admin", "topic create t", ""));
+    let consume = format!("consume t -b 127.0.0.1:{} --command-config admin.properties", site.ports[0][0]);
+    let ended = Command::new("timeout")
+        .args(["9", OTTLA])
+        .args(consume.split(' '))
+        .current_dir(&site.directory)
+        .status();
+    assert_eq!(ended.unwrap().code(), Some(124), "it reads until the time is over");
+    assert!(site.run_as("admin", "topic create last", ""));
+    let log = node.log_until("topic last");
+    assert!(!log.contains("has not logged in again"), "{log}");
+}
+
+#[test]
+fn a_secure_node_can_be_measured() {
+    let site = Site::new();
+    let _node = site.serve(&[]);
+    assert!(site.run_as("admin", "perf e2e t -p 1 --rate 100 -d 2 -w 0", ""));
+}
