@@ -26,7 +26,7 @@ pub const FEATURES: &[(&str, i16, i16)] = &[
     (GROUP_VERSION, 0, 1),
     ("kraft.version", 0, 0),
     ("metadata.version", 7, 33),
-    (OTTLA_VERSION, 0, 3),
+    (OTTLA_VERSION, 0, 4),
     ("share.version", 0, 0),
     ("streams.version", 0, 0),
     (TRANSACTION_VERSION, 0, 2),
