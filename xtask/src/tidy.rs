@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 /// Which of our crates each crate may depend on (besides itself).
 const EDGES: &[(&str, &[&str])] = &[
     ("base", &[]),
+    ("input", &[]),
     ("wire", &["base"]),
     ("auth", &["base"]),
     ("codec", &["base"]),
@@ -30,15 +31,16 @@ const EDGES: &[(&str, &[&str])] = &[
             "schema-registry",
         ],
     ),
-    ("console", &["base", "wire", "codec", "cluster", "broker", "schema-registry"]),
+    ("console", &["base", "input", "wire", "codec", "cluster", "broker", "schema-registry"]),
     ("mirror", &["base", "wire", "auth", "cluster", "broker", "client"]),
-    ("tls", &[]),
-    ("oauth", &["base", "auth"]),
+    ("tls", &["input"]),
+    ("oauth", &["base", "input", "auth"]),
     ("kerberos", &["auth"]),
     ("client", &["base", "wire", "auth", "codec", "kerberos", "oauth", "tls"]),
     (
         "server",
         &[
+            "input",
             "base",
             "wire",
             "auth",
@@ -60,6 +62,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "cli",
         &[
+            "input",
             "base",
             "wire",
             "auth",

@@ -40,8 +40,9 @@ pub(super) fn with_deadlines() -> Result<(), String> {
 }
 
 /// The public crates, and the one that they have in common.
-const PUBLIC: [&str; 8] = [
+const PUBLIC: [&str; 9] = [
     "ottla-base",
+    "ottla-input",
     "ottla-wire",
     "ottla-codec",
     "ottla-auth",
