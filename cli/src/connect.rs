@@ -10,9 +10,11 @@ use client::{
 };
 use cluster::config::Overrides;
 use mirror::admin::MirrorError;
+use rustix::io::Errno;
 use std::fmt;
 use std::future::Future;
 use std::io;
+use std::time::Duration;
 
 /// Where `ottla dev` listens.
 const DEFAULT_ADDRESS: &str = "127.0.0.1:9092";
@@ -26,9 +28,9 @@ pub(crate) struct Connect {
     bootstrap_server: Option<String>,
     #[command(flatten)]
     pub(crate) config: ClientConfig,
-    /// How many seconds an answer may take.
-    #[arg(long, default_value_t = 15, value_name = "S")]
-    timeout: u64,
+    /// How long to wait for a response, such as 30s or 2m. A bare number is seconds.
+    #[arg(long, default_value = "15s", value_name = "DURATION", value_parser = input::seconds)]
+    timeout: Duration,
 }
 
 /// Why a command failed, for people, and its exit code.
@@ -55,8 +57,8 @@ impl Connect {
         let security = Security::from_settings(&file).map_err(|error| Failure::usage(error.to_string()))?;
         Ok(ClusterSettings {
             client_id: Some("ottla-cli".to_owned()),
-            request_timeout: Span::from_secs(self.timeout),
-            connect_timeout: Span::from_secs(self.timeout.min(3)),
+            request_timeout: span(self.timeout),
+            connect_timeout: span(self.timeout).min(Span::from_secs(3)),
             fail_fast: true,
             security,
             ..ClusterSettings::new(bootstrap)
@@ -64,8 +66,8 @@ impl Connect {
     }
 
     /// How long it is worth asking again.
-    pub(crate) const fn patience(&self) -> std::time::Duration {
-        std::time::Duration::from_secs(self.timeout)
+    pub(crate) const fn patience(&self) -> Duration {
+        self.timeout
     }
 
     /// The settings of the client, for this cluster.
@@ -91,6 +93,11 @@ impl Connect {
     pub(crate) fn admin(&self) -> Done<Admin> {
         Ok(Admin::new(self.settings()?))
     }
+}
+
+/// The duration of a flag, for the settings of a client.
+pub(crate) fn span(duration: Duration) -> Span {
+    u64::try_from(duration.as_nanos()).map_or(Span::MAX, Span::from_nanos)
 }
 
 /// Runs a command on a runtime of its own.
@@ -135,9 +142,10 @@ impl fmt::Display for Failure {
 impl From<CallError> for Failure {
     fn from(error: CallError) -> Self {
         match &error {
-            CallError::Unreachable { address, .. } => Self::unhealthy(format!(
+            CallError::Unreachable { address, reason } if is_unanswered(reason) => Self::unhealthy(format!(
                 "{error}: is `ottla dev` running there? Choose another address than {address} with -b."
             )),
+            CallError::Unreachable { .. } => Self::unhealthy(error.to_string()),
             CallError::TimedOut { .. } | CallError::Disconnected { .. } => {
                 Self::unhealthy(format!("{error}; --timeout allows more time"))
             }
@@ -147,6 +155,15 @@ impl From<CallError> for Failure {
             }
         }
     }
+}
+
+/// Whether a connection failed before any server responded, unlike a TLS handshake or an authentication.
+fn is_unanswered(reason: &str) -> bool {
+    let errors =
+        [Errno::CONNREFUSED, Errno::HOSTUNREACH, Errno::NETUNREACH, Errno::TIMEDOUT, Errno::ADDRNOTAVAIL];
+    errors.into_iter().any(|error| reason == io::Error::from(error).to_string())
+        || reason.starts_with("failed to lookup address")
+        || reason == "no answer in time"
 }
 
 impl From<MirrorError> for Failure {

@@ -5,6 +5,7 @@ mod serve;
 mod throttle;
 
 mod acl;
+mod client_settings;
 mod clock;
 mod cluster;
 mod config;

@@ -40,8 +40,8 @@ pub(crate) struct Drain {
     /// Wait until nothing is left there.
     #[arg(long)]
     wait: bool,
-    /// Copy at most so many bytes a second from and to each broker.
-    #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
+    /// Limit replication from and to each broker to this many bytes per second, such as 10M.
+    #[arg(long, value_name = "BYTES", value_parser = input::rate)]
     throttle: Option<u64>,
     /// End this: what has not moved stays there, and the node gets new replicas again.
     #[arg(long, conflicts_with_all = ["wait", "throttle", "dry_run"])]

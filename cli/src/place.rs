@@ -2,6 +2,7 @@
 
 use crate::clock::now;
 use crate::connect::Done;
+use crate::output::note;
 use base::{EndOffset, Timestamp};
 use client::{Admin, OffsetAt, OffsetSpec};
 use std::collections::BTreeMap;
@@ -29,7 +30,7 @@ impl FromStr for Place {
             "beginning" | "start" | "earliest" => Ok(Self::Beginning),
             "end" | "latest" => Ok(Self::End),
             _ => match (text.strip_prefix('@'), text.strip_prefix('-')) {
-                (Some(at), _) => time(at, now()).map(Self::Time).ok_or_else(|| wrong(text)),
+                (Some(at), _) => time(at, now()).inspect(|_| note_early_time(at)).map(Self::Time),
                 (None, Some(count)) => Ok(Self::Last(number(count)?)),
                 (None, None) => Ok(Self::At(number(text)?)),
             },
@@ -64,25 +65,28 @@ impl Place {
     }
 }
 
-/// Milliseconds since 1970, a date with a time in UTC, or `-` and a duration before now.
-fn time(text: &str, now: SystemTime) -> Option<i64> {
-    if let Ok(millis) = text.parse() {
-        return Some(millis).filter(|millis| *millis >= 0);
+/// A timestamp, or `-` and a duration before now. Kafka reserves negative times, so earlier ones become 1970.
+fn time(text: &str, now: SystemTime) -> Result<i64, String> {
+    let Some(ago) = text.strip_prefix('-') else { return input::timestamp(text).map(|millis| millis.max(0)) };
+    let since =
+        now.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO).saturating_sub(input::duration(ago)?);
+    Ok(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
+}
+
+/// Shows the date of a number that was probably not meant as milliseconds, such as `@2026`.
+fn note_early_time(text: &str) {
+    if let Ok(millis) = text.parse::<i64>()
+        && (1..input::PLAUSIBLE_MILLIS.start).contains(&millis)
+    {
+        let date =
+            humantime::format_rfc3339_millis(UNIX_EPOCH + Duration::from_millis(millis.unsigned_abs()));
+        note(&format!("@{text} is read as milliseconds: {date}"));
     }
-    let at = match text.strip_prefix('-') {
-        Some(ago) => now.checked_sub(humantime::parse_duration(ago).ok()?)?,
-        None if text.len() == "2026-12-20".len() => {
-            humantime::parse_rfc3339_weak(&format!("{text}T00:00:00")).ok()?
-        }
-        None => humantime::parse_rfc3339_weak(text).ok()?,
-    };
-    let since = at.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
-    i64::try_from(since.as_millis()).ok()
 }
 
 fn wrong(text: &str) -> String {
     format!(
-        "{text:?} is no position: expected beginning, end, OFFSET, -N, @MILLISECONDS, @2026-12-20T10:00:00 (UTC) or @-90m"
+        "invalid offset {text:?}: expected beginning, end, OFFSET, -N, @MILLISECONDS, @2026-12-20T10:00+01:00 or @-90m"
     )
 }
 
@@ -102,7 +106,7 @@ mod tests {
         for (text, place) in known {
             assert_eq!(text.parse(), Ok(place));
         }
-        for wrong in ["", "x", "@", "-", "@x", "@-", "@-5", "@2026-13-01"] {
+        for wrong in ["", "x", "@", "-", "@x", "@-", "@-5", "@2026-13-01", "@1797760800", "@20261220"] {
             assert!(wrong.parse::<Place>().is_err(), "{wrong:?}");
         }
     }
@@ -115,11 +119,13 @@ mod tests {
             ("1970-01-01T00:00:01", 1_000),
             ("1970-01-01 00:00:01.5", 1_500),
             ("1970-01-01T00:00:01Z", 1_000),
+            ("1970-01-01T01:00:01.000+01:00", 1_000),
+            ("1969-12-31T23:59:59.999Z", 0),
             ("-1h 30m", 1_800_000_000_000 - 5_400_000),
             ("-2days", 1_800_000_000_000 - 172_800_000),
         ];
         for (text, millis) in known {
-            assert_eq!(time(text, now), Some(millis), "{text}");
+            assert_eq!(time(text, now), Ok(millis), "{text}");
         }
     }
 }

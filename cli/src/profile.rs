@@ -1,6 +1,7 @@
 //! `ottla profile …`: the settings for a cluster under a name. Each profile is a file of a Kafka client in the user's directory for
 //! configuration, so Kafka's tools can read it as well.
 
+use crate::client_settings::{SYSTEM_CAS, read_file, resolve};
 use crate::connect::{Done, Failure};
 use crate::output::{Json, Output, say, show, table};
 use crate::topic::key_value;
@@ -89,14 +90,14 @@ impl ClientConfig {
     /// them, so that its password is not sent to another cluster by mistake.
     pub(crate) fn read(&self, key: &str, addresses: Option<&str>) -> Done<Overrides> {
         if let Some(file) = &self.command_config {
-            return read_file(file);
+            return resolve(read_file(file)?);
         }
         if let Some(name) = &self.profile {
-            return read(name);
+            return resolve(read(name)?);
         }
         let set = current()?.map(|name| read(&name)).transpose()?.unwrap_or_default();
         let is_own = |address| set.get(key).is_some_and(|own| items(own).any(|own| own == address));
-        Ok(if items(addresses.unwrap_or_default()).all(is_own) { set } else { Overrides::new() })
+        resolve(if items(addresses.unwrap_or_default()).all(is_own) { set } else { Overrides::new() })
     }
 }
 
@@ -122,14 +123,19 @@ impl Set {
         set.retain(|key, _| !self.delete.contains(key));
         // A profile is used from any directory.
         for (_, path) in set.iter_mut().filter(|(key, path)| {
-            (key.ends_with(".location") || key.ends_with(".keytab")) && !path.is_empty()
+            (key.ends_with(".location") || key.ends_with(".keytab"))
+                && !path.is_empty()
+                && *path != SYSTEM_CAS
+                && !path.starts_with("${")
         }) {
             *path = std::path::absolute(&path)?.display().to_string();
         }
-        let brokers =
-            set.get(BROKERS).ok_or_else(|| Failure::usage("a profile needs brokers: add -b HOST:PORT"))?;
+        let resolved = resolve(set.clone())?;
+        let brokers = resolved
+            .get(BROKERS)
+            .ok_or_else(|| Failure::usage("a profile needs brokers: add -b HOST:PORT"))?;
         parse_addresses(brokers).map_err(|error| Failure::usage(format!("{BROKERS}: {error}")))?;
-        Security::from_settings(&set).map_err(|error| Failure::usage(error.0))?;
+        Security::from_settings(&resolved).map_err(|error| Failure::usage(error.0))?;
         replace(&file, &settings::to_properties(&set))?;
         say(&format!("profile {} is in {}", self.name, file.display()))?;
         if self.is_used { choose(Some(&self.name)) } else { Ok(()) }
@@ -186,7 +192,7 @@ fn delete(name: &str) -> Done {
 
 fn current() -> Done<Option<String>> {
     let Ok(file) = directory().map(|directory| directory.join(CURRENT)) else { return Ok(None) };
-    match fs::read_to_string(&file) {
+    match input::text::read(&file) {
         Ok(name) => Ok(Some(name.trim().to_owned()).filter(|name| !name.is_empty())),
         // Services and containers often have a home that they cannot enter.
         Err(error) if error.kind() == ErrorKind::NotFound || !file.exists() => Ok(None),
@@ -196,10 +202,6 @@ fn current() -> Done<Option<String>> {
 
 fn read(name: &str) -> Done<Overrides> {
     read_file(&existing(name)?)
-}
-
-fn read_file(file: &Path) -> Done<Overrides> {
-    settings::read_file(file).map_err(|error| Failure::usage(error.0))
 }
 
 fn existing(name: &str) -> Done<PathBuf> {

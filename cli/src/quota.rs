@@ -100,14 +100,7 @@ pub(crate) struct Remove {
 
 /// A number of bytes, with K, M or G for powers of 1024.
 fn bytes(text: &str) -> Result<f64, String> {
-    let (number, power) = match text.trim_end_matches('B').strip_suffix(['K', 'M', 'G']) {
-        Some(number) if text.contains('K') => (number, 1_u32 << 10),
-        Some(number) if text.contains('M') => (number, 1 << 20),
-        Some(number) => (number, 1 << 30),
-        None => (text, 1),
-    };
-    let number: f64 = number.parse().map_err(|_| "expected a number of bytes, such as 10M".to_owned())?;
-    Ok((number * f64::from(power)).round())
+    input::size(text.strip_suffix("/s").unwrap_or(text)).map(|bytes| bytes as f64)
 }
 
 impl Quota {

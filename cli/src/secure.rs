@@ -104,7 +104,13 @@ impl Key {
                 "{file} has a new key: copy it to every node, and set ottla.secrets.key.file there"
             ));
         }
-        let old = std::fs::read_to_string(&self.file)?;
+        let bytes = std::fs::read(&self.file)?;
+        let old = input::text::decode(&bytes).map_err(|error| Failure::usage(format!("{file}: {error}")))?;
+        if std::str::from_utf8(&bytes).is_err() {
+            return Err(Failure::usage(format!(
+                "{file}: cannot append a key to UTF-16; save the file as UTF-8"
+            )));
+        }
         SecretKeys::parse(&old).map_err(|error| Failure::usage(format!("{file}: {}", error.0)))?;
         let separator = if old.ends_with('\n') { "" } else { "\n" };
         OpenOptions::new()

@@ -64,9 +64,9 @@ pub(crate) struct Dev {
     /// A setting, by Kafka's key: --set num.partitions=3. May be repeated.
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
-    /// How many seconds requests under way may take after a signal.
-    #[arg(long, value_name = "S", default_value_t = 30)]
-    shutdown_timeout: u64,
+    /// How long requests in flight may take after a signal. A bare number is seconds.
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = input::seconds)]
+    shutdown_timeout: Duration,
 }
 
 /// `ottla server`.
@@ -81,9 +81,9 @@ pub(crate) struct Server {
     /// A setting that overrides the file. May be repeated.
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
-    /// How many seconds requests under way may take after a signal.
-    #[arg(long, value_name = "S", default_value_t = 30)]
-    shutdown_timeout: u64,
+    /// How long requests in flight may take after a signal. A bare number is seconds.
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = input::seconds)]
+    shutdown_timeout: Duration,
     /// End when this process ends, which must be the one that started us.
     #[arg(long, value_name = "PID", hide = true)]
     ends_with: Option<u32>,
@@ -103,7 +103,7 @@ impl Dev {
     /// Several nodes on this machine.
     pub(crate) fn run_several(self, form: LogForm, levels: &Levels) -> Done {
         let form = form.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default();
-        let timeout = self.shutdown_timeout.to_string();
+        let timeout = format!("{}ms", self.shutdown_timeout.as_millis());
         let arguments = ["--shutdown-timeout", &timeout, "--log-format", &form, "--log", &spelled(levels)];
         let schema_registry = host_port(&self.schema_registry()?, "--schema-registry")?;
         let sets: Result<_, _> = self.set.iter().map(|set| settings::parse_set(set)).collect();
@@ -203,8 +203,7 @@ fn host_port(text: &str, flag: &str) -> Result<(String, u16), Box<dyn Error>> {
     Ok((host.to_owned(), port.parse().map_err(|_| wrong())?))
 }
 
-fn run(given: Overrides, logging: Logging, shutdown_timeout: u64, announce: fn(&Announced)) -> Done {
-    let shutdown_timeout = Duration::from_secs(shutdown_timeout);
+fn run(given: Overrides, logging: Logging, shutdown_timeout: Duration, announce: fn(&Announced)) -> Done {
     let announce = Box::new(announce);
     server::run(Options { settings: given, logging, shutdown_timeout, announce })?;
     Ok(())

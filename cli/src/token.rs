@@ -4,7 +4,7 @@ use crate::connect::{Connect, Done, block_on};
 use crate::output::{Json, Output, note, say, show, table};
 use clap::{Args, Subcommand};
 use client::DelegationToken;
-use humantime::{format_rfc3339_seconds, parse_duration};
+use humantime::format_rfc3339_seconds;
 use std::time::{Duration, SystemTime};
 
 /// `ottla token …`
@@ -30,7 +30,7 @@ pub(crate) struct Create {
     #[arg(long, value_name = "USER")]
     renewer: Vec<String>,
     /// For how long the token can be renewed, such as 12h, if not for as long as the brokers allow.
-    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = input::duration)]
     lifetime: Option<Duration>,
     #[arg(long, value_enum, default_value_t)]
     output: Output,
@@ -53,7 +53,7 @@ pub(crate) struct Change {
     /// The HMAC of the token.
     hmac: String,
     /// After what time the token expires, such as 12h.
-    #[arg(long = "in", value_name = "TIME", value_parser = parse_duration)]
+    #[arg(long = "in", value_name = "TIME", value_parser = input::duration)]
     period: Option<Duration>,
     #[command(flatten)]
     connect: Connect,

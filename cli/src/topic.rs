@@ -88,8 +88,8 @@ pub(crate) struct Alter {
     /// Wait until the replicas have moved.
     #[arg(long)]
     wait: bool,
-    /// Copy at most so many bytes a second from and to each broker.
-    #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u64).range(1..))]
+    /// Limit replication from and to each broker to this many bytes per second, such as 10M.
+    #[arg(long, value_name = "BYTES", value_parser = input::rate)]
     throttle: Option<u64>,
     /// A config to set. May be repeated.
     #[arg(short, long, value_name = "KEY=VALUE", value_parser = key_value)]

@@ -124,6 +124,7 @@ impl Delete {
 
 /// Reads a line; on a terminal, without showing what is typed.
 fn read_password(user: &str) -> Done<String> {
+    const LINE_BYTES_MAX: usize = 1 << 20;
     let input = io::stdin();
     let shown = if input.is_terminal() { tcgetattr(&input).ok() } else { None };
     if let Some(shown) = &shown {
@@ -132,12 +133,13 @@ fn read_password(user: &str) -> Done<String> {
         tcsetattr(&input, OptionalActions::Now, &hidden).map_err(io::Error::from)?;
         note(&format!("Password of {user}:"));
     }
-    let mut line = String::new();
-    let read = input.read_line(&mut line);
+    let mut lines = input::Lines::of_stream(input.lock(), LINE_BYTES_MAX);
+    let read = lines.next_line();
     if let Some(shown) = shown {
         tcsetattr(&input, OptionalActions::Now, &shown).map_err(io::Error::from)?;
     }
-    read?;
+    let line = input::text::of_line(read?.unwrap_or_default())
+        .map_err(|cause| Failure::usage(format!("the password: {cause}")))?;
     let password = line.trim_end_matches(['\r', '\n']).to_owned();
     if password.is_empty() { Err(Failure::usage("the password is empty")) } else { Ok(password) }
 }

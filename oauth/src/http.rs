@@ -17,7 +17,7 @@ const QUOTED_MAX: usize = 200;
 /// The content of a URL, or of a file if the URL begins with `file:`.
 pub(crate) fn get(url: &str) -> Result<String, String> {
     match file(url) {
-        Some(path) => std::fs::read_to_string(path).map_err(|error| format!("{url}: {error}")),
+        Some(path) => input::text::read(path).map_err(|error| format!("{url}: {error}")),
         None => text(url, agent(url)?.get(url).header("Accept", "application/json").call()),
     }
 }

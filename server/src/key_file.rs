@@ -56,7 +56,7 @@ impl KeyFile {
 }
 
 fn read(path: &str) -> Result<SecretKeys, String> {
-    let text = std::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))?;
+    let text = input::text::read(path).map_err(|error| format!("{path}: {error}"))?;
     SecretKeys::parse(&text).map_err(|error| format!("{path}: {}", error.0))
 }
 

@@ -44,7 +44,8 @@ const NOT_SETTINGS: &[&str] = &[
 /// # Errors
 /// When the file cannot be read, or a line is no `key=value`.
 pub fn read_file(path: &Path) -> Result<Overrides, SettingsError> {
-    let text = std::fs::read_to_string(path)
+    let text = std::fs::read(path)
+        .and_then(|bytes| input::text::decode_or_latin1(&bytes))
         .map_err(|error| SettingsError(format!("Cannot read the config file {}: {error}", path.display())))?;
     parse_properties(&text).map_err(|line| SettingsError(format!("{}: {line}", path.display())))
 }
@@ -64,21 +65,33 @@ pub(crate) fn read_requested_file(file: &str) -> Result<Overrides, String> {
 /// Has the number of a line that is none, and not its text, which may be secret.
 pub fn parse_properties(text: &str) -> Result<Overrides, String> {
     let mut settings = Overrides::new();
-    let mut lines = (1..).zip(text.lines());
+    let mut lines = (1..).zip(text.trim_start_matches('\u{feff}').lines());
     while let Some((number, line)) = lines.next() {
         let mut line = line.trim_start().to_owned();
         if line.is_empty() || line.starts_with(['#', '!']) {
             continue;
         }
-        while line.ends_with('\\') && !line.ends_with("\\\\") {
+        while line.bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1 {
             line.pop();
             line.push_str(lines.next().map_or("", |(_, next)| next.trim_start()));
         }
-        let (key, value) =
-            line.split_once(['=', ':']).ok_or_else(|| format!("line {number} is no key=value"))?;
+        let (key, value) = split_property(&line).ok_or_else(|| format!("line {number} is no key=value"))?;
         settings.insert(key.trim().to_owned(), unescaped(value.trim()));
     }
     Ok(settings)
+}
+
+/// As in Java, white space may separate key and value, and a key alone has an empty value. This holds only for words that
+/// look like a key of Kafka, so that a stray line is still an error.
+fn split_property(line: &str) -> Option<(&str, &str)> {
+    let (word, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
+    let is_key = (word.contains('.') || word == "listeners")
+        && word.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'.' | b'_' | b'-'));
+    if is_key && !rest.trim_start().starts_with(['=', ':']) {
+        Some((word, rest))
+    } else {
+        line.split_once(['=', ':'])
+    }
 }
 
 /// Decodes the escapes that Java writes. Other backslashes stay, as in regular expressions.
@@ -150,6 +163,16 @@ mod tests {
         assert_eq!(settings["empty"], "");
         assert_eq!(parse_properties("a=1\nnonsense").unwrap_err(), "line 2 is no key=value");
         assert_eq!(parse_properties(r"a=User\:CN\=J\u00f6rg\\=\d\u").unwrap()["a"], r"User:CN=Jörg\=\d\u");
+    }
+
+    #[test]
+    fn files_of_other_editors_are_read() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let expected = [("a.b", "h:ö"), ("c.d", "")].map(|(key, value)| (key.to_owned(), value.to_owned()));
+        for bytes in [&b"# \xdf\ra.b h:\xf6\rc.d\r"[..], "\u{feff}a.b=h:ö\r\nc.d =\r\n".as_bytes()] {
+            std::fs::write(&file, bytes).unwrap();
+            assert_eq!(read_file(file.path()).unwrap(), expected.clone().into());
+        }
     }
 
     #[test]

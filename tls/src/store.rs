@@ -59,7 +59,8 @@ impl fmt::Debug for Identity {
 pub struct Certificates(pub(crate) Vec<CertificateDer<'static>>);
 
 enum Format {
-    Pem,
+    /// With the decoded text.
+    Pem(String),
     Pkcs12,
 }
 
@@ -79,8 +80,11 @@ fn format(source: &Source<'_>) -> Result<Format, TlsError> {
     if bytes.first() == Some(&0x30) {
         return Ok(Format::Pkcs12);
     }
-    if bytes.windows(11).any(|window| window == b"-----BEGIN ") {
-        return Ok(Format::Pem);
+    let text = input::text::decode_or_latin1(bytes).map_err(|error| source.wrong(error))?;
+    if text.contains("-----BEGIN ") {
+        // The parser would skip a section that is indented, or that follows the byte order mark of a concatenated file.
+        let lines = text.lines().flat_map(|line| [line.trim_start_matches('\u{feff}').trim(), "\n"]);
+        return Ok(Format::Pem(lines.collect()));
     }
     Err(source.wrong("this is neither PEM nor PKCS12"))
 }
@@ -92,7 +96,10 @@ impl Identity {
     /// Says what is wrong with it, and what to do.
     pub fn read(source: &Source<'_>) -> Result<Self, TlsError> {
         let identity = match format(source)? {
-            Format::Pem => Self { key: pem::key(source)?, chain: pem::certificates(source)? },
+            Format::Pem(text) => {
+                let source = &Source { bytes: text.as_bytes(), ..*source };
+                Self { key: pem::key(source)?, chain: pem::certificates(source)? }
+            }
             Format::Pkcs12 => pkcs12::identity(source)?,
         };
         if identity.chain.is_empty() {
@@ -115,7 +122,9 @@ impl Certificates {
     /// Says what is wrong with it, and what to do.
     pub fn read(source: &Source<'_>) -> Result<Self, TlsError> {
         match format(source)? {
-            Format::Pem => pem::some_certificates(source).map(Self),
+            Format::Pem(text) => {
+                pem::some_certificates(&Source { bytes: text.as_bytes(), ..*source }).map(Self)
+            }
             Format::Pkcs12 => pkcs12::certificates(source).map(Self),
         }
     }

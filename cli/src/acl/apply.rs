@@ -25,7 +25,7 @@ pub(crate) struct Apply {
 
 impl Apply {
     pub(super) async fn run(self) -> Done {
-        let text = std::fs::read_to_string(&self.file);
+        let text = input::text::read(&self.file);
         let text = text.map_err(|error| in_file(&self.file, &error.to_string()))?;
         let wanted = parse(&text).map_err(|error| in_file(&self.file, &error))?;
         let admin = self.connect.admin()?;

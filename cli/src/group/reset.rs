@@ -7,6 +7,7 @@ use crate::place::Place;
 use base::EndOffset;
 use clap::{ArgGroup, Args};
 use client::{Admin, AdminError, AlterOp, ConfigResource, ConfigSource, ErrorCode, GroupOffset, OffsetSpec};
+use server::RecordFile;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -29,7 +30,7 @@ pub(crate) struct Reset {
     /// The topics, or TOPIC:0,1 for some partitions of one. Without any: all partitions that have a committed offset.
     topics: Vec<Selection>,
     /// The new position: beginning, end, an offset, -N for the last N of each partition, or @TIME: milliseconds since
-    /// 1970, 2026-12-20T10:00:00 (UTC), or -90m for so long ago.
+    /// 1970, 2026-12-20T10:00+01:00 (UTC without a zone), or -90m for so long ago.
     #[arg(long, allow_hyphen_values = true, value_name = "WHERE")]
     to: Option<Place>,
     /// Set the committed offsets again, for instance so that they do not expire.
@@ -91,7 +92,7 @@ impl Reset {
         let admin = self.connect.admin()?;
         let committed = self.committed(&admin).await?;
         let wanted = match &self.from_file {
-            Some(file) => parse(&std::fs::read_to_string(file).map_err(|error| unreadable(file, &error))?)
+            Some(file) => parse(&input::text::read(file).map_err(|error| unreadable(file, &error))?)
                 .map_err(|line| Failure::usage(format!("{}: {line}", file.display())))?,
             None => self.wanted(&admin, &committed).await?,
         };
@@ -334,15 +335,26 @@ fn lines(offsets: &BTreeMap<Partition, Option<i64>>) -> String {
     })
 }
 
+/// Also reads what a spreadsheet saves: semicolons or tabs, a header, empty rows and empty last columns.
 fn parse(text: &str) -> Result<BTreeMap<Partition, Option<i64>>, String> {
-    let line = |(number, line): (usize, &str)| {
+    let separator = RecordFile::separator(text);
+    let mut offsets = BTreeMap::new();
+    for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !RecordFile::is_preamble(line)) {
         let wrong = || format!("line {number} is not TOPIC,PARTITION,OFFSET: {line}");
-        let fields: Vec<&str> = line.split(',').map(|field| field.trim().trim_matches('"')).collect();
+        let mut fields: Vec<&str> =
+            line.split(separator).map(|field| field.trim().trim_matches('"')).collect();
+        while fields.pop_if(|field| field.is_empty()).is_some() {}
+        if fields.join(",").eq_ignore_ascii_case("topic,partition,offset") {
+            continue;
+        }
         let [topic, partition, offset] = fields[..] else { return Err(wrong()) };
         let offset = if offset == "-" { None } else { Some(offset.parse().map_err(|_| wrong())?) };
-        Ok(((topic.to_owned(), partition.parse().map_err(|_| wrong())?), offset))
-    };
-    (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()).map(line).collect()
+        let earlier = offsets.insert((topic.to_owned(), partition.parse().map_err(|_| wrong())?), offset);
+        if earlier.is_some_and(|earlier| earlier != offset) {
+            return Err(format!("line {number}: an earlier line has another offset for {topic}-{partition}"));
+        }
+    }
+    if offsets.is_empty() { Err("the file has no offsets".to_owned()) } else { Ok(offsets) }
 }
 
 fn text(changes: &[Change]) -> String {
@@ -385,5 +397,14 @@ mod tests {
         assert_eq!("a:0,2".parse(), Ok(some));
         assert_eq!("a".parse(), Ok(Selection { topic: "a".to_owned(), partitions: None }));
         assert!("a:".parse::<Selection>().is_err());
+    }
+
+    #[test]
+    fn offsets_from_a_spreadsheet_are_read() {
+        for text in ["Topic;Partition;Offset;\na;0;7;\n;;;\n", "a\t0\t7", "sep=;\na;0;7"] {
+            assert_eq!(lines(&parse(text).unwrap()), "a,0,7\n");
+        }
+        assert!(parse("a,0,7\na,0,8").unwrap_err().starts_with("line 2: an earlier line"));
+        assert!(parse("topic,offset,partition\na,7,0").is_err() && parse("a;0;1,000").is_err());
     }
 }

@@ -14,12 +14,12 @@ pub(crate) struct Logins {
     /// Clients that connect at the same time, each again and again.
     #[arg(short, long, default_value_t = 4)]
     clients: usize,
-    /// Seconds to measure.
-    #[arg(short, long, default_value_t = 10)]
-    duration: u64,
-    /// Seconds before that, which do not count.
-    #[arg(short, long, default_value_t = 2)]
-    warm_up: u64,
+    /// How long to measure, such as 30s or 5m. A bare number is seconds.
+    #[arg(short, long, default_value = "10s", value_parser = input::seconds)]
+    duration: Duration,
+    /// How long to run before measuring.
+    #[arg(short, long, default_value = "2s", value_parser = input::seconds)]
+    warm_up: Duration,
     #[arg(long, value_enum, default_value_t)]
     output: Output,
     #[command(flatten)]
@@ -28,7 +28,7 @@ pub(crate) struct Logins {
 
 impl Logins {
     pub(crate) fn run(self) -> Done {
-        let run = Run::new(Duration::from_secs(self.warm_up), Duration::from_secs(self.duration));
+        let run = Run::new(self.warm_up, self.duration);
         let tallies = std::thread::scope(|scope| {
             run.show_progress(scope);
             let client = || scope.spawn(|| connect(&run, &self.connect.settings()?));

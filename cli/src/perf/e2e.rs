@@ -28,7 +28,7 @@ pub(crate) struct E2e {
     #[arg(long, default_value_t = 1_000)]
     rate: u64,
     /// Bytes of a record's value; the first eight are its time stamp.
-    #[arg(long, default_value_t = 100)]
+    #[arg(long, default_value_t = 100, value_parser = super::record_bytes)]
     record_bytes: usize,
     /// Whose acknowledgement counts.
     #[arg(long, value_enum, default_value_t = AcksArg::All)]

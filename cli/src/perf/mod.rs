@@ -42,3 +42,7 @@ impl Perf {
         }
     }
 }
+
+fn record_bytes(text: &str) -> Result<usize, String> {
+    usize::try_from(input::size(text)?).map_err(|error| error.to_string())
+}

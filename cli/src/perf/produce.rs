@@ -33,7 +33,7 @@ pub(crate) struct Produce {
     #[arg(long, default_value_t = 128)]
     batch_records: usize,
     /// Bytes of a record's value.
-    #[arg(long, default_value_t = 1024)]
+    #[arg(long, default_value_t = 1024, value_parser = super::record_bytes)]
     record_bytes: usize,
     /// none, gzip, snappy, lz4 or zstd.
     #[arg(short = 'z', long, default_value = "none", value_parser = codec)]
@@ -55,12 +55,12 @@ pub(super) struct Load {
     /// Create the topic with so many partitions if it is not there.
     #[arg(short, long, value_name = "N")]
     pub(super) partitions: Option<i32>,
-    /// Seconds to measure.
-    #[arg(short, long, default_value_t = 10)]
-    pub(super) duration: u64,
-    /// Seconds before that, which do not count.
-    #[arg(short, long, default_value_t = 2)]
-    pub(super) warm_up: u64,
+    /// How long to measure, such as 30s or 5m. A bare number is seconds.
+    #[arg(short, long, default_value = "10s", value_parser = input::seconds)]
+    pub(super) duration: Duration,
+    /// How long to run before measuring.
+    #[arg(short, long, default_value = "2s", value_parser = input::seconds)]
+    pub(super) warm_up: Duration,
     /// Connections to each leader.
     #[arg(short, long, default_value_t = 1)]
     pub(super) connections: usize,
@@ -72,7 +72,7 @@ pub(super) struct Load {
 
 impl Load {
     pub(super) fn run(&self) -> Run {
-        Run::new(Duration::from_secs(self.warm_up), Duration::from_secs(self.duration))
+        Run::new(self.warm_up, self.duration)
     }
 }
 

@@ -52,7 +52,7 @@ impl Certificate {
 fn authority(directory: &Path) -> Done<Authority> {
     let read = |name: &str| {
         let file = directory.join(name);
-        std::fs::read_to_string(&file).map_err(|error| {
+        input::text::read(&file).map_err(|error| {
             let advice = "--ca needs ca.pem and ca.key of `ottla secure init`";
             Failure::usage(format!("{}: {error}; {advice}", file.display()))
         })

@@ -21,8 +21,8 @@ pub(crate) struct Relocate {
     /// Wait until the replicas have moved.
     #[arg(long)]
     wait: bool,
-    /// Copy at most so many bytes a second from and to each broker.
-    #[arg(long, value_name = "BYTES")]
+    /// Limit replication from and to each broker to this many bytes per second, such as 10M.
+    #[arg(long, value_name = "BYTES", value_parser = input::rate)]
     throttle: Option<u64>,
     /// End moves that are under way: the replicas from before stay.
     #[arg(long, conflicts_with_all = ["to", "throttle", "wait"])]

@@ -114,12 +114,23 @@ impl From<tls::TlsError> for SecurityError {
     }
 }
 
+/// Keys of Kafka's Java clients with librdkafka's names for them. The Java key wins if both are set.
+const ALIASES: [(&str, &str); 6] = [
+    ("sasl.mechanism", "sasl.mechanisms"),
+    ("sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.id"),
+    ("sasl.oauthbearer.client.credentials.client.secret", "sasl.oauthbearer.client.secret"),
+    ("ssl.keystore.certificate.chain", "ssl.certificate.pem"),
+    ("ssl.keystore.key", "ssl.key.pem"),
+    ("ssl.truststore.certificates", "ssl.ca.pem"),
+];
+
 /// Settings under the names of Kafka's Java clients.
 struct Settings<'a>(&'a BTreeMap<String, String>);
 
 impl<'a> Settings<'a> {
     fn get(&self, key: &str) -> Option<&'a str> {
-        self.0.get(key).map(String::as_str).filter(|value| !value.is_empty())
+        let value = |key: &str| self.0.get(key).map(String::as_str).filter(|value| !value.is_empty());
+        value(key).or_else(|| value(ALIASES.iter().find(|(java, _)| *java == key)?.1))
     }
 
     fn tls(&self) -> Result<Arc<ClientConfig>, SecurityError> {
@@ -132,7 +143,7 @@ impl<'a> Settings<'a> {
         };
         let trusted = trusted.map(|store| store.certificates()).transpose()?;
         let names = match self.0.get("ssl.endpoint.identification.algorithm").map(String::as_str) {
-            Some("") => HostNames::Unchecked,
+            Some("" | "none") => HostNames::Unchecked,
             Some(_) | None => HostNames::Checked,
         };
         let list = |key| {

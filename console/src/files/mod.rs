@@ -6,6 +6,8 @@
 mod csv;
 mod json;
 
+const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
+
 /// A kind of file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileFormat {
@@ -62,6 +64,20 @@ impl RecordFile {
             FileFormat::Csv => Some(csv::columns(first_line)?),
         };
         Ok(Self { columns })
+    }
+
+    /// The separator of a table that begins with this text: its first comma, semicolon, tab or vertical bar.
+    #[must_use]
+    pub fn separator(text: &str) -> char {
+        text.chars().find(|sign| SEPARATORS.contains(sign)).unwrap_or(',')
+    }
+
+    /// Whether a line before the header of a table is skipped: an empty row, or Excel's `sep=;`.
+    #[must_use]
+    pub fn is_preamble(line: &str) -> bool {
+        let rest =
+            line.trim_matches(|sign: char| sign.is_whitespace() || sign == '"' || SEPARATORS.contains(&sign));
+        matches!(rest, "" | "sep=")
     }
 
     /// The first line of a new file, or nothing.

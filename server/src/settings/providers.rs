@@ -45,7 +45,8 @@ fn look_up(name: &str, place: &str, providers: &Overrides) -> Result<String, Str
             let mut file = read_file(Path::new(path)).map_err(|error| error.0)?;
             file.remove(key).ok_or_else(|| format!("{path} has no key {key}"))
         }
-        Some("DirectoryConfigProvider") => std::fs::read_to_string(Path::new(path).join(key))
+        Some("DirectoryConfigProvider") => std::fs::read(Path::new(path).join(key))
+            .and_then(|bytes| input::text::decode_keeping_line_ends(&bytes))
             .map_err(|error| format!("{path}/{key}: {error}")),
         Some("EnvVarConfigProvider") => {
             std::env::var(key).map_err(|_| format!("the variable {key} is not set"))
