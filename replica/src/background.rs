@@ -170,9 +170,7 @@ impl Replica {
     pub(crate) fn not_compacted(&self) -> Compaction {
         let mut inner = self.inner();
         let is_here = !inner.role.is_gone();
-        let has_time_limits = inner.config.compaction_lag_min > base::Span::ZERO
-            || inner.config.compaction_lag_max < base::Span::MAX;
-        if is_here && has_time_limits && inner.may_compact() {
+        if is_here && inner.log.may_compact_later() && inner.may_compact() {
             return Compaction::TooEarly;
         }
         inner.background.is_compactable = false;

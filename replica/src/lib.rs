@@ -552,6 +552,11 @@ fn log_config(config: &TopicConfig, producer_expiration: Span) -> LogConfig {
         compacts: config.cleanup.compact,
         delete_retention: config.delete_retention,
         producer_expiration,
-        ..LogConfig::default()
+        segment_jitter: config.segment_jitter,
+        compaction_lag_min: config.compaction_lag_min,
+        compaction_lag_max: config.compaction_lag_max,
+        dirty_ratio_min: config.dirty_ratio_min,
+        checkpoint_bytes: LogConfig::CHECKPOINT_BYTES,
+        checkpoint_time: LogConfig::CHECKPOINT_TIME,
     }
 }

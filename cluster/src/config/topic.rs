@@ -50,7 +50,7 @@ pub enum TimestampType {
 }
 
 /// All settings of one topic.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct TopicConfig {
     /// When a record counts as safe.
     pub durability: Durability,
@@ -90,10 +90,10 @@ pub struct TopicConfig {
     pub delete_retention: Span,
     /// How young a record is not compacted yet.
     pub compaction_lag_min: Span,
-    /// How old a record is compacted whatever else.
+    /// The age at which a closed segment is compacted regardless of the dirty ratio.
     pub compaction_lag_max: Span,
-    /// How much of a partition is not compacted yet, in percent, before it is compacted.
-    pub dirty_percent_min: u32,
+    /// The share of uncompacted bytes above which a partition is compacted; from 0 to 1.
+    pub dirty_ratio_min: f64,
     /// Whether a replica outside the in-sync set may lead when no other can.
     pub unclean_leader_election: bool,
     /// What its leaders hand to replicas out of sync no faster than they may.
@@ -135,7 +135,7 @@ impl TopicConfig {
             delete_retention: get.span("delete.retention.ms"),
             compaction_lag_min: get.span("min.compaction.lag.ms"),
             compaction_lag_max: get.span("max.compaction.lag.ms"),
-            dirty_percent_min: get.percent("min.cleanable.dirty.ratio"),
+            dirty_ratio_min: get.ratio("min.cleanable.dirty.ratio"),
             unclean_leader_election: get.text("unclean.leader.election.enable") == "true",
             leader_throttled: Throttled::parse(&get.text(LEADER_THROTTLED_KEY)),
             follower_throttled: Throttled::parse(&get.text(FOLLOWER_THROTTLED_KEY)),
@@ -161,15 +161,11 @@ impl<'a> Getter<'a> {
         self.text(name).trim().parse().unwrap_or_else(|_| fallback())
     }
 
-    /// A ratio between zero and one in whole percent.
-    fn percent(&self, name: &str) -> u32 {
-        let text = self.text(name);
-        let (whole, part) = text.trim().split_once('.').unwrap_or((text.trim(), ""));
-        let part: alloc::string::String = part.chars().chain("00".chars()).take(2).collect();
-        match (whole.parse::<u32>(), part.parse::<u32>()) {
-            (Ok(whole), Ok(part)) => (whole.saturating_mul(100).saturating_add(part)).min(100),
-            _ => 50,
-        }
+    /// A ratio from zero to one.
+    fn ratio(&self, name: &str) -> f64 {
+        let parse = |text: &str| text.trim().parse::<f64>().ok().filter(|ratio| !ratio.is_nan());
+        let fallback = || parse(super::topic_key(name)?.default?);
+        parse(&self.text(name)).or_else(fallback).map_or(0.0, |ratio| ratio.clamp(0.0, 1.0))
     }
 
     fn unsigned(&self, name: &str) -> u32 {

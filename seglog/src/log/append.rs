@@ -300,7 +300,7 @@ impl Log {
         let full = self.active.size + bytes > u64::from(self.config.segment_bytes)
             || index_bytes + 16 > self.config.index_bytes_max as usize
             || relative(self.active.base, last.last_offset().0).is_none();
-        if full || self.active_age(newest, now) > self.config.active_time_max() {
+        if full || self.active_age(newest, now) > self.config.active_time_max(self.key, self.active.base) {
             self.roll(now)
         } else {
             Ok(())

@@ -16,6 +16,8 @@ pub(super) struct CompactState {
     cleaned_to: i64,
     /// Some replica may lack what is from here on.
     replicated_to: i64,
+    /// The end of the segments that were eligible when a compaction was last planned.
+    eligible_to: i64,
     /// A job is out.
     in_flight: bool,
     /// New segments whose files are not in place yet.
@@ -46,7 +48,7 @@ impl SwapJob {
 
 impl CompactState {
     pub(super) const fn new(cleaned_to: i64) -> Self {
-        Self { cleaned_to, replicated_to: i64::MAX, in_flight: false, swap: None }
+        Self { cleaned_to, replicated_to: i64::MAX, eligible_to: cleaned_to, in_flight: false, swap: None }
     }
 
     /// True while files under live names are not those that the log reads.
@@ -93,6 +95,7 @@ impl Log {
         }
         let dirty_from = self.compact.cleaned_to.max(self.first_base());
         let (bases, bound) = self.compactable(high_watermark, now)?;
+        self.compact.eligible_to = bound;
         if bound <= dirty_from || !self.is_dirty_enough(&bases, dirty_from, now)? {
             return Ok(None);
         }
@@ -111,6 +114,15 @@ impl Log {
             now: now.wall,
             lease: self.checkpoint.lease(),
         }))
+    }
+
+    /// True if a compaction can become due without another segment being closed: `max.compaction.lag.ms` will pass, or the
+    /// last plan left out segments that were too young, not flushed, or above the last stable offset.
+    #[must_use]
+    pub fn may_compact_later(&self) -> bool {
+        let is_dirty = self.compact.cleaned_to < self.active.base;
+        is_dirty
+            && (self.compact.eligible_to < self.active.base || self.config.compaction_lag_max < Span::MAX)
     }
 
     /// How far tombstones and markers may be removed: as far as an earlier compaction has removed the records they
@@ -154,8 +166,9 @@ impl Log {
                 overdue = overdue || self.age(*base, now)? > self.config.compaction_lag_max;
             }
         }
-        let ratio = u64::from(self.config.dirty_percent_min);
-        Ok(dirty > 0 && (overdue || dirty.saturating_mul(100) >= total.saturating_mul(ratio)))
+        #[expect(clippy::cast_precision_loss, reason = "sizes below 8 PiB are exact")]
+        let ratio = dirty as f64 / total as f64;
+        Ok(dirty > 0 && (overdue || ratio > self.config.dirty_ratio_min))
     }
 
     /// How long ago a segment began.

@@ -43,7 +43,7 @@ fn config() -> LogConfig {
         compacts: true,
         deletes: false,
         retention_time: None,
-        dirty_percent_min: 1,
+        dirty_ratio_min: 0.01,
         ..LogConfig::default()
     }
 }
@@ -397,7 +397,7 @@ fn lag_and_ratio_decide_when() {
     assert!(wanted(&mut log, LogConfig { compaction_lag_min: lag, ..config() }, at(10_000)));
     log.configure(config());
     assert!(compact(&mut log, at(0), MEMORY));
-    let half = || LogConfig { dirty_percent_min: 101, ..config() };
+    let half = || LogConfig { dirty_ratio_min: 1.0, ..config() };
     tombstones(&mut log, 3);
     flush(&mut log);
     assert!(!wanted(&mut log, half(), at(0)), "not dirty enough");
