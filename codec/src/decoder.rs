@@ -24,6 +24,14 @@ pub fn decompress(codec: Codec, input: &[u8], ceiling: u64) -> Result<Vec<u8>, C
     read_all(Decoder::new(codec, input, ceiling)?, input.len())
 }
 
+/// As [`decompress`], at any compression ratio. For batches that a broker has accepted: their readers cannot reject them.
+///
+/// # Errors
+/// When the input is not what the codec writes, or gives more than `ceiling` bytes.
+pub fn decompress_stored(codec: Codec, input: &[u8], ceiling: u64) -> Result<Vec<u8>, CodecError> {
+    read_all(Decoder { checks_ratio: false, ..Decoder::new(codec, input, ceiling)? }, input.len())
+}
+
 /// Everything that `decoder` gives for `input` bytes.
 pub(crate) fn read_all(mut decoder: Decoder<'_>, input: usize) -> Result<Vec<u8>, CodecError> {
     let mut output = Vec::new();
@@ -53,6 +61,7 @@ pub struct Decoder<'a> {
     input: u64,
     output: u64,
     ceiling: u64,
+    checks_ratio: bool,
     failed: Option<CodecError>,
 }
 
@@ -107,7 +116,15 @@ impl<'a> Decoder<'a> {
         if input.is_empty() && codec != Codec::None {
             return Err(CodecError::Corrupt { codec });
         }
-        Ok(Self { codec, inner, input: input.len() as u64, output: 0, ceiling, failed: None })
+        Ok(Self {
+            codec,
+            inner,
+            input: input.len() as u64,
+            output: 0,
+            ceiling,
+            checks_ratio: true,
+            failed: None,
+        })
     }
 
     /// Bytes given out so far.
@@ -128,7 +145,7 @@ impl<'a> Decoder<'a> {
         let wanted = buffer.len().min(usize::try_from(room).unwrap_or(usize::MAX));
         let count = self.read_inner(&mut buffer[..wanted])?;
         self.output += count as u64;
-        if self.output > RATIO_CHECK_FROM && self.output / RATIO_MAX > self.input {
+        if self.output > RATIO_CHECK_FROM && self.output / RATIO_MAX > self.input && self.checks_ratio {
             return Err(CodecError::Disproportionate { input: self.input, output: self.output });
         }
         Ok(count)

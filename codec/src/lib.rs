@@ -13,7 +13,7 @@ mod snappy;
 mod workspace;
 
 pub use compress::{compress, compress_into};
-pub use decoder::{Decoder, RATIO_CHECK_FROM, RATIO_MAX, decompress};
+pub use decoder::{Decoder, RATIO_CHECK_FROM, RATIO_MAX, decompress, decompress_stored};
 pub use workspace::Workspace;
 
 use std::fmt;
@@ -147,7 +147,10 @@ impl fmt::Display for CodecError {
             Self::Corrupt { codec } => write!(f, "not valid {codec} data"),
             Self::TooLarge { ceiling } => write!(f, "decompresses to more than {ceiling} bytes"),
             Self::Disproportionate { input, output } => {
-                write!(f, "{input} bytes decompress to {output} and more")
+                write!(
+                    f,
+                    "{input} bytes decompress to at least {output}, more than {RATIO_MAX} times as many"
+                )
             }
             Self::InvalidLevel { codec, level } => write!(f, "{codec} has no level {level}"),
             Self::Failed { codec } => write!(f, "{codec} compression failed"),

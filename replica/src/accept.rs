@@ -101,14 +101,16 @@ fn out_of_range(timestamp: i64, now: Now) -> String {
 }
 
 fn unreadable(error: CodecError) -> ProduceError {
-    let code = match error {
-        CodecError::TooLarge { .. } => ErrorCode::MessageTooLarge,
-        CodecError::Corrupt { .. }
-        | CodecError::Disproportionate { .. }
-        | CodecError::InvalidLevel { .. }
-        | CodecError::Failed { .. } => ErrorCode::CorruptMessage,
-    };
-    ProduceError::new(code, error.to_string())
+    // Producers retry after CORRUPT_MESSAGE, which cannot help with a batch that is too large.
+    match error {
+        CodecError::TooLarge { .. } | CodecError::Disproportionate { .. } => {
+            let text = format!("The batch is too large: {error}. Send smaller batches.");
+            ProduceError::new(ErrorCode::MessageTooLarge, text)
+        }
+        CodecError::Corrupt { .. } | CodecError::InvalidLevel { .. } | CodecError::Failed { .. } => {
+            ProduceError::new(ErrorCode::CorruptMessage, error.to_string())
+        }
+    }
 }
 
 /// The codec of a batch.

@@ -439,7 +439,7 @@ pub(super) struct BatchCodec {
 
 impl RecordCodec for BatchCodec {
     fn decompress(&self, compression: Compression, payload: &[u8]) -> Option<Vec<u8>> {
-        codec::decompress(codec_of(compression), payload, u64::from(self.bytes_max)).ok()
+        codec::decompress_stored(codec_of(compression), payload, u64::from(self.bytes_max)).ok()
     }
 
     fn compress(&self, compression: Compression, records: &[u8]) -> Option<Vec<u8>> {

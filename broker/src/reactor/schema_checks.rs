@@ -92,11 +92,14 @@ impl Reactor {
             batch.payload()
         } else {
             let bytes_max = u64::from(config.max_decompressed_bytes);
-            let Ok(decompressed) = codec::decompress(codec_of(compression), batch.payload(), bytes_max)
-            else {
-                return found;
+            plain = match codec::decompress(codec_of(compression), batch.payload(), bytes_max) {
+                Ok(plain) => plain,
+                Err(error) => {
+                    // An append need not decompress the batch, and would store it unchecked.
+                    found.invalid.push((0, format!("The batch cannot be validated: {error}")));
+                    return found;
+                }
             };
-            plain = decompressed;
             &plain
         };
         let walk = RecordWalk::new(payload, header.record_count).map_while(Result::ok);

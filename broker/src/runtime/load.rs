@@ -78,7 +78,7 @@ fn replay_batch<C: Coordinator>(
     let payload = if compression == Compression::None {
         batch.payload()
     } else {
-        plain = codec::decompress(codec_of(compression), batch.payload(), plain_max)
+        plain = codec::decompress_stored(codec_of(compression), batch.payload(), plain_max)
             .map_err(|error| wrong(error.to_string()))?;
         &plain
     };

@@ -127,7 +127,7 @@ fn decompress<'a>(header: &BatchHeader, payload: &'a [u8]) -> Option<Cow<'a, [u8
     if matches!(codec, Codec::None) {
         return Some(payload.into());
     }
-    codec::decompress(codec, payload, BATCH_BYTES_MAX).ok().map(Cow::Owned)
+    codec::decompress_stored(codec, payload, BATCH_BYTES_MAX).ok().map(Cow::Owned)
 }
 
 #[cfg(test)]

@@ -161,7 +161,7 @@ fn decompressed(header: &BatchHeader, payload: Bytes, ceiling: u64) -> Result<By
     if codec == Codec::None {
         return Ok(payload);
     }
-    codec::decompress(codec, &payload, ceiling).map(Bytes::from).map_err(|error| error.to_string())
+    codec::decompress_stored(codec, &payload, ceiling).map(Bytes::from).map_err(|error| error.to_string())
 }
 
 impl OpenBatch {
