@@ -97,7 +97,9 @@ impl<C: Cluster> Session<C> {
         let response = self.read(Target::Broker(leader), request).await.ok()?;
         let partition = response.responses.first()?.partitions.first().filter(|part| part.error_code == 0)?;
         let Some(Records::Bytes(bytes)) = &partition.records else { return None };
-        let time = Batch::parse(bytes).ok()?.header().max_timestamp;
+        let header = *Batch::parse(bytes).ok()?.header();
+        // Some producers leave the max timestamp unset.
+        let time = if header.max_timestamp < 0 { header.base_timestamp } else { header.max_timestamp };
         (time >= 0).then_some(time)
     }
 }

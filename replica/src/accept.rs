@@ -2,7 +2,7 @@
 //!
 //! An uncompressed batch is walked, so that no malformed record is stored. A compressed one is taken by header
 //! and CRC, and opened only where a rule of the topic needs its records: compaction (keys), a bound on old
-//! timestamps, another codec than the topic's.
+//! timestamps, another codec than the topic's. It is also opened if the max timestamp in its header cannot be right.
 
 use crate::ProduceError;
 use base::{Now, hit};
@@ -11,16 +11,17 @@ use cluster::config::{Compression as Wanted, TimestampType, TopicConfig};
 use codec::{Codec, CodecError, Workspace};
 use wire::ErrorCode;
 use wire::record::{
-    Batch, BatchBuilder, BatchError, BatchHeader, BatchMeta, CheckedBatches, Compression, RecordError,
-    RecordFields, Records, TimestampType as Stamp,
+    Batch, BatchBuilder, BatchError, BatchHeader, BatchMeta, CRC_START, CheckedBatches, Compression,
+    HEADER_BYTES, NO_TIMESTAMP, RecordError, RecordFields, Records, TimestampType as Stamp,
+    crc32c_after_prefix_change,
 };
 
 /// The bytes of one batch as it is to be stored.
 pub(super) enum Accepted<'a> {
     /// As the client sent it.
     AsSent(CheckedBatches<'a>),
-    /// Compressed anew.
-    Recompressed(Bytes),
+    /// With another codec, or a corrected header.
+    Rewritten(Bytes),
 }
 
 /// Decompresses batches. A reactor keeps one, so that its memory is used again.
@@ -63,7 +64,6 @@ pub(super) fn accept<'a>(
     if header.total_bytes() > u64::from(config.max_message_bytes) {
         return Err(too_large(header.total_bytes(), config.max_message_bytes));
     }
-    check_newest(header.max_timestamp, config, now)?;
     let Some(batch) = checked.iter().next() else { return Err(BatchError::NotOneBatch { found: 0 }.into()) };
     let sent = header.attributes.compression().map_err(ProduceError::from)?;
     let target = match config.compression {
@@ -71,22 +71,42 @@ pub(super) fn accept<'a>(
         Wanted::Fixed { codec, .. } => Compression::from_id(i16::from(codec)).unwrap_or(sent),
     };
     let plain = sent == Compression::None;
-    if plain || target != sent || needs_records(config) {
-        let payload = if plain { batch.payload() } else { decompressor.decompress(&batch, sent, config)? };
+    let keeps_timestamps = config.timestamp_type == TimestampType::CreateTime;
+    // sarama before 1.45.1 leaves the max timestamp at −1.
+    let is_implausible = keeps_timestamps && header.max_timestamp < header.base_timestamp.max(0);
+    if !(plain || target != sent || needs_records(config) || is_implausible) {
+        check_newest(header.max_timestamp, config, now)?;
+        return Ok(Accepted::AsSent(checked));
+    }
+    let payload = if plain { batch.payload() } else { decompressor.decompress(&batch, sent, config)? };
+    let newest = Records::new(payload, header.record_count).check_sequential()?;
+    let newest = newest.map_or(NO_TIMESTAMP, |(delta, _)| header.base_timestamp.wrapping_add(delta));
+    check_newest(newest, config, now)?;
+    if needs_records(config) {
         check_records(&batch, payload, config, now)?;
-        if target != sent {
-            hit!(batch_recompressed);
-            return recompress(&batch, payload, target, config).map(Accepted::Recompressed);
-        }
+    }
+    if target != sent {
+        hit!(batch_recompressed);
+        return recompress(&batch, payload, target, config).map(Accepted::Rewritten);
+    }
+    if keeps_timestamps && newest != header.max_timestamp {
+        return Ok(Accepted::Rewritten(with_max_timestamp(&batch, newest)));
     }
     Ok(Accepted::AsSent(checked))
+}
+
+/// The batch with another max timestamp, on which the time index and retention rely.
+fn with_max_timestamp(batch: &Batch<'_>, max_timestamp: i64) -> Bytes {
+    let mut header = BatchHeader { max_timestamp, ..*batch.header() };
+    let (old, new) = (&batch.bytes()[CRC_START..HEADER_BYTES], &header.encode()[CRC_START..]);
+    header.crc = crc32c_after_prefix_change(header.crc, old, new, batch.payload().len() as u64);
+    [&header.encode()[..], batch.payload()].concat().into()
 }
 
 fn needs_records(config: &TopicConfig) -> bool {
     config.cleanup.compact || config.timestamp_before_max.is_some()
 }
 
-/// The newest timestamp stands in the header, under the CRC.
 fn check_newest(newest: i64, config: &TopicConfig, now: Now) -> Result<(), ProduceError> {
     let Some(ahead) = config.timestamp_after_max else { return Ok(()) };
     if config.timestamp_type == TimestampType::LogAppendTime || newest <= now.wall.plus(ahead).0 {
@@ -131,24 +151,19 @@ fn check_records(
     config: &TopicConfig,
     now: Now,
 ) -> Result<(), ProduceError> {
-    let records = || Records::new(payload, batch.header().record_count);
-    records().check_sequential()?;
-    if !needs_records(config) {
-        return Ok(());
-    }
     let oldest =
         config.timestamp_before_max.map(|before| now.wall.0.saturating_sub_unsigned(before.as_millis()));
     let mut refused = Vec::new();
     let mut code = ErrorCode::InvalidRecord;
-    for (index, record) in (0..).zip(records()) {
+    for (index, record) in (0..).zip(Records::new(payload, batch.header().record_count)) {
         let record = record?;
         if config.cleanup.compact && record.key.is_none() {
             hit!(null_key_refused);
             refused.push((index, "Compacted topic cannot accept message without key.".to_owned()));
         }
-        let timestamp = batch.header().base_timestamp + record.timestamp_delta;
+        let timestamp = batch.header().base_timestamp.wrapping_add(record.timestamp_delta);
         let stamped_here = config.timestamp_type == TimestampType::LogAppendTime;
-        if oldest.is_some_and(|oldest| timestamp < oldest) && !stamped_here {
+        if oldest.is_some_and(|oldest| timestamp < oldest) && timestamp != NO_TIMESTAMP && !stamped_here {
             code = ErrorCode::InvalidTimestamp;
             refused.push((index, out_of_range(timestamp, now)));
         }
@@ -173,7 +188,7 @@ fn recompress(
         let record = record?;
         let headers: Vec<_> = record.headers().collect();
         builder.push(&RecordFields {
-            timestamp: header.base_timestamp + record.timestamp_delta,
+            timestamp: header.base_timestamp.wrapping_add(record.timestamp_delta),
             key: record.key,
             value: record.value,
             headers: &headers,
@@ -214,7 +229,7 @@ pub(super) fn thin(
             continue;
         }
         let headers: Vec<_> = record.headers().collect();
-        let timestamp = header.base_timestamp + record.timestamp_delta;
+        let timestamp = header.base_timestamp.wrapping_add(record.timestamp_delta);
         let fields = RecordFields { timestamp, key: record.key, value: record.value, headers: &headers };
         builder.push_at(record.offset_delta, &fields);
     }

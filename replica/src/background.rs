@@ -3,9 +3,9 @@
 use crate::maintenance::Need;
 use crate::read::BatchCodec;
 use crate::{Inner, Replica};
-use base::{Now, hit};
+use base::{EndOffset, Now, Span, Timestamp, hit};
 use seglog::disk::DiskError;
-use seglog::{CheckpointDone, CheckpointJob, CompactError, Compacted, DeleteJob};
+use seglog::{CheckpointDone, CheckpointJob, CompactError, Compacted, DeleteJob, TimeQuery};
 
 /// While a partition is written to, fewer bytes than these since the last checkpoint need no new one: a start scans them in
 /// no time.
@@ -153,6 +153,10 @@ impl Replica {
 
     fn make_compacted(&self, now: Now) -> Result<Option<Compacted>, CompactError> {
         let mut inner = self.inner();
+        let (lag, dirty_from) = (inner.config.compaction_lag_min, inner.log.cleaned_to());
+        if lag > Span::ZERO {
+            inner = self.scan_times(inner, older_than(lag, now), dirty_from);
+        }
         if inner.role.is_gone() {
             return Ok(None);
         }
@@ -205,6 +209,9 @@ impl Replica {
             // A segment that cannot be read is kept.
             inner.log.measured(measured.ok()?);
         }
+        if let Some(retention) = inner.config.retention.filter(|_| inner.config.cleanup.delete) {
+            inner = self.scan_times(inner, older_than(retention, now), EndOffset::ZERO);
+        }
         if inner.role.is_gone() {
             return None;
         }
@@ -212,4 +219,8 @@ impl Replica {
         let high_watermark = inner.high_watermark();
         inner.log.plan_retention(high_watermark, now).ok().flatten()
     }
+}
+
+const fn older_than(age: Span, now: Now) -> TimeQuery {
+    TimeQuery::Expiry(Timestamp(now.wall.0.saturating_sub_unsigned(age.as_millis())))
 }

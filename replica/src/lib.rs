@@ -287,12 +287,12 @@ impl Replica {
         let sent = CheckedBatches::from_produce(records).map_err(|error| refused_batch(error, log_start))?;
         let accepted =
             accept(sent, &config, now, decompressor).map_err(|error| error.with_log_start(log_start))?;
-        let recompressed;
+        let rewritten;
         let checked = match accepted {
             Accepted::AsSent(checked) => checked,
-            Accepted::Recompressed(bytes) => {
-                recompressed = bytes;
-                CheckedBatches::from_produce(&recompressed)?
+            Accepted::Rewritten(bytes) => {
+                rewritten = bytes;
+                CheckedBatches::from_produce(&rewritten)?
             }
         };
         let thinned;

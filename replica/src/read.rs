@@ -8,8 +8,8 @@ use base::{
     planted,
 };
 use cluster::Leader;
-use seglog::{AbortedTransaction, LookUp, PartitionName, ReadSlice, RecordCodec};
-use std::sync::Arc;
+use seglog::{AbortedTransaction, LookUp, PartitionName, ReadSlice, RecordCodec, TimeQuery};
+use std::sync::{Arc, MutexGuard};
 use wire::ErrorCode;
 use wire::record::{BatchError, CheckedBatches, Compression};
 
@@ -234,10 +234,7 @@ impl Replica {
     pub fn latest(&self, isolation: Isolation) -> Result<Position, ErrorCode> {
         let inner = self.inner();
         inner.check_end_known()?;
-        let offset = match isolation {
-            Isolation::ReadUncommitted => inner.high_watermark(),
-            Isolation::ReadCommitted => inner.last_stable_offset(),
-        };
+        let offset = inner.readable_end(isolation);
         Ok(Position { timestamp: Timestamp::NONE, offset, epoch: inner.epoch() })
     }
 
@@ -254,24 +251,48 @@ impl Replica {
     ///
     /// # Errors
     /// When the log cannot be read, or a new leader does not know the high watermark yet.
-    pub fn offset_at(&self, timestamp: Timestamp) -> Result<Option<Position>, ErrorCode> {
-        let mut inner = self.inner();
-        let high_watermark = inner.high_watermark();
+    pub fn offset_at(
+        &self,
+        timestamp: Timestamp,
+        isolation: Isolation,
+    ) -> Result<Option<Position>, ErrorCode> {
+        let mut inner = self.scan_times(self.inner(), TimeQuery::Lookup(timestamp), EndOffset::ZERO);
         let codec = BatchCodec { bytes_max: inner.config.max_decompressed_bytes };
         let hit = inner.log.find_time(timestamp, &codec).map_err(|e| read_code(e).code)?;
-        inner.committed(hit.map(position), high_watermark)
+        inner.committed(hit.map(position), isolation)
     }
 
     /// The record with the greatest timestamp.
     ///
     /// # Errors
     /// When the log cannot be read, or a new leader does not know the high watermark yet.
-    pub fn max_timestamp(&self) -> Result<Option<Position>, ErrorCode> {
-        let mut inner = self.inner();
-        let high_watermark = inner.high_watermark();
+    pub fn max_timestamp(&self, isolation: Isolation) -> Result<Option<Position>, ErrorCode> {
+        let mut inner =
+            self.scan_times(self.inner(), TimeQuery::Lookup(Timestamp(i64::MAX)), EndOffset::ZERO);
         let codec = BatchCodec { bytes_max: inner.config.max_decompressed_bytes };
         let hit = inner.log.find_latest_time(&codec).map_err(|e| read_code(e).code)?;
-        inner.committed(hit.map(position), high_watermark)
+        inner.committed(hit.map(position), isolation)
+    }
+
+    /// Reads the timestamps that a query needs and the time index lacks. Releases the lock while it waits for the disk. A
+    /// segment that cannot be read is left to the query.
+    pub(crate) fn scan_times<'r>(
+        &'r self,
+        mut inner: MutexGuard<'r, Inner>,
+        query: TimeQuery,
+        mut from: EndOffset,
+    ) -> MutexGuard<'r, Inner> {
+        let codec = BatchCodec { bytes_max: inner.config.max_decompressed_bytes };
+        while !inner.role.is_gone()
+            && let Ok(Some(scan)) = inner.log.time_scan(query, from)
+        {
+            drop(inner);
+            let scanned = scan.run(&codec);
+            inner = self.inner();
+            let Some(next) = scanned.ok().and_then(|scanned| inner.log.times_scanned(scanned)) else { break };
+            from = next;
+        }
+        inner
     }
 
     /// The greatest epoch not above `epoch`, and its end offset.
@@ -340,6 +361,13 @@ impl Inner {
         self.log.last_stable_offset(self.high_watermark())
     }
 
+    fn readable_end(&self, isolation: Isolation) -> EndOffset {
+        match isolation {
+            Isolation::ReadUncommitted => self.high_watermark(),
+            Isolation::ReadCommitted => self.last_stable_offset(),
+        }
+    }
+
     /// The lookup that is needed before a read that must not wait.
     pub(super) fn look_up(&self, request: &ReadRequest) -> Option<LookUp> {
         let look_up = request.must_not_wait.then(|| self.log.look_up(request.from)).flatten();
@@ -377,9 +405,9 @@ impl Inner {
     fn committed(
         &self,
         found: Option<Position>,
-        high_watermark: EndOffset,
+        isolation: Isolation,
     ) -> Result<Option<Position>, ErrorCode> {
-        let committed = found.filter(|found| found.offset < high_watermark);
+        let committed = found.filter(|found| found.offset < self.readable_end(isolation));
         if committed.is_none() {
             self.check_end_known()?;
         }

@@ -25,7 +25,7 @@ pub use index::TimePoint;
 pub use log::{
     AppendError, Appended, CheckpointDone, CheckpointJob, DeleteJob, Log, LogConfig, LogDamage, LookUp,
     LookedUp, MeasureJob, Measured, OpenLogError, OpenReport, Origin, ReadError, ReadSlice, RecordCodec,
-    RemoveJob, SwapJob, TimeHit, Truncation, Unsettled,
+    RemoveJob, ScannedTimes, SwapJob, TimeHit, TimeQuery, TimeScan, Truncation, Unsettled,
 };
 pub use names::PartitionName;
 pub use scan::Damage;

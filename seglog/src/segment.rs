@@ -49,6 +49,8 @@ pub(crate) struct Segment {
     reserved: u64,
     /// A failed write has left bytes behind `size`.
     pub(crate) has_torn_end: bool,
+    /// A batch without a max timestamp was noted since the segment was opened.
+    pub(crate) has_untimed: bool,
 }
 
 /// From this size on a segment will probably grow further, and space is reserved in advance: a quarter of its size, up
@@ -118,6 +120,7 @@ impl Segment {
             recent,
             reserved: 0,
             has_torn_end: false,
+            has_untimed: false,
         }
     }
 
@@ -275,6 +278,7 @@ impl Segment {
         if stamp.timestamp > self.latest.timestamp {
             self.latest = stamp;
         }
+        self.has_untimed |= crate::log::is_untimed(header);
         if position == 0 {
             self.first_timestamp = Some(header.max_timestamp);
         }

@@ -156,9 +156,9 @@ fn look_up(replica: &Replica, timestamp: i64, isolation: Isolation) -> Result<Op
     match timestamp {
         LATEST => replica.latest(isolation).map(Some),
         EARLIEST | EARLIEST_LOCAL => Ok(Some(replica.earliest())),
-        MAX_TIMESTAMP => replica.max_timestamp(),
+        MAX_TIMESTAMP => replica.max_timestamp(isolation),
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => Ok(None),
         other if other < 0 => Err(ErrorCode::UnsupportedVersion),
-        other => replica.offset_at(Timestamp(other)),
+        other => replica.offset_at(Timestamp(other), isolation),
     }
 }

@@ -37,7 +37,7 @@ pub(super) struct SegmentSummary {
 }
 
 impl SegmentSummary {
-    const fn of(segment: &Segment) -> Self {
+    pub(super) const fn of(segment: &Segment) -> Self {
         Self { size: segment.size, latest: segment.latest, modified: segment.modified }
     }
 }
@@ -113,10 +113,13 @@ impl MeasureJob {
     /// # Errors
     /// [`ReadError`].
     pub fn run(self) -> Result<Measured, ReadError> {
-        let (base, _) = self.place;
+        let segment = self.open()?;
+        Ok(Measured { base: segment.base, summary: SegmentSummary::of(&segment) })
+    }
+
+    pub(super) fn open(&self) -> Result<Segment, ReadError> {
         let opened = Segment::open_closed(&**self.dir.disk(), &self.path, self.place);
-        let (segment, _) = opened.map_err(|error| ReadError::scan(base, error))?;
-        Ok(Measured { base, summary: SegmentSummary::of(&segment) })
+        opened.map(|(segment, _)| segment).map_err(|error| ReadError::scan(self.place.0, error))
     }
 }
 
@@ -155,11 +158,15 @@ impl Log {
     #[must_use]
     pub fn measure_first(&self) -> Option<MeasureJob> {
         let (base, _) = self.closed.first_key_value().filter(|(_, segment)| segment.is_unknown())?;
-        Some(MeasureJob {
+        Some(self.measure(*base))
+    }
+
+    pub(super) fn measure(&self, base: i64) -> MeasureJob {
+        MeasureJob {
             dir: Arc::clone(&self.dir),
             path: Arc::clone(&self.path),
-            place: self.open_parameters(*base),
-        })
+            place: self.open_parameters(base),
+        }
     }
 
     /// Takes note of it.

@@ -23,6 +23,7 @@ mod tests;
 mod transactions;
 mod truncate;
 mod unsettled;
+mod untimed;
 
 pub use append::{Appended, Origin};
 pub(crate) use checkpoint::Lease;
@@ -39,6 +40,8 @@ pub use retention::{DeleteJob, RemoveJob};
 pub use search::{RecordCodec, TimeHit};
 pub(crate) use search::{read_batch, read_records};
 pub use unsettled::Unsettled;
+pub(crate) use untimed::is_untimed;
+pub use untimed::{ScannedTimes, TimeQuery, TimeScan};
 
 use crate::aborted::AbortedIndex;
 use crate::dir::{Indexed, LogDir, PartitionKey};
@@ -86,6 +89,7 @@ pub struct Log {
     flush: FlushState,
     checkpoint: CheckpointState,
     compact: CompactState,
+    untimed: untimed::UntimedIndexes,
 }
 
 impl Log {

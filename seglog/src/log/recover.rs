@@ -379,6 +379,7 @@ impl<'d> Recovery<'d> {
             flushed: end,
             indexed: Indexed::default(),
             compact: CompactState::new(cleaned.min(end).0),
+            untimed: super::untimed::UntimedIndexes::default(),
             epochs: EpochCache::default(),
             producers: ProducerStates::default(),
             aborted: AbortedIndex::default(),

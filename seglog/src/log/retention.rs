@@ -206,7 +206,7 @@ impl Log {
         let end = self.next_base(base).unwrap_or(self.end.0);
         // The time entries were compared with the log when the segment was opened (rule B7).
         let summary = self.summary(base)?;
-        let youngest = believable(summary.latest.timestamp, summary.modified);
+        let youngest = self.youngest(base, &summary);
         Ok(Candidate { end, bytes: summary.size, youngest, is_active })
     }
 }

@@ -1,6 +1,6 @@
 //! Finding offsets by timestamp.
 
-use super::{Log, ReadError};
+use super::{Log, ReadError, is_untimed};
 use crate::scan::{HeaderScan, LocatedBatch, ScanError};
 use crate::segment::Segment;
 use base::{LastOffset, LeaderEpoch, Timestamp};
@@ -43,16 +43,15 @@ impl Log {
         let mut base = Some(self.floor_base(start));
         while let Some(current) = base {
             base = self.next_base(current);
-            let summary = self.summary(current).map_err(|error| ReadError::scan(current, error))?;
-            if summary.latest.timestamp < target.0 {
+            if self.scan_newest(current, codec)? < target.0 {
                 continue;
             }
+            let untimed = self.untimed_offset(current, target.0);
             let search = |segment: &Segment| {
-                let from = segment.offset_before_time(target.0)?.max(start);
-                let Some(first) = segment.find_located(from)? else { return Ok(None) };
-                search_from(segment, &first, codec, &|timestamp, offset| {
-                    timestamp >= target.0 && offset >= start
-                })
+                let is_indexed = segment.latest.timestamp >= target.0;
+                let indexed = is_indexed.then(|| segment.offset_before_time(target.0)).transpose()?;
+                let from = indexed.into_iter().chain(untimed).min().unwrap_or(current);
+                search_from(segment, (from, start), target.0, codec)
             };
             let found = self.ask(current, search).map_err(|error| ReadError::scan(current, error))?;
             if found.is_some() {
@@ -67,70 +66,114 @@ impl Log {
     /// # Errors
     /// [`ReadError::Damaged`], `Disk`.
     pub fn find_latest_time(&mut self, codec: &dyn RecordCodec) -> Result<Option<TimeHit>, ReadError> {
-        let mut best = None;
-        let mut base = Some(self.floor_base(self.start.0));
+        let start = self.start.0;
+        let first = self.floor_base(start);
+        let (mut later, mut base) = (-1, self.next_base(first));
         while let Some(current) = base {
-            let latest = self.summary(current).map_err(|error| ReadError::scan(current, error))?.latest;
-            if latest.timestamp >= 0 && best.is_none_or(|(_, timestamp)| latest.timestamp > timestamp) {
-                best = Some((current, latest.timestamp));
-            }
+            later = later.max(self.scan_newest(current, codec)?);
             base = self.next_base(current);
         }
-        let Some((base, timestamp)) = best else { return Ok(None) };
-        let search = |segment: &Segment| {
-            let Some(first) = segment.find_located(segment.latest.offset)? else { return Ok(None) };
-            search_from(segment, &first, codec, &|found, _| found >= timestamp)
-        };
-        let found = self.ask(base, search).map_err(|error| ReadError::scan(base, error))?;
-        // A record that was deleted by moving the start into its batch is found no more.
-        Ok(found.filter(|hit| hit.offset.0 >= self.start.0))
-    }
-}
-
-/// The first record from a batch on that is wanted.
-fn search_from(
-    segment: &Segment,
-    first: &LocatedBatch,
-    codec: &dyn RecordCodec,
-    wanted: &dyn Fn(i64, i64) -> bool,
-) -> Result<Option<TimeHit>, ScanError> {
-    let mut header_scan = HeaderScan::new(&*segment.file, first.position, segment.size, segment.base);
-    while let Some(located) = header_scan.next()? {
-        if !wanted(located.header.max_timestamp, located.header.last_offset().0) {
-            continue;
+        let newest = later.max(self.scan_newest(first, codec)?);
+        if newest < 0 {
+            return Ok(None);
         }
-        if let Some(hit) = search_batch(segment, &located, codec, wanted)? {
+        if let Some(hit) = self.find_time(Timestamp(newest), codec)? {
             return Ok(Some(hit));
         }
+        // The record with that timestamp is before the log start offset.
+        let remaining = self.ask(first, |segment| newest_from(segment, start, codec));
+        let newest = later.max(remaining.map_err(|error| ReadError::scan(first, error))?);
+        self.find_time(Timestamp(newest.max(0)), codec)
+    }
+}
+
+/// The first record at or after `start` whose timestamp is at least `target`, from the batch with `from` on.
+fn search_from(
+    segment: &Segment,
+    (from, start): (i64, i64),
+    target: i64,
+    codec: &dyn RecordCodec,
+) -> Result<Option<TimeHit>, ScanError> {
+    let Some(first) = segment.find(from.max(start))? else { return Ok(None) };
+    let mut header_scan = HeaderScan::new(&*segment.file, first.position, segment.size, segment.base);
+    while let Some(located) = header_scan.next()? {
+        if located.header.max_timestamp < target && !is_untimed(&located.header) {
+            continue;
+        }
+        let mut found = None;
+        each_time(segment, &located, start, codec, |hit| {
+            found = found.or((hit.timestamp.0 >= target).then_some(hit));
+        })?;
+        if found.is_some() {
+            return Ok(found);
+        }
     }
     Ok(None)
 }
 
-fn search_batch(
-    segment: &Segment,
-    located: &LocatedBatch,
-    codec: &dyn RecordCodec,
-    wanted: &dyn Fn(i64, i64) -> bool,
-) -> Result<Option<TimeHit>, ScanError> {
-    let header = &located.header;
-    let Some(records) = read_records(segment, located, codec)? else { return Ok(None) };
-    let stamped = header.attributes.timestamp_type() == TimestampType::LogAppendTime;
-    for record in Records::new(&records, header.record_count).map_while(Result::ok) {
-        let offset = header.base_offset + i64::from(record.offset_delta);
-        let timestamp = if stamped {
-            header.max_timestamp
-        } else {
-            header.base_timestamp.wrapping_add(record.timestamp_delta)
-        };
-        if wanted(timestamp, offset) {
-            return Ok(Some(TimeHit {
-                offset: LastOffset(offset),
-                timestamp: Timestamp(timestamp),
-                leader_epoch: LeaderEpoch(header.partition_leader_epoch),
-            }));
+/// The newest timestamp of a segment's records from `start` on; −1 if there is none.
+fn newest_from(segment: &Segment, start: i64, codec: &dyn RecordCodec) -> Result<i64, ScanError> {
+    let mut newest = -1;
+    let Some(first) = segment.find(start)? else { return Ok(newest) };
+    let mut header_scan = HeaderScan::new(&*segment.file, first.position, segment.size, segment.base);
+    while let Some(located) = header_scan.next()? {
+        let header = &located.header;
+        if header.base_offset < start || is_untimed(header) {
+            newest = newest.max(newest_record(segment, &located, start, codec)?);
+        } else if header.record_count > 0 {
+            newest = newest.max(header.max_timestamp);
         }
     }
-    Ok(None)
+    Ok(newest)
+}
+
+/// The newest timestamp of a batch's records from `start` on; −1 if there is none.
+pub(super) fn newest_record(
+    segment: &Segment,
+    located: &LocatedBatch,
+    start: i64,
+    codec: &dyn RecordCodec,
+) -> Result<i64, ScanError> {
+    let mut newest = -1;
+    each_time(segment, located, start, codec, |hit| newest = newest.max(hit.timestamp.0))?;
+    Ok(newest)
+}
+
+/// Visits a batch's records from `start` on. A batch that cannot be decompressed counts as one record at its first
+/// offset, so that a consumer that seeks by time does not skip it.
+fn each_time(
+    segment: &Segment,
+    located: &LocatedBatch,
+    start: i64,
+    codec: &dyn RecordCodec,
+    mut visit: impl FnMut(TimeHit),
+) -> Result<(), ScanError> {
+    let header = &located.header;
+    if header.last_offset().0 < start {
+        return Ok(());
+    }
+    let leader_epoch = LeaderEpoch(header.partition_leader_epoch);
+    let hit = |offset, timestamp| TimeHit {
+        offset: LastOffset(offset),
+        timestamp: Timestamp(timestamp),
+        leader_epoch,
+    };
+    let Some(records) = read_records(segment, located, codec)? else {
+        let timestamp = if is_untimed(header) { header.base_timestamp } else { header.max_timestamp };
+        visit(hit(header.base_offset.max(start), timestamp));
+        return Ok(());
+    };
+    for record in Records::new(&records, header.record_count).map_while(Result::ok) {
+        let offset = header.base_offset + i64::from(record.offset_delta);
+        let timestamp = match header.attributes.timestamp_type() {
+            TimestampType::LogAppendTime => header.max_timestamp,
+            TimestampType::CreateTime => header.base_timestamp.wrapping_add(record.timestamp_delta),
+        };
+        if offset >= start {
+            visit(hit(offset, timestamp));
+        }
+    }
+    Ok(())
 }
 
 /// The plain records of a batch in a file; `None` if they cannot be had.
