@@ -8,7 +8,7 @@ use base::{
     planted,
 };
 use cluster::Leader;
-use seglog::{AbortedTransaction, LookUp, PartitionName, ReadSlice, RecordCodec, TimeQuery};
+use seglog::{AbortedTransaction, LookUp, NonEmpty, PartitionName, ReadSlice, RecordCodec, TimeQuery};
 use std::sync::{Arc, MutexGuard};
 use wire::ErrorCode;
 use wire::record::{BatchError, CheckedBatches, Compression};
@@ -44,6 +44,8 @@ pub struct ReadRequest {
     pub whole_batch: bool,
     /// The client can read from followers (KIP-392).
     pub may_follow: bool,
+    /// Leave out batches without records, which the client may not be able to read.
+    pub skips_empty: bool,
     /// Is notified of new records if there are none now.
     pub reader: Waiter,
     /// Which records a consumer reads; of no meaning for followers.
@@ -176,15 +178,10 @@ impl Replica {
             inner.waiters.watch(request.reader, seen_bytes);
             return Ok(read);
         }
-        read.look_up = inner.look_up(request);
-        if (request.bytes_max > 0 || request.whole_batch) && read.look_up.is_none() {
-            let max = request.bytes_max.min(u64::from(u32::MAX));
-            let bound = if planted!(A20) { end } else { readable };
-            let slice = inner.log.read(request.from, max, bound, request.whole_batch);
-            read.slice = slice.map_err(read_code)?;
-            if let Some(slice) = read.slice.as_ref().filter(|_| is_committed) {
-                read.aborted = inner.log.aborted_transactions(slice, bound).map_err(read_code)?;
-            }
+        let bound = if planted!(A20) { end } else { readable };
+        inner.read_slice(request, bound, &mut read).map_err(read_code)?;
+        if let Some(slice) = read.slice.as_ref().filter(|_| is_committed) {
+            read.aborted = inner.log.aborted_transactions(slice, bound).map_err(read_code)?;
         }
         Ok(read)
     }
@@ -368,9 +365,48 @@ impl Inner {
         }
     }
 
+    /// Finds a consumer's batches below `bound`, or the lookup that has to run first.
+    fn read_slice(
+        &mut self,
+        request: &ReadRequest,
+        bound: EndOffset,
+        read: &mut Read,
+    ) -> Result<(), seglog::ReadError> {
+        let mut request = *request;
+        let max = request.bytes_max.min(u64::from(u32::MAX));
+        loop {
+            read.look_up = self.look_up(&request);
+            if read.look_up.is_some() || (max == 0 && !request.whole_batch) {
+                return Ok(());
+            }
+            read.slice = self.log.read(request.from, max, bound, request.whole_batch)?;
+            let is_suspect = |slice: &mut ReadSlice| {
+                self.checks_headers(&request) || (request.skips_empty && slice.begins_empty)
+            };
+            let Some(slice) = read.slice.take_if(is_suspect) else { return Ok(()) };
+            match self.log.without_empty(slice, bound)? {
+                NonEmpty::From(next) => request.from = next,
+                NonEmpty::Slice(slice) => {
+                    read.slice = Some(slice);
+                    return Ok(());
+                }
+            }
+        }
+    }
+
+    /// True if a read has to be searched for empty batches. Only compaction and dead-letter topics leave any.
+    fn checks_headers(&self, request: &ReadRequest) -> bool {
+        request.skips_empty
+            && (self.config.cleanup.compact
+                || self.config.schemas.has_dead_letters
+                || request.from < self.log.cleaned_to())
+    }
+
     /// The lookup that is needed before a read that must not wait.
     pub(super) fn look_up(&self, request: &ReadRequest) -> Option<LookUp> {
-        let look_up = request.must_not_wait.then(|| self.log.look_up(request.from)).flatten();
+        let header_bytes = if self.checks_headers(request) { request.bytes_max } else { 0 };
+        let look_up =
+            request.must_not_wait.then(|| self.log.look_up_headers(request.from, header_bytes)).flatten();
         if look_up.is_some() {
             hit!(offset_looked_up_first);
         }

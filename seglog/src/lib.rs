@@ -24,8 +24,9 @@ pub use epochs::{EpochCache, EpochEnd};
 pub use index::TimePoint;
 pub use log::{
     AppendError, Appended, CheckpointDone, CheckpointJob, DeleteJob, Log, LogConfig, LogDamage, LookUp,
-    LookedUp, MeasureJob, Measured, OpenLogError, OpenReport, Origin, ReadError, ReadSlice, RecordCodec,
-    RemoveJob, ScannedTimes, SwapJob, TimeHit, TimeQuery, TimeScan, Truncation, Unsettled,
+    LookedUp, MeasureJob, Measured, NonEmpty, OpenLogError, OpenReport, Origin, ReadError, ReadSlice,
+    RecordCodec, RemoveJob, ScannedTimes, SliceEnd, SwapJob, TimeHit, TimeQuery, TimeScan, Truncation,
+    Unsettled,
 };
 pub use names::PartitionName;
 pub use scan::Damage;

@@ -3,6 +3,9 @@
 //! Version notes: from version 7 on there are sessions (KIP-227), from version 13 on topics are named by id. A replica
 //! sends its broker epoch from version 15 on (KIP-903), and its high watermark from version 18 on. A client that claims
 //! to be a replica and has not identified itself as a node is refused.
+//!
+//! Before version 12, consumers get no batches without records: kafkajs, kafka-go and kafka-python 2.0 hang or fail on
+//! them. Later versions, which replicas and mirrors use, return the log as it is stored.
 
 use super::access::Access;
 use super::{Api, Malformed, Need, Operation, ResourceType};
@@ -18,7 +21,7 @@ use base::{BrokerId, EndOffset, LeaderEpoch, Now, PartitionIndex, Span, hit, pla
 use bytes::Bytes;
 use cluster::partition::Incarnation;
 use replica::{AbortedTransaction, FollowerFetch, Isolation, Read, ReadError, ReadRequest, Replica};
-use seglog::{LookUp, ReadSlice};
+use seglog::{LookUp, ReadSlice, SliceEnd};
 use std::sync::Arc;
 use wire::fetch::{
     EpochEndOffset, FetchPartition, FetchRequest, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch,
@@ -85,8 +88,12 @@ pub(super) fn handle(
         bytes_max: max,
         wait_max: Span::from_wire_millis(i64::from(request.max_wait_ms)),
         follower,
-        // Racks came with version 11.
-        consumer: Consumer { may_follow: raw.head.version >= 11, rack: request.rack_id.as_str().to_owned() },
+        consumer: Consumer {
+            // Racks came with version 11.
+            may_follow: raw.head.version >= 11,
+            skips_empty: raw.head.version < 12 && follower.is_none(),
+            rack: request.rack_id.as_str().to_owned(),
+        },
     };
     reactor.fetch(now, raw.without_body(), request, params, fx);
     Ok(())
@@ -146,6 +153,8 @@ pub(crate) struct FetchResult {
     parts: Vec<PartitionResult>,
     /// Bytes of records.
     pub(crate) bytes: u64,
+    /// Bytes that count towards `min_bytes`. As in Kafka, a partition with more than its limit counts with the whole limit.
+    pub(crate) available: u64,
     /// True when waiting longer would not help.
     pub(crate) urgent: bool,
     /// Index lookups that some partitions need before they can be read.
@@ -224,6 +233,7 @@ fn read_partition(
         // progress.
         whole_batch: found.bytes == 0,
         may_follow: waiting.consumer.may_follow,
+        skips_empty: waiting.consumer.skips_empty,
         reader: reader.waiter(part),
         must_not_wait: !waiting.has_looked_up,
         isolation: waiting.isolation,
@@ -251,6 +261,14 @@ fn read_partition(
     found.urgent |= read.has_new_offsets;
     let slice = read.slice.filter(|slice| slice.length > 0);
     found.bytes += slice.as_ref().map_or(0, |slice| slice.length);
+    match slice.as_ref().map(|slice| (slice.end, slice.length)) {
+        Some((SliceEnd::CaughtUp, length)) => found.available += length,
+        Some((SliceEnd::Limit, length)) => found.available += length.max(request.bytes_max),
+        Some((SliceEnd::Boundary, _)) => found.urgent = true,
+        // The next batch exceeds the limit.
+        None if !read.waits && !request.whole_batch => found.available += request.bytes_max,
+        None => {}
+    }
     let data = data(wanted, waiting.isolation, offsets, slice.as_ref(), read.aborted);
     reader.found(part, &replica);
     reader.was_read(part, offsets, read.seen_bytes, read.waits);

@@ -42,11 +42,13 @@ pub(crate) struct DelayedFetch {
     pub(crate) has_looked_up: bool,
 }
 
-/// From which replicas a consumer can read.
+/// What a consumer can read, and from which replicas.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Consumer {
     /// It can read from followers (KIP-392).
     pub(crate) may_follow: bool,
+    /// It gets no batches without records.
+    pub(crate) skips_empty: bool,
     /// Its rack, or empty.
     pub(crate) rack: String,
 }
@@ -288,12 +290,12 @@ impl Reactor {
         if !found.look_ups.is_empty() {
             return self.prefetch(waiting, None, Vec::new(), found.look_ups, fx);
         }
-        let enough = found.bytes >= waiting.bytes_min || found.urgent;
+        let enough = found.available >= waiting.bytes_min || found.urgent;
         // There is no reason to wait without partitions or without time.
         if enough || reader.is_empty() || waiting.deadline <= now.mono {
             return self.send_fetch(now, waiting, found, fx);
         }
-        (waiting.bytes, waiting.has_looked_up) = (found.bytes, false);
+        (waiting.bytes, waiting.has_looked_up) = (found.available, false);
         for part in found.with_records() {
             waiting.bytes = waiting.bytes.saturating_add(reader.watch(part));
         }

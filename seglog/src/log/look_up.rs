@@ -6,6 +6,7 @@ use crate::aborted::{AbortedTransaction, decode, is_last_needed};
 use crate::dir::LogDir;
 use crate::durable::read_small;
 use crate::names::{FileKind, Stage};
+use crate::scan::HeaderScan;
 use crate::segment::{Segment, path};
 use base::EndOffset;
 use std::sync::Arc;
@@ -22,6 +23,8 @@ pub struct LookUp {
     aborted: Vec<i64>,
     /// Transactions that begin here or later are not needed.
     until: i64,
+    /// The batch headers in this many bytes from the offset on are needed as well.
+    header_bytes: u64,
 }
 
 #[derive(Debug)]
@@ -30,6 +33,8 @@ enum LookUpTarget {
     Unopened((i64, u32)),
     /// The files of an open segment.
     Open(Segment),
+    /// An open segment in which the offset is at this position.
+    Found(Segment, u64),
 }
 
 /// What a [`LookUp`] has read; the log takes it over.
@@ -45,15 +50,24 @@ impl LookUp {
     #[must_use]
     pub fn run(self) -> Option<LookedUp> {
         let aborted = self.read_aborted();
+        let find = |segment: &Segment| {
+            if let Ok(Some(first)) = segment.find(self.target) {
+                read_headers(segment, first.position, self.header_bytes);
+            }
+        };
         let segment = match self.place {
             None => None,
             Some(LookUpTarget::Open(segment)) => {
-                let _found_again = segment.find(self.target);
+                find(&segment);
+                None
+            }
+            Some(LookUpTarget::Found(segment, position)) => {
+                read_headers(&segment, position, self.header_bytes);
                 None
             }
             Some(LookUpTarget::Unopened(place)) => {
                 let opened = Segment::open_closed(&**self.dir.disk(), &self.path, place).ok();
-                opened.inspect(|(segment, _)| _ = segment.find(self.target))
+                opened.inspect(|(segment, _)| find(segment))
             }
         };
         (segment.is_some() || !aborted.is_empty()).then_some(LookedUp { segment, aborted })
@@ -80,13 +94,22 @@ impl Log {
     /// in memory, most likely.
     #[must_use]
     pub fn look_up(&self, from: EndOffset) -> Option<LookUp> {
+        self.look_up_headers(from, 0)
+    }
+
+    /// The same before [`Log::without_empty`], which reads the headers in a slice of up to `header_bytes`.
+    #[must_use]
+    pub fn look_up_headers(&self, from: EndOffset, header_bytes: u64) -> Option<LookUp> {
         let (target, base) = (from.0, self.floor_base(from.0));
         let segment = match self.closed.get(&base) {
             None => Some(&self.active),
             Some(closed) => closed.open(),
         };
         let place = match segment {
-            Some(segment) => segment.unread_for(target).map(LookUpTarget::Open),
+            Some(segment) => segment
+                .unread_for(target)
+                .map(LookUpTarget::Open)
+                .or_else(|| unread_headers(segment, target, header_bytes)),
             None => Some(LookUpTarget::Unopened(self.open_parameters(base))),
         };
         let until = self.next_base(base).unwrap_or(self.end.0);
@@ -98,6 +121,7 @@ impl Log {
             place,
             aborted,
             until,
+            header_bytes,
         })
     }
 
@@ -117,4 +141,18 @@ impl Log {
             self.note_opened(base);
         }
     }
+}
+
+fn unread_headers(segment: &Segment, target: i64, bytes: u64) -> Option<LookUpTarget> {
+    if bytes == 0 {
+        return None;
+    }
+    let position = segment.find(target).ok()??.position;
+    let is_cached = segment.file.is_cached(position, bytes.min(segment.size - position));
+    (!is_cached).then(|| LookUpTarget::Found(segment.view(), position))
+}
+
+fn read_headers(segment: &Segment, position: u64, bytes: u64) {
+    let mut headers = HeaderScan::new(&*segment.file, position, segment.size, segment.base);
+    while headers.position() - position < bytes && matches!(headers.next(), Ok(Some(_))) {}
 }

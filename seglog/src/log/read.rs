@@ -19,6 +19,21 @@ pub struct ReadSlice {
     pub length: u64,
     /// First offset of the first batch, which may be below the requested one.
     pub base: LastOffset,
+    /// Why the range ends where it does.
+    pub end: SliceEnd,
+    /// The first batch has no records.
+    pub begins_empty: bool,
+}
+
+/// Why a [`ReadSlice`] is not longer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SliceEnd {
+    /// Nothing more is readable yet.
+    CaughtUp,
+    /// More batches follow, but exceed the byte limit.
+    Limit,
+    /// More batches follow that no limit would add: they are in another segment, or after an empty batch.
+    Boundary,
 }
 
 impl Log {
@@ -49,6 +64,9 @@ impl Log {
                 .ask(base, |segment| read_segment(segment, &wanted, covers))
                 .map_err(|error| ReadError::scan(base, error))?;
             match (found, self.next_base(base)) {
+                (Found::Slice(slice), Some(next)) if next < up_to.0 => {
+                    return Ok(Some(ReadSlice { end: SliceEnd::Boundary, ..slice }));
+                }
                 (Found::Slice(slice), _) => return Ok(Some(slice)),
                 (Found::Nothing, Some(next)) if next < up_to.0 => base = next,
                 (Found::Nothing | Found::TooLarge, _) => return Ok(None),
@@ -122,6 +140,8 @@ fn read_segment(segment: &Segment, wanted: &Wanted, covers: bool) -> Result<Foun
         position: first.position,
         length,
         base: LastOffset(first.base_offset),
+        end: if length < available { SliceEnd::Limit } else { SliceEnd::CaughtUp },
+        begins_empty: first.bytes == HEADER_BYTES as u64,
     }))
 }
 
