@@ -115,6 +115,8 @@ struct Inner {
     committed_bytes: u64,
     /// The high watermark that they belong to.
     committed_to: EndOffset,
+    /// The end of the last batch whose producer did not wait for the commit.
+    acknowledged_to: EndOffset,
     /// The start of the log after a power loss.
     durable_start: EndOffset,
     background: Background,
@@ -257,6 +259,7 @@ impl Replica {
             bytes: 0,
             committed_bytes: 0,
             committed_to: high_watermark,
+            acknowledged_to: EndOffset::ZERO,
             durable_start,
             background: Background::default(),
         };
@@ -490,6 +493,8 @@ impl Inner {
         let waits = acks == Acks::All && !is_committed;
         if waits {
             self.waiters.await_commit(appended.end, waiter);
+        } else if !is_committed {
+            self.acknowledged_to = self.log.end();
         }
         let is_flushed = leader.durability() == Durability::Flushed;
         let needs_flush = is_flushed && !appended.duplicate && !self.scheduled;

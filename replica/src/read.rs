@@ -235,6 +235,20 @@ impl Replica {
         Ok(Position { timestamp: Timestamp::NONE, offset, epoch: inner.epoch() })
     }
 
+    /// True if acknowledged records lack only this node's flush to become readable. `waiter` is notified when they are.
+    #[must_use]
+    pub fn await_acknowledged(&self, waiter: Waiter) -> bool {
+        let mut inner = self.inner();
+        let end = inner.acknowledged_to.min(inner.log.end());
+        let is_alone =
+            inner.role.leader().is_some_and(|leader| leader.isr_len() == 1) && inner.min_in_sync() <= 1;
+        let waits = is_alone && inner.high_watermark() < end;
+        if waits {
+            inner.waiters.await_commit(end, waiter);
+        }
+        waits
+    }
+
     /// The start of the log.
     #[must_use]
     pub fn earliest(&self) -> Position {

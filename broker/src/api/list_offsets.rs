@@ -85,6 +85,32 @@ pub(super) fn handle(
     fx: &mut Effects,
 ) -> Result<(), Malformed> {
     let request = super::decode::<ListOffsets>(&raw)?;
+    let ticket = reactor.produces.next_ticket();
+    let access = Access::of::<ListOffsets>(&reactor.view, &raw.caller).silent();
+    let mut pending = 0;
+    for topic in &request.topics {
+        let parts = topic
+            .partitions
+            .iter()
+            .filter(|part| part.timestamp >= LATEST || part.timestamp == MAX_TIMESTAMP);
+        for replica in parts.filter_map(|part| access.find_replica(&topic.name, part.partition_index).ok()) {
+            pending += u32::from(replica.await_acknowledged(reactor.owner().waiter(ticket, pending)));
+        }
+    }
+    if pending == 0 {
+        return answer(reactor, raw, request, fx);
+    }
+    reactor.delay_listing(ticket, raw, request, pending);
+    Ok(())
+}
+
+/// Responds with the offsets that are readable now.
+pub(crate) fn answer(
+    reactor: &mut Reactor,
+    raw: RawRequest,
+    request: ListOffsetsRequest,
+    fx: &mut Effects,
+) -> Result<(), Malformed> {
     let parts = || request.topics.iter().flat_map(|topic| &topic.partitions);
     if parts().any(|part| part.timestamp >= 0 || part.timestamp == MAX_TIMESTAMP) {
         let view = reactor.view.clone();

@@ -132,6 +132,7 @@ pub(crate) use handler::{
     decode, encode,
 };
 pub(crate) use list_offsets::Search;
+pub(crate) use list_offsets::answer as answer_list_offsets;
 pub(crate) use outcomes::refused;
 pub(crate) use peer_hello::api_versions_for_nodes;
 pub(crate) use peer_join::{Admission, response as join_response};

@@ -5,6 +5,7 @@ mod awaiting_leaders;
 mod connection;
 pub(crate) mod fetch;
 mod inner;
+mod list_offsets;
 mod login;
 pub(crate) mod produce;
 pub(crate) mod reader;
@@ -52,6 +53,7 @@ pub struct Reactor {
     verifying: verification::AwaitingVerification,
     fetches: fetch::Fetches,
     trims: trim::Trims,
+    listings: list_offsets::DelayedListings,
     awaiting_leaders: awaiting_leaders::AwaitingLeaders,
     logins: login::Logins,
     muted: throttle::Muted,
@@ -98,6 +100,7 @@ impl Reactor {
             verifying: verification::AwaitingVerification::default(),
             fetches: fetch::Fetches::new(sessions),
             trims: trim::Trims::default(),
+            listings: list_offsets::DelayedListings::default(),
             awaiting_leaders: awaiting_leaders::AwaitingLeaders::default(),
             logins: login::Logins::default(),
             muted: throttle::Muted::default(),
@@ -161,6 +164,7 @@ impl Reactor {
         self.expire_produces(now, fx);
         self.expire_fetches(now, fx);
         self.expire_trims(now, fx);
+        self.expire_listings(now, fx);
         self.expire_awaiting_leaders(now, fx);
         self.expire_logins(now, fx);
         self.expire_muted(now, fx);
@@ -168,6 +172,7 @@ impl Reactor {
             self.produces.next_deadline(),
             self.fetches.next_deadline(),
             self.trims.next_deadline(),
+            self.listings.next_deadline(),
             self.awaiting_leaders.next_deadline(),
             self.logins.next_deadline(),
             self.muted.next_deadline(),
@@ -366,6 +371,7 @@ impl Reactor {
             Mail::CommitResult { ticket, part, is_committed } => {
                 self.produce_committed(ticket, part, is_committed, fx);
                 self.trim_committed(ticket, part, is_committed, fx);
+                self.listing_committed(ticket, fx);
             }
             Mail::PartitionsAdded { ticket, codes } => self.partitions_added(ticket, &codes, now, fx),
             Mail::SchemasFound { ticket } => self.schemas_found(ticket, now, fx),
