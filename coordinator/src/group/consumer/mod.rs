@@ -21,7 +21,7 @@
 //! - Members that wait for partitions are asked for a heartbeat after a tenth of a second, and others within a second unless
 //!   the shard has hundreds of members. Kafka always asks for one after `group.consumer.heartbeat.interval.ms`, so that a
 //!   rebalance takes as many seconds as here tenths.
-//! - A regular expression is evaluated before the member that brings it is answered, and internal topics are left out.
+//! - A regular expression is evaluated before the member that brings it is answered.
 //! - A static member that did not receive the response to its first heartbeat may send it again.
 //! - The offsets of an empty group expire after the group has been empty for `offsets.retention.minutes`, as those of classic
 //!   groups. Kafka deletes offsets as soon as the last member is gone if their commit is older.

@@ -1,8 +1,7 @@
 //! Subscriptions by regular expression.
 //!
 //! A regular expression selects topics whose whole name it matches. Its syntax is that of RE2, as far as topic names need it.
-//! Matching takes linear time, and the size of the compiled expression is limited. Internal topics are left out, as clients do
-//! with expressions that they evaluate themselves.
+//! Matching takes linear time, and the size of the compiled expression is limited. As in Kafka, internal topics can match.
 //!
 //! The log has what each expression of a group selects. It is evaluated when a member brings it. Topics that are created later
 //! are matched on the next heartbeat of any member, as that member may see them. All topics are matched again after a load and
@@ -116,7 +115,7 @@ impl Turn<'_> {
 }
 
 fn is_match(regex: &Regex, topic: &str, visible: &TopicFilter) -> bool {
-    !cluster::is_internal(topic) && regex.is_match(topic) && visible.allows(topic)
+    regex.is_match(topic) && visible.allows(topic)
 }
 
 fn compile(pattern: &TopicPattern) -> Result<Regex, String> {
@@ -147,7 +146,7 @@ mod tests {
         );
         assert!(selects("a|ab", "ab"), "the first alternative matches a part only");
         assert!(selects(r"(?i)ORDERS\.\w+", "orders.eu"));
-        assert!(selects(".*", "a") && !selects(".*", "__consumer_offsets"));
+        assert!(selects(".*", "a") && selects(".*", "__consumer_offsets"));
     }
 
     #[test]
