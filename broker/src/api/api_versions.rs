@@ -11,6 +11,7 @@ use crate::effects::{Effects, EncodedFrame, RawRequest};
 use crate::reactor::Reactor;
 use crate::view::View;
 use base::Now;
+use cluster::config::ResourceKind;
 use cluster::controller::FEATURES;
 use wire::api_versions::{
     ApiVersion, ApiVersionsRequest, ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
@@ -21,6 +22,8 @@ pub(super) struct ApiVersions;
 
 /// The name of an unknown client library.
 const UNKNOWN: &str = "unknown";
+/// The APIs for client metrics (KIP-714).
+const TELEMETRY: [ApiKey; 2] = [ApiKey::GetTelemetrySubscriptions, ApiKey::PushTelemetry];
 
 impl Api for ApiVersions {
     type Request = ApiVersionsRequest;
@@ -105,8 +108,12 @@ fn all(view: &View) -> ApiVersionsResponse {
         min_version_level: level,
         ..FinalizedFeatureKey::default()
     };
+    // Clients that find the telemetry APIs ask for a subscription, and librdkafka logs the response.
+    let has_subscriptions =
+        view.image.configs_of(ResourceKind::ClientMetrics).any(|(_, set)| !set.is_empty());
+    let is_listed = |row: &&super::Row| has_subscriptions || !TELEMETRY.contains(&row.key);
     ApiVersionsResponse {
-        api_keys: TABLE.iter().map(version).collect(),
+        api_keys: TABLE.iter().filter(is_listed).map(version).collect(),
         supported_features: FEATURES.iter().map(supported).collect(),
         finalized_features_epoch: i64::try_from(view.image.index).unwrap_or(-1),
         finalized_features: view.image.features().map(finalized).collect(),

@@ -149,3 +149,16 @@ fn a_metric_cannot_pass_for_one_of_the_node() {
     let samples = Samples::read(Codec::None, &message("ottla.connections", 1.0, b""), 1 << 20).unwrap();
     assert_eq!(samples.iter().next().unwrap().0.name, "client_ottla_connections");
 }
+
+#[test]
+fn the_telemetry_apis_are_advertised_only_with_a_subscription() {
+    let advertised = |node: &mut TestNode| {
+        let response = node.call(0, &wire::api_versions::ApiVersionsRequest::default());
+        [wire::ApiKey::GetTelemetrySubscriptions, wire::ApiKey::PushTelemetry]
+            .map(|key| response.api_keys.iter().any(|api| api.api_key == key as i16))
+    };
+    let mut node = TestNode::new();
+    assert_eq!(advertised(&mut node), [false; 2]);
+    set(&mut node, &[("metrics", "*")]);
+    assert_eq!(advertised(&mut node), [true; 2]);
+}
