@@ -1,6 +1,7 @@
 mod copies;
 mod hostile;
 mod key_stores;
+mod logs;
 mod rights;
 mod scram_keys;
 mod secrets;

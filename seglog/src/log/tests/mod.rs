@@ -7,6 +7,7 @@ mod recovery;
 mod retention;
 mod settle;
 mod transactions;
+mod untimed;
 
 use super::*;
 use crate::disk::{Disk, HandleCache, MemDisk, OpenMode};
