@@ -7,6 +7,8 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 /// The timeout within a frame (slow-loris). After this time without data a connection gives its buffers back.
 const STALL_MAX: Duration = Duration::from_secs(30);
+/// A new connection needs some time to send its first request.
+const IDLE_MIN: Duration = Duration::from_millis(100);
 /// Longer than any process runs.
 const NEVER: Duration = Duration::from_secs(60 * 60 * 24 * 365 * 10);
 
@@ -23,8 +25,9 @@ pub(crate) struct IdleTimeout {
 impl IdleTimeout {
     pub(crate) fn new(idle_max: Option<Duration>) -> Self {
         let last = Instant::now();
-        let timer = Box::pin(sleep_until(last + STALL_MAX));
-        Self { timer, idle_max: idle_max.unwrap_or(NEVER), last, in_frame: false }
+        let idle_max = idle_max.unwrap_or(NEVER).max(IDLE_MIN);
+        let timer = Box::pin(sleep_until(last + STALL_MAX.min(idle_max)));
+        Self { timer, idle_max, last, in_frame: false }
     }
 
     /// Notes that data was received; `in_frame` if the last frame is incomplete.
@@ -32,9 +35,16 @@ impl IdleTimeout {
         self.last = Instant::now();
         self.in_frame = in_frame;
         // The timer is later only if the connection was idle.
-        let latest = self.last + STALL_MAX;
+        let latest = self.last + STALL_MAX.min(self.idle_max);
         if self.timer.deadline() > latest {
             self.timer.as_mut().reset(latest);
+        }
+    }
+
+    /// Notes that a response is ready: a client that has waited for it was not idle.
+    pub(crate) fn note_response(&mut self) {
+        if !self.in_frame {
+            self.last = Instant::now();
         }
     }
 
@@ -48,10 +58,10 @@ impl IdleTimeout {
             let expires = if self.in_frame { stalled } else { last + self.idle_max };
             if now >= expires {
                 // If the caller keeps the connection, it gets the same time again.
-                self.timer.as_mut().reset(now + STALL_MAX);
+                self.timer.as_mut().reset(now + STALL_MAX.min(self.idle_max));
                 return true;
             }
-            self.timer.as_mut().reset(if now < stalled { stalled } else { expires });
+            self.timer.as_mut().reset(if now < stalled { stalled.min(expires) } else { expires });
             if now >= stalled {
                 return false;
             }

@@ -315,7 +315,7 @@ async fn serve<C: Core>(
         let reads = needs.is_none() && shell.may_read(conn, handle);
         tokio::select! {
             biased;
-            () = handle.wake.notified() => {}
+            () = handle.wake.notified() => idle_timeout.note_response(),
             ready = stream.writable(), if sent == Sent::Blocked => ready?,
             leave = shell.limits.arriving.leave(needs.unwrap_or(0)), if needs.is_some() => inbox.take(leave),
             ready = stream.readable(), if reads => {
