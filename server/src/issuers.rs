@@ -121,7 +121,7 @@ impl Issuer {
         loop {
             if self.is_fresh.load(Ordering::Acquire) {
                 wait = first;
-                tokio::time::sleep(longest).await;
+                tokio::time::sleep(longest.min(duration(self.config.refresh_every))).await;
                 self.is_fresh.store(false, Ordering::Release);
                 let rest = duration(self.config.refresh_every).saturating_sub(longest);
                 let _either = tokio::time::timeout(rest, self.has_unknown_key.notified()).await;
