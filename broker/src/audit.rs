@@ -174,7 +174,7 @@ pub(crate) fn named(command: &Command) -> Vec<String> {
         | Command::UpdateFeatures { .. }
         | Command::ElectLeaders { .. }
         | Command::AllocateProducerIds { .. }
-        | Command::RegisterBroker { .. }
+        | Command::RegisterBroker(_)
         | Command::Heartbeat(_)
         | Command::ExpireSessions
         | Command::FenceBroker { .. }

@@ -33,6 +33,8 @@ mod replication;
 mod runtime;
 mod schemas;
 mod session;
+#[cfg(test)]
+mod settings_tests;
 mod shared;
 mod storage;
 mod telemetry;

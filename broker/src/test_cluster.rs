@@ -62,6 +62,8 @@ pub(crate) struct TestCluster {
     /// When each owner is to be woken, at the earliest.
     wakes: BTreeSet<(usize, Owner, Instant)>,
     pub(crate) log: Vec<String>,
+    /// The size of each response that a follower has received from its leader.
+    pub(crate) replicated: Vec<usize>,
     /// How long a job that opens partitions takes.
     pub(crate) opening_time: Span,
 }
@@ -81,6 +83,7 @@ impl TestCluster {
             replies: BTreeMap::new(),
             wakes: BTreeSet::new(),
             log: Vec::new(),
+            replicated: Vec::new(),
             opening_time: HOP,
         };
         (0..count).for_each(|at| cluster.start(at + 1));
@@ -106,7 +109,7 @@ impl TestCluster {
         self.now
     }
 
-    fn clock(&self) -> Now {
+    pub(crate) fn clock(&self) -> Now {
         Now { mono: self.now, wall: Timestamp(1_000_000_000).plus(self.now.since(Instant::ZERO)) }
     }
 
@@ -134,6 +137,7 @@ impl TestCluster {
         let member = &mut self.members[at];
         member.state = NodeState::Down;
         member.groups = None;
+        member.is_stopped = false;
         member.start += 1;
         member.disk = member.disk.crash_clone(&mut base::Rng::new(self.next_event), survive);
         let broken: Vec<_> = self
@@ -156,6 +160,11 @@ impl TestCluster {
     /// A node that is down gets an empty disk.
     pub(crate) fn lose_disk(&mut self, id: usize) {
         self.members[id - 1].disk = MemDisk::new();
+    }
+
+    /// Changes a line in the file of a node, for its next start.
+    pub(crate) fn edit_file(&mut self, id: usize, key: &str, value: &str) {
+        self.members[id - 1].settings.insert(key.into(), value.into());
     }
 
     /// The disk of a node.
@@ -351,7 +360,10 @@ impl TestCluster {
         }
         let frame = bytes.freeze().slice(wire::frame::SIZE_BYTES..);
         match self.opener_of(at, conn) {
-            Some(Opener(from, owner, link)) => self.after(HOP, from, owner, Input::LinkFrame { link, frame }),
+            Some(Opener(from, owner, link)) => {
+                self.replicated.extend((owner == Owner::Replication).then_some(frame.len()));
+                self.after(HOP, from, owner, Input::LinkFrame { link, frame });
+            }
             None => self.replies.entry((at, conn)).or_default().push(frame),
         }
     }
@@ -410,6 +422,16 @@ impl TestCluster {
     /// Sends a node something as a client does.
     pub(crate) fn send<R: Request>(&mut self, id: usize, version: i16, request: &R) -> ConnId {
         let conn = self.connect_by(id - 1, CLIENTS);
+        self.send_on((id, conn), version, request)
+    }
+
+    /// The same over a connection that is open.
+    pub(crate) fn send_on<R: Request>(
+        &mut self,
+        (id, conn): (usize, ConnId),
+        version: i16,
+        request: &R,
+    ) -> ConnId {
         let encoded = wire::encode_request(1, Some(&"client".into()), version, request).unwrap();
         let frame = encoded.bytes.slice(wire::frame::SIZE_BYTES..);
         self.after(HOP * 2, id - 1, receiver(conn), Input::Frame { conn, frame });

@@ -9,7 +9,7 @@ use crate::peer::Address;
 use auth::sasl::{Kerberos, Tokens};
 use auth::{Encryption, NodeSecret};
 use base::{BrokerId, LeaderEpoch, PartitionIndex, Span, TopicId, Uuid};
-use cluster::config::{ConfigError, ConnectionLimits, Layers, NodeConfig, Overrides};
+use cluster::config::{ConfigError, ConnectionLimits, Layers, NodeConfig, Overrides, SEGMENT_BYTES_MIN};
 use cluster::controller::{NewTopic, TRANSACTION_VERSION};
 use cluster::{AUDIT_TOPIC, Image, OFFSETS_TOPIC, PartitionState, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, Topic};
 use coordinator::transaction::TransactionVersion;
@@ -170,7 +170,10 @@ impl View {
                 let configs = vec![
                     set("cleanup.policy", "compact".into()),
                     set("compression.type", "producer".into()),
-                    set("segment.bytes", config.offsets_topic_segment_bytes.to_string()),
+                    set(
+                        "segment.bytes",
+                        config.offsets_topic_segment_bytes.max(SEGMENT_BYTES_MIN).to_string(),
+                    ),
                 ];
                 (config.offsets_topic_partitions, configs)
             }
@@ -180,7 +183,7 @@ impl View {
                     set("cleanup.policy", "compact".into()),
                     set("compression.type", "uncompressed".into()),
                     set("min.insync.replicas", config.topic_min_isr.to_string()),
-                    set("segment.bytes", config.topic_segment_bytes.to_string()),
+                    set("segment.bytes", config.topic_segment_bytes.max(SEGMENT_BYTES_MIN).to_string()),
                     set("unclean.leader.election.enable", "false".into()),
                 ];
                 (config.topic_partitions, configs)
@@ -194,7 +197,7 @@ impl View {
                 ];
                 (1, configs)
             }
-            _ => (-1, Vec::new()),
+            _ => (self.with_layers(|layers| layers.explicit_partitions()).unwrap_or(-1), Vec::new()),
         };
         NewTopic {
             name: name.to_owned(),

@@ -1,10 +1,11 @@
 //! `ottla config …`
 
 use crate::connect::{Connect, Done, Failure, block_on};
-use crate::output::{Json, Output, say, show, table};
+use crate::output::{Json, Output, note, say, show, table};
 use crate::topic::key_value;
 use clap::{Args, Subcommand};
 use client::{AlterOp, ConfigEntry, ConfigResource};
+use cluster::config::{ResourceKind, why_ineffective};
 use std::path::PathBuf;
 
 /// `ottla config …`
@@ -85,7 +86,23 @@ impl Config {
     }
 }
 
+/// Warns of settings that Ottla stores and ignores.
+pub(crate) fn warn_of_ineffective(kind: ResourceKind, settings: &[(String, String)]) {
+    for warning in settings.iter().filter_map(|(key, value)| why_ineffective(kind, key, value)) {
+        note(&format!("warning: {warning}"));
+    }
+}
+
 impl Of {
+    const fn kind(&self) -> ResourceKind {
+        match (&self.topic, self.loggers, &self.group) {
+            (Some(_), ..) => ResourceKind::Topic,
+            (None, Some(_), _) => ResourceKind::BrokerLogger,
+            (None, None, Some(_)) => ResourceKind::Group,
+            (None, None, None) => ResourceKind::Broker,
+        }
+    }
+
     fn resource(&self) -> ConfigResource {
         match (&self.topic, self.broker, self.loggers, &self.group) {
             (Some(topic), ..) => ConfigResource::Topic(topic.clone()),
@@ -148,6 +165,7 @@ impl Set {
         let delete = self.delete.iter().map(|key| (key.clone(), AlterOp::Delete));
         let changes: Vec<_> = set.chain(delete).collect();
         self.connect.admin()?.alter_configs(&self.of.resource(), &changes).await?;
+        warn_of_ineffective(self.of.kind(), &self.changes);
         let keys: Vec<_> = changes.iter().map(|(key, _)| key.as_str()).collect();
         say(&format!("changed {}", keys.join(", ")))
     }

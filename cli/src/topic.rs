@@ -2,12 +2,14 @@
 
 mod relocate;
 
+use crate::config::warn_of_ineffective;
 use crate::connect::{Connect, Done, Failure, block_on};
 use crate::members::usable;
 use crate::moves::{Brokers, Manner, carry_out, to_factor};
 use crate::output::{Json, Output, list, note, say, show, table};
 use clap::{Args, Subcommand};
 use client::{Admin, AlterOp, ConfigResource, CreatedTopic, ErrorCode, NewTopic, TopicDescription};
+use cluster::config::ResourceKind;
 
 /// `ottla topic …`
 #[derive(Debug, Subcommand)]
@@ -146,6 +148,7 @@ impl Create {
                 Err(error) => return Err(error.into()),
             }
         }
+        warn_of_ineffective(ResourceKind::Topic, &self.config);
         show(self.output, || created_table(&created), || created.iter().map(created_json).collect())
     }
 }
@@ -286,6 +289,7 @@ impl Alter {
         let changes: Vec<_> = set.chain(delete).collect();
         if !changes.is_empty() {
             admin.alter_configs(&ConfigResource::Topic(self.name.clone()), &changes).await?;
+            warn_of_ineffective(ResourceKind::Topic, &self.config);
         }
         if let Some(total) = self.partitions {
             admin.create_partitions(&self.name, total).await?;

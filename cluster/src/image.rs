@@ -4,7 +4,7 @@
 //! the differences in a [`Delta`].
 
 use crate::acl::AclSet;
-use crate::config::{Layers, Overrides, ResourceKind, TopicConfig, is_cordoned};
+use crate::config::{Durability, Layers, Overrides, ResourceKind, TopicConfig, is_cordoned, sets_durability};
 use crate::delegation::DelegationTokens;
 use crate::partition::PartitionState;
 use crate::quota::Quotas;
@@ -169,9 +169,45 @@ impl Image {
     /// True for a broker that may get replicas: it is not fenced and not cordoned.
     #[must_use]
     pub fn takes_replicas(&self, broker: &Registration) -> bool {
-        let name = alloc::format!("{}", broker.id);
-        let set = self.overrides(ResourceKind::Broker, &name);
-        !broker.fenced && !set.is_some_and(|set| is_cordoned(set))
+        let settings = broker.settings.clone().unwrap_or_default();
+        !broker.fenced && !self.with_layers(broker.id, settings.by_key(), is_cordoned)
+    }
+
+    /// Calls `read` with the settings of each broker that has registered them.
+    pub(crate) fn of_brokers<T>(
+        &self,
+        read: impl Fn(&Layers<'_>) -> T,
+    ) -> impl Iterator<Item = (BrokerId, T)> {
+        self.brokers().filter_map(move |broker| {
+            Some((broker.id, self.with_layers(broker.id, broker.settings.as_ref()?.by_key(), &read)))
+        })
+    }
+
+    /// The durability on `broker` of topics that set none: `flushed` if any broker has that, because a leader that
+    /// waits for flushes needs followers that flush.
+    #[must_use]
+    pub fn default_durability(&self, broker: BrokerId, fixed: &Overrides) -> Durability {
+        let flushes = |layers: &Layers<'_>| layers.durability(&Overrides::new()) == Durability::Flushed;
+        let mut others = self.of_brokers(flushes).filter(|(id, _)| *id != broker);
+        if self.with_layers(broker, fixed, flushes) || others.any(|(_, flushes)| flushes) {
+            Durability::Flushed
+        } else {
+            Durability::Replicated
+        }
+    }
+
+    /// A sentence for each setting that `broker` should have in common with `other`, and has not.
+    #[must_use]
+    pub fn disagreements(&self, broker: BrokerId, fixed: &Overrides, other: BrokerId) -> Vec<String> {
+        let Some(settings) = self.broker(other).and_then(|other| other.settings.as_ref()) else {
+            return Vec::new();
+        };
+        let compare =
+            |own: &Layers<'_>| self.with_layers(other, settings.by_key(), |other| own.differences(other));
+        let sentence = |(key, own, theirs)| {
+            alloc::format!("{key} is {own} on this broker and {theirs} on broker {other}")
+        };
+        self.with_layers(broker, fixed, compare).into_iter().map(sentence).collect()
     }
 
     /// What was set for an owner of configs.
@@ -207,7 +243,11 @@ impl Image {
     pub fn topic_config(&self, name: &str, broker: BrokerId, fixed: &Overrides) -> TopicConfig {
         let none = Overrides::new();
         let own = self.overrides(ResourceKind::Topic, name).map_or(&none, |set| set);
-        self.with_layers(broker, fixed, |layers| TopicConfig::resolve(layers, own))
+        let mut config = self.with_layers(broker, fixed, |layers| TopicConfig::resolve(layers, own));
+        if config.durability == Durability::Replicated && !sets_durability(own) {
+            config.durability = self.default_durability(broker, fixed);
+        }
+        config
     }
 
     /// Calls `use_layers` with the settings that apply to `broker`.

@@ -1,7 +1,7 @@
 //! The records of the metadata log.
 
 use crate::acl::Acl;
-use crate::config::ResourceKind;
+use crate::config::{RegisteredSettings, ResourceKind};
 use crate::delegation::DelegationToken;
 use crate::partition::PartitionState;
 use crate::quota::{QuotaEntity, QuotaKey, QuotaLimit};
@@ -48,6 +48,8 @@ pub struct Registration {
     pub rack: Option<String>,
     /// The ids of its data directories.
     pub directories: Vec<Uuid>,
+    /// Its settings; `None` if an earlier release registered it.
+    pub settings: Option<RegisteredSettings>,
     /// A fenced broker leads nothing.
     pub fenced: bool,
 }

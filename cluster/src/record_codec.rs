@@ -5,7 +5,7 @@
 //! go on (rule E1).
 
 use crate::acl::{Acl, Operation, PatternType, Permission, ResourceType};
-use crate::config::ResourceKind;
+use crate::config::{RegisteredSettings, ResourceKind};
 use crate::delegation::DelegationToken;
 use crate::partition::PartitionState;
 use crate::quota::{QuotaEntity, QuotaKey, QuotaLimit};
@@ -229,6 +229,7 @@ fn registration_to_wire(registration: &Registration) -> RegisterBrokerRecord {
         fenced: registration.fenced,
         log_dirs: registration.directories.clone(),
         peer_listener: registration.peer_listener.as_str().into(),
+        unknown_tags: RegisteredSettings::to_tags(registration.settings.as_ref()),
         ..Default::default()
     }
 }
@@ -383,6 +384,7 @@ fn registration_from_wire(r: RegisterBrokerRecord) -> Registration {
         peer_listener: r.peer_listener.to_string(),
         rack: r.rack.as_ref().map(ToString::to_string),
         directories: r.log_dirs,
+        settings: RegisteredSettings::from_tags(&r.unknown_tags),
         fenced: r.fenced,
     }
 }
@@ -416,6 +418,7 @@ mod tests {
         let id = TopicId(Uuid([7; 16]));
         let resource = Resource { kind: ResourceKind::Topic, name: "t".into() };
         let registration = Registration {
+            settings: Some(RegisteredSettings::of(&[("num.partitions".into(), "3".into())].into())),
             id: BrokerId(0),
             incarnation: Uuid([1; 16]),
             epoch: 3,

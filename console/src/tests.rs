@@ -151,6 +151,7 @@ impl Fake {
                 peer_listener: String::new(),
                 rack: None,
                 directories: Vec::new(),
+                settings: None,
                 fenced: false,
             };
             image.replay(&Record::RegisterBroker(registration), &mut delta);

@@ -171,8 +171,11 @@ impl State {
                 self.next_round = None;
                 self.round = self.compactable.len();
             }
-            Some(_) => {}
-            None => self.next_round = Some(now.mono + pause.max(Span::from_millis(1))),
+            // The pause may have been shortened since it began.
+            planned => {
+                let latest = now.mono + pause.max(Span::from_millis(1));
+                self.next_round = Some(planned.map_or(latest, |at| at.min(latest)));
+            }
         }
     }
 

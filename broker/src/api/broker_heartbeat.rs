@@ -3,6 +3,7 @@
 
 use super::{Api, Handled, NODE, Need, OnController, ResponseOf, ToController, ViewContext};
 use base::BrokerId;
+use cluster::config::RegisteredSettings;
 use cluster::controller::{Command, Heartbeat, HeartbeatReply, Reply};
 use wire::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
 
@@ -20,6 +21,7 @@ impl OnController for BrokerHeartbeat {
             epoch: request.broker_epoch,
             replayed: u64::try_from(request.current_metadata_offset).unwrap_or(0),
             wants_fence: request.want_fence,
+            settings: RegisteredSettings::from_tags(&request.unknown_tags),
         }))
     }
 
@@ -34,7 +36,7 @@ impl OnController for BrokerHeartbeat {
 
 impl ToController for BrokerHeartbeat {
     fn request(command: &Command) -> Option<BrokerHeartbeatRequest> {
-        let Command::Heartbeat(Heartbeat { broker, epoch, replayed, wants_fence }) = command else {
+        let Command::Heartbeat(Heartbeat { broker, epoch, replayed, wants_fence, settings }) = command else {
             return None;
         };
         Some(BrokerHeartbeatRequest {
@@ -42,6 +44,7 @@ impl ToController for BrokerHeartbeat {
             broker_epoch: *epoch,
             current_metadata_offset: i64::try_from(*replayed).unwrap_or(i64::MAX),
             want_fence: *wants_fence,
+            unknown_tags: RegisteredSettings::to_tags(settings.as_ref()),
             ..BrokerHeartbeatRequest::default()
         })
     }

@@ -3,7 +3,8 @@
 use super::{Api, Handled, NODE, Need, OnController, ResponseOf, ToController, ViewContext};
 use base::BrokerId;
 use cluster::Endpoint;
-use cluster::controller::{Command, Refusal, Reply};
+use cluster::config::RegisteredSettings;
+use cluster::controller::{Command, Refusal, Reply, StartedBroker};
 use wire::ErrorCode;
 use wire::broker_registration::{BrokerRegistrationRequest, BrokerRegistrationResponse, Listener};
 
@@ -21,15 +22,16 @@ impl OnController for BrokerRegistration {
             host: listener.host.as_str().to_owned(),
             port: listener.port,
         };
-        Handled::Command(Command::RegisterBroker {
+        Handled::Command(Command::RegisterBroker(StartedBroker {
             id: BrokerId(request.broker_id),
             incarnation: request.incarnation_id,
             endpoints: request.listeners.iter().map(endpoint).collect(),
             peer_listener: request.peer_listener.as_str().to_owned(),
             rack: request.rack.as_ref().map(|rack| rack.as_str().to_owned()),
             directories: request.log_dirs,
+            settings: RegisteredSettings::from_tags(&request.unknown_tags),
             closed_in: request.previous_broker_epoch,
-        })
+        }))
     }
 
     fn response(
@@ -47,15 +49,16 @@ impl OnController for BrokerRegistration {
 
 impl ToController for BrokerRegistration {
     fn request(command: &Command) -> Option<BrokerRegistrationRequest> {
-        let Command::RegisterBroker {
+        let Command::RegisterBroker(StartedBroker {
             id,
             incarnation,
             endpoints,
             peer_listener,
             rack,
             directories,
+            settings,
             closed_in,
-        } = command
+        }) = command
         else {
             return None;
         };
@@ -73,6 +76,7 @@ impl ToController for BrokerRegistration {
             rack: rack.as_deref().map(Into::into),
             log_dirs: directories.clone(),
             previous_broker_epoch: *closed_in,
+            unknown_tags: RegisteredSettings::to_tags(settings.as_ref()),
             ..BrokerRegistrationRequest::default()
         })
     }

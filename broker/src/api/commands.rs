@@ -40,7 +40,7 @@ pub(super) fn restrict(access: &Access<'_>, command: &mut Command) -> Refusals {
         }),
         // These need a right on the cluster, which was checked before.
         Command::AllocateProducerIds { .. }
-        | Command::RegisterBroker { .. }
+        | Command::RegisterBroker(_)
         | Command::Heartbeat(_)
         | Command::ExpireSessions
         | Command::FenceBroker { .. }

@@ -181,9 +181,14 @@ fn describe_named(
     let set = cx.view.image.overrides(kind, name).map_or(&none, |set| set);
     let describe = |key: &'static config::ConfigKey| {
         let own = set.get(key.name).cloned();
-        let source = if own.is_some() { own_source } else { Source::Default };
-        let default = key.default.map(ToOwned::to_owned);
-        let synonyms = vec![Synonym { name: key.name, value: default.clone(), source: Source::Default }];
+        let of_broker = key.broker_key.and_then(config::broker_key);
+        let (default, inherited) =
+            match of_broker.map(|key| cx.view.with_layers(|layers| layers.describe_broker(key))) {
+                Some(described) => (described.value, described.source),
+                None => (key.default.map(ToOwned::to_owned), Source::Default),
+            };
+        let source = if own.is_some() { own_source } else { inherited };
+        let synonyms = vec![Synonym { name: key.name, value: default.clone(), source: inherited }];
         // Not even the encrypted form of a secret is shown.
         let value = own.or(default).filter(|_| !key.is_sensitive());
         Described { key, value, source, synonyms }

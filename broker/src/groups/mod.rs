@@ -131,7 +131,7 @@ impl Coordinator for GroupMachine {
             offset_metadata_max: config.offset_metadata_bytes_max as usize,
             offsets_retention: config.offsets_retention,
             append_bytes_max: batch_bytes_max.saturating_sub(BATCH_OVERHEAD) as usize,
-            consumer: consumer_config(&config.consumer),
+            consumer: consumer_config(&config.consumer, view),
             ..GroupConfig::default()
         });
     }
@@ -213,12 +213,12 @@ impl Coordinator for GroupMachine {
     }
 }
 
-fn consumer_config(config: &ConsumerGroupConfig) -> ConsumerConfig {
+fn consumer_config(config: &ConsumerGroupConfig, view: &View) -> ConsumerConfig {
     let mut assignors = config.assignors.iter().map(|name| Assignor::from_name(name));
     ConsumerConfig {
         session_timeout: config.session_timeout,
         heartbeat_interval: config.heartbeat_interval,
-        assignment_interval: config.assignment_interval,
+        assignment_interval: view.with_layers(|layers| config.assignment_interval_with(layers)),
         size_max: config.size_max as usize,
         assignors: core::array::from_fn(|_| assignors.next().flatten()),
         migration: config.migration,

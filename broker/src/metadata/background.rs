@@ -136,7 +136,7 @@ impl Metadata {
 
     /// Maintains the partitions that were written to lately.
     pub(super) fn maintain_partitions(&mut self, now: Now, fx: &mut Effects) {
-        let pause = self.node.config.log.cleaner_backoff;
+        let pause = self.local.settings.upkeep.cleaner_backoff;
         let next = fx.with_replica(|fx| self.shared.data_dir.run_due(now, pause, fx));
         next.into_iter().for_each(|at| fx.wake(at));
     }

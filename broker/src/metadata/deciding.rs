@@ -67,6 +67,7 @@ impl ControllerState {
             transactions_replication_factor: node.config.transaction_coordinator.topic_replication_factor,
             has_acls: node.config.authorizer.is_some(),
             delete_topics: node.config.controller.delete_topics,
+            node: Some(node.config.node_id),
             fixed: node.fixed.clone(),
             session_timeout: node.config.controller.broker_session_timeout,
             delegation: DelegationState { config: node.config.delegation.clone(), ids: None },
@@ -135,6 +136,7 @@ impl Metadata {
             return self.reply_after_pending(now, vec![(token, controller::Reply::Done(Err(refusal)))], fx);
         };
         if let Some(id) = self.propose(&entries) {
+            self.warn_of_unclean_elections(&decided.records, fx);
             self.speculate(id, &decided.records);
             self.controller.pending.push_back(Pending { id, replies: decided.replies });
         }

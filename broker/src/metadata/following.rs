@@ -122,6 +122,7 @@ impl Metadata {
         if self.quorum.is_established() && !self.controller.is_active() {
             self.become_controller(now, fx);
         }
+        self.warn_of_changed_settings(&delta, fx);
         self.apply_delta(&delta, now, fx);
         if membership_changed {
             self.settle_admissions(fx);

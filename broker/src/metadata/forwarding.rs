@@ -346,7 +346,7 @@ fn send_command(
     fx: &mut Effects,
 ) -> Option<(i32, Read)> {
     match command {
-        Command::RegisterBroker { .. } => send::<BrokerRegistration>(links, node, command, fx),
+        Command::RegisterBroker(_) => send::<BrokerRegistration>(links, node, command, fx),
         Command::Heartbeat(_) => send::<BrokerHeartbeat>(links, node, command, fx),
         Command::AlterPartitions { .. } => send::<AlterPartition>(links, node, command, fx),
         Command::AllocateProducerIds { .. } => send::<AllocateProducerIds>(links, node, command, fx),

@@ -1,6 +1,7 @@
 //! The partitions of this node. Jobs open and close them as the metadata require; then the other owners get a new view.
 
 use super::forwarding::Requester;
+use super::live_settings::LiveSettings;
 use super::partitions::{InTransit, Key, Leftover, Remaining, Target};
 use super::{FULL_RETRY, Metadata, partitions};
 use crate::effects::{Effects, Level, Mail};
@@ -11,7 +12,7 @@ use crate::storage::{
 use crate::view::{Replicas, View, ViewChanges};
 use crate::wall_clock::WallClock;
 use base::{Instant, Now, Span, TopicId, hit};
-use cluster::config::TopicConfig;
+use cluster::config::{ResourceKind, TopicConfig};
 use cluster::controller::{self, Reply};
 use cluster::{Delta, Image};
 use seglog::PartitionName;
@@ -27,6 +28,7 @@ const OPENED_TOGETHER: usize = 500;
 /// The state of this node's partitions besides the view.
 #[derive(Debug)]
 pub(super) struct Local {
+    pub(super) settings: LiveSettings,
     pub(super) transit: InTransit,
     /// Jobs that open partitions, by number.
     jobs: BTreeSet<u64>,
@@ -57,8 +59,9 @@ pub(super) struct Local {
 }
 
 impl Local {
-    pub(super) fn new(now: Now, retention_check: Span) -> Self {
+    pub(super) fn new(now: Now, retention_check: Span, settings: LiveSettings) -> Self {
         Self {
+            settings,
             transit: InTransit::default(),
             jobs: BTreeSet::new(),
             last_job: 0,
@@ -102,6 +105,7 @@ impl Metadata {
             image: &self.committed,
             before,
             opens_missing,
+            producer_expiration: self.local.settings.upkeep.producer_id_expiration,
             latest_config: &self.local.latest_config,
             damaged: self.damage.partitions(),
             is_current: self.lifecycle.is_serving() || self.controller.is_active(),
@@ -109,7 +113,21 @@ impl Metadata {
         }
     }
 
+    /// Puts this broker's settings in force. True if those of any topic may have changed with them.
+    fn update_settings(&mut self, delta: &Delta) -> bool {
+        let is_altered = delta.configs.iter().any(|resource| resource.kind == ResourceKind::Broker);
+        let before = self.local.settings;
+        if is_altered || !delta.brokers.is_empty() {
+            self.local.settings = LiveSettings::of(&self.node, &self.committed);
+        }
+        if is_altered || self.local.applied.is_none() {
+            self.shared.throttles.set(self.local.settings.throttle_rates);
+        }
+        is_altered || self.local.settings != before
+    }
+
     fn apply_changes(&mut self, delta: &Delta, opens_missing: bool, now: Now, fx: &mut Effects) {
+        let configures_all = self.update_settings(delta);
         let applied = self.local.applied.take();
         let mut before = applied.as_ref();
         self.note_departures(&delta.brokers, now, fx);
@@ -127,6 +145,7 @@ impl Metadata {
         let sent = fx.mail.len();
         let target = self.target(before, opens_missing);
         let remaining = partitions::apply(&target, delta, &mut replicas, &mut transit, (now, fx));
+        target.configure(delta, configures_all, &replicas, (now, fx));
         self.local.transit = transit;
         self.local.applied = Some(self.committed.clone());
         // These messages have to come after the view that names the new leader.

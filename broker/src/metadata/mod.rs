@@ -9,6 +9,7 @@ mod background;
 mod deciding;
 mod following;
 mod forwarding;
+mod live_settings;
 mod local;
 mod partitions;
 mod peers;
@@ -19,6 +20,7 @@ mod serving;
 mod snapshots;
 mod store;
 mod voters;
+mod warnings;
 
 pub(crate) use report::MemberReport;
 pub(crate) use store::METADATA_TOPIC;
@@ -114,7 +116,11 @@ impl Metadata {
             departures: Departures::default(),
             changes: Arc::default(),
         });
-        let local = Local::new(now, node.config.log.retention_check_interval);
+        let local = Local::new(
+            now,
+            node.config.log.retention_check_interval,
+            live_settings::LiveSettings::of(&node, &image),
+        );
         Ok(Self {
             controller: ControllerState::new(&node, rng),
             node,

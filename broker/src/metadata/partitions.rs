@@ -7,8 +7,8 @@ use crate::job::Job;
 use crate::shared::Shared;
 use crate::storage::{Discard, Wanted};
 use crate::view::{Node, Replicas};
-use base::{BrokerId, EndOffset, Now, PartitionIndex, TopicId, hit, planted};
-use cluster::config::{ResourceKind, ThrottleRates, TopicConfig};
+use base::{BrokerId, EndOffset, Now, PartitionIndex, Span, TopicId, hit, planted};
+use cluster::config::{Durability, ResourceKind, TopicConfig};
 use cluster::{Delta, Image, PartitionState, Topic};
 use replica::{Opening, Replica};
 use seglog::{Log, OpenLogError, PartitionName};
@@ -88,7 +88,6 @@ pub(super) fn apply(
     for topic in topics.filter_map(|id| target.image.topic_by_id(*id)) {
         target.open_topic(topic, replicas, transit, (now, fx), &mut remaining);
     }
-    target.configure(delta, replicas, now, fx);
     remaining
 }
 
@@ -152,6 +151,7 @@ pub(super) struct Target<'a> {
     pub(super) before: Option<&'a Image>,
     /// Also retries partitions that could not be opened and have not changed.
     pub(super) opens_missing: bool,
+    pub(super) producer_expiration: Span,
     /// The settings that were found last.
     pub(super) latest_config: &'a RefCell<Option<Arc<TopicConfig>>>,
     /// Damaged partitions.
@@ -256,7 +256,7 @@ impl Target<'_> {
             name: topic.name.clone(),
             index,
             config: config.clone(),
-            producer_expiration: self.node.config.log.producer_id_expiration,
+            producer_expiration: self.producer_expiration,
             high_watermark: self.known_high_watermark(&topic.name, index),
         }
     }
@@ -313,8 +313,7 @@ impl Target<'_> {
             return remaining.wait(key.0, None);
         }
         if now_in_force != config {
-            let expiration = self.node.config.log.producer_id_expiration;
-            fx.with_replica(|fx| replica.configure(now_in_force, expiration, fx));
+            fx.with_replica(|fx| replica.configure(now_in_force, self.producer_expiration, fx));
         }
         if self.has_roles {
             fx.with_replica(|fx| replica.apply_state(own, state, now.mono, fx));
@@ -367,12 +366,14 @@ impl Target<'_> {
         name.map_or(EndOffset::ZERO, |name| self.shared.data_dir.high_watermark(&name))
     }
 
-    fn configure(&self, delta: &Delta, replicas: &Replicas, now: Now, fx: &mut Effects) {
-        let all = delta.configs.iter().any(|resource| resource.kind == ResourceKind::Broker);
-        if all {
-            let (own, fixed) = (self.node.config.node_id, &self.node.fixed);
-            self.shared.throttles.set(self.image.with_layers(own, fixed, ThrottleRates::resolve));
-        }
+    /// Applies the settings of the topics in a delta, or of all.
+    pub(super) fn configure(
+        &self,
+        delta: &Delta,
+        all: bool,
+        replicas: &Replicas,
+        (now, fx): (Now, &mut Effects),
+    ) {
         let named = delta.configs.iter().filter(|resource| resource.kind == ResourceKind::Topic);
         let named = named.filter_map(|resource| self.image.topic(&resource.name));
         let topics: Vec<_> = if all { self.image.topics().collect() } else { named.collect() };
@@ -380,10 +381,13 @@ impl Target<'_> {
             let config = self.config(&topic.name);
             let indexes = (0..).map(PartitionIndex).take(topic.partitions.len());
             for replica in indexes.filter_map(|index| replicas.get(&(topic.id, index))) {
-                let expiration = self.node.config.log.producer_id_expiration;
                 fx.with_replica(|fx| {
-                    replica.configure(config.clone(), expiration, fx);
+                    replica.configure(config.clone(), self.producer_expiration, fx);
                     self.shared.data_dir.maintain(replica, now, fx);
+                    if config.durability == Durability::Flushed {
+                        // The controller now counts on records that were acknowledged without a flush.
+                        self.shared.data_dir.flush_if_new(replica, fx);
+                    }
                 });
             }
         }

@@ -6,7 +6,8 @@ use super::forwarding::{Payload, Requester};
 use crate::effects::{Effects, Level};
 use crate::view::Node;
 use base::{BrokerId, Instant, Now, Rng, Span, Uuid, hit};
-use cluster::controller::{self, Command, Heartbeat};
+use cluster::config::RegisteredSettings;
+use cluster::controller::{self, Command, Heartbeat, StartedBroker};
 use cluster::{Endpoint, Image};
 use wire::ErrorCode;
 
@@ -31,6 +32,7 @@ enum Phase {
 pub(super) struct BrokerLifecycle {
     endpoints: Vec<Endpoint>,
     peer_listener: String,
+    settings: RegisteredSettings,
     incarnation: Uuid,
     phase: Phase,
     next_heartbeat: Instant,
@@ -63,6 +65,7 @@ impl BrokerLifecycle {
         Self {
             peer_listener: peer_listener.or_else(first).unwrap_or_default(),
             endpoints,
+            settings: RegisteredSettings::of(&node.fixed),
             incarnation: rng.uuid(),
             phase: Phase::Starting(Instant::ZERO),
             next_heartbeat: Instant::ZERO,
@@ -162,15 +165,16 @@ impl Metadata {
 
     fn send_registration(&mut self, now: Now, fx: &mut Effects) {
         self.lifecycle.phase = Phase::Registering;
-        let command = Command::RegisterBroker {
+        let command = Command::RegisterBroker(StartedBroker {
             id: self.node.config.node_id,
             incarnation: self.lifecycle.incarnation,
             endpoints: self.lifecycle.endpoints.clone(),
             peer_listener: self.lifecycle.peer_listener.clone(),
             rack: self.node.config.rack.clone(),
             directories: vec![self.node.directory_id],
+            settings: Some(self.lifecycle.settings.clone()),
             closed_in: self.closed_in(),
-        };
+        });
         self.submit(now, Requester::Registration, Payload::Command(command), fx);
     }
 
@@ -193,6 +197,7 @@ impl Metadata {
         self.lifecycle.phase = Phase::Serving(epoch);
         self.clean_up(now, fx);
         fx.log(Level::Info, format!("Node {} serves", self.node.config.node_id));
+        self.warn_of_all_settings(fx);
         let policy = self.node.config.authorizer.as_ref();
         if policy.is_some_and(|policy| policy.locks_everybody_out(&self.committed.acls)) {
             let text = "There are no ACLs and no super users, so that nobody may do anything: set super.users=User:NAME and restart the nodes";
@@ -227,6 +232,7 @@ impl Metadata {
             epoch,
             replayed,
             wants_fence: self.lifecycle.shutdown != Shutdown::No,
+            settings: Some(self.lifecycle.settings.clone()),
         };
         self.submit(now, Requester::Registration, Payload::Command(Command::Heartbeat(heartbeat)), fx);
     }

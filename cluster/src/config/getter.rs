@@ -51,6 +51,12 @@ impl<'a> Getter<'a> {
         self.int::<i64>(name).map(Span::from_wire_millis)
     }
 
+    /// A number of milliseconds that was checked when it was set. The default stands in for a malformed one.
+    pub(super) fn checked_span(&self, name: &str) -> Span {
+        let default = || super::broker_key(name)?.default?.parse().ok();
+        Span::from_wire_millis(self.int(name).ok().or_else(default).unwrap_or(0))
+    }
+
     /// A number of milliseconds. A negative number and Kafka's maximum both mean "no limit".
     pub(super) fn limit(&self, name: &str) -> Result<Option<Span>, ConfigError> {
         let millis = self.int::<i64>(name)?;

@@ -2,7 +2,8 @@
 
 use super::getter::{Getter, wrong};
 use super::key::ConfigError;
-use super::layers::Overrides;
+use super::layers::{Layers, Overrides};
+use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use base::Span;
@@ -49,6 +50,26 @@ pub enum Migration {
 }
 
 impl ConsumerGroupConfig {
+    /// The assignment interval with the changes made at run time.
+    #[must_use]
+    pub fn assignment_interval_with(&self, layers: &Layers<'_>) -> Limited {
+        let span = Getter { layers }.checked_span("group.consumer.assignment.interval.ms");
+        Limited { span, ..self.assignment_interval }
+    }
+
+    /// Checks a timeout or interval, of one group or of all, against the limits of a broker. Other keys pass.
+    pub(crate) fn check_limits(layers: &Layers<'_>, key: &str, value: &str) -> Result<(), ConfigError> {
+        let Some(what) = key.trim_start_matches("group.").strip_prefix("consumer.") else { return Ok(()) };
+        let Ok(millis) = value.parse::<i64>() else { return Ok(()) };
+        let get = Getter { layers };
+        let (min_key, max_key) = (format!("group.consumer.min.{what}"), format!("group.consumer.max.{what}"));
+        let (min, max) = (get.int::<i64>(&min_key)?, get.int::<i64>(&max_key)?);
+        if (min..=max).contains(&millis) {
+            return Ok(());
+        }
+        Err(wrong(key, value, &format!("Value must be between {min_key} ({min}) and {max_key} ({max})")))
+    }
+
     pub(super) fn resolve(get: &Getter<'_>) -> Result<Self, ConfigError> {
         const POLICY: &str = "group.consumer.migration.policy";
         let limited = |span, min, max| -> Result<_, ConfigError> {

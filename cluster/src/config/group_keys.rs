@@ -5,9 +5,9 @@ use super::key::{ConfigKey, Effect, Kind, Update, Valid, row};
 /// Every group key, sorted by name.
 #[rustfmt::skip] // one row per key reads as the table it is
 pub(super) const GROUP_KEYS: &[ConfigKey] = &[
-    row("consumer.assignment.interval.ms", Kind::Int, Some("1000"), Valid::Any, Update::Dynamic, None, Effect::Used("The shortest interval between two assignments.")),
-    row("consumer.heartbeat.interval.ms", Kind::Int, Some("5000"), Valid::Any, Update::Dynamic, None, Effect::Used("The longest interval between the heartbeats of a member.")),
-    row("consumer.session.timeout.ms", Kind::Int, Some("45000"), Valid::Any, Update::Dynamic, None, Effect::Used("A member that sends no heartbeat for this time is removed.")),
+    row("consumer.assignment.interval.ms", Kind::Int, Some("1000"), Valid::Any, Update::Dynamic, Some("group.consumer.assignment.interval.ms"), Effect::Used("The shortest interval between two assignments.")),
+    row("consumer.heartbeat.interval.ms", Kind::Int, Some("5000"), Valid::Any, Update::Dynamic, Some("group.consumer.heartbeat.interval.ms"), Effect::Used("The longest interval between the heartbeats of a member.")),
+    row("consumer.session.timeout.ms", Kind::Int, Some("45000"), Valid::Any, Update::Dynamic, Some("group.consumer.session.timeout.ms"), Effect::Used("A member that sends no heartbeat for this time is removed.")),
     row("errors.deadletterqueue.copy.record.enable", Kind::Boolean, Some("false"), Valid::Any, Update::Dynamic, None, Effect::None),
     row("errors.deadletterqueue.topic.name", Kind::String, Some(""), Valid::Any, Update::Dynamic, None, Effect::None),
     row("ottla.offset.reset.live", Kind::Boolean, Some("false"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether offsets can be set while the group has members. They give up the partitions, and get them again with the new offsets.")),

@@ -18,7 +18,7 @@ pub struct ConfigKey {
     pub valid: Valid,
     /// Whether it changes at run time.
     pub update: Update,
-    /// For a topic key: the broker key that sets its default.
+    /// For a topic or group key: the broker key that sets its default.
     pub broker_key: Option<&'static str>,
     /// What it does here.
     pub effect: Effect,
@@ -141,6 +141,16 @@ impl ConfigKey {
         }
     }
 
+    /// The form in which a value is stored, described and compared: trimmed, and in lower case for a boolean.
+    #[must_use]
+    pub fn canonical<'a>(&self, value: &'a str) -> &'a str {
+        match boolean(value) {
+            _ if self.is_sensitive() => value,
+            Some(word) if self.kind == Kind::Boolean => word,
+            Some(_) | None => value.trim(),
+        }
+    }
+
     /// Checks that `value` fits.
     ///
     /// # Errors
@@ -150,7 +160,7 @@ impl ConfigKey {
             Err(ConfigError(format!("Invalid value {value} for configuration {}: {why}", self.name)))
         };
         match self.kind {
-            Kind::Boolean if !matches!(value.trim(), "true" | "false") => {
+            Kind::Boolean if boolean(value).is_none() => {
                 refuse("Expected value to be either true or false".into())
             }
             Kind::Int => self.check_number(value, i64::from(i32::MIN), i64::from(i32::MAX)).or_else(refuse),
@@ -239,6 +249,16 @@ impl ConfigKey {
             Kind::Password => "PASSWORD",
         }
     }
+}
+
+/// `true` or `false`, for these words in any letter case.
+fn boolean(value: &str) -> Option<&'static str> {
+    ["true", "false"].into_iter().find(|word| word.eq_ignore_ascii_case(value.trim()))
+}
+
+/// True if a value is canonical for every key, so that the key need not be looked up.
+pub(super) fn is_canonical(value: &str) -> bool {
+    boolean(value).unwrap_or(value.trim()) == value
 }
 
 /// The items of a list value, trimmed; an empty text has none.

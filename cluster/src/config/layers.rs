@@ -1,7 +1,7 @@
 //! Which value wins: default < file < environment and `--set` < dynamic cluster default < dynamic broker < topic.
 
-use super::key::ConfigKey;
-use super::{DURABILITY_KEY, broker_key, topic_key};
+use super::key::{ConfigKey, is_canonical};
+use super::{DURABILITY_KEY, broker_key, listener_key, topic_key};
 use alloc::borrow::Cow;
 use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
@@ -111,7 +111,7 @@ impl<'a> Layers<'a> {
     #[must_use]
     pub fn topic_value(&self, topic: &'a Overrides, name: &str) -> (Option<Cow<'a, str>>, Source) {
         if let Some(value) = topic.get(name) {
-            return (Some(Cow::Borrowed(value)), Source::Topic);
+            return (Some(Cow::Borrowed(value.trim())), Source::Topic);
         }
         let Some(key) = topic_key(name) else { return (None, Source::Default) };
         for feeder in feeders(key) {
@@ -216,7 +216,11 @@ fn set_in<'a>(layer: &'a Overrides, name: &str) -> Option<&'a str> {
         "node.id" => Some("broker.id"),
         _ => None,
     };
-    layer.get(name).or_else(|| layer.get(other?)).map(String::as_str)
+    let value = layer.get(name).or_else(|| layer.get(other?))?;
+    if is_canonical(value) {
+        return Some(value);
+    }
+    Some(broker_key(name).or_else(|| listener_key(name)).map_or(value, |key| key.canonical(value)))
 }
 
 /// Secrets are never shown.

@@ -9,11 +9,13 @@ mod connections;
 mod getter;
 mod group;
 mod group_keys;
+mod ineffective;
 mod key;
 mod layers;
 mod mirror;
 mod node;
 mod own_keys;
+mod registered;
 mod schemas;
 mod stores;
 mod throttle;
@@ -23,6 +25,7 @@ mod topic_keys;
 pub use client_metrics::{ClientAttribute, ClientMetrics};
 pub use connections::ConnectionLimits;
 pub use group::{ConsumerGroupConfig, ConsumerGroupOverrides, Limited, Migration};
+pub use ineffective::{file_warnings, why_ineffective};
 pub use key::{ConfigError, ConfigKey, Effect, Kind, Update, Valid, items};
 pub use layers::{Described, Layers, Overrides, Source, Synonym};
 pub use mirror::{
@@ -33,10 +36,12 @@ pub use mirror::{
 pub use node::{
     ClientCertificates, ConsoleMode, ControllerConfig, DelegationConfig, FetchConfig, GroupCoordinatorConfig,
     HTTP_LISTENER, HttpConfig, HttpListener, IssuerConfig, KerberosConfig, Listener, ListenerConfig,
-    LogConfig, NetworkConfig, NodeConfig, NodeIdentities, QuorumConfig, QuotaConfig, ReplicationConfig,
-    Roles, SaslConfig, SaslListener, SecurityProtocol, StoreConfig, TlsConfig, TransactionCoordinatorConfig,
-    Voter,
+    LogConfig, LogUpkeep, NetworkConfig, NodeConfig, NodeIdentities, QuorumConfig, QuotaConfig,
+    ReplicationConfig, Roles, SaslConfig, SaslListener, SecurityProtocol, StoreConfig, TlsConfig,
+    TransactionCoordinatorConfig, Voter,
 };
+pub use registered::RegisteredSettings;
+pub(crate) use registered::{affects_elections, is_unclean_election_vetoed, sets_durability};
 pub use schemas::{SchemaCheck, SchemaChecks, SubjectName};
 pub use stores::store_key;
 pub use throttle::{
@@ -51,12 +56,15 @@ use alloc::string::String;
 /// The key that sets the durability of topics that do not choose their own: `flushed` or `replicated`.
 pub const DURABILITY_KEY: &str = "ottla.durability";
 
+/// The minimum of `segment.bytes`.
+pub const SEGMENT_BYTES_MIN: i32 = 1 << 20;
+
 /// The key that keeps new replicas away from a broker (KIP-1066).
 pub const CORDON_KEY: &str = "cordoned.log.dirs";
 
 /// Whether the settings of a broker keep new replicas away from it.
-pub(crate) fn is_cordoned(set: &Overrides) -> bool {
-    set.get(CORDON_KEY).is_some_and(|dirs| !dirs.trim().is_empty())
+pub(crate) fn is_cordoned(layers: &Layers<'_>) -> bool {
+    layers.broker_value(CORDON_KEY).0.is_some_and(|dirs| !dirs.trim().is_empty())
 }
 
 /// The key that marks a broker for removal: the controller unregisters it once its process has ended.
@@ -203,6 +211,35 @@ pub fn broker_key(name: &str) -> Option<&'static ConfigKey> {
     broker_keys().find(|key| key.name == name)
 }
 
+/// The key of this name for a kind of resource, with or without the prefix of a listener.
+#[must_use]
+pub fn key_of(kind: ResourceKind, name: &str) -> Option<&'static ConfigKey> {
+    match kind {
+        ResourceKind::Topic => topic_key(name),
+        ResourceKind::Broker => broker_key(name).or_else(|| listener_key(name)),
+        ResourceKind::Group => group_keys().find(|key| key.name == name),
+        ResourceKind::MirrorLink => mirror_link_keys().find(|key| key.name == name),
+        ResourceKind::BrokerLogger | ResourceKind::ClientMetrics | ResourceKind::Role => None,
+    }
+}
+
+/// Checks a value that is newly set at run time. Files and stored settings with such a value still load, with a warning.
+pub(crate) fn check_new_value(name: &str, value: &str) -> Result<(), ConfigError> {
+    match name {
+        "remote.storage.enable" if value == "true" => {
+            let why =
+                "Tiered storage is not available. Remove the setting, and size retention for the local disks";
+            Err(getter::wrong(name, value, why))
+        }
+        "min.cleanable.dirty.ratio" | "log.cleaner.min.cleanable.ratio"
+            if !value.parse().is_ok_and(|ratio: f64| (0.0..=1.0).contains(&ratio)) =>
+        {
+            Err(getter::wrong(name, value, "Value must be between 0 and 1"))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Checks one topic override.
 ///
 /// # Errors
@@ -252,5 +289,7 @@ fn distance(a: &str, b: &str) -> usize {
     row[b.len()]
 }
 
+#[cfg(test)]
+mod reference;
 #[cfg(test)]
 mod tests;

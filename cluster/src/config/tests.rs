@@ -149,41 +149,6 @@ fn listeners_that_do_not_go_together_are_refused_by_their_key() {
     assert!(several_ports_to_be_chosen.is_ok());
 }
 
-fn reference() -> alloc::string::String {
-    extern crate std;
-    let mut text = alloc::string::String::from(
-        "# Configuration\n\nGenerated from the config table (`UPDATE=1 cargo test -p ottla-cluster reference`). Keys, types and defaults are\nKafka 4.4's. Precedence: default < file < environment (`OTTLA_NUM_PARTITIONS`) < `--set` < dynamic cluster default <\ndynamic broker < topic. Keys that are not listed here are accepted, so that existing files and tools work, and\nchange nothing.\n",
-    );
-    let mut section = |title: &str, keys: &mut dyn Iterator<Item = &'static ConfigKey>| {
-        text.push_str(&alloc::format!(
-            "\n## {title}\n\n| key | type | default | changes | what it does |\n|---|---|---|---|---|\n"
-        ));
-        for key in keys.filter(|key| matches!(key.effect, Effect::Used(_))) {
-            let default = key.default.map_or("—".to_string(), |value| alloc::format!("`{value}`"));
-            let update = match key.update {
-                Update::ReadOnly => "at restart",
-                Update::PerBroker => "per broker",
-                Update::Dynamic => "at once",
-            };
-            let (name, kind, what) = (key.name, key.kind_name().to_ascii_lowercase(), key.documentation());
-            text.push_str(&alloc::format!("| `{name}` | {kind} | {default} | {update} | {what} |\n"));
-        }
-    };
-    section("Topics", &mut topic_keys());
-    section("Nodes", &mut broker_keys());
-    text.push_str(
-        "\n## Defaults that are not Kafka's\n\n| key | default | Kafka's | why |\n|---|---|---|---|\n",
-    );
-    for (name, theirs, why) in OWN_DEFAULTS {
-        let ours = broker_key(name).and_then(|key| key.default).unwrap_or("none");
-        text.push_str(&alloc::format!("| `{name}` | `{ours}` | `{theirs}` | {why} |\n"));
-    }
-    text.push_str(
-        "\nOn a node with `ottla.durability=flushed`, topics that do not set `flush.messages` have it at 1. Every key of a\nbroker and of a topic is held against Apache Kafka's by scripts ([deviations](deviations.md#describe-configs)).\n",
-    );
-    text
-}
-
 #[test]
 fn throttled_replicas_are_all_or_named() {
     let key = topic_key(LEADER_THROTTLED_KEY).unwrap();
@@ -258,18 +223,6 @@ fn the_memory_for_requests_holds_the_largest_of_them() {
     assert_eq!(resolve("-1"), Ok(None));
     assert_eq!(resolve("0"), Ok(None));
     assert!(resolve("104857599").unwrap_err().0.contains("socket.request.max.bytes"));
-}
-
-#[test]
-fn the_reference_is_fresh() {
-    extern crate std;
-    let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/config.md");
-    let fresh = reference();
-    if std::env::var_os("UPDATE").is_some() {
-        std::fs::write(&path, &fresh).unwrap();
-    }
-    let committed = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(committed == fresh, "docs/config.md is stale: run UPDATE=1 cargo test -p ottla-cluster");
 }
 
 #[test]

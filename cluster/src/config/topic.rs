@@ -115,7 +115,7 @@ impl TopicConfig {
     pub fn resolve(layers: &Layers<'_>, topic: &Overrides) -> Self {
         let get = Getter { layers, topic };
         Self {
-            durability: get.durability(),
+            durability: layers.durability(topic),
             cleanup: get.cleanup(),
             compression: get.compression(),
             timestamp_type: get.timestamp_type(),
@@ -180,12 +180,6 @@ impl<'a> Getter<'a> {
     fn limit(&self, name: &str) -> Option<Span> {
         let millis = self.number(name);
         (0..i64::MAX).contains(&millis).then(|| Span::from_wire_millis(millis))
-    }
-
-    fn durability(&self) -> Durability {
-        // Kafka's key counts records between flushes. Anything short of its maximum asks for a flush, and we
-        // flush before every acknowledgement.
-        if self.number("flush.messages") == i64::MAX { Durability::Replicated } else { Durability::Flushed }
     }
 
     fn cleanup(&self) -> Cleanup {

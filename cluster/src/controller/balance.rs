@@ -4,8 +4,8 @@
 //! repeated when the step is done.
 
 use super::partitions::min_isr_of;
+use super::settings::Settings;
 use super::{Reply, VolatileState};
-use crate::config::is_balanced;
 use crate::image::{Image, Topic};
 use crate::partition::PartitionState;
 use crate::record::Record;
@@ -35,7 +35,7 @@ pub(super) fn balance(
     if !records.is_empty() || plan.is_more {
         // It changes what is even.
         plan.is_more = true;
-    } else if !is_switched_off(image, soft) {
+    } else if Settings::new(image, soft).is_balancer_on() {
         plan.even_out_all(soft, records);
     }
     let has_moved = !records.is_empty();
@@ -61,11 +61,6 @@ fn prefer_all(image: &Image, is_settled: impl Fn(BrokerId) -> bool, records: &mu
             records.extend(next.map(|state| Record::Partition { topic: topic.id, index, state }));
         }
     }
-}
-
-fn is_switched_off(image: &Image, soft: &VolatileState) -> bool {
-    // Not a broker's own setting, so that every controller decides alike.
-    !image.with_layers(BrokerId(-1), &soft.fixed, is_balanced)
 }
 
 /// True for a partition that can be moved now: all its replicas are in sync, and none is being moved.
@@ -191,8 +186,13 @@ impl<'a> Plan<'a> {
     }
 
     fn grow_all(&mut self, soft: &VolatileState, records: &mut Vec<Record>) {
+        let settings = Settings::new(self.image, soft);
+        // The names of all topics with a factor of their own begin with an underscore.
+        let usual = settings.target_factor("");
         for topic in self.image.topics().filter(|topic| topic.implicit_factor) {
-            let target = usize::try_from(soft.target_factor(&topic.name)).unwrap_or(1);
+            let target =
+                if topic.name.starts_with('_') { settings.target_factor(&topic.name) } else { usual };
+            let target = usize::try_from(target).unwrap_or(1);
             let target = target.min(self.replicas.all().count());
             for (index, state) in (0..).map(PartitionIndex).zip(&topic.partitions) {
                 if !state.is_moving() && state.replicas.len() < target {
@@ -223,7 +223,7 @@ impl<'a> Plan<'a> {
         (index, state): (PartitionIndex, &PartitionState),
         to: &[BrokerId],
     ) -> Record {
-        let min_isr = min_isr_of(self.image, soft, topic);
+        let min_isr = min_isr_of(self.image, soft, topic, state);
         let state = state.move_to(to, min_isr, |id| self.image.serves(id));
         Record::Partition { topic: topic.id, index, state }
     }

@@ -1,7 +1,8 @@
 //! Changes of configs: checked against the table and against each other, then recorded key by key.
 
 use super::brokers::check_level;
-use super::{Outcome, Refusal, Reply, client_metrics, cuts};
+use super::settings::Settings;
+use super::{Outcome, Refusal, Reply, VolatileState, client_metrics, cuts};
 use crate::acl;
 use crate::config::{
     self, ConfigError, Kind, MIRROR_CUTS_KEY, Overrides, ROLE_DESCRIPTION, ROLE_MEMBER, ResourceKind, Update,
@@ -52,12 +53,13 @@ pub struct Subject {
 
 pub(super) fn alter(
     image: &Image,
+    soft: &VolatileState,
     subjects: Vec<Subject>,
     validate_only: bool,
     records: &mut Vec<Record>,
 ) -> Reply {
     let outcomes = subjects.iter().map(|subject| {
-        let decided = alter_one(image, subject)?;
+        let decided = alter_one(image, soft, subject)?;
         if !validate_only {
             records.extend(decided);
         }
@@ -66,7 +68,7 @@ pub(super) fn alter(
     Reply::Changed(outcomes.collect())
 }
 
-fn alter_one(image: &Image, subject: &Subject) -> Outcome<Vec<Record>> {
+fn alter_one(image: &Image, soft: &VolatileState, subject: &Subject) -> Outcome<Vec<Record>> {
     check_owner(image, &subject.resource)?;
     let empty = Overrides::new();
     let Resource { kind, name } = &subject.resource;
@@ -78,7 +80,20 @@ fn alter_one(image: &Image, subject: &Subject) -> Outcome<Vec<Record>> {
             let message = format!("Error due to duplicate config keys: {}", change.key);
             return Err(Refusal::new(ErrorCode::InvalidRequest, message));
         }
-        apply(&subject.resource, change, &mut after)?;
+        match &change.op {
+            // Tools send back what they have read, which may be a value that only an earlier release accepted.
+            ConfigOp::Set(value) if before.get(&change.key) == Some(value) => {
+                after.insert(change.key.clone(), value.clone());
+            }
+            ConfigOp::Set(value) if matches!(kind, ResourceKind::Group | ResourceKind::Broker) => {
+                apply(&subject.resource, change, &mut after)?;
+                let checked = Settings::new(image, soft).check_group_limits(&change.key, value.trim());
+                checked.map_err(|error| Refusal::new(invalid_code(*kind), error.0))?;
+            }
+            ConfigOp::Set(_) | ConfigOp::Delete | ConfigOp::Append(_) | ConfigOp::Subtract(_) => {
+                apply(&subject.resource, change, &mut after)?;
+            }
+        }
     }
     check_together(&subject.resource, &after)?;
     let epochs = cuts::begin_epochs(image, &subject.resource, (before, &after))?;
@@ -145,10 +160,13 @@ const ROLES_MAX: usize = 1_000;
 /// The most members of a role. A group of an issuer can have any number of users.
 const MEMBERS_MAX: usize = 10_000;
 
+/// Kafka's broker checks its own settings before the controller sees them, with another code.
+fn invalid_code(kind: ResourceKind) -> ErrorCode {
+    if kind == ResourceKind::Broker { ErrorCode::InvalidRequest } else { ErrorCode::InvalidConfig }
+}
+
 fn apply(resource: &Resource, change: &ConfigChange, set: &mut Overrides) -> Outcome<()> {
-    // Kafka's broker checks its own settings before the controller sees them, with another code.
-    let of_broker = resource.kind == ResourceKind::Broker;
-    let code = if of_broker { ErrorCode::InvalidRequest } else { ErrorCode::InvalidConfig };
+    let code = invalid_code(resource.kind);
     let invalid = |error: ConfigError| Refusal::new(code, error.0);
     let key = &change.key;
     let value = match &change.op {
@@ -173,7 +191,9 @@ fn apply(resource: &Resource, change: &ConfigChange, set: &mut Overrides) -> Out
         ));
     }
     check_value(resource, key, &value).map_err(invalid)?;
-    set.insert(key.clone(), value);
+    let value = config::key_of(resource.kind, key).map_or(value.as_str(), |known| known.canonical(&value));
+    config::check_new_value(key, value).map_err(invalid)?;
+    set.insert(key.clone(), value.into());
     Ok(())
 }
 
@@ -183,13 +203,7 @@ fn edit_list(
     set: &Overrides,
     edit: impl FnOnce(&mut Vec<String>),
 ) -> Outcome<String> {
-    let found = match resource.kind {
-        ResourceKind::Topic => config::topic_key(key),
-        ResourceKind::Broker => config::broker_key(key),
-        ResourceKind::Group => config::group_keys().find(|known| known.name == key),
-        ResourceKind::MirrorLink => config::mirror_link_keys().find(|known| known.name == key),
-        ResourceKind::BrokerLogger | ResourceKind::ClientMetrics | ResourceKind::Role => None,
-    };
+    let found = config::key_of(resource.kind, key);
     let Some(known) = found.filter(|known| known.kind == Kind::List) else {
         let message = format!("Config value append is not allowed for config key: {key}");
         return Err(Refusal::new(ErrorCode::InvalidConfig, message));

@@ -5,17 +5,39 @@
 //! `broker.session.timeout.ms`. A new controller starts a new session for every broker.
 
 use super::partitions::{self, SurvivingData};
-use super::{Outcome, Refusal, Reply, VolatileState, moves};
-use crate::config::{ResourceKind, is_marked_for_removal};
+use super::{Outcome, Refusal, Reply, VolatileState, moves, next_broker_epoch};
+use crate::config::{RegisteredSettings, ResourceKind, is_marked_for_removal};
 use crate::image::Image;
-use crate::record::{Record, Registration};
+use crate::record::{Endpoint, Record, Registration};
 use alloc::format;
+use alloc::string::String;
 use alloc::vec::Vec;
-use base::{BrokerId, Instant, Now, planted};
+use base::{BrokerId, Instant, Now, Uuid, planted};
 use wire::ErrorCode;
 
+/// A broker's request to be registered.
+#[derive(Clone, Debug)]
+pub struct StartedBroker {
+    /// Its id.
+    pub id: BrokerId,
+    /// This start of its process.
+    pub incarnation: Uuid,
+    /// The addresses of its listeners.
+    pub endpoints: Vec<Endpoint>,
+    /// The listener by which other nodes reach it.
+    pub peer_listener: String,
+    /// Its rack.
+    pub rack: Option<String>,
+    /// The ids of its data directories.
+    pub directories: Vec<Uuid>,
+    /// Its settings; `None` from an earlier release.
+    pub settings: Option<RegisteredSettings>,
+    /// The epoch in which it closed them properly; −1 if it did not.
+    pub closed_in: i64,
+}
+
 /// A broker's heartbeat.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Heartbeat {
     /// The broker.
     pub broker: BrokerId,
@@ -25,6 +47,8 @@ pub struct Heartbeat {
     pub replayed: u64,
     /// It requests to be fenced, for example because it shuts down.
     pub wants_fence: bool,
+    /// Its settings; `None` from an earlier release.
+    pub settings: Option<RegisteredSettings>,
 }
 
 /// The reply to a heartbeat.
@@ -40,11 +64,23 @@ pub struct HeartbeatReply {
 pub(super) fn register(
     image: &Image,
     soft: &mut VolatileState,
-    registration: Registration,
-    closed_in: i64,
+    broker: StartedBroker,
     records: &mut Vec<Record>,
 ) -> Reply {
-    let id = registration.id;
+    let StartedBroker { id, incarnation, endpoints, peer_listener, rack, directories, settings, closed_in } =
+        broker;
+    let epoch = next_broker_epoch(image);
+    let registration = Registration {
+        id,
+        incarnation,
+        epoch,
+        endpoints,
+        peer_listener,
+        rack,
+        directories,
+        settings,
+        fenced: true,
+    };
     if let Some(other) = image.broker(id)
         && !other.fenced
         && other.directories != registration.directories
@@ -56,7 +92,6 @@ pub(super) fn register(
             ),
         )));
     }
-    let epoch = registration.epoch;
     soft.sessions.remove(&id);
     soft.serves_since.remove(&id);
     let surviving_data = surviving_data(image, &registration, closed_in);
@@ -107,6 +142,9 @@ pub(super) fn heartbeat(
         Err(refusal) => return Reply::Done(Err(refusal)),
     };
     soft.sessions.insert(heartbeat.broker, now.mono);
+    if broker.settings.is_none() && heartbeat.settings.is_some() {
+        records.push(Record::RegisterBroker(Registration { settings: heartbeat.settings, ..broker.clone() }));
+    }
     let is_caught_up =
         i64::try_from(heartbeat.replayed).is_ok_and(|replayed| replayed >= broker.epoch) || planted!(E8);
     let is_fenced = heartbeat.wants_fence || (broker.fenced && !is_caught_up);

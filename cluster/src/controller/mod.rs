@@ -10,12 +10,14 @@ mod client_metrics;
 mod configs;
 mod cuts;
 mod delegation;
+mod eligibility;
 mod lifecycle;
 mod moves;
 mod names;
 mod partitions;
 mod quotas;
 mod scram;
+mod settings;
 mod topics;
 
 use crate::acl::{Acl, AclFilter};
@@ -23,7 +25,7 @@ use crate::config::Overrides;
 use crate::delegation::DelegationToken;
 use crate::image::{Delta, Image, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::partition::PartitionState;
-use crate::record::{Endpoint, Record, Registration};
+use crate::record::Record;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -35,7 +37,7 @@ pub use acls::ACLS_PER_REQUEST_MAX;
 pub use brokers::{FEATURES, FeatureUpdate, GROUP_VERSION, OTTLA_VERSION, TRANSACTION_VERSION};
 pub use configs::{ConfigChange, ConfigOp, Subject};
 pub use delegation::{DelegationCommand, DelegationState, NewDelegationToken, TokenChange};
-pub use lifecycle::{Heartbeat, HeartbeatReply};
+pub use lifecycle::{Heartbeat, HeartbeatReply, StartedBroker};
 pub use moves::{Election, Move};
 pub use names::check_topic_name;
 pub use partitions::{Assignment, PartitionChange};
@@ -113,22 +115,7 @@ pub enum Command {
         broker: BrokerId,
     },
     /// A broker started.
-    RegisterBroker {
-        /// Its id.
-        id: BrokerId,
-        /// This start of its process.
-        incarnation: Uuid,
-        /// The addresses of its listeners.
-        endpoints: Vec<Endpoint>,
-        /// The listener by which other nodes reach it.
-        peer_listener: String,
-        /// Its rack.
-        rack: Option<String>,
-        /// The ids of its data directories.
-        directories: Vec<Uuid>,
-        /// The epoch in which it closed them properly; −1 if it did not.
-        closed_in: i64,
-    },
+    RegisterBroker(StartedBroker),
     /// A broker's heartbeat.
     Heartbeat(Heartbeat),
     /// Fence a broker whose session has expired, if there is one.
@@ -279,6 +266,8 @@ pub struct VolatileState {
     pub has_acls: bool,
     /// Whether topics may be deleted.
     pub delete_topics: bool,
+    /// The id of this node, whose dynamic settings override those of its file.
+    pub node: Option<BrokerId>,
     /// The settings of this node's file, for checks that depend on them.
     pub fixed: Overrides,
     /// How long a session lasts without a heartbeat.
@@ -322,6 +311,7 @@ impl Machine for Controller {
     ) -> Decided {
         let Some(image) = hard else { return Decision::default() };
         let mut records = Vec::new();
+        let mut wake_at = None;
         let reply = match command {
             Command::CreateTopics { topics, validate_only } => {
                 topics::create(image, soft, topics, validate_only, &mut records)
@@ -331,37 +321,18 @@ impl Machine for Controller {
                 topics::grow(image, topics, validate_only, &mut records)
             }
             Command::AlterConfigs { subjects, validate_only } => {
-                configs::alter(image, subjects, validate_only, &mut records)
+                configs::alter(image, soft, subjects, validate_only, &mut records)
             }
             Command::AllocateProducerIds { broker } => {
                 brokers::allocate_producer_ids(image, broker, &mut records)
             }
-            Command::RegisterBroker {
-                id,
-                incarnation,
-                endpoints,
-                peer_listener,
-                rack,
-                directories,
-                closed_in,
-            } => {
-                let registration = Registration {
-                    id,
-                    incarnation,
-                    epoch: next_broker_epoch(image),
-                    endpoints,
-                    peer_listener,
-                    rack,
-                    directories,
-                    fenced: true,
-                };
-                lifecycle::register(image, soft, registration, closed_in, &mut records)
-            }
+            Command::RegisterBroker(broker) => lifecycle::register(image, soft, broker, &mut records),
             Command::Heartbeat(heartbeat) => lifecycle::heartbeat(image, soft, now, heartbeat, &mut records),
             Command::FenceBroker { id } => lifecycle::fence(image, soft, id, &mut records),
             Command::ExpireSessions => {
-                let (reply, wake_at) = lifecycle::expire(image, soft, now, &mut records);
-                return Decision { records, replies: alloc::vec![(token, reply)], wake_at };
+                let (reply, next) = lifecycle::expire(image, soft, now, &mut records);
+                wake_at = next;
+                reply
             }
             Command::AlterPartitions { broker, epoch, changes } => {
                 partitions::alter(image, soft, (broker, epoch), &changes, &mut records)
@@ -389,7 +360,8 @@ impl Machine for Controller {
             }
             Command::Delegation(command) => delegation::decide(image, soft, now.wall, command, &mut records),
         };
-        Decision { records, replies: alloc::vec![(token, reply)], wake_at: None }
+        eligibility::reconcile(image, soft, &mut records);
+        Decision { records, replies: alloc::vec![(token, reply)], wake_at }
     }
 
     fn replay(hard: &mut Self::Hard, record: &Record) {
@@ -400,8 +372,8 @@ impl Machine for Controller {
 }
 
 impl VolatileState {
-    /// The replication factor of a topic that is created without one.
-    pub(crate) fn target_factor(&self, topic: &str) -> i16 {
+    /// The replication factor of a topic that is created without one, by this node's settings.
+    fn own_factor(&self, topic: &str) -> i16 {
         match topic {
             TRANSACTIONS_TOPIC => self.transactions_replication_factor,
             _ if topic == SCHEMAS_TOPIC || crate::is_internal(topic) => self.internal_replication_factor,

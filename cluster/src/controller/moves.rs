@@ -74,7 +74,7 @@ fn moved(
     wanted: &Move,
     may_change_factor: bool,
 ) -> Outcome<PartitionState> {
-    let min_isr = min_isr_of(image, soft, topic);
+    let min_isr = min_isr_of(image, soft, topic, state);
     let alive = |id: BrokerId| image.serves(id);
     let Some(to) = &wanted.to else {
         if !state.is_moving() {

@@ -1,7 +1,7 @@
 //! Changes of partitions: requests of their leaders, and brokers that are fenced, restarted or unfenced.
 
+use super::settings::{Settings, TopicSettings};
 use super::{Outcome, Refusal, Reply, VolatileState, lifecycle};
-use crate::config::{Durability, TopicConfig};
 use crate::image::{Delta, Image, Topic};
 use crate::partition::{IsrChange, IsrChangeError, PartitionState};
 use crate::record::Record;
@@ -117,7 +117,7 @@ fn assign_one(
         return Err(Refusal::new(ErrorCode::EligibleLeadersNotAvailable, message));
     }
     let is_alive = |id: BrokerId| id != broker && image.serves(id);
-    Ok(state.remove_copy(broker, min_isr_of(image, soft, topic), is_alive))
+    Ok(state.remove_copy(broker, min_isr_of(image, soft, topic, state), is_alive))
 }
 
 fn alter_one(image: &Image, soft: &VolatileState, wanted: &PartitionChange) -> Outcome<PartitionState> {
@@ -128,7 +128,7 @@ fn alter_one(image: &Image, soft: &VolatileState, wanted: &PartitionChange) -> O
         let is_seen = |known: i64| epoch == -1 || epoch == known || planted!(A10);
         image.broker(id).is_some_and(|broker| (!broker.fenced || planted!(A9)) && is_seen(broker.epoch))
     };
-    let min_isr = min_isr_of(image, soft, topic);
+    let min_isr = min_isr_of(image, soft, topic, state);
     state.change_isr(change, min_isr, eligible).map_err(|refused| {
         let (code, reason) = match refused {
             IsrChangeError::Fenced => (ErrorCode::FencedLeaderEpoch, "somebody else leads by now".into()),
@@ -156,7 +156,7 @@ pub(super) fn broker_unavailable(
     let is_alive = |id: BrokerId| id != broker && image.serves(id);
     change(image, soft, records, |state, config| {
         let is_affected = state.leader == Some(broker) || state.isr.contains(&broker);
-        is_affected.then(|| state.remove_from_isr(broker, config.min_insync_replicas as usize, is_alive))
+        is_affected.then(|| state.remove_from_isr(broker, config.min_isr(state), is_alive))
     });
 }
 
@@ -183,23 +183,22 @@ pub(super) fn broker_restarted(
 ) {
     let is_alive = |id: BrokerId| id != broker && image.serves(id);
     change(image, soft, records, |state, config| {
-        let min_isr = config.min_insync_replicas as usize;
+        if state.leader != Some(broker) && !state.isr.contains(&broker) && !state.elr.contains(&broker) {
+            return None;
+        }
+        let min_isr = config.min_isr(state);
         let has_all = match surviving_data {
             SurvivingData::All => true,
             SurvivingData::Flushed => {
                 let is_last = !state.isr.iter().chain(&state.elr).any(|holder| *holder != broker);
-                is_last || config.durability == Durability::Flushed
+                is_last || config.is_flushed(state)
             }
             SurvivingData::Nothing => false,
         };
-        let is_affected =
-            state.leader == Some(broker) || state.isr.contains(&broker) || state.elr.contains(&broker);
-        is_affected.then(|| {
-            if has_all {
-                state.remove_from_isr(broker, min_isr, is_alive)
-            } else {
-                state.remove_copy(broker, min_isr, is_alive)
-            }
+        Some(if has_all {
+            state.remove_from_isr(broker, min_isr, is_alive)
+        } else {
+            state.remove_copy(broker, min_isr, is_alive)
         })
     });
 }
@@ -214,7 +213,7 @@ pub(super) fn broker_unfenced(
     let is_alive = |id: BrokerId| id == broker || image.serves(id);
     change(image, soft, records, |state, config| {
         let needs_leader = state.leader.is_none() && state.is_on(broker);
-        needs_leader.then(|| state.elect_if_leaderless(config.min_insync_replicas as usize, is_alive))
+        needs_leader.then(|| state.elect_if_leaderless(config.min_isr(state), is_alive))
     });
 }
 
@@ -223,23 +222,22 @@ fn change(
     image: &Image,
     soft: &VolatileState,
     records: &mut Vec<Record>,
-    next: impl Fn(&PartitionState, &TopicConfig) -> Option<PartitionState>,
+    next: impl Fn(&PartitionState, &TopicSettings<'_>) -> Option<PartitionState>,
 ) {
     for topic in image.topics() {
-        let mut config = None;
+        let config = &Settings::new(image, soft).topic(topic);
         for (index, state) in (0..).map(PartitionIndex).zip(&topic.partitions) {
-            let config = config.get_or_insert_with(|| config_of(image, soft, topic));
             let next = next(state, config).filter(|next| *next != **state);
             records.extend(next.map(|state| Record::Partition { topic: topic.id, index, state }));
         }
     }
 }
 
-pub(super) fn min_isr_of(image: &Image, soft: &VolatileState, topic: &Topic) -> usize {
-    config_of(image, soft, topic).min_insync_replicas as usize
-}
-
-fn config_of(image: &Image, soft: &VolatileState, topic: &Topic) -> TopicConfig {
-    // No broker's own settings: what a topic asks for is the same everywhere.
-    image.topic_config(&topic.name, BrokerId(-1), &soft.fixed)
+pub(super) fn min_isr_of(
+    image: &Image,
+    soft: &VolatileState,
+    topic: &Topic,
+    state: &PartitionState,
+) -> usize {
+    Settings::new(image, soft).topic(topic).min_isr(state)
 }

@@ -40,15 +40,16 @@ impl World {
     }
 
     fn register_on(&mut self, id: BrokerId, directories: Vec<Uuid>) -> i64 {
-        let register = Command::RegisterBroker {
+        let register = Command::RegisterBroker(StartedBroker {
             id,
             incarnation: Uuid::ZERO,
             endpoints: vec![],
             peer_listener: String::new(),
             rack: None,
             directories,
+            settings: Some(Default::default()),
             closed_in: -1,
-        };
+        });
         let Reply::Registered { epoch } = self.execute(register) else { panic!("not registered") };
         epoch
     }
@@ -317,7 +318,13 @@ fn another_replica_takes_over_and_the_restarted_one_has_to_catch_up() {
 
 /// A broker has replayed everything.
 fn ready(broker: BrokerId, epoch: i64) -> Command {
-    Command::Heartbeat(Heartbeat { broker, epoch, replayed: u64::MAX >> 1, wants_fence: false })
+    Command::Heartbeat(Heartbeat {
+        broker,
+        epoch,
+        replayed: u64::MAX >> 1,
+        wants_fence: false,
+        settings: None,
+    })
 }
 
 #[test]
@@ -325,14 +332,17 @@ fn a_stopped_process_is_fenced_at_once_and_another_disk_may_use_its_id() {
     let mut world = World::new(2);
     world.create(topic("t", 1, 2)).unwrap();
     let leader = world.partition("t").leader.unwrap();
-    let taken = |id| Command::RegisterBroker {
-        id,
-        incarnation: Uuid::ZERO,
-        endpoints: vec![],
-        peer_listener: String::new(),
-        rack: None,
-        directories: vec![Uuid([5; 16])],
-        closed_in: -1,
+    let taken = |id| {
+        Command::RegisterBroker(StartedBroker {
+            id,
+            incarnation: Uuid::ZERO,
+            endpoints: vec![],
+            peer_listener: String::new(),
+            rack: None,
+            directories: vec![Uuid([5; 16])],
+            settings: Some(Default::default()),
+            closed_in: -1,
+        })
     };
     let Reply::Done(outcome) = world.execute(taken(leader)) else { panic!("taken from a broker that lives") };
     assert_eq!(code(outcome), ErrorCode::DuplicateBrokerRegistration);
@@ -429,7 +439,7 @@ fn the_difference_of_two_images_equals_the_changes_of_a_replay() {
 }
 
 fn heartbeat(id: i32) -> Heartbeat {
-    Heartbeat { broker: BrokerId(id), epoch: 1, replayed: 1, wants_fence: false }
+    Heartbeat { broker: BrokerId(id), epoch: 1, replayed: 1, wants_fence: false, settings: None }
 }
 
 #[test]
@@ -557,3 +567,4 @@ mod moves;
 mod quotas;
 mod roles;
 mod scram;
+mod settings;

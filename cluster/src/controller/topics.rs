@@ -1,6 +1,7 @@
 //! Creates, grows and deletes topics. The placement of replicas depends on the image only.
 
 use super::names::{can_collide, check_topic_name, collide};
+use super::settings::Settings;
 use super::{Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, Reply, VolatileState, configs};
 use crate::image::{Image, Topic};
 use crate::partition::PartitionState;
@@ -112,7 +113,7 @@ fn create_one(
     check_new_name(image, &topic.name)?;
     let config_records = configs::for_new_topic(&topic.name, &topic.configs)?;
     let replicas = if topic.assignments.is_empty() {
-        place_automatically(soft, placement, topic)?
+        place_automatically(Settings::new(image, soft), placement, topic)?
     } else {
         place_manually(image, topic)?
     };
@@ -121,13 +122,18 @@ fn create_one(
         id,
         partitions: i32::try_from(replicas.len()).unwrap_or(i32::MAX),
         replication_factor: replicas.first().map_or(-1, |r| i16::try_from(r.len()).unwrap_or(i16::MAX)),
-        configs: topic.configs.iter().filter_map(|(k, v)| Some((k.clone(), v.clone()?))).collect(),
+        configs: config_records.iter().filter_map(set_by).collect(),
     };
     let implicit_factor = topic.assignments.is_empty() && topic.replication_factor == -1;
     let mut records = alloc::vec![Record::Topic { name: topic.name.as_str().into(), id, implicit_factor }];
     records.extend(partition_records(id, 0, replicas));
     records.extend(config_records);
     Ok((created, records))
+}
+
+fn set_by(record: &Record) -> Option<(String, String)> {
+    let Record::Config { key, value, .. } = record else { return None };
+    Some((key.clone(), value.clone()?))
 }
 
 fn partition_records(
@@ -161,12 +167,12 @@ fn check_new_name(image: &Image, name: &str) -> Outcome<()> {
 }
 
 fn place_automatically(
-    soft: &VolatileState,
+    settings: Settings<'_>,
     placement: &mut Placement<'_>,
     topic: &NewTopic,
 ) -> Outcome<Vec<Vec<BrokerId>>> {
     let count = match topic.partitions {
-        -1 => soft.num_partitions,
+        -1 => settings.partitions(),
         count if count < 1 => {
             return Err(Refusal::new(
                 ErrorCode::InvalidPartitions,
@@ -193,7 +199,7 @@ fn place_automatically(
         }
         factor => Factor::Explicit(factor),
     };
-    placement.place(count, factor, soft.target_factor(&topic.name))
+    placement.place(count, factor, settings.target_factor(&topic.name))
 }
 
 fn place_manually(image: &Image, topic: &NewTopic) -> Outcome<Vec<Vec<BrokerId>>> {
@@ -331,7 +337,7 @@ pub(super) fn delete(
 }
 
 fn delete_one(image: &Image, soft: &VolatileState, topic: &TopicRef) -> Outcome<(String, TopicId)> {
-    if !soft.delete_topics {
+    if !Settings::new(image, soft).allows_topic_deletion() {
         return Err(Refusal::new(ErrorCode::TopicDeletionDisabled, "Topic deletion is disabled."));
     }
     let found = match topic {

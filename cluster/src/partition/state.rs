@@ -147,6 +147,13 @@ impl PartitionState {
         self.clone().elect(min_isr, is_alive).counted(self)
     }
 
+    /// The state without eligible replicas, if it has some although a leader with `min_isr` commits records.
+    #[must_use]
+    pub fn without_stale_eligible(&self, min_isr: usize) -> Option<Self> {
+        let next = self.with_isr(&self.isr, min_isr);
+        (next.elr.len() < self.elr.len()).then(|| next.counted(self))
+    }
+
     /// Sets the in-sync replicas. Earlier in-sync and eligible replicas stay eligible while the new ones are too few.
     pub(super) fn with_isr(&self, isr: &[BrokerId], min_isr: usize) -> Self {
         let ordered = |set: &dyn Fn(&BrokerId) -> bool| self.replicas.iter().copied().filter(set).collect();

@@ -28,6 +28,7 @@ pub(super) fn image(racks: &[Option<&str>], topics: &[TestTopic<'_>]) -> Image {
             peer_listener: "".to_string(),
             rack: rack.map(ToString::to_string),
             directories: Vec::new(),
+            settings: None,
             fenced: false,
         }));
     }

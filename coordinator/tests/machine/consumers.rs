@@ -97,6 +97,7 @@ fn broker(id: i32, rack: &str) -> Record {
         peer_listener: String::new(),
         rack: Some(rack.into()),
         directories: Vec::new(),
+        settings: None,
         fenced: false,
     })
 }

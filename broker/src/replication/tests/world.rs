@@ -10,7 +10,9 @@ use crate::{ConnId, Effects, Fragment, Input, Job, LinkFailure, LinkId, Mail, Ow
 use base::{BrokerId, LeaderEpoch, Machine as _, Now, PartitionIndex, Rng, Span, TopicId, Uuid};
 use bytes::Bytes;
 use cluster::config::{Layers, NodeConfig, Overrides, ThrottleRates};
-use cluster::controller::{Command, Controller, Heartbeat, NewTopic, Reply, TopicRef, VolatileState};
+use cluster::controller::{
+    Command, Controller, Heartbeat, NewTopic, Reply, StartedBroker, TopicRef, VolatileState,
+};
 use cluster::{Delta, Endpoint, Image, PartitionState};
 use replica::{DataDir, Opening, Replica};
 use seglog::dir::LogDir;
@@ -273,15 +275,16 @@ impl World {
     fn register(&mut self, at: usize, closed_in: i64) {
         let endpoint =
             |listener: &str, port: u16| Endpoint { listener: listener.into(), host: format!("n{at}"), port };
-        let reply = self.control(Command::RegisterBroker {
+        let reply = self.control(Command::RegisterBroker(StartedBroker {
             id: id(at),
             incarnation: Uuid::random([9; 16]),
             endpoints: vec![endpoint("CLIENTS", 9_100), endpoint("PEERS", 9_000)],
             peer_listener: "PEERS".into(),
             rack: None,
             directories: Vec::new(),
+            settings: Some(Default::default()),
             closed_in,
-        });
+        }));
         assert!(matches!(reply, Reply::Registered { .. }), "{reply:?}");
         self.fence(at, false);
     }
@@ -290,7 +293,7 @@ impl World {
     pub(super) fn fence(&mut self, at: usize, wants_fence: bool) {
         let epoch = self.image.broker(id(at)).unwrap().epoch;
         let replayed = self.image.index;
-        let beat = Heartbeat { broker: id(at), epoch, replayed, wants_fence };
+        let beat = Heartbeat { broker: id(at), epoch, replayed, wants_fence, settings: None };
         self.control(Command::Heartbeat(beat));
         self.rest();
     }

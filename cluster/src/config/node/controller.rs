@@ -59,5 +59,5 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("initial.broker.registration.timeout.ms", Kind::Int, Some("60000"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("leader.imbalance.check.interval.seconds", Kind::Long, Some("300"), Valid::Any, Update::ReadOnly, None, Effect::Used("How often preferred replicas are made leaders again.")),
     row("num.partitions", Kind::Int, Some("1"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("Partitions of a topic that is created without a count.")),
-    row("unclean.leader.election.enable", Kind::Boolean, Some("false"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether a replica outside the in-sync set may lead when no other can.")),
+    row("unclean.leader.election.enable", Kind::Boolean, Some("false"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether an out-of-sync replica becomes the leader when no other can. Acknowledged records that it lacks are lost.")),
 ];

@@ -251,8 +251,8 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("advertised.listeners", Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::Used("What clients are told to connect to, in the same form.")),
     row("controller.listener.names", Kind::List, Some("CONTROLLER"), Valid::Any, Update::ReadOnly, None, Effect::Used("Which listeners controllers use.")),
     row("early.start.listeners", Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("inter.broker.listener.name", Kind::String, None, Valid::Any, Update::ReadOnly, None, Effect::Used("Which listener brokers use among themselves.")),
-    row("listener.security.protocol.map", Kind::String, Some("SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT"), Valid::Any, Update::PerBroker, None, Effect::Used("The security protocol of each listener: PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL.")),
-    row("listeners", Kind::List, Some("PLAINTEXT://127.0.0.1:9092"), Valid::Any, Update::PerBroker, None, Effect::Used("Where to accept connections, as NAME://HOST:PORT, separated by commas.")),
+    row("inter.broker.listener.name", Kind::String, None, Valid::Any, Update::ReadOnly, None, Effect::None),
+    row("listener.security.protocol.map", Kind::String, Some("SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT"), Valid::Any, Update::ReadOnly, None, Effect::Used("The security protocol of each listener: PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL.")),
+    row("listeners", Kind::List, Some("PLAINTEXT://127.0.0.1:9092"), Valid::Any, Update::ReadOnly, None, Effect::Used("Where to accept connections, as NAME://HOST:PORT, separated by commas.")),
     row("security.inter.broker.protocol", Kind::String, Some("PLAINTEXT"), Valid::Any, Update::ReadOnly, None, Effect::None),
 ];

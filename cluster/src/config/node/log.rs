@@ -1,5 +1,6 @@
 //! The data directory and the upkeep of the logs in it, and the defaults of topic keys.
 
+use crate::config::Layers;
 use crate::config::getter::{Getter, wrong};
 use crate::config::key::{ConfigError, ConfigKey, Effect, Kind, Update, Valid, items, row};
 use alloc::string::{String, ToString};
@@ -12,20 +13,32 @@ pub struct LogConfig {
     pub dir: String,
     /// How often segments are deleted by age and size.
     pub retention_check_interval: Span,
+}
+
+/// The settings for the upkeep of logs that change at run time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogUpkeep {
     /// How often logs are searched for one to compact.
     pub cleaner_backoff: Span,
     /// How long the state of an idle producer is kept.
     pub producer_id_expiration: Span,
 }
 
+impl LogUpkeep {
+    /// The settings with these layers.
+    #[must_use]
+    pub fn resolve(layers: &Layers<'_>) -> Self {
+        let get = Getter { layers };
+        Self {
+            cleaner_backoff: get.checked_span("log.cleaner.backoff.ms"),
+            producer_id_expiration: get.checked_span("producer.id.expiration.ms"),
+        }
+    }
+}
+
 impl LogConfig {
     pub(super) fn resolve(get: &Getter<'_>) -> Result<Self, ConfigError> {
-        Ok(Self {
-            dir: dir(get)?,
-            retention_check_interval: get.span("log.retention.check.interval.ms")?,
-            cleaner_backoff: get.span("log.cleaner.backoff.ms")?,
-            producer_id_expiration: get.span("producer.id.expiration.ms")?,
-        })
+        Ok(Self { dir: dir(get)?, retention_check_interval: get.span("log.retention.check.interval.ms")? })
     }
 }
 
@@ -46,7 +59,7 @@ fn dir(get: &Getter<'_>) -> Result<String, ConfigError> {
 #[rustfmt::skip] // one row per key reads as the table it is
 pub(super) const KEYS: &[ConfigKey] = &[
     row("compression.gzip.level", Kind::Int, Some("-1"), Valid::Levels { low: 1, high: 9, also: -1 }, Update::Dynamic, None, Effect::Used("The gzip level when the broker recompresses.")),
-    row("compression.lz4.level", Kind::Int, Some("9"), Valid::Range { low: 1, high: 17 }, Update::Dynamic, None, Effect::Used("The lz4 level when the broker recompresses.")),
+    row("compression.lz4.level", Kind::Int, Some("9"), Valid::Range { low: 1, high: 17 }, Update::Dynamic, None, Effect::None),
     row("compression.type", Kind::String, Some("producer"), Valid::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]), Update::Dynamic, None, Effect::Used("The codec that batches are stored with; producer keeps what the client chose.")),
     row("compression.zstd.level", Kind::Int, Some("3"), Valid::Range { low: -131072, high: 22 }, Update::Dynamic, None, Effect::Used("The zstd level when the broker recompresses.")),
     row("log.cleaner.backoff.ms", Kind::Long, Some("15000"), Valid::Any, Update::Dynamic, None, Effect::Used("How often partitions that may need it are looked at for compaction.")),
@@ -85,9 +98,9 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("log.roll.jitter.ms", Kind::Long, None, Valid::Any, Update::Dynamic, None, Effect::Used("The most that is subtracted at random from the roll age.")),
     row("log.roll.ms", Kind::Long, None, Valid::AtLeast(1), Update::Dynamic, None, Effect::Used("The age at which a segment is closed; overrides log.roll.hours.")),
     row("log.segment.bytes", Kind::Int, Some("1073741824"), Valid::AtLeast(1048576), Update::Dynamic, None, Effect::Used("The size at which a segment is closed and the next begun.")),
-    row("log.segment.delete.delay.ms", Kind::Long, Some("60000"), Valid::AtLeast(0), Update::Dynamic, None, Effect::Used("How long a deleted segment's file stays on disk.")),
+    row("log.segment.delete.delay.ms", Kind::Long, Some("60000"), Valid::AtLeast(0), Update::Dynamic, None, Effect::None),
     row("max.decompressed.message.bytes", Kind::Int, Some("2147483639"), Valid::AtLeast(1), Update::Dynamic, None, Effect::Used("The most that one compressed batch may expand to when the broker has to look inside.")),
     row("message.max.bytes", Kind::Int, Some("1048588"), Valid::AtLeast(0), Update::Dynamic, None, Effect::Used("The largest record batch that is accepted.")),
     row("num.recovery.threads.per.data.dir", Kind::Int, Some("2"), Valid::Any, Update::Dynamic, None, Effect::None),
-    row("producer.id.expiration.ms", Kind::Int, Some("86400000"), Valid::AtLeast(1), Update::Dynamic, None, Effect::Used("How long an idle producer's sequence numbers are remembered.")),
+    row("producer.id.expiration.ms", Kind::Int, Some("86400000"), Valid::AtLeast(1), Update::Dynamic, None, Effect::Used("How long an idle producer's sequence numbers are kept; checked every log.retention.check.interval.ms.")),
 ];

@@ -17,7 +17,7 @@ pub(super) mod quotas;
 mod remote_log;
 mod replication;
 mod safeguards;
-mod sasl;
+pub(super) mod sasl;
 pub(super) mod security;
 mod share_groups;
 mod tls;
@@ -34,7 +34,7 @@ pub(super) use issuer::GROUPS_CLAIM_KEY;
 pub use issuer::IssuerConfig;
 pub use kerberos::KerberosConfig;
 pub use listeners::{Listener, ListenerConfig, SecurityProtocol};
-pub use log::LogConfig;
+pub use log::{LogConfig, LogUpkeep};
 pub use network::NetworkConfig;
 pub use quorum::{QuorumConfig, Voter};
 pub use quotas::QuotaConfig;
@@ -209,7 +209,7 @@ const KEYS: &[ConfigKey] = &[
     row("background.threads", Kind::Int, Some("10"), Valid::Any, Update::Dynamic, None, Effect::None),
     row("broker.id", Kind::Int, Some("-1"), Valid::Any, Update::ReadOnly, None, Effect::Used("The older name of node.id.")),
     row("broker.rack", Kind::String, None, Valid::Any, Update::ReadOnly, None, Effect::Used("Where this node stands; told to clients and used for placement.")),
-    row("config.providers", Kind::List, Some(""), Valid::Any, Update::PerBroker, None, Effect::Used("Names for ${NAME:PATH:KEY} in the node's file, each with config.providers.NAME.class: Kafka's FileConfigProvider, DirectoryConfigProvider or EnvVarConfigProvider.")),
+    row("config.providers", Kind::List, Some(""), Valid::Any, Update::ReadOnly, None, Effect::Used("Names for ${NAME:PATH:KEY} in the node's file, each with config.providers.NAME.class: Kafka's FileConfigProvider, DirectoryConfigProvider or EnvVarConfigProvider.")),
     row("node.id", Kind::Int, Some("1"), Valid::AtLeast(0), Update::ReadOnly, None, Effect::Used("This node's number in the cluster; zero is legal.")),
     row("process.roles", Kind::List, Some("broker,controller"), Valid::Any, Update::ReadOnly, None, Effect::Used("What this node does: broker, controller or both.")),
 ];

@@ -15,7 +15,7 @@ use auth::sasl::{Mechanism, PasswordDigest};
 use base::Span;
 
 /// The ceiling of `sasl.server.max.receive.size`: a client that has not logged in gets no more memory.
-const FRAME_BYTES_MAX: usize = 64 << 10;
+pub(in crate::config) const FRAME_BYTES_MAX: usize = 64 << 10;
 
 /// The logins of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]

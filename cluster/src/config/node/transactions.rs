@@ -57,7 +57,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("transaction.state.log.min.isr", Kind::Int, Some("2"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("`min.insync.replicas` of `__transaction_state` when the topic is created.")),
     row("transaction.state.log.num.partitions", Kind::Int, Some("50"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("How many partitions `__transaction_state` is created with.")),
     row("transaction.state.log.replication.factor", Kind::Short, Some("3"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("The target replication factor of `__transaction_state`.")),
-    row("transaction.state.log.segment.bytes", Kind::Int, Some("104857600"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("The segment size of `__transaction_state`, in bytes.")),
+    row("transaction.state.log.segment.bytes", Kind::Int, Some("104857600"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("The segment size of `__transaction_state`, at least 1 MiB.")),
     row("transaction.two.phase.commit.enable", Kind::Boolean, Some("false"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("transactional.id.expiration.ms", Kind::Int, Some("604800000"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("How long an unused transactional id is kept.")),
 ];

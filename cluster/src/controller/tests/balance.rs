@@ -29,15 +29,16 @@ pub(super) fn all_in_sync(world: &mut World, name: &str) {
 }
 
 pub(super) fn start_in(world: &mut World, id: i32, rack: &str) {
-    let register = Command::RegisterBroker {
+    let register = Command::RegisterBroker(StartedBroker {
         id: BrokerId(id),
         incarnation: Uuid::ZERO,
         endpoints: vec![],
         peer_listener: String::new(),
         rack: Some(rack.into()),
         directories: vec![],
+        settings: Some(Default::default()),
         closed_in: -1,
-    };
+    });
     let Reply::Registered { epoch } = world.execute(register) else { panic!("not registered") };
     world.execute(ready(BrokerId(id), epoch));
 }

@@ -73,15 +73,16 @@ fn after_an_unclean_shutdown_only_records_of_flushed_topics_count() {
         Controller::replay(&mut world.image, &min);
         let first = world.partition("t").leader.unwrap();
         let epoch = world.image.as_ref().unwrap().broker(first).unwrap().epoch;
-        let register = Command::RegisterBroker {
+        let register = Command::RegisterBroker(StartedBroker {
             id: first,
             incarnation: Uuid::ZERO,
             endpoints: vec![],
             peer_listener: String::new(),
             rack: None,
             directories: vec![],
+            settings: Some(Default::default()),
             closed_in: if closed { epoch } else { -1 },
-        };
+        });
         world.execute(register);
         let state = world.partition("t");
         assert_eq!(state.elr.contains(&first), is_kept, "{flush} {closed} {state:?}");

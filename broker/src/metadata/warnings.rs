@@ -1,0 +1,85 @@
+//! Warns the operator of dynamic settings without effect, of brokers that disagree, and of unclean elections.
+
+use super::Metadata;
+use crate::effects::{Effects, Level};
+use base::BrokerId;
+use cluster::config::{ResourceKind, why_ineffective};
+use cluster::{Delta, Image, Record, Resource};
+use std::collections::BTreeMap;
+
+impl Metadata {
+    /// Reports the settings with which this node begins to serve.
+    pub(super) fn warn_of_all_settings(&self, fx: &mut Effects) {
+        let empty = Image::new(self.committed.cluster_id);
+        self.warn_of_ineffective(&empty, self.committed.configs().map(|(resource, _)| resource), fx);
+        self.warn_of_disagreement(&empty, self.committed.brokers().map(|broker| broker.id), fx);
+    }
+
+    /// Reports what has changed since the last view.
+    pub(super) fn warn_of_changed_settings(&self, delta: &Delta, fx: &mut Effects) {
+        if !self.is_serving() {
+            return;
+        }
+        let before = &self.view.image;
+        self.warn_of_ineffective(before, delta.configs.iter(), fx);
+        if delta.configs.iter().any(|resource| resource.kind == ResourceKind::Broker) {
+            self.warn_of_disagreement(before, self.committed.brokers().map(|broker| broker.id), fx);
+        } else {
+            let settings = |image: &Image, id| image.broker(id).and_then(|broker| broker.settings.clone());
+            let has_changed = |id: &BrokerId| settings(before, *id) != settings(&self.committed, *id);
+            self.warn_of_disagreement(before, delta.brokers.iter().copied().filter(has_changed), fx);
+        }
+    }
+
+    /// Logs one line per key, however many resources have it.
+    fn warn_of_ineffective<'a>(
+        &self,
+        before: &Image,
+        resources: impl Iterator<Item = &'a Resource>,
+        fx: &mut Effects,
+    ) {
+        let mut found: BTreeMap<String, (&Resource, usize)> = BTreeMap::new();
+        for resource in resources {
+            let Some(set) = self.committed.overrides(resource.kind, &resource.name) else { continue };
+            let old = before.overrides(resource.kind, &resource.name);
+            let changed = set.iter().filter(|(key, value)| old.and_then(|old| old.get(*key)) != Some(value));
+            for warning in changed.filter_map(|(key, value)| why_ineffective(resource.kind, key, value)) {
+                found.entry(warning).and_modify(|(_, more)| *more += 1).or_insert((resource, 0));
+            }
+        }
+        for (warning, (Resource { kind, name }, more)) in found {
+            let name = if name.is_empty() { "defaults" } else { name };
+            let more = if more == 0 { String::new() } else { format!(" and {more} more") };
+            fx.log(Level::Warn, format!("{kind:?} {name}{more}: {warning}"));
+        }
+    }
+
+    /// Logs the new differences from the first broker that has any.
+    fn warn_of_disagreement(&self, before: &Image, others: impl Iterator<Item = BrokerId>, fx: &mut Effects) {
+        let (own, fixed) = (self.node.config.node_id, &self.node.fixed);
+        for other in others.filter(|other| *other != own && self.node.config.roles.broker) {
+            let mut found = self.committed.disagreements(own, fixed, other);
+            found.retain(|sentence| !before.disagreements(own, fixed, other).contains(sentence));
+            if !found.is_empty() {
+                let remedy =
+                    "Give all brokers the same value; docs/config.md says which one holds until then";
+                return fx.log(Level::Warn, format!("{}. {remedy}", found.join("; ")));
+            }
+        }
+    }
+
+    /// Logs the leaders that a decision takes from outside the in-sync and eligible replicas.
+    pub(super) fn warn_of_unclean_elections(&self, records: &[Record], fx: &mut Effects) {
+        let unclean = |record: &Record| {
+            let Record::Partition { topic, index, state } = record else { return None };
+            let topic = self.controller.speculative.as_ref()?.topic_by_id(*topic)?;
+            let (before, leader) = (topic.partition(*index)?, state.leader?);
+            // The end of a reassignment makes a replica in sync and the leader at once.
+            let is_clean = before.isr.contains(&leader)
+                || before.elr.contains(&leader)
+                || before.replicas != state.replicas;
+            (!is_clean).then(|| format!("Unclean leader election for {}-{index}: broker {leader} was out of sync, so acknowledged records may be lost", topic.name))
+        };
+        records.iter().filter_map(unclean).for_each(|text| fx.log(Level::Warn, text));
+    }
+}

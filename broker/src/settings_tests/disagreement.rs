@@ -1,0 +1,132 @@
+//! Nodes whose files differ: a dedicated controller, and the brokers 2 and 3.
+
+use super::Site;
+use super::replication::only_stale_replica;
+use cluster::config::ResourceKind;
+use cluster::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use wire::ErrorCode;
+
+const REPLICATED: &str = "ottla.durability=replicated";
+const MIN_ISR: &str = "min.insync.replicas=2";
+const UNCLEAN: &str = "unclean.leader.election.enable=true";
+
+/// With the topic `t` on both brokers, led by the first.
+fn start(controller: &str, brokers: [&str; 2], topic: &str) -> Site {
+    let [first, second] = brokers.map(|file| format!("process.roles=broker {file}"));
+    let mut site = Site::start(&[&format!("process.roles=controller {controller}"), &first, &second]);
+    site.via = 2;
+    assert_eq!(site.create("t", &[2, 3], topic), 0);
+    site
+}
+
+/// Ten acknowledged records survive when the follower fails, and the leader loses power and returns first.
+fn assert_survives_power_loss(mut site: Site) {
+    site.fill(10, 10).kill(3, 100);
+    site.run(500);
+    site.kill(2, 0);
+    site.run(11_000);
+    site.bring_up(2);
+    assert_eq!((site.replica(2).end.0, site.leader()), (0, None));
+    site.bring_up(3);
+    site.run(3_000);
+    site.via = 3;
+    assert_eq!(site.count(), 10);
+}
+
+#[test]
+fn a_broker_that_did_not_flush_does_not_lead_after_a_power_loss() {
+    assert_survives_power_loss(start("", [REPLICATED; 2], MIN_ISR));
+    assert_survives_power_loss(start(
+        "",
+        ["log.flush.interval.messages=9223372036854775807 min.insync.replicas=2"; 2],
+        "",
+    ));
+    assert_survives_power_loss(start("", [&format!("{REPLICATED} {MIN_ISR}"), REPLICATED], ""));
+}
+
+#[test]
+fn the_controller_sees_the_dynamic_settings_of_single_brokers() {
+    let mut site = start("", [""; 2], "");
+    for broker in ["2", "3"] {
+        site.set(ResourceKind::Broker, broker, REPLICATED);
+        site.set(ResourceKind::Broker, broker, MIN_ISR);
+    }
+    assert_survives_power_loss(site);
+}
+
+#[test]
+fn the_file_before_a_restart_decides_what_was_flushed() {
+    let mut site = start("", [REPLICATED; 2], MIN_ISR);
+    [2, 3].into_iter().for_each(|id| site.edit_file(id, "ottla.durability", "flushed"));
+    assert_survives_power_loss(site);
+}
+
+#[test]
+fn all_brokers_flush_if_one_does() {
+    for brokers in [[REPLICATED, ""], ["", REPLICATED]] {
+        let mut site = start("", brokers, MIN_ISR);
+        site.fill(10, 10);
+        assert_eq!([2, 3].map(|id| site.replica(id).flushed.0), [10, 10]);
+        assert!(site.has_logged("ottla.durability is replicated on this broker and flushed on broker"));
+    }
+}
+
+#[test]
+fn a_topic_that_becomes_flushed_flushes_what_it_has() {
+    let mut site = start("", [REPLICATED; 2], "");
+    site.fill(10, 10).set(ResourceKind::Topic, "t", "flush.messages=1");
+    assert_eq!([2, 3].map(|id| site.replica(id).flushed.0), [10, 10]);
+}
+
+#[test]
+fn a_replica_is_not_eligible_while_the_leader_commits_without_it() {
+    for (controller, brokers) in [(MIN_ISR, ["", ""]), ("", ["", MIN_ISR])] {
+        assert_eq!(only_stale_replica(start(controller, brokers, "")).leader(), None);
+    }
+}
+
+#[test]
+fn lowering_the_minimum_ends_the_eligibility_of_replicas() {
+    for (kind, name) in [(ResourceKind::Topic, "t"), (ResourceKind::Broker, ""), (ResourceKind::Broker, "2")]
+    {
+        let mut site = start("", [MIN_ISR; 2], "");
+        site.take_down(3);
+        assert_eq!(site.partition().elr.len(), 1);
+        site.set(kind, name, "min.insync.replicas=1");
+        assert_eq!(only_stale_replica(site).leader(), None);
+    }
+}
+
+#[test]
+fn an_unclean_election_needs_the_consent_of_all() {
+    let forbidden = "unclean.leader.election.enable=false";
+    for (controller, brokers, leader) in [
+        ("", [UNCLEAN; 2], Some(3)),
+        ("", ["", UNCLEAN], None),
+        (UNCLEAN, [""; 2], None),
+        (forbidden, [UNCLEAN; 2], None),
+    ] {
+        let mut site = only_stale_replica(start(controller, brokers, ""));
+        assert_eq!(site.leader(), leader, "{controller} {brokers:?}");
+        assert_eq!(site.has_logged("Unclean leader election for t-0"), leader.is_some());
+        site.set(ResourceKind::Topic, "t", UNCLEAN);
+        site.fill(2, 10).bring_up(2);
+        site.run(3_000);
+        assert_eq!((site.count(), site.replica(2).end.0, site.partition().isr.len()), (2, 2, 2));
+    }
+}
+
+#[test]
+fn the_brokers_files_decide_about_topics_and_groups() {
+    let file = "default.replication.factor=2 num.partitions=4 delete.topic.enable=false offsets.topic.replication.factor=1 \
+        transaction.state.log.replication.factor=1 offsets.topic.num.partitions=3 group.consumer.max.session.timeout.ms=300000";
+    let mut site = start("", [file; 2], "").with_coordinators();
+    site.look_up("asked-for");
+    site.create("created", &[], "");
+    site.run(5_000);
+    let shapes =
+        ["asked-for", "created", OFFSETS_TOPIC, TRANSACTIONS_TOPIC].map(|topic| site.shape(topic).unwrap());
+    assert_eq!(shapes, [(4, 2), (4, 2), (3, 1), (1, 1)]);
+    assert_eq!(site.delete("t"), ErrorCode::TopicDeletionDisabled as i16);
+    site.set(ResourceKind::Group, "g", "consumer.session.timeout.ms=300000");
+}

@@ -1,0 +1,165 @@
+//! The static settings that a broker registers with, so that the controller decides with the values that brokers use.
+//!
+//! They travel in a tagged field, which earlier releases skip. Brokers repeat them in their heartbeats, because a
+//! controller of such a release does not store them.
+
+use super::layers::{Layers, Overrides};
+use super::{BALANCER_KEY, CORDON_KEY, DURABILITY_KEY, Durability};
+use alloc::string::{String, ToString};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use wire::{Reader, UnknownTags, Writer};
+
+const FLUSH_KEY: &str = "log.flush.interval.messages";
+const MIN_ISR_KEY: &str = "min.insync.replicas";
+const UNCLEAN_KEY: &str = "unclean.leader.election.enable";
+
+/// The keys that brokers register. None of them is a secret.
+const KEYS: &[&str] = &[
+    CORDON_KEY,
+    "default.replication.factor",
+    "delete.topic.enable",
+    "group.consumer.max.assignment.interval.ms",
+    "group.consumer.max.heartbeat.interval.ms",
+    "group.consumer.max.session.timeout.ms",
+    "group.consumer.min.assignment.interval.ms",
+    "group.consumer.min.heartbeat.interval.ms",
+    "group.consumer.min.session.timeout.ms",
+    FLUSH_KEY,
+    MIN_ISR_KEY,
+    "num.partitions",
+    "offsets.topic.replication.factor",
+    BALANCER_KEY,
+    DURABILITY_KEY,
+    "transaction.state.log.replication.factor",
+    UNCLEAN_KEY,
+];
+
+/// The tag in BrokerRegistration, BrokerHeartbeat and RegisterBrokerRecord: a compact array of keys and values.
+const TAG: u32 = 10_001;
+
+/// The part of a broker's static settings that the controller decides with.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RegisteredSettings(Arc<Overrides>);
+
+impl RegisteredSettings {
+    /// Selects them from the settings of a node's file, environment and command line.
+    #[must_use]
+    pub fn of(fixed: &Overrides) -> Self {
+        let set = KEYS.iter().filter_map(|key| Some((key.to_string(), fixed.get(*key)?.clone())));
+        Self(Arc::new(set.collect()))
+    }
+
+    /// What is assumed of a broker of an earlier release: it has the settings of the controller, but it may acknowledge
+    /// without a flush, and it allows no unclean election.
+    pub(crate) fn assumed(controller: &Overrides) -> Self {
+        let mut assumed = Self::of(controller);
+        let set = Arc::make_mut(&mut assumed.0);
+        set.insert(FLUSH_KEY.into(), i64::MAX.to_string());
+        set.remove(UNCLEAN_KEY);
+        assumed
+    }
+
+    /// The settings by key.
+    #[must_use]
+    pub fn by_key(&self) -> &Overrides {
+        &self.0
+    }
+
+    /// The tagged fields of a message with these settings.
+    #[must_use]
+    pub fn to_tags(settings: Option<&Self>) -> UnknownTags {
+        let mut tags = UnknownTags::default();
+        let Some(settings) = settings else { return tags };
+        let mut writer = Writer::with_capacity(64);
+        writer.array(true, &Vec::from_iter(settings.0.iter()), |writer, (key, value)| {
+            writer.string(true, &key.as_str().into());
+            writer.string(true, &value.as_str().into());
+        });
+        if let Ok(encoded) = writer.finish() {
+            tags.insert(TAG, encoded.bytes);
+        }
+        tags
+    }
+
+    /// The settings among the tagged fields of a message; `None` if they are unknown.
+    #[must_use]
+    pub fn from_tags(tags: &UnknownTags) -> Option<Self> {
+        let (_, bytes) = tags.as_slice().iter().find(|(tag, _)| *tag == TAG)?;
+        let mut reader = Reader::new(bytes.clone());
+        let count = reader.uvarint().ok()?.checked_sub(1)?;
+        let mut text = || reader.string(true).ok().map(|text| String::from(text.as_str()));
+        let set: Option<Overrides> = (0..count).map(|_| Some((text()?, text()?))).collect();
+        Some(Self(Arc::new(set?)))
+    }
+}
+
+/// The values that the controller decides with. `topic` has the overrides of a topic.
+impl<'a> Layers<'a> {
+    pub(crate) fn durability(&self, topic: &'a Overrides) -> Durability {
+        // Kafka's key counts records between flushes. Anything short of its maximum asks for a flush, and we
+        // flush before every acknowledgement.
+        match self.topic_value(topic, "flush.messages").0.and_then(|value| value.parse().ok()) {
+            Some(i64::MAX) => Durability::Replicated,
+            Some(_) | None => Durability::Flushed,
+        }
+    }
+
+    pub(crate) fn min_isr(&self, topic: &'a Overrides) -> usize {
+        self.topic_value(topic, MIN_ISR_KEY).0.and_then(|value| value.parse().ok()).unwrap_or(1)
+    }
+
+    pub(crate) fn allows_unclean_election(&self, topic: &'a Overrides) -> bool {
+        self.topic_value(topic, UNCLEAN_KEY).0.is_some_and(|value| value == "true")
+    }
+
+    pub(crate) fn allows_topic_deletion(&self) -> bool {
+        self.set_value("delete.topic.enable").is_none_or(|(value, _)| value == "true")
+    }
+
+    /// `num.partitions`, if it is set.
+    #[must_use]
+    pub fn explicit_partitions(&self) -> Option<i32> {
+        self.set_value("num.partitions")?.0.parse().ok()
+    }
+
+    /// The replication factor for a topic that is created without one, if it is set.
+    pub(crate) fn explicit_factor(&self, topic: &str) -> Option<i16> {
+        let key = match topic {
+            crate::TRANSACTIONS_TOPIC => "transaction.state.log.replication.factor",
+            _ if topic == crate::SCHEMAS_TOPIC || crate::is_internal(topic) => {
+                "offsets.topic.replication.factor"
+            }
+            _ => "default.replication.factor",
+        };
+        self.set_value(key)?.0.parse().ok()
+    }
+
+    /// The registered keys in which two brokers differ, with both values.
+    pub(crate) fn differences(&self, other: &Layers<'_>) -> Vec<(&'static str, String, String)> {
+        let value = |layers: &Layers<'_>, key| layers.broker_value(key).0.unwrap_or_default().into_owned();
+        let durability = |layers: &Layers<'_>| match layers.durability(&Overrides::new()) {
+            Durability::Flushed => String::from("flushed"),
+            Durability::Replicated => String::from("replicated"),
+        };
+        let keys = KEYS.iter().copied().filter(|key| ![CORDON_KEY, FLUSH_KEY, DURABILITY_KEY].contains(key));
+        let all = keys.map(|key| (key, value(self, key), value(other, key)));
+        let all = all.chain([(DURABILITY_KEY, durability(self), durability(other))]);
+        all.filter(|(_, own, other)| own != other).collect()
+    }
+}
+
+/// True if a change of this key can change which replicas may lead.
+pub(crate) fn affects_elections(key: &str) -> bool {
+    key == MIN_ISR_KEY || key == UNCLEAN_KEY
+}
+
+/// True if the controller's own settings forbid unclean elections explicitly, and the topic does not override them.
+pub(crate) fn is_unclean_election_vetoed(controller: &Layers<'_>, topic: &Overrides) -> bool {
+    controller.fixed.contains_key(UNCLEAN_KEY) && !controller.allows_unclean_election(topic)
+}
+
+/// True if the overrides of a topic choose its durability.
+pub(crate) fn sets_durability(topic: &Overrides) -> bool {
+    topic.contains_key("flush.messages")
+}

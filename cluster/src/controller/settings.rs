@@ -1,0 +1,104 @@
+//! The settings that the controller decides with: those that the brokers use, and the safest where nodes disagree.
+
+use super::VolatileState;
+use crate::config::{
+    ConfigError, ConsumerGroupConfig, Durability, Layers, Overrides, RegisteredSettings, ResourceKind,
+    is_balanced, is_unclean_election_vetoed,
+};
+use crate::image::{Image, Topic};
+use crate::partition::PartitionState;
+use base::BrokerId;
+
+/// The settings of all brokers and of this controller.
+#[derive(Clone, Copy)]
+pub(super) struct Settings<'a> {
+    image: &'a Image,
+    soft: &'a VolatileState,
+}
+
+/// The settings of one topic on its brokers.
+pub(super) struct TopicSettings<'a> {
+    all: Settings<'a>,
+    overrides: &'a Overrides,
+}
+
+impl<'a> Settings<'a> {
+    pub(super) const fn new(image: &'a Image, soft: &'a VolatileState) -> Self {
+        Self { image, soft }
+    }
+
+    pub(super) fn topic(self, topic: &Topic) -> TopicSettings<'a> {
+        static NONE: Overrides = Overrides::new();
+        let overrides = self.image.overrides(ResourceKind::Topic, &topic.name).map_or(&NONE, |set| set);
+        TopicSettings { all: self, overrides }
+    }
+
+    /// The replication factor of a topic that is created without one: the highest that a node sets.
+    pub(super) fn target_factor(self, topic: &str) -> i16 {
+        let set = self.of_nodes(|layers| layers.explicit_factor(topic)).flatten().max();
+        set.unwrap_or_else(|| self.soft.own_factor(topic))
+    }
+
+    /// The partitions of a topic that is created without a count: the most that a node sets.
+    pub(super) fn partitions(self) -> i32 {
+        self.of_nodes(|layers| layers.explicit_partitions())
+            .flatten()
+            .max()
+            .unwrap_or(self.soft.num_partitions)
+    }
+
+    pub(super) fn allows_topic_deletion(self) -> bool {
+        self.soft.delete_topics && self.of_nodes(|layers| layers.allows_topic_deletion()).all(|allows| allows)
+    }
+
+    pub(super) fn is_balancer_on(self) -> bool {
+        self.of_nodes(is_balanced).all(|is_on| is_on)
+    }
+
+    /// Checks a setting of groups against the limits of all brokers: any of them may be the coordinator.
+    pub(super) fn check_group_limits(self, key: &str, value: &str) -> Result<(), ConfigError> {
+        let check = |layers: &Layers<'_>| ConsumerGroupConfig::check_limits(layers, key, value);
+        self.image.brokers().try_for_each(|broker| self.of_broker(broker.id, check))
+    }
+
+    fn of_nodes<T>(self, read: impl Fn(&Layers<'_>) -> T) -> impl Iterator<Item = T> {
+        let own = self.of_controller(&read);
+        self.image.of_brokers(read).map(|(_, value)| value).chain([own])
+    }
+
+    fn of_controller<T>(self, read: impl FnOnce(&Layers<'_>) -> T) -> T {
+        self.image.with_layers(self.soft.node.unwrap_or(BrokerId(-1)), &self.soft.fixed, read)
+    }
+
+    fn of_broker<T>(self, id: BrokerId, read: impl FnOnce(&Layers<'_>) -> T) -> T {
+        let registered = self.image.broker(id).and_then(|broker| broker.settings.clone());
+        let settings = registered.unwrap_or_else(|| RegisteredSettings::assumed(&self.soft.fixed));
+        self.image.with_layers(id, settings.by_key(), read)
+    }
+}
+
+impl TopicSettings<'_> {
+    /// The highest `min.insync.replicas` among the replicas, so that none loses its eligibility early. Where the leader
+    /// has a lower one, [`super::eligibility`] corrects the result in the same decision.
+    pub(super) fn min_isr(&self, state: &PartitionState) -> usize {
+        state.replicas.iter().map(|id| self.min_isr_on(*id)).max().unwrap_or(1)
+    }
+
+    pub(super) fn min_isr_on(&self, broker: BrokerId) -> usize {
+        self.all.of_broker(broker, |layers| layers.min_isr(self.overrides))
+    }
+
+    /// True if committed records are flushed, whichever replica was the leader.
+    pub(super) fn is_flushed(&self, state: &PartitionState) -> bool {
+        self.on_all_replicas(state, |layers| layers.durability(self.overrides) == Durability::Flushed)
+    }
+
+    pub(super) fn allows_unclean_election(&self, state: &PartitionState) -> bool {
+        self.on_all_replicas(state, |layers| layers.allows_unclean_election(self.overrides))
+            && !self.all.of_controller(|layers| is_unclean_election_vetoed(layers, self.overrides))
+    }
+
+    fn on_all_replicas(&self, state: &PartitionState, holds: impl Fn(&Layers<'_>) -> bool) -> bool {
+        state.replicas.iter().all(|id| self.all.of_broker(*id, &holds))
+    }
+}

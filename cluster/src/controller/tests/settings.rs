@@ -1,0 +1,64 @@
+use super::*;
+use crate::config::RegisteredSettings;
+use crate::record::Registration;
+
+fn replay(world: &mut World, record: &Record) {
+    Controller::replay(&mut world.image, record);
+}
+
+/// Both brokers are registered as an earlier release does it, and `t` needs both.
+fn upgraded() -> World {
+    let mut world = World::new(2);
+    for broker in world.image.clone().unwrap().brokers() {
+        replay(&mut world, &Record::RegisterBroker(Registration { settings: None, ..(**broker).clone() }));
+    }
+    let configs = vec![("min.insync.replicas".into(), Some("2".into()))];
+    world
+        .create(NewTopic {
+            name: "t".into(),
+            partitions: 1,
+            replication_factor: 2,
+            assignments: vec![],
+            configs,
+        })
+        .unwrap();
+    world
+}
+
+#[test]
+fn a_crashed_broker_is_trusted_only_once_heartbeats_have_brought_the_settings() {
+    for settings in [None, Some(RegisteredSettings::default())] {
+        let mut world = upgraded();
+        for id in [0, 1] {
+            world.execute(Command::Heartbeat(Heartbeat {
+                settings: settings.clone(),
+                wants_fence: true,
+                ..heartbeat(id)
+            }));
+        }
+        world.start(BrokerId(0));
+        assert_eq!(world.partition("t").leader.is_some(), settings.is_some());
+    }
+}
+
+#[test]
+fn a_topic_with_remote_storage_from_an_earlier_release_can_be_altered() {
+    let mut world = upgraded();
+    let (resource, key) = (Resource { kind: ResourceKind::Topic, name: "t".into() }, "remote.storage.enable");
+    replay(
+        &mut world,
+        &Record::Config { resource: resource.clone(), key: key.into(), value: Some("true".into()) },
+    );
+    let set = |key: &str, value: &str| ConfigChange { key: key.into(), op: ConfigOp::Set(value.into()) };
+    let subjects =
+        vec![Subject { resource, changes: vec![set(key, "true"), set("retention.ms", "1")], replace: true }];
+    assert_eq!(
+        world.execute(Command::AlterConfigs { subjects, validate_only: false }),
+        Reply::Changed(vec![Ok(())])
+    );
+    assert!(
+        crate::config::why_ineffective(ResourceKind::Topic, key, "true")
+            .unwrap()
+            .contains("no tiered storage")
+    );
+}
