@@ -78,6 +78,7 @@ pub(crate) fn run(common: &Common) -> Result<(), Box<dyn std::error::Error>> {
 /// Chooses addresses and places.
 fn plan(common: &Common) -> Result<Vec<Planned>, Box<dyn std::error::Error>> {
     let data_dir = std::path::absolute(&common.data_dir)?;
+    server::check_data_dir(&data_dir)?;
     if data_dir.join("meta.properties").exists() {
         let shown = data_dir.display();
         return Err(format!("{shown} holds the data of a single node: choose another with --data-dir").into());

@@ -136,6 +136,7 @@ impl Dev {
             ("ottla.schema.registry.listeners".to_owned(), format!("http://{schema_registry}")),
         ]);
         if self.secure {
+            server::check_data_dir(&data_dir)?;
             let directory = secure_directory(&data_dir.to_string_lossy());
             let settings = secure::dev_settings(Path::new(&directory), &self.listen);
             given.extend(settings.map_err(|failure| failure.to_string())?);
@@ -177,8 +178,16 @@ impl Server {
 
 /// `ottla config check`.
 pub(crate) fn check(file: &Path) -> Done {
-    settings::resolve(&settings::provide(settings::read_file(file)?)?)?;
-    say(&format!("{}: every key is known and every value fits", file.display()));
+    let given = settings::provide(settings::read_file(file)?)?;
+    let config = settings::resolve(&given)?;
+    let mut warnings = cluster::config::file_warnings(&given, &config);
+    // Only a warning: the file may be meant for another machine or user.
+    warnings.extend(server::check_data_dir(config.log.dir.as_ref()).err().map(|error| error.to_string()));
+    for warning in &warnings {
+        crate::output::note(&format!("warning: {warning}"));
+    }
+    let but = if warnings.is_empty() { String::new() } else { format!("; warnings: {}", warnings.len()) };
+    say(&format!("{}: every key is known and every value fits{but}", file.display()));
     Ok(())
 }
 

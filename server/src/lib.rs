@@ -6,6 +6,7 @@ mod admission;
 mod audit;
 mod clock;
 mod connection;
+mod data_dir;
 mod descriptors;
 mod disk_space;
 mod forming;
@@ -33,5 +34,6 @@ mod unauthenticated;
 
 pub use broker::loggers::Levels;
 pub use console::{Decided, FileFormat, FileRecord, NO_HOST, RecordFile, RoleMember, acl_set, who_can};
+pub use data_dir::check_data_dir;
 pub use logging::{LogFormat, Logging, start as start_logging};
 pub use run::{Announced, Options, ServerError, run};

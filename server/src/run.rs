@@ -88,6 +88,10 @@ pub fn run(options: Options) -> Result<(), ServerError> {
     let Options { settings, logging, shutdown_timeout, announce } = options;
     let settings = settings::provide(settings).map_err(failed)?;
     let config = settings::resolve(&settings).map_err(failed)?;
+    crate::check_data_dir(config.log.dir.as_ref())?;
+    for warning in cluster::config::file_warnings(&settings, &config) {
+        tracing::warn!(target: NODE, "{warning}");
+    }
     protect_secrets(&config)?;
     let descriptors = Descriptors::of_process();
     let listening = listen::open(&config.listeners, &config.node_identities()).map_err(ServerError)?;
@@ -175,7 +179,7 @@ fn bracketed(host: &str) -> String {
     if host.contains(':') { format!("[{host}]") } else { host.to_owned() }
 }
 
-fn unusable_directory(dir: &str, error: &seglog::disk::DiskError) -> ServerError {
+pub(crate) fn unusable_directory(dir: &str, error: &seglog::disk::DiskError) -> ServerError {
     ServerError(format!(
         "The data directory {dir} cannot be used: {error}. Choose another with --data-dir (log.dirs)"
     ))

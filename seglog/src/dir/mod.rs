@@ -4,6 +4,7 @@
 //! for Kafka's tools and for moving in and out; what recovery relies on are our own flush points.
 
 mod fence;
+mod foreign;
 mod partition;
 mod points;
 mod round;
@@ -11,6 +12,7 @@ mod settle;
 #[cfg(test)]
 mod tests;
 
+pub use foreign::find_kafka_file;
 pub use partition::RemoveDirJob;
 pub use points::{FlushPoint, Indexed, PartitionKey};
 pub use round::{FlushJob, FlushOutcome, Flushed};

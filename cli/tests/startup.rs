@@ -1,0 +1,105 @@
+//! What a node reports and refuses before it starts.
+
+#![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::SystemTime;
+
+const KRAFT: &str =
+    "version=1\nnode.id=1\ncluster.id=4L6g3nShT-eMCtK--X86sw\ndirectory.id=rA8y_zj2g8u8PfTliKE7JQ\n";
+const DEV: &str = "dev --listen 127.0.0.1:0 --http 127.0.0.1:0 --data-dir";
+
+/// Whether the command succeeds, and its standard error. A node that starts is ended after a minute.
+fn run(directory: &Path, line: &str) -> (bool, String) {
+    let mut command = Command::new("timeout");
+    let output = command
+        .args(["60", env!("CARGO_BIN_EXE_ottla")])
+        .args(line.split(' '))
+        .current_dir(directory)
+        .output()
+        .unwrap();
+    (output.status.success(), String::from_utf8(output.stderr).unwrap())
+}
+
+fn contents(path: &Path) -> BTreeMap<PathBuf, (SystemTime, Vec<u8>)> {
+    let own =
+        (path.to_owned(), (path.metadata().unwrap().modified().unwrap(), fs::read(path).unwrap_or_default()));
+    let below = fs::read_dir(path).into_iter().flatten().flat_map(|entry| contents(&entry.unwrap().path()));
+    below.chain([own]).collect()
+}
+
+#[test]
+fn a_data_directory_of_kafka_is_refused_and_left_unchanged() {
+    let partition = ("orders-0/leader-epoch-checkpoint", "0\n1\n0 0\n");
+    let quorum = ("__cluster_metadata-0/quorum-state", "{}");
+    let layouts: [&[(&str, &str)]; 6] = [
+        &[("meta.properties", KRAFT), (".kafka_cleanshutdown", "{}"), partition, quorum],
+        // With metadata.log.dir elsewhere; from ZooKeeper; only formatted; touched by an earlier release; copied in part.
+        &[("meta.properties", KRAFT), partition],
+        &[("meta.properties", "version=0\nbroker.id=1\n"), partition],
+        &[("meta.properties", KRAFT), ("bootstrap.checkpoint", "")],
+        &[("meta.properties", KRAFT), ("ottla-format", ""), quorum],
+        &[partition],
+    ];
+    for files in layouts {
+        let home = tempfile::tempdir().unwrap();
+        for (name, text) in files {
+            let file = home.path().join("kafka").join(name);
+            fs::create_dir_all(file.parent().unwrap()).unwrap();
+            fs::write(file, text).unwrap();
+        }
+        let file = "log.dirs=kafka\nlisteners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:0\n";
+        fs::write(home.path().join("node"), file).unwrap();
+        let before = contents(home.path());
+        let mut lines = vec![
+            "server --config node".to_owned(),
+            "server --config node --set controller.quorum.voters=1@127.0.0.1:1,2@127.0.0.1:2,3@127.0.0.1:3"
+                .to_owned(),
+            format!("{DEV} kafka"),
+            format!("{DEV} kafka --secure"),
+            format!("{DEV} kafka --brokers 3"),
+        ];
+        lines.extend((files.len() > 1).then(|| format!("{DEV} kafka/ottla")));
+        for line in lines {
+            let (succeeds, error) = run(home.path(), &line);
+            assert!(
+                !succeeds && error.contains("of Apache Kafka") && error.contains("ottla mirror"),
+                "{line}: {error}"
+            );
+            assert_eq!(contents(home.path()), before, "{line}");
+        }
+    }
+}
+
+#[test]
+fn the_check_names_each_setting_without_effect() {
+    let home = tempfile::tempdir().unwrap();
+    let warnings = |settings: &str| {
+        let base = "log.dirs=data listeners=PLAINTEXT://127.0.0.1:1,CONTROLLER://127.0.0.1:2";
+        fs::write(home.path().join("node"), format!("{base} {settings}").replace(' ', "\n")).unwrap();
+        let (succeeds, warnings) = run(home.path(), "config check node");
+        assert!(succeeds, "{warnings}");
+        warnings
+    };
+    assert_eq!(warnings("num.partitions=3 auto.create.topics.enable=False"), "");
+    for (settings, expected) in [
+        ("num.io.threads=8", "num.io.threads has no effect"),
+        ("log.segment.delete.delay.ms=1", "removed at once"),
+        ("inter.broker.listener.name=PLAINTEXT", "replicates over it"),
+        ("listener.name.plaintext.max.connections=5", "cannot be set per listener"),
+        ("listener.name.outer.ssl.keystore.location=f", "no listener OUTER"),
+        ("max.connections.per.ip.overrides=localhost:5", "host names are not resolved"),
+        ("offsets.topic.segment.bytes=4096", "raised to its minimum"),
+        ("process.roles=controller min.insync.replicas=2", "brokers' files"),
+        (
+            "process.roles=broker controller.quorum.voters=9@127.0.0.1:3 broker.session.timeout.ms=1",
+            "controllers' files",
+        ),
+    ] {
+        let found = warnings(settings);
+        assert!(found.contains(expected) && found.lines().count() == 1, "{settings}: {found}");
+    }
+}
