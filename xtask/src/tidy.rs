@@ -1,5 +1,7 @@
 //! `cargo xtask tidy`: rules of the house that no compiler checks.
 
+mod settings;
+
 use crate::shell::root;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -123,6 +125,7 @@ pub(crate) fn check() -> Result<(), String> {
     }
     check_marks(&mut wrong);
     check_scripts(&mut wrong);
+    settings::check(&mut wrong);
     wrong.extend(crate::licences::check().err());
     if wrong.is_empty() { Ok(()) } else { Err(wrong.join("\n")) }
 }

@@ -1,5 +1,7 @@
 //! Handshakes and logins have deadlines. These tests therefore run in the lane `clients`, and not at the low priority of `unit`.
 
+mod settings;
+
 use super::*;
 
 const NOT_A_NODE: &str = "User:CN=mallory is not accepted as a node";
