@@ -135,6 +135,8 @@ pub struct RawRequest {
 pub struct Checks {
     /// For each topic or resource that the request changes, the error if the caller lacks the right.
     pub refusals: Vec<Option<ErrorCode>>,
+    /// The schemas that were looked up for this request.
+    pub(crate) schemas: std::collections::BTreeSet<crate::schemas::SchemaRef>,
     /// The throttle time of a client that is over its quota for changes of the metadata.
     pub throttle_time: Span,
     /// The changes for the audit log, in the order of the response.

@@ -58,7 +58,7 @@ pub(super) fn handle(
     }
     let Some(raw) = reactor.unless_verifying(raw) else { return Ok(()) };
     let request = super::decode::<Produce>(&raw)?;
-    let verdicts = match reactor.check_schemas(&request, &raw.caller, now) {
+    let verdicts = match reactor.check_schemas(&request, &raw, now) {
         Ok(verdicts) => verdicts,
         Err(schemas) => {
             reactor.look_up_schemas(raw, schemas, fx);

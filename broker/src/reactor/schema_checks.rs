@@ -46,7 +46,7 @@ impl Reactor {
     pub(crate) fn check_schemas(
         &self,
         request: &ProduceRequest,
-        caller: &Caller,
+        raw: &RawRequest,
         now: Now,
     ) -> Result<SchemaVerdicts, BTreeSet<SchemaRef>> {
         let (mut verdicts, mut missing) = (SchemaVerdicts::default(), BTreeSet::new());
@@ -55,10 +55,10 @@ impl Reactor {
             for (nth, part) in data.partition_data.iter().enumerate() {
                 let Some(replica) = self.view.replica(topic.id, PartitionIndex(part.index)) else { continue };
                 let config = replica.config();
-                if config.schemas.is_empty() || !self.may_append(topic, part.index, caller) {
+                if config.schemas.is_empty() || !self.may_append(topic, part.index, &raw.caller) {
                     continue;
                 }
-                let found = self.check_partition(topic, part, &config, now);
+                let found = self.check_partition(topic, part, &config, &raw.checks.schemas, now);
                 missing.extend(found.missing.iter().copied());
                 verdicts.add((at, nth), topic, found, config.schemas.has_dead_letters);
             }
@@ -79,6 +79,7 @@ impl Reactor {
         topic: &Topic,
         part: &PartitionProduceData,
         config: &TopicConfig,
+        looked_up: &BTreeSet<SchemaRef>,
         now: Now,
     ) -> Found {
         let mut found = Found::default();
@@ -107,8 +108,11 @@ impl Reactor {
             match self.shared.schemas.check(&topic.name, &config.schemas, &record, now.mono) {
                 Ok(()) => {}
                 Err(Problem::NotKnown(schema)) => drop(found.missing.insert(schema)),
+                Err(Problem::Unregistered(schema, _)) if !looked_up.contains(&schema) => {
+                    found.missing.insert(schema);
+                }
                 Err(Problem::Unavailable) => found.is_unavailable = true,
-                Err(Problem::Invalid(reason)) => {
+                Err(Problem::Invalid(reason) | Problem::Unregistered(_, reason)) => {
                     if config.schemas.has_dead_letters {
                         let timestamp = header.base_timestamp + record.timestamp_delta;
                         found.letters.push(dead_letter(part.index, timestamp, &record, reason.clone()));
@@ -123,10 +127,11 @@ impl Reactor {
     /// Has schemas looked up, and handles the request again after that.
     pub(crate) fn look_up_schemas(
         &mut self,
-        raw: RawRequest,
+        mut raw: RawRequest,
         schemas: BTreeSet<SchemaRef>,
         fx: &mut Effects,
     ) {
+        raw.checks.schemas.extend(&schemas);
         let ticket = self.verifying.wait_for_schemas(raw, SchemaVerdicts::default());
         let lookup = SchemaLookup { from: self.owner(), ticket, schemas };
         fx.send_mail(Owner::Schemas, Mail::SchemaLookup(lookup));

@@ -37,10 +37,12 @@ impl fmt::Display for SchemaRef {
 }
 
 /// A registered schema.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct KnownSchema {
     parsed: Parsed,
     subjects: BTreeSet<String>,
+    /// Until then `subjects` may be incomplete, because the registry did not respond to a repeated look-up.
+    unavailable_until: Instant,
 }
 
 /// Why there is no schema.
@@ -65,6 +67,9 @@ pub(crate) enum Problem {
     NotKnown(SchemaRef),
     /// The registry cannot be reached.
     Unavailable,
+    /// The schema was not registered, or not under the subject, at the latest look-up. This rejects a record only after a
+    /// look-up for its own request, because producers register a schema right before they use it.
+    Unregistered(SchemaRef, String),
     /// The record is not accepted, for this reason.
     Invalid(String),
 }
@@ -84,6 +89,14 @@ impl KnownSchemas {
         };
         let until = now + if found.is_ok() { KEPT_FOR } else { FAILURE_KEPT_FOR };
         let mut known = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        // A look-up for one topic that fails must not stop the topics for which the schema is known.
+        if matches!(found, Err(NoSchema::Unavailable))
+            && let Some((expiry, Ok(kept))) = known.get_mut(&schema)
+            && now < *expiry
+        {
+            Arc::make_mut(kept).unavailable_until = until;
+            return;
+        }
         if known.len() >= KEPT_MAX {
             known.retain(|_, (until, _)| now < *until);
         }
@@ -131,7 +144,10 @@ impl KnownSchemas {
             None => return Err(Problem::NotKnown(schema)),
             Some(Err(NoSchema::Unavailable)) => return Err(Problem::Unavailable),
             Some(Err(NoSchema::Unknown)) => {
-                return Err(Problem::Invalid(format!("The schema {schema} of the {part} is not registered")));
+                return Err(Problem::Unregistered(
+                    schema,
+                    format!("The schema {schema} of the {part} is not registered"),
+                ));
             }
             Some(Ok(found)) => found,
         };
@@ -145,7 +161,11 @@ impl KnownSchemas {
         if !found.subjects.contains(&subject) {
             let text =
                 format!("The schema {schema} of the {part} is not registered under the subject {subject}");
-            return Err(Problem::Invalid(text));
+            return Err(if now < found.unavailable_until {
+                Problem::Unavailable
+            } else {
+                Problem::Unregistered(schema, text)
+            });
         }
         if check.reads_records
             && let Err(error) = found.parsed.validate(&data)
@@ -193,6 +213,6 @@ impl KnownSchema {
             .map(|Reference { name, schema }| Referenced { name, text: schema })
             .collect();
         let parsed = Parsed::parse(schema_type, &schema, &references, false).ok()?;
-        Some(Self { parsed, subjects })
+        Some(Self { parsed, subjects, unavailable_until: Instant::ZERO })
     }
 }

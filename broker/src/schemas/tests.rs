@@ -234,9 +234,39 @@ fn records_that_are_not_accepted_become_dead_letters() {
     }
 }
 
+#[test]
+fn a_schema_is_accepted_as_soon_as_it_is_registered_under_the_subject() {
+    let mut cluster = cluster();
+    let name = "confluent.value.schema.validation".into();
+    create_topic_with(
+        &mut cluster,
+        "t",
+        vec![CreatableTopicConfig { name, value: Some("true".into()), ..Default::default() }],
+    );
+    cluster.run(500);
+    let register = |cluster: &mut TestCluster, subject: &str, number| {
+        id(&call(cluster, 1, Method::Post, &format!("/subjects/{subject}/versions"), &schema(number)))
+    };
+    assert_eq!(register(&mut cluster, "first-value", 2), 1);
+    for subject in ["other-value", "t-value"] {
+        assert_eq!(produce_batch(&mut cluster, "t", &[b"\0\0\0\0\x02x"]), ErrorCode::InvalidRecord.code());
+        assert_eq!(register(&mut cluster, subject, 1), 2);
+    }
+    assert_eq!(produce_batch(&mut cluster, "t", &[b"\0\0\0\0\x02x"]), 0);
+}
+
 fn create_topic(cluster: &mut TestCluster, name: &str) {
-    let topic =
-        CreatableTopic { name: name.into(), num_partitions: 1, replication_factor: 3, ..Default::default() };
+    create_topic_with(cluster, name, Vec::new());
+}
+
+fn create_topic_with(cluster: &mut TestCluster, name: &str, configs: Vec<CreatableTopicConfig>) {
+    let topic = CreatableTopic {
+        name: name.into(),
+        num_partitions: 1,
+        replication_factor: 3,
+        configs,
+        ..Default::default()
+    };
     let request = CreateTopicsRequest { topics: vec![topic], timeout_ms: 5_000, ..Default::default() };
     let response = cluster.call(cluster.controller().unwrap(), 5, &request);
     assert_eq!(response.topics[0].error_code, 0, "{response:?}");
