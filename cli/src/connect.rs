@@ -127,6 +127,16 @@ impl Failure {
         Self { exit: UNHEALTHY, message: message.into() }
     }
 
+    /// The exit code is the one that shells report for a process that this signal has ended.
+    pub(crate) fn interrupted(signal: u8) -> Self {
+        Self { exit: 128 + signal, message: "interrupted".to_owned() }
+    }
+
+    /// Adds how far the command got.
+    pub(crate) fn with_progress(self, progress: &str) -> Self {
+        Self { message: format!("{} ({progress})", self.message), ..self }
+    }
+
     /// True when the reader of our output has gone: nothing is wrong then.
     pub(crate) const fn is_silent(&self) -> bool {
         self.message.is_empty()
@@ -244,5 +254,20 @@ impl From<io::Error> for Failure {
         } else {
             Self::failed(error.to_string())
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn starting_a_node_is_advised_only_if_nothing_responds() {
+        let is_advised = |reason: String| {
+            let address = parse_addresses(DEFAULT_ADDRESS).unwrap().remove(0);
+            Failure::from(CallError::Unreachable { address, reason }).to_string().contains("ottla dev")
+        };
+        assert!(is_advised(io::Error::from(Errno::CONNREFUSED).to_string()));
+        assert!(!is_advised("authentication failed".into()) && !is_advised("TLS handshake failed".into()));
     }
 }

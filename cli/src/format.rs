@@ -163,9 +163,9 @@ impl Format {
     /// Drops a line feed at the end: lines come without.
     pub(crate) fn for_lines(mut self) -> Self {
         if let Some(Part::Literal(literal)) = self.0.last_mut()
-            && literal.last() == Some(&b'\n')
+            && matches!(literal.last(), Some(b'\n' | b'\r'))
         {
-            literal.pop();
+            literal.truncate(input::without_line_end(literal).len());
             if literal.is_empty() {
                 self.0.pop();
             }
@@ -195,7 +195,10 @@ fn set(field: Field, bytes: Bytes, record: &mut ProducerRecord) -> Result<(), St
         }
         // An offset cannot be chosen; formats that were written by `consume` may carry one.
         Field::Offset => {}
-        Field::Timestamp => record.timestamp = Some(base::Timestamp(number("timestamp")?)),
+        Field::Timestamp => {
+            let millis = number("timestamp").or_else(|_| input::timestamp(text()?))?;
+            record.timestamp = Some(base::Timestamp(millis));
+        }
         Field::Key => record.key = Some(bytes),
         Field::Value => record.value = Some(bytes),
         Field::Headers => record.headers.extend(read_headers(text()?)?),

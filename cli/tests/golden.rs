@@ -3,6 +3,8 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod dev;
+#[path = "golden/pipes.rs"]
+mod pipes;
 
 use std::io::Write as _;
 use std::process::{Child, Command, Output, Stdio};
@@ -26,15 +28,19 @@ impl Node {
         Self { process, address, _data: data }
     }
 
-    fn run(&self, args: &[&str], input: &str) -> Output {
-        let mut child = Command::new(OTTLA)
+    fn spawn(&self, args: &[&str]) -> Child {
+        Command::new(OTTLA)
             .args(args)
             .args(["-b", &self.address])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
             .spawn()
-            .unwrap();
+            .unwrap()
+    }
+
+    fn run(&self, args: &[&str], input: &str) -> Output {
+        let mut child = self.spawn(args);
         child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
         child.wait_with_output().unwrap()
     }

@@ -44,7 +44,7 @@ mod written;
 
 pub use assets::{CONTENT_SECURITY_POLICY, File, file};
 pub use events::Events;
-pub use files::{FileFormat, FileHeader, FileRecord, RecordFile};
+pub use files::{FileFormat, FileHeader, FileRecord, RecordFile, Remarks};
 pub use node::Cluster;
 pub use trust::{MARKER, Origin};
 pub use who_can::{Decided, NO_HOST, RoleMember, acl_set, who_can};

@@ -82,8 +82,8 @@ pub(crate) struct Schemas {
 pub(crate) enum Content {
     /// It names no schema.
     Plain,
-    /// The data, and the schema as pages show it.
-    Json(Value, Value),
+    /// The data as JSON text, and the schema as pages show it.
+    Json(String, Value),
     /// It cannot be decoded, for this reason.
     Unknown(String),
 }
@@ -184,8 +184,8 @@ impl Schema {
     }
 
     /// A payload that names the schema.
-    pub(crate) fn encode(&self, value: &Value) -> Result<Vec<u8>, String> {
-        let data = self.parsed.encode(value, None).map_err(|error| error.to_string())?;
+    pub(crate) fn encode(&self, json: &[u8]) -> Result<Vec<u8>, String> {
+        let data = self.parsed.encode(json).map_err(|error| error.to_string())?;
         Ok([&[ID_FOLLOWS][..], &self.id.to_be_bytes(), &data].concat())
     }
 
@@ -267,8 +267,8 @@ impl<C: Cluster> Session<C> {
     }
 
     /// Encodes a value with a schema: that of an id, or the latest of a subject.
-    pub(crate) async fn encode(&self, wanted: &Value, value: &Value) -> Result<Vec<u8>, String> {
-        self.find_schema(wanted).await?.encode(value)
+    pub(crate) async fn encode(&self, wanted: &Value, json: &[u8]) -> Result<Vec<u8>, String> {
+        self.find_schema(wanted).await?.encode(json)
     }
 
     /// The schema of an id, or the latest of a subject.
@@ -313,6 +313,6 @@ mod tests {
         let subject = |topic, part| schema.json(topic, part)["subject"].clone();
         assert_eq!(subject("orders", Part::Value), "orders-value");
         assert_eq!(subject("orders", Part::Key), "returns-value");
-        assert_eq!(schema.parsed.decode(&[14]).unwrap(), 7);
+        assert_eq!(schema.parsed.decode(&[14]).unwrap(), "7");
     }
 }

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { consume, produce } from '../assets/js/command.js';
-import { bytes, duration, parseJson, parseSpan, parseTime, shell, visible, writeJson } from '../assets/js/format.js';
+import { bytes, duration, isNested, parseJson, parseSpan, parseTime, shell, visible, writeJson } from '../assets/js/format.js';
 import { pieces } from '../assets/js/pieces.js';
 import { diff, distance, fold, linesOf } from '../assets/js/lines.js';
 
@@ -135,4 +135,23 @@ test('a file is read in pieces that end where a record does', async () => {
 test('a file that cannot be read in pieces is refused', async () => {
   await assert.rejects(cut(['a\nb\n', new Uint8Array([0xff])], false), /no text in UTF-8, after line/);
   await assert.rejects(cut(['key,value\na,"', 'x\n'.repeat(2e6)], true), /line 2 is longer than 2 MB, or a quote is not closed/);
+});
+
+test('a file may be UTF-16, end its lines with CR and begin with empty rows', async () => {
+  const bytes = () => Buffer.from('\ufeffsep=;\r;\rKey;Value\ranna;thé\r', 'utf16le');
+  for (const file of [bytes(), bytes().swap16()])
+    assert.deepEqual(await cut([file], true), [{ line: 4, head: 'Key;Value\n', text: 'anna;thé\n', part: 1 }]);
+});
+
+test('times and durations have the forms of the command line', () => {
+  for (const text of ['2026-12-20T10:00:00.000+01:00', '2026-12-20 04:00 -0500', '2026-12-20T09:00:00Z'])
+    assert.equal(parseTime(text), Date.UTC(2026, 11, 20, 9), text);
+  assert.equal(parseTime('2026-02-30 10:00'), null);
+  assert.deepEqual(['1h 30m', '5ms', '1m30', ''].map(parseSpan), [5_400_000, 5, null, null]);
+});
+
+test('decimals keep their digits', { skip: !JSON.rawJSON }, () => {
+  const text = '{"amount":100000000000000000001.10}';
+  const value = parseJson(text);
+  assert.deepEqual([writeJson(value), isNested(value), isNested(value.amount)], [text, true, false]);
 });

@@ -20,6 +20,6 @@ pub(crate) fn schemas(data: &[u8]) {
     let _ = (parsed.normalized(), parsed.differences(&again, Reader::New, Policy::Strict));
     let _ = parsed.validate(record);
     if let Ok(value) = parsed.decode(record) {
-        let _ = parsed.encode(&value, None);
+        let _ = parsed.encode(value.as_bytes());
     }
 }

@@ -4,11 +4,14 @@
 //!   in the form in which the registry stores them, compare them, and read and write records.
 //! - [`registry`]: the state of the registry and its records in the topic `_schemas`.
 //! - [`tags`]: tags inside the text of schemas.
+//! - [`json_text`]: JSON that is reformatted or taken apart without rounding its numbers.
 //! - [`api`]: requests and responses of Confluent's HTTP API.
 
 pub mod api;
 pub mod avro;
+mod digits;
 pub mod json;
+pub mod json_text;
 pub mod parsed;
 pub mod protobuf;
 pub mod registry;

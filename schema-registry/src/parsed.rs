@@ -3,7 +3,7 @@
 use crate::registry::names;
 use crate::registry::{Content, Guid, Reference, State};
 use crate::schema::{Difference, Policy, Reader, RecordError, Referenced, SchemaError, SchemaType};
-use crate::tags::TagChanges;
+use crate::tags::{EntityTags, TagChanges};
 use crate::{avro, json, protobuf};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,6 +35,7 @@ impl Parsed {
         references: &[Referenced],
         strict: bool,
     ) -> Result<Self, SchemaError> {
+        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         Ok(match schema_type {
             SchemaType::Avro => Self::Avro(avro::Schema::parse(text, references, strict)?),
             SchemaType::Json => Self::Json(json::Schema::parse(text, references, strict)?),
@@ -86,6 +87,16 @@ impl Parsed {
         }
     }
 
+    /// The records and fields that have tags inside the text, with the paths that [`Self::tagged`] takes.
+    #[must_use]
+    pub fn tags(&self) -> Vec<EntityTags> {
+        match self {
+            Self::Avro(schema) => schema.tags(),
+            Self::Json(schema) => schema.tags(),
+            Self::Protobuf(schema) => schema.tags(),
+        }
+    }
+
     /// The names of the fields that are in no other field.
     #[must_use]
     pub fn top_fields(&self) -> Vec<String> {
@@ -121,27 +132,30 @@ impl Parsed {
         }
     }
 
-    /// Reads one record, which follows the id of the schema in the payload.
+    /// Reads one record, which follows the id of the schema in the payload, as one line of JSON.
     ///
     /// # Errors
     /// When the record does not fit the schema.
-    pub fn decode(&self, data: &[u8]) -> Result<serde_json::Value, RecordError> {
+    pub fn decode(&self, data: &[u8]) -> Result<String, RecordError> {
         match self {
-            Self::Avro(schema) => schema.decode(data),
-            Self::Json(schema) => schema.decode(data),
-            Self::Protobuf(schema) => schema.decode(data),
+            Self::Avro(schema) => schema.decode_json(data),
+            Self::Json(schema) => schema.decode_json(data),
+            Self::Protobuf(schema) => schema.decode(data).map(|value| value.to_string()),
         }
     }
 
-    /// Writes one record. `message` names a message of a Protobuf schema; without it, the first one is meant.
+    /// Writes one record from JSON text. For Protobuf, it is the first message of the schema.
     ///
     /// # Errors
-    /// When the value does not fit the schema.
-    pub fn encode(&self, value: &serde_json::Value, message: Option<&str>) -> Result<Vec<u8>, RecordError> {
+    /// When the text is not JSON, or not valid for the schema.
+    pub fn encode(&self, json: &[u8]) -> Result<Vec<u8>, RecordError> {
+        let json = std::str::from_utf8(json).map_err(|error| {
+            RecordError(format!("the record is not UTF-8 from byte {}", error.valid_up_to()))
+        })?;
         match self {
-            Self::Avro(schema) => schema.encode(value),
-            Self::Json(schema) => schema.encode(value),
-            Self::Protobuf(schema) => schema.encode(value, message),
+            Self::Avro(schema) => schema.encode_json(json),
+            Self::Json(schema) => schema.encode_json(json),
+            Self::Protobuf(schema) => schema.encode_json(json),
         }
     }
 

@@ -1,14 +1,14 @@
 //! Tags inside the text of a schema, as `confluent:tags` in Avro and JSON Schema: clients' rules select fields by them.
 
 use crate::schema::SchemaError;
-use serde::Deserialize;
-use serde_json::Value;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 
 /// The property of a record or field that has its tags.
 const PROPERTY: &str = "confluent:tags";
 
 /// Whether a path leads to a record or to a field.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, Serialize)]
 #[expect(missing_docs, reason = "the names of Confluent's API")]
 pub enum EntityType {
     #[serde(rename = "sr_record")]
@@ -18,7 +18,7 @@ pub enum EntityType {
 }
 
 /// A record or a field of a schema.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Entity {
     /// Names, separated by dots. How they lead to the entity depends on the format.
@@ -27,7 +27,7 @@ pub struct Entity {
 }
 
 /// Tags of an entity.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct EntityTags {
     schema_entity: Entity,
@@ -41,6 +41,25 @@ pub struct TagChanges<'a> {
     pub added: &'a [EntityTags],
     /// … and then these removed.
     pub removed: &'a [EntityTags],
+}
+
+impl EntityTags {
+    /// `None` without tags.
+    pub(crate) fn new(entity_type: EntityType, path: &[&str], tags: Vec<String>) -> Option<Self> {
+        (!tags.is_empty())
+            .then(|| Self { schema_entity: Entity { entity_path: path.concat(), entity_type }, tags })
+    }
+
+    /// Whether the entity has a tag. `*` stands for any.
+    pub(crate) fn has(&self, tag: &str) -> bool {
+        tag == "*" || self.tags.iter().any(|own| own == tag)
+    }
+}
+
+/// The tags among the properties of a record or field.
+pub(crate) fn in_json(properties: &Map<String, Value>) -> Vec<String> {
+    let tags = properties.get(PROPERTY).and_then(Value::as_array).into_iter().flatten();
+    tags.filter_map(Value::as_str).map(str::to_owned).collect()
 }
 
 impl Entity {
@@ -101,8 +120,7 @@ impl TagChanges<'_> {
     ) -> Result<(), SchemaError> {
         self.apply(|entity, change| {
             let properties = find(schema, entity)?.as_object_mut()?;
-            let own = properties.get(PROPERTY).and_then(Value::as_array).into_iter().flatten();
-            let mut tags: Vec<String> = own.filter_map(Value::as_str).map(str::to_owned).collect();
+            let mut tags = in_json(properties);
             change(&mut tags);
             if tags.is_empty() {
                 properties.shift_remove(PROPERTY);

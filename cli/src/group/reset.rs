@@ -338,18 +338,25 @@ fn lines(offsets: &BTreeMap<Partition, Option<i64>>) -> String {
 /// Also reads what a spreadsheet saves: semicolons or tabs, a header, empty rows and empty last columns.
 fn parse(text: &str) -> Result<BTreeMap<Partition, Option<i64>>, String> {
     let separator = RecordFile::separator(text);
+    let mut header = None;
     let mut offsets = BTreeMap::new();
     for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !RecordFile::is_preamble(line)) {
         let wrong = || format!("line {number} is not TOPIC,PARTITION,OFFSET: {line}");
         let mut fields: Vec<&str> =
             line.split(separator).map(|field| field.trim().trim_matches('"')).collect();
         while fields.pop_if(|field| field.is_empty()).is_some() {}
-        if fields.join(",").eq_ignore_ascii_case("topic,partition,offset") {
+        let column = |name| fields.iter().position(|field| field.eq_ignore_ascii_case(name));
+        if let [Some(topic), Some(partition), Some(offset)] = ["topic", "partition", "offset"].map(column) {
+            header = Some(([topic, partition, offset], fields.len()));
             continue;
         }
-        let [topic, partition, offset] = fields[..] else { return Err(wrong()) };
-        let offset = if offset == "-" { None } else { Some(offset.parse().map_err(|_| wrong())?) };
-        let earlier = offsets.insert((topic.to_owned(), partition.parse().map_err(|_| wrong())?), offset);
+        let (columns, width) = header.unwrap_or(([0, 1, 2], 3));
+        let cells = columns.map(|at| fields.get(at).copied().filter(|_| fields.len() <= width));
+        let [Some(topic), Some(partition), Some(offset)] = cells else { return Err(wrong()) };
+        let offset =
+            if offset == "-" { None } else { Some(RecordFile::whole_number(offset).ok_or_else(wrong)?) };
+        let earlier = offsets
+            .insert((topic.to_owned(), RecordFile::whole_number(partition).ok_or_else(wrong)?), offset);
         if earlier.is_some_and(|earlier| earlier != offset) {
             return Err(format!("line {number}: an earlier line has another offset for {topic}-{partition}"));
         }
@@ -401,10 +408,15 @@ mod tests {
 
     #[test]
     fn offsets_from_a_spreadsheet_are_read() {
-        for text in ["Topic;Partition;Offset;\na;0;7;\n;;;\n", "a\t0\t7", "sep=;\na;0;7"] {
+        for text in [
+            "Topic;Partition;Offset;\na;0;7;\n;;;\n",
+            "a\t0\t7",
+            "sep=;\na;0;7",
+            "offset,note,topic,partition\n7.0,x,a,0",
+        ] {
             assert_eq!(lines(&parse(text).unwrap()), "a,0,7\n");
         }
         assert!(parse("a,0,7\na,0,8").unwrap_err().starts_with("line 2: an earlier line"));
-        assert!(parse("topic,offset,partition\na,7,0").is_err() && parse("a;0;1,000").is_err());
+        assert!(parse("topic,partition,offset\na,0,1,000").is_err() && parse("a;0;1,000").is_err());
     }
 }

@@ -1,15 +1,14 @@
-//! Files of whole records, as `ottla consume --output json` and the console write them.
+//! Makes records of lines and of the entries of CSV and JSON files, as the flags say.
 
-use super::{CHUNK_MAX, LINE_MAX, Produce};
+use super::Produce;
 use crate::connect::{Done, Failure};
+use crate::format::Format;
 use crate::schema::{Encoder, Schemas};
 use bytes::Bytes;
 use clap::ValueEnum;
 use client::{Header, ProducerRecord};
-use server::{FileFormat, FileRecord, RecordFile};
+use server::{FileFormat, FileRecord};
 use std::collections::HashMap;
-use std::io::{self, BufRead, Read as _};
-use tokio::sync::mpsc;
 
 /// `--input`
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -38,147 +37,121 @@ pub(super) enum KeepArg {
     Timestamps,
 }
 
-/// The schemas that records name, by their subjects.
-#[derive(Default)]
-struct Encoders {
-    schemas: Option<Schemas>,
-    of: HashMap<String, Encoder>,
+pub(super) struct Records<'a> {
+    flags: &'a Produce,
+    /// What the flags say of every record.
+    template: ProducerRecord,
+    format: Option<Format>,
+    /// That of `--schema`.
+    encoder: Option<Encoder>,
+    registry: Option<Schemas>,
+    /// Those that records name, by subject.
+    encoders: HashMap<String, Encoder>,
 }
 
-/// The next record with the number of its lines; nothing at the end of the file.
-fn read_text(input: &mut impl BufRead, goes_on: impl Fn(bool, &[u8]) -> bool) -> io::Result<(String, u64)> {
-    let (mut text, mut lines, mut is_open) = (Vec::new(), 0, false);
-    loop {
-        let from = text.len();
-        if input.by_ref().take(LINE_MAX).read_until(b'\n', &mut text)? == 0 {
-            break;
-        }
-        lines += 1;
-        is_open = goes_on(is_open, &text[from..]);
-        if !is_open {
-            break;
-        }
-    }
-    let text = String::from_utf8(text).map_err(|_| io::Error::other("it is no text in UTF-8"))?;
-    Ok((text, lines))
-}
-
-impl Produce {
-    pub(super) fn read_records(
-        &self,
-        (mut input, name): (impl BufRead, &str),
-        format: FileFormat,
-        sender: &mpsc::Sender<Done<Vec<ProducerRecord>>>,
-    ) -> Done {
-        let wrong = |line: u64, why: String| Failure::failed(format!("{name}, line {line}: {why}"));
-        let (head, mut line) = match format {
-            FileFormat::JsonLines => (String::new(), 1),
-            FileFormat::Csv => {
-                let head = read_text(&mut input, |_, _| false);
-                (head.map_err(|error| wrong(1, error.to_string()))?.0, 2)
-            }
+impl<'a> Records<'a> {
+    pub(super) fn new(flags: &'a Produce) -> Done<Self> {
+        let topic = flags.topic.as_deref().unwrap_or_default();
+        let template = ProducerRecord {
+            topic: topic.into(),
+            partition: flags.partition,
+            key: flags.key.clone().map(Bytes::from),
+            headers: flags.header.clone(),
+            ..ProducerRecord::default()
         };
-        let file = RecordFile::open(format, &head).map_err(|why| wrong(1, why))?;
-        let (mut encoders, mut chunk) = (Encoders::default(), Vec::new());
-        loop {
-            let read = read_text(&mut input, |is_open, text| file.goes_on(is_open, text));
-            let (text, lines) = read.map_err(|error| wrong(line, error.to_string()))?;
-            if let Some(record) = file.read(&text).map_err(|why| wrong(line, why))? {
-                chunk.push(self.record(record, &mut encoders).map_err(|why| wrong(line, why))?);
-            }
-            // What was read is sent as soon as reading on might wait.
-            let waits = input.fill_buf().map_or(true, |ahead| !ahead.contains(&b'\n'));
-            if (waits || chunk.len() >= CHUNK_MAX)
-                && !chunk.is_empty()
-                && sender.blocking_send(Ok(std::mem::take(&mut chunk))).is_err()
-            {
-                return Ok(());
-            }
-            if lines == 0 {
-                return Ok(());
-            }
-            line += lines;
+        let format = flags.format.clone().map(Format::for_lines);
+        let mut records =
+            Self { flags, template, format, encoder: None, registry: None, encoders: HashMap::new() };
+        if let Some(wanted) = &flags.schema {
+            let wanted = if wanted.is_empty() { &format!("{topic}-value") } else { wanted };
+            records.encoder = Some(records.encoder_of(wanted)?.clone());
         }
+        Ok(records)
     }
 
-    fn record(&self, record: FileRecord, encoders: &mut Encoders) -> Result<ProducerRecord, String> {
-        let mut encode = |bytes: Option<Vec<u8>>, subject: Option<String>| match (bytes, subject) {
-            (Some(bytes), Some(subject)) => self.encoder_of(subject, encoders)?.encode(&bytes).map(Some),
-            (bytes, _) => Ok(bytes.map(Bytes::from)),
-        };
-        let key = encode(record.key, record.key_schema)?;
+    /// `None` for a blank line where JSON is expected, unless it is a tombstone for `--key`.
+    pub(super) fn of_line(&self, line: &[u8]) -> Result<Option<ProducerRecord>, String> {
+        let is_tombstone = line.is_empty() && self.flags.tombstone && self.flags.key.is_some();
+        if self.encoder.is_some() && line.trim_ascii().is_empty() && !is_tombstone {
+            return Ok(None);
+        }
+        let (line, mut record) = (Bytes::copy_from_slice(line), self.template.clone());
+        match (&self.format, &self.flags.key_delimiter) {
+            (Some(format), _) => format.read(&line, &mut record)?,
+            (None, Some(delimiter)) => split_key(&line, delimiter.as_bytes(), &mut record),
+            (None, None) => record.value = Some(line),
+        }
+        self.finish(record).map(Some)
+    }
+
+    pub(super) fn of_whole_file(&self, mut bytes: Vec<u8>) -> Result<ProducerRecord, String> {
+        if self.encoder.is_some() {
+            bytes = input::text::decode(&bytes).map_err(|error| error.to_string())?.into_bytes();
+        }
+        self.finish(ProducerRecord { value: Some(bytes.into()), ..self.template.clone() })
+    }
+
+    pub(super) fn of_entry(&mut self, entry: FileRecord) -> Result<ProducerRecord, String> {
+        let key = self.encode(entry.key, entry.key_schema)?;
         // A schema on the command line is for all values.
-        let value = encode(record.value, record.value_schema.filter(|_| self.schema.is_none()))?;
-        let header = |(key, value): (Vec<u8>, Option<Vec<u8>>)| Header {
-            key: key.into(),
-            value: value.map(Bytes::from),
-        };
-        let mut own = self.template();
-        own.headers.extend(record.headers.into_iter().map(header));
-        let keeps = |what| self.keep.contains(&what);
-        Ok(self.finish(ProducerRecord {
+        let value = self.encode(entry.value, entry.value_schema.filter(|_| self.encoder.is_none()))?;
+        let headers = entry
+            .headers
+            .into_iter()
+            .map(|(key, value)| Header { key: key.into(), value: value.map(Bytes::from) });
+        let mut own = self.template.clone();
+        own.headers.extend(headers);
+        self.finish(ProducerRecord {
             key: key.or(own.key),
             value,
-            partition: own.partition.or(record.partition.filter(|_| keeps(KeepArg::Partitions))),
-            timestamp: record.timestamp.filter(|_| keeps(KeepArg::Timestamps)).map(base::Timestamp),
+            partition: own
+                .partition
+                .or(entry.partition.filter(|_| self.flags.keep.contains(&KeepArg::Partitions))),
+            timestamp: entry.timestamp.map(base::Timestamp),
             ..own
-        }))
+        })
     }
 
-    fn encoder_of<'a>(&self, subject: String, encoders: &'a mut Encoders) -> Result<&'a Encoder, String> {
-        if !encoders.of.contains_key(&subject) {
-            let failed = |failure: Failure| failure.to_string();
-            let schemas = match encoders.schemas.take() {
-                Some(schemas) => schemas,
-                None => self.registry.open_with(&self.connect).map_err(failed)?,
-            };
-            let encoder = encoders.schemas.insert(schemas).encoder(&subject).map_err(failed)?;
-            encoders.of.insert(subject.clone(), encoder);
+    fn finish(&self, mut record: ProducerRecord) -> Result<ProducerRecord, String> {
+        if self.flags.tombstone && record.value.as_ref().is_some_and(Bytes::is_empty) {
+            record.value = None;
         }
-        Ok(&encoders.of[&subject])
+        if let (Some(encoder), Some(value)) = (&self.encoder, &mut record.value) {
+            *value = encoder.encode(value)?;
+        }
+        Ok(record)
+    }
+
+    fn encode(&mut self, bytes: Option<Vec<u8>>, subject: Option<String>) -> Result<Option<Bytes>, String> {
+        match (bytes, subject) {
+            (Some(bytes), Some(subject)) => self
+                .encoder_of(&subject)
+                .map_err(|failure: Failure| failure.to_string())?
+                .encode(&bytes)
+                .map(Some),
+            (bytes, _) => Ok(bytes.map(Bytes::from)),
+        }
+    }
+
+    fn encoder_of(&mut self, subject: &str) -> Done<&Encoder> {
+        if !self.encoders.contains_key(subject) {
+            let registry = match self.registry.take() {
+                Some(registry) => registry,
+                None => self.flags.registry.open_with(&self.flags.connect)?,
+            };
+            self.encoders.insert(subject.to_owned(), self.registry.insert(registry).encoder(subject)?);
+        }
+        Ok(&self.encoders[subject])
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use clap::Parser;
-
-    #[derive(Parser)]
-    struct Line {
-        #[command(flatten)]
-        produce: Produce,
-    }
-
-    fn read(arguments: &[&str], text: &str) -> Result<Vec<ProducerRecord>, String> {
-        let line = Line::parse_from(["produce", "orders"].iter().chain(arguments));
-        let format = line.produce.input.unwrap().into();
-        let (sender, mut receiver) = mpsc::channel(64);
-        let read = line.produce.read_records((text.as_bytes(), "a file"), format, &sender);
-        read.map_err(|failure| failure.to_string())?;
-        drop(sender);
-        let chunks = std::iter::from_fn(|| receiver.blocking_recv());
-        Ok(chunks.flat_map(Result::unwrap).collect())
-    }
-
-    #[test]
-    fn records_keep_what_they_are_told_to() {
-        let text = "{\"partition\":3,\"timestamp\":5,\"key\":\"k\",\"value\":null}\n\n{\"value\":\"a\"}";
-        let all = read(&["--input", "json", "--keep", "partitions,timestamps"], text).unwrap();
-        assert_eq!(
-            (all[0].partition, all[0].timestamp, &all[0].value),
-            (Some(3), Some(base::Timestamp(5)), &None)
-        );
-        assert_eq!((all.len(), all[1].value.as_deref()), (2, Some(&b"a"[..])));
-        let all = read(&["--input", "json"], text).unwrap();
-        assert_eq!((all[0].partition, all[0].timestamp), (None, None));
-    }
-
-    #[test]
-    fn a_wrong_line_is_named() {
-        let wrong = |format, text| read(&["--input", format], text).unwrap_err();
-        assert!(wrong("json", "{\"value\":\"a\"}\nb\n").contains("a file, line 2: it is no JSON"));
-        assert!(wrong("csv", "key,value\n\"a\nb\",c\nd\n").contains("a file, line 4: expected 2 cells"));
-        assert!(wrong("csv", "name\n").contains("a file, line 1: there is no column name"));
+fn split_key(line: &Bytes, delimiter: &[u8], record: &mut ProducerRecord) {
+    let place = line.windows(delimiter.len().max(1)).position(|window| window == delimiter);
+    match place {
+        Some(place) => {
+            record.key = Some(line.slice(..place));
+            record.value = Some(line.slice(place + delimiter.len()..));
+        }
+        None => record.value = Some(line.clone()),
     }
 }

@@ -33,8 +33,7 @@ pub(crate) struct Encoder {
 impl Encoder {
     /// A payload from a line of JSON.
     pub(crate) fn encode(&self, line: &[u8]) -> Result<Bytes, String> {
-        let value: Value = serde_json::from_slice(line).map_err(|error| format!("no JSON: {error}"))?;
-        let data = self.schema.encode(&value, None).map_err(|error| error.to_string())?;
+        let data = self.schema.encode(line).map_err(|error| error.to_string())?;
         let mut payload = vec![ID_FOLLOWS];
         payload.extend_from_slice(&self.id.to_be_bytes());
         payload.extend_from_slice(&data);
@@ -73,7 +72,7 @@ impl Schemas {
             _ => return Ok(None),
         };
         let value = schema.decode(&data).map_err(|error| Failure::failed(error.to_string()))?;
-        Ok(Some(value.to_string()))
+        Ok(Some(value))
     }
 
     fn by_id(&mut self, id: i32) -> Done<Arc<Parsed>> {

@@ -1,6 +1,7 @@
 //! `ottla schema …`
 
 mod coder;
+mod detect;
 mod infer;
 mod registry;
 
@@ -12,6 +13,7 @@ use crate::output::{Output, say, table};
 use crate::profile::ClientConfig;
 use clap::{Args, Subcommand, ValueEnum};
 use registry::{Registry, escaped};
+use schema_registry::json_text::JsonText;
 use serde_json::{Value, json};
 use std::io::Read as _;
 use std::path::PathBuf;
@@ -95,7 +97,7 @@ pub(crate) struct Register {
     subject: String,
     /// The file with the schema; - for standard input.
     file: PathBuf,
-    /// The format. Default: by the file's name (.avsc, .json, .proto), else avro.
+    /// The format. Default: by the file's extension (.avsc, .proto) or content.
     #[arg(long = "type", value_enum)]
     format: Option<Format>,
     /// A schema that this one refers to, as NAME=SUBJECT:VERSION. May be repeated.
@@ -263,39 +265,50 @@ impl Get {
 
 /// JSON over several lines; other schemas as they are.
 fn pretty(schema: &str) -> String {
-    let value = serde_json::from_str::<Value>(schema).ok();
-    value.and_then(|value| serde_json::to_string_pretty(&value).ok()).unwrap_or_else(|| schema.to_owned())
+    JsonText::parse(schema).map_or_else(|_| schema.to_owned(), JsonText::pretty)
 }
 
 impl Register {
     fn body(&self) -> Done<Value> {
         let name = self.file.display().to_string();
         let read = if name == "-" {
-            let mut text = String::new();
-            std::io::stdin().read_to_string(&mut text).map(|_| text)
+            let mut bytes = Vec::new();
+            std::io::stdin().read_to_end(&mut bytes).map(|_| bytes)
         } else {
-            std::fs::read_to_string(&self.file)
+            std::fs::read(&self.file)
         };
-        let schema = read.map_err(|error| Failure::not_found(format!("{name}: {error}")))?;
-        let by_name = match self.file.extension().and_then(|extension| extension.to_str()) {
-            Some("proto") => Format::Protobuf,
-            Some("json") => Format::Json,
-            _ => Format::Avro,
-        };
-        let format = format!("{:?}", self.format.unwrap_or(by_name)).to_uppercase();
+        let bytes = read.map_err(|error| Failure::not_found(format!("{name}: {error}")))?;
+        let schema =
+            input::text::decode(&bytes).map_err(|error| Failure::failed(format!("{name}: {error}")))?;
+        // The registry would take an empty schema for its latest version.
+        if schema.trim().is_empty() {
+            return Err(Failure::failed(format!("{name}: the file is empty")));
+        }
+        let format = self.format.unwrap_or_else(|| detect::format(&self.file, &schema));
+        let format = format!("{format:?}").to_uppercase();
         Ok(json!({"schema": schema, "schemaType": format, "references": self.reference}))
     }
 
     fn run(self) -> Done {
         let (registry, body) = (self.config.open(&self.at)?, self.body()?);
         let path = format!("/subjects/{}/versions?normalize={}", escaped(&self.subject), self.normalize);
-        let registered = registry.send("POST", &path, Some(&body))?;
+        let registered =
+            registry.send("POST", &path, Some(&body)).map_err(|failure| self.explain(failure))?;
         say(&format!(
             "{}, version {}: id {}",
             self.subject,
             shown(&registered, "version"),
             shown(&registered, "id")
         ))
+    }
+
+    /// Names the file of an invalid schema, whose format may have been guessed wrongly.
+    fn explain(&self, failure: Failure) -> Failure {
+        if !failure.to_string().contains("Invalid schema of type") {
+            return failure;
+        }
+        let hint = if self.format.is_none() { "; if the file has another format, set --type" } else { "" };
+        Failure::failed(format!("{}: {failure}{hint}", self.file.display()))
     }
 
     fn check(self) -> Done {

@@ -58,26 +58,33 @@ export function utc(t) {
   return Number.isNaN(d.getTime()) ? String(t) : d.toISOString().replace('.000', '');
 }
 
-const BACK = { s: SECOND, min: MINUTE, h: HOUR, d: DAY };
-/** What people type for a time: 14:46, 2026-12-17 14:46:05, -20min, 1797515160000. Null if it is none.
+const UNITS = { ms: 1, s: SECOND, m: MINUTE, min: MINUTE, h: HOUR, d: DAY };
+/** What people type for a time: 14:46, 2026-12-17 14:46:05, 2026-12-17T14:46+01:00, -20min, 1797515160000. Without a zone, it is
+ * in the browser's. Null if it is none.
  * @param {string} text @param {number} [now] @returns {number | null} */
 export function parseTime(text, now = Date.now()) {
   const word = text.trim();
-  const back = /^-\s*(\d+)\s*(s|min|h|d)$/.exec(word);
-  if (back) return now - Number(back[1]) * BACK[back[2]];
+  const back = /^-.*[a-z]$/.test(word) ? parseSpan(word.slice(1)) : null;
+  if (back !== null) return now - back;
   if (/^\d{13}$/.test(word)) return Number(word);
-  const at = /^(?:(\d{4}-\d\d-\d\d)[ T])?(\d{1,2}:\d\d)(:\d\d)?$/.exec(word);
+  const whole = /^\d{4}-\d\d-\d\d$/.test(word) ? `${word} 0:00` : word;
+  const at = /^(?:(\d{4}-\d\d-\d\d)[ T])?(\d{1,2}:\d\d)(:\d\d(?:\.\d+)?)? ?(?:(Z|UTC)|([+-]\d\d)(?::?(\d\d))?)?$/.exec(whole);
   if (!at) return null;
   const d = new Date(now);
-  const today = `${d.getFullYear()}-${two(d.getMonth() + 1)}-${two(d.getDate())}`;
-  const t = new Date(`${at[1] ?? today}T${at[2].padStart(5, '0')}${at[3] ?? ':00'}`).getTime();
+  const date = at[1] ?? `${d.getFullYear()}-${two(d.getMonth() + 1)}-${two(d.getDate())}`;
+  // Browsers turn 30 February into a day of March.
+  if (!utc(Date.parse(date)).startsWith(date)) return null;
+  const zone = at[4] ? 'Z' : at[5] ? `${at[5]}:${at[6] ?? '00'}` : '';
+  const t = Date.parse(`${date}T${at[2].padStart(5, '0')}${at[3] ?? ':00'}${zone}`);
   return Number.isNaN(t) ? null : t;
 }
 
-/** A duration that people type: 7 d, 12h, 30 min, 90 s, or milliseconds. Null if it is none. @param {string} text */
+/** A duration that people type: 7 d, 1h30m, 30 min, 90 s, or milliseconds. Null if it is none. @param {string} text */
 export function parseSpan(text) {
-  const found = /^(\d+(?:\.\d+)?)\s*(s|min|h|d)?$/.exec(text.trim());
-  return found ? Math.round(Number(found[1]) * (found[2] ? BACK[found[2]] : 1)) : null;
+  const word = text.trim().replace(/^[\d.]+$/, '$&ms');
+  const parts = [...word.matchAll(/(\d+(?:\.\d+)?)\s*(ms|s|min|m|h|d)\s*/g)];
+  if (!word || parts.map(([part]) => part).join('') !== word) return null;
+  return Math.round(parts.reduce((sum, [, n, unit]) => sum + Number(n) * UNITS[unit], 0));
 }
 
 /** A word for a shell: in quotes if it needs them. @param {string | number} text */
@@ -91,15 +98,17 @@ export const visible = (text) =>
     c < ' ' ? String.fromCharCode(0x2400 + c.charCodeAt(0)) : `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
 
-// ---- JSON of records: whole numbers above 2^53 keep all their digits -----------------------------------------------
+// ---- JSON of records: numbers that a double would round keep their digits ------------------------------------------
 
 /** @param {string} text */
 export const parseJson = (text) =>
-  JSON.parse(text, (_, value, context) =>
-    typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d+$/.test(context?.source ?? '')
-      ? BigInt(context.source)
-      : value,
-  );
+  JSON.parse(text, (_, value, context) => {
+    const source = typeof value === 'number' ? (context?.source ?? '') : '';
+    if (/^-?\d+$/.test(source)) return Number.isSafeInteger(value) ? value : BigInt(source);
+    return source.length > 15 ? (/** @type {any} */ (JSON).rawJSON?.(source) ?? value) : value;
+  });
+/** Whether a value of `parseJson` is an object or an array. @param {unknown} value */
+export const isNested = (value) => value !== null && typeof value === 'object' && !(/** @type {any} */ (JSON).isRawJSON?.(value));
 /** @param {unknown} value @param {number} [indent] */
 export const writeJson = (value, indent) =>
   JSON.stringify(

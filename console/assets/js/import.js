@@ -10,7 +10,7 @@ import { Share } from './charts.js';
 import { Table } from './table.js';
 
 const SHOWN = 20;
-const NOTHING = { doing: null, part: 0, records: 0, wrong: [], lines: 0, error: null };
+const NOTHING = { doing: null, part: 0, records: 0, wrong: [], lines: 0, remarks: {}, error: null };
 /** What a record may keep besides its content. */
 const KEEP = {
   partitions: ['Same partitions', 'Otherwise by the key.'],
@@ -24,7 +24,7 @@ export function Import({ name }) {
   const [state, tell] = useState(NOTHING);
   const [total, sum] = useState(0);
   const run = useRef(null);
-  const format = /\.csv$/i.test(file?.name ?? '') ? 'csv' : 'json';
+  const format = /\.[ct]sv$/i.test(file?.name ?? '') ? 'csv' : 'json';
   const pass = async (doing) => {
     run.current?.abort();
     run.current = new AbortController();
@@ -40,6 +40,8 @@ export function Import({ name }) {
         now.records += said.records;
         now.lines += said.wrong_lines;
         now.wrong = [...now.wrong, ...said.wrong].slice(0, SHOWN);
+        for (const remark of said.remarks ?? [])
+          now.remarks = { ...now.remarks, [remark.says]: (now.remarks[remark.says] ?? 0) + remark.count };
         if (doing === 'write' && now.lines > 0) break;
         draw();
       }
@@ -73,7 +75,7 @@ export function Import({ name }) {
       <label
         >File<input
           type="file"
-          accept=".jsonl,.ndjson,.json,.csv"
+          accept=".jsonl,.ndjson,.json,.csv,.tsv"
           disabled=${state.doing === 'write'}
           onChange=${(e) => choose(e.target.files[0] ?? null)}
           autofocus
@@ -93,6 +95,7 @@ export function Import({ name }) {
     </form>
     <div class="dry">
       <p class="lead" role="status">${state.doing && html`<${Says} ...${state} total=${total} />`}</p>
+      ${Object.entries(state.remarks).map(([says, n]) => html`<p key=${says}>Number of ${says}: <b>${count(n)}</b></p>`)}
       ${busy && html`<${Share} part=${state.part} width=${240} label=${`${Math.round(100 * state.part)} % of the file`} />`}
       ${
         state.wrong.length > 0 &&

@@ -4,6 +4,9 @@
 const PIECE = 512 * 1024;
 const RECORD_MAX = 2 * 1024 * 1024;
 
+/** A line before the header of a table that is skipped: an empty row, or Excel's `sep=;`. */
+const PREAMBLE = /^("?sep=)?[\s",;|]*$/;
+
 /** Why a file cannot be read. */
 export class Unreadable extends Error {
   name = 'Unreadable';
@@ -33,14 +36,23 @@ const lines = (text) => {
   return n;
 };
 
+/** The encoding of a file by its byte order mark, and whether its lines end with CR alone. @param {Blob} file */
+async function sniff(file) {
+  const start = new Uint8Array(await file.slice(0, 64 * 1024).arrayBuffer());
+  const encoding = { 0xfffe: 'utf-16le', 0xfeff: 'utf-16be' }[start[0] * 256 + start[1]] ?? 'utf-8';
+  const text = new TextDecoder(encoding).decode(start);
+  return { encoding, cr: !text.includes('\n') && text.slice(0, -1).includes('\r') };
+}
+
 /**
  * The pieces of a file: the number of the first line, the text, the first line of a table, and which part of the file was read.
  * @param {Blob} file @param {boolean} table
  * @returns {AsyncGenerator<{line: number, text: string, head: string, part: number}>}
  */
 export async function* pieces(file, table) {
+  const { encoding, cr } = await sniff(file);
   const reader = file.stream().getReader();
-  const decoder = new TextDecoder('utf-8', { fatal: true });
+  const decoder = new TextDecoder(encoding, { fatal: true });
   let [rest, line, head, read, done] = ['', 1, '', 0, false];
   try {
     while (!done) {
@@ -48,14 +60,15 @@ export async function* pieces(file, table) {
       done = next.done;
       read += next.value?.length ?? 0;
       try {
-        rest += decoder.decode(next.value, { stream: !done });
+        const text = decoder.decode(next.value, { stream: !done });
+        rest += cr ? text.replaceAll('\r', '\n') : text;
       } catch {
-        throw new Unreadable(`The file is no text in UTF-8, after line ${line + lines(rest)}`);
+        throw new Unreadable(`The file is no text in ${encoding.toUpperCase()}, after line ${line + lines(rest)}. Save it as UTF-8`);
       }
       if (rest.length < PIECE && !done) continue;
-      if (table && !head) {
+      while (table && rest && PREAMBLE.test(head)) {
         const first = rest.indexOf('\n') + 1 || rest.length;
-        [head, rest, line] = [rest.slice(0, first), rest.slice(first), 2];
+        [head, rest, line] = [rest.slice(0, first), rest.slice(first), line + 1];
       }
       const until = done ? rest.length : end(rest, table);
       if (until > 0 || done) yield { line, text: rest.slice(0, until), head, part: file.size > 0 ? read / file.size : 1 };

@@ -3,7 +3,7 @@
 import { useMemo } from '../vendor/hooks.js';
 import { settle, to } from './address.js';
 import { has, useData } from './data.js';
-import { bytes, clock, count, day, duration, plural, utc, visible, writeJson } from './format.js';
+import { bytes, clock, count, day, duration, isNested, plural, utc, visible, writeJson } from './format.js';
 import { Act, None, Problem, Time, copy, html } from './ui.js';
 
 const PREVIEW = 400;
@@ -16,7 +16,7 @@ export const isWhole = ({ key, value, headers_cut: cut }) =>
 /** The fields of a value as [path, text], but only as many as fit in a row. */
 function leaves(value, path = '', out = [], depth = 0) {
   if (out.length > 24) return out;
-  if (value !== null && typeof value === 'object' && !Array.isArray(value) && depth < 8)
+  if (isNested(value) && !Array.isArray(value) && depth < 8)
     for (const [k, v] of Object.entries(value)) leaves(v, path ? `${path}.${k}` : k, out, depth + 1);
   else out.push([path, typeof value === 'string' ? value : writeJson(value)]);
   return out;
@@ -24,7 +24,7 @@ function leaves(value, path = '', out = [], depth = 0) {
 
 /** The field at a path; names of fields may have dots. */
 export function leaf(value, path) {
-  if (value === null || typeof value !== 'object') return undefined;
+  if (!isNested(value)) return undefined;
   if (Object.hasOwn(value, path)) return value[path];
   for (let i = path.indexOf('.'); i > 0; i = path.indexOf('.', i + 1))
     if (Object.hasOwn(value, path.slice(0, i))) {
@@ -49,7 +49,7 @@ export const Preview = ({ value }) =>
     ? html`<span class="soft">tombstone</span>`
     : html`<span class="preview"
         >${
-          value.json !== undefined && value.json !== null && typeof value.json === 'object'
+          isNested(value.json)
             ? leaves(value.json).map(([k, v]) => html`<i>${visible(k)}</i> ${short(v ?? 'null')} `)
             : html`<${Plain} of=${value} />`
         }</span
@@ -64,14 +64,14 @@ function Tree({ value, columns }) {
     let n = 0;
     const walk = (v, depth) => {
       n += depth > 60 ? FIELDS : 1;
-      if (n < FIELDS && v !== null && typeof v === 'object') for (const x of Object.values(v)) walk(x, depth + 1);
+      if (n < FIELDS && isNested(v)) for (const x of Object.values(v)) walk(x, depth + 1);
     };
     walk(value, 0);
     return n;
   }, [value]);
   if (size >= FIELDS) return visible(writeJson(value, 2));
   const draw = (v, path, pad) => {
-    if (v === null || typeof v !== 'object') return visible(writeJson(v));
+    if (!isNested(v)) return visible(writeJson(v));
     const list = Array.isArray(v);
     const entries = Object.entries(v);
     if (entries.length === 0) return list ? '[]' : '{}';
@@ -81,7 +81,7 @@ function Tree({ value, columns }) {
         const at = path ? `${path}.${k}` : k;
         return [
           `\n${pad}  `,
-          !list && html`<${Field} name=${k} path=${at} columns=${columns} leaf=${x === null || typeof x !== 'object'} />`,
+          !list && html`<${Field} name=${k} path=${at} columns=${columns} leaf=${!isNested(x)} />`,
           !list && ': ',
           draw(x, at, `${pad}  `),
           i < entries.length - 1 && ',',

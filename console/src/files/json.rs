@@ -1,9 +1,12 @@
-//! JSON lines. A name that ends with `_base64` has bytes that are no text.
+//! JSON lines. A name that ends with `_base64` has bytes that are no text. The output of `kcat -J` is read as well.
 
-use super::{FileHeader, FileRecord, Wrong};
+use super::{FileHeader, FileRecord, RecordFile, Remarks, Wrong, read_date_time};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use serde_json::{Map, Value, json};
+use schema_registry::json_text::JsonText;
+use serde_json::{Value, json};
+use std::borrow::Cow;
+use std::str::FromStr;
 
 /// Bytes as the field of an object, and what its name ends with.
 const BASE64: &str = "_base64";
@@ -46,74 +49,120 @@ fn add(fields: &mut Value, name: &str, bytes: Option<&[u8]>) {
     }
 }
 
-pub(super) fn read(line: &str) -> Result<FileRecord, Wrong> {
-    let Value::Object(fields) = parse(line)? else {
-        return Err("expected an object with a value".into());
-    };
-    let mut record = FileRecord {
-        key: content(&fields, "key")?.flatten(),
-        value: content(&fields, "value")?.ok_or("the value is missing; that of a tombstone is null")?,
-        ..FileRecord::default()
-    };
-    for (name, value) in &fields {
-        match &**name {
-            "key" | "key_base64" | "value" | "value_base64" => {}
-            "topic" => record.topic = text(name, value)?,
-            "partition" => record.partition = number(name, value)?,
-            "offset" => record.offset = number(name, value)?,
-            "timestamp" => record.timestamp = number(name, value)?,
-            "headers" => record.headers = read_headers(value)?,
-            "key_schema" => record.key_schema = text(name, value)?,
-            "value_schema" => record.value_schema = text(name, value)?,
+/// A key or a value, which several fields can give: the name of the one that did, and the bytes unless they are null.
+#[derive(Default)]
+struct Content<'a>(Option<(Cow<'a, str>, Option<Vec<u8>>)>);
+
+impl<'a> Content<'a> {
+    fn set(&mut self, name: Cow<'a, str>, json: JsonText<'_>) -> Result<(), Wrong> {
+        if let Some((first, _)) = &self.0 {
+            return Err(format!("it has both {first} and {name}"));
+        }
+        let bytes = if name.ends_with(BASE64) {
+            let bytes = json.string().and_then(|text| BASE64_STANDARD.decode(&*text).ok());
+            Some(bytes.ok_or_else(|| format!("{name}: it is no base64"))?)
+        } else {
+            bytes(json)?
+        };
+        self.0 = Some((name, bytes));
+        Ok(())
+    }
+
+    fn bytes(self) -> Option<Vec<u8>> {
+        self.0?.1
+    }
+}
+
+pub(super) fn read(line: &str, has_times: bool, remarks: &mut Remarks) -> Result<FileRecord, Wrong> {
+    // Concatenated files have byte order marks between their lines.
+    let line = line.trim_start_matches('\u{feff}');
+    if line.starts_with('[') || line.trim_end() == "{" {
+        return Err(
+            "expected one object per line; `jq -c .` converts indented JSON, and `jq -c '.[]'` an array"
+                .into(),
+        );
+    }
+    let (mut record, mut key, mut value) = (FileRecord::default(), Content::default(), Content::default());
+    for (name, json) in parse(line)?.members().ok_or("expected an object with a value")? {
+        let name = name.string().unwrap_or_default();
+        match &*name {
+            "key" | "key_base64" => key.set(name, json)?,
+            "value" | "value_base64" | "payload" => value.set(name, json)?,
+            "topic" => record.topic = text(&name, json)?,
+            "partition" => record.partition = number(&name, json)?,
+            "offset" => record.offset = number(&name, json)?,
+            "timestamp" | "ts" if has_times => record.timestamp = time(&name, json, remarks)?,
+            "timestamp" | "ts" | "tstype" | "broker" => {}
+            "headers" => record.headers = read_headers(json)?,
+            "key_schema" => record.key_schema = text(&name, json)?,
+            "value_schema" => record.value_schema = text(&name, json)?,
             _ => return Err(format!("{name}: there is no such field")),
         }
     }
-    Ok(record)
+    let (_, value) = value.0.ok_or("the value is missing; that of a tombstone is null")?;
+    Ok(FileRecord { key: key.bytes(), value, ..record })
 }
 
-pub(super) fn parse(text: &str) -> Result<Value, Wrong> {
-    serde_json::from_str(text).map_err(|error| format!("it is no JSON, from character {} on", error.column()))
+pub(super) fn parse(text: &str) -> Result<JsonText<'_>, Wrong> {
+    JsonText::parse(text).map_err(|error| format!("it is no JSON, from character {} on", error.column()))
 }
 
-pub(super) fn read_headers(value: &Value) -> Result<Vec<FileHeader>, Wrong> {
-    let wrong = || "headers: expected a list of objects with key and value".to_owned();
-    let read = |header: &Value| {
-        let fields = header.as_object().ok_or_else(wrong)?;
-        let key = content(fields, "key")?.flatten().ok_or_else(wrong)?;
-        Ok((key, content(fields, "value")?.flatten()))
+/// Reads a list of objects with key and value, an object, or kcat's list in which names and values alternate.
+pub(super) fn read_headers(json: JsonText<'_>) -> Result<Vec<FileHeader>, Wrong> {
+    const WRONG: &str = "headers: expected a list of objects with key and value";
+    let pair = |(name, value): (JsonText<'_>, JsonText<'_>)| -> Result<FileHeader, Wrong> {
+        Ok((name.string().ok_or(WRONG)?.as_bytes().to_vec(), bytes(value)?))
     };
-    if value.is_null() {
-        Ok(Vec::new())
-    } else {
-        value.as_array().ok_or_else(wrong)?.iter().map(read).collect()
+    if let Some(members) = json.members() {
+        return members.map(pair).collect();
     }
-}
-
-/// `None` if it is missing, `Some(None)` if it is null.
-fn content(fields: &Map<String, Value>, name: &str) -> Result<Option<Option<Vec<u8>>>, Wrong> {
-    let encoded = format!("{name}{BASE64}");
-    match (fields.get(name), fields.get(&encoded)) {
-        (None, None) => Ok(None),
-        (Some(Value::Null), None) => Ok(Some(None)),
-        (Some(Value::String(text)), None) => Ok(Some(Some(text.as_bytes().to_vec()))),
-        (Some(_), None) => Err(format!("{name}: expected a text or null. Write JSON as a text")),
-        (None, Some(text)) => {
-            let bytes = text.as_str().and_then(|text| BASE64_STANDARD.decode(text).ok());
-            bytes.map(|bytes| Some(Some(bytes))).ok_or_else(|| format!("{encoded}: it is no base64"))
+    if json.is_null() {
+        return Ok(Vec::new());
+    }
+    let (mut items, mut headers) = (json.items().ok_or(WRONG)?, Vec::new());
+    while let Some(item) = items.next() {
+        let Some(fields) = item.members() else {
+            headers.push(pair((item, items.next().ok_or(WRONG)?))?);
+            continue;
+        };
+        let (mut key, mut value) = (Content::default(), Content::default());
+        for (name, json) in fields {
+            let name = name.string().unwrap_or_default();
+            match &*name {
+                "key" | "key_base64" => key.set(name, json)?,
+                "value" | "value_base64" => value.set(name, json)?,
+                _ => return Err(format!("{WRONG}, found the field {name}")),
+            }
         }
-        (Some(_), Some(_)) => Err(format!("it has both {name} and {encoded}")),
+        headers.push((key.bytes().ok_or(WRONG)?, value.bytes()));
+    }
+    Ok(headers)
+}
+
+/// The content of a string, or any other value as it is written.
+fn bytes(json: JsonText<'_>) -> Result<Option<Vec<u8>>, Wrong> {
+    match json.string() {
+        Some(text) => Ok(Some(text.into_owned().into_bytes())),
+        None if json.raw().starts_with('"') => Err("a string has half of a surrogate pair".into()),
+        None => Ok((!json.is_null()).then(|| json.raw().into())),
     }
 }
 
-fn text(name: &str, value: &Value) -> Result<Option<String>, Wrong> {
-    let text = value.as_str().map(str::to_owned);
-    if text.is_some() || value.is_null() { Ok(text) } else { Err(format!("{name}: expected a text")) }
+fn time(name: &str, json: JsonText<'_>, remarks: &mut Remarks) -> Result<Option<i64>, Wrong> {
+    let Some(text) = json.string() else { return number(name, json) };
+    text.parse().or_else(|_| read_date_time(&text, remarks)).map(Some)
 }
 
-fn number<T: TryFrom<i64>>(name: &str, value: &Value) -> Result<Option<T>, Wrong> {
-    let number = || value.as_i64().and_then(|number| T::try_from(number).ok());
-    if value.is_null() {
-        return Ok(None);
+fn text(name: &str, json: JsonText<'_>) -> Result<Option<String>, Wrong> {
+    let text = json.string().map(Cow::into_owned);
+    if text.is_some() || json.is_null() { Ok(text) } else { Err(format!("{name}: expected a text")) }
+}
+
+fn number<T: FromStr>(name: &str, json: JsonText<'_>) -> Result<Option<T>, Wrong> {
+    let number = RecordFile::whole_number(json.raw().trim_matches('"'));
+    if number.is_some() || json.is_null() {
+        Ok(number)
+    } else {
+        Err(format!("{name}: expected a whole number"))
     }
-    number().map(Some).ok_or_else(|| format!("{name}: expected a whole number"))
 }

@@ -4,7 +4,11 @@
 //! subject of the schema, because another registry has other ids. What a line says and is not understood is an error.
 
 mod csv;
+mod formulas;
 mod json;
+mod remarks;
+
+pub use remarks::Remarks;
 
 const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 
@@ -46,8 +50,10 @@ pub struct FileRecord {
 /// Reads and writes the records of a file.
 #[derive(Clone, Debug)]
 pub struct RecordFile {
-    /// The names of the columns. `None` for JSON lines.
-    columns: Option<Vec<String>>,
+    /// `None` for JSON lines.
+    table: Option<csv::Table>,
+    has_times: bool,
+    remarks: Remarks,
 }
 
 /// Why a line is no record.
@@ -59,11 +65,23 @@ impl RecordFile {
     /// # Errors
     /// The reason if the names are not those of a record.
     pub fn open(format: FileFormat, first_line: &str) -> Result<Self, String> {
-        let columns = match format {
+        let table = match format {
             FileFormat::JsonLines => None,
-            FileFormat::Csv => Some(csv::columns(first_line)?),
+            FileFormat::Csv => Some(csv::Table::new(first_line)?),
         };
-        Ok(Self { columns })
+        Ok(Self { table, has_times: true, remarks: Remarks::default() })
+    }
+
+    /// Whether timestamps are read. An import that does not keep them accepts any.
+    #[must_use]
+    pub fn with_timestamps(self, has_times: bool) -> Self {
+        Self { has_times, ..self }
+    }
+
+    /// The readings so far that the user should be told about.
+    #[must_use]
+    pub const fn remarks(&self) -> &Remarks {
+        &self.remarks
     }
 
     /// The separator of a table that begins with this text: its first comma, semicolon, tab or vertical bar.
@@ -78,6 +96,12 @@ impl RecordFile {
         let rest =
             line.trim_matches(|sign: char| sign.is_whitespace() || sign == '"' || SEPARATORS.contains(&sign));
         matches!(rest, "" | "sep=")
+    }
+
+    /// The whole number in a cell. Data frames write `7.0`. Exponents are rejected, because spreadsheets drop digits in them.
+    #[must_use]
+    pub fn whole_number<T: std::str::FromStr>(cell: &str) -> Option<T> {
+        cell.strip_suffix(".0").unwrap_or(cell).parse().ok()
     }
 
     /// The first line of a new file, or nothing.
@@ -102,25 +126,35 @@ impl RecordFile {
     #[must_use]
     pub fn goes_on(&self, goes_on: bool, line: &[u8]) -> bool {
         let is_quote = |byte: &&u8| **byte == b'"';
-        self.columns.is_some() && goes_on != (line.iter().filter(is_quote).count() % 2 == 1)
+        self.table.is_some()
+            && goes_on != (line.contains(&b'"') && line.iter().filter(is_quote).count() % 2 == 1)
     }
 
-    /// Reads a record. Empty lines have none.
+    /// Reads a record. Blank lines and empty rows have none.
     ///
     /// # Errors
     /// The reason if the text is not a record of such a file.
-    pub fn read(&self, text: &str) -> Result<Option<FileRecord>, String> {
+    pub fn read(&mut self, text: &str) -> Result<Option<FileRecord>, String> {
         let text = text.strip_suffix('\n').unwrap_or(text);
         let text = text.strip_suffix('\r').unwrap_or(text);
-        if text.is_empty() {
+        if text.trim_start().is_empty() {
             return Ok(None);
         }
-        match &self.columns {
-            None => json::read(text),
-            Some(columns) => csv::read(columns, text),
-        }
-        .map(Some)
+        let record = match &self.table {
+            None => Some(json::read(text, self.has_times, &mut self.remarks)?),
+            Some(table) => table.read(text, self.has_times, &mut self.remarks)?,
+        };
+        let time = record.as_ref().and_then(|record| record.timestamp);
+        self.remarks.implausible_times +=
+            u64::from(time.is_some_and(|time| !input::PLAUSIBLE_MILLIS.contains(&time)));
+        Ok(record)
     }
+}
+
+fn read_date_time(text: &str, remarks: &mut Remarks) -> Result<i64, Wrong> {
+    let time = input::date_time(text).map_err(|error| format!("timestamp: {error}"))?;
+    remarks.without_zone += u64::from(!time.has_zone);
+    Ok(time.millis)
 }
 
 #[cfg(test)]
@@ -145,7 +179,9 @@ mod tests {
 
     #[test]
     fn a_record_comes_back_as_it_was() {
-        let values: [Option<&[u8]>; 16] = [
+        let values: [Option<&[u8]>; 18] = [
+            Some(b"a;=1;'=2;\"@3\n-4"),
+            Some(b"\t=1;"),
             None,
             Some(b""),
             Some(b"text"),
@@ -189,13 +225,13 @@ mod tests {
         let wrong = |format, line: &str| open(format).read(line).unwrap_err();
         for (line, why) in [
             ("{\"value\":1", "it is no JSON, from character 10 on"),
-            ("[1]", "expected an object with a value"),
+            ("1", "expected an object with a value"),
             ("{\"key\":\"a\"}", "the value is missing; that of a tombstone is null"),
-            ("{\"value\":{\"a\":1}}", "value: expected a text or null. Write JSON as a text"),
+            ("{\"value\":1,\"payload\":2}", "it has both value and payload"),
             ("{\"value\":null,\"valu\":1}", "valu: there is no such field"),
             ("{\"value\":null,\"value_base64\":\"YQ==\"}", "it has both value and value_base64"),
             ("{\"value_base64\":\"%\"}", "value_base64: it is no base64"),
-            ("{\"value\":null,\"partition\":\"1\"}", "partition: expected a whole number"),
+            ("{\"value\":null,\"partition\":1.5}", "partition: expected a whole number"),
             ("{\"value\":null,\"headers\":[1]}", "headers: expected a list of objects with key and value"),
         ] {
             assert_eq!(wrong(FileFormat::JsonLines, line), why, "{line}");
@@ -206,14 +242,16 @@ mod tests {
             ("a\"b", "a cell has a quote in it and does not begin with one"),
             ("\"a\"b", "something follows the closing quote of a cell"),
             ("t,x,,,,,,,", "partition: expected a whole number"),
-            ("t,,,yesterday,,,,,", "timestamp: expected a time as 2026-12-20T10:00:00.5Z, or milliseconds"),
-            ("t,,,,0xf,,,,", "key: after 0x, expected pairs of hexadecimal digits"),
+            ("t,,,yesterday,,,,,", &format!("timestamp: {}", input::date_time("yesterday").unwrap_err())),
+            ("t,,,,0xf,,,,", "key: after 0x, expected pairs of hexadecimal digits; write '0x for text"),
             ("t,,,,,,a,,", "headers: it is no JSON, from character 1 on"),
         ] {
             assert_eq!(wrong(FileFormat::Csv, line), why, "{line}");
         }
         let columns = |line: &str| RecordFile::open(FileFormat::Csv, line).unwrap_err();
-        assert_eq!(columns("key,valeu\n"), "there is no column valeu in files of records");
+        assert!(
+            columns("key,valeu\n").starts_with("there is no column valeu in files of records; the first row")
+        );
         assert_eq!(columns("key"), "the column value is missing");
         assert_eq!(columns("value,value"), "the column value is there twice");
     }
@@ -224,5 +262,68 @@ mod tests {
         assert!(table.goes_on(false, b"a,\"b\n") && table.goes_on(true, b"\"\"c\n"));
         assert!(!table.goes_on(true, b"d\"\n") && !table.goes_on(false, b"a,\"\"\n"));
         assert!(!lines.goes_on(false, b"{\"\n"));
+    }
+
+    #[test]
+    fn a_spreadsheet_that_splits_on_semicolons_gets_no_formula() {
+        let text = "a;=1+1;\"@b\";-1\n+1\t=1";
+        let record = FileRecord {
+            headers: vec![(text.into(), Some(text.into()))],
+            value_schema: Some(text.into()),
+            ..record(Some(text.as_bytes()), Some(text.as_bytes()))
+        };
+        let line = RecordFile::write(FileFormat::Csv, &record);
+        for cell in line.split([';', '\t', '\n']) {
+            assert!(!cell.trim_start_matches('"').starts_with(['=', '+', '-', '@']), "{cell}");
+        }
+        assert_eq!(open(FileFormat::Csv).read(&line), Ok(Some(record)));
+    }
+
+    #[test]
+    fn the_header_decides_the_layout_of_a_table() {
+        let expected =
+            FileRecord { key: Some("anna".into()), value: Some("a,b".into()), ..FileRecord::default() };
+        for (header, row, empty) in [
+            ("\u{feff}Key;Value\r\n", "anna;a,b\r\n", ";\r\n"),
+            ("VALUE \tkey\t", "a,b\tanna\t", "\t\t"),
+            ("key, value, Key Schema", "anna, \"a,b\", ", "\"\",\"\","),
+            (",\"key\",value,", ",anna,\"a,b\"", "  "),
+        ] {
+            let mut file = RecordFile::open(FileFormat::Csv, header).unwrap();
+            assert_eq!(
+                (file.read(row), file.read(empty)),
+                (Ok(Some(expected.clone())), Ok(None)),
+                "{header}"
+            );
+            assert!(file.read(header).unwrap_err().contains("header is repeated"));
+        }
+        assert!(
+            RecordFile::open(FileFormat::Csv, "value,").unwrap().read("a,b").unwrap_err().contains("no name")
+        );
+    }
+
+    #[test]
+    fn surprising_readings_are_counted() {
+        let mut file = RecordFile::open(FileFormat::Csv, "key,value,timestamp").unwrap();
+        for row in ["0x41,0x42,2026-12-20 10:00:00+01:00", "'=1,,2026-12-20 09:00"] {
+            assert_eq!(file.read(row).unwrap().unwrap().timestamp, Some(1_797_757_200_000));
+        }
+        assert_eq!(file.remarks().counts().map(|(_, count)| count).collect::<Vec<_>>(), [2, 1, 1, 1]);
+        assert!(file.read("a,b,1797757200").unwrap_err().contains("looks like seconds"));
+        assert!(file.with_timestamps(false).read("a,b,1797757200").is_ok());
+    }
+
+    #[test]
+    fn json_values_and_the_output_of_kcat_are_read() {
+        let value = br#"{"wei": 100000000000000000001}"#;
+        let expected =
+            FileRecord { headers: vec![("h".into(), Some("1".into()))], ..record(Some(b"7"), Some(value)) };
+        for fields in [
+            r#""timestamp":"2026-12-17T13:46:00.123Z","headers":{"h":1},"key":7,"value":{"wei": 100000000000000000001}"#,
+            r#""tstype":"create","ts":1797515160123,"broker":1,"headers":["h","1"],"key":"7","payload":"{\"wei\": 100000000000000000001}""#,
+        ] {
+            let line = format!(r#"{{"topic":"orders","partition":3.0,"offset":"14",{fields}}}"#);
+            assert_eq!(open(FileFormat::JsonLines).read(&line), Ok(Some(expected.clone())));
+        }
     }
 }

@@ -113,7 +113,7 @@ fn file_record((topic, partition): (&str, i32), one: &Record<'_>, schemas: &mut 
         if let Content::Json(value, schema) = schemas.decode((topic, part), payload, one.headers)
             && let Some(subject) = schema["subject"].as_str()
         {
-            return (Some(value.to_string().into_bytes()), Some(subject.to_owned()));
+            return (Some(value.into_bytes()), Some(subject.to_owned()));
         }
         (Some(payload.to_vec()), None)
     };

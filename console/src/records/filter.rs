@@ -48,7 +48,7 @@ impl Filter {
             let value = record.value.filter(|_| !self.skips(record))?;
             match schemas.decode((topic, Part::Value), value, record.headers) {
                 Content::Plain => serde_json::from_slice::<Value>(value).ok(),
-                Content::Json(value, _) => Some(value),
+                Content::Json(text, _) => serde_json::from_str(&text).ok(),
                 Content::Unknown(_) => None,
             }
         };

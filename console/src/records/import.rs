@@ -35,9 +35,11 @@ impl WrongLines {
         self.first.truncate(WRONG_MAX);
     }
 
-    fn respond(&self, records: u64) -> Value {
+    fn respond(&self, file: &RecordFile, records: u64) -> Value {
+        let remarks: Vec<_> =
+            file.remarks().counts().map(|(says, count)| json!({ "says": says, "count": count })).collect();
         let wrong = self.first.iter().map(|(line, why)| json!({ "line": line, "says": why }));
-        json!({ "records": records, "wrong": wrong.collect::<Vec<_>>(), "wrong_lines": self.count })
+        json!({ "records": records, "wrong": wrong.collect::<Vec<_>>(), "wrong_lines": self.count, "remarks": remarks })
     }
 }
 
@@ -57,18 +59,19 @@ pub(crate) async fn import<C: Cluster>(
     session.require(Operation::Write, ResourceType::Topic, name)?;
     let format = format(body["format"].as_str().unwrap_or_default())?;
     let file = RecordFile::open(format, body["head"].as_str().unwrap_or_default());
-    let file = file.map_err(|why| Problem::invalid(format!("Line 1: {why}")))?;
+    let keeps = |what: &str| body["keep"].as_array().is_some_and(|all| all.iter().any(|one| one == what));
+    let mut file =
+        file.map_err(|why| Problem::invalid(format!("Header: {why}")))?.with_timestamps(keeps("timestamps"));
     let text = body["text"].as_str().ok_or_else(|| Problem::invalid("text: expected lines of the file"))?;
     let mut wrong = WrongLines::default();
-    let records = read(&file, text, body["line"].as_u64().unwrap_or(1), &mut wrong);
+    let records = read(&mut file, text, body["line"].as_u64().unwrap_or(1), &mut wrong);
     let records = encode(session, records, &mut wrong).await;
-    let keeps = |what: &str| body["keep"].as_array().is_some_and(|all| all.iter().any(|one| one == what));
     let (now, bytes_max) =
         (session.cluster.now().wall.0, session.cluster.topic_config(&image, name).max_message_bytes);
     let mut batches = BTreeMap::new();
     let mut count = 0;
     for (line, mut record) in records {
-        record.timestamp = record.timestamp.filter(|_| keeps("timestamps")).or(Some(now));
+        record.timestamp = record.timestamp.or(Some(now));
         let kept = record.partition.filter(|_| keeps("partitions"));
         match kept.or_else(|| partition_of(&topic, record.key.as_deref(), now)) {
             Some(index) if topic.partition(PartitionIndex(index)).is_some() => {
@@ -79,14 +82,19 @@ pub(crate) async fn import<C: Cluster>(
         }
     }
     if body["dry_run"] == true || wrong.count > 0 {
-        return Ok(wrong.respond(if body["dry_run"] == true { count } else { 0 }));
+        return Ok(wrong.respond(&file, if body["dry_run"] == true { count } else { 0 }));
     }
     write(session, &topic, batches, &mut wrong).await;
-    Ok(wrong.respond(count - wrong.count))
+    Ok(wrong.respond(&file, count - wrong.count))
 }
 
 /// The records of a text with the numbers of their lines.
-fn read(file: &RecordFile, text: &str, first_line: u64, wrong: &mut WrongLines) -> Vec<(u64, FileRecord)> {
+fn read(
+    file: &mut RecordFile,
+    text: &str,
+    first_line: u64,
+    wrong: &mut WrongLines,
+) -> Vec<(u64, FileRecord)> {
     let (mut records, mut line, mut rest) = (Vec::new(), first_line, text);
     while !rest.is_empty() {
         let (mut end, mut lines, mut goes_on) = (0, 0, true);
@@ -120,8 +128,7 @@ async fn encode<C: Cluster>(
             if !schemas.contains_key(subject) {
                 schemas.insert(subject.clone(), session.find_schema(&json!(subject)).await);
             }
-            let json = serde_json::from_slice(bytes).map_err(|_| "it is no JSON".to_owned());
-            let payload = schemas[subject].clone().and_then(|schema| schema.encode(&json?));
+            let payload = schemas[subject].clone().and_then(|schema| schema.encode(bytes));
             match payload {
                 Ok(payload) => *bytes = payload,
                 Err(why) => {

@@ -111,10 +111,7 @@ async fn encoded<C: Cluster>(
     value: &Value,
 ) -> Result<Option<Vec<u8>>, Problem> {
     let Some(bytes) = content(value)? else { return Ok(None) };
-    let json: Value = serde_json::from_slice(&bytes).map_err(|error| {
-        Problem::invalid(format!("The value is no JSON, so it cannot have a schema: {error}"))
-    })?;
-    let encoded = session.encode(schema, &json).await;
+    let encoded = session.encode(schema, &bytes).await;
     encoded
         .map(Some)
         .map_err(|why| Problem::invalid(format!("The value cannot be encoded with the schema: {why}")))

@@ -37,7 +37,7 @@ pub(crate) fn record(
                 if part == Part::Value {
                     schema = of;
                 }
-                structured(&value.to_string(), bytes_max)
+                structured(&value, bytes_max)
             }
         }
     };

@@ -52,6 +52,11 @@ fn records_are_exported_as_they_are() {
     }
 }
 
+/// The remarks about records with timestamps in 1970.
+fn early(count: u64) -> Value {
+    json!([{ "says": "timestamps before 1973 or after 2286 (numbers are milliseconds)", "count": count }])
+}
+
 #[test]
 fn wrong_lines_are_named_and_nothing_is_written() {
     let fake = fake(0);
@@ -59,12 +64,15 @@ fn wrong_lines_are_named_and_nothing_is_written() {
     let expected = [
         (4, "expected 4 cells, found 3"),
         (5, "orders has no partition 7"),
-        (7, "timestamp: expected a time as 2026-12-20T10:00:00.5Z, or milliseconds"),
+        (7, &format!("timestamp: {}", input::date_time("x").unwrap_err())),
     ];
     let expected = expected.map(|(line, why)| json!({ "line": line, "says": why }));
     for dry_run in [true, false] {
         let said = import(&fake, text, dry_run);
-        assert_eq!(said, json!({ "records": i32::from(dry_run), "wrong": expected, "wrong_lines": 3 }));
+        assert_eq!(
+            said,
+            json!({ "records": i32::from(dry_run), "wrong": expected, "wrong_lines": 3, "remarks": early(2) })
+        );
     }
     let many = import(&fake, &"a\r\n".repeat(1_000), true);
     assert_eq!((many["wrong"].as_array().unwrap().len(), &many["wrong_lines"]), (20, &json!(1_000)));
@@ -77,7 +85,10 @@ fn records_are_written_to_their_partitions_or_the_lines_are_named() {
     let written = fake(0);
     assert_eq!(import(&written, text, true)["records"], 3);
     assert!(written.sent().is_empty(), "a trial writes nothing");
-    assert_eq!(import(&written, text, false), json!({ "records": 3, "wrong": [], "wrong_lines": 0 }));
+    assert_eq!(
+        import(&written, text, false),
+        json!({ "records": 3, "wrong": [], "wrong_lines": 0, "remarks": early(3) })
+    );
     assert_eq!(written.sent().len(), 2, "one request for each leader");
     let refused = import(&fake(32), "0,5,k,a\r\n0,6,k,b\r\n", false);
     let line = |line: i32, why: &str| json!({ "line": line, "says": why });

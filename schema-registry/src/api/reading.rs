@@ -43,12 +43,8 @@ impl Call<'_> {
         }
     }
 
-    /// The subjects that a list is about. `default` is the prefix if the client names none.
-    fn subjects_with_prefix(
-        &self,
-        context: Option<&str>,
-        default: &str,
-    ) -> Vec<(&str, &BTreeMap<i32, Version>)> {
+    /// Whether a list is about a subject. `default` is the prefix if the client names none.
+    fn has_prefix(&self, subject: &str, context: Option<&str>, default: &str) -> bool {
         let prefix = self.query.get("subjectPrefix").unwrap_or(default);
         let (context, prefix) = match (context, prefix.strip_prefix(ANY_CONTEXT)) {
             (Some(context), rest) => (Some(context), rest.unwrap_or(prefix)),
@@ -58,12 +54,29 @@ impl Call<'_> {
                 (Some(context), name)
             }
         };
-        let all = self.state.subjects("");
-        all.filter(|(subject, _)| {
-            let (own, name) = names::split(subject);
-            context.is_none_or(|context| context == own) && name.starts_with(prefix)
-        })
-        .collect()
+        let (own, name) = names::split(subject);
+        context.is_none_or(|context| context == own) && name.starts_with(prefix)
+    }
+
+    /// With `aliases=true`, the aliases that have the prefix, by the subject that they stand for.
+    fn aliases(&self, context: Option<&str>) -> BTreeMap<String, Vec<&str>> {
+        let mut aliases: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (name, config) in self.state.configs() {
+            if config.alias.is_some() && self.query.flag("aliases") && self.has_prefix(name, context, "") {
+                aliases.entry(self.resolve_alias(name)).or_default().push(name.as_str());
+            }
+        }
+        aliases
+    }
+
+    /// Whether a schema has a rule of the type in `ruleType`, if that is given.
+    fn has_rule_type(&self, content: &Content) -> bool {
+        let lists = content
+            .rule_set
+            .iter()
+            .flat_map(|set| [&set.migration_rules, &set.domain_rules, &set.encoding_rules]);
+        let wanted = self.query.get("ruleType").unwrap_or_default();
+        wanted.is_empty() || lists.flatten().any(|rule| rule.rule_type == wanted)
     }
 
     pub(super) fn list_subjects(&self, context: Option<&str>) -> Answer {
@@ -73,23 +86,31 @@ impl Call<'_> {
             Listed::All => true,
             Listed::Deleted => versions.values().all(|version| version.is_deleted),
         };
-        let subjects = self.subjects_with_prefix(context, ANY_CONTEXT).into_iter();
+        let subjects =
+            self.state.subjects("").filter(|(name, _)| self.has_prefix(name, context, ANY_CONTEXT));
         let names = subjects.filter(|(_, versions)| is_listed(versions)).map(|(name, _)| name);
         text(&json!(self.query.page(UNLIMITED)?.of(names)))
     }
 
     pub(super) fn schemas(&self, context: Option<&str>) -> Answer {
         let (listed, latest_only) = (self.listed(), self.query.flag("latestOnly"));
-        let subjects = self.subjects_with_prefix(context, "").into_iter();
+        let aliases = self.aliases(context);
+        let subjects = self
+            .state
+            .subjects("")
+            .filter(|(name, _)| self.has_prefix(name, context, "") || aliases.contains_key(*name));
         let versions = subjects.flat_map(|(subject, versions)| {
             let all = versions.iter().rev().filter(|(_, version)| listed.has(version));
             let mut chosen: Vec<_> = all.take(if latest_only { 1 } else { UNLIMITED }).collect();
             chosen.reverse();
             chosen.into_iter().map(move |(number, version)| (subject, *number, version))
         });
+        let versions = versions.filter(|(_, _, version)| self.has_rule_type(&version.content));
         let page = self.query.page(SCHEMAS_MAX)?.of(versions);
-        let shown =
-            page.into_iter().map(|(subject, number, version)| Shown::version(subject, number, version));
+        let shown = page.into_iter().map(|(subject, number, version)| Shown {
+            aliases: aliases.get(subject).cloned().unwrap_or_default(),
+            ..Shown::version(subject, number, version)
+        });
         text(&shown.collect::<Vec<_>>())
     }
 
@@ -144,12 +165,32 @@ impl Call<'_> {
         let (context, content) = self.find_id(context, id)?;
         let schema = self.form_of(&names::join(&context, ""), &content)?;
         let max_id = self.query.flag("fetchMaxId").then(|| self.state.greatest_id(&context));
-        let first = self.state.schema(&context, id).and_then(|(_, versions)| versions.first());
-        let place = first.filter(|_| self.query.get("subject").is_some());
+        let place = self.query.get("subject").and_then(|subject| {
+            let (_, versions) = self.state.schema(&context, id)?;
+            let named = names::join(&context, names::split(subject).1);
+            versions.iter().find(|(own, _)| *own == named).or(versions.first())
+        });
         let guid = self.state.guid(&context, id).unwrap_or_else(|| content.guid());
         let mut shown = Shown { schema, max_id, ..Shown::content(&content, guid) };
         if let Some((subject, version)) = place {
             (shown.subject, shown.version) = (Some(subject.as_str()), Some(*version));
+        }
+        self.with_details(&names::join(&context, ""), &content, shown)
+    }
+
+    /// Responds with a schema, after applying `findTags` and `referenceFormat`.
+    fn with_details(&mut self, subject: &str, content: &Content, mut shown: Shown<'_>) -> Answer {
+        if self.query.get("findTags").is_some() {
+            let parsed = self.cache.get(self.state, subject, content);
+            shown.schema_tags = parsed.map_err(|error| Failure::invalid_schema(error.to_string()))?.tags();
+            shown.schema_tags.retain(|entity| self.query.all("findTags").any(|tag| entity.has(tag)));
+        }
+        if self.query.get("referenceFormat").is_some_and(|format| format.eq_ignore_ascii_case("qualified")) {
+            for reference in shown.references.to_mut() {
+                if !reference.subject.starts_with(":.") {
+                    reference.subject = names::relative(subject, &reference.subject);
+                }
+            }
         }
         shown.text()
     }
@@ -250,7 +291,8 @@ impl Call<'_> {
     pub(super) fn one_version(&mut self, subject: &str, version: &str) -> Answer {
         let (subject, number, version) = self.located_version(subject, version)?;
         let schema = self.form_of(&subject, &version.content)?;
-        Shown { schema, ..Shown::version(&subject, number, &version) }.text()
+        let shown = Shown { schema, ..Shown::version(&subject, number, &version) };
+        self.with_details(&subject, &version.content, shown)
     }
 
     pub(super) fn text_of_version(&mut self, subject: &str, version: &str) -> Answer {

@@ -32,6 +32,8 @@ pub(super) struct Given {
     schema_tags_to_add: Vec<EntityTags>,
     #[serde(deserialize_with = "null_is_default")]
     schema_tags_to_remove: Vec<EntityTags>,
+    #[serde(deserialize_with = "null_is_default")]
+    propagate_schema_tags: bool,
 }
 
 impl Given {
@@ -117,6 +119,12 @@ impl Call<'_> {
         }
         let normalizes = self.normalizes(config);
         let text = if normalizes { parsed.normalized() } else { parsed.canonical() };
+        // A descriptor can hold names and values that have no form as text.
+        if schema_type == SchemaType::Protobuf && text != given.schema && (is_new || given.id().is_some()) {
+            Parsed::parse(schema_type, &text, &needed, false).map_err(|error| {
+                invalid(SchemaError::new(format!("it cannot be stored as text: {error}")))
+            })?;
+        }
         let mut references = references;
         if normalizes {
             references.sort_by(|a, b| a.name.cmp(&b.name));
@@ -158,6 +166,7 @@ impl Call<'_> {
         let resolved = wanted.parsed.formatted("resolved");
         let is_same = |version: &Version| {
             version.content.answers(&wanted.content)
+                || is_same_reprinted(&version.content, &wanted.content)
                 || self.is_same_resolved(subject, version, wanted, resolved.as_ref())
         };
         versions.find(|(_, version)| is_same(version)).map(|(number, version)| (number, version.clone()))
@@ -205,8 +214,24 @@ impl Call<'_> {
     }
 
     pub(super) fn register(&mut self, subject: &str) -> Answer {
-        let given = self.parse_given(subject)?;
+        let mut given = self.parse_given(subject)?;
+        if given.propagate_schema_tags && !given.schema.trim().is_empty() {
+            self.propagate_tags(&self.resolve_alias(subject), &mut given)?;
+        }
         self.register_given(subject, given)
+    }
+
+    /// Adds the tags of the latest version to a new schema.
+    fn propagate_tags(&mut self, subject: &str, given: &mut Given) -> Result<(), Failure> {
+        let Some((_, latest)) = self.state.live_versions(subject).next_back() else { return Ok(()) };
+        let invalid = |error: SchemaError| Failure::invalid_schema(error.to_string());
+        let tags = self.cache.get(self.state, subject, &latest.content).map_err(invalid)?.tags();
+        if !tags.is_empty() {
+            let parsed = self.candidate(subject, given, &Config::default(), false)?.parsed;
+            let changes = TagChanges { added: &tags, removed: &given.schema_tags_to_remove };
+            given.schema = parsed.tagged(changes).map_err(invalid)?;
+        }
+        Ok(())
     }
 
     pub(super) fn register_given(&mut self, subject: &str, mut given: Given) -> Answer {
@@ -359,6 +384,14 @@ impl Call<'_> {
         let subject = subject.to_owned();
         self.records.push(Record::Version { subject, version: number, value: None, other_key: None });
     }
+}
+
+/// Stored Protobuf text may have exponents with a plus sign, which the canonical text has not.
+fn is_same_reprinted(stored: &Content, wanted: &Content) -> bool {
+    stored.schema_type == SchemaType::Protobuf
+        && stored.text.contains("e+")
+        && Parsed::parse(stored.schema_type, &stored.text, &[], false)
+            .is_ok_and(|parsed| Content { text: parsed.canonical(), ..stored.clone() }.answers(wanted))
 }
 
 /// With `validateFields`, names of properties cannot begin like those that Confluent's clients add.

@@ -3,6 +3,7 @@
 use super::{Answer, text};
 use crate::registry::{Content, Guid, Metadata, Reference, RuleSet, Version};
 use crate::schema::SchemaType;
+use crate::tags::EntityTags;
 use serde::Serialize;
 use std::borrow::Cow;
 
@@ -19,7 +20,7 @@ pub(super) struct Shown<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) schema_type: Option<SchemaType>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
-    pub(super) references: &'a [Reference],
+    pub(super) references: Cow<'a, [Reference]>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) metadata: Option<&'a Metadata>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -31,6 +32,10 @@ pub(super) struct Shown<'a> {
     pub(super) deleted: Option<bool>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) max_id: Option<i32>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) schema_tags: Vec<EntityTags>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) aliases: Vec<&'a str>,
 }
 
 impl<'a> Shown<'a> {
@@ -39,7 +44,7 @@ impl<'a> Shown<'a> {
         Self {
             guid: guid.to_string(),
             schema_type: Some(content.schema_type),
-            references: &content.references,
+            references: Cow::Borrowed(&content.references),
             metadata: content.metadata.as_ref(),
             rule_set: content.rule_set.as_ref(),
             schema: Cow::Borrowed(&content.text),

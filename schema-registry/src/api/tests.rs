@@ -1,4 +1,6 @@
 mod levels;
+mod parameters;
+mod protobuf;
 mod tags;
 
 use super::*;

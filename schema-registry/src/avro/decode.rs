@@ -1,8 +1,9 @@
 //! Records in Avro's binary encoding. Reading a record and checking it are the same code with another [`Outcome`], so
 //! that what was checked can be read.
 
-use serde_json::{Map, Value};
+use serde_json::Value;
 
+use super::decimal::Decimal;
 use super::logical::widened;
 use super::tree::{Primitive, Record, Shape, Tree, TypeId};
 use super::{Misfit, nests};
@@ -11,12 +12,13 @@ use crate::schema::{DEPTH_MAX, RecordError};
 /// Values without a byte, as `null`, cost the sender nothing: a record can have only this many more than it has bytes.
 const EMPTY_MAX: usize = 1 << 16;
 
-/// What becomes of the values: a [`Value`], or nothing.
+/// What becomes of the values: JSON text, or nothing.
 pub(super) trait Outcome: Sized {
     type Items: Default;
     type Entries: Default;
 
     fn leaf(value: impl FnOnce() -> Value) -> Self;
+    fn text(json: impl FnOnce() -> String) -> Self;
     fn push(list: &mut Self::Items, item: Self);
     fn insert(object: &mut Self::Entries, key: &str, value: Self);
     fn list(list: Self::Items) -> Self;
@@ -49,13 +51,13 @@ impl<'a> Input<'a> {
             return Err(Misfit::new(format!("the record is nested more than {DEPTH_MAX} levels deep")));
         }
         match shape {
-            Shape::Primitive(primitive) => self.primitive(*primitive),
+            Shape::Primitive(primitive) => self.primitive(id, *primitive),
             Shape::Fixed(fixed) => {
                 if fixed.size == 0 {
                     self.count_empty()?;
                 }
                 let bytes = self.take(fixed.size)?;
-                Ok(O::leaf(|| characters(bytes)))
+                Ok(O::text(|| binary(tree, id, bytes)))
             }
             Shape::Enum(symbols) => {
                 let position = self.position(symbols.symbols.len(), "symbols")?;
@@ -78,7 +80,7 @@ impl<'a> Input<'a> {
         }
     }
 
-    fn primitive<O: Outcome>(&mut self, primitive: Primitive) -> Result<O, Misfit> {
+    fn primitive<O: Outcome>(&mut self, id: TypeId, primitive: Primitive) -> Result<O, Misfit> {
         Ok(match primitive {
             Primitive::Null => {
                 self.count_empty()?;
@@ -108,7 +110,7 @@ impl<'a> Input<'a> {
             }
             Primitive::Bytes => {
                 let bytes = self.bytes()?;
-                O::leaf(|| characters(bytes))
+                O::text(|| binary(self.tree, id, bytes))
             }
             Primitive::String => {
                 let text = self.string()?;
@@ -244,6 +246,13 @@ impl<'a> Input<'a> {
     }
 }
 
+/// The JSON of a `bytes` or a `fixed`.
+fn binary(tree: &Tree, id: TypeId, bytes: &[u8]) -> String {
+    Decimal::of(tree, id)
+        .and_then(|decimal| decimal.decode(bytes))
+        .unwrap_or_else(|| characters(bytes).to_string())
+}
+
 fn characters(bytes: &[u8]) -> Value {
     bytes.iter().map(|&byte| char::from(byte)).collect::<String>().into()
 }
@@ -258,28 +267,34 @@ fn decimal(number: f64) -> Value {
     }
 }
 
-impl Outcome for Value {
-    type Items = Vec<Self>;
-    type Entries = Map<String, Self>;
+/// Text, because a [`Value`] would round decimals.
+impl Outcome for String {
+    type Items = Self;
+    type Entries = Self;
 
     fn leaf(value: impl FnOnce() -> Value) -> Self {
-        value()
+        value().to_string()
     }
 
-    fn push(list: &mut Self::Items, item: Self) {
-        list.push(item);
+    fn text(json: impl FnOnce() -> String) -> Self {
+        json()
     }
 
-    fn insert(object: &mut Self::Entries, key: &str, value: Self) {
-        object.insert(key.to_owned(), value);
+    fn push(list: &mut Self, item: Self) {
+        list.extend([if list.is_empty() { "" } else { "," }, &item]);
     }
 
-    fn list(list: Self::Items) -> Self {
-        Self::Array(list)
+    fn insert(object: &mut Self, key: &str, value: Self) {
+        <Self as Outcome>::push(object, Value::from(key).to_string());
+        object.extend([":", &value]);
     }
 
-    fn object(object: Self::Entries) -> Self {
-        Self::Object(object)
+    fn list(list: Self) -> Self {
+        ["[", &list, "]"].concat()
+    }
+
+    fn object(object: Self) -> Self {
+        ["{", &object, "}"].concat()
     }
 }
 
@@ -289,6 +304,7 @@ impl Outcome for () {
     type Entries = ();
 
     fn leaf(_: impl FnOnce() -> Value) {}
+    fn text(_: impl FnOnce() -> String) {}
     fn push((): &mut (), (): Self) {}
     fn insert((): &mut (), _: &str, (): Self) {}
     fn list((): ()) {}

@@ -2,11 +2,13 @@
 
 use serde_json::{Map, Value};
 
+use super::decimal::{Decimal, reject_unconverted};
 use super::default::NOT_FINITE;
 use super::logical::narrowed;
 use super::parse::shown;
 use super::tree::{Field, Fixed, Primitive, Record, Shape, Tree, TypeId, Union};
 use super::{Misfit, nests};
+use crate::digits::{self, Digits};
 use crate::schema::{DEPTH_MAX, RecordError};
 
 /// Defaults can contain records whose fields have defaults, and so on, so that a record can become much larger than the
@@ -16,14 +18,15 @@ const ABSENT_MAX: usize = 1 << 22;
 /// In unions with more types than this, each value has to name its type.
 const PLAIN_TYPES_MAX: usize = 32;
 
-pub(super) fn encode(tree: &Tree, value: &Value) -> Result<Vec<u8>, RecordError> {
-    let mut output = Output { tree, data: Vec::new(), absent: 0, in_default: false };
+pub(super) fn encode(tree: &Tree, value: &Value, digits: &Digits) -> Result<Vec<u8>, RecordError> {
+    let mut output = Output { tree, digits, data: Vec::new(), absent: 0, in_default: false };
     output.value(tree.root, value, 0)?;
     Ok(output.data)
 }
 
 struct Output<'a> {
     tree: &'a Tree,
+    digits: &'a Digits,
     data: Vec<u8>,
     absent: usize,
     /// Defaults never name the types of unions.
@@ -38,6 +41,17 @@ impl Output<'_> {
             return Err(Misfit::new(format!("the record is nested more than {DEPTH_MAX} levels deep")));
         }
         self.absent += usize::from(self.in_default);
+        if let Some(decimal) = self.decimal(id) {
+            let bytes = decimal.encode(value, self.digits)?;
+            if decimal.size.is_none() {
+                self.length(bytes.len());
+            }
+            self.data.extend(bytes);
+            return Ok(());
+        }
+        if !self.in_default {
+            reject_unconverted(self.tree, id, value)?;
+        }
         match (shape, value) {
             (Shape::Union(union), _) => {
                 let (position, value) = self.branch(union, value)?;
@@ -75,11 +89,21 @@ impl Output<'_> {
         Err(self.misfit(id, value))
     }
 
+    /// Defaults of decimals are always written as bytes.
+    fn decimal(&self, id: TypeId) -> Option<Decimal> {
+        Decimal::of(self.tree, id).filter(|_| !self.in_default)
+    }
+
+    fn integer(&self, primitive: Primitive, value: &Value) -> Option<i64> {
+        let number = value.as_i64().or_else(|| digits::integer(&self.digits.of(value)?))?;
+        (primitive == Primitive::Long || i32::try_from(number).is_ok()).then_some(number)
+    }
+
     fn primitive(&mut self, primitive: Primitive, value: &Value) -> Result<(), Misfit> {
         match (primitive, value) {
             (Primitive::Null, Value::Null) => {}
             (Primitive::Boolean, Value::Bool(value)) => self.data.push(u8::from(*value)),
-            (Primitive::Int | Primitive::Long, _) => match integer(primitive, value) {
+            (Primitive::Int | Primitive::Long, _) => match self.integer(primitive, value) {
                 Some(number) => self.long(number),
                 None => return Err(self.misfit(primitive as TypeId, value)),
             },
@@ -179,6 +203,9 @@ impl Output<'_> {
 
     /// Whether the value can belong to the type, without a look at the values inside it.
     fn fits(&mut self, id: TypeId, value: &Value) -> bool {
+        if let Some(decimal) = self.decimal(id) {
+            return value.is_number() || decimal.encode(value, self.digits).is_ok();
+        }
         match (self.tree.shape(id), value) {
             (Shape::Primitive(Primitive::Null), Value::Null)
             | (Shape::Primitive(Primitive::Boolean), Value::Bool(_))
@@ -186,7 +213,7 @@ impl Output<'_> {
             | (Shape::Array(_), Value::Array(_))
             | (Shape::Map(_), Value::Object(_)) => true,
             (Shape::Primitive(primitive @ (Primitive::Int | Primitive::Long)), _) => {
-                integer(*primitive, value).is_some()
+                self.integer(*primitive, value).is_some()
             }
             // Otherwise the text "NaN" would fit both a string and a number.
             (Shape::Primitive(Primitive::Float | Primitive::Double), Value::String(_)) => {
@@ -251,19 +278,11 @@ impl Output<'_> {
     }
 }
 
-fn integer(primitive: Primitive, value: &Value) -> Option<i64> {
-    #[expect(clippy::cast_possible_truncation, reason = "the number is whole and in range")]
-    let whole =
-        |number: f64| (number.fract() == 0.0 && number.abs() < 2_f64.powi(53)).then_some(number as i64);
-    let number = value.as_i64().or_else(|| value.as_f64().and_then(whole))?;
-    (primitive == Primitive::Long || i32::try_from(number).is_ok()).then_some(number)
-}
-
 fn decimal(value: &Value) -> Option<f64> {
     let text = value.as_str().filter(|text| NOT_FINITE.contains(text));
     value.as_f64().or_else(|| text?.parse().ok())
 }
 
-fn bytes(text: &str) -> Option<Vec<u8>> {
+pub(super) fn bytes(text: &str) -> Option<Vec<u8>> {
     text.chars().map(|c| u8::try_from(c).ok()).collect()
 }

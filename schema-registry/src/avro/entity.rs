@@ -1,7 +1,26 @@
-//! Finds the records and fields of a schema by their names, to change their tags.
+//! Finds the records and fields of a schema by their names, to list and change their tags.
 
-use crate::tags::Entity;
+use super::tree::{Shape, Tree};
+use crate::tags::{Entity, EntityTags, EntityType, in_json};
 use serde_json::Value;
+
+/// The tags of the records that the schema itself defines, and of their fields.
+pub(super) fn tags(tree: &Tree) -> Vec<EntityTags> {
+    let mut found = Vec::new();
+    for (_, kind) in tree.types.iter().enumerate().filter(|(id, _)| !tree.referenced.contains(id)) {
+        let Shape::Record(record) = &kind.shape else { continue };
+        let name = record.named.name.full();
+        found.extend(EntityTags::new(EntityType::Record, &[name], in_json(&kind.properties)));
+        for field in &record.fields {
+            found.extend(EntityTags::new(
+                EntityType::Field,
+                &[name, ".", &field.name],
+                in_json(&field.properties),
+            ));
+        }
+    }
+    found
+}
 
 /// The JSON of an entity: `namespace.Record`, or `namespace.Record.field`. The namespace can be left out.
 pub(super) fn find<'v>(schema: &'v mut Value, entity: &Entity) -> Option<&'v mut Value> {

@@ -1,11 +1,12 @@
 //! Apache Avro: schemas as Avro's Java library 1.12 reads and prints them, and records in Avro's binary and JSON
-//! encodings. Logical types are left as their base types.
+//! encodings. Logical types other than [`decimal`] are left as their base types.
 //!
 //! - [`text`] and [`parse`] make a [`tree`] of a schema; [`same`] and [`default`] are parts of its checks.
 //! - [`print`] and [`logical`] make text of it, [`compare`] finds what makes two schemas incompatible.
 //! - [`decode`] and [`encode`] read and write records; [`infer`] proposes a schema for records that have none.
 
 mod compare;
+mod decimal;
 mod decode;
 mod default;
 mod encode;
@@ -20,13 +21,12 @@ mod tests;
 mod text;
 mod tree;
 
-use serde_json::Value;
-
 pub use self::infer::infer;
 use self::print::{Form, print};
 use self::tree::{Shape, Tree};
+use crate::digits::Digits;
 use crate::schema::{Difference, Reader, RecordError, Referenced, SchemaError};
-use crate::tags::TagChanges;
+use crate::tags::{EntityTags, TagChanges};
 
 /// A schema of Apache Avro.
 #[derive(Debug, Clone)]
@@ -69,6 +69,11 @@ impl Schema {
         Ok(schema.to_string())
     }
 
+    /// The records and fields that have tags.
+    pub fn tags(&self) -> Vec<EntityTags> {
+        entity::tags(&self.tree)
+    }
+
     /// The names of the fields, if this is a record.
     pub fn top_fields(&self) -> impl Iterator<Item = &str> {
         let fields = match self.tree.shape(self.tree.root) {
@@ -90,15 +95,15 @@ impl Schema {
     }
 
     /// One record, in Avro's JSON encoding: a value of a union is `null` or names its type, as in `{"string": "x"}`,
-    /// and bytes are the characters with codes from 0 to 255.
-    pub fn decode(&self, data: &[u8]) -> Result<Value, RecordError> {
+    /// and bytes are the characters with codes from 0 to 255. Decimals are numbers.
+    pub fn decode_json(&self, data: &[u8]) -> Result<String, RecordError> {
         decode::decode(&self.tree, data)
     }
 
-    /// The reverse of [`Self::decode`]. Besides, a value of a union need not name its type if it fits only one, and
+    /// The reverse of [`Self::decode_json`]. Besides, a value of a union need not name its type if it fits only one, and
     /// fields with a default can be left out.
-    pub fn encode(&self, value: &Value) -> Result<Vec<u8>, RecordError> {
-        encode::encode(&self.tree, value)
+    pub fn encode_json(&self, json: &str) -> Result<Vec<u8>, RecordError> {
+        Digits::parse(json, |value, digits| encode::encode(&self.tree, value, digits))
     }
 
     /// Whether `data` is exactly one record of this schema.

@@ -1,10 +1,49 @@
-//! Finds the objects and properties of a schema by Confluent's paths, to change their tags.
+//! Finds the objects and properties of a schema by Confluent's paths, to list and change their tags.
 //!
 //! A path names the kind of each schema on the way, and then the property or the position in it: `object.address.object.city`,
 //! `object.items.array.object`, `oneof.1.object.name`.
 
-use crate::tags::Entity;
+use crate::tags::{Entity, EntityTags, EntityType, in_json};
 use serde_json::Value;
+
+/// The tags of all entities that a path can name.
+pub(super) fn tags(schema: &Value) -> Vec<EntityTags> {
+    let mut found = Vec::new();
+    collect(schema, &[], false, &mut found);
+    found
+}
+
+/// `path` has the parts of the path to `schema`, and ends with a dot unless it is empty.
+fn collect(schema: &Value, path: &[&str], is_field: bool, found: &mut Vec<EntityTags>) {
+    let Some(keywords) = schema.as_object() else { return };
+    found.extend(if is_field {
+        EntityTags::new(EntityType::Field, &path[..path.len() - 1], in_json(keywords))
+    } else {
+        EntityTags::new(EntityType::Record, &[path, &["object"]].concat(), in_json(keywords))
+    });
+    let mut visit =
+        |schema, steps: &[&str], is_field| collect(schema, &[path, steps, &["."]].concat(), is_field, found);
+    for (keyword, inner) in keywords {
+        let members = inner.as_object().into_iter().flatten();
+        match keyword.as_str() {
+            "properties" => members.for_each(|(name, member)| visit(member, &["object.", name], true)),
+            "definitions" | "$defs" => {
+                members.for_each(|(name, member)| visit(member, &["object.", keyword, ".", name], false))
+            }
+            "items" => visit(inner, &["array"], false),
+            "not" => visit(inner, &["not"], false),
+            "if" | "then" | "else" => visit(inner, &["allof.0.conditional.", keyword], false),
+            "anyOf" | "allOf" | "oneOf" => {
+                let mut branches: Vec<&Value> = inner.as_array().into_iter().flatten().collect();
+                branches.sort_by_cached_key(|branch| rank(branch));
+                for (position, branch) in branches.into_iter().enumerate() {
+                    visit(branch, &[&format!("{}.{position}", keyword.to_lowercase())], false);
+                }
+            }
+            _ => {}
+        }
+    }
+}
 
 /// The JSON of an entity.
 pub(super) fn find<'v>(schema: &'v mut Value, entity: &Entity) -> Option<&'v mut Value> {

@@ -13,6 +13,8 @@ pub(super) enum Format {
     Email,
     Ipv4,
     Ipv6,
+    Uri,
+    UriReference,
 }
 
 impl Format {
@@ -26,6 +28,8 @@ impl Format {
             "email" => Some(Self::Email),
             "ipv4" => Some(Self::Ipv4),
             "ipv6" => Some(Self::Ipv6),
+            "uri" => Some(Self::Uri),
+            "uri-reference" if draft > Draft::V4 => Some(Self::UriReference),
             _ => None,
         }
     }
@@ -38,6 +42,8 @@ impl Format {
             Self::Email => "email",
             Self::Ipv4 => "ipv4",
             Self::Ipv6 => "ipv6",
+            Self::Uri => "uri",
+            Self::UriReference => "uri-reference",
         }
     }
 
@@ -49,12 +55,33 @@ impl Format {
             Self::Date => is_date(text.as_bytes()),
             Self::Time => is_time(text.as_bytes()),
             Self::Email => text.rsplit_once('@').is_some_and(|(name, domain)| {
-                !name.is_empty() && !domain.is_empty() && !text.contains(char::is_whitespace)
+                !name.is_empty()
+                    && !domain.is_empty()
+                    && !text.contains(char::is_whitespace)
+                    && !has_scheme(name)
             }),
             Self::Ipv4 => text.parse::<Ipv4Addr>().is_ok(),
             Self::Ipv6 => text.parse::<Ipv6Addr>().is_ok(),
+            Self::Uri => (has_scheme(text) || text.starts_with("//")) && is_uri_reference(text),
+            Self::UriReference => is_uri_reference(text),
         }
     }
+}
+
+fn has_scheme(text: &str) -> bool {
+    text.split_once(':').is_some_and(|(scheme, _)| {
+        scheme.starts_with(|first: char| first.is_ascii_alphabetic())
+            && scheme.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte))
+    })
+}
+
+/// Checks characters and escapes. Letters beyond ASCII are allowed, as by Java's `URI`.
+fn is_uri_reference(text: &str) -> bool {
+    let is_escape =
+        |rest: &str| rest.as_bytes().get(..2).is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit));
+    !text.contains(|char: char| char.is_whitespace() || char.is_control() || "\"<>\\^`{|}".contains(char))
+        && text.split('%').skip(1).all(is_escape)
+        && text.matches('#').count() <= 1
 }
 
 fn two_digits(bytes: &[u8]) -> Option<u8> {

@@ -121,6 +121,7 @@ impl<'a> Schema<'_, 'a> {
             rule.constant = self.members.get("const").map(|value| Options::new([value]));
         }
         rule.format = self.string("format")?.and_then(|name| Format::parse(name, self.draft));
+        rule.has_unchecked_format = rule.format.is_none() && self.string("format")?.is_some();
         rule.number = self.number()?.map(Box::new);
         rule.text = self.text()?.map(Box::new);
         rule.array = self.array()?.map(Box::new);

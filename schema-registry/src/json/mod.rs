@@ -4,7 +4,7 @@
 //! and stack for any schema and any record. A remote `$ref` is never fetched: it has to be among the references.
 //!
 //! What is not checked in records: patterns with look-around or back references, formats other than dates and addresses,
-//! and all formats since draft 2019-09.
+//! and all formats since draft 2019-09. None of these ever causes a record to be rejected.
 
 mod compare;
 mod decimal;
@@ -33,8 +33,9 @@ use serde_json::Value;
 pub use self::infer::infer;
 use self::rules::Rule;
 use self::text::Keys;
+use crate::json_text::tokens;
 use crate::schema::{Difference, Policy, Reader, RecordError, Referenced, SchemaError};
-use crate::tags::TagChanges;
+use crate::tags::{EntityTags, TagChanges};
 
 /// A JSON schema. Clones share their content.
 #[derive(Debug, Clone)]
@@ -83,6 +84,11 @@ impl Schema {
         Ok(schema.to_string())
     }
 
+    /// The objects and properties that have tags.
+    pub fn tags(&self) -> Vec<EntityTags> {
+        entity::tags(&parse_text(&self.0.canonical).unwrap_or_default())
+    }
+
     /// The names of the properties that the schema itself has.
     pub fn top_fields(&self) -> Vec<String> {
         let schema = parse_text(&self.0.canonical).unwrap_or_default();
@@ -107,17 +113,15 @@ impl Schema {
         }
     }
 
-    /// Reads a record. Numbers that fit neither 64 bits nor a double lose digits.
-    pub fn decode(&self, data: &[u8]) -> Result<Value, RecordError> {
+    /// Reads a record as compact JSON. Numbers keep their digits.
+    pub fn decode_json(&self, data: &[u8]) -> Result<String, RecordError> {
         self.validate(data)?;
-        serde_json::from_slice(data).map_err(|error| RecordError(format!("the record is not JSON: {error}")))
+        Ok(tokens(&String::from_utf8_lossy(data)).collect())
     }
 
     /// Writes a record as compact JSON.
-    pub fn encode(&self, value: &Value) -> Result<Vec<u8>, RecordError> {
-        let data = serde_json::to_vec(value).map_err(|error| RecordError(error.to_string()))?;
-        self.validate(&data)?;
-        Ok(data)
+    pub fn encode_json(&self, json: &str) -> Result<Vec<u8>, RecordError> {
+        self.decode_json(json.as_bytes()).map(String::into_bytes)
     }
 
     /// Whether `data` is exactly one record of this schema.

@@ -1,11 +1,14 @@
 //! Checks records against a schema while their text is read, without building a tree: this runs in the broker for every
 //! produced record.
 
+mod alternatives;
+
 use std::borrow::Cow;
 use std::collections::HashSet;
 
 use serde_json::Value;
 
+use self::alternatives::Verdict;
 use super::fault::{Fault, Problem};
 use super::rules::{Array, Id, Number, Object, Options, Rule, Type, identity};
 use super::scan::{Scanner, Stop};
@@ -19,8 +22,15 @@ pub(super) fn check(rules: &[Rule], data: &[u8]) -> Result<(), RecordError> {
     let text = std::str::from_utf8(data)
         .map_err(|error| RecordError(format!("the record is not UTF-8 from byte {}", error.valid_up_to())))?;
     let fault = Fault { at: 0, problem: Problem::Never };
-    let mut checker =
-        Checker { rules, scanner: Scanner::new(text), levels: 0, tracking: 0, evaluated: Vec::new(), fault };
+    let mut checker = Checker {
+        rules,
+        scanner: Scanner::new(text),
+        levels: 0,
+        tracking: 0,
+        unchecked: 0,
+        evaluated: Vec::new(),
+        fault,
+    };
     let result = checker.check(0).and_then(|()| match checker.scanner.peek() {
         0 if checker.scanner.at == text.len() => Ok(()),
         _ => Err(checker.stopped(Stop::Syntax)),
@@ -36,6 +46,8 @@ struct Checker<'a> {
     tracking: usize,
     /// For those: where the members start that another keyword has checked.
     evaluated: Vec<usize>,
+    /// How many patterns and formats were assumed to match, because they cannot be checked.
+    unchecked: usize,
     /// Why the last value did not fit.
     fault: Fault<'a>,
 }
@@ -128,71 +140,6 @@ impl<'a> Checker<'a> {
         rest.map_or(Ok(()), |schema| self.rest(start, base, schema))
     }
 
-    /// Applies the schemas for the same value. The result is its end, if one of them has read it.
-    fn in_place(&mut self, rule: &'a Rule, start: usize) -> Result<Option<usize>, Failed> {
-        // Where the value ends, once a schema has read it.
-        let mut end = None;
-        for &id in rule.reference.iter().chain(rule.all_of.iter().flatten()) {
-            self.scanner.at = start;
-            self.check(id)?;
-            end = Some(self.scanner.at);
-        }
-        for (keyword, branches) in [("anyOf", &rule.any_of), ("oneOf", &rule.one_of)] {
-            let Some(branches) = branches else { continue };
-            let mut best = Fault { at: start, problem: Problem::Keyword(keyword) };
-            let mut fits = 0;
-            for &id in branches {
-                match self.attempt(id, start)? {
-                    None => {
-                        fits += 1;
-                        end = Some(self.scanner.at);
-                    }
-                    Some(fault) => best = best.deeper(fault),
-                }
-                if fits > 0 && keyword == "anyOf" && self.tracking == 0 {
-                    break;
-                }
-            }
-            if fits == 0 {
-                self.fault = best;
-                return Err(Failed);
-            }
-            if fits > 1 && keyword == "oneOf" {
-                return Err(self.fail(start, Problem::Several));
-            }
-        }
-        if let Some(id) = rule.not
-            && self.attempt(id, start)?.is_none()
-        {
-            return Err(self.fail(start, Problem::Keyword("not")));
-        }
-        if let Some([Some(condition), then, otherwise]) = rule.condition {
-            let branch = if self.attempt(condition, start)?.is_none() { then } else { otherwise };
-            if let Some(id) = branch {
-                self.scanner.at = start;
-                self.check(id)?;
-                end = Some(self.scanner.at);
-            }
-        }
-        Ok(end)
-    }
-
-    /// Checks the value at `start` against a schema that it need not fit. `Some`: why it does not.
-    fn attempt(&mut self, id: Id, start: usize) -> Result<Option<Fault<'a>>, Failed> {
-        let (levels, tracking, depth) = (self.levels, self.tracking, self.scanner.depth);
-        let evaluated = self.evaluated.len();
-        self.scanner.at = start;
-        if self.check(id).is_ok() {
-            return Ok(None);
-        }
-        if let Problem::Stop(_) = self.fault.problem {
-            return Err(Failed);
-        }
-        (self.levels, self.tracking, self.scanner.depth) = (levels, tracking, depth);
-        self.evaluated.truncate(evaluated);
-        Ok(Some(self.fault))
-    }
-
     fn object(&mut self, rule: &'a Object) -> Checked {
         let start = self.scanner.at;
         self.open()?;
@@ -265,6 +212,7 @@ impl<'a> Checker<'a> {
                 None => unsure = true,
             }
         }
+        self.unchecked += usize::from(unsure);
         if let Some(schema) = rule.additional
             && !read
             && !unsure
@@ -322,7 +270,7 @@ impl<'a> Checker<'a> {
         self.open()?;
         let mut seen = rule.unique.then(HashSet::new);
         let mut count = 0;
-        let mut contained = 0;
+        let (mut contained, mut undecided) = (0, 0);
         while self.next(count == 0, b']')? {
             self.scanner.peek();
             let item = self.scanner.at;
@@ -335,11 +283,10 @@ impl<'a> Checker<'a> {
             }
             let end = self.scanner.at;
             let mut checked = schema.is_some() || rule.allows_additional;
-            if let Some(contains) = rule.contains
-                && self.attempt(contains, item)?.is_none()
-            {
-                contained += 1;
-                checked = true;
+            match rule.contains.map(|contains| self.attempt(contains, item)).transpose()? {
+                Some(Verdict::Valid) => (contained, checked) = (contained + 1, true),
+                Some(Verdict::Unknown) => (undecided, checked) = (undecided + 1, true),
+                Some(Verdict::Invalid(_)) | None => {}
             }
             self.scanner.at = end;
             self.evaluated.truncate(evaluated);
@@ -356,7 +303,10 @@ impl<'a> Checker<'a> {
         self.within(count, rule.min_items, rule.max_items, ["minItems", "maxItems"], start)?;
         if rule.contains.is_some() {
             let least = rule.min_contains.unwrap_or(1);
-            self.within(contained, Some(least), rule.max_contains, ["contains", "maxContains"], start)?;
+            let keywords = ["contains", "maxContains"];
+            self.within(contained + undecided, Some(least), None, keywords, start)?;
+            self.within(contained, None, rule.max_contains, keywords, start)?;
+            self.unchecked += undecided;
         }
         Ok(())
     }
@@ -397,6 +347,7 @@ impl<'a> Checker<'a> {
         if !rule.allows(Type::String) {
             return Err(self.wrong_type(rule, start));
         }
+        self.unchecked += usize::from(rule.has_unchecked_format);
         if rule.text.is_none() && rule.format.is_none() && rule.options().next().is_none() {
             return Ok(());
         }
@@ -416,8 +367,10 @@ impl<'a> Checker<'a> {
         }
         if let Some(pattern) = &text.pattern {
             self.scanner.burn(pattern.cost(&string)).map_err(|stop| self.stopped(stop))?;
-            if pattern.matches(&string) == Some(false) {
-                return Err(self.fail(start, Problem::Keyword("pattern")));
+            match pattern.matches(&string) {
+                Some(true) => {}
+                Some(false) => return Err(self.fail(start, Problem::Keyword("pattern"))),
+                None => self.unchecked += 1,
             }
         }
         Ok(())

@@ -53,6 +53,7 @@ pub(super) struct Rule {
     pub(super) object: Option<Box<Object>>,
     /// Only for records: a format says nothing about compatibility.
     pub(super) format: Option<Format>,
+    pub(super) has_unchecked_format: bool,
     pub(super) has_default: bool,
     /// Kafka Connect says that the value stands for bytes.
     pub(super) is_connect_bytes: bool,

@@ -4,6 +4,7 @@
 use super::known;
 use super::layout::{FieldType, Kind, Known, Layout, MessageType};
 use super::wire::{self, Fault};
+use crate::digits::{self, Digits};
 use base64::Engine as _;
 use base64::alphabet::{STANDARD, URL_SAFE};
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
@@ -23,12 +24,24 @@ pub(super) fn encode(
     out: &mut Vec<u8>,
     depth: usize,
 ) -> Result<(), Fault> {
-    Encoder { layout }.message(id, value, out, depth)
+    Encoder { layout, digits: &Digits::default() }.message(id, value, out, depth)
+}
+
+/// Appends a record whose numbers were written with these digits.
+pub(super) fn encode_record(
+    layout: &Layout,
+    id: u32,
+    value: &Value,
+    digits: &Digits,
+    out: &mut Vec<u8>,
+) -> Result<(), Fault> {
+    Encoder { layout, digits }.message(id, value, out, 0)
 }
 
 #[derive(Clone, Copy)]
 struct Encoder<'a> {
     layout: &'a Layout,
+    digits: &'a Digits,
 }
 
 impl Encoder<'_> {
@@ -51,14 +64,14 @@ impl Encoder<'_> {
         }
     }
 
-    fn fields(
+    fn fields<'v>(
         self,
         message: &MessageType,
-        object: &Map<String, Value>,
+        object: impl IntoIterator<Item = (&'v String, &'v Value)>,
         out: &mut Vec<u8>,
         depth: usize,
     ) -> Result<(), Fault> {
-        let mut present: Vec<(&FieldType, &Value)> = Vec::with_capacity(object.len());
+        let mut present: Vec<(&FieldType, &Value)> = Vec::new();
         let mut oneofs = HashSet::new();
         for (key, value) in object {
             let Some(place) = message.field(key) else {
@@ -177,16 +190,16 @@ impl Encoder<'_> {
         match kind {
             Kind::Bool => out.push(value.as_bool().ok_or_else(|| refused("true or false", value))?.into()),
             // Negative numbers are encoded as if they had 64 bits.
-            Kind::Int32 => wire::write_varint(out, i64::from(integer::<i32>(value)?).cast_unsigned()),
-            Kind::Int64 => wire::write_varint(out, integer::<i64>(value)?.cast_unsigned()),
-            Kind::Uint32 => wire::write_varint(out, integer::<u32>(value)?.into()),
-            Kind::Uint64 => wire::write_varint(out, integer(value)?),
-            Kind::Sint32 => wire::write_varint(out, wire::zigzag(integer::<i32>(value)?.into())),
-            Kind::Sint64 => wire::write_varint(out, wire::zigzag(integer(value)?)),
-            Kind::Fixed32 => out.extend(integer::<u32>(value)?.to_le_bytes()),
-            Kind::Fixed64 => out.extend(integer::<u64>(value)?.to_le_bytes()),
-            Kind::Sfixed32 => out.extend(integer::<i32>(value)?.to_le_bytes()),
-            Kind::Sfixed64 => out.extend(integer::<i64>(value)?.to_le_bytes()),
+            Kind::Int32 => wire::write_varint(out, i64::from(self.integer::<i32>(value)?).cast_unsigned()),
+            Kind::Int64 => wire::write_varint(out, self.integer::<i64>(value)?.cast_unsigned()),
+            Kind::Uint32 => wire::write_varint(out, self.integer::<u32>(value)?.into()),
+            Kind::Uint64 => wire::write_varint(out, self.integer(value)?),
+            Kind::Sint32 => wire::write_varint(out, wire::zigzag(self.integer::<i32>(value)?.into())),
+            Kind::Sint64 => wire::write_varint(out, wire::zigzag(self.integer(value)?)),
+            Kind::Fixed32 => out.extend(self.integer::<u32>(value)?.to_le_bytes()),
+            Kind::Fixed64 => out.extend(self.integer::<u64>(value)?.to_le_bytes()),
+            Kind::Sfixed32 => out.extend(self.integer::<i32>(value)?.to_le_bytes()),
+            Kind::Sfixed64 => out.extend(self.integer::<i64>(value)?.to_le_bytes()),
             Kind::Float => out.extend(real::<f32>(value, |value| value.is_finite())?.to_le_bytes()),
             Kind::Double => out.extend(real::<f64>(value, |value| value.is_finite())?.to_le_bytes()),
             Kind::Enum(id) => wire::write_varint(out, i64::from(self.symbol(id, value)?).cast_unsigned()),
@@ -205,12 +218,19 @@ impl Encoder<'_> {
         Ok(())
     }
 
+    /// Numbers may be strings, and whole ones may be written as `1.0`.
+    fn integer<T: std::str::FromStr>(self, value: &Value) -> Result<T, Fault> {
+        let text = value.as_str().map(Into::into).or_else(|| self.digits.of(value));
+        let text = text.ok_or_else(|| refused("a whole number", value))?;
+        digits::integer(&text).ok_or_else(|| Fault::new(format!("`{text}` is no whole number of this type")))
+    }
+
     fn symbol(self, id: u32, value: &Value) -> Result<i32, Fault> {
         let declared = &self.layout.enums[id as usize];
         if value.is_null() && declared.name == known::NULL {
             return Ok(0);
         }
-        let Some(name) = value.as_str() else { return integer(value) };
+        let Some(name) = value.as_str() else { return self.integer(value) };
         let number = declared.numbers.get(name).copied().or_else(|| name.parse().ok());
         number.ok_or_else(|| Fault::new(format!("{} has no value `{name}`", declared.name)))
     }
@@ -267,8 +287,8 @@ impl Encoder<'_> {
                 let mut inner = Vec::new();
                 if self.layout.message(id).known == Known::None {
                     let fields = object.iter().filter(|(key, _)| *key != "@type");
-                    let fields = fields.map(|(key, value)| (key.clone(), value.clone())).collect();
-                    self.message(id, &Value::Object(fields), &mut inner, depth + 1)?;
+                    wire::check_depth(depth + 1)?;
+                    self.fields(self.layout.message(id), fields, &mut inner, depth + 1)?;
                 } else {
                     self.message(id, object.get("value").unwrap_or(&Value::Null), &mut inner, depth + 1)?;
                 }
@@ -286,18 +306,6 @@ impl Encoder<'_> {
 /// Whether a field that was just written has the value that its absence means: all bits are zero. That of -0.0 is not.
 fn is_default(mut written: &[u8]) -> bool {
     wire::tag(&mut written).is_ok() && written.iter().all(|&byte| byte == 0)
-}
-
-/// Numbers may be strings, and whole ones may be written as `1.0`.
-fn integer<T: std::str::FromStr + TryFrom<i128>>(value: &Value) -> Result<T, Fault> {
-    let text = digits(value).ok_or_else(|| refused("a whole number", value))?;
-    let exact = text.parse::<T>().ok();
-    let whole = || {
-        let number =
-            text.parse::<f64>().ok().filter(|number| number.fract() == 0.0 && number.abs() < 1e20)?;
-        T::try_from(number.to_string().parse().ok()?).ok()
-    };
-    exact.or_else(whole).ok_or_else(|| Fault::new(format!("`{text}` is no whole number of this type")))
 }
 
 fn real<T: std::str::FromStr>(value: &Value, finite: fn(&T) -> bool) -> Result<T, Fault> {

@@ -1,11 +1,35 @@
-//! Finds messages and fields by their names, and changes their tags: the option `(confluent.field_meta).tags`.
+//! Finds messages and fields by their names, and lists and changes their tags: the option `(confluent.field_meta).tags`.
 
 use super::model::{Field, File, Message, Part, Setting, Value};
 use super::normalize::{folded, union};
-use crate::tags::Entity;
+use crate::tags::{Entity, EntityTags, EntityType};
 
 /// The entry of the options that has the tags.
 const TAGS: &str = "tags";
+const MESSAGE_META: &str = "confluent.message_meta";
+const FIELD_META: &str = "confluent.field_meta";
+
+/// The tags of messages and of all that they contain. `scope` is the path to them with its last dot.
+pub(super) fn tags(messages: &[Message], scope: &str) -> Vec<EntityTags> {
+    let mut found = Vec::new();
+    for message in messages {
+        found.extend(EntityTags::new(
+            EntityType::Record,
+            &[scope, &message.name],
+            tags_in(&message.options, MESSAGE_META),
+        ));
+        let scope = format!("{scope}{}.", message.name);
+        for field in message.fields.iter().chain(message.oneofs.iter().flat_map(|oneof| &oneof.fields)) {
+            found.extend(EntityTags::new(
+                EntityType::Field,
+                &[&scope, &field.name],
+                tags_in(&field.options, FIELD_META),
+            ));
+        }
+        found.extend(tags(&message.messages, &scope));
+    }
+    found
+}
 
 /// Changes the tags of `Message.Nested`, or of `Message.Nested.field`. The package is not part of the path, and the name of a
 /// oneof can be before that of its field. `None` if there is no such message or field.
@@ -13,7 +37,7 @@ pub(super) fn edit(file: &mut File, entity: &Entity, change: &dyn Fn(&mut Vec<St
     let (path, field) = entity.parts();
     let mut names: Vec<&str> = path.split('.').collect();
     let Some(field) = field else {
-        change_tags(&mut message(&mut file.messages, &names)?.options, "confluent.message_meta", change);
+        change_tags(&mut message(&mut file.messages, &names)?.options, MESSAGE_META, change);
         return Some(());
     };
     let mut oneof = None;
@@ -21,7 +45,7 @@ pub(super) fn edit(file: &mut File, entity: &Entity, change: &dyn Fn(&mut Vec<St
         oneof = names.pop();
     }
     let options = &mut find_field(message(&mut file.messages, &names)?, oneof, field)?.options;
-    change_tags(options, "confluent.field_meta", change);
+    change_tags(options, FIELD_META, change);
     Some(())
 }
 
@@ -39,9 +63,7 @@ fn find_field<'f>(message: &'f mut Message, oneof: Option<&str>, name: &str) -> 
 
 /// The option may have been written in several parts. They become one.
 fn change_tags(options: &mut Vec<Setting>, name: &str, change: &dyn Fn(&mut Vec<String>)) {
-    let is_meta = |setting: &Setting| {
-        setting.name.custom && setting.name.name.strip_prefix('.').unwrap_or(&setting.name.name) == name
-    };
+    let is_meta = |setting: &Setting| is_named(setting, name);
     let place = options.iter().position(is_meta).unwrap_or(options.len());
     let mut entries: Vec<(String, Value)> = Vec::new();
     for setting in options.extract_if(.., |setting| is_meta(setting)) {
@@ -67,6 +89,19 @@ fn change_tags(options: &mut Vec<Setting>, name: &str, change: &dyn Fn(&mut Vec<
         let name = Part { name: name.to_owned(), custom: true };
         options.insert(place, Setting { name, path: Vec::new(), value: Value::Map(entries) });
     }
+}
+
+fn tags_in(options: &[Setting], name: &str) -> Vec<String> {
+    let mut tags = Vec::new();
+    for setting in options.iter().filter(|setting| is_named(setting, name)) {
+        let Value::Map(entries) = folded(&setting.path, &setting.value) else { continue };
+        tags.extend(entries.iter().filter(|(key, _)| key == TAGS).flat_map(|(_, value)| texts(value)));
+    }
+    tags
+}
+
+fn is_named(setting: &Setting, name: &str) -> bool {
+    setting.name.custom && setting.name.name.strip_prefix('.').unwrap_or(&setting.name.name) == name
 }
 
 fn texts(value: &Value) -> Vec<String> {

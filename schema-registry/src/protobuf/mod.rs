@@ -25,10 +25,11 @@ mod wire;
 #[cfg(test)]
 mod tests;
 
-pub use known::{parse_timestamp, timestamp};
+pub use known::timestamp;
 
+use crate::digits::Digits;
 use crate::schema::{DEPTH_MAX, Difference, Reader, RecordError, Referenced, SchemaError};
-use crate::tags::TagChanges;
+use crate::tags::{EntityTags, TagChanges};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use layout::Layout;
@@ -94,6 +95,11 @@ impl Schema {
         Ok(print::print(&file))
     }
 
+    /// The messages and fields that have tags.
+    pub fn tags(&self) -> Vec<EntityTags> {
+        entity::tags(&self.file.messages, "")
+    }
+
     /// The names of the fields of the messages that are in no other one.
     pub fn top_fields(&self) -> impl Iterator<Item = &str> {
         let fields = self.file.messages.iter().flat_map(|message| &message.fields);
@@ -121,6 +127,20 @@ impl Schema {
 
     /// A record with the indexes of its message: that with the full name `message`, or the first one of the schema.
     pub fn encode(&self, value: &serde_json::Value, message: Option<&str>) -> Result<Vec<u8>, RecordError> {
+        self.encode_exactly(value, &Digits::default(), message)
+    }
+
+    /// A record of the first message, from JSON text.
+    pub fn encode_json(&self, json: &str) -> Result<Vec<u8>, RecordError> {
+        Digits::parse(json, |value, digits| self.encode_exactly(value, digits, None))
+    }
+
+    fn encode_exactly(
+        &self,
+        value: &serde_json::Value,
+        digits: &Digits,
+        message: Option<&str>,
+    ) -> Result<Vec<u8>, RecordError> {
         let (id, indexes) = match message {
             Some(name) => {
                 self.indexes(name).ok_or_else(|| RecordError(format!("the schema has no message {name}")))?
@@ -136,7 +156,7 @@ impl Schema {
                 .chain(indexes)
                 .for_each(|index| wire::write_varint(&mut data, wire::zigzag(index)));
         }
-        let encoded = encode::encode(&self.layout, id, value, &mut data, 0);
+        let encoded = encode::encode_record(&self.layout, id, value, digits, &mut data);
         encoded.map_err(|fault| fault.record(&self.layout.message(id).name))?;
         Ok(data)
     }

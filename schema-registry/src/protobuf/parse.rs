@@ -12,6 +12,8 @@ use std::collections::HashMap;
 /// The most ranges of extensions that share their options, which are repeated for each in other forms of a schema.
 const RANGES_MAX: usize = 100;
 
+pub(super) const NO_EDITIONS: &str = "editions are not supported: write `syntax = \"proto3\";`";
+
 type Result<T> = std::result::Result<T, SchemaError>;
 
 pub(super) fn parse(text: &str) -> Result<File> {
@@ -49,10 +51,10 @@ impl Parser<'_> {
             "syntax" if first => file.syntax = Some(self.syntax()?),
             "syntax" => return Err(self.scan.fail("`syntax` must be the first declaration")),
             "edition" => {
-                return Err(self.scan.fail("editions are not supported: write `syntax = \"proto3\";`"));
+                return Err(self.scan.fail(NO_EDITIONS));
             }
             "package" => {
-                file.package = Some(self.scan.word()?.to_owned());
+                file.package = Some(self.scan.name()?);
                 self.scan.expect(b';')?;
             }
             "import" => self.import(file)?,
@@ -162,11 +164,11 @@ impl Parser<'_> {
 
     fn type_of(&mut self, word: &str) -> Result<Type> {
         if word != "map" || !self.scan.take(b'<')? {
-            return Ok(Type::Named(word.to_owned()));
+            return Ok(Type::Named(self.scan.name_from(word)?));
         }
         let key = self.scan.word()?.to_owned();
         self.scan.expect(b',')?;
-        let value = self.scan.word()?.to_owned();
+        let value = self.scan.name()?;
         self.scan.expect(b'>')?;
         Ok(Type::Map(key, value))
     }
@@ -211,14 +213,17 @@ impl Parser<'_> {
                 word @ ("required" | "optional" | "repeated") => {
                     return Err(self.scan.fail(format!("a field of a oneof cannot be `{word}`")));
                 }
-                word => oneof.fields.push(self.field(None, Type::Named(word.to_owned()))?),
+                word => {
+                    let of = Type::Named(self.scan.name_from(word)?);
+                    oneof.fields.push(self.field(None, of)?);
+                }
             }
         }
         Ok(oneof)
     }
 
     fn extend(&mut self) -> Result<Extend> {
-        let mut extend = Extend { target: self.scan.word()?.to_owned(), fields: Vec::new() };
+        let mut extend = Extend { target: self.scan.name()?, fields: Vec::new() };
         self.scan.expect(b'{')?;
         while !self.scan.take(b'}')? {
             if self.scan.take(b';')? {
@@ -299,7 +304,7 @@ impl Parser<'_> {
         self.scan.expect(b'(')?;
         let word = self.scan.word()?;
         let many = word == "stream";
-        let of = if many { self.scan.word()? } else { word }.to_owned();
+        let of = if many { self.scan.name()? } else { self.scan.name_from(word)? };
         self.scan.expect(b')')?;
         Ok(Stream { many, of })
     }
@@ -397,7 +402,7 @@ impl Parser<'_> {
 
     fn part(&mut self) -> Result<Part> {
         let custom = self.scan.take(b'(')?;
-        let name = self.scan.word()?.to_owned();
+        let name = if custom { self.scan.name()? } else { self.scan.word()?.to_owned() };
         if custom {
             self.scan.expect(b')')?;
         }
@@ -409,7 +414,8 @@ impl Parser<'_> {
             Some(b'"' | b'\'') => self.scan.string().map(Value::Text),
             Some(b'{') => self.map(),
             Some(b'[') => self.list(),
-            Some(b'-' | b'0'..=b'9') => Ok(Value::Number(self.scan.word()?.to_owned())),
+            Some(b'-' | b'0'..=b'9') => self.scan.number().map(Value::Number),
+            Some(b'.') => self.scan.number().map(Value::Word),
             _ => Ok(Value::Word(self.scan.word()?.to_owned())),
         }
     }
@@ -459,7 +465,7 @@ impl Parser<'_> {
         if !self.scan.take(b'[')? {
             return Ok(self.scan.word()?.to_owned());
         }
-        let name = self.scan.word()?;
+        let name = self.scan.name()?;
         self.scan.expect(b']')?;
         Ok(format!("[{name}]"))
     }

@@ -56,6 +56,34 @@ impl<'a> Scanner<'a> {
         Ok(&self.text[self.start..self.at])
     }
 
+    /// A qualified name. White space and comments may surround its dots.
+    pub(super) fn name(&mut self) -> Result<String, SchemaError> {
+        let first = self.word()?;
+        self.name_from(first)
+    }
+
+    /// The same, when its first word was just read.
+    pub(super) fn name_from(&mut self, first: &str) -> Result<String, SchemaError> {
+        let (mut name, start) = (first.to_owned(), self.start);
+        while self.peek()?.is_some_and(|next| next == b'.' || name.ends_with('.') && is_word(next)) {
+            name.push_str(self.word()?);
+        }
+        self.start = start;
+        Ok(name)
+    }
+
+    /// A number, without the plus sign of its exponent: Wire, the parser of Confluent's Java clients, rejects `1e+06`.
+    pub(super) fn number(&mut self) -> Result<String, SchemaError> {
+        let mut number = self.word()?.to_owned();
+        if number == "-" {
+            number.push_str(self.word()?);
+        }
+        if number.ends_with(['e', 'E']) && self.take(b'+')? {
+            number.push_str(self.word()?);
+        }
+        Ok(number)
+    }
+
     /// A string; adjacent strings are one.
     pub(super) fn string(&mut self) -> Result<String, SchemaError> {
         let mut result = String::new();

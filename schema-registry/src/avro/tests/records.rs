@@ -132,3 +132,38 @@ fn blocks_can_give_their_size() {
     let schema = schema(r#"{"type":"array","items":"int"}"#);
     assert_eq!(schema.decode(&[3, 4, 2, 4, 2, 6, 0]), Ok(json!([1, 2, 3])));
 }
+
+#[test]
+fn decimals_are_numbers() {
+    let money = schema(r#"{"type":"bytes","logicalType":"decimal","precision":10,"scale":2}"#);
+    for json in ["12.34", r#""12.34""#, "1234e-2", "12.3400", r#""\u0004Ò""#] {
+        assert_eq!(hex(&money.encode_json(json).unwrap()), "0404d2", "{json}");
+    }
+    for json in
+        ["12.345", "123456789", "12.340000000000000001", "1e-400", r#""1,5""#, r#""5""#, r#""""#, "null"]
+    {
+        assert!(money.encode_json(json).is_err(), "{json}");
+    }
+    let invalid = schema(r#"{"type":"bytes","logicalType":"decimal","precision":"10"}"#);
+    assert!(invalid.encode_json(r#""12.34""#).unwrap_err().0.contains("no valid precision"));
+    let fixed = schema(
+        r#"["null",{"type":"fixed","name":"F","size":3,"logicalType":"decimal","precision":6,"scale":2}]"#,
+    );
+    assert_eq!(hex(&fixed.encode_json("-0.01").unwrap()), "02ffffff");
+    assert_eq!(fixed.decode_json(&[2, 0, 0, 0x80]).unwrap(), r#"{"F":1.28}"#);
+}
+
+#[test]
+fn numbers_keep_their_digits() {
+    let list = schema(
+        r#"{"type":"array","items":{"type":"bytes","logicalType":"decimal","precision":60,"scale":2}}"#,
+    );
+    let json = "[100000000000000000001.10,100000000000000000002.10,-0.05,0.00]";
+    assert_eq!(list.decode_json(&list.encode_json(json).unwrap()).unwrap(), json);
+    let long = schema(r#""long""#);
+    assert_eq!(
+        long.decode_json(&long.encode_json("9007199254740993.0").unwrap()).unwrap(),
+        "9007199254740993"
+    );
+    assert!(long.encode_json("1.00000000000000000001").is_err());
+}

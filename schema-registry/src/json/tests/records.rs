@@ -131,3 +131,36 @@ fn alternatives_inside_alternatives_end_in_an_error() {
     let error = schema.validate(data.as_bytes()).unwrap_err();
     assert!(error.0.contains("takes too long to check"), "{error}");
 }
+
+#[test]
+fn what_is_not_checked_never_rejects_a_record() {
+    for unchecked in [r#"{"pattern":"^(?!test-)"}"#, r#"{"format":"hostname"}"#] {
+        for (text, record, is_accepted) in [
+            (r#"{"oneOf":[{"pattern":"^test-"},U]}"#, r#""test-1""#, true),
+            (r#"{"oneOf":[true,U,true]}"#, r#""a""#, false),
+            (r#"{"not":{"anyOf":[false,U]}}"#, r#""a""#, true),
+            (r#"{"not":{"not":U}}"#, r#""a""#, true),
+            (r#"{"not":U}"#, "1", false),
+            (r#"{"if":U,"then":false}"#, r#""a""#, true),
+            (r#"{"if":U,"then":false,"else":false}"#, r#""a""#, false),
+            (r#"{"not":{"contains":U}}"#, r#"["a"]"#, true),
+            (r#"{"not":{"patternProperties":{"(?=a)":false}}}"#, r#"{"a":1}"#, true),
+        ] {
+            let text = text.replace('U', unchecked);
+            assert_eq!(schema(&text).validate(record.as_bytes()).is_ok(), is_accepted, "{text}");
+        }
+    }
+}
+
+#[test]
+fn uris_and_addresses_are_told_apart() {
+    let contact = schema(r#"{"oneOf":[{"format":"uri"},{"format":"email"}]}"#);
+    let texts = ["a@example.org", "mailto:a@example.org", "https://example.org/%20", "no uri", "a:%x"];
+    assert_eq!(texts.map(|text| contact.encode(&json!(text)).is_ok()), [true, true, true, false, false]);
+}
+
+#[test]
+fn numbers_keep_their_digits() {
+    let data = schema("{}").encode_json("{\"a b\": [100000000000000000001,\n 1.10, 1e300]}").unwrap();
+    assert_eq!(schema("{}").decode_json(&data).unwrap(), r#"{"a b":[100000000000000000001,1.10,1e300]}"#);
+}

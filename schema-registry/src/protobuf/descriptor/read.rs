@@ -8,6 +8,7 @@ use super::super::model::{
     Enum, EnumValue, Extend, Extensions, Field, File, Label, Message, Method, Oneof, Part, Reserved, Service,
     Setting, Stream, Syntax, Type, Value,
 };
+use super::super::parse::NO_EDITIONS;
 use super::SCALARS;
 use crate::schema::SchemaError;
 use serde_json::Value as Json;
@@ -36,6 +37,7 @@ pub(in super::super) fn read(bytes: &[u8]) -> Result<File, SchemaError> {
     let syntax = match text(&json, "syntax").as_str() {
         "proto2" => Some(Syntax::Proto2),
         "proto3" => Some(Syntax::Proto3),
+        "editions" => return Err(SchemaError::new(NO_EDITIONS)),
         _ => None,
     };
     Ok(Reader { layout, proto3: syntax == Some(Syntax::Proto3) }.file(&json, syntax))
@@ -130,12 +132,16 @@ impl Reader {
             let name = text(json, "type");
             SCALARS.iter().find(|(_, own)| *own == name).map_or(name, |(own, _)| (*own).to_owned())
         });
+        // As in text, exponents have no plus sign.
+        let is_real = matches!(of.as_str(), "float" | "double");
+        let default =
+            optional(json, "default_value").map(|text| if is_real { text.replace('+', "") } else { text });
         Field {
             label,
             of: Type::Named(of),
             name: text(json, "name"),
             number: number(json, "number").unwrap_or_default(),
-            default: optional(json, "default_value").filter(|_| !self.proto3),
+            default: default.filter(|_| !self.proto3),
             json_name: optional(json, "json_name"),
             options: self.options(json, "FieldOptions"),
         }

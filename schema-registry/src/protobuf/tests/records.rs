@@ -188,3 +188,11 @@ fn the_types_of_google_have_forms_of_their_own() {
         assert!(schema.encode(&json!({ "at": wrong }), None).is_err(), "{wrong}");
     }
 }
+
+#[test]
+fn integers_are_never_rounded() {
+    let schema = crate::protobuf::Schema::parse("message M { optional int64 n = 1; }", &[], true).unwrap();
+    let data = schema.encode_json(r#"{"n":9007199254740993.0}"#).unwrap();
+    assert_eq!(schema.decode(&data).unwrap()["n"], "9007199254740993");
+    assert!(schema.encode_json(r#"{"n":9007199254740993.5}"#).is_err());
+}
