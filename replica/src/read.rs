@@ -13,6 +13,9 @@ use std::sync::{Arc, MutexGuard};
 use wire::ErrorCode;
 use wire::record::{BatchError, CheckedBatches, Compression};
 
+/// A fetch runs on a reactor, so it does not look into larger batches than this.
+const FETCH_CODEC: BatchCodec = BatchCodec { bytes_max: 16 << 20 };
+
 /// Which records a consumer reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Isolation {
@@ -398,7 +401,7 @@ impl Inner {
                 self.checks_headers(&request) || (request.skips_empty && slice.begins_empty)
             };
             let Some(slice) = read.slice.take_if(is_suspect) else { return Ok(()) };
-            match self.log.without_empty(slice, bound)? {
+            match self.log.without_empty(slice, request.from..bound, &FETCH_CODEC)? {
                 NonEmpty::From(next) => request.from = next,
                 NonEmpty::Slice(slice) => {
                     read.slice = Some(slice);

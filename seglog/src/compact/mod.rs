@@ -21,6 +21,7 @@ mod swap;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use rewrite::read_sound;
 pub(crate) use swap::{Swap, complete_swaps, remove_unfinished};
 
 use crate::dir::{LogDir, PartitionKey};

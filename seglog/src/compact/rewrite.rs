@@ -257,7 +257,7 @@ impl<'j> Rewriter<'j> {
 
 /// The uncompressed records of a batch with a valid checksum; `None` if they cannot be read. A batch with an invalid
 /// checksum is damaged: a copy would get a new checksum and hide the damage.
-pub(super) fn read_sound(
+pub(crate) fn read_sound(
     segment: &Segment,
     located: &LocatedBatch,
     codec: &dyn RecordCodec,

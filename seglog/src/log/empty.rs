@@ -1,11 +1,15 @@
 //! Keeps batches without records out of reads, for consumers that cannot handle them.
 //!
 //! The log needs these batches: they hold the sequence numbers of producers and mark the end of compacted segments.
+//! A batch also counts as empty if compaction has removed all its records from the fetch offset on.
 
-use super::{Log, ReadError, ReadSlice, SliceEnd};
-use crate::scan::{HeaderScan, ScanError};
+use super::{Log, ReadError, ReadSlice, RecordCodec, SliceEnd};
+use crate::compact::read_sound;
+use crate::scan::{HeaderScan, LocatedBatch, ScanError};
 use crate::segment::Segment;
 use base::{EndOffset, LastOffset};
+use std::ops::Range;
+use wire::record::Records;
 
 /// What remains of a [`ReadSlice`] without its empty batches.
 #[derive(Debug)]
@@ -18,31 +22,37 @@ pub enum NonEmpty {
 }
 
 impl Log {
-    /// Reads the headers of a slice that was read up to `up_to`, under the same lock. After [`Log::look_up_headers`] they
+    /// Reads the headers of a slice that was read for `offsets`, under the same lock. After [`Log::look_up_headers`] they
     /// are in memory.
     ///
     /// # Errors
     /// [`ReadError::Damaged`], `Disk`.
-    pub fn without_empty(&mut self, slice: ReadSlice, up_to: EndOffset) -> Result<NonEmpty, ReadError> {
+    pub fn without_empty(
+        &mut self,
+        slice: ReadSlice,
+        offsets: Range<EndOffset>,
+        codec: &dyn RecordCodec,
+    ) -> Result<NonEmpty, ReadError> {
         let base = self.floor_base(slice.base.0);
-        let found = self.segment(base).and_then(|segment| {
-            if slice.begins_empty {
-                skip_empty(segment, slice, up_to)
-            } else {
-                end_before_empty(segment, slice)
-            }
-        });
+        let found = self.segment(base).and_then(|segment| narrow(segment, slice, offsets, codec));
         found.map_err(|error| ReadError::scan(base, error))
     }
 }
 
-fn skip_empty(segment: &Segment, slice: ReadSlice, up_to: EndOffset) -> Result<NonEmpty, ScanError> {
+fn narrow(
+    segment: &Segment,
+    mut slice: ReadSlice,
+    offsets: Range<EndOffset>,
+    codec: &dyn RecordCodec,
+) -> Result<NonEmpty, ScanError> {
     let mut headers = HeaderScan::new(&*segment.file, slice.position, segment.size, segment.base);
     let mut skipped_to = None;
-    while let Some(empty) = headers.next()?.filter(|located| located.header.record_count == 0) {
-        if empty.header.end_offset() >= up_to {
-            let (position, length) = (empty.position, empty.header.total_bytes());
-            let base = LastOffset(empty.header.base_offset);
+    while let Some(batch) = headers.next()?
+        && is_empty_from(segment, &batch, offsets.start, codec)?
+    {
+        if batch.header.end_offset() >= offsets.end {
+            let (position, length) = (batch.position, batch.header.total_bytes());
+            let base = LastOffset(batch.header.base_offset);
             return Ok(NonEmpty::Slice(ReadSlice {
                 position,
                 length,
@@ -51,19 +61,34 @@ fn skip_empty(segment: &Segment, slice: ReadSlice, up_to: EndOffset) -> Result<N
                 ..slice
             }));
         }
-        skipped_to = Some(empty.header.end_offset());
+        skipped_to = Some(batch.header.end_offset());
     }
-    Ok(skipped_to.map_or(NonEmpty::Slice(slice), NonEmpty::From))
-}
-
-fn end_before_empty(segment: &Segment, mut slice: ReadSlice) -> Result<NonEmpty, ScanError> {
-    let mut headers = HeaderScan::new(&*segment.file, slice.position, segment.size, segment.base);
+    if let Some(next) = skipped_to.filter(|next| *next > offsets.start) {
+        return Ok(NonEmpty::From(next));
+    }
     while headers.position() < slice.position + slice.length
-        && let Some(located) = headers.next()?
+        && let Some(batch) = headers.next()?
     {
-        if located.header.record_count == 0 && located.position > slice.position {
-            (slice.length, slice.end) = (located.position - slice.position, SliceEnd::Boundary);
+        if batch.header.record_count == 0 {
+            (slice.length, slice.end) = (batch.position - slice.position, SliceEnd::Boundary);
         }
     }
     Ok(NonEmpty::Slice(slice))
+}
+
+/// Reads the records only if `from` is within a batch that has lost some.
+fn is_empty_from(
+    segment: &Segment,
+    batch: &LocatedBatch,
+    from: EndOffset,
+    codec: &dyn RecordCodec,
+) -> Result<bool, ScanError> {
+    let header = &batch.header;
+    let skipped = from.0 - header.base_offset;
+    if header.record_count == 0 || i64::from(header.record_count) > skipped {
+        return Ok(header.record_count == 0);
+    }
+    let Some(records) = read_sound(segment, batch, codec)? else { return Ok(false) };
+    Ok(Records::new(&records, header.record_count)
+        .all(|record| record.is_ok_and(|record| i64::from(record.offset_delta) < skipped)))
 }

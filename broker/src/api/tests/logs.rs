@@ -251,3 +251,22 @@ fn the_latest_offset_waits_for_the_flush_of_acknowledged_records() {
     node.release();
     assert_eq!(offset(&mut node, sent), Some(1));
 }
+
+#[test]
+fn older_consumers_skip_a_batch_whose_remaining_records_they_have_read() {
+    let mut node = node_with(&[COMPACT, SHORT_SEGMENTS]);
+    let timestamp = node.now.wall.0;
+    let mut thinned = batch(-1, 1, 10, &[timestamp; 2]);
+    thinned.push(&RecordFields { timestamp, key: Some(&[2]), ..Default::default() });
+    assert_eq!(produce(&mut node, zstd(thinned)), ErrorCode::None);
+    write(&mut node, [2], 10);
+    close(&mut node, 3);
+    // Of the offsets 0 to 2, only 1 is left.
+    for (offset, base_offset) in [(0, 0), (1, 0), (2, 3)] {
+        let response = node.call(11, &fetch(offset, 1, 0));
+        let Some(Records::Bytes(bytes)) = &response.responses[0].partitions[0].records else {
+            panic!("{response:?}")
+        };
+        assert_eq!(BatchHeader::decode(bytes).unwrap().base_offset, base_offset, "{offset}");
+    }
+}
