@@ -74,15 +74,14 @@ pub(super) fn accept<'a>(
     let keeps_timestamps = config.timestamp_type == TimestampType::CreateTime;
     // sarama before 1.45.1 leaves the max timestamp at −1.
     let is_implausible = keeps_timestamps && header.max_timestamp < header.base_timestamp.max(0);
-    if !(plain || target != sent || needs_records(config) || is_implausible) {
-        check_newest(header.max_timestamp, config, now)?;
+    let is_suspect = is_implausible || is_too_new(header.max_timestamp, config, now);
+    if !(plain || target != sent || needs_records(config) || is_suspect) {
         return Ok(Accepted::AsSent(checked));
     }
     let payload = if plain { batch.payload() } else { decompressor.decompress(&batch, sent, config)? };
     let newest = Records::new(payload, header.record_count).check_sequential()?;
     let newest = newest.map_or(NO_TIMESTAMP, |(delta, _)| header.base_timestamp.wrapping_add(delta));
-    check_newest(newest, config, now)?;
-    if needs_records(config) {
+    if needs_records(config) || is_too_new(newest, config, now) {
         check_records(&batch, payload, config, now)?;
     }
     if target != sent {
@@ -107,13 +106,13 @@ fn needs_records(config: &TopicConfig) -> bool {
     config.cleanup.compact || config.timestamp_before_max.is_some()
 }
 
-fn check_newest(newest: i64, config: &TopicConfig, now: Now) -> Result<(), ProduceError> {
-    let Some(ahead) = config.timestamp_after_max else { return Ok(()) };
-    if config.timestamp_type == TimestampType::LogAppendTime || newest <= now.wall.plus(ahead).0 {
-        return Ok(());
+fn is_too_new(timestamp: i64, config: &TopicConfig, now: Now) -> bool {
+    let is_ahead = config.timestamp_after_max.is_some_and(|ahead| timestamp > now.wall.plus(ahead).0);
+    if !is_ahead || config.timestamp_type == TimestampType::LogAppendTime {
+        return false;
     }
     hit!(timestamp_in_the_future);
-    Err(ProduceError::new(ErrorCode::InvalidTimestamp, out_of_range(newest, now)))
+    true
 }
 
 fn out_of_range(timestamp: i64, now: Now) -> String {
@@ -160,10 +159,13 @@ fn check_records(
         if config.cleanup.compact && record.key.is_none() {
             hit!(null_key_refused);
             refused.push((index, "Compacted topic cannot accept message without key.".to_owned()));
+            continue;
         }
         let timestamp = batch.header().base_timestamp.wrapping_add(record.timestamp_delta);
         let stamped_here = config.timestamp_type == TimestampType::LogAppendTime;
-        if oldest.is_some_and(|oldest| timestamp < oldest) && timestamp != NO_TIMESTAMP && !stamped_here {
+        let is_too_old =
+            oldest.is_some_and(|oldest| timestamp < oldest) && timestamp != NO_TIMESTAMP && !stamped_here;
+        if is_too_old || is_too_new(timestamp, config, now) {
             code = ErrorCode::InvalidTimestamp;
             refused.push((index, out_of_range(timestamp, now)));
         }
