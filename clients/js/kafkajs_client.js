@@ -1,8 +1,7 @@
 // kafkajs, with its codecs as packages. Each line "cell FEATURE OUTCOME" fills a cell of the matrix in
 // docs/clients.md; whatever is not as it should be ends the program.
-const { Kafka, CompressionTypes, CompressionCodecs, ConfigResourceTypes, logLevel } = require("kafkajs");
-const lz4 = require("lz4js");
-const { ZstdCodec } = require("zstd-codec");
+const { Kafka, ConfigResourceTypes, logLevel } = require("kafkajs");
+const { codecs } = require("./codecs.js");
 
 const RECORDS = 10000;
 const kafka = new Kafka({ brokers: [process.argv[2]], logLevel: logLevel.NOTHING });
@@ -23,21 +22,6 @@ async function until(done, what) {
     check(Date.now() < end, what);
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
-}
-
-async function codecs() {
-  const zstd = await new Promise((resolve) => ZstdCodec.run((codec) => resolve(new codec.Simple())));
-  CompressionCodecs[CompressionTypes.Snappy] = require("kafkajs-snappy");
-  CompressionCodecs[CompressionTypes.LZ4] = () => ({
-    compress: async (encoder) => Buffer.from(lz4.compress(encoder.buffer)),
-    decompress: async (buffer) => Buffer.from(lz4.decompress(buffer)),
-  });
-  CompressionCodecs[CompressionTypes.ZSTD] = () => ({
-    compress: async (encoder) => Buffer.from(zstd.compress(encoder.buffer)),
-    decompress: async (buffer) => Buffer.from(zstd.decompress(buffer)),
-  });
-  const { None, GZIP, Snappy, LZ4, ZSTD } = CompressionTypes;
-  return Object.entries({ none: None, gzip: GZIP, snappy: Snappy, lz4: LZ4, zstd: ZSTD });
 }
 
 async function create(topic) {

@@ -3,6 +3,7 @@
 mod clients;
 pub(crate) mod cluster;
 mod console;
+mod differential;
 mod grow;
 mod kafka;
 mod lanes;
@@ -60,6 +61,7 @@ const CLIENT_NEEDS: &[(&str, &str)] = &[
     // It has only a library, in a folder that depends on the processor.
     ("/usr/share/doc/libsasl2-modules-gssapi-mit/copyright", "libsasl2-modules-gssapi-mit"),
     ("openssl", "openssl"),
+    ("go", "golang-go"),
     ("kcat", "kcat"),
     ("java", "default-jdk-headless"),
     ("mvn", "maven"),
@@ -99,7 +101,7 @@ const LANES: &[Lane] = &[
         name: "clients",
         what: "real clients, content checked",
         needs: CLIENT_NEEDS,
-        minutes: 4,
+        minutes: 6,
         schedule: Schedule::Waiting,
         run: clients::run,
     },
@@ -118,6 +120,14 @@ const LANES: &[Lane] = &[
         minutes: 8,
         schedule: Schedule::Waiting,
         run: script::run,
+    },
+    Lane {
+        name: "differential",
+        what: "random topic settings and operations against our server and Apache Kafka",
+        needs: &[("java", "default-jdk-headless"), ("mvn", "maven"), ("python3", "python3-venv")],
+        minutes: 1,
+        schedule: Schedule::Waiting,
+        run: differential::run,
     },
     Lane {
         name: "console",

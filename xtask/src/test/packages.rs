@@ -19,6 +19,10 @@ pub(super) fn fetch_all() {
         environment("kafka-python").map(drop),
         environment("schemas").map(drop),
         package("kafkajs_client.js").map(drop),
+        environment("kafka-python-2.0").map(drop),
+        environment("aiokafka").map(drop),
+        environment("differential").map(drop),
+        go(&["mod", "download"]).map(drop),
         console().map(drop),
     ];
     for error in fetched.into_iter().filter_map(Result::err) {
@@ -49,15 +53,41 @@ pub(super) fn environment(name: &str) -> Result<PathBuf, String> {
 
 /// A program of `clients/js`, beside the packages that it needs: node looks for them there.
 pub(super) fn package(script: &str) -> Result<PathBuf, String> {
-    let list = "clients/js/package.json";
-    let modules = fetched("js", list, |dir| {
-        copy(&root().join(list), &dir.join("package.json"))?;
+    Ok(node_project("js")?.join(script))
+}
+
+/// A copy of a folder of `clients` with the packages of its `package.json`.
+pub(super) fn node_project(name: &str) -> Result<PathBuf, String> {
+    let list = format!("clients/{name}/package.json");
+    let project = fetched(name, &list, |dir| {
+        copy(&root().join(&list), &dir.join("package.json"))?;
         let prefix = dir.to_string_lossy();
         capture("npm", &["install", "--silent", "--no-audit", "--no-fund", "--prefix", &prefix]).map(drop)
     })?;
-    let program = modules.join(script);
-    copy(&root().join("clients/js").join(script), &program)?;
-    Ok(program)
+    let _alone = FETCHING.lock().unwrap_or_else(PoisonError::into_inner);
+    let files = std::fs::read_dir(root().join("clients").join(name)).map_err(|error| error.to_string())?;
+    for file in files.filter_map(Result::ok) {
+        let target = project.join(file.file_name());
+        // A file that is up to date may be in use.
+        if std::fs::read(&target).ok() != std::fs::read(file.path()).ok() {
+            copy(&file.path(), &target)?;
+        }
+    }
+    Ok(project)
+}
+
+/// Builds the programs of `clients/go`, and returns their folder.
+pub(super) fn go_programs() -> Result<PathBuf, String> {
+    let dir = root().join("target/clients/go");
+    go(&["build", "-o", &format!("{}/", dir.display()), "./sarama", "./kafka-go"])?;
+    go(&["build", "-modfile=sarama-1.38.mod", "-o", &dir.join("sarama-1.38").to_string_lossy(), "./sarama"])?;
+    Ok(dir)
+}
+
+/// Runs Go in `clients/go`. From 1.21 on, Go downloads the toolchain that `go.mod` names.
+pub(super) fn go(arguments: &[&str]) -> Result<String, String> {
+    capture("env", &[&["GOTOOLCHAIN=auto", "CGO_ENABLED=0", "go", "-C", "clients/go"], arguments].concat())
+        .map_err(|error| format!("{error}\nThe Go clients need Go 1.21 or later."))
 }
 
 /// The console's tests, beside the packages that they need.
@@ -86,7 +116,7 @@ fn fetched(
 ) -> Result<PathBuf, String> {
     let _alone = FETCHING.lock().unwrap_or_else(PoisonError::into_inner);
     let dir = root().join("target/clients").join(name);
-    let filled_for = dir.with_extension("fetched");
+    let filled_for = dir.with_file_name(format!("{name}.fetched"));
     let wanted = std::fs::read_to_string(root().join(list)).map_err(|error| format!("{list}: {error}"))?;
     if std::fs::read_to_string(&filled_for).is_ok_and(|earlier| earlier == wanted) && dir.is_dir() {
         return Ok(dir);

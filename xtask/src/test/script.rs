@@ -61,7 +61,7 @@ fn play_on_kafka(name: &str, own: &str, settings: &[String]) -> Result<Vec<Playe
 const SCRIPT: &str = "target/debug/ottla-script";
 
 /// The settings that all three nodes have.
-fn settings() -> Result<Vec<String>, String> {
+pub(super) fn settings() -> Result<Vec<String>, String> {
     let path = root().join("broker/tests/scripts/node.properties");
     let text = std::fs::read_to_string(&path).map_err(|error| format!("{}: {error}", path.display()))?;
     Ok(text.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect())

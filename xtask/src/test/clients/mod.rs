@@ -2,7 +2,9 @@
 //! The clients are installed from their registries into `target/clients`. The results fill the matrix in
 //! `docs/clients.md`.
 
+mod histories;
 mod lines;
+mod lint;
 mod matrix;
 mod reset;
 mod schemas;
@@ -10,7 +12,7 @@ mod secure;
 mod tools;
 
 use super::node::Node;
-use super::packages::{environment, jars, package};
+use super::packages::{environment, go_programs, jars, package};
 use super::{Extent, unit};
 use crate::shell::{capture, root, say};
 use matrix::Column;
@@ -19,11 +21,16 @@ use matrix::Column;
 type Program = fn(&Node) -> Result<Column, String>;
 
 /// Each waits for groups most of the time: they run side by side.
-const PROGRAMS: &[Program] = &[java, confluent, kafka_python, kafkajs, kcat, ottla];
+const PROGRAMS: &[Program] = &[java, confluent, kafka_python, aiokafka, kafkajs, kcat, ottla];
+/// The clients in `clients/go`, and their programs.
+const GO_CLIENTS: [(&str, &str); 3] =
+    [("sarama 1.62", "sarama"), ("sarama 1.38", "sarama-1.38"), ("kafka-go 0.4", "kafka-go")];
 
 pub(super) fn run(_: Extent) -> Result<(), String> {
     unit::compile()?;
     unit::with_deadlines()?;
+    let go = go_programs()?;
+    lint::check()?;
     let node = Node::start("clients")?;
     own_examples(&node)?;
     let (columns, tools) = std::thread::scope(|scope| {
@@ -36,9 +43,20 @@ pub(super) fn run(_: Extent) -> Result<(), String> {
         let others = [join(secure), join(schemas), join(reset)];
         (columns, join(tools).and_then(|tools| others.into_iter().collect::<Result<(), _>>().map(|()| tools)))
     });
-    let (matrix, tools) = (matrix::table(&columns?)?, tools?);
-    say(&format!("\n{matrix}\n{tools}"));
-    matrix::check_page(&[("clients", &matrix), ("tools", &tools)])
+    let (mut columns, tools) = (columns?, tools?);
+    // A second round, so that the clients above keep their sessions on a machine with two cores.
+    let histories = std::thread::scope(|scope| {
+        let column = |(client, program)| {
+            Column::parse(client, &capture(&go.join(program).to_string_lossy(), &[&node.address])?)
+        };
+        let programs = GO_CLIENTS.map(|client| scope.spawn(move || column(client)));
+        let histories = histories::run(&go);
+        columns.extend(programs.into_iter().map(join).collect::<Result<Vec<_>, _>>()?);
+        histories
+    })?;
+    let matrix = matrix::table(&columns)?;
+    say(&format!("\n{matrix}\n{histories}\n{tools}"));
+    matrix::check_page(&[("clients", &matrix), ("histories", &histories), ("tools", &tools)])
 }
 
 fn join<T>(handle: std::thread::ScopedJoinHandle<'_, Result<T, String>>) -> Result<T, String> {
@@ -74,6 +92,10 @@ fn confluent(node: &Node) -> Result<Column, String> {
 
 fn kafka_python(node: &Node) -> Result<Column, String> {
     Column::parse("kafka-python 3.0", &python(node, "kafka-python", "kafka_python_client.py")?)
+}
+
+fn aiokafka(node: &Node) -> Result<Column, String> {
+    Column::parse("aiokafka 0.15", &python(node, "aiokafka", "aiokafka_client.py")?)
 }
 
 /// Runs a Python program in an environment of its own.
