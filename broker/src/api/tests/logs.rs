@@ -270,3 +270,15 @@ fn older_consumers_skip_a_batch_whose_remaining_records_they_have_read() {
         assert_eq!(BatchHeader::decode(bytes).unwrap().base_offset, base_offset, "{offset}");
     }
 }
+
+#[test]
+fn a_compaction_that_a_slow_flush_held_back_runs_without_a_further_write() {
+    let mut node = node_with(&[COMPACT, SHORT_SEGMENTS]);
+    node.hold = Hold::Flushes;
+    write(&mut node, [1; 10], 10);
+    close(&mut node, 2);
+    node.release();
+    assert_eq!(records(&mut node), 11);
+    node.advance(CLEANER_ROUND);
+    assert_eq!(records(&mut node), 2);
+}
