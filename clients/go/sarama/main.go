@@ -83,7 +83,7 @@ func matrix() {
 	staticMember(prefix + "none")
 	commits(admin, prefix+"none")
 	transactions(client, admin)
-	suite.Cell("consumer groups (KIP-848)", "not tested")
+	suite.Cell("consumer groups (KIP-848)", "client has none")
 	administer(client, admin, prefix+"gzip")
 }
 
