@@ -1,7 +1,7 @@
 //! A connection whose login expires (KIP-368). It logs in again between two requests, and the core does not notice.
 
 use super::dial::Stream;
-use super::security::{LOGIN_ID, Security};
+use super::security::{LIFETIME_VERSION, LOGIN_ID, Security};
 use crate::core::{Address, ConnectionId, Input};
 use bytes::{Bytes, BytesMut};
 use std::io;
@@ -49,7 +49,8 @@ async fn write(
     while let Some(request) = outbox.recv().await {
         if lifetime.is_some_and(|lifetime| since.elapsed() >= lifetime.mul_f64(RENEW_AFTER)) {
             since = Instant::now();
-            lifetime = security.log_in(&mut stream, address).await.map_err(io::Error::other)?;
+            lifetime =
+                security.log_in(&mut stream, address, LIFETIME_VERSION).await.map_err(io::Error::other)?;
         }
         stream.write_all(&request).await?;
         stream.flush().await?;

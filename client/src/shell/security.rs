@@ -20,14 +20,17 @@ use tls::{HostNames, Identity, Store, Versions};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
+use wire::api_versions::ApiVersionsRequest;
 use wire::sasl_authenticate::SaslAuthenticateRequest;
 use wire::sasl_handshake::SaslHandshakeRequest;
 use wire::{ErrorCode, Message as _, Reader, Request};
 
 /// The largest response before the login is complete.
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
-/// A version that brokers from 1.0 on serve, and whose encoding has no tagged fields.
-const VERSION: i16 = 1;
+/// The version of SaslHandshake that brokers from 1.0 on serve.
+const HANDSHAKE_VERSION: i16 = 1;
+/// The version of SaslAuthenticate that has the session lifetime (KIP-368). Brokers before 2.2 have only version 0.
+pub(super) const LIFETIME_VERSION: i16 = 1;
 /// The correlation id of the requests of a login. No other request has a negative one.
 pub(super) const LOGIN_ID: i32 = -1;
 
@@ -335,8 +338,10 @@ impl Security {
                 Box::new(begun)
             }
         };
-        let lifetime = self.log_in(&mut *stream, address).await?;
+        let mut lifetime = None;
         if let Some(login) = &self.login {
+            let version = authenticate_version(&mut *stream).await?;
+            lifetime = self.log_in(&mut *stream, address, version).await?;
             report(format!(
                 "{} has logged in by {}",
                 login.user().unwrap_or("the client"),
@@ -351,6 +356,7 @@ impl Security {
         &self,
         stream: &mut dyn Stream,
         address: &Address,
+        version: i16,
     ) -> Result<Option<Duration>, String> {
         let Some(login) = &self.login else { return Ok(None) };
         let mut client = login.begin(&address.host).await?;
@@ -358,7 +364,7 @@ impl Security {
         if let Some(salted) = client.salted_password() {
             salted.clone_from(&known());
         }
-        let millis = exchange(stream, login.mechanism(), &mut client).await?;
+        let millis = exchange(stream, login.mechanism(), &mut client, version).await?;
         *known() = client.salted_password().and_then(Option::take);
         Ok(u64::try_from(millis).ok().filter(|millis| *millis > 0).map(Duration::from_millis))
     }
@@ -393,10 +399,22 @@ fn handshake_failed(error: &io::Error) -> String {
     format!("TLS handshake failed: {}{advice}", tls::explained(error))
 }
 
+/// The version of SaslAuthenticate to use. Every broker serves ApiVersions before authentication.
+async fn authenticate_version(stream: &mut dyn Stream) -> Result<i16, String> {
+    let response = call(stream, 0, &ApiVersionsRequest::default()).await?;
+    let served = response.api_keys.iter().find(|api| api.api_key == SaslAuthenticateRequest::KEY.code());
+    Ok(served.map_or(LIFETIME_VERSION, |api| api.max_version.clamp(0, LIFETIME_VERSION)))
+}
+
 /// The messages of a login. Returns `session_lifetime_ms`.
-async fn exchange(stream: &mut dyn Stream, mechanism: Mechanism, client: &mut Client) -> Result<i64, String> {
+async fn exchange(
+    stream: &mut dyn Stream,
+    mechanism: Mechanism,
+    client: &mut Client,
+    version: i16,
+) -> Result<i64, String> {
     let request = SaslHandshakeRequest { mechanism: mechanism.name().into() };
-    let response = call(stream, &request).await?;
+    let response = call(stream, HANDSHAKE_VERSION, &request).await?;
     if response.error_code != ErrorCode::None.code() {
         let enabled: Vec<_> = response.mechanisms.iter().map(ToString::to_string).collect();
         return Err(match enabled.as_slice() {
@@ -408,7 +426,7 @@ async fn exchange(stream: &mut dyn Stream, mechanism: Mechanism, client: &mut Cl
     while let Some(auth_bytes) = message {
         let request =
             SaslAuthenticateRequest { auth_bytes: auth_bytes.into(), ..SaslAuthenticateRequest::default() };
-        let response = call(stream, &request).await?;
+        let response = call(stream, version, &request).await?;
         if response.error_code != ErrorCode::None.code() {
             let reason = response.error_message.map(|message| message.to_string());
             return Err(reason.unwrap_or_else(|| "authentication failed".to_owned()));
@@ -420,8 +438,8 @@ async fn exchange(stream: &mut dyn Stream, mechanism: Mechanism, client: &mut Cl
 }
 
 /// One request and its response, with nothing else under way.
-async fn call<R: Request>(stream: &mut dyn Stream, request: &R) -> Result<R::Response, String> {
-    let frame = wire::encode_request(LOGIN_ID, None, VERSION, request).map_err(|error| error.to_string())?;
+async fn call<R: Request>(stream: &mut dyn Stream, version: i16, request: &R) -> Result<R::Response, String> {
+    let frame = wire::encode_request(LOGIN_ID, None, version, request).map_err(|error| error.to_string())?;
     stream.write_all(&frame.bytes).await.and(stream.flush().await).map_err(|error| error.to_string())?;
     let mut buffer = BytesMut::new();
     let frame: Bytes = loop {
@@ -435,6 +453,6 @@ async fn call<R: Request>(stream: &mut dyn Stream, request: &R) -> Result<R::Res
         }
     };
     let mut reader = Reader::new(frame);
-    let head = wire::decode_response_head(&mut reader, R::KEY, VERSION);
-    head.and_then(|_| R::Response::decode(&mut reader, VERSION)).map_err(|error| error.to_string())
+    let head = wire::decode_response_head(&mut reader, R::KEY, version);
+    head.and_then(|_| R::Response::decode(&mut reader, version)).map_err(|error| error.to_string())
 }

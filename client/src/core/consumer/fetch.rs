@@ -78,8 +78,8 @@ impl Consumer {
             rack_id: settings.rack.as_deref().map(Str::from).unwrap_or_default(),
             ..FetchRequest::default()
         };
-        // Sessions came with version 7; topic ids replaced the names in version 13.
-        let versions = if has_ids { 7..=18 } else { 7..=12 };
+        // Before version 7 no session begins, so every request is a full one. Topic ids replaced the names in version 13.
+        let versions = if has_ids { 4..=18 } else { 4..=12 };
         let timeout = settings.fetch_wait + GRACE.min(settings.cluster.request_timeout);
         let call = self.cluster.call(now, Target::Broker(broker), versions, request, timeout);
         self.calls.insert(call, Call::Fetch { broker, partitions });
