@@ -105,6 +105,11 @@ bugs! {
     F2 Node "Copy on without comparing the last record here with the other cluster's. Ours, beyond the catalogue.",
     F3 Node "Keep the states of the other cluster's producers after a promotion. Ours, beyond the catalogue.",
     F4 Cluster "Cut a log again after records were copied behind the cut. Ours, beyond the catalogue.",
+    F5 Cluster "Mirror only the settings that are set on the source topic, and never remove one. Ours, beyond the catalogue.",
+    F6 Cluster "Move mirrored group offsets only forward. Ours, beyond the catalogue.",
+    F7 Cluster "Truncate a compacted partition in a failback instead of copying it again. Ours, beyond the catalogue.",
+    F8 Cluster "Promote a mirror topic without copying the group offsets once more. Ours, beyond the catalogue.",
+    F9 Cluster "Ignore the log start offset of a mirror topic's source. Ours, beyond the catalogue.",
 }
 
 #[cfg(feature = "sim")]

@@ -130,6 +130,11 @@ impl Caller {
         Self { client_id: Some(Str::from_static(COPIER)), ..Self::of_node(id) }
     }
 
+    /// Whether a request with this client id comes from a mirror link of this cluster.
+    pub(crate) fn is_copier(&self, client_id: Option<&str>) -> bool {
+        self.node.is_some() && client_id == Some(COPIER)
+    }
+
     /// Puts a request into an envelope that names its client (KIP-590).
     pub(crate) fn envelop(&self, head: &RequestHead, body: &[u8]) -> Result<EnvelopeRequest, EncodeError> {
         self.envelop_frame(wire::frame::join_request(head, body)?)

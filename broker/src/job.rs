@@ -259,9 +259,10 @@ impl Job {
                 JobDone::ShardLoaded { shard: load.shard, number: load.number, outcome: load.run() }
             }
             Self::Trim(Trim { raw, trims }) => {
+                let is_link = raw.caller.is_copier(raw.head.client_id.as_deref());
                 let trim = |trim: &TrimPart| {
                     let (replica, to) = trim.as_ref().map_err(|code| *code)?;
-                    replica.trim(*to).map_err(ErrorCode::from)
+                    if is_link { replica.trim_copy(*to) } else { replica.trim(*to) }.map_err(ErrorCode::from)
                 };
                 let outcomes =
                     trims.iter().map(|part| Ok((part.as_ref().map_err(|c| *c)?.0.clone(), trim(part)?)));

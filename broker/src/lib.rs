@@ -66,7 +66,7 @@ pub use groups::{CensusCallback, CountedGroup, CountedOffset, GroupCensus, Group
 pub use job::{Job, JobDone, Lane};
 pub use key_stores::{CheckStores, NO_STORES};
 pub use metadata::Metadata;
-pub use mirrors::{Compared, CopyState, LinkState, MirrorLinks};
+pub use mirrors::{Compared, CopyState, LinkNote, LinkState, MIRRORED_OFFSET_EPOCH, MirrorLinks};
 pub use peer::Identity;
 pub use quotas::QuotaUse;
 pub use reactor::{IN_FLIGHT_MAX, Reactor};

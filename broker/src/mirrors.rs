@@ -1,7 +1,12 @@
 //! How far this node has copied partitions from other clusters: written by what copies them, read by requests and metrics.
 
+pub use coordinator::group::MIRRORED_OFFSET_EPOCH;
+
+use base::Instant;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
+use wire::describe_mirror_links::{DescribedMirrorLink, MirrorConflict};
+use wire::{Message as _, Reader, Writer};
 
 /// The links on this node, by name.
 #[derive(Debug, Default)]
@@ -27,10 +32,52 @@ pub struct LinkState {
     pub not_copied_users: BTreeMap<String, String>,
     /// Topics that are not copied, with the reason. Only the node that creates the topics of the link has them.
     pub conflicts: BTreeMap<String, String>,
+    /// What else an operator should know, by kind and topic.
+    pub notes: BTreeMap<LinkNote, BTreeMap<String, String>>,
 }
 
-/// How far a partition is copied.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// Facts about a link's topics that are not failures. Each kind is a tagged field of `DescribedMirrorLink` with this number,
+/// which earlier releases ignore.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LinkNote {
+    /// The source topic is not mirrored, on purpose.
+    Omitted = 0,
+    /// Settings differ from those of the source topic.
+    Settings = 1,
+    /// Groups have other offsets here than in the source cluster.
+    Groups = 2,
+    /// The source cluster throttles the fetches.
+    Throttled = 3,
+    /// A failback has to copy the partition from its start. The subject is `TOPIC-PARTITION`.
+    CopyAgain = 4,
+}
+
+impl LinkNote {
+    /// All kinds.
+    pub const ALL: [Self; 5] =
+        [Self::Omitted, Self::Settings, Self::Groups, Self::Throttled, Self::CopyAgain];
+
+    pub(crate) fn write(self, notes: &[MirrorConflict], link: &mut DescribedMirrorLink) {
+        let mut writer = Writer::default();
+        writer.array(true, notes, |writer, note| note.encode(writer, 0));
+        if let Ok(encoded) = writer.finish() {
+            link.unknown_tags.insert(self as u32, encoded.bytes);
+        }
+    }
+
+    /// The notes of this kind in a response.
+    #[must_use]
+    pub fn read(self, link: &DescribedMirrorLink) -> Vec<MirrorConflict> {
+        let field = link.unknown_tags.as_slice().iter().find(|(tag, _)| *tag == self as u32);
+        let notes = field.map(|(_, bytes)| {
+            Reader::new(bytes.clone()).array(true, 3, |reader| MirrorConflict::decode(reader, 0))
+        });
+        notes.and_then(Result::ok).unwrap_or_default()
+    }
+}
+
+/// How far a partition is copied. Negative numbers mean unknown.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CopyState {
     /// The offset after the last record that was copied.
     pub end: i64,
@@ -40,8 +87,35 @@ pub struct CopyState {
     pub lag_ms: i64,
     /// Why it is not copied.
     pub error: Option<String>,
+    /// Which offsets were deleted here although the source has them. Copying goes on.
+    pub deleted: Option<String>,
     /// Bytes copied since this node leads the partition.
     pub bytes: u64,
+    /// Since when the partition lags, or may lag.
+    pub behind_since: Option<Instant>,
+}
+
+impl Default for CopyState {
+    fn default() -> Self {
+        Self { end: -1, source_end: -1, lag_ms: -1, error: None, deleted: None, bytes: 0, behind_since: None }
+    }
+}
+
+impl CopyState {
+    /// The lag in records, if it is known. After an error the source may have grown: a number is then a lower bound, and
+    /// zero says nothing.
+    #[must_use]
+    pub fn missing(&self) -> Option<i64> {
+        let missing = (self.source_end >= 0 && self.end >= 0).then(|| (self.source_end - self.end).max(0));
+        missing.filter(|missing| *missing > 0 || self.error.is_none())
+    }
+
+    /// Brings the lag in time up to date.
+    pub fn age(&mut self, now: Instant) {
+        if let Some(since) = self.behind_since {
+            self.lag_ms = i64::try_from(now.since(since).as_millis()).unwrap_or(i64::MAX);
+        }
+    }
 }
 
 /// What both clusters have of a partition.

@@ -3,7 +3,9 @@
 mod client_file;
 mod failback;
 mod link;
-mod topics;
+mod list;
+mod promote;
+mod selection;
 mod verify;
 
 use crate::connect::{Done, block_on};
@@ -16,11 +18,11 @@ pub(crate) enum Mirror {
     #[command(subcommand)]
     Link(link::Link),
     /// List the topics that are copied, and how far they are behind.
-    List(topics::List),
+    List(list::List),
     /// Make copies ordinary topics after their producers have stopped: waits until nothing is missing.
-    Promote(topics::Promote),
+    Promote(promote::Promote),
     /// Make copies ordinary topics at once, because the other cluster has failed.
-    Failover(topics::Failover),
+    Failover(promote::Failover),
     /// Copy topics from the cluster that has taken over, without copying again what both clusters have.
     Failback(failback::Failback),
     /// Compare copies with the topics in the other cluster, record for record.

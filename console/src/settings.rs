@@ -21,15 +21,6 @@ impl<C: Cluster> Session<C> {
         self.alter(&[resource], changes, false).await
     }
 
-    /// Changes the same settings of several resources.
-    pub(crate) async fn set_each(
-        &self,
-        resources: &[Resource<'_>],
-        changes: &[Change<'_>],
-    ) -> Result<(), Problem> {
-        self.alter(resources, changes, false).await
-    }
-
     /// Checks whether settings could be changed so, and changes nothing.
     pub(crate) async fn try_to_set(
         &self,

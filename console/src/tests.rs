@@ -44,6 +44,10 @@ struct State {
     prepared: HashMap<TypeId, bytes::Bytes>,
     /// The requests that got them.
     sent: Vec<String>,
+    /// What happens once a request with this text is sent.
+    reactions: Vec<(&'static str, fn(&Fake))>,
+    /// The metadata, if a reaction has changed it.
+    image: Option<Arc<Image>>,
 }
 
 #[derive(Clone, Debug)]
@@ -98,7 +102,7 @@ impl Cluster for Fake {
     }
 
     fn image(&self) -> Arc<Image> {
-        self.image.clone()
+        self.state.lock().unwrap().image.clone().unwrap_or_else(|| self.image.clone())
     }
 
     fn topic_config(&self, _image: &Image, _topic: &str) -> TopicConfig {
@@ -191,8 +195,24 @@ impl Fake {
     fn prepared<R: wire::Request + 'static>(&self, request: &R) -> Option<bytes::Bytes> {
         let mut state = self.state.lock().unwrap();
         let response = state.prepared.get(&TypeId::of::<R>()).cloned()?;
-        state.sent.push(format!("{request:?}"));
+        let request = format!("{request:?}");
+        let due: Vec<_> = state.reactions.extract_if(.., |(text, _)| request.contains(*text)).collect();
+        state.sent.push(request);
+        drop(state);
+        due.iter().for_each(|(_, react)| react(self));
         Some(response)
+    }
+
+    /// Lets the cluster react to the first prepared request that contains a text.
+    pub(crate) fn after(&self, text: &'static str, react: fn(&Self)) {
+        self.state.lock().unwrap().reactions.push((text, react));
+    }
+
+    /// Changes the metadata of consoles that exist already.
+    pub(crate) fn replay_live(&self, records: &[Record]) {
+        let mut changed = self.clone();
+        changed.replay(records);
+        self.state.lock().unwrap().image = Some(changed.image);
     }
 
     /// The requests with prepared responses since the last call.

@@ -1,13 +1,14 @@
 //! Finds out up to where both clusters have the same records of a topic, so that only the rest has to be copied.
 //!
 //! Two clusters have the same batch at the same offset only if all batches before it were the same, too: a log only grows.
-//! So the search begins at the ends of the logs, where they differ if at all, and does not read the rest.
+//! So the search begins at the ends of the logs, where they differ if at all, and does not read the rest. Where retention
+//! or compaction has removed the common batches, the offsets that the promotion has recorded take their place.
 
 use crate::link::{Link, SourceTopics};
 use crate::node::Node;
-use crate::source;
-use base::{EndOffset, PartitionIndex, TopicId};
-use broker::{Compared, View};
+use crate::{promotion, source};
+use base::{EndOffset, PartitionIndex, TopicId, planted};
+use broker::{Compared, LinkNote, View};
 use client::TopicPartition;
 use cluster::Topic;
 use cluster::config::{
@@ -19,6 +20,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use wire::record::BatchHeader;
 
 /// How often topics that have to be compared are looked for.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
@@ -31,10 +33,31 @@ struct Wanted {
     source: String,
 }
 
+/// The result for one partition.
+#[derive(Clone, Copy)]
+struct Common {
+    end: i64,
+    /// The log start offset and the high watermark of the source. `None` if it lacks the partition.
+    source: Option<(i64, i64)>,
+}
+
+impl Common {
+    /// Why truncating the log here at the common end would not make it equal to the source.
+    fn why_copy_again(self, end_here: i64, is_compacted: bool, follows_start: bool) -> Option<&'static str> {
+        let (start, end) = self.source?;
+        // Any replica here may have dropped a key's common value for one that is about to be removed, and the source may
+        // have dropped a tombstone that never arrived here.
+        if is_compacted && end_here.max(end) > self.end && !planted!(F7) {
+            return Some("it is compacted");
+        }
+        (follows_start && start > self.end).then_some("the source has deleted all common records")
+    }
+}
+
 /// Compares until the link ends.
 pub(crate) async fn follow<N: Node>(link: &Link<N>, topics: watch::Receiver<Arc<SourceTopics>>) -> String {
     // What both clusters have in common stays.
-    let mut known: BTreeMap<(TopicId, i32), i64> = BTreeMap::new();
+    let mut known: BTreeMap<(TopicId, i32), Common> = BTreeMap::new();
     let mut idle: Option<Arc<View>> = None;
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
@@ -43,10 +66,11 @@ pub(crate) async fn follow<N: Node>(link: &Link<N>, topics: watch::Receiver<Arc<
             continue;
         }
         let theirs = topics.borrow().clone();
-        let mut found = BTreeMap::new();
+        let (mut found, mut again) = (BTreeMap::new(), BTreeMap::new());
+        let before = std::mem::take(&mut known);
         for wanted in wanted(&view, &link.name) {
             let key = (wanted.topic.id, wanted.index);
-            let common_end = match known.get(&key) {
+            let common_end = match before.get(&key) {
                 Some(end) => Ok(*end),
                 None => compare(link, &view, &theirs, &wanted).await,
             };
@@ -54,14 +78,21 @@ pub(crate) async fn follow<N: Node>(link: &Link<N>, topics: watch::Receiver<Arc<
             let replica = view.replicas.get(&(key.0, PartitionIndex(key.1)));
             let final_end = replica.and_then(|replica| replica.final_end());
             let end = final_end.or_else(|| Some(replica?.extent().1)).map_or(-1, |end| end.0);
+            let is_compacted = replica.is_some_and(|replica| replica.config().cleanup.compact);
+            if let Ok(common) = &common_end
+                && let Some(why) = common.why_copy_again(end, is_compacted, link.settings.follows_log_start())
+            {
+                again.insert(format!("{}-{}", wanted.topic.name, wanted.index), why.to_owned());
+            }
+            let common_end = common_end.map(|common| common.end);
             let compared = Compared { end, common_end, is_stopped: final_end.is_some() };
             found.insert((wanted.topic.name.clone(), wanted.index), compared);
         }
         idle = found.is_empty().then_some(view);
-        if idle.is_some() {
-            known.clear();
-        }
-        link.node.links().update(&link.name, |state| state.compared = found);
+        link.node.links().update(&link.name, |state| {
+            state.compared = found;
+            state.notes.insert(LinkNote::CopyAgain, again);
+        });
     }
 }
 
@@ -92,7 +123,7 @@ async fn compare<N: Node>(
     view: &View,
     topics: &SourceTopics,
     wanted: &Wanted,
-) -> Result<i64, String> {
+) -> Result<Common, String> {
     let theirs = topics.get(&wanted.source);
     let theirs = theirs.ok_or_else(|| {
         format!(
@@ -102,7 +133,9 @@ async fn compare<N: Node>(
     })?;
     let index = usize::try_from(wanted.index).unwrap_or(usize::MAX);
     // A partition that only this cluster has is not copied, and loses nothing.
-    let Some(partition) = theirs.partitions.get(index) else { return Ok(i64::MAX) };
+    let Some(partition) = theirs.partitions.get(index) else {
+        return Ok(Common { end: i64::MAX, source: None });
+    };
     let leader = partition.leader.ok_or("the partition has no leader in the other cluster")?;
     let replica = view.replicas.get(&(wanted.topic.id, PartitionIndex(wanted.index)));
     let replica = replica.ok_or("the partition is not open")?;
@@ -110,7 +143,7 @@ async fn compare<N: Node>(
     let (start_there, end_there) = source::extent(&link.source, leader, &part).await?;
     let (start, end) = replica.extent();
     let shared = (start.0.max(start_there), end.0.min(end_there));
-    common_end(shared, |offset| {
+    let mut common = common_end(shared, |offset| {
         let (link, part) = (&link, &part);
         async move {
             let own = replica.batch_at(EndOffset(offset));
@@ -119,7 +152,26 @@ async fn compare<N: Node>(
             Ok(same.map(|(own, _)| own.end_offset().0))
         }
     })
-    .await
+    .await?;
+    let own = view.image.overrides(ResourceKind::Topic, &wanted.topic.name);
+    let promoted = promotion::ends_there(link, &wanted.source, &wanted.topic).await?;
+    let promoted =
+        promoted.or_else(|| promotion::ends(own?, theirs.id)).and_then(|ends| ends.get(index).copied());
+    if let Some(promoted) = promoted.filter(|promoted| *promoted > common && *promoted <= shared.1) {
+        // A cluster that has lost mirrored records has used their offsets again.
+        let is_rewritten = promoted > shared.0 && {
+            let theirs = source::batch(&link.source, leader, &part, promoted - 1).await?;
+            let is_intact = |batch: &BatchHeader| batch.base_offset < promoted && !batch.is_compacted();
+            let both = replica.batch_at(EndOffset(promoted - 1)).zip(theirs);
+            both.is_some_and(|(own, theirs)| {
+                is_intact(&own) && is_intact(&theirs) && !own.is_copy_of(&theirs)
+            })
+        };
+        if !is_rewritten {
+            common = promoted;
+        }
+    }
+    Ok(Common { end: common, source: Some((start_there, end_there)) })
 }
 
 /// The end of the last batch that both logs have. `end_of_same` returns the end of the batch at an offset if both have it.

@@ -3,31 +3,41 @@
 //! One fetch is under way at a time. Its records are stored in one request, and the next fetch continues where the logs here
 //! end. A partition that begins anew first fetches the last batch that is here already: the log compares the two.
 
-use crate::link::Link;
+mod log_start;
+mod quota;
+
+pub(crate) use log_start::{PLACEHOLDER_PRODUCER, deleted_here};
+
+use crate::link::{Link, SILENT};
 use crate::node::{Node, TIMEOUT};
 use crate::plan::Parts;
 use crate::source;
 use base::{EndOffset, Instant, PartitionIndex, Span, Uuid};
+use broker::LinkNote;
 use broker::Target as Own;
 use broker::loggers::MIRRORS;
 use bytes::Bytes;
+use client::CallError;
 use client::core::Target;
 use client::core::consumer::session::{Asked, Session};
 use client::{Admin, ErrorCode, TopicPartition};
 use cluster::Topic;
+use quota::Quota;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use wire::Records;
-use wire::fetch::{FetchRequest, PartitionData};
+use wire::fetch::{FetchRequest, FetchResponse, PartitionData};
 use wire::produce::{PartitionProduceData, PartitionProduceResponse, ProduceRequest, TopicProduceData};
 
 /// How long a fetch waits for records, and how long after one that has found none.
 const WAIT_MS: i32 = 500;
 const IDLE_WAIT_MS: i32 = 5_000;
-/// The most bytes of a fetch, and of one partition in it.
-const FETCH_BYTES_MAX: i32 = 8 << 20;
+/// After this time without a response, the lag of a fetch's partitions is unknown.
+const OVERDUE: Duration = Duration::from_secs(10);
+/// The most bytes of one partition in a fetch.
 const PARTITION_BYTES_MAX: i32 = 1 << 20;
 /// The pause after a failure that passes by itself, and after one that may need an operator.
 const PAUSE: Span = Span::from_millis(500);
@@ -43,19 +53,30 @@ struct Part {
     not_before: Option<Instant>,
     /// Raised for a batch that is larger.
     bytes_max: i32,
-    /// Since when records have been missing here.
-    behind_since: Option<Instant>,
+    /// The log start offset of the source. Negative if it is unknown.
+    source_start: i64,
+    /// The log here is known to be a prefix of the source.
+    is_matched: bool,
+    /// It had all records at the latest response.
+    is_caught_up: bool,
 }
 
 struct Copier<N> {
     link: Arc<Link<N>>,
     /// A connection of its own, which fetches may keep busy.
-    source: Admin,
+    source: Rc<Admin>,
     broker: i32,
     session: Session,
     parts: BTreeMap<TopicPartition, Part>,
     /// The last fetch has found nothing, and no partition waits for anything else.
     is_idle: bool,
+    /// When the broker last responded.
+    responded_at: Instant,
+    /// When to ask for log start offsets, if the fetch responses lack them.
+    starts_due: Option<Instant>,
+    quota: Quota,
+    /// The number of fetches so far.
+    fetches: usize,
 }
 
 /// Copies until the sender of `wanted` is dropped. Another node may copy from then on, so that even a fetch is given up.
@@ -64,14 +85,27 @@ pub(crate) async fn run<N: Node>(link: Arc<Link<N>>, broker: i32, wanted: watch:
     tokio::select! {
         biased;
         () = ended(wanted.clone()) => {}
-        () = copy(link, broker, wanted) => {}
+        () = copy(link.clone(), broker, wanted) => {}
     }
+    link.node.links().update(&link.name, |state| {
+        state.notes.entry(LinkNote::Throttled).or_default().remove(&throttle_subject(broker));
+    });
 }
 
 async fn copy<N: Node>(link: Arc<Link<N>>, broker: i32, mut wanted: watch::Receiver<Arc<Parts>>) {
-    let source = Admin::new(link.settings.source.clone());
-    let mut copier =
-        Copier { link, source, broker, session: Session::default(), parts: BTreeMap::new(), is_idle: false };
+    let source = Rc::new(Admin::new(link.settings.source.clone()));
+    let mut copier = Copier {
+        responded_at: link.node.now(),
+        starts_due: None,
+        quota: Quota::default(),
+        fetches: 0,
+        link,
+        source,
+        broker,
+        session: Session::default(),
+        parts: BTreeMap::new(),
+        is_idle: false,
+    };
     let mut is_connected = false;
     loop {
         let parts = wanted.borrow_and_update().clone();
@@ -100,6 +134,8 @@ async fn copy<N: Node>(link: Arc<Link<N>>, broker: i32, mut wanted: watch::Recei
         if let Err(error) = outcome {
             copier.session.reset();
             copier.is_idle = false;
+            // The source may come back with other records, so the last batch is compared again.
+            copier.parts.values_mut().for_each(|part| part.next = None);
             copier.fail_all(&error);
             // Its partitions may have other leaders by now.
             copier.link.is_outdated.notify_one();
@@ -117,7 +153,9 @@ impl<N: Node> Copier<N> {
                 next: None,
                 not_before: None,
                 bytes_max: PARTITION_BYTES_MAX,
-                behind_since: None,
+                source_start: -1,
+                is_matched: false,
+                is_caught_up: false,
             };
             self.parts.entry(part.clone()).or_insert_with(new);
         }
@@ -127,29 +165,15 @@ impl<N: Node> Copier<N> {
     async fn round(&mut self) -> Result<(), String> {
         let asked = self.positions();
         if asked.is_empty() {
+            // A session would not report partitions that are unchanged when they return.
+            self.session.reset();
             rest(Span::from_millis(100)).await;
             return Ok(());
         }
-        let said = self.session.say(asked);
-        let request = FetchRequest {
-            max_wait_ms: if self.is_idle { IDLE_WAIT_MS } else { WAIT_MS },
-            min_bytes: 1,
-            max_bytes: FETCH_BYTES_MAX,
-            session_id: said.session_id,
-            session_epoch: said.session_epoch,
-            topics: said.topics,
-            forgotten_topics_data: said.forgotten,
-            ..FetchRequest::default()
-        };
-        // From version 13 on topics have ids instead of names.
-        let response = self.source.call(Target::Broker(self.broker), 7..=12, request).await;
-        let response = response.map_err(|error| error.to_string())?;
-        if response.error_code != 0 {
-            // The next request begins another session.
-            self.session.reset();
-            return Ok(());
-        }
-        self.session.answered(response.session_id);
+        let response = self.fetch(asked).await.map_err(|error| error.to_string())?;
+        let is_empty = response.responses.is_empty();
+        let throttled = self.quota.responded(response.throttle_time_ms, is_empty, self.responded_at);
+        self.note_throttling();
         let mut records = Vec::new();
         for topic in response.responses {
             for data in topic.partitions {
@@ -159,19 +183,59 @@ impl<N: Node> Copier<N> {
                 }
             }
         }
-        let waits =
-            |part: &Part| part.next.is_none() || part.not_before.is_some() || part.behind_since.is_some();
+        let waits = |part: &Part| part.next.is_none() || part.not_before.is_some() || !part.is_caught_up;
         self.is_idle = records.is_empty() && !self.parts.values().any(waits);
-        if records.is_empty() {
-            return Ok(());
-        }
         let bytes: usize = records.iter().map(|fetched| fetched.records.len()).sum();
-        self.store(records).await?;
-        let pause = self.link.throttle.copied(bytes as u64, self.link.node.now());
+        if !records.is_empty() {
+            self.store(records).await?;
+        }
+        self.follow_starts().await?;
+        let pause = self.link.throttle.copied(bytes as u64, self.link.node.now()).max(throttled);
         if pause > Span::ZERO {
             rest(pause).await;
         }
         Ok(())
+    }
+
+    async fn fetch(&mut self, asked: BTreeMap<TopicPartition, Asked>) -> Result<FetchResponse, CallError> {
+        let mut said = self.session.say(asked);
+        // Without a session, the broker fills a response in the order of the request.
+        self.fetches = self.fetches.wrapping_add(1);
+        let count = said.topics.len().max(1);
+        said.topics.rotate_left(self.fetches % count);
+        for topic in &mut said.topics {
+            let first = self.fetches / count % topic.partitions.len().max(1);
+            topic.partitions.rotate_left(first);
+        }
+        let request = FetchRequest {
+            max_wait_ms: if self.is_idle { IDLE_WAIT_MS } else { WAIT_MS },
+            min_bytes: 1,
+            max_bytes: self.quota.fetch_bytes(),
+            session_id: said.session_id,
+            session_epoch: said.session_epoch,
+            topics: said.topics,
+            forgotten_topics_data: said.forgotten,
+            ..FetchRequest::default()
+        };
+        let admin = self.source.clone();
+        let mut call =
+            std::pin::pin!(admin.call(Target::Broker(self.broker), source::FETCH_VERSIONS, request));
+        let (response, is_overdue) = match tokio::time::timeout(OVERDUE, &mut call).await {
+            Ok(response) => (response?, false),
+            Err(_) => {
+                self.fail_all(SILENT);
+                (call.await?, true)
+            }
+        };
+        self.responded_at = self.link.node.now();
+        self.link.responded_at.set(self.responded_at);
+        if response.error_code != 0 || is_overdue {
+            // The next request begins another session, whose first response has all partitions.
+            self.session.reset();
+        } else {
+            self.session.answered(response.session_id);
+        }
+        Ok(response)
     }
 
     /// What to fetch: each partition from where its log here ends.
@@ -211,14 +275,14 @@ impl<N: Node> Copier<N> {
         match ErrorCode::from_code(data.error_code) {
             ErrorCode::None => {}
             ErrorCode::OffsetOutOfRange => {
-                self.find_start(part).await;
-                return None;
+                known.is_matched = false;
+                return self.find_start(part).await;
             }
             ErrorCode::NotLeaderOrFollower
             | ErrorCode::UnknownTopicOrPartition
             | ErrorCode::FencedLeaderEpoch => {
                 self.link.is_outdated.notify_one();
-                known.not_before = Some(self.link.node.now() + PAUSE);
+                self.set_error(part, "the source partition changes its leader".to_owned(), PAUSE);
                 return None;
             }
             code => {
@@ -226,12 +290,23 @@ impl<N: Node> Copier<N> {
                 return None;
             }
         }
+        if data.log_start_offset >= 0 {
+            known.source_start = data.log_start_offset;
+        } else {
+            self.starts_due.get_or_insert(self.responded_at);
+        }
         let records = match data.records {
             Some(Records::Bytes(bytes)) => bytes,
             Some(Records::Elsewhere { .. }) | None => Bytes::new(),
         };
         if records.is_empty() {
-            let end = known.next.unwrap_or(0);
+            let next = known.next;
+            let (_, end) = self.extent(part)?;
+            if next < Some(end) && next >= Some(data.high_watermark) {
+                // The source lacks exactly the last record here.
+                return self.find_start(part).await;
+            }
+            self.parts.get_mut(part)?.is_matched = next >= Some(end);
             self.note(part, end, data.high_watermark, 0);
             return None;
         }
@@ -292,70 +367,73 @@ impl<N: Node> Copier<N> {
         let code = ErrorCode::from_code(result.error_code);
         if code.is_none() {
             known.next = Some(result.base_offset);
-            known.bytes_max = PARTITION_BYTES_MAX;
+            (known.bytes_max, known.is_matched) = (PARTITION_BYTES_MAX, true);
             return self.note(part, result.base_offset, source_end, bytes);
         }
         // The log has to be asked where it ends.
         known.next = None;
         let pause = if code.is_retriable() { PAUSE } else { LONG_PAUSE };
         let reason = result.error_message.as_ref().map_or_else(|| code.to_string(), ToString::to_string);
+        self.note_source_end(part, source_end);
         self.fail(part, reason, pause);
     }
 
-    /// The other cluster does not have the record that follows here: it has deleted it, or never had it.
-    async fn find_start(&mut self, part: &TopicPartition) {
-        let bounds = source::extent(&self.source, self.broker, part).await;
-        let Some(known) = self.parts.get_mut(part) else { return };
-        let view = self.link.node.view();
-        let replica = view.replicas.get(&(known.topic.id, PartitionIndex(part.partition)));
-        let Some((start, end)) = replica.map(|replica| replica.extent()) else { return };
-        let name = format!("{}-{}", known.topic.name, part.partition);
-        match bounds {
-            Err(error) => self.fail(part, error, PAUSE),
-            Ok((_, latest)) if latest < end.0 => {
-                let text = format!(
-                    "{name} has {end} records here, and {latest} in the other cluster, which has lost some or created the topic again. \
-                     Delete the topic here to copy it anew"
-                );
-                self.fail(part, text, LONG_PAUSE);
-            }
-            // The last batch here is gone there: there is nothing to compare with.
-            Ok((earliest, _)) if earliest <= end.0 => known.next = Some(end.0),
-            Ok((earliest, _)) if start == end || self.link.settings.skips_gaps => {
-                if start != end {
-                    tracing::warn!(
-                        target: MIRRORS, link = %self.link.name,
-                        "{name}: the other cluster has deleted the records from {end} to {earliest} before they were copied"
-                    );
-                }
-                known.next = Some(earliest);
-            }
-            Ok((earliest, _)) => {
-                let text = format!(
-                    "the other cluster has deleted the records from {end} to {earliest} before they were copied. Set \
-                     gap.policy=skip to go on without them"
-                );
-                self.fail(part, text, LONG_PAUSE);
-            }
-        }
+    /// The log start offset and the log end offset here.
+    fn extent(&self, part: &TopicPartition) -> Option<(i64, i64)> {
+        let key = (self.parts.get(part)?.topic.id, PartitionIndex(part.partition));
+        self.link
+            .node
+            .view()
+            .replicas
+            .get(&key)
+            .map(|replica| replica.extent())
+            .map(|(start, end)| (start.0, end.0))
     }
 
     // --- what others see ---
 
-    fn note(&mut self, part: &TopicPartition, end: i64, source_end: i64, bytes: u64) {
-        let Some(known) = self.parts.get_mut(part) else { return };
-        let now = self.link.node.now();
-        if end >= source_end {
-            known.behind_since = None;
-        }
-        let lag =
-            if end < source_end { now.since(*known.behind_since.get_or_insert(now)) } else { Span::ZERO };
+    fn show(&self, part: &TopicPartition, change: impl FnOnce(&mut broker::CopyState)) {
+        let Some(known) = self.parts.get(part) else { return };
         let key = (known.topic.name.clone(), part.partition);
         self.link.node.links().update(&self.link.name, |state| {
-            let copy = state.partitions.entry(key).or_default();
-            (copy.end, copy.source_end, copy.error) = (end, source_end, None);
-            copy.lag_ms = millis(lag);
+            if let Some(copy) = state.partitions.get_mut(&key) {
+                change(copy);
+                copy.age(self.link.node.now());
+            }
+        });
+    }
+
+    fn note(&mut self, part: &TopicPartition, end: i64, source_end: i64, bytes: u64) {
+        let Some(known) = self.parts.get_mut(part) else { return };
+        known.is_caught_up = end >= source_end;
+        let deleted = self.lost_start(part);
+        self.show(part, |copy| {
+            (copy.end, copy.source_end, copy.error, copy.lag_ms) = (end, source_end, None, 0);
+            copy.deleted = deleted;
+            copy.behind_since = (end < source_end).then(|| copy.behind_since.unwrap_or(self.responded_at));
             copy.bytes += bytes;
+        });
+    }
+
+    /// The source has responded, but its records cannot be stored.
+    fn note_source_end(&self, part: &TopicPartition, source_end: i64) {
+        let end = self.extent(part).map_or(-1, |(_, end)| end);
+        self.show(part, |copy| {
+            (copy.end, copy.source_end) = (end, source_end);
+            copy.behind_since.get_or_insert(self.responded_at);
+        });
+    }
+
+    fn note_throttling(&self) {
+        let subject = throttle_subject(self.broker);
+        self.link.node.links().update(&self.link.name, |state| {
+            let notes = state.notes.entry(LinkNote::Throttled).or_default();
+            if self.quota.is_throttled(self.responded_at) {
+                notes
+                    .insert(subject, "its consumer_byte_rate or request quota throttles the link".to_owned());
+            } else {
+                notes.remove(&subject);
+            }
         });
     }
 
@@ -384,12 +462,12 @@ impl<N: Node> Copier<N> {
         let Some(known) = self.parts.get_mut(part) else { return false };
         let now = self.link.node.now();
         known.not_before = Some(now + pause);
-        let lag = now.since(*known.behind_since.get_or_insert(now));
-        let key = (known.topic.name.clone(), part.partition);
+        (known.is_matched, known.is_caught_up) = (false, false);
         let mut is_new = false;
-        self.link.node.links().update(&self.link.name, |state| {
-            let copy = state.partitions.entry(key).or_default();
-            copy.lag_ms = millis(lag);
+        self.show(part, |copy| {
+            if copy.lag_ms >= 0 {
+                copy.behind_since.get_or_insert(self.responded_at);
+            }
             is_new = copy.error.as_ref() != Some(&error);
             copy.error = Some(error);
         });
@@ -401,8 +479,8 @@ async fn rest(span: Span) {
     tokio::time::sleep(Duration::from_nanos(span.as_nanos())).await;
 }
 
-fn millis(span: Span) -> i64 {
-    i64::try_from(span.as_millis()).unwrap_or(i64::MAX)
+fn throttle_subject(broker: i32) -> String {
+    format!("source broker {broker}")
 }
 
 /// Records that came in a response.

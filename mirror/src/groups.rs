@@ -1,82 +1,104 @@
 //! Copies the committed offsets of consumer groups, which mean the same here because the records have the same offsets.
 //!
-//! Offsets only move forward, and never beyond what is copied, so that a group that continues here neither skips records nor
-//! falls back behind what it has read here. The coordinator refuses offsets for groups that have members here.
+//! An offset that the link has committed follows the source in both directions, and never goes beyond what is copied. An
+//! offset that a client has committed here changes only when the group advances past it at the source. The coordinator
+//! refuses offsets for groups that have members here.
 
 use crate::link::Link;
 use crate::node::{Node, TIMEOUT, is_in_charge};
-use base::{BrokerId, PartitionIndex, TopicId};
+use crate::offsets::{self, Offsets};
+use base::{TopicId, planted};
 use broker::loggers::MIRRORS;
-use broker::{Target, View};
-use client::{ErrorCode, GroupOffset};
-use cluster::OFFSETS_TOPIC;
+use broker::{LinkNote, MIRRORED_OFFSET_EPOCH, Target, View};
+use client::{ErrorCode, GroupOffset, OffsetSpec};
 use cluster::config::{MIRROR_LINK_KEY, Mirroring, ResourceKind};
-use std::collections::BTreeMap;
+use cluster::{OFFSETS_TOPIC, Topic};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use wire::find_coordinator::FindCoordinatorRequest;
-use wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use wire::offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
 
 /// How often the offsets are copied.
 const COPY_EVERY: Duration = Duration::from_secs(5);
+/// One in this many passes also checks offsets that are unchanged at the source, because they expire here.
+const FULL_EVERY: u32 = 12;
+/// How many groups a note names.
+const NAMED_MAX: usize = 20;
 
-type Key = (String, i32);
+type Key = (TopicId, i32);
 
-/// What this node knows of the groups here.
+/// What one pass leaves for the next.
 #[derive(Default)]
-struct Copied {
-    /// Offsets that a group has here, and that need no change before the other cluster has later ones.
-    offsets: BTreeMap<(String, Key), i64>,
-    /// The high watermarks here.
-    ends: BTreeMap<Key, i64>,
+pub(crate) struct Synced {
+    /// The source offsets that it has handled, by group.
+    groups: BTreeMap<String, BTreeMap<Key, i64>>,
+    /// The passes since the last full one.
+    passes: u32,
 }
 
-/// Copies offsets while this node is in charge. Returns why it cannot go on.
+/// An offset in this cluster.
+#[derive(Clone, Copy, Debug)]
+struct Committed {
+    offset: i64,
+    is_mirrored: bool,
+}
+
+/// Copies offsets while this node is in charge. Never returns.
 pub(crate) async fn follow<N: Node>(link: &Link<N>) -> String {
-    if !link.settings.copies_offsets || !link.settings.prefix.is_empty() {
-        return std::future::pending().await;
-    }
-    let mut copied = Copied::default();
     loop {
-        let view = link.node.view();
-        if is_in_charge(&view) {
-            if let Err(error) = copy_groups(link, &view, &mut copied).await {
-                tracing::warn!(target: MIRRORS, link = %link.name, "the offsets of groups are not copied: {error}");
-                tokio::time::sleep(COPY_EVERY).await;
-            }
-        } else {
-            copied = Copied::default();
+        if !is_in_charge(&link.node.view()) {
+            link.group_sync.lock().await.groups.clear();
+        } else if let Err(error) = sync(link, None).await {
+            tracing::warn!(target: MIRRORS, link = %link.name, "the offsets of groups are not copied: {error}");
         }
         tokio::time::sleep(COPY_EVERY).await;
     }
 }
 
-async fn copy_groups<N: Node>(link: &Link<N>, view: &View, copied: &mut Copied) -> Result<(), String> {
-    let groups = link.source.list_groups().await.map_err(|error| error.to_string())?;
-    if view.image.topic(OFFSETS_TOPIC).is_none() {
-        return create_offsets_topic(&link.node).await;
+/// Copies the offsets of all groups once. With `promoted`, it succeeds only if every offset of these topics was handled.
+pub(crate) async fn sync<N: Node>(link: &Link<N>, promoted: Option<&BTreeSet<String>>) -> Result<(), String> {
+    if !link.settings.copies_offsets || !link.settings.prefix.is_empty() {
+        return Ok(());
     }
-    copied.ends.clear();
-    for group in groups.iter().filter(|group| link.settings.groups.has(&group.id)) {
-        // A group may be deleted meanwhile.
-        let Ok(theirs) = link.source.group_offsets(&group.id).await else { continue };
-        let is_copy = |topic: &str| {
-            let set = view.image.overrides(ResourceKind::Topic, topic);
-            let set = set.filter(|set| Mirroring::of(set) == Mirroring::Copies);
-            set.and_then(|set| set.get(MIRROR_LINK_KEY)).is_some_and(|name| **name == *link.name)
-        };
-        let is_later = |offset: &GroupOffset| {
-            let key = (group.id.clone(), (offset.topic.clone(), offset.partition));
-            copied.offsets.get(&key).is_none_or(|here| *here < offset.offset.0)
-        };
-        let later: Vec<GroupOffset> =
-            theirs.into_iter().filter(|offset| is_copy(&offset.topic) && is_later(offset)).collect();
-        if !later.is_empty() {
-            copy_group(link, view, &group.id, later, copied).await?;
+    let mut synced = link.group_sync.lock().await;
+    let mut groups = link.source.list_groups().await.map_err(|error| error.to_string())?;
+    groups.retain(|group| link.settings.groups.has(&group.id));
+    if link.node.view().image.topic(OFFSETS_TOPIC).is_none() {
+        create_offsets_topic(&link.node).await?;
+    }
+    synced.passes = (synced.passes + 1) % FULL_EVERY;
+    let mut pass = Pass {
+        is_full: synced.passes == 0,
+        link,
+        promoted,
+        ends: Offsets::new(),
+        asked: BTreeSet::new(),
+        kept: BTreeMap::new(),
+    };
+    let (mut before, mut outcome) = (std::mem::take(&mut synced.groups), Ok(()));
+    for group in groups {
+        let mut handled = before.remove(&group.id).unwrap_or_default();
+        if let Err(error) = pass.copy_group(&group.id, &mut handled).await {
+            outcome = Err(format!("group {}: {error}", group.id));
         }
+        synced.groups.insert(group.id, handled);
     }
-    Ok(())
+    if promoted.is_some() {
+        let note = |(topic, groups): (String, BTreeSet<String>)| {
+            let named = groups.iter().take(NAMED_MAX).map(String::as_str).collect::<Vec<_>>().join(", ");
+            (
+                topic,
+                format!(
+                    "{} groups have members or commits here and keep their own offsets: {named}",
+                    groups.len()
+                ),
+            )
+        };
+        let notes = pass.kept.into_iter().map(note).collect();
+        link.node.links().update(&link.name, |state| drop(state.notes.insert(LinkNote::Groups, notes)));
+    }
+    outcome
 }
 
 /// The first FindCoordinator request for a group creates `__consumer_offsets`.
@@ -86,39 +108,118 @@ async fn create_offsets_topic<N: Node>(node: &N) -> Result<(), String> {
     node.call(Target::Own, request, TIMEOUT).await.map(drop).map_err(|error| error.to_string())
 }
 
-async fn copy_group<N: Node>(
-    link: &Link<N>,
-    view: &View,
-    group: &str,
-    theirs: Vec<GroupOffset>,
-    copied: &mut Copied,
-) -> Result<(), String> {
-    let here = offsets_here(&link.node, view, group).await?;
-    find_ends(&link.node, view, &theirs, &mut copied.ends).await?;
-    let mut topics: BTreeMap<String, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
-    let mut written = Vec::new();
-    for GroupOffset { topic, partition, offset, metadata } in theirs {
-        let key = (topic, partition);
-        let Some(end) = copied.ends.get(&key) else { continue };
-        let wanted = offset.0.min(*end);
-        let current = here.get(&key).copied().unwrap_or(-1);
-        written.push(((group.to_owned(), key.clone()), current.max(wanted)));
-        if wanted > current {
-            topics.entry(key.0).or_default().push(OffsetCommitRequestPartition {
-                partition_index: partition,
-                committed_offset: wanted,
-                // Epochs of the other cluster mean nothing here.
-                committed_leader_epoch: -1,
-                committed_metadata: Some(metadata.into()),
-                ..OffsetCommitRequestPartition::default()
-            });
+/// One pass over the groups.
+struct Pass<'a, N> {
+    link: &'a Link<N>,
+    promoted: Option<&'a BTreeSet<String>>,
+    is_full: bool,
+    /// The high watermarks here, of the topics in `asked`.
+    ends: Offsets,
+    asked: BTreeSet<TopicId>,
+    /// The groups whose offsets differ from the source and stay, by topic.
+    kept: BTreeMap<String, BTreeSet<String>>,
+}
+
+impl<N: Node> Pass<'_, N> {
+    fn is_promoted(&self, topic: &str) -> bool {
+        self.promoted.is_some_and(|topics| topics.contains(topic))
+    }
+
+    fn mirror<'v>(&self, view: &'v View, topic: &str) -> Option<&'v Topic> {
+        let set = view.image.overrides(ResourceKind::Topic, topic)?;
+        let is_mirror =
+            Mirroring::of(set) == Mirroring::Copies && **set.get(MIRROR_LINK_KEY)? == *self.link.name;
+        view.image.topic(topic).filter(|_| is_mirror).map(|topic| &**topic)
+    }
+
+    async fn copy_group(&mut self, group: &str, handled: &mut BTreeMap<Key, i64>) -> Result<(), String> {
+        let node = &self.link.node;
+        let mut theirs = match self.link.source.group_offsets(group).await {
+            Err(error) if error.is_not_found() => return Ok(()),
+            theirs => theirs.map_err(|error| error.to_string())?,
+        };
+        let view = node.view();
+        handled.retain(|(id, _), _| {
+            view.image.topic_by_id(*id).is_some_and(|topic| self.mirror(&view, &topic.name).is_some())
+        });
+        theirs.retain(|at| {
+            self.mirror(&view, &at.topic).is_some_and(|topic| {
+                self.is_full
+                    || self.is_promoted(&at.topic)
+                    || handled.get(&(topic.id, at.partition)) != Some(&at.offset.0)
+            })
+        });
+        if theirs.is_empty() {
+            return Ok(());
         }
+        let mut topics: Vec<&Topic> = theirs.iter().filter_map(|at| self.mirror(&view, &at.topic)).collect();
+        topics.retain(|topic| self.asked.insert(topic.id));
+        self.ends.extend(offsets::here(node, &topics, OffsetSpec::Latest).await);
+        let here = offsets_here(node, group).await?;
+        // After a failover the high watermarks may include records that the source does not have.
+        let view = node.view();
+        let mut commits: BTreeMap<String, Vec<OffsetCommitRequestPartition>> = BTreeMap::new();
+        let (mut done, mut differing) = (Vec::new(), Vec::new());
+        for GroupOffset { topic, partition, offset, metadata } in theirs {
+            let Some(key) = self.mirror(&view, &topic).map(|topic| (topic.id, partition)) else { continue };
+            let wanted = match self.ends.get(&(topic.clone(), partition)) {
+                Some(end) => offset.0.min(*end),
+                None if self.is_promoted(&topic) => return Err(format!("{topic}-{partition} has no leader")),
+                None => continue,
+            };
+            done.push((key, wanted));
+            let own = here.get(&key).copied();
+            let follows = is_to_commit(own, wanted, handled.get(&key).copied());
+            if own.is_none_or(|own| own.offset != wanted) {
+                differing.push((topic.clone(), follows));
+            }
+            if follows {
+                commits.entry(topic).or_default().push(mirrored(partition, wanted, &metadata));
+            }
+        }
+        let is_committed = commits.is_empty() || commit(node, &view, group, commits).await?;
+        if is_committed {
+            handled.extend(done);
+        }
+        for (topic, _) in differing.into_iter().filter(|(_, follows)| !(*follows && is_committed)) {
+            self.kept.entry(topic).or_default().insert(group.to_owned());
+        }
+        Ok(())
     }
-    let is_committed = topics.is_empty() || commit(&link.node, view, group, topics).await?;
-    if is_committed {
-        copied.offsets.extend(written);
+}
+
+/// Whether the link commits `wanted`. `previous` is what it was in the pass before.
+fn is_to_commit(here: Option<Committed>, wanted: i64, previous: Option<i64>) -> bool {
+    match here {
+        None => true,
+        Some(here) if planted!(F6) => wanted > here.offset,
+        Some(here) if here.is_mirrored => wanted != here.offset,
+        // Earlier releases did not mark their commits, so an equal offset counts as mirrored at first sight.
+        Some(here) => previous.map_or(wanted == here.offset, |previous| wanted > previous.max(here.offset)),
     }
-    Ok(())
+}
+
+/// An offset that follows the source from now on.
+pub(crate) fn mirrored(partition: i32, offset: i64, metadata: &str) -> OffsetCommitRequestPartition {
+    OffsetCommitRequestPartition {
+        partition_index: partition,
+        committed_offset: offset,
+        committed_leader_epoch: MIRRORED_OFFSET_EPOCH,
+        committed_metadata: Some(metadata.into()),
+        ..OffsetCommitRequestPartition::default()
+    }
+}
+
+/// Whether a commit was accepted. False if the group has members.
+pub(crate) fn is_accepted(response: &wire::offset_commit::OffsetCommitResponse) -> Result<bool, ErrorCode> {
+    let mut codes = response.topics.iter().flat_map(|topic| &topic.partitions).map(|part| part.error_code);
+    match codes.find(|code| *code != 0).map(ErrorCode::from_code) {
+        None => Ok(true),
+        Some(ErrorCode::UnknownMemberId | ErrorCode::IllegalGeneration | ErrorCode::RebalanceInProgress) => {
+            Ok(false)
+        }
+        Some(code) => Err(code),
+    }
 }
 
 /// False if the group has members here.
@@ -141,11 +242,10 @@ async fn commit<N: Node>(
     };
     let response = node.call(Target::Group(group.to_owned()), request, TIMEOUT).await;
     let response = response.map_err(|error| error.to_string())?;
-    let mut codes = response.topics.iter().flat_map(|topic| &topic.partitions).map(|part| part.error_code);
-    Ok(codes.all(|code| code == 0))
+    is_accepted(&response).map_err(|code| code.to_string())
 }
 
-async fn offsets_here<N: Node>(node: &N, view: &View, group: &str) -> Result<BTreeMap<Key, i64>, String> {
+async fn offsets_here<N: Node>(node: &N, group: &str) -> Result<BTreeMap<Key, Committed>, String> {
     let groups = vec![OffsetFetchRequestGroup {
         group_id: group.into(),
         topics: None,
@@ -160,53 +260,27 @@ async fn offsets_here<N: Node>(node: &N, view: &View, group: &str) -> Result<BTr
         return Err(format!("the offsets of {group} here: {code}"));
     }
     let topics = found.topics.into_iter().flat_map(|topic| {
-        let known = view.image.topic_by_id(TopicId(topic.topic_id));
-        let name = known.map(|known| known.name.to_string()).unwrap_or_default();
-        topic
-            .partitions
-            .into_iter()
-            .map(move |part| ((name.clone(), part.partition_index), part.committed_offset))
+        topic.partitions.into_iter().filter(|part| part.committed_offset >= 0).map(move |part| {
+            let is_mirrored = part.committed_leader_epoch == MIRRORED_OFFSET_EPOCH;
+            (
+                (TopicId(topic.topic_id), part.partition_index),
+                Committed { offset: part.committed_offset, is_mirrored },
+            )
+        })
     });
     Ok(topics.collect())
 }
 
-/// Adds the high watermarks of the partitions that have none yet.
-async fn find_ends<N: Node>(
-    node: &N,
-    view: &View,
-    theirs: &[GroupOffset],
-    ends: &mut BTreeMap<Key, i64>,
-) -> Result<(), String> {
-    let mut leaders: BTreeMap<BrokerId, BTreeMap<&str, Vec<ListOffsetsPartition>>> = BTreeMap::new();
-    for offset in theirs.iter().filter(|offset| !ends.contains_key(&(offset.topic.clone(), offset.partition)))
-    {
-        let topic = view.image.topic(&offset.topic);
-        let state = topic.and_then(|topic| topic.partition(PartitionIndex(offset.partition)));
-        let Some(leader) = state.and_then(|state| state.leader) else { continue };
-        let part = ListOffsetsPartition {
-            partition_index: offset.partition,
-            timestamp: -1,
-            ..ListOffsetsPartition::default()
-        };
-        leaders.entry(leader).or_default().entry(&offset.topic).or_default().push(part);
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_mirrored_offsets_move_back() {
+        let at = |offset, is_mirrored| Some(Committed { offset, is_mirrored });
+        assert!(is_to_commit(at(90, true), 20, None));
+        assert!(!is_to_commit(at(90, false), 20, Some(80)));
+        assert!(!is_to_commit(at(20, false), 90, None), "a reset here survives a restart");
+        assert!(is_to_commit(at(20, false), 95, Some(90)), "the group is still active at the source");
     }
-    for (leader, topics) in leaders {
-        let topic = |(name, partitions): (&str, _)| ListOffsetsTopic {
-            name: name.into(),
-            partitions,
-            ..ListOffsetsTopic::default()
-        };
-        let request = ListOffsetsRequest {
-            replica_id: -1,
-            topics: topics.into_iter().map(topic).collect(),
-            ..ListOffsetsRequest::default()
-        };
-        let response = node.call(Target::Broker(leader), request, TIMEOUT).await;
-        for topic in response.map_err(|error| error.to_string())?.topics {
-            for part in topic.partitions.iter().filter(|part| part.error_code == 0) {
-                ends.insert((topic.name.to_string(), part.partition_index), part.offset);
-            }
-        }
-    }
-    Ok(())
 }

@@ -7,11 +7,15 @@
 
 mod access;
 pub mod admin;
+mod adoption;
 mod compare;
+mod configs;
 mod copier;
 mod groups;
 mod link;
 mod node;
+mod offsets;
+mod origins;
 mod plan;
 mod promotion;
 mod settings;
@@ -52,6 +56,10 @@ pub async fn run<N: Node>(node: N) {
             follow_links(&node, &view, &mut running, &mut work);
             let is_finished = !is_in_charge(&view) || promotion::finish(&node, &view).await;
             seen = is_finished.then_some(view);
+        }
+        for name in running.keys() {
+            let now = node.now();
+            node.links().update(name, |state| state.partitions.values_mut().for_each(|copy| copy.age(now)));
         }
         // Links end when they are aborted; there is nothing to learn from it.
         while work.try_join_next().is_some() {}

@@ -4,16 +4,22 @@ use crate::node::Node;
 use crate::settings::Settings;
 use crate::throttle::Throttle;
 use crate::{access, compare, groups, plan, stop, topics};
+use base::{Instant, Span};
 use broker::loggers::MIRRORS;
 use client::{Admin, TopicDescription};
 use cluster::config::{MIRROR_PAUSED, Overrides};
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Mutex, Notify, watch};
 
 /// The pause before a link is tried again.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
+/// The link is down after this time without a response. It sends a request at least every five seconds.
+const SILENCE_MAX: Span = Span::from_secs(12);
+/// The error of a link or a partition whose requests have not timed out yet.
+pub(crate) const SILENT: &str = "the source cluster does not respond";
 
 /// The topics of the other cluster that are copied, by name.
 pub(crate) type SourceTopics = BTreeMap<String, TopicDescription>;
@@ -29,14 +35,28 @@ pub(crate) struct Link<N> {
     pub(crate) throttle: Throttle,
     /// The topics of the other cluster have to be looked at again.
     pub(crate) is_outdated: Notify,
+    /// The id of the source cluster.
+    pub(crate) source_cluster: String,
+    /// When the source cluster last responded.
+    pub(crate) responded_at: Cell<Instant>,
+    /// Held while topics are synchronized, so that older settings cannot overwrite newer ones.
+    pub(crate) topic_sync: Mutex<topics::Unchanged>,
+    /// Held while group offsets are synchronized, for the same reason.
+    pub(crate) group_sync: Mutex<groups::Synced>,
 }
 
 /// Works until it is aborted.
 pub(crate) async fn run<N: Node>(node: N, name: Arc<str>, set: Arc<Overrides>) {
     let mut last = String::new();
+    plan::show_idle(&node, &name, plan::CONNECTING);
     loop {
         let error = follow(&node, &name, &set).await;
-        node.links().update(&name, |state| state.error = Some(error.clone()));
+        node.links().update(&name, |state| {
+            state.error = Some(error.clone());
+            // A promotion or a failback must not rely on what is no longer checked.
+            state.source_ends.clear();
+            state.compared.clear();
+        });
         plan::show_idle(&node, &name, &error);
         if error != last {
             tracing::warn!(target: MIRRORS, link = %name, "nothing is copied from another cluster: {error}");
@@ -69,7 +89,7 @@ async fn follow<N: Node>(node: &N, name: &Arc<str>, set: &Overrides) -> String {
     }
     tracing::info!(target: MIRRORS, link = %name, %cluster, "connected to another cluster");
     node.links().update(name, |state| {
-        (state.error, state.source_cluster) = (None, Some(cluster));
+        (state.error, state.source_cluster) = (None, Some(cluster.clone()));
     });
     let link = Arc::new(Link {
         node: node.clone(),
@@ -78,6 +98,10 @@ async fn follow<N: Node>(node: &N, name: &Arc<str>, set: &Overrides) -> String {
         settings,
         source,
         is_outdated: Notify::new(),
+        source_cluster: cluster,
+        responded_at: Cell::new(node.now()),
+        topic_sync: Mutex::default(),
+        group_sync: Mutex::default(),
     });
     let (sender, receiver) = watch::channel(Arc::default());
     tokio::select! {
@@ -88,5 +112,15 @@ async fn follow<N: Node>(node: &N, name: &Arc<str>, set: &Overrides) -> String {
         error = compare::follow(&link, receiver) => error,
         error = stop::follow(&link) => error,
         error = access::follow(&link) => error,
+        error = report_silence(&link) => error,
+    }
+}
+
+/// Reports the link as down long before its requests time out. Never returns.
+async fn report_silence<N: Node>(link: &Link<N>) -> String {
+    loop {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let is_silent = link.node.now().since(link.responded_at.get()) > SILENCE_MAX;
+        link.node.links().update(&link.name, |state| state.error = is_silent.then(|| SILENT.to_owned()));
     }
 }

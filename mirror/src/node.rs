@@ -3,7 +3,8 @@
 use base::{Instant, Span};
 use broker::{GatewayError, MirrorLinks, Target, View};
 use client::ClusterSettings;
-use cluster::config::Overrides;
+use cluster::config::{MIRROR_HISTORY_LEVEL, Overrides};
+use cluster::controller::OTTLA_VERSION;
 use std::future::Future;
 use std::sync::Arc;
 use wire::Request;
@@ -52,4 +53,9 @@ pub trait Node: Clone + Send + Sync + 'static {
 pub(crate) fn is_in_charge(view: &View) -> bool {
     let serving = view.image.brokers().filter(|broker| !broker.fenced).map(|broker| broker.id);
     serving.min() == Some(view.node.config.node_id)
+}
+
+/// Whether the controllers accept the topic keys that record origins, log starts and promotions.
+pub(crate) fn records_history(view: &View) -> bool {
+    view.image.feature_level(OTTLA_VERSION) >= MIRROR_HISTORY_LEVEL
 }

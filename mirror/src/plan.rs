@@ -18,6 +18,8 @@ use tokio::task::JoinSet;
 
 /// How often it is noticed that partitions have other leaders here.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// The state of a partition before the first response of its source.
+pub(crate) const CONNECTING: &str = "connecting";
 
 /// Partitions of the other cluster, with the topics that they are copied to.
 pub(crate) type Parts = BTreeMap<TopicPartition, Arc<Topic>>;
@@ -39,6 +41,9 @@ pub(crate) async fn follow<N: Node>(
     let mut copiers: BTreeMap<i32, watch::Sender<Arc<Parts>>> = BTreeMap::new();
     let mut work = JoinSet::new();
     let mut last: Option<(Arc<View>, Arc<SourceTopics>)> = None;
+    if topics.changed().await.is_err() {
+        return "the link has ended".to_owned();
+    }
     loop {
         let (view, known) = (link.node.view(), topics.borrow_and_update().clone());
         let is_same =
@@ -139,11 +144,19 @@ fn show<N: Node>(node: &N, link: &str, plan: &Plan) {
     let view = node.view();
     node.links().update(link, |state| {
         state.partitions.retain(|key, _| here.contains(key) || plan.errors.contains_key(key));
+        for key in &here {
+            state.partitions.entry(key.clone()).or_insert_with(|| CopyState {
+                end: end_of(&view, key).unwrap_or(-1),
+                error: Some(CONNECTING.to_owned()),
+                ..CopyState::default()
+            });
+        }
         for (key, error) in &plan.errors {
-            let end = end_of(&view, key).unwrap_or(-1);
-            let copy = state.partitions.entry(key.clone());
-            let copy = copy.or_insert_with(|| CopyState { end, source_end: -1, ..CopyState::default() });
-            copy.error = Some(error.clone());
+            let copy = state.partitions.entry(key.clone()).or_default();
+            (copy.end, copy.error) = (end_of(&view, key).unwrap_or(-1), Some(error.clone()));
+            if copy.lag_ms >= 0 {
+                copy.behind_since.get_or_insert(node.now());
+            }
         }
     });
 }

@@ -4,18 +4,55 @@
 //! other cluster. When all have, the settings that make the topic a copy are removed, and clients can write. Everything
 //! can be repeated, so that it does not matter which node ends it.
 
-use crate::node::{Node, TIMEOUT};
-use crate::topics::{alter, altered};
+use crate::configs::{self, Changes, alter};
+use crate::link::Link;
+use crate::node::{Node, TIMEOUT, records_history};
+use base::Uuid;
 use broker::loggers::MIRRORS;
 use broker::{Target, View};
 use client::ErrorCode;
 use cluster::Topic;
 use cluster::config::{
-    MIRROR_CUTS_KEY, MIRROR_LINK_KEY, MIRROR_SOURCE_ID_KEY, MIRROR_SOURCE_KEY, MIRROR_STATE_KEY, Mirroring,
-    ResourceKind,
+    MIRROR_ADOPTING_KEY, MIRROR_CUTS_KEY, MIRROR_FOLLOWS_START_KEY, MIRROR_LINK_KEY, MIRROR_ORIGINS_KEY,
+    MIRROR_PROMOTED_KEY, MIRROR_SKIPPED_KEY, MIRROR_SOURCE_ID_KEY, MIRROR_SOURCE_KEY, MIRROR_STATE_KEY,
+    MIRROR_TRIMMED_KEY, Mirroring, Overrides, ResourceKind, items,
 };
 use std::collections::BTreeMap;
+use wire::limits::STRING_BYTES_MAX;
 use wire::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
+
+/// The keys that only mirror topics have.
+const MIRROR_KEYS: [&str; 10] = [
+    MIRROR_ADOPTING_KEY,
+    MIRROR_CUTS_KEY,
+    MIRROR_FOLLOWS_START_KEY,
+    MIRROR_LINK_KEY,
+    MIRROR_ORIGINS_KEY,
+    MIRROR_SKIPPED_KEY,
+    MIRROR_SOURCE_ID_KEY,
+    MIRROR_SOURCE_KEY,
+    MIRROR_STATE_KEY,
+    MIRROR_TRIMMED_KEY,
+];
+
+/// Up to where each partition was mirrored, if a topic with these settings was promoted from the topic `source`.
+pub(crate) fn ends(set: &Overrides, source: Uuid) -> Option<Vec<i64>> {
+    let (id, ends) = set.get(MIRROR_PROMOTED_KEY)?.split_once(':')?;
+    (id == source.to_string()).then(|| items(ends).map_while(|end| end.parse().ok()).collect())
+}
+
+/// The same for a topic of the link's source cluster that was promoted from the topic `here`.
+pub(crate) async fn ends_there<N>(
+    link: &Link<N>,
+    topic: &str,
+    here: &Topic,
+) -> Result<Option<Vec<i64>>, String> {
+    let described =
+        configs::describe(&link.source, client::core::Target::Any, &[topic], Some(&[MIRROR_PROMOTED_KEY]))
+            .await;
+    let theirs = described.map_err(|error| error.to_string())?.remove(topic).and_then(Result::ok);
+    Ok(theirs.and_then(|theirs| ends(&theirs.explicit, here.id.0)))
+}
 
 /// Finishes all promotions that have begun. False if one of them has to be tried again.
 pub(crate) async fn finish<N: Node>(node: &N, view: &View) -> bool {
@@ -23,7 +60,7 @@ pub(crate) async fn finish<N: Node>(node: &N, view: &View) -> bool {
     let begun = view.image.configs_of(ResourceKind::Topic);
     let begun = begun.filter(|(_, set)| Mirroring::of(set) == Mirroring::Ends);
     for topic in begun.filter_map(|(resource, _)| view.image.topic(&resource.name)) {
-        match promote(node, topic).await {
+        match promote(node, view, topic).await {
             Ok(()) => {
                 tracing::info!(target: MIRRORS, "topic {} is no copy any more: clients can write to it", topic.name)
             }
@@ -36,13 +73,14 @@ pub(crate) async fn finish<N: Node>(node: &N, view: &View) -> bool {
     is_finished
 }
 
-async fn promote<N: Node>(node: &N, topic: &Topic) -> Result<(), String> {
+async fn promote<N: Node>(node: &N, view: &View, topic: &Topic) -> Result<(), String> {
     let mut leaders: BTreeMap<_, Vec<PartitionProduceData>> = BTreeMap::new();
     for (index, state) in (0..).zip(&topic.partitions) {
         let leader = state.leader.ok_or_else(|| format!("partition {index} has no leader"))?;
         let part = PartitionProduceData { index, records: None, ..PartitionProduceData::default() };
         leaders.entry(leader).or_default().push(part);
     }
+    let mut ends = BTreeMap::new();
     for (leader, partition_data) in leaders {
         let topic_data =
             TopicProduceData { topic_id: topic.id.0, partition_data, ..TopicProduceData::default() };
@@ -54,14 +92,25 @@ async fn promote<N: Node>(node: &N, topic: &Topic) -> Result<(), String> {
         };
         let response = node.call(Target::Broker(leader), request, TIMEOUT).await;
         let response = response.map_err(|error| error.to_string())?;
-        let mut parts = response.responses.into_iter().flat_map(|topic| topic.partition_responses);
-        if let Some(part) = parts.find(|part| part.error_code != 0) {
+        for part in response.responses.into_iter().flat_map(|topic| topic.partition_responses) {
             let code = ErrorCode::from_code(part.error_code);
-            let reason = part.error_message.map_or_else(|| code.to_string(), |text| text.to_string());
-            return Err(format!("partition {}: {reason}", part.index));
+            if !code.is_none() {
+                let reason = part.error_message.map_or_else(|| code.to_string(), |text| text.to_string());
+                return Err(format!("partition {}: {reason}", part.index));
+            }
+            ends.insert(part.index, part.base_offset.to_string());
         }
     }
-    let keys = [MIRROR_LINK_KEY, MIRROR_SOURCE_KEY, MIRROR_SOURCE_ID_KEY, MIRROR_STATE_KEY, MIRROR_CUTS_KEY];
-    let removed = keys.iter().map(|key| ((*key).to_owned(), None)).collect();
-    alter(node, vec![altered(&topic.name, removed)]).await
+    let mut changes: Changes = MIRROR_KEYS.iter().map(|key| ((*key).to_owned(), None)).collect();
+    if records_history(view) {
+        let set = view.image.overrides(ResourceKind::Topic, &topic.name);
+        let source = set.and_then(|set| set.get(MIRROR_SOURCE_ID_KEY)).map_or("", String::as_str);
+        let mut promoted = format!("{source}:{}", ends.into_values().collect::<Vec<_>>().join(","));
+        // Partitions that do not fit are compared by their batches alone.
+        while promoted.len() > STRING_BYTES_MAX {
+            promoted.truncate(promoted.rfind(',').unwrap_or(0));
+        }
+        changes.push((MIRROR_PROMOTED_KEY.to_owned(), Some(promoted)));
+    }
+    alter(node, &topic.name, changes).await
 }

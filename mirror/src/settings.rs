@@ -1,10 +1,11 @@
 //! The settings of a link as text, and what they mean.
 
+use crate::configs::Retention;
 use crate::node::Node;
 use base::Span;
 use client::Security;
 use client::core::{ClusterSettings, parse_addresses};
-use cluster::config::{MIRROR_CLIENT_KEY, Overrides, mirror_link_keys};
+use cluster::config::{MIRROR_CLIENT_KEY, MIRROR_RETENTION_KEY, Overrides, mirror_link_keys};
 use regex_lite::Regex;
 
 /// The largest response of the other cluster. A batch may be larger than what a fetch asks for.
@@ -18,13 +19,14 @@ pub(crate) struct Settings {
     pub(crate) prefix: String,
     pub(crate) groups: Filter,
     pub(crate) copies_offsets: bool,
-    pub(crate) copies_configs: bool,
+    copies_configs: bool,
     pub(crate) copies_acls: bool,
     pub(crate) copies_quotas: bool,
     pub(crate) copies_users: bool,
     /// Bytes per second that a broker may copy.
     pub(crate) rate_max: Option<u64>,
-    pub(crate) excluded_configs: Vec<Regex>,
+    excluded_configs: Vec<Regex>,
+    pub(crate) retention: Retention,
     /// Records that the other cluster has deleted too early are skipped.
     pub(crate) skips_gaps: bool,
     pub(crate) is_paused: bool,
@@ -39,12 +41,28 @@ pub(crate) struct Filter {
 
 impl Filter {
     pub(crate) fn has(&self, name: &str) -> bool {
-        let matches = |patterns: &[Regex]| patterns.iter().any(|pattern| pattern.is_match(name));
-        matches(&self.include) && !matches(&self.exclude)
+        self.includes(name) && !self.exclude.iter().any(|pattern| pattern.is_match(name))
+    }
+
+    /// Whether a name counts unless it is excluded.
+    pub(crate) fn includes(&self, name: &str) -> bool {
+        self.include.iter().any(|pattern| pattern.is_match(name))
     }
 }
 
 impl Settings {
+    /// Whether the operator lets a topic setting follow the source.
+    pub(crate) fn copies_config(&self, key: &str) -> bool {
+        self.copies_configs && !self.excluded_configs.iter().any(|pattern| pattern.is_match(key))
+    }
+
+    /// An operator who excludes a retention setting has chosen a retention for this cluster.
+    pub(crate) fn follows_log_start(&self) -> bool {
+        self.retention == Retention::Source
+            && self.copies_config("retention.ms")
+            && self.copies_config("retention.bytes")
+    }
+
     /// Reads the settings, and the file that they name.
     pub(crate) fn read(node: &impl Node, link: &str, set: &Overrides) -> Result<Self, String> {
         let get = |key: &str| value(set, key);
@@ -68,6 +86,7 @@ impl Settings {
             copies_users: get("sync.scram.users.enabled") == "true",
             rate_max: get("replication.throttled.rate").parse().ok(),
             excluded_configs: patterns("config.properties.exclude", &get("config.properties.exclude"))?,
+            retention: Retention::named(&get(MIRROR_RETENTION_KEY)),
             skips_gaps: get("gap.policy") == "skip",
             is_paused: get("paused") == "true",
         })
@@ -169,5 +188,6 @@ mod tests {
             ["orders", "_schemas", "__consumer_offsets", "mm2-offsets.primary.internal", "orders.diverged"]
                 .map(|name| topics.has(name));
         assert_eq!(has, [true, true, false, false, false]);
+        assert!(topics.has("orders-internal") && topics.has("orders.internal"));
     }
 }

@@ -1,39 +1,24 @@
 //! What is asked of one partition in the other cluster, besides its records.
 
+use crate::offsets;
 use client::core::Target;
-use client::{Admin, ErrorCode, TopicPartition};
+use client::{Admin, ErrorCode, OffsetSpec, TopicPartition};
+use std::ops::RangeInclusive;
 use wire::Records;
 use wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
-use wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
 use wire::record::BatchHeader;
 
-/// What ListOffsets takes for the start and for the end of a log.
-const EARLIEST: i64 = -2;
-const LATEST: i64 = -1;
+/// The versions of Fetch that have record batches and name topics. Before version 7 no fetch session begins.
+pub(crate) const FETCH_VERSIONS: RangeInclusive<i16> = 4..=12;
 
 /// The offsets of a partition's first record and after its last one.
 pub(crate) async fn extent(source: &Admin, broker: i32, part: &TopicPartition) -> Result<(i64, i64), String> {
-    Ok((offset(source, broker, part, EARLIEST).await?, offset(source, broker, part, LATEST).await?))
-}
-
-async fn offset(source: &Admin, broker: i32, part: &TopicPartition, timestamp: i64) -> Result<i64, String> {
-    let partition = ListOffsetsPartition {
-        partition_index: part.partition,
-        timestamp,
-        ..ListOffsetsPartition::default()
+    let offset = async |spec| {
+        let parts = std::iter::once((broker, part.topic.as_str(), part.partition));
+        let found = offsets::of_leaders(source, parts, spec).await.into_values().next();
+        found.ok_or_else(|| format!("source broker {broker} does not return the partition's offsets"))
     };
-    let topic = ListOffsetsTopic {
-        name: part.topic.clone(),
-        partitions: vec![partition],
-        ..ListOffsetsTopic::default()
-    };
-    let request = ListOffsetsRequest { replica_id: -1, topics: vec![topic], ..ListOffsetsRequest::default() };
-    let response = source.call(Target::Broker(broker), 1..=7, request).await;
-    let response = response.map_err(|error| error.to_string())?;
-    let found = response.topics.first().and_then(|topic| topic.partitions.first());
-    let found = found.ok_or("the other cluster does not know the partition")?;
-    check(found.error_code)?;
-    Ok(found.offset)
+    Ok((offset(OffsetSpec::Earliest).await?, offset(OffsetSpec::Latest).await?))
 }
 
 /// The header of the first batch that ends after an offset.
@@ -53,7 +38,7 @@ pub(crate) async fn batch(
     let topic =
         FetchTopic { topic: part.topic.clone(), partitions: vec![partition], ..FetchTopic::default() };
     let request = FetchRequest { max_bytes: 1, topics: vec![topic], ..FetchRequest::default() };
-    let response = source.call(Target::Broker(broker), 7..=12, request).await;
+    let response = source.call(Target::Broker(broker), FETCH_VERSIONS, request).await;
     let mut response = response.map_err(|error| error.to_string())?;
     check(response.error_code)?;
     let topic = response.responses.first_mut();

@@ -3,40 +3,46 @@
 //! An Ottla cluster stops the topics itself, by `ottla.mirror.state=stopped` in their settings there. Each leader then says where
 //! its partition ends, once it has refused the first producer and all records are committed. Other clusters are asked for
 //! their latest offsets, once the operator has stopped the producers.
+//!
+//! The ends of a topic are published only when it is ready for promotion: it has every offset of its source, and its settings
+//! and group offsets were copied after that. Each round checks all of this again.
 
+mod source;
+
+use crate::configs::{self, TOPICS_MAX, altered};
 use crate::link::Link;
 use crate::node::{Node, is_in_charge};
-use crate::source;
-use broker::View;
-use client::core::Target;
-use client::{AlterOp, ConfigResource, ErrorCode, TopicPartition};
+use crate::offsets::{self, Offsets};
+use crate::{groups, plan, topics};
+use base::planted;
+use broker::{LinkNote, View};
+use client::{OffsetSpec, TopicDescription};
 use cluster::Topic;
 use cluster::config::{
-    MIRROR_LINK_KEY, MIRROR_SOURCE_KEY, MIRROR_SOURCE_STOPPED, MIRROR_STATE_KEY, MIRROR_STOPPED,
-    MIRROR_STOPPING_SOURCE, ResourceKind,
+    MIRROR_RESUMING_SOURCE, MIRROR_SOURCE_KEY, MIRROR_SOURCE_STOPPED, MIRROR_STATE_KEY,
+    MIRROR_STOPPING_SOURCE, StopFence,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use wire::describe_mirror_links::DescribeMirrorLinksRequest;
 
 /// How often topics that are about to move are looked for.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-/// A topic that is about to move.
-struct Ending {
-    topic: Arc<Topic>,
-    /// Its name in the other cluster.
-    source: String,
-    /// The other cluster has to stop it.
-    has_to_be_stopped: bool,
-}
+/// Mirror topics, each with its name in the source cluster.
+type Moving<'a> = Vec<(&'a Topic, &'a str)>;
 
-type Ends = BTreeMap<(Arc<str>, i32), i64>;
+/// One look at the topics that are about to move.
+struct Round<'a, N> {
+    link: &'a Link<N>,
+    fence: StopFence<'a>,
+    /// Why topics are not ready or not resumed, by their names here.
+    failed: BTreeMap<String, String>,
+    ends: BTreeMap<(Arc<str>, i32), i64>,
+}
 
 /// Works until the link ends, on the node that is in charge.
 pub(crate) async fn follow<N: Node>(link: &Link<N>) -> String {
-    let mut ends = Ends::new();
     let mut idle: Option<Arc<View>> = None;
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
@@ -44,88 +50,144 @@ pub(crate) async fn follow<N: Node>(link: &Link<N>) -> String {
         if idle.as_ref().is_some_and(|idle| Arc::ptr_eq(idle, &view)) {
             continue;
         }
-        let ending = if is_in_charge(&view) { ending(&view, &link.name) } else { Vec::new() };
-        ends.retain(|(name, _), _| ending.iter().any(|topic| topic.topic.name == *name));
-        let mut failed = BTreeMap::new();
-        for topic in &ending {
-            let is_known = ends.keys().any(|(name, _)| *name == topic.topic.name);
-            if is_known {
-                continue;
-            }
-            match ends_of(link, topic).await {
-                Ok(found) => ends.extend(found),
-                Err(error) => drop(failed.insert(topic.topic.name.to_string(), error)),
-            }
+        let [resuming, to_stop, stopped] =
+            [MIRROR_RESUMING_SOURCE, MIRROR_STOPPING_SOURCE, MIRROR_SOURCE_STOPPED]
+                .map(|state| in_state(&view, &link.name, state));
+        let fence = StopFence { cluster: &view.node.cluster_id, index: view.image.index };
+        let mut round = Round { link, fence, failed: BTreeMap::new(), ends: BTreeMap::new() };
+        if let Err(error) = round.resume(resuming.clone()).await {
+            round.keep(resuming.clone(), |_, _| Some(error.clone()));
+        }
+        let ending = [&to_stop[..], &stopped].concat();
+        if !ending.is_empty()
+            && let Err(error) = round.prepare(to_stop, stopped).await
+        {
+            round.keep(ending.clone(), |_, _| Some(error.clone()));
         }
         link.node.links().update(&link.name, |state| {
-            (state.not_stopped, state.source_ends) = (failed, ends.clone());
+            (state.not_stopped, state.source_ends) = (round.failed, round.ends);
+            if ending.is_empty() {
+                state.notes.remove(&LinkNote::Groups);
+            }
         });
-        idle = ending.is_empty().then_some(view);
+        idle = (ending.is_empty() && resuming.is_empty()).then(|| view.clone());
     }
 }
 
-fn ending(view: &View, link: &str) -> Vec<Ending> {
-    let mut all = Vec::new();
-    for (resource, set) in view.image.configs_of(ResourceKind::Topic) {
-        let is = |key: &str, value: &str| set.get(key).is_some_and(|set| set == value);
-        let has_to_be_stopped = is(MIRROR_STATE_KEY, MIRROR_STOPPING_SOURCE);
-        if is(MIRROR_LINK_KEY, link)
-            && (has_to_be_stopped || is(MIRROR_STATE_KEY, MIRROR_SOURCE_STOPPED))
-            && let Some(topic) = view.image.topic(&resource.name)
-        {
-            let source = set.get(MIRROR_SOURCE_KEY).map_or(&*topic.name, String::as_str).to_owned();
-            all.push(Ending { topic: topic.clone(), source, has_to_be_stopped });
-        }
+fn in_state<'a>(view: &'a View, link: &str, state: &str) -> Moving<'a> {
+    if !is_in_charge(view) {
+        return Moving::new();
     }
-    all
+    let topics =
+        plan::copies(view, link).filter(|(_, set)| set.get(MIRROR_STATE_KEY).is_some_and(|set| set == state));
+    topics
+        .map(|(topic, set)| (&**topic, set.get(MIRROR_SOURCE_KEY).map_or(&*topic.name, String::as_str)))
+        .collect()
 }
 
-/// Where all partitions of a topic end; nothing as long as one of them may get records.
-async fn ends_of<N: Node>(link: &Link<N>, ending: &Ending) -> Result<Ends, String> {
-    let described =
-        link.source.describe_topics(&[&ending.source]).await.map_err(|error| error.to_string())?;
-    let partitions = described.into_iter().flat_map(|topic| topic.partitions);
-    let leaders: Vec<(i32, Option<i32>)> = partitions.map(|part| (part.index, part.leader)).collect();
-    let found = if ending.has_to_be_stopped {
-        stopped(link, &ending.source).await?
-    } else {
-        let mut found = BTreeMap::new();
-        for (index, leader) in &leaders {
-            let leader = leader.ok_or("a partition has no leader in the other cluster")?;
-            let part = TopicPartition { topic: ending.source.as_str().into(), partition: *index };
-            found.insert(*index, source::extent(&link.source, leader, &part).await?.1);
+fn source_names<'a>(topics: &Moving<'a>) -> Vec<&'a str> {
+    topics.iter().map(|(_, source)| *source).collect()
+}
+
+impl<N: Node> Round<'_, N> {
+    /// Notes the failure of each topic that has one, and returns the others.
+    fn keep<'t>(
+        &mut self,
+        mut topics: Moving<'t>,
+        failure: impl Fn(&Topic, &str) -> Option<String>,
+    ) -> Moving<'t> {
+        topics.retain(|(topic, source)| {
+            let Some(reason) = failure(topic, source) else { return true };
+            self.failed.entry(topic.name.to_string()).or_insert(reason);
+            false
+        });
+        topics
+    }
+
+    /// Makes source topics writable again. The removal of the state confirms it.
+    async fn resume(&mut self, topics: Moving<'_>) -> Result<(), String> {
+        let failed = source::set_stopped(&self.link.source, &source_names(&topics), false, self.fence).await;
+        let failed = failed.map_err(|error| error.to_string())?;
+        let resumed = self.keep(topics, |_, source| {
+            Some(format!("the source topic is not resumed: {}", failed.get(source)?))
+        });
+        for some in resumed.chunks(TOPICS_MAX) {
+            let changes =
+                some.iter().map(|(topic, _)| altered(&topic.name, vec![(MIRROR_STATE_KEY.to_owned(), None)]));
+            // A topic whose change is rejected is in a failover by now, or is tried again.
+            configs::alter_each(&self.link.node, changes.collect()).await?;
         }
-        found
+        Ok(())
+    }
+
+    async fn prepare(&mut self, to_stop: Moving<'_>, stopped: Moving<'_>) -> Result<(), String> {
+        let (link, admin) = (self.link, &self.link.source);
+        let failed = source::set_stopped(admin, &source_names(&to_stop), true, self.fence).await;
+        let failed = failed.map_err(|error| error.to_string())?;
+        let to_stop = self.keep(to_stop, |_, source| {
+            let advice = "Stop its producers, and repeat the command with --producers-stopped";
+            Some(format!("the source cluster cannot stop it ({}). {advice}", failed.get(source)?))
+        });
+        let all = admin.describe_all_topics().await.map_err(|error| error.to_string())?;
+        let by_name: BTreeMap<&str, &TopicDescription> =
+            all.iter().map(|topic| (topic.name.as_str(), topic)).collect();
+        let described = |topics: &Moving<'_>| -> Vec<&TopicDescription> {
+            topics.iter().filter_map(|(_, source)| by_name.get(*source).copied()).collect()
+        };
+        let mut ends = source::final_ends(admin, &source_names(&to_stop), self.fence)
+            .await
+            .map_err(|error| error.to_string())?;
+        ends.extend(offsets::there(admin, &described(&stopped), OffsetSpec::Latest).await);
+        let moving = [to_stop, stopped].concat();
+        let own: Vec<&Topic> = moving.iter().map(|(topic, _)| *topic).collect();
+        let here = [
+            offsets::here(&link.node, &own, OffsetSpec::Earliest).await,
+            offsets::here(&link.node, &own, OffsetSpec::Latest).await,
+        ];
+        let there = [offsets::there(admin, &described(&moving), OffsetSpec::Earliest).await, ends];
+        let complete = self.keep(moving, |topic, source| {
+            let Some(theirs) = by_name.get(source) else {
+                return Some("the source cluster does not have it".to_owned());
+            };
+            theirs.partitions.iter().find_map(|part| {
+                let reason =
+                    lack(extent(&here, &topic.name, part.index), extent(&there, source, part.index))?;
+                Some(format!("partition {}: {reason}", part.index))
+            })
+        });
+        if complete.is_empty() {
+            return Ok(());
+        }
+        let outdated = topics::sync(link, &all).await?;
+        let ready =
+            self.keep(complete, |topic, _| Some(format!("settings: {}", outdated.get(&*topic.name)?)));
+        if !planted!(F8) {
+            let synced =
+                groups::sync(link, Some(&ready.iter().map(|(topic, _)| topic.name.to_string()).collect()))
+                    .await;
+            synced.map_err(|error| format!("group offsets are not copied ({error}); groups.exclude and sync.group.offsets.enabled=false leave them out"))?;
+        }
+        for (topic, source) in ready {
+            let ends = there[1].range((source.to_owned(), 0)..=(source.to_owned(), i32::MAX));
+            self.ends.extend(ends.map(|((_, index), end)| ((topic.name.clone(), *index), *end)));
+        }
+        Ok(())
+    }
+}
+
+fn extent([starts, ends]: &[Offsets; 2], topic: &str, index: i32) -> Option<(i64, i64)> {
+    let key = (topic.to_owned(), index);
+    Some((*starts.get(&key)?, *ends.get(&key)?))
+}
+
+/// Why a partition does not cover its source.
+fn lack(here: Option<(i64, i64)>, there: Option<(i64, i64)>) -> Option<String> {
+    let Some((start, end)) = here else { return Some("it has no leader here".to_owned()) };
+    let Some((source_start, source_end)) = there else {
+        return Some("the source has an open transaction, unreplicated records or no leader".to_owned());
     };
-    if found.len() < leaders.len() {
-        let count = leaders.len() - found.len();
-        return Err(format!(
-            "{count} partitions in the other cluster have an open transaction or records that are not replicated yet"
-        ));
+    if start > source_start {
+        return Some(crate::copier::deleted_here(source_start, start));
     }
-    Ok(found.into_iter().map(|(index, end)| ((ending.topic.name.clone(), index), end)).collect())
-}
-
-/// Stops a topic in the other cluster, and asks all leaders there where their partitions end.
-async fn stopped<N: Node>(link: &Link<N>, topic: &str) -> Result<BTreeMap<i32, i64>, String> {
-    let there = ConfigResource::Topic(topic.to_owned());
-    let change = (MIRROR_STATE_KEY.to_owned(), AlterOp::Set(MIRROR_STOPPED.to_owned()));
-    let altered = link.source.alter_configs(&there, &[change]).await;
-    altered.map_err(|error| format!("the other cluster does not stop it: {error}"))?;
-    let cluster = link.source.describe_cluster().await.map_err(|error| error.to_string())?;
-    let mut ends = BTreeMap::new();
-    for broker in cluster.brokers.iter().filter(|broker| !broker.is_fenced) {
-        let request =
-            DescribeMirrorLinksRequest { links: Some(Vec::new()), ..DescribeMirrorLinksRequest::default() };
-        let response = link.source.call(Target::Broker(broker.id), 0..=0, request).await;
-        // Its partitions get another leader, which is asked next time.
-        let Ok(response) = response else { continue };
-        let code = ErrorCode::from_code(response.error_code);
-        if !code.is_none() {
-            return Err(format!("the other cluster does not say where it ends: {code}"));
-        }
-        let of_topic = response.stopped.into_iter().filter(|part| part.topic.as_str() == topic);
-        ends.extend(of_topic.map(|part| (part.partition_index, part.end_offset)));
-    }
-    Ok(ends)
+    (end != source_end).then(|| format!("it ends at offset {end}, and the source at {source_end}"))
 }

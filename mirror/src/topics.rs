@@ -1,57 +1,63 @@
 //! Creates the topics of a link here, and lets their partitions and settings follow those of the other cluster.
 
+use crate::adoption::{self, Adoption};
+use crate::configs::{self, Changes, Configs, Retention, Rules, TOPICS_MAX, altered};
 use crate::link::{Link, SourceTopics};
-use crate::node::{Node, TIMEOUT, is_in_charge};
+use crate::node::{Node, TIMEOUT, is_in_charge, records_history};
+use crate::offsets::{self, Offsets};
+use crate::origins::{Origins, SourceLinks, source_links};
 use broker::loggers::MIRRORS;
-use broker::{Target, View};
-use client::{ErrorCode, TopicDescription};
-use cluster::Topic;
+use broker::{LinkNote, Target, View};
+use client::{ErrorCode, OffsetSpec, TopicDescription};
 use cluster::config::{
-    MIRROR_LINK_KEY, MIRROR_NOT_A_COPY, MIRROR_SOURCE_ID_KEY, MIRROR_SOURCE_KEY, Mirroring, Overrides,
-    ResourceKind, topic_key,
+    MIRROR_ADOPTING_KEY, MIRROR_FOLLOWS_START_KEY, MIRROR_LINK_KEY, MIRROR_NOT_A_COPY, MIRROR_ORIGINS_KEY,
+    MIRROR_PROMOTED_KEY, MIRROR_SOURCE_ID_KEY, MIRROR_SOURCE_KEY, MIRROR_TRIMMED_KEY, Mirroring, Overrides,
+    ResourceKind,
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use wire::config_operation::{DELETE, SET};
 use wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
 use wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
-use wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource, DescribeConfigsResult};
-use wire::incremental_alter_configs::{
-    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
-};
+use wire::incremental_alter_configs::AlterConfigsResource;
+use wire::limits::STRING_BYTES_MAX;
 
 /// How often the other cluster is looked at.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
-/// Topics in one request.
-const TOPICS_MAX: usize = 200;
-/// Where DescribeConfigs says that a value comes from if it was set on the topic.
-const SET_ON_TOPIC: i8 = 1;
+/// Why a topic that both clusters have is no longer mirrored.
+pub(crate) const PROMOTED: &str = "it was promoted here";
+/// Why a topic that both clusters have is not mirrored yet.
+pub(crate) const BOTH_EMPTY: &str = "it is empty in both clusters";
 
-/// The settings of a topic in the other cluster that are copied.
-type Configs = BTreeMap<String, String>;
+/// The overrides of each source topic that have not changed since the link first read them.
+pub(crate) type Unchanged = BTreeMap<String, Overrides>;
+
+/// The subject of a conflict about a topic's settings.
+pub(crate) fn settings_of(topic: &str) -> String {
+    format!("settings of {topic}")
+}
 
 /// Tells which topics there are, and creates and changes them here if this node is in charge. Returns why it cannot go on.
 pub(crate) async fn follow<N: Node>(link: &Link<N>, known: &watch::Sender<Arc<SourceTopics>>) -> String {
+    let mut is_first = true;
     loop {
         let all = match link.source.describe_all_topics().await {
             Ok(all) => all,
             Err(error) => return format!("the topics of the other cluster cannot be read: {error}"),
         };
-        let is_wanted =
-            |topic: &TopicDescription| !topic.is_internal && link.settings.topics.has(&topic.name);
-        let wanted: SourceTopics =
-            all.into_iter().filter(is_wanted).map(|topic| (topic.name.clone(), topic)).collect();
-        let wanted = Arc::new(wanted);
+        link.responded_at.set(link.node.now());
+        let wanted = all.iter().filter(|topic| !topic.is_internal && link.settings.topics.has(&topic.name));
+        let wanted: Arc<SourceTopics> =
+            Arc::new(wanted.map(|topic| (topic.name.clone(), topic.clone())).collect());
         known.send_if_modified(|before| {
-            let is_new = *before != wanted;
-            *before = wanted.clone();
+            let is_new = std::mem::take(&mut is_first) || *before != wanted;
+            *before = wanted;
             is_new
         });
-        if is_in_charge(&link.node.view())
-            && let Err(error) = copy_topics(link, &wanted).await
-        {
+        if !is_in_charge(&link.node.view()) {
+            Report::default().publish(link);
+        } else if let Err(error) = sync(link, &all).await {
             tracing::warn!(target: MIRRORS, link = %link.name, "topics are not created or changed: {error}");
         }
         tokio::select! {
@@ -62,93 +68,232 @@ pub(crate) async fn follow<N: Node>(link: &Link<N>, known: &watch::Sender<Arc<So
     }
 }
 
-/// What a topic of the other cluster is here.
-enum Here<'a> {
-    Missing,
-    Copy(&'a Arc<Topic>, &'a Overrides),
-    /// It begins or ends to be a copy.
-    Changes,
-    /// It is something else, for this reason.
-    Other(&'static str),
+/// Brings the mirror topics in line with all topics of the source. Returns the topics whose settings may be outdated, with
+/// the reason.
+pub(crate) async fn sync<N: Node>(
+    link: &Link<N>,
+    all: &[TopicDescription],
+) -> Result<BTreeMap<String, String>, String> {
+    let mut unchanged = link.topic_sync.lock().await;
+    let names: BTreeSet<&String> = all.iter().map(|topic| &topic.name).collect();
+    unchanged.retain(|name, _| names.contains(name));
+    let filter = &link.settings.topics;
+    let included = all.iter().filter(|topic| !topic.is_internal && filter.includes(&topic.name));
+    let (wanted, excluded): (Vec<_>, Vec<_>) = included.partition(|topic| filter.has(&topic.name));
+    let links = source_links(&link.source).await.map_err(|error| error.to_string())?;
+    let mut pass =
+        Pass { link, view: link.node.view(), links, unchanged: &mut unchanged, report: Report::default() };
+    for topic in excluded.into_iter().filter(|topic| !topic.name.starts_with("__")) {
+        pass.report.omitted.insert(pass.name_of(topic), "it matches topics.exclude".to_owned());
+    }
+    for topics in wanted.chunks(TOPICS_MAX) {
+        pass.sync(topics).await?;
+    }
+    let outdated = pass.report.outdated.clone();
+    pass.report.publish(link);
+    Ok(outdated)
 }
 
-fn find<'a>(view: &'a View, link: &str, name: &str) -> Here<'a> {
-    let Some(topic) = view.image.topic(name) else { return Here::Missing };
-    match view.image.overrides(ResourceKind::Topic, name) {
-        Some(set) if set.get(MIRROR_LINK_KEY).is_some_and(|of| of == link) => match Mirroring::of(set) {
-            Mirroring::Copies => Here::Copy(topic, set),
-            Mirroring::Off | Mirroring::Ends | Mirroring::Stopped => Here::Changes,
-        },
-        Some(set) if set.contains_key(MIRROR_LINK_KEY) => Here::Other("it is copied over another link"),
-        Some(_) | None => Here::Other(MIRROR_NOT_A_COPY),
+/// What a pass has found, by the name of the topic here.
+#[derive(Default)]
+struct Report {
+    conflicts: BTreeMap<String, String>,
+    outdated: BTreeMap<String, String>,
+    omitted: BTreeMap<String, String>,
+    differences: BTreeMap<String, String>,
+}
+
+impl Report {
+    fn publish<N: Node>(self, link: &Link<N>) {
+        link.node.links().update(&link.name, |state| {
+            state.conflicts = self.conflicts;
+            state.conflicts.extend(self.outdated.into_iter().map(|(topic, why)| (settings_of(&topic), why)));
+            state.notes.extend([(LinkNote::Omitted, self.omitted), (LinkNote::Settings, self.differences)]);
+        });
     }
 }
 
-async fn copy_topics<N: Node>(link: &Link<N>, wanted: &SourceTopics) -> Result<(), String> {
-    let view = link.node.view();
-    let mut conflicts = BTreeMap::new();
-    let all: Vec<&TopicDescription> = wanted.values().collect();
-    for topics in all.chunks(TOPICS_MAX) {
-        let configs = if link.settings.copies_configs { configs_of(link, topics).await? } else { None };
-        let configs_of = |topic: &TopicDescription| configs.as_ref().and_then(|all| all.get(&topic.name));
-        let (mut missing, mut grown, mut changed) = (Vec::new(), Vec::new(), Vec::new());
+/// One pass over the topics of a link.
+struct Pass<'a, N> {
+    link: &'a Link<N>,
+    view: Arc<View>,
+    links: Option<SourceLinks>,
+    unchanged: &'a mut Unchanged,
+    report: Report,
+}
+
+/// What has to be done for some topics.
+#[derive(Default)]
+struct Work<'a> {
+    missing: Vec<(&'a TopicDescription, Changes)>,
+    grown: Vec<(String, usize)>,
+    changed: Vec<AlterConfigsResource>,
+}
+
+impl<N: Node> Pass<'_, N> {
+    fn name_of(&self, topic: &TopicDescription) -> String {
+        format!("{}{}", self.link.settings.prefix, topic.name)
+    }
+
+    async fn sync(&mut self, topics: &[&TopicDescription]) -> Result<(), String> {
+        let link = self.link;
+        let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
+        let described = configs::describe(&link.source, client::core::Target::Any, &names, None).await;
+        let mut described = described.map_err(|error| error.to_string())?;
+        link.responded_at.set(link.node.now());
+        self.view = link.node.view();
+        let mut work = Work::default();
         for topic in topics {
-            let name = format!("{}{}", link.settings.prefix, topic.name);
-            match find(&view, &link.name, &name) {
-                Here::Missing => missing.push(new_topic(link, topic, name, configs_of(topic))),
-                Here::Other(reason) => drop(conflicts.insert(name, reason.to_owned())),
-                Here::Changes => {}
-                Here::Copy(here, set) => {
-                    if here.partitions.len() < topic.partitions.len() {
-                        grown.push((name.clone(), topic.partitions.len()));
-                    }
-                    let mut changes =
-                        configs_of(topic).map(|theirs| changes(theirs, set)).unwrap_or_default();
-                    if !topic.id.is_zero() && !set.contains_key(MIRROR_SOURCE_ID_KEY) {
-                        changes.push((MIRROR_SOURCE_ID_KEY.to_owned(), Some(topic.id.to_string())));
-                    }
-                    if !changes.is_empty() {
-                        changed.push(altered(&name, changes));
-                    }
-                }
+            let theirs = described.remove(&topic.name).unwrap_or(Err(ErrorCode::UnknownServerError));
+            if let Some(theirs) = self.readable(topic, theirs) {
+                self.plan(topic, &theirs, &mut work).await;
             }
         }
-        create(link, missing, &mut conflicts).await?;
-        grow(link, grown).await?;
-        alter(&link.node, changed).await?;
+        for (topic, (_, reason)) in configs::alter_each(&link.node, work.changed).await? {
+            self.report.outdated.insert(topic, format!("they cannot be changed: {reason}"));
+        }
+        let missing: Vec<_> = work.missing.iter().map(|(topic, _)| *topic).collect();
+        let starts = offsets::there(&link.source, &missing, OffsetSpec::Earliest).await;
+        let missing =
+            work.missing.into_iter().map(|(topic, set)| self.new_topic(topic, set, &starts)).collect();
+        create(link, missing, &mut self.report.conflicts).await?;
+        grow(link, work.grown, &mut self.report.conflicts).await
     }
-    link.node.links().update(&link.name, |state| state.conflicts = conflicts);
-    Ok(())
-}
 
-fn new_topic<N: Node>(
-    link: &Link<N>,
-    topic: &TopicDescription,
-    name: String,
-    configs: Option<&Configs>,
-) -> CreatableTopic {
-    let config = |(key, value): (&str, &str)| CreatableTopicConfig {
-        name: key.into(),
-        value: Some(value.into()),
-        ..CreatableTopicConfig::default()
-    };
-    let mut own = vec![config((MIRROR_LINK_KEY, &link.name))];
-    if name != topic.name {
-        own.push(config((MIRROR_SOURCE_KEY, &topic.name)));
+    /// The settings to follow, which are empty if they are unreadable. `None` after a temporary error.
+    fn readable(&mut self, topic: &TopicDescription, theirs: Result<Configs, ErrorCode>) -> Option<Configs> {
+        let Err(code) = theirs else { return theirs.ok() };
+        let (name, reason) =
+            (self.name_of(topic), format!("the source returns {} for DescribeConfigs", code.name()));
+        if code.is_retriable() {
+            let exists = self.view.image.topic(&name).is_some();
+            if exists { &mut self.report.outdated } else { &mut self.report.conflicts }.insert(name, reason);
+            return None;
+        }
+        if self.link.settings.copies_config("retention.ms") {
+            self.report.conflicts.insert(
+                settings_of(&name),
+                format!("{reason}, so this cluster's default retention is not applied"),
+            );
+        }
+        Some(Configs::default())
     }
-    if !topic.id.is_zero() {
-        own.push(config((MIRROR_SOURCE_ID_KEY, &topic.id.to_string())));
+
+    async fn plan<'t>(&mut self, topic: &'t TopicDescription, theirs: &Configs, work: &mut Work<'t>) {
+        let (link, view, name, none) = (self.link, self.view.clone(), self.name_of(topic), Overrides::new());
+        let set = view.image.overrides(ResourceKind::Topic, &name).map_or(&none, |set| set);
+        let origins = Origins::of(theirs, self.links.as_ref());
+        let Report { conflicts, omitted, .. } = &mut self.report;
+        let (list, reason) = match (view.image.topic(&name), set.get(MIRROR_LINK_KEY)) {
+            (Some(_), Some(of)) if **of != *link.name => (conflicts, "it is copied over another link"),
+            (Some(here), Some(_)) => {
+                if set.contains_key(MIRROR_ADOPTING_KEY) {
+                    let mut changes = self.settings(topic, theirs, &none);
+                    changes.retain(|(key, _)| key != MIRROR_LINK_KEY);
+                    work.changed.extend(
+                        adoption::finish(link, here, changes).await.map(|changes| altered(&name, changes)),
+                    );
+                } else if Mirroring::of(set) == Mirroring::Copies {
+                    let changes = self.settings(topic, theirs, set);
+                    work.changed.extend((!changes.is_empty()).then(|| altered(&name, changes)));
+                    if here.partitions.len() < topic.partitions.len() {
+                        work.grown.push((name, topic.partitions.len()));
+                    }
+                }
+                return;
+            }
+            _ if origins.known.iter().any(|id| **id == *view.node.cluster_id) => {
+                (omitted, "its records came from this cluster")
+            }
+            (None, _) if origins.may_loop(&topic.name, &link.settings.prefix) => (
+                conflicts,
+                "its name has the link's prefix and its origin is unknown, so it may have come from this cluster",
+            ),
+            (None, _) => return work.missing.push((topic, self.settings(topic, theirs, &none))),
+            (Some(_), None) if set.contains_key(MIRROR_PROMOTED_KEY) => (omitted, PROMOTED),
+            (Some(here), None) => match adoption::begin(link, (here, set), topic).await {
+                Adoption::Begins(changes) => return work.changed.push(altered(&name, changes)),
+                Adoption::BothEmpty => (omitted, BOTH_EMPTY),
+                Adoption::Impossible => (conflicts, MIRROR_NOT_A_COPY),
+            },
+        };
+        list.insert(name, reason.to_owned());
     }
-    own.extend(configs.into_iter().flatten().map(|(key, value)| config((key, value))));
-    // A copy is as safe as its source, as far as there are brokers.
-    let replicas = topic.partitions.iter().map(|partition| partition.replicas.len()).max().unwrap_or(0);
-    let replicas = replicas.min(link.node.view().image.brokers().count()).max(1);
-    CreatableTopic {
-        name: name.into(),
-        num_partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
-        replication_factor: i16::try_from(replicas).unwrap_or(i16::MAX),
-        configs: own,
-        ..CreatableTopic::default()
+
+    /// The changes by which a topic with the settings `here` follows its source.
+    fn settings(&mut self, topic: &TopicDescription, theirs: &Configs, here: &Overrides) -> Changes {
+        let (link, view, name) = (self.link, &self.view, self.name_of(topic));
+        if theirs.effective.is_empty() || link.settings.retention != Retention::Explicit {
+            self.unchanged.remove(&topic.name);
+        } else {
+            let unchanged =
+                self.unchanged.entry(topic.name.clone()).or_insert_with(|| theirs.explicit.clone());
+            unchanged.retain(|key, value| theirs.explicit.get(key) == Some(value));
+        }
+        let unchanged = self.unchanged.get(&topic.name).unwrap_or(&theirs.explicit);
+        let followed = view.image.with_layers(view.node.config.node_id, &view.node.fixed, |layers| {
+            let is_copied = &|key: &str| link.settings.copies_config(key);
+            Rules {
+                retention: link.settings.retention,
+                unchanged,
+                is_copied,
+                layers,
+                source_is_ottla: self.links.is_some(),
+            }
+            .follow(theirs, here)
+        });
+        let mut own = vec![
+            (MIRROR_LINK_KEY, Some(link.name.to_string())),
+            (MIRROR_FOLLOWS_START_KEY, link.settings.follows_log_start().then(|| "true".to_owned())),
+            (MIRROR_PROMOTED_KEY, None),
+        ];
+        if name != topic.name && !here.contains_key(MIRROR_SOURCE_KEY) {
+            own.push((MIRROR_SOURCE_KEY, Some(topic.name.clone())));
+        }
+        if !topic.id.is_zero() {
+            if here.get(MIRROR_SOURCE_ID_KEY).is_some_and(|id| *id != topic.id.to_string()) {
+                // These are the settings of another topic, and the mirror topic is the only copy of the deleted one.
+                return Changes::new();
+            }
+            own.push((MIRROR_SOURCE_ID_KEY, Some(topic.id.to_string())));
+        }
+        if records_history(view) {
+            let mut origins = Origins::of(theirs, self.links.as_ref()).known;
+            origins.retain(|id| *id != link.source_cluster);
+            origins.push(&link.source_cluster);
+            own.push((MIRROR_ORIGINS_KEY, Some(origins.join(","))));
+        }
+        if !followed.differences.is_empty() {
+            self.report
+                .differences
+                .insert(name, format!("settings differ: {}", followed.differences.join(", ")));
+        }
+        own.retain(|(key, value)| here.get(*key) != value.as_ref());
+        own.into_iter().map(|(key, value)| (key.to_owned(), value)).chain(followed.changes).collect()
+    }
+
+    fn new_topic(&self, topic: &TopicDescription, mut set: Changes, starts: &Offsets) -> CreatableTopic {
+        let trimmed =
+            topic.partitions.iter().filter(|part| starts.get(&(topic.name.clone(), part.index)) != Some(&0));
+        let trimmed = trimmed.map(|part| part.index.to_string()).collect::<Vec<_>>().join(",");
+        if records_history(&self.view) && trimmed.len() <= STRING_BYTES_MAX {
+            set.push((MIRROR_TRIMMED_KEY.to_owned(), Some(trimmed)));
+        }
+        let config = |(key, value): (String, Option<String>)| CreatableTopicConfig {
+            name: key.into(),
+            value: value.map(Into::into),
+            ..CreatableTopicConfig::default()
+        };
+        // A copy is as safe as its source, as far as there are brokers.
+        let replicas = topic.partitions.iter().map(|partition| partition.replicas.len()).max().unwrap_or(0);
+        let replicas = replicas.min(self.view.image.brokers().count()).max(1);
+        CreatableTopic {
+            name: self.name_of(topic).into(),
+            num_partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
+            replication_factor: i16::try_from(replicas).unwrap_or(i16::MAX),
+            configs: set.into_iter().map(config).collect(),
+            ..CreatableTopic::default()
+        }
     }
 }
 
@@ -175,7 +320,11 @@ async fn create<N: Node>(
     Ok(())
 }
 
-async fn grow<N: Node>(link: &Link<N>, topics: Vec<(String, usize)>) -> Result<(), String> {
+async fn grow<N: Node>(
+    link: &Link<N>,
+    topics: Vec<(String, usize)>,
+    conflicts: &mut BTreeMap<String, String>,
+) -> Result<(), String> {
     if topics.is_empty() {
         return Ok(());
     }
@@ -191,87 +340,9 @@ async fn grow<N: Node>(link: &Link<N>, topics: Vec<(String, usize)>) -> Result<(
         ..CreatePartitionsRequest::default()
     };
     let response = link.node.call(Target::Own, request, TIMEOUT).await.map_err(|error| error.to_string())?;
-    let failed = response.results.into_iter().find(|result| result.error_code != 0);
-    failed.map_or(Ok(()), |failed| {
+    for failed in response.results.into_iter().filter(|result| result.error_code != 0) {
         let reason = failed.error_message.map(|text| text.to_string()).unwrap_or_default();
-        Err(format!("{} gets no more partitions: {reason}", failed.name))
-    })
-}
-
-// --- settings ---
-
-/// The settings of topics in the other cluster. `None` if they may not be read there.
-async fn configs_of<N: Node>(
-    link: &Link<N>,
-    topics: &[&TopicDescription],
-) -> Result<Option<BTreeMap<String, Configs>>, String> {
-    let resource = |topic: &&TopicDescription| DescribeConfigsResource {
-        resource_type: ResourceKind::Topic as i8,
-        resource_name: topic.name.as_str().into(),
-        configuration_keys: None,
-        ..DescribeConfigsResource::default()
-    };
-    let request = DescribeConfigsRequest {
-        resources: topics.iter().map(resource).collect(),
-        ..DescribeConfigsRequest::default()
-    };
-    let response = link.source.call(client::core::Target::Any, 1..=4, request).await;
-    let results = response.map_err(|error| error.to_string())?.results;
-    let is_refused = |result: &DescribeConfigsResult| {
-        ErrorCode::from_code(result.error_code) == ErrorCode::TopicAuthorizationFailed
-    };
-    if results.iter().any(is_refused) {
-        return Ok(None);
+        conflicts.insert(failed.name.to_string(), format!("its new partitions cannot be created: {reason}"));
     }
-    let own = |result: DescribeConfigsResult| {
-        let set = result
-            .configs
-            .into_iter()
-            .filter(|config| config.config_source == SET_ON_TOPIC && is_copied(link, &config.name));
-        let set = set.filter_map(|config| Some((config.name.to_string(), config.value?.to_string())));
-        (result.resource_name.to_string(), set.collect())
-    };
-    Ok(Some(results.into_iter().map(own).collect()))
-}
-
-/// Settings that this cluster does not have, or that belong to one cluster, are not copied.
-fn is_copied<N>(link: &Link<N>, key: &str) -> bool {
-    let is_own = key.starts_with("ottla.mirror.");
-    !is_own
-        && topic_key(key).is_some()
-        && !link.settings.excluded_configs.iter().any(|pattern| pattern.is_match(key))
-}
-
-/// The changes by which a copy gets the settings of its source. Those that are not copied stay as they are.
-fn changes(theirs: &Configs, here: &Overrides) -> Vec<(String, Option<String>)> {
-    let set = theirs.iter().filter(|(key, value)| here.get(*key) != Some(*value));
-    set.map(|(key, value)| (key.clone(), Some(value.clone()))).collect()
-}
-
-pub(crate) fn altered(topic: &str, changes: Vec<(String, Option<String>)>) -> AlterConfigsResource {
-    let config = |(key, value): (String, Option<String>)| AlterableConfig {
-        name: key.into(),
-        config_operation: if value.is_some() { SET } else { DELETE },
-        value: value.map(Into::into),
-        ..AlterableConfig::default()
-    };
-    AlterConfigsResource {
-        resource_type: ResourceKind::Topic as i8,
-        resource_name: topic.into(),
-        configs: changes.into_iter().map(config).collect(),
-        ..AlterConfigsResource::default()
-    }
-}
-
-pub(crate) async fn alter<N: Node>(node: &N, resources: Vec<AlterConfigsResource>) -> Result<(), String> {
-    if resources.is_empty() {
-        return Ok(());
-    }
-    let request = IncrementalAlterConfigsRequest { resources, ..IncrementalAlterConfigsRequest::default() };
-    let response = node.call(Target::Own, request, TIMEOUT).await.map_err(|error| error.to_string())?;
-    let failed = response.responses.into_iter().find(|result| result.error_code != 0);
-    failed.map_or(Ok(()), |failed| {
-        let reason = failed.error_message.map(|text| text.to_string()).unwrap_or_default();
-        Err(format!("the settings of {} are not changed: {reason}", failed.resource_name))
-    })
+    Ok(())
 }

@@ -5,8 +5,8 @@
 
 use crate::maintenance::Need;
 use crate::refusal::refusal;
-use crate::{Acks, Appended, Inner, Opening, ProduceError, Replica, Waiter, not_leader};
-use base::{EndOffset, LastOffset, LeaderEpoch, Now, planted};
+use crate::{Acks, Appended, Inner, Opening, ProduceError, Replica, TrimError, Waiter, not_leader};
+use base::{EndOffset, LastOffset, LeaderEpoch, Now, ProducerId, planted};
 use cluster::config::{Cut, Durability, Mirroring};
 use seglog::{Log, OpenLogError, Origin};
 use wire::ErrorCode;
@@ -36,7 +36,7 @@ impl Replica {
     }
 
     /// Aborts the transactions that are open in the copy, and forgets its producers, whose ids belong to another cluster. May be
-    /// repeated. Afterwards the topic can become an ordinary one.
+    /// repeated. Afterwards the topic can become an ordinary one. The base of the append is the end of the copied records.
     ///
     /// # Errors
     /// When the topic's settings do not end the copying, or the replica cannot append.
@@ -45,7 +45,7 @@ impl Replica {
         inner.check_isr(Acks::All)?;
         inner.check_mirroring(Mirroring::Ends)?;
         if inner.log.producers().is_empty() || planted!(F3) {
-            return Ok(inner.append_nothing(waiter));
+            return Ok(Appended { base: LastOffset(inner.copied_end().0), ..inner.append_nothing(waiter) });
         }
         let mut batches = Vec::new();
         for (id, producer) in inner.log.producers().iter() {
@@ -58,6 +58,18 @@ impl Replica {
         batches.extend(forget_producers(now.wall));
         let batches = CheckedBatches::from_broker(&batches)?;
         inner.append(&batches, Origin::Broker, Acks::All, now, waiter)
+    }
+
+    /// Moves the log start offset to that of the source, whatever the cleanup policy is. Waits for the disk.
+    ///
+    /// # Errors
+    /// When this replica does not lead a mirror partition, or the records cannot be deleted.
+    pub fn trim_copy(&self, to: Option<EndOffset>) -> Result<EndOffset, TrimError> {
+        let inner = self.inner();
+        if inner.role.leader().is_none() || inner.config.mirroring != Mirroring::Copies {
+            return Err(TrimError::NotLeader);
+        }
+        self.trim_locked(inner, to)
     }
 }
 
@@ -92,6 +104,10 @@ impl Replica {
 /// Records of later epochs were copied after the cut, and stay.
 fn has_to_be_cut(log: &mut Log, cut: Cut) -> bool {
     let epoch = if planted!(F4) { LeaderEpoch(i32::MAX) } else { cut.epoch };
+    if log.start() == log.end() {
+        // Retention has deleted them, but their offsets are needed for the records of the source.
+        return log.end() > cut.offset && log.epochs().latest().is_some_and(|latest| latest < epoch);
+    }
     log.has_older(cut.offset, epoch).unwrap_or(false)
 }
 
@@ -129,8 +145,31 @@ impl Inner {
         Err(ProduceError::new(ErrorCode::InvalidRequest, text))
     }
 
-    pub(crate) fn is_copy(&self) -> bool {
-        self.config.mirroring != Mirroring::Off
+    /// No transaction of this cluster has written to a mirror topic. A stopped topic takes the markers of its open
+    /// transactions, which would hang otherwise, and no others, so that its final end stays final.
+    pub(crate) fn takes_marker(&self, producer: ProducerId) -> bool {
+        match self.config.mirroring {
+            Mirroring::Off => true,
+            Mirroring::Copies | Mirroring::Ends => false,
+            Mirroring::Stopped => {
+                self.log.producers().get(producer).is_some_and(|state| state.txn_first_offset.is_some())
+            }
+        }
+    }
+
+    /// The end of the log without what an earlier call of [`Replica::end_copying`] has appended: control batches with one
+    /// timestamp, the last of which has no producer.
+    fn copied_end(&mut self) -> EndOffset {
+        let (mut end, mut written_at) = (self.log.end(), None);
+        while end > self.log.start()
+            && let Ok(Some(last)) = self.log.header_at(EndOffset(end.0 - 1))
+            && last.attributes.is_control()
+            && last.base_offset < end.0
+            && written_at.map_or(!last.has_producer(), |at| at == last.max_timestamp)
+        {
+            (end, written_at) = (EndOffset(last.base_offset), Some(last.max_timestamp));
+        }
+        end
     }
 
     fn check_mirroring(&self, expected: Mirroring) -> Result<(), ProduceError> {
@@ -143,12 +182,17 @@ impl Inner {
     /// Compares a batch with the one in the log at the same offset. Compaction may have changed either.
     fn compare(&mut self, theirs: &BatchHeader) -> Result<(), ProduceError> {
         let last = theirs.last_offset().0;
-        if self.config.cleanup.compact || last < self.log.start().0 || planted!(F2) {
+        // The source may be compacted although this topic is not.
+        if self.config.cleanup.compact || theirs.is_compacted() || last < self.log.start().0 || planted!(F2) {
             return Ok(());
         }
         let unreadable = |error: String| ProduceError::new(ErrorCode::KafkaStorageError, error);
         let own = self.log.header_at(EndOffset(last)).map_err(|error| unreadable(error.to_string()))?;
-        if own.is_some_and(|own| own.is_copy_of(theirs)) { Ok(()) } else { Err(differs(last)) }
+        if own.is_some_and(|own| own.is_compacted() || own.is_copy_of(theirs)) {
+            Ok(())
+        } else {
+            Err(differs(last))
+        }
     }
 
     fn append_copy(

@@ -402,13 +402,21 @@ impl Replica {
     /// # Errors
     /// When the records cannot be deleted.
     pub fn trim(&self, to: Option<EndOffset>) -> Result<EndOffset, TrimError> {
-        let mut inner = self.inner();
+        let inner = self.inner();
         if inner.role.leader().is_none() {
             return Err(TrimError::NotLeader);
         }
         if inner.config.cleanup.compact && !inner.config.cleanup.delete {
             return Err(TrimError::CompactedOnly);
         }
+        self.trim_locked(inner, to)
+    }
+
+    fn trim_locked(
+        &self,
+        mut inner: MutexGuard<'_, Inner>,
+        to: Option<EndOffset>,
+    ) -> Result<EndOffset, TrimError> {
         let high_watermark = inner.high_watermark();
         let to = to.unwrap_or(high_watermark);
         if to > high_watermark || to < EndOffset::ZERO {

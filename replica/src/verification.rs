@@ -165,8 +165,7 @@ impl Replica {
         let batch = CheckedBatches::from_broker(&batch)?;
         let mut inner = self.inner();
         inner.check_isr(Acks::All)?;
-        // No transaction of this cluster has written to it.
-        if inner.is_copy() {
+        if !inner.takes_marker(id) {
             return Ok(inner.append_nothing(waiter));
         }
         inner.verifications.ended(id, epoch, transaction_version);

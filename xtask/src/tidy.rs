@@ -33,7 +33,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "schema-registry",
         ],
     ),
-    ("console", &["base", "input", "wire", "codec", "cluster", "broker", "schema-registry"]),
+    ("console", &["base", "input", "wire", "codec", "cluster", "broker", "mirror", "schema-registry"]),
     ("mirror", &["base", "wire", "auth", "cluster", "broker", "client"]),
     ("tls", &["input"]),
     ("oauth", &["base", "input", "auth"]),

@@ -5,7 +5,8 @@ use super::access::Access;
 use crate::view::View;
 use cluster::Topic;
 use cluster::config::{
-    MIRROR_LINK_KEY, MIRROR_SOURCE_ID_KEY, MIRROR_SOURCE_KEY, MIRROR_STATE_KEY, MIRROR_STOPPING_SOURCE,
+    MIRROR_LINK_KEY, MIRROR_RESUMING_SOURCE, MIRROR_SOURCE_ID_KEY, MIRROR_SOURCE_KEY, MIRROR_STATE_KEY,
+    MIRROR_STOPPING_SOURCE,
 };
 use cluster::controller::{Command, ConfigOp, NewTopic, Outcome, Reply, TopicRef};
 use std::sync::Arc;
@@ -64,7 +65,10 @@ pub(super) fn restrict(access: &Access<'_>, command: &mut Command) -> Refusals {
 /// Some settings of a topic make a link read or stop a topic of another cluster, with the rights of the link.
 fn check_link(access: &Access<'_>, key: &str, value: &str) -> Result<(), ErrorCode> {
     let uses_link = [MIRROR_LINK_KEY, MIRROR_SOURCE_KEY, MIRROR_SOURCE_ID_KEY].contains(&key)
-        || (key == MIRROR_STATE_KEY && value.trim().eq_ignore_ascii_case(MIRROR_STOPPING_SOURCE));
+        || (key == MIRROR_STATE_KEY
+            && [MIRROR_STOPPING_SOURCE, MIRROR_RESUMING_SOURCE]
+                .iter()
+                .any(|state| value.trim().eq_ignore_ascii_case(state)));
     if uses_link { access.links_and_roles() } else { Ok(()) }
 }
 

@@ -1,7 +1,8 @@
 //! Produce (0) from a node of this cluster (`Caller::of_copier`): records that it has copied from another cluster.
 //!
 //! They are stored as they are, with their offsets. The response has the offset after them instead of that of the first. A
-//! partition without records has its copying ended: clients can write to it next.
+//! partition without records has its copying ended: clients can write to it next. Its response has the offset after the last
+//! copied record.
 
 use super::produce::{Produce, accepted, failed, refused};
 use super::{Malformed, decode};

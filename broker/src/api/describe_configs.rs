@@ -42,7 +42,9 @@ fn response_for(
         Some(keys) if !keys.is_empty() => keys.contains(&config.name),
         Some(_) | None => true,
     };
+    let names_keys = resource.configuration_keys.as_ref().is_some_and(|keys| !keys.is_empty());
     let configs = described.unwrap_or_default().into_iter().filter(wanted);
+    let configs = configs.filter(|item| names_keys || !config::is_described_by_name_only(&item.name));
     DescribeConfigsResult {
         error_code,
         error_message,

@@ -71,7 +71,7 @@ fn described(name: &str, state: LinkState) -> DescribedMirrorLink {
         ..MirrorConflict::default()
     };
     let users = state.not_copied_users.into_iter().map(|(user, reason)| (format!("user {user}"), reason));
-    DescribedMirrorLink {
+    let mut link = DescribedMirrorLink {
         name: name.into(),
         error_message: state.error.map(Into::into),
         source_cluster_id: state.source_cluster.map(Into::into),
@@ -80,7 +80,11 @@ fn described(name: &str, state: LinkState) -> DescribedMirrorLink {
         compared: state.compared.into_iter().map(compared).collect(),
         conflicts: state.conflicts.into_iter().chain(state.not_stopped).chain(users).map(conflict).collect(),
         ..DescribedMirrorLink::default()
+    };
+    for (kind, notes) in state.notes {
+        kind.write(&notes.into_iter().map(conflict).collect::<Vec<_>>(), &mut link);
     }
+    link
 }
 
 fn compared(((topic, index), found): ((Arc<str>, i32), Compared)) -> ComparedPartition {
@@ -102,7 +106,7 @@ fn partition(((topic, index), copy): ((Arc<str>, i32), CopyState)) -> DescribedM
         end_offset: copy.end,
         source_end_offset: copy.source_end,
         lag_ms: copy.lag_ms,
-        error_message: copy.error.map(Into::into),
+        error_message: copy.error.or(copy.deleted).map(Into::into),
         ..DescribedMirrorPartition::default()
     }
 }

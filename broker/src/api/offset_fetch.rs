@@ -62,6 +62,8 @@ pub(super) struct RequestedGroup {
     topics: Option<Vec<OffsetFetchRequestTopics>>,
     /// The client, which may lack rights on some topics.
     caller: Arc<Caller>,
+    /// Only mirror links see which offsets are mirrored.
+    is_link: bool,
 }
 
 impl OnCoordinator for OffsetFetch {
@@ -85,7 +87,9 @@ impl OnCoordinator for OffsetFetch {
             let (command, reply) =
                 fetch_command(&group, request.require_stable, |topic| admit(cx.view, &access, topic));
             response.groups.push(reply);
-            let requested = RequestedGroup { group: at, topics: group.topics, caller: cx.raw.caller.clone() };
+            let is_link = cx.raw.caller.is_copier(cx.raw.head.client_id.as_deref());
+            let requested =
+                RequestedGroup { is_link, group: at, topics: group.topics, caller: cx.raw.caller.clone() };
             if let Err(code) = access.group(&group.group_id) {
                 Self::add_reply(cx.view, &mut response, requested, Err(code));
                 continue;
@@ -111,6 +115,11 @@ impl OnCoordinator for OffsetFetch {
                 }
                 fetch_response(reply, topics);
                 name_by_id(view, reply);
+                if !requested.is_link {
+                    for part in reply.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+                        part.committed_leader_epoch = part.committed_leader_epoch.max(NONE);
+                    }
+                }
             }
             other => {
                 let code = error_of(other).code();

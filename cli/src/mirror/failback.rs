@@ -33,7 +33,15 @@ impl Failback {
             patience: self.connect.patience(),
         };
         let report = |step: Step| match step {
-            Step::Compared(found) => say(&shown(found)),
+            Step::Compared(found) => {
+                for ((topic, index), part) in found {
+                    if let Some(why) = &part.copy_again {
+                        note(&format!("{topic}-{index} is copied again from its start: {why}"));
+                    }
+                }
+                say(&shown(found))
+            }
+            Step::Aborted(id) => say(&format!("aborted the open transaction of {id}")),
             Step::SetAside(count, topics) => {
                 let topics = topics.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
                 note(&format!("{count} records that only this cluster has are in {topics} now"));

@@ -1,13 +1,14 @@
 //! `ottla mirror link …`
 
 use super::client_file;
+use super::list::known;
 use crate::clock::now;
 use crate::connect::{Connect, Done, Failure};
 use crate::output::{Json, Output, say, show, table};
 use clap::{Args, Subcommand};
 use client::{Admin, AlterOp, ConfigEntry, ConfigResource, ConfigSource, Security};
 use cluster::config::{MIRROR_CLIENT_KEY, ResourceKind};
-use mirror::admin::{LinkState, link, links};
+use mirror::admin::{LinkState, Status, link, links, status};
 use server::settings;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -144,26 +145,30 @@ fn pairs(settings: &[String]) -> Done<Vec<(String, AlterOp)>> {
     let pair = |text: &String| {
         let (key, value) =
             text.split_once('=').ok_or_else(|| Failure::usage(format!("{text} is not KEY=VALUE")))?;
-        let change = if value.is_empty() { AlterOp::Delete } else { AlterOp::Set(value.to_owned()) };
+        let change = match (key, value) {
+            (_, "") => AlterOp::Delete,
+            ("replication.throttled.rate", rate) if rate != "-1" => AlterOp::Set(
+                input::rate(rate).map_err(|error| Failure::usage(format!("{key}: {error}")))?.to_string(),
+            ),
+            _ => AlterOp::Set(value.to_owned()),
+        };
         Ok((key.to_owned(), change))
     };
     settings.iter().map(pair).collect()
 }
 
 impl Source {
-    /// A client of the other cluster.
-    pub(super) fn admin(&self) -> Done<Admin> {
+    /// How a client reaches the other cluster.
+    pub(super) fn settings(&self) -> Done<client::ClusterSettings> {
         let set = self.client_config.as_deref().map(client_file::read).transpose()?.unwrap_or_default();
         let security = Security::from_settings(&set).map_err(|error| Failure::usage(error.to_string()))?;
         let servers = client::core::parse_addresses(&self.from);
         let servers = servers.map_err(|error| Failure::usage(format!("--from: {error}")))?;
-        let source =
-            client::ClusterSettings { security, fail_fast: true, ..client::ClusterSettings::new(servers) };
-        Ok(Admin::new(source))
+        Ok(client::ClusterSettings { security, fail_fast: true, ..client::ClusterSettings::new(servers) })
     }
 
     async fn test(self) -> Done {
-        let source = self.admin()?;
+        let source = Admin::new(self.settings()?);
         let cluster = source.cluster_id().await?;
         let topics = source.describe_all_topics().await?;
         let topics = topics.iter().filter(|topic| !topic.is_internal).count();
@@ -212,7 +217,13 @@ impl Change {
         let change = if paused { AlterOp::Set("true".to_owned()) } else { AlterOp::Delete };
         admin.alter_configs(&resource(&self.name), &[("paused".to_owned(), change)]).await?;
         let until = now() + self.connect.patience();
-        while link(&admin, &self.name).await?.is_paused() != paused && now() < until {
+        while link(&admin, &self.name).await?.is_paused() != paused {
+            if now() >= until {
+                return Err(Failure::unhealthy(format!(
+                    "link {} is changed, but not every broker has applied that yet",
+                    self.name
+                )));
+            }
             tokio::time::sleep(LOOK_EVERY).await;
         }
         say(&format!("link {} {}", self.name, if paused { "is paused" } else { "copies again" }))
@@ -220,12 +231,11 @@ impl Change {
 
     async fn delete(self) -> Done {
         let admin = self.connect.admin()?;
-        let state = link(&admin, &self.name).await?;
+        let _exists = link(&admin, &self.name).await?;
+        let topics = status(&admin).await?.topics_of(&self.name);
         let set = own_settings(&admin, &self.name).await?;
         let changes: Vec<_> = set.into_iter().map(|entry| (entry.name, AlterOp::Delete)).collect();
         admin.alter_configs(&resource(&self.name), &changes).await?;
-        let mut topics: Vec<&str> = state.partitions.keys().map(|(topic, _)| topic.as_str()).collect();
-        topics.dedup();
         let hint = match topics.len() {
             0 => String::new(),
             count => format!(
@@ -245,19 +255,20 @@ pub(super) async fn own_settings(admin: &Admin, name: &str) -> Done<Vec<ConfigEn
 impl List {
     async fn run(self) -> Done {
         let admin = self.connect.admin()?;
-        let links = links(&admin).await?;
+        let status = status(&admin).await?;
+        let links = &status.links;
         let row = |(name, state): (&String, &LinkState)| {
-            let (topics, missing) = totals(state);
+            let (topics, missing) = totals(&status, name);
             vec![
                 name.clone(),
                 state.word().to_owned(),
                 state.source_cluster.clone().unwrap_or_else(|| "-".to_owned()),
                 topics.to_string(),
-                missing.to_string(),
+                known(missing),
             ]
         };
         let json = |(name, state): (&String, &LinkState)| {
-            let (topics, missing) = totals(state);
+            let (topics, missing) = totals(&status, name);
             Json::Object(vec![
                 ("name", name.as_str().into()),
                 ("state", state.word().into()),
@@ -275,9 +286,8 @@ impl List {
 }
 
 /// How many topics are copied, and how many records are missing.
-fn totals(state: &LinkState) -> (usize, i64) {
-    let topics: std::collections::BTreeSet<_> = state.partitions.keys().map(|(topic, _)| topic).collect();
-    (topics.len(), state.partitions.values().filter_map(|part| part.missing()).sum())
+fn totals(status: &Status, link: &str) -> (usize, Option<i64>) {
+    (status.topics_of(link).len(), status.totals_of(link).missing)
 }
 
 impl Named {
@@ -285,23 +295,23 @@ impl Named {
         let admin = self.connect.admin()?;
         let state = link(&admin, &self.name).await?;
         let settings = admin.describe_configs(&resource(&self.name), None).await?;
-        show(self.output, || text(&self.name, &state, &settings), || json(&self.name, &state, &settings))
+        let status = status(&admin).await?;
+        show(
+            self.output,
+            || text(&self.name, &state, &status, &settings),
+            || json(&self.name, &state, &status, &settings),
+        )
     }
 }
 
-/// What is not copied, with the reason.
-fn problems(state: &LinkState) -> Vec<(String, String)> {
-    let brokers = state.errors.iter().map(|(broker, error)| (format!("broker {broker}"), error.clone()));
-    let topics = state.conflicts.iter().map(|(topic, reason)| (topic.clone(), reason.clone()));
-    let parts = state
-        .partitions
-        .iter()
-        .filter_map(|((topic, index), part)| Some((format!("{topic}-{index}"), part.error.clone()?)));
-    brokers.chain(topics).chain(parts).collect()
+/// What is left out on purpose, or differs from the source without being a failure.
+fn remarks(state: &LinkState, status: &Status, link: &str) -> Vec<(String, String)> {
+    status.omitted(link).into_iter().chain(state.differing_settings()).collect()
 }
 
-fn text(name: &str, state: &LinkState, settings: &[ConfigEntry]) -> String {
-    let (topics, missing) = totals(state);
+fn text(name: &str, state: &LinkState, status: &Status, settings: &[ConfigEntry]) -> String {
+    let (topics, missing) = totals(status, name);
+    let missing = known(missing);
     let cluster = state.source_cluster.as_deref().unwrap_or("not reached yet");
     let row = |entry: &ConfigEntry| {
         let source = if entry.source == ConfigSource::Default { "default" } else { "set" };
@@ -312,7 +322,7 @@ fn text(name: &str, state: &LinkState, settings: &[ConfigEntry]) -> String {
         "link {name}  {}  from cluster {cluster}  {topics} topics  {missing} records missing\n{settings}",
         state.word()
     );
-    let problems = problems(state);
+    let problems = [status.problems(name), remarks(state, status, name)].concat();
     if problems.is_empty() {
         return head;
     }
@@ -320,8 +330,8 @@ fn text(name: &str, state: &LinkState, settings: &[ConfigEntry]) -> String {
     format!("{head}\n\n{}", table(&["not copied", "reason"], rows))
 }
 
-fn json(name: &str, state: &LinkState, settings: &[ConfigEntry]) -> Json {
-    let (topics, missing) = totals(state);
+fn json(name: &str, state: &LinkState, status: &Status, settings: &[ConfigEntry]) -> Json {
+    let (topics, missing) = totals(status, name);
     let set = |entry: &ConfigEntry| (entry.name.clone(), entry.value.clone().into());
     let problem =
         |(what, why): (String, String)| Json::Object(vec![("subject", what.into()), ("reason", why.into())]);
@@ -332,6 +342,7 @@ fn json(name: &str, state: &LinkState, settings: &[ConfigEntry]) -> Json {
         ("topics", topics.into()),
         ("missing_records", missing.into()),
         ("settings", Json::Map(settings.iter().map(set).collect())),
-        ("problems", problems(state).into_iter().map(problem).collect()),
+        ("problems", status.problems(name).into_iter().map(problem).collect()),
+        ("remarks", remarks(state, status, name).into_iter().map(problem).collect()),
     ])
 }

@@ -18,6 +18,27 @@ pub const MIRROR_SOURCE_ID_KEY: &str = "ottla.mirror.source.id";
 pub const MIRROR_STATE_KEY: &str = "ottla.mirror.state";
 /// The topic key with the [`Cut`]s of its partitions.
 pub const MIRROR_CUTS_KEY: &str = "ottla.mirror.cuts";
+/// The topic key that is set while a link checks whether an existing topic is still empty.
+pub const MIRROR_ADOPTING_KEY: &str = "ottla.mirror.adopting";
+/// The key of a source topic with the latest [`StopFence`].
+pub const MIRROR_FENCE_KEY: &str = "ottla.mirror.fence";
+/// The topic key that suspends local retention, because the link moves the log start offset.
+pub const MIRROR_FOLLOWS_START_KEY: &str = "ottla.mirror.follows.log.start";
+/// The topic key with the ids of the clusters that the records have passed through.
+pub const MIRROR_ORIGINS_KEY: &str = "ottla.mirror.origins";
+/// The key of a promoted topic with its source and the offsets up to which it was mirrored.
+pub const MIRROR_PROMOTED_KEY: &str = "ottla.mirror.promoted";
+/// The topic key with the ranges that `gap.policy=skip` has skipped.
+pub const MIRROR_SKIPPED_KEY: &str = "ottla.mirror.skipped";
+/// The topic key with the partitions whose source did not begin at offset 0 when mirroring began.
+pub const MIRROR_TRIMMED_KEY: &str = "ottla.mirror.trimmed.partitions";
+
+/// The `ottla.version` from which every controller accepts [`MIRROR_RETENTION_KEY`] and the topic keys that came with it.
+pub const MIRROR_HISTORY_LEVEL: i16 = 4;
+/// The key of a link that says what may delete records of its mirror topics.
+pub const MIRROR_RETENTION_KEY: &str = "retention.policy";
+/// The value of [`MIRROR_RETENTION_KEY`] that new links get.
+pub const MIRROR_RETENTION_SOURCE: &str = "source";
 
 /// The key of a link with the settings of a client for the other cluster, which are encrypted.
 pub const MIRROR_CLIENT_KEY: &str = "client.config";
@@ -32,6 +53,10 @@ pub const MIRROR_STOPPED: &str = "stopped";
 pub const MIRROR_STOPPING_SOURCE: &str = "stopping.source";
 /// The value if the operator has stopped the producers of the other cluster.
 pub const MIRROR_SOURCE_STOPPED: &str = "source.stopped";
+/// The value that makes the source topic writable again after a failed promotion. The link removes it afterwards.
+pub const MIRROR_RESUMING_SOURCE: &str = "resuming.source";
+/// Requests [`MIRROR_PROMOTING`] on condition that the source is still stopped. It is never stored.
+pub const MIRROR_PROMOTING_PLANNED: &str = "promoting.planned";
 /// What brokers report if a topic that the link would copy exists here.
 pub const MIRROR_NOT_A_COPY: &str = "a topic of this name exists here, and is not a copy";
 /// What brokers report as the reason why a paused link copies nothing.
@@ -61,6 +86,44 @@ impl Mirroring {
             (Some(_), Some(MIRROR_PROMOTING)) => Self::Ends,
             (Some(_), Some(_) | None) => Self::Copies,
         }
+    }
+}
+
+/// Whether the link deletes the old records of a topic, instead of its retention settings. Segments end elsewhere than in the
+/// source and settings arrive late, so local retention would delete records that the source keeps.
+pub(super) fn follows_log_start(topic: &Overrides) -> bool {
+    Mirroring::of(topic) == Mirroring::Copies
+        && topic.get(MIRROR_FOLLOWS_START_KEY).is_some_and(|value| value.trim() == "true")
+}
+
+/// Whether DescribeConfigs returns a key only to requests that name it. These keys stay on ordinary topics, whose settings
+/// tools copy to clusters that would reject them.
+#[must_use]
+pub fn is_described_by_name_only(key: &str) -> bool {
+    key == MIRROR_FENCE_KEY || key == MIRROR_PROMOTED_KEY
+}
+
+/// Orders the requests by which a target cluster stops and resumes a source topic, so that a delayed one has no effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StopFence<'a> {
+    /// The id of the target cluster.
+    pub cluster: &'a str,
+    /// The index of the target's metadata log on which the request is based.
+    pub index: u64,
+}
+
+impl<'a> StopFence<'a> {
+    /// The fence in the settings of a topic.
+    #[must_use]
+    pub fn of(topic: &'a Overrides) -> Option<Self> {
+        let (cluster, index) = topic.get(MIRROR_FENCE_KEY)?.rsplit_once(':')?;
+        Some(Self { cluster, index: index.parse().ok()? })
+    }
+}
+
+impl fmt::Display for StopFence<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.cluster, self.index)
     }
 }
 
@@ -124,11 +187,18 @@ impl Cuts {
 /// The keys of topics, sorted by name. Topics show them only if they are set, because Apache Kafka does not have them.
 #[rustfmt::skip] // one row per key reads as the table it is
 pub(super) const TOPIC_KEYS: &[ConfigKey] = &[
+    row(MIRROR_ADOPTING_KEY, Kind::Boolean, None, Valid::Any, Update::Dynamic, None, Effect::Used("Marks an empty topic that is about to become a mirror topic. Set by the link.")),
     row(MIRROR_CUTS_KEY, Kind::List, None, Valid::Cuts, Update::Dynamic, None, Effect::Used("Where records were removed that the other cluster never had, as PARTITION:OFFSET:EPOCH,…. Set by ottla mirror failback.")),
+    row(MIRROR_FENCE_KEY, Kind::String, None, Valid::Any, Update::Dynamic, None, Effect::Used("The latest request of a target cluster to stop or resume this topic, as CLUSTER:INDEX. Older requests are rejected. Set by the link.")),
+    row(MIRROR_FOLLOWS_START_KEY, Kind::Boolean, None, Valid::Any, Update::Dynamic, None, Effect::Used("Whether the mirror topic follows the log start offset of its source. retention.ms and retention.bytes then apply only after the promotion. Set by the link.")),
     row(MIRROR_LINK_KEY, Kind::String, None, Valid::Any, Update::Dynamic, None, Effect::Used("The link over which the topic is copied from another cluster. Clients cannot write to such a topic. Set by the link, and removed by ottla mirror promote.")),
+    row(MIRROR_ORIGINS_KEY, Kind::List, None, Valid::Any, Update::Dynamic, None, Effect::Used("The ids of the clusters that the records came from. The topic is not mirrored into any of them. Set by the link.")),
+    row(MIRROR_PROMOTED_KEY, Kind::String, None, Valid::Any, Update::Dynamic, None, Effect::Used("The id of the source topic and the offsets up to which each partition was mirrored before the promotion, for failback. Set by the link.")),
+    row(MIRROR_SKIPPED_KEY, Kind::List, None, Valid::Any, Update::Dynamic, None, Effect::Used("The offsets that gap.policy=skip has skipped, as PARTITION:FIRST-LAST,…. Set by the link.")),
     row(MIRROR_SOURCE_ID_KEY, Kind::String, None, Valid::Any, Update::Dynamic, None, Effect::Used("The id of the topic in the other cluster. Copying stops if the topic there has another id, because it was deleted and created again.")),
     row(MIRROR_SOURCE_KEY, Kind::String, None, Valid::Any, Update::Dynamic, None, Effect::Used("The name of the topic in the other cluster.")),
-    row(MIRROR_STATE_KEY, Kind::String, Some("copying"), Valid::OneOf(&["copying", MIRROR_COMPARING, MIRROR_PROMOTING, MIRROR_SOURCE_STOPPED, MIRROR_STOPPED, MIRROR_STOPPING_SOURCE]), Update::Dynamic, None, Effect::Used("comparing: the topic is an ordinary one, and is compared with the one in the other cluster. promoting: copying has ended, and the topic becomes an ordinary one. stopped: clients cannot write to the topic, and nothing is copied to it. stopping.source: the other cluster is asked to stop the topic there. source.stopped: its producers are stopped.")),
+    row(MIRROR_STATE_KEY, Kind::String, Some("copying"), Valid::OneOf(&["copying", MIRROR_COMPARING, MIRROR_PROMOTING, MIRROR_PROMOTING_PLANNED, MIRROR_RESUMING_SOURCE, MIRROR_SOURCE_STOPPED, MIRROR_STOPPED, MIRROR_STOPPING_SOURCE]), Update::Dynamic, None, Effect::Used("comparing: the topic is an ordinary one, and is compared with the one in the other cluster. promoting: copying has ended, and the topic becomes an ordinary one. stopped: clients cannot write to the topic, and nothing is copied to it. stopping.source: the other cluster is asked to stop the topic there. source.stopped: its producers are stopped. promoting.planned: promoting, but only from one of these two states. resuming.source: the link makes the source topic writable again.")),
+    row(MIRROR_TRIMMED_KEY, Kind::List, None, Valid::Any, Update::Dynamic, None, Effect::Used("The partitions whose source did not begin at offset 0 when mirroring began. In the others, a later start is a gap. Set by the link.")),
 ];
 
 /// The keys of links, sorted by name. Names and defaults are those of MirrorMaker 2 where it has them.
@@ -137,19 +207,20 @@ pub(super) const LINK_KEYS: &[ConfigKey] = &[
     row("bootstrap.servers", Kind::List, Some(""), Valid::Any, Update::Dynamic, None, Effect::Used("Brokers of the other cluster, as HOST:PORT.")),
     row(MIRROR_CLIENT_KEY, Kind::Password, None, Valid::Any, Update::Dynamic, None, Effect::Used("The settings of a Kafka client for the other cluster, as lines of KEY=VALUE. Brokers store them encrypted, with the keys in ottla.secrets.key.file.")),
     row("client.config.file", Kind::String, Some(""), Valid::Any, Update::Dynamic, None, Effect::Used("A file on each broker of this cluster with the settings of a Kafka client for the other cluster, such as security.protocol. Passwords stay in it.")),
-    row("config.properties.exclude", Kind::List, Some("follower\\.replication\\.throttled\\.replicas,leader\\.replication\\.throttled\\.replicas,message\\.timestamp\\.difference\\.max\\.ms,message\\.timestamp\\.type,unclean\\.leader\\.election\\.enable,min\\.insync\\.replicas"), Valid::Any, Update::Dynamic, None, Effect::Used("Patterns of topic settings that are not copied.")),
-    row("gap.policy", Kind::String, Some("stop"), Valid::OneOf(&["stop", "skip"]), Update::Dynamic, None, Effect::Used("What happens if the other cluster has deleted records before they were copied: stop the partition, or skip them and log how many.")),
+    row("config.properties.exclude", Kind::List, Some("follower\\.replication\\.throttled\\.replicas,leader\\.replication\\.throttled\\.replicas,message\\.timestamp\\.difference\\.max\\.ms,unclean\\.leader\\.election\\.enable,min\\.insync\\.replicas"), Valid::Any, Update::Dynamic, None, Effect::Used("Patterns of topic settings that are not copied.")),
+    row("gap.policy", Kind::String, Some("stop"), Valid::OneOf(&["stop", "skip"]), Update::Dynamic, None, Effect::Used("What happens if the other cluster has deleted records before they were copied: stop the partition, or skip them and record the range.")),
     row("groups", Kind::List, Some(".*"), Valid::Any, Update::Dynamic, None, Effect::Used("Patterns of the consumer groups whose offsets are copied.")),
     row("groups.exclude", Kind::List, Some("console-consumer-.*,connect-.*,__.*"), Valid::Any, Update::Dynamic, None, Effect::Used("Patterns of groups whose offsets are not copied.")),
     row("paused", Kind::Boolean, Some("false"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether copying is suspended.")),
     row("replication.throttled.rate", Kind::Long, Some("-1"), Valid::AtLeast(-1), Update::Dynamic, None, Effect::Used("The most bytes that each broker copies in a second; -1 for no limit.")),
+    row(MIRROR_RETENTION_KEY, Kind::String, Some("explicit"), Valid::OneOf(&["explicit", "keep", MIRROR_RETENTION_SOURCE]), Update::Dynamic, None, Effect::Used("What deletes records of mirror topics. source, which is set on new links: they follow the source's effective settings and log start offset. keep: the link never lowers their retention. explicit: it lowers retention only to values that are set on the source topic itself.")),
     row("sync.client.quotas.enabled", Kind::Boolean, Some("false"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether the limits of users and client ids follow those of the other cluster.")),
     row("sync.group.offsets.enabled", Kind::Boolean, Some("true"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether the offsets of groups without members in this cluster are copied.")),
     row("sync.scram.users.enabled", Kind::Boolean, Some("false"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether users that log in by SCRAM follow those of the other cluster, with their passwords. Only between Ottla clusters, over TLS, and with the right Alter on the other cluster. Users that were created in this cluster are left alone.")),
     row("sync.topic.acls.enabled", Kind::Boolean, Some("true"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether ACLs are copied that name a copied topic, or a group whose offsets are copied. Patterns and * are not copied, nor is the removal of an ACL.")),
     row("sync.topic.configs.enabled", Kind::Boolean, Some("true"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether the settings of topics are copied.")),
     row("topics", Kind::List, Some(".*"), Valid::Any, Update::Dynamic, None, Effect::Used("Patterns of the topics that are copied.")),
-    row("topics.exclude", Kind::List, Some(".*[\\-\\.]internal,.*\\.replica,.*\\.diverged,__.*"), Valid::Any, Update::Dynamic, None, Effect::Used("Patterns of topics that are not copied.")),
+    row("topics.exclude", Kind::List, Some("mm2.*\\.internal,.*\\.checkpoints\\.internal,.*\\.replica,.*\\.diverged,__.*"), Valid::Any, Update::Dynamic, None, Effect::Used("Patterns of topics that are not copied.")),
     row("topics.prefix", Kind::String, Some(""), Valid::Any, Update::Dynamic, None, Effect::Used("What precedes the names of the copies. Offsets of groups are only copied without a prefix.")),
 ];
 

@@ -2,7 +2,7 @@
 
 use super::key::items;
 use super::layers::{Layers, Overrides};
-use super::mirror::{Cuts, Mirroring};
+use super::mirror::{Cuts, Mirroring, follows_log_start};
 use super::schemas::SchemaChecks;
 use super::throttle::{FOLLOWER_THROTTLED_KEY, LEADER_THROTTLED_KEY, Throttled};
 use alloc::borrow::Cow;
@@ -124,8 +124,10 @@ impl TopicConfig {
             max_message_bytes: get.unsigned("max.message.bytes"),
             max_decompressed_bytes: get.unsigned("max.decompressed.message.bytes"),
             min_insync_replicas: get.unsigned("min.insync.replicas"),
-            retention: get.limit("retention.ms"),
-            retention_bytes: u64::try_from(get.number("retention.bytes")).ok(),
+            retention: get.limit("retention.ms").filter(|_| !follows_log_start(topic)),
+            retention_bytes: u64::try_from(get.number("retention.bytes"))
+                .ok()
+                .filter(|_| !follows_log_start(topic)),
             segment_bytes: get.unsigned("segment.bytes"),
             segment_age: get.span("segment.ms"),
             segment_jitter: get.span("segment.jitter.ms"),

@@ -96,6 +96,7 @@ fn alter_one(image: &Image, soft: &VolatileState, subject: &Subject) -> Outcome<
         }
     }
     check_together(&subject.resource, &after)?;
+    super::mirrors::settle(image, &subject.resource, before, &mut after)?;
     let epochs = cuts::begin_epochs(image, &subject.resource, (before, &after))?;
     Ok(epochs.into_iter().chain(difference(&subject.resource, before, &after)).collect())
 }

@@ -12,6 +12,7 @@ mod cuts;
 mod delegation;
 mod eligibility;
 mod lifecycle;
+mod mirrors;
 mod moves;
 mod names;
 mod partitions;

@@ -127,11 +127,12 @@ export function TakeOver({ of, done }) {
     if (!answer) return;
     close();
     done();
-    say(
+    const outcome =
       answer.left > 0
         ? `${plural(answer.left, 'topic')} will become ordinary ones as soon as all partitions have leaders`
-        : `Clients can write to ${plural(answer.topics, 'topic')} now`,
-    );
+        : `Clients can write to ${plural(answer.topics, 'topic')} now`;
+    const unseen = (answer.warnings ?? []).filter((text) => !plan.plan?.warnings?.includes(text));
+    say([outcome, ...unseen].join('. '));
   };
   const p = plan.plan;
   const gap = p && (p.missing > 0 || p.unknown > 0);
@@ -156,6 +157,7 @@ export function TakeOver({ of, done }) {
             }
             ${' '}Clients can write to ${plural(p.topics, 'topic')} then, and nothing more is copied there.
           </p>
+          ${p.warnings?.map((text) => html`<p class="warn" key=${text}>${text}</p>`)}
           <${Table}
             label="What is missing"
             main=${false}

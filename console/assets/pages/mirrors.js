@@ -29,6 +29,7 @@ const WORDS = {
   paused: 'paused',
   failed: 'stands still',
   partly: 'copies some',
+  throttled: 'throttled by the source',
   promoting: 'becomes an ordinary topic',
   no_link: 'its link is deleted',
 };
@@ -37,7 +38,7 @@ const state = (x) => html`<span class=${wrong(x) ? 'warn' : null}>${WORDS[x.stat
 
 /** The question of the page, answered in words. */
 function Lead({ links }) {
-  const missing = links.reduce((sum, link) => sum + link.missing, 0);
+  const missing = links.reduce((sum, link) => sum + (link.missing ?? 0), 0);
   const behind = Math.max(0, ...links.map((link) => link.behind_s ?? 0));
   const bad = links.filter(wrong);
   const first =
@@ -45,7 +46,7 @@ function Lead({ links }) {
       ? `${bad.map((link) => link.name).join(', ')} ${bad.length === 1 ? 'does' : 'do'} not copy everything. `
       : missing > 0
         ? `${plural(missing, 'record')} ${missing === 1 ? 'is' : 'are'} not copied yet. `
-        : links.some((link) => link.state !== 'copies')
+        : links.some((link) => link.state !== 'copies' || link.missing === null)
           ? 'Not every link copies now. '
           : 'Every record is copied. ';
   return html`<p class="lead">

@@ -1,6 +1,6 @@
 //! The links: their list, and how they are created, suspended and deleted.
 
-use super::{Link, Part, copies, seconds};
+use super::{copies, seconds};
 use crate::node::Cluster;
 use crate::plan;
 use crate::problem::Problem;
@@ -9,6 +9,7 @@ use crate::session::Session;
 use broker::{CLUSTER_NAME, Operation, ResourceType};
 use cluster::Image;
 use cluster::config::{Overrides, ResourceKind};
+use mirror::admin::LinkState;
 use serde_json::{Map, Value, json};
 use wire::ErrorCode;
 
@@ -28,43 +29,29 @@ pub(crate) async fn links<C: Cluster>(session: &Session<C>) -> Result<Value, Pro
     let mirrors = session.mirrors().await?;
     let image = session.cluster.image();
     let sees_settings = session.may(Operation::DescribeConfigs, ResourceType::Cluster, CLUSTER_NAME);
-    let copies = copies(session, &image);
-    let row = |(name, link): (&String, &Link)| {
-        let parts = || link.copies.values().flat_map(|copy| copy.partitions.values());
-        let behind = parts().map(|part| part.behind_ms).max().filter(|behind| *behind >= 0);
+    let status = &mirrors.status;
+    let row = |(name, link): (&String, &LinkState)| {
+        let totals = status.totals_of(name);
         let settings = settings(&image, name).filter(|_| sees_settings);
-        let problems = problems(link);
+        let problems = status.problems(name);
         json!({
             "name": name,
-            "state": link.state(),
+            "state": link.word(),
             "why": link.errors.values().next(),
             "cluster": link.source_cluster,
-            "topics": copies.iter().filter(|(_, of, _)| of == name).count(),
-            "missing": parts().filter_map(Part::missing).sum::<i64>(),
-            "behind_s": behind.map(seconds),
+            "topics": status.topics_of(name).len(),
+            "missing": totals.missing,
+            "behind_s": totals.lag_ms.map(seconds),
             "settings": settings,
             "problems": problems.iter().take(PROBLEMS_MAX).collect::<Vec<_>>(),
             "problem_count": problems.len(),
         })
     };
-    let rows: Vec<Value> = mirrors.links.iter().map(row).collect();
+    let rows: Vec<Value> = status.links.iter().map(row).collect();
     let may = session.may(Operation::AlterConfigs, ResourceType::Cluster, CLUSTER_NAME);
     Ok(json!({
         "rows": rows, "may": { "alter": may }, "missing": mirrors.missing, "at": mirrors.taken_at,
     }))
-}
-
-/// What is not copied, with the reason.
-fn problems(link: &Link) -> Vec<(String, &String)> {
-    let brokers = link.errors.iter().map(|(broker, why)| (format!("broker {broker}"), why));
-    let topics = link.conflicts.iter().map(|(topic, why)| (topic.clone(), why));
-    let copies =
-        link.copies.iter().flat_map(|(topic, copy)| copy.partitions.iter().map(move |part| (topic, part)));
-    let failed =
-        copies.filter_map(|(topic, (index, part))| Some((format!("{topic}-{index}"), part.why.as_ref()?)));
-    let mut parts: Vec<(String, &String)> = failed.collect();
-    parts.sort_unstable();
-    brokers.chain(topics).chain(parts).collect()
 }
 
 /// What is set for a link. Passwords are in files, and not here.
@@ -139,7 +126,7 @@ pub(crate) async fn delete<C: Cluster>(
     let image = session.cluster.image();
     let set = known(&image, name)?;
     session.require(Operation::AlterConfigs, ResourceType::Cluster, CLUSTER_NAME)?;
-    let topics = copies(session, &image).iter().filter(|(_, link, _)| link == name).count();
+    let topics = copies(session, &image).values().filter(|topic| topic.link == name).count();
     let seen = json!({ "delete": name, "topics": topics });
     if query.text("plan").map(plan::read).transpose()? != Some(seen.clone()) {
         let plan = json!({ "plan": plan::write(&seen), "topics": topics });

@@ -19,106 +19,19 @@ use crate::query::Query;
 use crate::session::{Missing, Session};
 use broker::{CLUSTER_NAME, Operation, ResourceType};
 use cluster::Image;
-use cluster::config::{MIRROR_LINK_KEY, MIRROR_PAUSED, Mirroring, ResourceKind};
+use cluster::config::{Mirroring, ResourceKind};
+use mirror::admin::{LinkState, MirrorTopic, Status};
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use wire::describe_mirror_links::{
-    DescribeMirrorLinksRequest, DescribedMirrorLink, DescribedMirrorPartition,
-};
+use wire::describe_mirror_links::DescribeMirrorLinksRequest;
 
 /// What all brokers together report.
 #[derive(Debug, Default)]
 pub(crate) struct Mirrors {
-    links: BTreeMap<String, Link>,
+    status: Status,
     missing: Missing,
     taken_at: i64,
-}
-
-/// A link, as all brokers together see it.
-#[derive(Debug, Default)]
-struct Link {
-    /// Why nothing is copied, by broker.
-    errors: BTreeMap<i32, String>,
-    source_cluster: Option<String>,
-    copies: HashMap<String, Copy>,
-    /// Where topics end in the other cluster whose producers are stopped there.
-    source_ends: BTreeMap<(String, i32), i64>,
-    /// Topics that are not copied, with the reason.
-    conflicts: BTreeMap<String, String>,
-}
-
-/// The partitions of a copied topic.
-#[derive(Clone, Debug, Default)]
-struct Copy {
-    partitions: BTreeMap<i32, Part>,
-}
-
-/// How far a partition is copied.
-#[derive(Clone, Debug)]
-struct Part {
-    end: i64,
-    source_end: i64,
-    behind_ms: i64,
-    why: Option<String>,
-}
-
-impl Part {
-    /// Records that are not copied yet; `None` as long as the other cluster has not responded.
-    fn missing(&self) -> Option<i64> {
-        (self.source_end >= 0).then(|| (self.source_end - self.end).max(0))
-    }
-}
-
-impl Link {
-    fn add(&mut self, broker: i32, link: DescribedMirrorLink) {
-        self.errors.extend(link.error_message.map(|error| (broker, error.to_string())));
-        if let Some(cluster) = link.source_cluster_id {
-            self.source_cluster = Some(cluster.to_string());
-        }
-        for part in link.partitions {
-            let index = part.partition_index;
-            self.copies.entry(part.topic.to_string()).or_default().partitions.insert(index, Part::from(part));
-        }
-        let ends = link.source_ends.into_iter();
-        self.source_ends
-            .extend(ends.map(|end| ((end.topic.to_string(), end.partition_index), end.end_offset)));
-        let conflicts = link.conflicts.into_iter();
-        self.conflicts.extend(conflicts.map(|one| (one.topic.to_string(), one.reason.to_string())));
-    }
-
-    /// Whether a copy has all records up to the end of the topic in the other cluster.
-    fn is_complete(&self, topic: &str) -> bool {
-        let mut ends = self.source_ends.iter().filter(|((name, _), _)| name == topic).peekable();
-        let copy = self.copies.get(topic);
-        let has_all = |((_, index), end): (&(String, i32), &i64)| {
-            copy.and_then(|copy| copy.partitions.get(index)).is_some_and(|part| part.end >= *end)
-        };
-        ends.peek().is_some() && ends.all(has_all)
-    }
-
-    /// One word for the whole link, as on the command line.
-    fn state(&self) -> &'static str {
-        let has_failed = || self.copies.values().flat_map(|copy| copy.partitions.values());
-        match self.errors.values().next() {
-            Some(error) if error == MIRROR_PAUSED => "paused",
-            Some(_) => "failed",
-            None if self.source_cluster.is_none() => "connecting",
-            None if !self.conflicts.is_empty() || has_failed().any(|part| part.why.is_some()) => "partly",
-            None => "copies",
-        }
-    }
-}
-
-impl From<DescribedMirrorPartition> for Part {
-    fn from(part: DescribedMirrorPartition) -> Self {
-        Self {
-            end: part.end_offset,
-            source_end: part.source_end_offset,
-            behind_ms: part.lag_ms,
-            why: part.error_message.map(|error| error.to_string()),
-        }
-    }
 }
 
 impl<C: Cluster> Session<C> {
@@ -132,8 +45,8 @@ impl<C: Cluster> Session<C> {
     async fn ask_for_mirrors(&self) -> Mirrors {
         let (image, mut missing) = (self.cluster.image(), Missing::new());
         let links = image.configs_of(ResourceKind::MirrorLink);
-        let mut links: BTreeMap<String, Link> =
-            links.map(|(resource, _)| (resource.name.to_string(), Link::default())).collect();
+        let mut links: BTreeMap<String, LinkState> =
+            links.map(|(resource, _)| (resource.name.to_string(), LinkState::default())).collect();
         if !links.is_empty() {
             let request = || DescribeMirrorLinksRequest { links: None, ..Default::default() };
             let brokers = image.brokers().filter(|broker| !broker.fenced);
@@ -146,13 +59,20 @@ impl<C: Cluster> Session<C> {
                 }
             }
         }
-        Mirrors { links, missing, taken_at: self.cluster.now().wall.0 }
+        for broker in &missing {
+            links.values_mut().for_each(|link| link.add_silent(*broker));
+        }
+        Mirrors {
+            status: Status { links, topics: copies(self, &image) },
+            missing,
+            taken_at: self.cluster.now().wall.0,
+        }
     }
 }
 
 /// A copied topic with its figures.
 struct CopiedTopic {
-    name: Arc<str>,
+    name: String,
     link: String,
     partitions: usize,
     missing: Option<i64>,
@@ -184,31 +104,26 @@ impl Row for CopiedTopic {
 }
 
 impl CopiedTopic {
-    fn new(image: &Image, mirrors: &Mirrors, (name, link, mirroring): (&Arc<str>, &str, Mirroring)) -> Self {
-        let found = mirrors.links.get(link);
-        let copy = found.and_then(|link| link.copies.get(&**name));
-        let parts = || copy.into_iter().flat_map(|copy| &copy.partitions);
-        let partitions = image.topic(name).map_or(0, |topic| topic.partitions.len());
-        let why =
-            parts().find_map(|(index, part)| Some(format!("partition {index}: {}", part.why.as_ref()?)));
-        let state = match (mirroring, found.map(Link::state)) {
+    fn new(status: &Status, name: &String, topic: &MirrorTopic) -> Self {
+        let is_connecting = status.is_connecting(name);
+        let why = status.error(name).filter(|_| !is_connecting);
+        let state = match (topic.mirroring, status.links.get(&topic.link).map(LinkState::word)) {
             (Mirroring::Ends, _) => "promoting",
             (_, None) => "no_link",
-            (_, Some("paused")) => "paused",
-            (_, Some("failed")) => "failed",
+            (_, Some(word @ ("paused" | "failed"))) => word,
             _ if why.is_some() => "failed",
-            _ if parts().count() < partitions => "connecting",
+            (_, Some("throttled")) => "throttled",
+            _ if is_connecting => "connecting",
             _ => "copies",
         };
-        let missing = || parts().map(|(_, part)| part.missing());
-        let is_known = parts().next().is_some() && missing().all(|missing| missing.is_some());
+        let totals = status.totals([name]);
         Self {
             name: name.clone(),
-            link: link.to_owned(),
-            partitions,
-            missing: is_known.then(|| missing().flatten().sum()),
-            behind_ms: parts().map(|(_, part)| part.behind_ms).max().filter(|behind| *behind >= 0),
-            why: why.or_else(|| found?.errors.values().next().cloned()),
+            link: topic.link.clone(),
+            partitions: topic.leaders.len(),
+            missing: totals.missing,
+            behind_ms: totals.lag_ms,
+            why,
             state,
         }
     }
@@ -234,14 +149,13 @@ fn seconds(milliseconds: i64) -> f64 {
     number(milliseconds) / 1_000.0
 }
 
-/// The topics that are copies, among those that the user may see: the name, the link, and whether copying ends.
-fn copies<C: Cluster>(session: &Session<C>, image: &Image) -> Vec<(Arc<str>, String, Mirroring)> {
-    let topics = image.configs_of(ResourceKind::Topic);
-    let topics = topics.filter_map(|(resource, set)| Some((resource, set.get(MIRROR_LINK_KEY)?, set)));
-    let copies: Vec<_> = topics
-        .filter(|(resource, ..)| image.topic(&resource.name).is_some())
-        .map(|(resource, link, set)| (resource.name.clone(), link.clone(), Mirroring::of(set)))
-        .collect();
+/// The mirror topics that the user may see.
+fn copies<C: Cluster>(session: &Session<C>, image: &Image) -> BTreeMap<String, MirrorTopic> {
+    let copies = image.configs_of(ResourceKind::Topic).filter_map(|(resource, set)| {
+        let leaders = image.topic(&resource.name)?.partitions.iter().map(|state| state.leader.map(|id| id.0));
+        MirrorTopic::new(set, leaders).map(|topic| (resource.name.to_string(), topic))
+    });
+    let copies: Vec<_> = copies.collect();
     let names: Vec<&str> = copies.iter().map(|(name, ..)| &**name).collect();
     let allowed = session.cluster.allows(&session.caller, Operation::Describe, ResourceType::Topic, &names);
     copies.into_iter().zip(allowed).filter(|(_, is_allowed)| *is_allowed).map(|(copy, _)| copy).collect()
@@ -250,12 +164,10 @@ fn copies<C: Cluster>(session: &Session<C>, image: &Image) -> Vec<(Arc<str>, Str
 /// `GET mirrors`: the copied topics.
 pub(crate) async fn topics<C: Cluster>(session: &Session<C>, query: &Query) -> Result<Value, Problem> {
     let mirrors = session.mirrors().await?;
-    let image = session.cluster.image();
     let wanted = query.text("link");
-    let copies = copies(session, &image);
-    let copies = copies.iter().filter(|(_, link, _)| wanted.is_none_or(|wanted| wanted == link));
-    let rows =
-        copies.map(|(name, link, mirroring)| CopiedTopic::new(&image, &mirrors, (name, link, *mirroring)));
+    let copies =
+        mirrors.status.topics.iter().filter(|(_, topic)| wanted.is_none_or(|wanted| wanted == topic.link));
+    let rows = copies.map(|(name, topic)| CopiedTopic::new(&mirrors.status, name, topic));
     let part = list::part(rows.collect(), query)?;
     let rows = part.rows.iter().map(CopiedTopic::json).collect();
     Ok(part.json(rows, &mirrors.missing, mirrors.taken_at))

@@ -28,6 +28,16 @@ fn fake(missing: i64, why: Option<&str>) -> Fake {
     for topic in ["orders", "secret"] {
         fake.replay(&set(ResourceKind::Topic, topic, &[("ottla.mirror.link", "east")]));
     }
+    report(&fake, missing, why, false);
+    fake.prepare::<IncrementalAlterConfigsRequest>(&Default::default());
+    fake.after("promoting", |fake| {
+        let resource = Resource { kind: ResourceKind::Topic, name: "orders".into() };
+        fake.replay_live(&[Record::Config { resource, key: "ottla.mirror.link".into(), value: None }]);
+    });
+    fake
+}
+
+fn report(fake: &Fake, missing: i64, why: Option<&str>, is_ready: bool) {
     let partition = |partition_index: i32, missing: i64| DescribedMirrorPartition {
         topic: "orders".into(),
         partition_index,
@@ -44,7 +54,7 @@ fn fake(missing: i64, why: Option<&str>) -> Fake {
         ..Default::default()
     };
     let link = DescribedMirrorLink {
-        source_ends: vec![end("orders", 0), end("orders", 1)],
+        source_ends: if is_ready { vec![end("orders", 0), end("orders", 1)] } else { Vec::new() },
         name: "east".into(),
         error_message: None,
         source_cluster_id: Some("4L6g".into()),
@@ -53,8 +63,6 @@ fn fake(missing: i64, why: Option<&str>) -> Fake {
     };
     let response = DescribeMirrorLinksResponse { links: vec![link], ..Default::default() };
     fake.prepare::<DescribeMirrorLinksRequest>(&response);
-    fake.prepare::<IncrementalAlterConfigsRequest>(&Default::default());
-    fake
 }
 
 #[test]
@@ -71,6 +79,10 @@ fn links_and_copies_have_their_state() {
 
     let console = fake(0, Some("the records from 10 to 20 are deleted")).console(OPEN);
     assert_eq!(get(&console, "links")["rows"][0]["problem_count"], 2);
+    assert_eq!(get(&console, "links")["rows"][0]["missing"], Value::Null, "unknown is not zero");
+    let (_, plan) =
+        ask(&console, Post, "mirrors/promote", &json!({ "dry_run": true, "link": "east", "failover": true }));
+    assert!(plan["warnings"][0].as_str().unwrap().contains("missing records is unknown"), "{plan}");
     let topic = &get(&console, "mirrors?only=failed")["rows"][0];
     assert_eq!(topic["why"], "partition 0: the records from 10 to 20 are deleted");
 }
@@ -116,7 +128,10 @@ fn copies_are_promoted_without_loss_or_by_a_fail_over() {
         let changed = fake.sent().iter().any(|request| request.contains("promoting"));
         (plan["missing"].as_i64().unwrap(), status, changed)
     };
-    assert_eq!(promote(&fake(0, None), false), (0, 200, true));
+    let ready = fake(0, None);
+    ready.after("source.stopped", |fake| report(fake, 0, None, true));
+    assert_eq!(promote(&ready, false), (0, 200, true));
+    assert_eq!(promote(&fake(0, None), false), (0, 503, false), "the link has not confirmed it");
     assert_eq!(promote(&fake(7, None), false), (7, 409, false));
     assert_eq!(promote(&fake(7, None), true), (7, 200, true));
     assert_eq!(promote(&fake(0, Some("deleted")), false), (0, 409, false), "records may be missing");

@@ -217,7 +217,7 @@ fn store_offset(value: &CommittedOffset) -> OffsetCommitValue {
 fn load_offset(stored: &OffsetCommitValue) -> CommittedOffset {
     CommittedOffset {
         offset: EndOffset(stored.offset),
-        leader_epoch: (stored.leader_epoch >= 0).then_some(LeaderEpoch(stored.leader_epoch)),
+        leader_epoch: super::committed_epoch(stored.leader_epoch),
         metadata: Label::from(stored.metadata.as_str()),
         commit_timestamp: Timestamp(stored.commit_timestamp),
         expire_timestamp: some_unless_negative(stored.expire_timestamp).map(Timestamp),

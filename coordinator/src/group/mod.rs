@@ -65,3 +65,11 @@ pub use offsets::*;
 pub use record::*;
 pub use reply::*;
 pub use soft::Soft;
+
+/// The leader epoch of an offset that a mirror link has committed, and may therefore move back. Clients see no epoch, and
+/// earlier releases read it as none.
+pub const MIRRORED_OFFSET_EPOCH: i32 = -2;
+
+fn committed_epoch(epoch: i32) -> Option<base::LeaderEpoch> {
+    (epoch >= 0 || epoch == MIRRORED_OFFSET_EPOCH).then_some(base::LeaderEpoch(epoch))
+}

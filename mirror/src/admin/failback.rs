@@ -1,10 +1,14 @@
 //! A topic that clients have written to is copied from the other cluster again. What both clusters have stays, and what only
 //! this one has is set aside.
 
-use super::{Compared, LOOK_EVERY, LinkState, MirrorError, Outcome, link};
+mod groups;
+
+use super::{Compared, LOOK_EVERY, MirrorError, Outcome, link};
+use crate::topics::{BOTH_EMPTY, PROMOTED};
 use base::EndOffset;
+use broker::LinkNote;
 use client::{
-    Admin, AdminError, AlterOp, ConfigResource, ConsumerRecord, ErrorCode, GroupOffset, Header, NewTopic,
+    Admin, AdminError, AlterOp, ConfigResource, ConsumerRecord, ErrorCode, Header, NewTopic, OffsetSpec,
     ProducerRecord, Seek, TopicPartition,
 };
 use client::{Consumer, Producer};
@@ -43,6 +47,8 @@ pub struct Failback {
 pub enum Step<'a> {
     /// The clusters have been compared.
     Compared(&'a Found),
+    /// An open transaction was aborted: its transactional id, or its producer.
+    Aborted(&'a str),
     /// So many records were written to these topics.
     SetAside(usize, &'a BTreeSet<String>),
     /// The topic is copied from now on.
@@ -61,7 +67,7 @@ impl Failback {
         clients: Option<(Consumer, Producer)>,
         mut report: impl FnMut(Step),
     ) -> Outcome {
-        let topics = self.topics(&link(admin, &self.link).await?)?;
+        let topics = self.topics(admin).await?;
         let mut stopped = BTreeSet::new();
         for topic in &topics {
             if state_of(admin, topic).await?.as_deref() == Some(MIRROR_STOPPED) {
@@ -91,20 +97,36 @@ impl Failback {
         done
     }
 
-    fn topics(&self, link: &LinkState) -> Outcome<BTreeSet<String>> {
-        if !self.topics.is_empty() {
-            return Ok(self.topics.clone());
+    /// Waits until a new link has looked at the source cluster.
+    async fn topics(&self, admin: &Admin) -> Outcome<BTreeSet<String>> {
+        let until = Instant::now() + self.patience;
+        loop {
+            let link = link(admin, &self.link).await?;
+            if !self.topics.is_empty() {
+                return Ok(self.topics.clone());
+            }
+            let reasons = link.conflicts.clone().into_iter().chain(link.notes(LinkNote::Omitted));
+            let of_both = reasons
+                .filter(|(_, reason)| [MIRROR_NOT_A_COPY, PROMOTED, BOTH_EMPTY].contains(&reason.as_str()));
+            // Those that are compared are left over from an interrupted failback.
+            let topics: BTreeSet<String> = of_both
+                .map(|(topic, _)| topic)
+                .chain(link.compared.keys().map(|(topic, _)| topic.clone()))
+                .collect();
+            if !topics.is_empty() {
+                return Ok(topics);
+            }
+            if Instant::now() > until {
+                return Err(match link.errors.values().next() {
+                    Some(error) => MirrorError::Unready(format!("link {}: {error}", self.link)),
+                    None => MirrorError::NotFound(format!(
+                        "the link {} finds no topic that both clusters have and that is not mirrored",
+                        self.link
+                    )),
+                });
+            }
+            tokio::time::sleep(LOOK_EVERY).await;
         }
-        let of_both = link.conflicts.iter().filter(|(_, reason)| *reason == MIRROR_NOT_A_COPY);
-        let topics: BTreeSet<String> = of_both.map(|(topic, _)| topic.clone()).collect();
-        if topics.is_empty() {
-            let text = format!(
-                "no topic that both clusters have is known to the link {}: name the topics, or wait some seconds",
-                self.link
-            );
-            return Err(MirrorError::NotFound(text));
-        }
-        Ok(topics)
     }
 
     /// Removes topics from `not_copied` as soon as their records are copied from the other cluster.
@@ -119,21 +141,22 @@ impl Failback {
         let found = self.compared(admin, &topics, |_| true).await?;
         report(Step::Compared(&found));
         let Some(clients) = clients else { return Ok(()) };
-        check_groups(admin, &found).await?;
+        groups::check(admin, &found).await?;
         for topic in &topics {
             alter(admin, topic, &[set(MIRROR_STATE_KEY, MIRROR_STOPPED)]).await?;
         }
+        abort_transactions(admin, &topics, report).await?;
         // Records may have been written until now.
         let found = self.compared(admin, &topics, |part| part.is_stopped).await?;
-        let only_here: Found = found.into_iter().filter(|(_, part)| part.only_here() > 0).collect();
+        let only_here: Found = found.clone().into_iter().filter(|(_, part)| part.only_here() > 0).collect();
         if !self.discards && !only_here.is_empty() {
             let count = set_aside(admin, clients, &only_here).await?;
             let topics = only_here.keys().map(|(topic, _)| name_aside(topic)).collect();
             report(Step::SetAside(count, &topics));
         }
-        lower_groups(admin, &only_here).await?;
+        groups::hand_over(admin, &found, self.patience).await?;
         for topic in &topics {
-            cut(admin, topic, &only_here).await?;
+            cut(admin, topic, &found).await?;
             not_copied.remove(topic);
             report(Step::Copied(topic));
         }
@@ -168,7 +191,9 @@ impl Failback {
             if Instant::now() > until {
                 let mut parts = found.iter();
                 let error = parts.find_map(|((topic, index), part)| {
-                    part.error.as_ref().map(|error| format!("{topic}-{index}: {error}"))
+                    let unready = "it has an open transaction (see `ottla txn list`) or unreplicated records";
+                    let error = part.error.as_deref().or((!is_ready(part)).then_some(unready))?;
+                    Some(format!("{topic}-{index}: {error}"))
                 });
                 let of_link =
                     || errors.iter().next().map(|(broker, error)| format!("broker {broker}: {error}"));
@@ -180,6 +205,33 @@ impl Failback {
             tokio::time::sleep(LOOK_EVERY).await;
         }
     }
+}
+
+/// Aborts the transactions that are open in stopped topics. Their producers cannot write there any more.
+async fn abort_transactions(
+    admin: &Admin,
+    topics: &BTreeSet<String>,
+    report: &mut impl FnMut(Step),
+) -> Outcome {
+    for open in admin.list_transactions().await?.iter().filter(|listed| listed.state == "Ongoing") {
+        if admin
+            .describe_transaction(&open.id)
+            .await?
+            .partitions
+            .iter()
+            .any(|(topic, _)| topics.contains(topic))
+        {
+            admin.fence_producer(&open.id).await?;
+            report(Step::Aborted(&open.id));
+        }
+    }
+    for topic in topics {
+        for hanging in admin.hanging_transactions(Some(topic)).await? {
+            admin.abort_hanging(&hanging).await?;
+            report(Step::Aborted(&format!("producer {}", hanging.producer_id)));
+        }
+    }
+    Ok(())
 }
 
 /// Writes the records that only this cluster has to other topics, and returns how many there are.
@@ -195,17 +247,30 @@ async fn set_aside(
         topic: topic.as_str().into(),
         partition: *partition,
     };
-    let starts = only_here.iter().map(|(key, part)| (name(key), Seek::Offset(EndOffset(part.common))));
-    consumer.assign(&starts.collect::<Vec<_>>());
-    let (mut open, mut count) = (only_here.clone(), 0);
+    let mut starts = Vec::new();
+    for (key, part) in only_here {
+        // From an offset that retention has deleted, the consumer would jump to the end.
+        let earliest = admin.list_offsets(&key.0, Some(&[key.1]), OffsetSpec::Earliest).await?;
+        let is_deleted = earliest.iter().any(|at| at.offset >= Some(EndOffset(part.common)));
+        starts.push((
+            name(key),
+            if is_deleted { Seek::Beginning } else { Seek::Offset(EndOffset(part.common)) },
+        ));
+    }
+    consumer.assign(&starts);
+    let (mut open, mut count, mut read_at) = (only_here.clone(), 0, Instant::now());
     while !open.is_empty() {
-        let polled = tokio::time::timeout(READ_TIMEOUT, consumer.poll(POLL_MAX)).await;
-        let polled = polled.map_err(|_| {
+        // A poll does not return for transaction markers alone.
+        let polled = tokio::time::timeout(LOOK_EVERY, consumer.poll(POLL_MAX)).await;
+        let records = polled.map(|polled| polled.records).unwrap_or_default();
+        if !records.is_empty() {
+            read_at = Instant::now();
+        } else if read_at.elapsed() > READ_TIMEOUT {
             let text = "the records that only this cluster has cannot be read at the moment";
-            MirrorError::Unready(text.to_owned())
-        })?;
+            return Err(MirrorError::Unready(text.to_owned()));
+        }
         let mut sent = Vec::new();
-        for record in polled.records {
+        for record in records {
             sent.push(producer.send(aside(record)).await?);
         }
         count += sent.len();
@@ -241,45 +306,6 @@ async fn state_of(admin: &Admin, topic: &str) -> Outcome<Option<String>> {
         }
         Some(_) | None => Ok(state),
     }
-}
-
-/// The offsets of groups after the records that both clusters have.
-async fn groups_beyond(admin: &Admin, found: &Found) -> Outcome<BTreeMap<String, Vec<GroupOffset>>> {
-    let mut groups = BTreeMap::new();
-    for group in admin.list_groups().await? {
-        let mut offsets = admin.group_offsets(&group.id).await?;
-        offsets.retain_mut(|offset| {
-            let common = found.get(&(offset.topic.clone(), offset.partition)).map(|part| part.common);
-            let is_beyond = common.is_some_and(|common| offset.offset.0 > common);
-            offset.offset = EndOffset(common.unwrap_or(0).min(offset.offset.0));
-            is_beyond
-        });
-        if !offsets.is_empty() {
-            groups.insert(group.id, offsets);
-        }
-    }
-    Ok(groups)
-}
-
-/// Members of a group would go on with offsets of records that are gone.
-async fn check_groups(admin: &Admin, found: &Found) -> Outcome {
-    for group in groups_beyond(admin, found).await?.into_keys() {
-        if !admin.describe_group(&group).await?.members.is_empty() {
-            return Err(MirrorError::Refused(format!(
-                "the group {group} has members in this cluster, and has read records that the other cluster does not have: \
-                 stop its members first"
-            )));
-        }
-    }
-    Ok(())
-}
-
-/// Groups read the records of the other cluster, which have the same offsets.
-async fn lower_groups(admin: &Admin, only_here: &Found) -> Outcome {
-    for (group, offsets) in groups_beyond(admin, only_here).await? {
-        admin.set_group_offsets(&group, &offsets).await?;
-    }
-    Ok(())
 }
 
 async fn create_aside(admin: &Admin, topic: &str) -> Outcome {
@@ -318,12 +344,12 @@ fn aside(record: ConsumerRecord) -> ProducerRecord {
 }
 
 /// Removes the records that only this cluster has, and begins to copy.
-async fn cut(admin: &Admin, topic: &str, only_here: &Found) -> Outcome {
+async fn cut(admin: &Admin, topic: &str, found: &Found) -> Outcome {
     for attempt in 1.. {
         let mut cuts = Vec::new();
         for part in admin.describe_topics(&[topic]).await?.iter().flat_map(|topic| &topic.partitions) {
-            if let Some(found) = only_here.get(&(topic.to_owned(), part.index)) {
-                cuts.push(format!("{}:{}:{}", part.index, found.common, part.leader_epoch + 1));
+            if let Some(offset) = found.get(&(topic.to_owned(), part.index)).and_then(Compared::cut) {
+                cuts.push(format!("{}:{offset}:{}", part.index, part.leader_epoch + 1));
             }
         }
         let mut changes = vec![(MIRROR_STATE_KEY.to_owned(), AlterOp::Delete)];

@@ -1,13 +1,20 @@
-//! What operators do with links and copies, as a client of the cluster. The command line uses it, and the simulator of two
-//! clusters.
+//! What operators do with links and mirror topics, as a client of the cluster. The command line, the console and the
+//! simulation of two clusters use it.
 
 mod failback;
 mod promote;
+mod risks;
 mod state;
+mod target;
+mod verify;
 
+pub use broker::CopyState;
 pub use failback::{Failback, Found, Step};
-pub use promote::{SourceProducers, catch_up, fail_over, is_copy};
-pub use state::{Compared, CopyState, LinkState, link, links};
+pub use promote::{SourceProducers, fail_over, promote};
+pub use risks::failover_risks;
+pub use state::{Compared, LinkState, MirrorTopic, Status, Totals};
+pub use target::{TargetCluster, is_copy, link, links, status};
+pub use verify::{Verified, Verifier};
 
 use client::{AdminError, CallError, ProduceError, SendError};
 use std::fmt;

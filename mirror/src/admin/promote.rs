@@ -1,13 +1,22 @@
 //! Makes copies ordinary topics, to which clients can write.
 
-use super::{LOOK_EVERY, MirrorError, Outcome, links};
-use client::{Admin, AlterOp, ConfigResource, ConfigSource};
+use super::{MirrorError, Outcome, Status, TargetCluster};
+use crate::configs::{self, Rejected, TOPICS_MAX, altered};
+use client::ErrorCode;
 use cluster::config::{
-    MIRROR_LINK_KEY, MIRROR_PROMOTING, MIRROR_SOURCE_STOPPED, MIRROR_STATE_KEY, MIRROR_STOPPING_SOURCE,
+    MIRROR_PROMOTING, MIRROR_PROMOTING_PLANNED, MIRROR_RESUMING_SOURCE, MIRROR_SOURCE_STOPPED,
+    MIRROR_STATE_KEY, MIRROR_STOPPING_SOURCE, Mirroring,
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
-use tokio::time::Instant;
+use wire::incremental_alter_configs::IncrementalAlterConfigsRequest;
+
+/// The least time that a rollback gets, however short the promotion's timeout is.
+const ROLLBACK_MIN: Duration = Duration::from_secs(10);
+
+type Topics = BTreeSet<String>;
+/// What is not done, by topic.
+type Reasons = BTreeMap<String, String>;
 
 /// What keeps producers from writing to the other cluster while the last records are copied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,111 +27,255 @@ pub enum SourceProducers {
     Stopped,
 }
 
-/// Waits until the copies have all records of the other cluster. [`fail_over`] then lets clients write to them.
+/// Waits until the topics have all records, settings and group offsets of their sources, and then lets clients write to them.
+/// `done` is called with each topic as soon as they can, and with what differs from its source.
 ///
 /// # Errors
-/// If not everything is copied in time. The topics are copies as before then.
-pub async fn catch_up(
-    admin: &Admin,
-    topics: &BTreeSet<String>,
-    producers: SourceProducers,
-    patience: Duration,
+/// Says what has become of each topic that is not writable. The sources of topics that are certainly not promoted are resumed.
+pub async fn promote(
+    cluster: &impl TargetCluster,
+    topics: &Topics,
+    (producers, patience): (SourceProducers, Duration),
+    done: impl FnMut(&str, Vec<String>),
 ) -> Outcome {
-    let state = match producers {
-        SourceProducers::Stopped => MIRROR_SOURCE_STOPPED,
-        SourceProducers::ToBeStopped => MIRROR_STOPPING_SOURCE,
+    let before = cluster.status().await?;
+    if let Some(topic) = topics.iter().find(|name| {
+        before
+            .topics
+            .get(*name)
+            .is_some_and(|topic| matches!(topic.mirroring, Mirroring::Off | Mirroring::Stopped))
+    }) {
+        return Err(MirrorError::Refused(format!(
+            "{topic} is stopped or in a failback: finish it with `ottla mirror failback`"
+        )));
+    }
+    let mut waiting = topics.clone();
+    waiting.retain(|name| before.topics.get(name).is_some_and(|topic| topic.mirroring == Mirroring::Copies));
+    // An interrupted promotion may have left them stopped.
+    let mut stopped = waiting.clone();
+    stopped
+        .retain(|name| matches!(state(&before, name), Some(MIRROR_STOPPING_SOURCE | MIRROR_RESUMING_SOURCE)));
+    let ready = match catch_up(cluster, &waiting, (producers, patience), &mut stopped).await {
+        Ok(ready) => ready,
+        Err(reasons) => {
+            return Err(failure([reasons, roll_back(cluster, &waiting, &stopped, patience).await]));
+        }
     };
-    for topic in topics {
-        set_state(admin, topic, AlterOp::Set(state.to_owned())).await?;
+    let mut rejected = set_state(cluster, &waiting, Some(MIRROR_PROMOTING_PLANNED), patience).await;
+    // A controller of an earlier release has only the unconditional request, and no rollback to race with.
+    let old: Topics = rejected
+        .extract_if(.., |_, (code, _)| *code == ErrorCode::InvalidConfig)
+        .map(|(name, _)| name)
+        .collect();
+    rejected.extend(set_state(cluster, &old, Some(MIRROR_PROMOTING), patience).await);
+    if !rejected.is_empty()
+        && let Ok(now) = cluster.status().await
+    {
+        // A repeated request is rejected if the first one took effect.
+        rejected
+            .retain(|name, _| now.topics.get(name).is_some_and(|topic| topic.mirroring != Mirroring::Ends));
     }
-    let complete = wait_until_complete(admin, topics, producers, patience).await;
-    if complete.is_err() {
-        for topic in topics {
-            set_state(admin, topic, AlterOp::Delete).await?;
-        }
-    }
-    complete
-}
-
-async fn wait_until_complete(
-    admin: &Admin,
-    topics: &BTreeSet<String>,
-    producers: SourceProducers,
-    patience: Duration,
-) -> Outcome {
-    let until = Instant::now() + patience;
-    loop {
-        let links = match links(admin).await {
-            Ok(links) => links,
-            // A broker may have stopped, and is not one of the serving ones soon.
-            Err(_) if Instant::now() <= until => {
-                tokio::time::sleep(LOOK_EVERY).await;
-                continue;
-            }
-            Err(error) => return Err(error),
-        };
-        let refused = topics.iter().find_map(|topic| {
-            let reason = links.values().find_map(|link| link.conflicts.get(topic))?;
-            Some(format!("{topic}: {reason}"))
-        });
-        let is_complete = |topic: &&String| links.values().any(|link| link.is_complete(topic));
-        let Some(incomplete) = topics.iter().find(|topic| !is_complete(topic)) else { return Ok(()) };
-        if Instant::now() > until {
-            let reason = refused
-                .unwrap_or_else(|| format!("{incomplete} is not complete; --timeout allows more time"));
-            let advice = match producers {
-                SourceProducers::Stopped => "If the other cluster has failed, use `ottla mirror failover`",
-                SourceProducers::ToBeStopped => {
-                    "If the other cluster cannot stop its topics, stop the producers there, and repeat the command with \
-                     --producers-stopped"
-                }
-            };
-            return Err(MirrorError::Unready(format!("{reason}. {advice}")));
-        }
-        tokio::time::sleep(LOOK_EVERY).await;
+    let failed: Topics = rejected.keys().cloned().collect();
+    let rolled_back = roll_back(cluster, &failed, &stopped, patience).await;
+    let pending = await_writable(cluster, &ready, (&(topics - &failed), patience), done).await;
+    if failed.is_empty() && pending.is_empty() {
+        Ok(())
+    } else {
+        Err(failure([reasons(rejected), rolled_back, pending]))
     }
 }
 
-/// Lets clients write to copies, whatever is missing in them. `done` is called with each topic as soon as they can.
+/// Lets clients write to mirror topics, whatever is missing in them. `done` is called as by [`promote`].
 ///
 /// # Errors
-/// If a partition has no leader. The cluster goes on by itself.
+/// Names each topic that is not writable. The others are promoted all the same.
 pub async fn fail_over(
-    admin: &Admin,
-    topics: &BTreeSet<String>,
+    cluster: &impl TargetCluster,
+    topics: &Topics,
     patience: Duration,
-    mut done: impl FnMut(&str),
+    done: impl FnMut(&str, Vec<String>),
 ) -> Outcome {
-    for topic in topics {
-        set_state(admin, topic, AlterOp::Set(MIRROR_PROMOTING.to_owned())).await?;
+    let before = cluster.status().await?;
+    let rejected = set_state(cluster, topics, Some(MIRROR_PROMOTING), patience).await;
+    let begun = topics - &rejected.keys().cloned().collect();
+    let pending = await_writable(cluster, &before, (&begun, patience), done).await;
+    if rejected.is_empty() && pending.is_empty() {
+        Ok(())
+    } else {
+        Err(failure([reasons(rejected), pending]))
     }
-    let until = Instant::now() + patience;
-    for topic in topics {
-        while is_copy(admin, topic).await? {
-            if Instant::now() > until {
-                return Err(MirrorError::Unready(format!(
-                    "{topic} is still a copy. The cluster goes on: a partition may have no leader; \
-                     see `ottla topic describe {topic}`"
-                )));
-            }
-            tokio::time::sleep(LOOK_EVERY).await;
+}
+
+fn state<'a>(status: &'a Status, topic: &str) -> Option<&'a str> {
+    status.topics.get(topic)?.state.as_deref()
+}
+
+/// Returns the state in which all topics were ready. Adds the topics whose sources may be stopped to `stopped`.
+async fn catch_up(
+    cluster: &impl TargetCluster,
+    topics: &Topics,
+    (producers, patience): (SourceProducers, Duration),
+    stopped: &mut Topics,
+) -> Result<Status, Reasons> {
+    let accepted = |rejected: Rejected| if rejected.is_empty() { Ok(()) } else { Err(reasons(rejected)) };
+    // The ends that an earlier attempt has found are outdated.
+    accepted(set_state(cluster, topics, None, patience).await)?;
+    wait(cluster, topics, patience, |status, topic| {
+        let has_ends = status.links.values().any(|link| link.source_ends(topic).next().is_some());
+        has_ends.then(|| "an earlier promotion has not ended yet".to_owned())
+    })
+    .await?;
+    let rejected = match producers {
+        SourceProducers::Stopped => set_state(cluster, topics, Some(MIRROR_SOURCE_STOPPED), patience).await,
+        SourceProducers::ToBeStopped => {
+            let rejected = set_state(cluster, topics, Some(MIRROR_STOPPING_SOURCE), patience).await;
+            stopped.extend(
+                topics
+                    .iter()
+                    .filter(|topic| rejected.get(*topic).is_none_or(|(code, _)| code.is_retriable()))
+                    .cloned(),
+            );
+            rejected
         }
-        done(topic);
+    };
+    accepted(rejected)?;
+    wait(cluster, topics, patience, |status, topic| {
+        let link = status.topics.get(topic).and_then(|topic| status.links.get(&topic.link));
+        if link.is_some_and(|link| link.is_complete(topic)) {
+            return None;
+        }
+        let reason = status.error(topic).or_else(|| link?.conflicts.get(topic).cloned());
+        Some(reason.unwrap_or_else(|| "it is not complete yet; --timeout allows more time".to_owned()))
+    })
+    .await
+}
+
+/// Ends a planned promotion, and says what has become of each topic. The controller rejects this for a topic that is promoted.
+async fn roll_back(
+    cluster: &impl TargetCluster,
+    topics: &Topics,
+    stopped: &Topics,
+    patience: Duration,
+) -> Reasons {
+    let (patience, stopped) = (patience.max(ROLLBACK_MIN), topics & stopped);
+    let mut rejected = set_state(cluster, &(topics - &stopped), None, patience).await;
+    rejected.extend(set_state(cluster, &stopped, Some(MIRROR_RESUMING_SOURCE), patience).await);
+    let resuming = &stopped - &rejected.keys().cloned().collect();
+    let resumed = wait(cluster, &resuming, patience, |status, topic| {
+        status.topics.get(topic).is_none_or(|topic| topic.state.is_some()).then(String::new)
+    });
+    let unconfirmed = resumed.await.err().unwrap_or_default();
+    let outcome = |topic: &String| {
+        let undo = format!(
+            "`ottla config set --topic {topic} --delete {MIRROR_STATE_KEY}` on the source cluster, with the topic's name there"
+        );
+        match (rejected.get(topic), stopped.contains(topic)) {
+            (None, false) => "Not promoted; its producers can write to the source again".to_owned(),
+            (None, true) if !unconfirmed.contains_key(topic) => "Not promoted; the source topic is writable".to_owned(),
+            (None, true) => format!("Not promoted, and it may still be stopped in the source cluster. The link keeps trying to resume it. To do \
+                 that by hand, run {undo}. If the source is lost, use `ottla mirror failover`"),
+            (Some(_), false) => "Check with `ottla mirror list` that it is still a mirror topic before its producers write to the source".to_owned(),
+            (Some((_, why)), true) => format!("It may be stopped in the source cluster, and the rollback failed ({why}). Repeat the command, or, only \
+                 if `ottla mirror list` shows that it is still copied, run {undo}"),
+        }
+    };
+    topics.iter().map(|topic| (topic.clone(), outcome(topic))).collect()
+}
+
+/// Returns the topics that are not writable in time.
+async fn await_writable(
+    cluster: &impl TargetCluster,
+    before: &Status,
+    (topics, patience): (&Topics, Duration),
+    mut done: impl FnMut(&str, Vec<String>),
+) -> Reasons {
+    let mut reported = Topics::new();
+    let waited = wait(cluster, topics, patience, |status, topic| {
+        if !status.topics.contains_key(topic) && reported.insert(topic.to_owned()) {
+            done(topic, before.differences(topic));
+        }
+        (!reported.contains(topic)).then(|| format!("not writable yet. The cluster completes the promotion when every partition has a leader: see `ottla topic describe {topic}`"))
+    });
+    waited.await.err().unwrap_or_default()
+}
+
+/// Waits until no topic has an obstacle.
+async fn wait(
+    cluster: &impl TargetCluster,
+    topics: &Topics,
+    patience: Duration,
+    mut obstacle: impl FnMut(&Status, &str) -> Option<String>,
+) -> Result<Status, Reasons> {
+    if topics.is_empty() {
+        return Ok(Status::default());
     }
-    Ok(())
+    let until = cluster.after(patience);
+    let mut left = Reasons::new();
+    loop {
+        match cluster.status().await {
+            Ok(status) => {
+                left = topics
+                    .iter()
+                    .filter_map(|topic| Some((topic.clone(), obstacle(&status, topic)?)))
+                    .collect();
+                if left.is_empty() {
+                    return Ok(status);
+                }
+            }
+            Err(error) if left.is_empty() => {
+                left = topics
+                    .iter()
+                    .map(|topic| (topic.clone(), format!("its state is unknown: {error}")))
+                    .collect()
+            }
+            Err(_) => {}
+        }
+        if cluster.after(Duration::ZERO) > until {
+            return Err(left);
+        }
+        cluster.pause().await;
+    }
 }
 
-async fn set_state(admin: &Admin, topic: &str, change: AlterOp) -> Outcome {
-    let resource = ConfigResource::Topic(topic.to_owned());
-    Ok(admin.alter_configs(&resource, &[(MIRROR_STATE_KEY.to_owned(), change)]).await?)
+/// Repeats the change after retriable errors. For a topic that is returned with one, the outcome is unknown.
+async fn set_state(
+    cluster: &impl TargetCluster,
+    topics: &Topics,
+    state: Option<&str>,
+    patience: Duration,
+) -> Rejected {
+    let until = cluster.after(patience);
+    let change = vec![(MIRROR_STATE_KEY.to_owned(), state.map(str::to_owned))];
+    let (mut open, mut rejected) = (Vec::from_iter(topics.clone()), Rejected::new());
+    loop {
+        for some in open.chunks(TOPICS_MAX) {
+            let resources = some.iter().map(|topic| altered(topic, change.clone())).collect();
+            match cluster.alter(IncrementalAlterConfigsRequest { resources, ..Default::default() }).await {
+                Ok(response) => rejected.extend(configs::rejected(response)),
+                Err(error) => rejected.extend(
+                    some.iter().map(|topic| (topic.clone(), (ErrorCode::RequestTimedOut, error.to_string()))),
+                ),
+            }
+        }
+        if cluster.after(Duration::ZERO) > until || !rejected.values().any(|(code, _)| code.is_retriable()) {
+            return rejected;
+        }
+        open = rejected.extract_if(.., |_, (code, _)| code.is_retriable()).map(|(topic, _)| topic).collect();
+        cluster.pause().await;
+    }
 }
 
-/// Whether a topic is copied from another cluster.
-///
-/// # Errors
-/// If the cluster does not answer.
-pub async fn is_copy(admin: &Admin, topic: &str) -> Outcome<bool> {
-    let resource = ConfigResource::Topic(topic.to_owned());
-    let set = admin.describe_configs(&resource, Some(&[MIRROR_LINK_KEY])).await?;
-    Ok(set.iter().any(|entry| entry.source == ConfigSource::Topic))
+fn reasons(rejected: Rejected) -> Reasons {
+    rejected.into_iter().map(|(topic, (_, reason))| (topic, reason)).collect()
+}
+
+/// A line for each topic.
+fn failure(reasons: impl IntoIterator<Item = Reasons>) -> MirrorError {
+    let mut topics: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (topic, reason) in reasons.into_iter().flatten() {
+        topics.entry(topic).or_default().push(reason.trim_end_matches('.').to_owned());
+    }
+    let lines: Vec<String> =
+        topics.iter().map(|(topic, reasons)| format!("{topic}: {}", reasons.join(". "))).collect();
+    MirrorError::Unready(lines.join("\n"))
 }

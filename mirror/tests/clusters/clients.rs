@@ -83,7 +83,7 @@ fn partitions() -> impl Iterator<Item = TopicPartition> {
     (0..PARTITIONS).map(|partition| TopicPartition { topic: TOPIC.into(), partition })
 }
 
-fn consumer(sites: &Shared<Sites>, cluster: usize) -> Consumer {
+pub(crate) fn consumer(sites: &Shared<Sites>, cluster: usize) -> Consumer {
     let settings = sites.borrow().client(cluster);
     Consumer::new(ConsumerSettings {
         cluster: settings.clone(),

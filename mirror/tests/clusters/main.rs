@@ -11,6 +11,7 @@ mod network;
 mod sites;
 mod story;
 mod transactions;
+mod upkeep;
 
 use base::plant::{self, Bug};
 use sites::{Sites, pass_time};
@@ -65,7 +66,16 @@ fn clients_move_between_clusters_and_lose_nothing() {
 
 /// Bugs with the first seed in which each is noticed. If runs have changed since, one of the next seeds notices it, and
 /// `BUG=F4 SEEDS=1-50` finds the first one again.
-const PLANTED: [(Bug, u64); 3] = [(Bug::F1, 1), (Bug::F3, 1), (Bug::F4, 4)];
+const PLANTED: [(Bug, u64); 8] = [
+    (Bug::F1, 1),
+    (Bug::F3, 1),
+    (Bug::F4, 4),
+    (Bug::F5, 1),
+    (Bug::F6, 1),
+    (Bug::F7, 1),
+    (Bug::F8, 1),
+    (Bug::F9, 1),
+];
 /// How many seeds are tried.
 const TRIED: u64 = 10;
 

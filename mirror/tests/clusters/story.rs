@@ -6,12 +6,13 @@ use crate::clients::{
 };
 use crate::sites::{SERVERS, Sites};
 use crate::transactions::transact;
+use crate::upkeep::{ARCHIVE, TABLE, TABLE_SETTINGS, Upkeep};
 use base::Rng;
 use client::{
     Admin, AlterOp, ConfigResource, Consumer, ConsumerSettings, NewTopic, Producer, ProducerSettings,
 };
-use cluster::config::{MIRROR_LINK_KEY, MIRROR_STATE_KEY, ResourceKind};
-use mirror::admin::{Failback, MirrorError, SourceProducers, catch_up, fail_over, is_copy};
+use cluster::config::{MIRROR_STATE_KEY, Mirroring, ResourceKind};
+use mirror::admin::{Failback, MirrorError, SourceProducers, Verifier, fail_over, promote, status};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -26,6 +27,7 @@ pub(crate) struct Story {
     sites: Shared<Sites>,
     known: Shared<Known>,
     rng: Rng,
+    upkeep: Upkeep,
     /// The cluster that clients use.
     active: usize,
     clients: Vec<JoinHandle<()>>,
@@ -39,13 +41,14 @@ fn link_to(cluster: usize) -> String {
 }
 
 fn topics() -> BTreeSet<String> {
-    BTreeSet::from([TOPIC.to_owned()])
+    [TOPIC, ARCHIVE, TABLE].map(str::to_owned).into()
 }
 
 impl Story {
     pub(crate) fn new(sites: Shared<Sites>, seed: u64) -> Self {
         let known = Shared::default();
         Self {
+            upkeep: Upkeep::new(sites.clone(), seed),
             sites,
             known,
             rng: Rng::new(seed).fork(20),
@@ -59,7 +62,8 @@ impl Story {
     pub(crate) async fn play(mut self) -> Result<String, String> {
         self.begin().await?;
         for _ in 0..2 {
-            self.some_time(2_000, 12_000).await;
+            self.upkeep.churn(self.active).await?;
+            self.some_time(0, 5_000).await;
             if self.rng.chance(1, 3) {
                 self.sites.borrow_mut().network.is_cut = true;
                 self.some_time(100, 8_000).await;
@@ -86,30 +90,32 @@ impl Story {
 
     async fn begin(&mut self) -> Result<(), String> {
         let admins = [admin(&self.sites, 0), admin(&self.sites, 1)];
-        let topic = NewTopic {
-            partitions: Some(PARTITIONS),
-            replication_factor: i16::try_from(self.sites.borrow().brokers(0)).ok(),
-            configs: vec![("min.insync.replicas".to_owned(), "2".to_owned())],
-            ..NewTopic::named(TOPIC)
-        };
-        repeat("the topic is not created", async || match admins[0].create_topic(topic.clone()).await {
-            Err(error) if error.code() != client::ErrorCode::TopicAlreadyExists => Err(error),
-            Ok(_) | Err(_) => Ok(()),
-        })
-        .await?;
+        let unlimited = [("log.retention.ms".to_owned(), AlterOp::Set("-1".to_owned()))];
+        let brokers = ConfigResource::Other(ResourceKind::Broker as i8, String::new());
+        repeat("retention is limited", async || admins[0].alter_configs(&brokers, &unlimited).await).await?;
+        for (name, partitions, settings) in
+            [(TOPIC, PARTITIONS, &[][..]), (ARCHIVE, 1, &[]), (TABLE, 1, &TABLE_SETTINGS)]
+        {
+            let settings = settings.iter().chain(&[("min.insync.replicas", "2")]);
+            let topic = NewTopic {
+                partitions: Some(partitions),
+                replication_factor: i16::try_from(self.sites.borrow().brokers(0)).ok(),
+                configs: settings.map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
+                ..NewTopic::named(name)
+            };
+            repeat("the topic is not created", async || match admins[0].create_topic(topic.clone()).await {
+                Err(error) if error.code() != client::ErrorCode::TopicAlreadyExists => Err(error),
+                Ok(_) | Err(_) => Ok(()),
+            })
+            .await?;
+        }
         for (own, admin) in admins.iter().enumerate() {
             let resource = ConfigResource::Other(ResourceKind::MirrorLink as i8, link_to(1 - own));
             let set = [("bootstrap.servers".to_owned(), AlterOp::Set(SERVERS.to_owned()))];
             repeat("no link", async || admin.alter_configs(&resource, &set).await).await?;
         }
         self.start_clients(0);
-        // Everything else needs the copy.
-        repeat("the topic is not copied", async || match is_copy(&admins[1], TOPIC).await {
-            Ok(false) => Err(MirrorError::Unready("there is no copy".to_owned())),
-            other => other,
-        })
-        .await
-        .map(drop)
+        Ok(())
     }
 
     fn start_clients(&mut self, cluster: usize) {
@@ -131,12 +137,13 @@ impl Story {
         self.moves += "planned move, ";
         let (old, new) = (self.active, 1 - self.active);
         let admin = admin(&self.sites, new);
+        if self.rng.chance(1, 2) {
+            self.give_up_a_promotion().await?;
+        }
+        self.upkeep.move_audit(old, 1).await?;
         repeat("the copy is not promoted", async || {
-            if !is_copy(&admin, TOPIC).await? {
-                return Ok(());
-            }
-            catch_up(&admin, &topics(), SourceProducers::ToBeStopped, PATIENCE).await?;
-            fail_over(&admin, &topics(), PATIENCE, |_| {}).await
+            promote(&admin, &mirrors(&admin).await?, (SourceProducers::ToBeStopped, PATIENCE), |_, _| {})
+                .await
         })
         .await?;
         // The last acknowledgements arrive.
@@ -144,9 +151,38 @@ impl Story {
         self.stop_clients();
         let expected = self.known.borrow().acknowledged[old].clone();
         self.check(new, &expected, "a planned move").await?;
+        self.upkeep.check_audit(old).await?;
         self.known.borrow_mut().acknowledged[new] = expected;
         self.start_clients(new);
         Ok(())
+    }
+
+    /// The clusters lose contact during a promotion. Afterwards the topic is writable in exactly one of them.
+    async fn give_up_a_promotion(&mut self) -> Result<(), String> {
+        let (source, target) = (admin(&self.sites, self.active), admin(&self.sites, 1 - self.active));
+        let (topic, sites) = (BTreeSet::from([TOPIC.to_owned()]), self.sites.clone());
+        let how = (SourceProducers::ToBeStopped, Duration::from_secs(2));
+        let (outcome, ()) = tokio::join!(promote(&target, &topic, how, |_, _| {}), async {
+            self.some_time(0, 700).await;
+            sites.borrow_mut().network.is_cut = true;
+            self.some_time(2_000, 5_000).await;
+            sites.borrow_mut().network.is_cut = false;
+        });
+        if outcome.as_ref().is_err_and(|error| error.to_string().contains("Repeat the command")) {
+            return Ok(());
+        }
+        self.moves += if outcome.is_ok() { "" } else { "rollback, " };
+        repeat("the topic is writable in both clusters or in none", async || {
+            let resource = ConfigResource::Topic(TOPIC.to_owned());
+            let is_stopped = !source.describe_configs(&resource, Some(&[MIRROR_STATE_KEY])).await?.is_empty();
+            if is_stopped == mirrors(&target).await?.contains(TOPIC) {
+                return Err(MirrorError::Unready(format!(
+                    "stopped at the source: {is_stopped}, after {outcome:?}"
+                )));
+            }
+            Ok(())
+        })
+        .await
     }
 
     /// The other cluster takes over, whatever it lacks.
@@ -154,17 +190,18 @@ impl Story {
         self.moves += "fail-over, ";
         let (old, new) = (self.active, 1 - self.active);
         if self.rng.chance(1, 2) {
+            self.sites.borrow_mut().network.is_cut = true;
+            self.upkeep.overwrite_keys(old).await?;
+        }
+        if self.rng.chance(1, 2) {
             self.sites.borrow_mut().crash(old);
         }
         let admin = admin(&self.sites, new);
         repeat("the copy does not take over", async || {
-            if is_copy(&admin, TOPIC).await? {
-                fail_over(&admin, &topics(), PATIENCE, |_| {}).await
-            } else {
-                Ok(())
-            }
+            fail_over(&admin, &mirrors(&admin).await?, PATIENCE, |_, _| {}).await
         })
         .await?;
+        self.sites.borrow_mut().network.is_cut = false;
         let clients = std::mem::take(&mut self.clients);
         let records = read(&self.sites, new).await?;
         let end =
@@ -184,14 +221,18 @@ impl Story {
     /// The cluster that was left copies from the other one again.
     async fn copy_back(&mut self, cluster: usize) -> Result<(), String> {
         let admin = admin(&self.sites, cluster);
-        let failback = Failback {
+        let mut failback = Failback {
             link: link_to(1 - cluster),
             topics: topics(),
             discards: self.rng.chance(1, 2),
             patience: PATIENCE,
         };
         repeat("the old cluster does not copy", async || {
-            if is_whole_copy(&admin).await? {
+            let mirrors = status(&admin).await?.topics;
+            failback
+                .topics
+                .retain(|name| mirrors.get(name).is_none_or(|topic| topic.mirroring != Mirroring::Copies));
+            if failback.topics.is_empty() {
                 return Ok(());
             }
             let settings = self.sites.borrow().client(cluster);
@@ -230,8 +271,28 @@ impl Story {
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
+        self.upkeep.await_equal(self.active).await?;
+        self.verify().await?;
         self.check_group(self.active).await?;
         self.check_group(1 - self.active).await
+    }
+
+    /// What is equal is also reported as equal.
+    async fn verify(&self) -> Result<(), String> {
+        let [here, there] = [1 - self.active, self.active].map(|cluster| self.sites.borrow().client(cluster));
+        let verifier = Verifier::new(here, there, PATIENCE);
+        for topic in topics() {
+            repeat("a topic is not verified", async || {
+                let found = verifier.verify(&topic, &topic).await.map_err(|error| error.to_string())?;
+                if found.iter().all(|part| part.failures.is_empty()) {
+                    Ok(())
+                } else {
+                    Err(format!("{topic}: {found:?}"))
+                }
+            })
+            .await?;
+        }
+        Ok(())
     }
 
     async fn check(&self, cluster: usize, expected: &Records, when: &str) -> Result<(), String> {
@@ -260,15 +321,9 @@ impl Story {
     }
 }
 
-/// Whether the topic is copied, and nothing has to be done any more.
-async fn is_whole_copy(admin: &Admin) -> Result<bool, MirrorError> {
-    let resource = ConfigResource::Topic(TOPIC.to_owned());
-    let set = admin.describe_configs(&resource, Some(&[MIRROR_LINK_KEY, MIRROR_STATE_KEY])).await?;
-    let is_set = |key: &str| {
-        let set = set.iter().find(|entry| entry.name == key);
-        set.is_some_and(|entry| entry.source == client::ConfigSource::Topic)
-    };
-    Ok(is_set(MIRROR_LINK_KEY) && !is_set(MIRROR_STATE_KEY))
+/// The topics that are not promoted yet.
+async fn mirrors(admin: &Admin) -> Result<BTreeSet<String>, MirrorError> {
+    Ok(status(admin).await?.topics.into_keys().collect())
 }
 
 /// All acknowledged records must be where they were, and no record may be there twice.

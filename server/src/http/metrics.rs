@@ -232,25 +232,26 @@ fn open_transactions(local: &[LocalPartition], now: Timestamp, page: &mut Page<'
 
 /// Of the partitions that this node copies from other clusters.
 fn copies(links: &BTreeMap<String, LinkState>, page: &mut Page<'_>) -> fmt::Result {
-    type Value = fn(&CopyState) -> u64;
+    type Value = fn(&CopyState) -> Option<u64>;
     let of = |name: &str, help: &str, value: Value, page: &mut Page<'_>| {
         let all =
             links.iter().flat_map(|(link, state)| state.partitions.iter().map(move |copy| (link, copy)));
-        let rows = all.map(|(link, ((topic, partition), copy))| {
+        let rows = all.filter_map(|(link, ((topic, partition), copy))| {
             let labels =
                 [("link", link.clone()), ("topic", topic.to_string()), ("partition", partition.to_string())];
-            (labels, value(copy))
+            Some((labels, value(copy)?))
         });
         page.gauges(name, help, rows)
     };
-    let missing = |copy: &CopyState| (copy.source_end - copy.end).max(0).unsigned_abs();
+    let missing = |copy: &CopyState| copy.missing().map(i64::unsigned_abs);
     of("ottla_mirror_missing_records", "Records that are not copied yet", missing, page)?;
-    let lag = |copy: &CopyState| copy.lag_ms.max(0).unsigned_abs() / 1_000;
+    let lag = |copy: &CopyState| u64::try_from(copy.lag_ms).ok().map(|millis| millis / 1_000);
     of("ottla_mirror_lag_seconds", "For how long records have been missing", lag, page)?;
-    let failed = |copy: &CopyState| u64::from(copy.error.is_some());
+    let failed = |copy: &CopyState| Some(u64::from(copy.error.is_some()));
     of("ottla_mirror_failed", "1 if the partition cannot be copied", failed, page)?;
-    let states =
-        links.iter().map(|(link, state)| ([("link", link.clone())], u64::from(state.error.is_none())));
+    let states = links.iter().map(|(link, state)| {
+        ([("link", link.clone())], u64::from(state.error.is_none() && state.source_cluster.is_some()))
+    });
     page.gauges("ottla_mirror_link_up", "1 if the other cluster is reached over the link", states)
 }
 

@@ -120,6 +120,12 @@ impl BatchHeader {
             == (other.base_offset, other.last_offset_delta, other.crc)
     }
 
+    /// True if compaction has rewritten the batch.
+    #[must_use]
+    pub const fn is_compacted(&self) -> bool {
+        self.attributes.has_delete_horizon() || self.record_count <= self.last_offset_delta
+    }
+
     /// True if an idempotent producer wrote the batch.
     #[must_use]
     pub const fn has_producer(&self) -> bool {

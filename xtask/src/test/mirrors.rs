@@ -33,6 +33,7 @@ const HEADER_BYTES: usize = 61;
 
 pub(super) fn run(_: Extent) -> Result<(), String> {
     unit::compile()?;
+    unit::mirrors()?;
     let kafka = Kafka::start("mirrors-kafka", &SETTINGS.map(str::to_owned))?;
     let mut node = Node::start("mirrors")?;
     let count = PARTITIONS.to_string();
@@ -63,6 +64,7 @@ pub(super) fn run(_: Extent) -> Result<(), String> {
         let here = node.cli(&["group", "describe", "readers", "--output", "json"]).unwrap_or_default();
         Ok(committed(&here) == offsets && offsets.len() == PARTITIONS)
     })?;
+    node.cli(&["mirror", "verify", "--link", "kafka"])?;
     node.cli(&["mirror", "promote", "--link", "kafka", "--producers-stopped", "--timeout", "60"])?;
     produce(&node.address, "none")?;
     say(&format!("{bytes} bytes copied from Apache Kafka, the same in both clusters"));

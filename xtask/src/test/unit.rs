@@ -39,6 +39,24 @@ pub(super) fn with_deadlines() -> Result<(), String> {
     run("cargo", &["test", "--quiet", "--locked", "--workspace", FEATURES, "--test", "secure"])
 }
 
+/// Those that it leaves to the lane `mirrors`. They mostly wait, so several run at once.
+pub(super) fn mirrors() -> Result<(), String> {
+    run(
+        "cargo",
+        &[
+            "test",
+            "--quiet",
+            "--locked",
+            "--workspace",
+            FEATURES,
+            "--test",
+            "mirrors",
+            "--",
+            "--test-threads=4",
+        ],
+    )
+}
+
 /// The public crates, and the one that they have in common.
 const PUBLIC: [&str; 9] = [
     "ottla-base",

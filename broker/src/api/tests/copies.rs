@@ -190,6 +190,7 @@ fn a_promotion_aborts_open_transactions_and_forgets_producers() {
     for _ in 0..2 {
         let ended = world.write(true, None);
         assert_eq!((ended.error_code, world.stable_end()), (0, 3), "a marker, and the end of the producers");
+        assert_eq!(ended.base_offset, 1, "the end of the copied records");
     }
     world.set(MIRROR_LINK_KEY, None);
     // The states of producers are read from the log again.

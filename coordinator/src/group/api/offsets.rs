@@ -8,7 +8,7 @@ use crate::group::offsets::{
 };
 use alloc::vec;
 use alloc::vec::Vec;
-use base::{EndOffset, LeaderEpoch, PartitionIndex, Span, TopicId};
+use base::{EndOffset, PartitionIndex, Span, TopicId};
 use wire::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
@@ -90,7 +90,7 @@ fn commit_partition(partition: &OffsetCommitRequestPartition) -> CommitPartition
     CommitPartition {
         partition: PartitionIndex(partition.partition_index),
         offset: EndOffset(partition.committed_offset),
-        leader_epoch: (epoch >= 0).then_some(LeaderEpoch(epoch)),
+        leader_epoch: crate::group::committed_epoch(epoch),
         metadata: Label::from(partition.committed_metadata.as_deref().unwrap_or_default()),
     }
 }

@@ -1,0 +1,227 @@
+//! The lane `mirrors` runs these tests, because links have timeouts and cannot wait for the processor.
+
+use crate::node::{Node, eventually};
+use crate::relay::Relay;
+use std::sync::atomic::Ordering;
+
+/// A source with `count` old records in each topic. A topic's name may be followed by options.
+fn source(topics: &[&str], count: i64) -> Node {
+    let east = Node::source(&["message.max.bytes=5000000"]);
+    for topic in topics {
+        east.ok(&format!("topic create {topic}"));
+        east.write(topic.split(' ').next().unwrap(), 0..count);
+    }
+    east
+}
+
+#[test]
+fn a_mirror_follows_effective_settings_their_removal_and_the_log_start() {
+    let east =
+        source(&["old", "purged", "orders-internal -c message.timestamp.type=LogAppendTime", "emptied"], 5);
+    east.ok("config set --topic old min.insync.replicas=2");
+    east.trim("emptied", 5);
+    let west = Node::target(&east.address, "");
+    west.holds("purged", 0..5);
+    east.ok("config set --topic purged retention.ms=5123");
+    west.shows("topic describe purged", "5123");
+    west.holds("purged", 5..5);
+    east.ok("config set --topic purged --delete retention.ms");
+    east.write("purged", 0..5);
+    east.trim("orders-internal", 3);
+    west.holds("orders-internal", 3..5);
+    west.says("mirror verify --link east", true, &["old 0 0 5", "purged 0 5 10"]);
+    west.says(
+        "mirror promote --link east",
+        true,
+        &["old: settings differ: min.insync.replicas=1 (source: 2)"],
+    );
+    west.says("topic describe orders-internal", true, &["LogAppendTime", "5000000"]);
+    west.write("emptied", 0..1);
+    // The control batch of the promotion has offset 5.
+    for (topic, offsets) in [("emptied", 6..7), ("old", 0..5), ("purged", 5..10)] {
+        west.holds(topic, offsets);
+    }
+}
+
+#[test]
+fn a_link_keeps_more_than_its_source_until_the_operator_opts_in() {
+    let east = source(&["orders"], 5);
+    let west = Node::target(&east.address, "--set retention.policy=explicit");
+    west.holds("orders", 0..5);
+    east.trim("orders", 3);
+    east.write("orders", 0..1);
+    west.says("mirror verify orders", true, &["begins earlier"]);
+    west.holds("orders", 0..6);
+    west.ok("mirror link set east retention.policy=source");
+    west.holds("orders", 3..6);
+}
+
+#[test]
+fn verify_and_promote_fail_for_offsets_and_topics_that_they_do_not_cover() {
+    let east = source(&["orders", "table -c cleanup.policy=compact", "taken"], 5);
+    let west = Node::target(&east.address, "--set paused=true");
+    west.ok("topic create taken");
+    west.write("taken", 0..1);
+    west.ok("mirror link resume east");
+    west.holds("orders", 0..5);
+    west.trim("orders", 2);
+    west.shows("mirror list", "offsets 0 to 1 were deleted here");
+    west.says("mirror list", true, &["taken east a topic of this name exists"]);
+    west.says(
+        "mirror verify --link east",
+        false,
+        &["offsets 0 to 1", "taken is left out", "same last value"],
+    );
+    west.says("mirror promote orders --producers-stopped --timeout 5", false, &["offsets 0 to 1"]);
+    west.ok("mirror failover orders");
+    west.says("mirror promote --link east", false, &["table: clients can write", "taken is left out"]);
+}
+
+#[test]
+fn a_failed_promotion_resumes_the_source_and_open_transactions_are_named() {
+    let east = source(&["orders"], 5);
+    east.open_transaction("orders");
+    let west = Node::target(&east.address, "");
+    west.holds("orders", 0..6);
+    west.says(
+        "mirror promote orders --timeout 8",
+        false,
+        &["open transaction", "the source topic is writable"],
+    );
+    east.write("orders", 0..1);
+    assert!(!west.run("produce orders", "late\n").0);
+    west.says("mirror failover orders --dry-run", true, &["may be torn", "orders-0 from offset 5"]);
+    west.says("mirror failover orders", true, &["may be torn"]);
+    east.ok(&format!("mirror link create west --from {}", west.address));
+    east.says("mirror failback --link west", true, &["aborted the open transaction of ledger"]);
+    east.ok("mirror verify orders");
+}
+
+#[test]
+fn a_failover_covers_all_topics_of_a_link_that_has_lost_its_source() {
+    let east = source(&["one", "two"], 5);
+    let relay = Relay::before(&east);
+    let west = Node::target(&relay.address, "");
+    west.shows("mirror list", "one east 1 0 0.0 s copies two east 1 0 0.0 s copies");
+    relay.is_silent.store(true, Ordering::Relaxed);
+    west.shows("mirror link list", "east failed");
+    west.shows("mirror list", "one east 1 unknown");
+    west.says(
+        "mirror promote one --timeout 3",
+        false,
+        &["may still be stopped", "--delete ottla.mirror.state"],
+    );
+    west.ok("mirror link pause east");
+    west.ok("mirror link resume east");
+    west.says("mirror failover --link east", true, &["two: the number of missing records is unknown"]);
+    west.write("one", 0..1);
+    west.write("two", 0..1);
+}
+
+#[test]
+fn groups_follow_resets_and_are_copied_once_more_by_a_promotion() {
+    let east = source(&["orders"], 100);
+    let groups = ["reset", "late", "moved"];
+    groups.iter().for_each(|group| east.commit(group, "orders", 50));
+    let west = Node::target(&east.address, "");
+    eventually(|| groups.map(|group| west.committed(group)), |all| *all == [Some((50, -1)); 3]);
+    // The link forgets what it has committed.
+    west.ok("mirror link pause east");
+    west.commit("moved", "orders", 70);
+    east.commit("reset", "orders", 20);
+    west.ok("mirror link resume east");
+    eventually(|| west.committed("reset"), |at| *at == Some((20, -1)));
+    east.commit("late", "orders", 80);
+    west.says("mirror promote orders", true, &["keep their own offsets: moved"]);
+    assert_eq!(groups.map(|group| west.committed(group).unwrap().0), [20, 80, 70]);
+}
+
+#[test]
+fn links_with_prefixes_do_not_loop_and_empty_topics_become_mirrors() {
+    let east = source(&["orders", "unused"], 5);
+    let west = Node::target(&east.address, "--prefix east. --set paused=true");
+    west.ok("topic create east.unused");
+    west.ok("mirror link resume east");
+    west.holds("east.unused", 0..5);
+    east.ok(&format!("mirror link create west --from {} --prefix west.", west.address));
+    east.shows("mirror list", "west.east.orders west its records came from this cluster");
+    assert!(!east.run("topic list", "").1.contains("west."));
+}
+
+#[test]
+fn a_gap_stops_an_empty_mirror_and_is_recorded_when_it_is_skipped() {
+    let east = source(&["orders"], 0);
+    let west = Node::target(&east.address, "");
+    west.shows("mirror list", "orders east 1 0");
+    west.ok("mirror link pause east");
+    east.write("orders", 0..110);
+    east.trim("orders", 100);
+    west.ok("mirror link resume east");
+    west.shows("mirror list", "deleted the records from 0 to 100");
+    west.ok("mirror link set east gap.policy=skip");
+    west.holds("orders", 100..110);
+    west.ok("mirror link pause east");
+    for command in ["mirror list", "mirror link describe east", "mirror failover orders"] {
+        west.says(command, true, &["skipped offsets 0-99"]);
+    }
+}
+
+#[test]
+fn a_failback_recognizes_mirrored_records_that_the_source_has_deleted() {
+    let east = source(&["orders"], 100);
+    let west = Node::target(&east.address, "");
+    west.holds("orders", 0..100);
+    west.ok("mirror promote orders");
+    west.write("orders", 0..10);
+    west.trim("orders", 105);
+    east.ok(&format!("mirror link create west --from {}", west.address));
+    east.says("mirror failback --link west", true, &["orders 0 100 100 0"]);
+    east.says("mirror verify orders", true, &["orders 0 105"]);
+    assert!(!east.run("topic list", "").1.contains("diverged"));
+}
+
+#[test]
+fn verify_finds_the_keys_that_differ_and_a_failback_restores_them() {
+    let east = source(&["table -c cleanup.policy=compact"], 5);
+    let west = Node::target(&east.address, "");
+    west.holds("table", 0..5);
+    west.ok("mirror link pause east");
+    west.ok("config set --topic table --delete ottla.mirror.link");
+    west.write("table", 1..2);
+    east.write("table", 2..3);
+    west.ok("config set --topic table ottla.mirror.link=east");
+    west.says("mirror verify table", false, &["2 keys differ"]);
+    west.ok("config set --topic table --delete ottla.mirror.link");
+    west.ok("mirror link resume east");
+    west.says("mirror failback table --link east", true, &["copied again from its start"]);
+    west.shows("mirror verify table", "same last value");
+}
+
+#[test]
+fn an_old_source_is_mirrored_as_far_as_it_can_be() {
+    let east = source(&["secret", "table -c cleanup.policy=compact", "ancient", "large"], 5);
+    (0..6).for_each(|_| assert!(east.run("produce large", &"x".repeat(60_000)).0));
+    let relay = Relay::before(&east);
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(
+        &file,
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=u\nsasl.password=p\n",
+    )
+    .unwrap();
+    let west = Node::target(&relay.address, &format!("--set client.config.file={}", file.path().display()));
+    west.shows("mirror list", "throttled");
+    west.holds("large", 0..11);
+    west.shows("mirror list", "ancient east 1 5");
+    west.says("mirror link describe east", true, &["settings of secret"]);
+    west.says("topic describe table", true, &["compact"]);
+    west.ok("mirror verify secret table large");
+    west.says("mirror verify ancient --timeout 3", false, &["offsets 0 to 4 of the source are not copied"]);
+    east.trim("secret", 3);
+    west.holds("secret", 3..5);
+    west.says(
+        "mirror failover --link east",
+        true,
+        &["ancient: at least 5 records", "secret: settings are not copied"],
+    );
+    west.says("topic describe secret", true, &["retention.ms=-1"]);
+}
