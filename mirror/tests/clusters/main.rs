@@ -72,8 +72,8 @@ const PLANTED: [(Bug, u64); 8] = [
     (Bug::F4, 4),
     (Bug::F5, 1),
     (Bug::F6, 1),
-    (Bug::F7, 1),
-    (Bug::F8, 1),
+    (Bug::F7, 4),
+    (Bug::F8, 3),
     (Bug::F9, 1),
 ];
 /// How many seeds are tried.
