@@ -13,7 +13,8 @@ use wire::ErrorCode;
 pub const GROUP_VERSION: &str = "group.version";
 
 /// Our own feature, which switches on what Kafka has no feature for. Level 1: ACLs, users of SCRAM and
-/// client quotas and delegation tokens. Level 2: links to other clusters. Level 3: roles. Earlier builds cannot read their records.
+/// client quotas and delegation tokens. Level 2: links to other clusters. Level 3: roles. Level 4: the retention
+/// policy of links, and the history of mirror topics. Earlier builds cannot read their records.
 pub const OTTLA_VERSION: &str = "ottla.version";
 
 /// The feature that switches transactions on.

@@ -10,9 +10,7 @@ use crate::{ConnId, Effects, Fragment, Input, Job, LinkFailure, LinkId, Mail, Ow
 use base::{BrokerId, LeaderEpoch, Machine as _, Now, PartitionIndex, Rng, Span, TopicId, Uuid};
 use bytes::Bytes;
 use cluster::config::{Layers, NodeConfig, Overrides, ThrottleRates};
-use cluster::controller::{
-    Command, Controller, Heartbeat, NewTopic, Reply, StartedBroker, TopicRef, VolatileState,
-};
+use cluster::controller::{Command, Controller, Heartbeat, NewTopic, Reply, TopicRef, VolatileState};
 use cluster::{Delta, Endpoint, Image, PartitionState};
 use replica::{DataDir, Opening, Replica};
 use seglog::dir::LogDir;
@@ -275,7 +273,7 @@ impl World {
     fn register(&mut self, at: usize, closed_in: i64) {
         let endpoint =
             |listener: &str, port: u16| Endpoint { listener: listener.into(), host: format!("n{at}"), port };
-        let reply = self.control(Command::RegisterBroker(StartedBroker {
+        let reply = self.control(Command::RegisterBroker(cluster::controller::StartedBroker {
             id: id(at),
             incarnation: Uuid::random([9; 16]),
             endpoints: vec![endpoint("CLIENTS", 9_100), endpoint("PEERS", 9_000)],
