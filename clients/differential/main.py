@@ -8,7 +8,7 @@ import traceback
 from concurrent.futures import ThreadPoolExecutor
 from itertools import zip_longest
 
-from scenario import DELETED_MAX_TIMESTAMP, Scenario, now
+from scenario import MISLED_LOOKUP, Scenario, now
 
 # Seeds mostly wait for compaction and retention.
 CONCURRENT_SEEDS = 12
@@ -28,7 +28,7 @@ def agrees(addresses: list[str], seed: int) -> bool:
     with ThreadPoolExecutor() as pool:
         list(pool.map(play, scenarios))
     for step, (ours, theirs) in enumerate(zip_longest(ottla.observations, kafka.observations)):
-        if ours == DELETED_MAX_TIMESTAMP or theirs not in (ours, DELETED_MAX_TIMESTAMP):
+        if ours == MISLED_LOOKUP or theirs not in (ours, MISLED_LOOKUP):
             context = [ottla.observations[0], *ottla.observations[max(1, step - 3) : step]]
             title = f"seed {seed} failed, topic {ottla.topic.name}: Kafka (-) and Ottla (+)"
             print("\n".join([title, *context, f"- {theirs}", f"+ {ours}", ""]), flush=True)

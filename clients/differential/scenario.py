@@ -16,7 +16,8 @@ from protocol import LATEST, MAX_TIMESTAMP, Topic, until
 HOUR = 3_600_000
 DAY = 24 * HOUR
 NO_CLEANUP: dict[str, object] = {"min.compaction.lag.ms": 9_000 * DAY, "retention.ms": -1, "retention.bytes": -1}
-DELETED_MAX_TIMESTAMP = "the max timestamp belongs to a deleted record"
+# Tolerated of Kafka only.
+MISLED_LOOKUP = "a deleted record has misled the lookup"
 LIMITS = [1, 100, 700, 5_000, 1 << 20]
 
 
@@ -204,10 +205,13 @@ class Scenario:
     def look_up(self, committed: bool) -> None:
         hours = [self.random.randrange(self.first_time - HOUR, self.clock + 2 * HOUR, HOUR) for _ in range(6)]
         targets = [] if self.markers_expire() else [0, *hours, hours[0] + 1, self.began]
+        start, end = self.topic.start(), self.topic.list_offset(LATEST, committed)[2]
+        newest = max((record.timestamp for _, record in consume(self.topic, start) if record.offset < end), default=-1)
         for target in *targets, self.began + DAY, MAX_TIMESTAMP:
             error, timestamp, offset = self.topic.list_offset(target, committed)
-            if target == MAX_TIMESTAMP and 0 <= offset < self.topic.start():
-                self.observations.append(DELETED_MAX_TIMESTAMP)
+            is_misled = 0 <= offset < start if target == MAX_TIMESTAMP else offset < 0 < start and target <= newest
+            if is_misled:
+                self.observations.append(MISLED_LOOKUP)
                 continue
             what = "max timestamp" if target == MAX_TIMESTAMP else self.age(target)
             self.note(f"offset for {what}, committed={committed}", (error, self.age(timestamp), offset))
