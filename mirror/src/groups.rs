@@ -21,8 +21,10 @@ use wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup};
 
 /// How often the offsets are copied.
 const COPY_EVERY: Duration = Duration::from_secs(5);
-/// One in this many passes also checks offsets that are unchanged at the source, because they expire here.
+/// One in this many passes also checks offsets that are unchanged at the source, which may be gone here.
 const FULL_EVERY: u32 = 12;
+/// One in this many passes, about one an hour, commits mirrored offsets again, so that they do not expire here.
+const RENEW_EVERY: u32 = 60 * FULL_EVERY;
 /// How many groups a note names.
 const NAMED_MAX: usize = 20;
 
@@ -33,7 +35,7 @@ type Key = (TopicId, i32);
 pub(crate) struct Synced {
     /// The source offsets that it has handled, by group.
     groups: BTreeMap<String, BTreeMap<Key, i64>>,
-    /// The passes since the last full one.
+    /// The passes since the last renewal.
     passes: u32,
 }
 
@@ -67,9 +69,9 @@ pub(crate) async fn sync<N: Node>(link: &Link<N>, promoted: Option<&BTreeSet<Str
     if link.node.view().image.topic(OFFSETS_TOPIC).is_none() {
         create_offsets_topic(&link.node).await?;
     }
-    synced.passes = (synced.passes + 1) % FULL_EVERY;
+    synced.passes = (synced.passes + 1) % RENEW_EVERY;
     let mut pass = Pass {
-        is_full: synced.passes == 0,
+        number: synced.passes,
         link,
         promoted,
         ends: Offsets::new(),
@@ -112,7 +114,8 @@ async fn create_offsets_topic<N: Node>(node: &N) -> Result<(), String> {
 struct Pass<'a, N> {
     link: &'a Link<N>,
     promoted: Option<&'a BTreeSet<String>>,
-    is_full: bool,
+    /// Counts up to [`RENEW_EVERY`].
+    number: u32,
     /// The high watermarks here, of the topics in `asked`.
     ends: Offsets,
     asked: BTreeSet<TopicId>,
@@ -144,7 +147,7 @@ impl<N: Node> Pass<'_, N> {
         });
         theirs.retain(|at| {
             self.mirror(&view, &at.topic).is_some_and(|topic| {
-                self.is_full
+                self.number.is_multiple_of(FULL_EVERY)
                     || self.is_promoted(&at.topic)
                     || handled.get(&(topic.id, at.partition)) != Some(&at.offset.0)
             })
@@ -173,7 +176,7 @@ impl<N: Node> Pass<'_, N> {
             if own.is_none_or(|own| own.offset != wanted) {
                 differing.push((topic.clone(), follows));
             }
-            if follows {
+            if follows || (self.number == 0 && own.is_some_and(|own| own.is_mirrored)) {
                 commits.entry(topic).or_default().push(mirrored(partition, wanted, &metadata));
             }
         }
