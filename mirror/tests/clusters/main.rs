@@ -67,11 +67,11 @@ fn clients_move_between_clusters_and_lose_nothing() {
 /// Bugs with the first seed in which each is noticed. If runs have changed since, one of the next seeds notices it, and
 /// `BUG=F4 SEEDS=1-50` finds the first one again.
 const PLANTED: [(Bug, u64); 8] = [
-    (Bug::F1, 1),
-    (Bug::F3, 1),
+    (Bug::F1, 3),
+    (Bug::F3, 6),
     (Bug::F4, 4),
     (Bug::F5, 1),
-    (Bug::F6, 1),
+    (Bug::F6, 3),
     (Bug::F7, 4),
     (Bug::F8, 3),
     (Bug::F9, 1),

@@ -123,7 +123,7 @@ impl Upkeep {
     }
 
     pub(crate) async fn await_equal(&self, source: usize) -> Result<(), String> {
-        let mut difference = String::new();
+        let (mut difference, mut was_ahead) = (String::new(), false);
         for patience in EQUAL_WITHIN {
             let until = Instant::now() + patience;
             while Instant::now() < until {
@@ -134,6 +134,16 @@ impl Upkeep {
                         if own == theirs {
                             return Ok(());
                         }
+                        if was_ahead
+                            && theirs.audit.is_some()
+                            && own.audit.is_none()
+                            && patience == EQUAL_WITHIN[1]
+                        {
+                            return Err(
+                                "an offset has expired in the mirror instead of following a reset".to_owned()
+                            );
+                        }
+                        was_ahead = own.audit > theirs.audit;
                         if let Some(offset) = theirs.audit {
                             // They must not expire while they differ.
                             self.commit_audit(source, offset).await?;
