@@ -45,10 +45,12 @@ struct State {
     /// The requests that got them.
     sent: Vec<String>,
     /// What happens once a request with this text is sent.
-    reactions: Vec<(&'static str, fn(&Fake))>,
+    reactions: Vec<Reaction>,
     /// The metadata, if a reaction has changed it.
     image: Option<Arc<Image>>,
 }
+
+type Reaction = (&'static str, fn(&Fake));
 
 #[derive(Clone, Debug)]
 pub(crate) struct Fake {
