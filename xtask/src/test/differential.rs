@@ -19,6 +19,7 @@ pub(super) fn run(extent: Extent) -> Result<(), String> {
     let node = Node::start_with("differential", settings.clone())?;
     settings.extend(ONLY_KAFKA.map(str::to_owned));
     let kafka = Kafka::start("differential-kafka", &settings)?;
+    #[expect(clippy::disallowed_methods, reason = "the user chooses the seeds")]
     let seeds = std::env::var("SEEDS").unwrap_or_else(|_| format!("1-{}", extent.choose(12, 300)));
     shell::run(
         &python.to_string_lossy(),
