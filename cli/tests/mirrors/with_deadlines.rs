@@ -44,6 +44,19 @@ fn a_mirror_follows_effective_settings_their_removal_and_the_log_start() {
 }
 
 #[test]
+fn a_mirror_keeps_its_records_when_its_source_is_recreated() {
+    let east = source(&["orders"], 5);
+    let west = Node::target(&east.address, "--prefix east.");
+    west.holds("east.orders", 0..5);
+    east.ok("topic delete orders");
+    east.ok("topic create orders");
+    east.write("orders", 0..9);
+    east.trim("orders", 3);
+    west.shows("mirror list", "created again");
+    west.holds("east.orders", 0..5);
+}
+
+#[test]
 fn a_link_keeps_more_than_its_source_until_the_operator_opts_in() {
     let east = source(&["orders"], 5);
     let west = Node::target(&east.address, "--set retention.policy=explicit");

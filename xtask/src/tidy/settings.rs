@@ -24,7 +24,7 @@ const NAMED: &[(&str, &str, &str)] = &[
     ("ottla.mirror.skipped ottla.mirror.trimmed.partitions", "cli/tests/mirrors/with_deadlines.rs", "a_gap_stops_an_empty_mirror_and_is_recorded_when_it_is_skipped"),
     ("ottla.mirror.cuts", "broker/src/api/tests/copies.rs", "records_that_the_other_cluster_never_had_are_removed_once"),
     ("ottla.mirror.link ottla.mirror.state", "broker/src/api/tests/copies.rs", "clients_write_to_a_copy_only_after_its_promotion"),
-    ("ottla.mirror.source.id ottla.mirror.source.topic", "mirror/tests/clusters/main.rs", "clients_move_between_clusters_and_lose_nothing"),
+    ("ottla.mirror.source.id ottla.mirror.source.topic", "cli/tests/mirrors/with_deadlines.rs", "a_mirror_keeps_its_records_when_its_source_is_recreated"),
     ("ottla.unregister.when.stopped", "broker/src/settings_tests/nodes.rs", "a_broker_that_is_marked_for_removal_is_unregistered_once_it_stops"),
     ("process.roles", "broker/src/metadata/tests.rs", "controllers_and_brokers_may_be_nodes_of_their_own"),
     ("replica.selector.class", "broker/src/replication/failover.rs", "a_consumer_reads_committed_records_from_the_replica_in_its_rack"),
