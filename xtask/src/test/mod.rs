@@ -141,7 +141,7 @@ const LANES: &[Lane] = &[
         name: "mirrors",
         what: "topics copied from Apache Kafka, byte for byte, while our node is killed",
         needs: &[("kcat", "kcat"), ("java", "default-jdk-headless"), ("mvn", "maven")],
-        minutes: 1,
+        minutes: 2,
         schedule: Schedule::Waiting,
         run: mirrors::run,
     },
