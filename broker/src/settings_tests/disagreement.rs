@@ -72,6 +72,14 @@ fn all_brokers_flush_if_one_does() {
 }
 
 #[test]
+fn brokers_with_different_retention_warn() {
+    assert!(
+        start("", ["log.retention.ms=-1", ""], "")
+            .has_logged("log.retention.ms is unset on this broker and -1 on broker 2")
+    );
+}
+
+#[test]
 fn a_topic_that_becomes_flushed_flushes_what_it_has() {
     let mut site = start("", [REPLICATED; 2], "");
     site.fill(10, 10).set(ResourceKind::Topic, "t", "flush.messages=1");

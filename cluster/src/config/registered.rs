@@ -14,7 +14,7 @@ const FLUSH_KEY: &str = "log.flush.interval.messages";
 const MIN_ISR_KEY: &str = "min.insync.replicas";
 const UNCLEAN_KEY: &str = "unclean.leader.election.enable";
 
-/// The keys that brokers register. None of them is a secret.
+/// The keys that brokers register. None of them is a secret. Those of retention are only compared between brokers.
 const KEYS: &[&str] = &[
     CORDON_KEY,
     "default.replication.factor",
@@ -25,7 +25,12 @@ const KEYS: &[&str] = &[
     "group.consumer.min.assignment.interval.ms",
     "group.consumer.min.heartbeat.interval.ms",
     "group.consumer.min.session.timeout.ms",
+    "log.cleanup.policy",
     FLUSH_KEY,
+    "log.retention.bytes",
+    "log.retention.hours",
+    "log.retention.minutes",
+    "log.retention.ms",
     MIN_ISR_KEY,
     "num.partitions",
     "offsets.topic.replication.factor",
@@ -137,7 +142,8 @@ impl<'a> Layers<'a> {
 
     /// The registered keys in which two brokers differ, with both values.
     pub(crate) fn differences(&self, other: &Layers<'_>) -> Vec<(&'static str, String, String)> {
-        let value = |layers: &Layers<'_>, key| layers.broker_value(key).0.unwrap_or_default().into_owned();
+        let value =
+            |layers: &Layers<'_>, key| layers.broker_value(key).0.unwrap_or("unset".into()).into_owned();
         let durability = |layers: &Layers<'_>| match layers.durability(&Overrides::new()) {
             Durability::Flushed => String::from("flushed"),
             Durability::Replicated => String::from("replicated"),
