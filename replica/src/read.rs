@@ -49,6 +49,8 @@ pub struct ReadRequest {
     pub may_follow: bool,
     /// Leave out batches without records, which the client may not be able to read.
     pub skips_empty: bool,
+    /// The log ends before a promotion marker that no record follows yet.
+    pub hides_promotion: bool,
     /// Is notified of new records if there are none now.
     pub reader: Waiter,
     /// Which records a consumer reads; of no meaning for followers.
@@ -149,14 +151,14 @@ impl Replica {
         let mut inner = self.inner();
         inner.check_readable(request)?;
         // The bound is read once for the whole request (A20).
-        let high_watermark = inner.high_watermark();
+        let high_watermark = inner.visible_end(Isolation::ReadUncommitted, request.hides_promotion);
         let (log_start, end) = (inner.log.start(), inner.log.end());
         let diverges = inner.diverges(request)?;
         let seen_bytes = inner.committed_bytes;
         let (waits, has_new_offsets) = (false, false);
         let mut read = Read {
             high_watermark,
-            last_stable_offset: inner.last_stable_offset(),
+            last_stable_offset: inner.last_stable_offset().min(high_watermark),
             log_start,
             slice: None,
             aborted: Vec::new(),
@@ -231,10 +233,10 @@ impl Replica {
     ///
     /// # Errors
     /// When a new leader does not know it yet.
-    pub fn latest(&self, isolation: Isolation) -> Result<Position, ErrorCode> {
-        let inner = self.inner();
+    pub fn latest(&self, isolation: Isolation, hides_promotion: bool) -> Result<Position, ErrorCode> {
+        let mut inner = self.inner();
         inner.check_end_known()?;
-        let offset = inner.readable_end(isolation);
+        let offset = inner.visible_end(isolation, hides_promotion);
         Ok(Position { timestamp: Timestamp::NONE, offset, epoch: inner.epoch() })
     }
 
@@ -375,6 +377,12 @@ impl Inner {
         self.log.last_stable_offset(self.high_watermark())
     }
 
+    /// See [`ReadRequest::hides_promotion`].
+    fn visible_end(&mut self, isolation: Isolation, hides_promotion: bool) -> EndOffset {
+        let end = self.readable_end(isolation);
+        if hides_promotion && self.config.was_mirrored { self.log.before_promotion_markers(end) } else { end }
+    }
+
     fn readable_end(&self, isolation: Isolation) -> EndOffset {
         match isolation {
             Isolation::ReadUncommitted => self.high_watermark(),
@@ -411,12 +419,13 @@ impl Inner {
         }
     }
 
-    /// True if a read has to be searched for empty batches. Only compaction and dead-letter topics leave any.
+    /// True if a read has to be searched for empty batches. Only compaction, dead letters and promotions leave any.
     fn checks_headers(&self, request: &ReadRequest) -> bool {
         request.skips_empty
             && (self.config.cleanup.compact
                 || self.config.schemas.has_dead_letters
-                || request.from < self.log.cleaned_to())
+                || request.from < self.log.cleaned_to()
+                || (request.hides_promotion && self.config.was_mirrored))
     }
 
     /// The lookup that is needed before a read that must not wait.

@@ -92,6 +92,8 @@ pub(super) fn handle(
             // Racks came with version 11.
             may_follow: raw.head.version >= 11,
             skips_empty: raw.head.version < 12 && follower.is_none(),
+            // kafka-go and kafka-python 2.0 deliver control records to the application.
+            hides_promotion: raw.head.version < 11 && follower.is_none(),
             rack: request.rack_id.as_str().to_owned(),
         },
     };
@@ -234,6 +236,7 @@ fn read_partition(
         whole_batch: found.bytes == 0,
         may_follow: waiting.consumer.may_follow,
         skips_empty: waiting.consumer.skips_empty,
+        hides_promotion: waiting.consumer.hides_promotion,
         reader: reader.waiter(part),
         must_not_wait: !waiting.has_looked_up,
         isolation: waiting.isolation,

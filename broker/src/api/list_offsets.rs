@@ -125,6 +125,8 @@ pub(crate) fn answer(
 fn respond(view: &View, raw: &RawRequest, request: ListOffsetsRequest) -> Result<EncodedFrame, Malformed> {
     let isolation =
         if request.isolation_level == 1 { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
+    // All clients from which Fetch hides a promotion marker use these versions. They would wait for its offset.
+    let hides_promotion = raw.head.version < 6;
     let access = Access::of::<ListOffsets>(view, &raw.caller);
     let topics = request.topics.into_iter().map(|topic| {
         // A partition that the request names repeatedly is refused once.
@@ -134,7 +136,7 @@ fn respond(view: &View, raw: &RawRequest, request: ListOffsetsRequest) -> Result
             .iter()
             .map(|part| match repeated.contains(&part.partition_index) {
                 true => failed(part, ErrorCode::InvalidRequest),
-                false => response_for(&access, &topic.name, part, isolation),
+                false => response_for(&access, &topic.name, part, (isolation, hides_promotion)),
             })
             .collect();
         super::keep_first(&mut partitions, |part| part.partition_index);
@@ -156,7 +158,7 @@ fn response_for(
     access: &Access<'_>,
     topic: &str,
     part: &ListOffsetsPartition,
-    isolation: Isolation,
+    (isolation, hides_promotion): (Isolation, bool),
 ) -> ListOffsetsPartitionResponse {
     let replica = match access.find_replica(topic, part.partition_index) {
         Ok(replica) => replica,
@@ -165,7 +167,7 @@ fn response_for(
     if let Err(error) = replica.check_epoch(LeaderEpoch(part.current_leader_epoch)) {
         return failed(part, error.code);
     }
-    match look_up(replica, part.timestamp, isolation) {
+    match look_up(replica, part.timestamp, isolation, hides_promotion) {
         Ok(Some(found)) => ListOffsetsPartitionResponse {
             timestamp: found.timestamp.0,
             offset: found.offset.0,
@@ -178,9 +180,14 @@ fn response_for(
     }
 }
 
-fn look_up(replica: &Replica, timestamp: i64, isolation: Isolation) -> Result<Option<Position>, ErrorCode> {
+fn look_up(
+    replica: &Replica,
+    timestamp: i64,
+    isolation: Isolation,
+    hides_promotion: bool,
+) -> Result<Option<Position>, ErrorCode> {
     match timestamp {
-        LATEST => replica.latest(isolation).map(Some),
+        LATEST => replica.latest(isolation, hides_promotion).map(Some),
         EARLIEST | EARLIEST_LOCAL => Ok(Some(replica.earliest())),
         MAX_TIMESTAMP => replica.max_timestamp(isolation),
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => Ok(None),

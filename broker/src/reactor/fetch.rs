@@ -49,6 +49,8 @@ pub(crate) struct Consumer {
     pub(crate) may_follow: bool,
     /// It gets no batches without records.
     pub(crate) skips_empty: bool,
+    /// It gets no promotion markers.
+    pub(crate) hides_promotion: bool,
     /// Its rack, or empty.
     pub(crate) rack: String,
 }

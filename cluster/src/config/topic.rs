@@ -2,7 +2,7 @@
 
 use super::key::items;
 use super::layers::{Layers, Overrides};
-use super::mirror::{Cuts, Mirroring, follows_log_start};
+use super::mirror::{Cuts, MIRROR_PROMOTED_KEY, Mirroring, follows_log_start};
 use super::schemas::SchemaChecks;
 use super::throttle::{FOLLOWER_THROTTLED_KEY, LEADER_THROTTLED_KEY, Throttled};
 use alloc::borrow::Cow;
@@ -104,6 +104,8 @@ pub struct TopicConfig {
     pub schemas: SchemaChecks,
     /// Whether it is a copy of another cluster's topic.
     pub mirroring: Mirroring,
+    /// Whether it is or was a mirror topic, so that its log can hold the marker of a promotion.
+    pub was_mirrored: bool,
     /// The records that the other cluster never had.
     pub cuts: Cuts,
 }
@@ -143,6 +145,7 @@ impl TopicConfig {
             follower_throttled: Throttled::parse(&get.text(FOLLOWER_THROTTLED_KEY)),
             schemas: SchemaChecks::resolve(|name| get.text(name)),
             mirroring: Mirroring::of(topic),
+            was_mirrored: Mirroring::of(topic) != Mirroring::Off || topic.contains_key(MIRROR_PROMOTED_KEY),
             cuts: Cuts::of(topic),
         }
     }

@@ -1,7 +1,8 @@
 //! Keeps batches without records out of reads, for consumers that cannot handle them.
 //!
 //! The log needs these batches: they hold the sequence numbers of producers and mark the end of compacted segments.
-//! A batch also counts as empty if compaction has removed all its records from the fetch offset on.
+//! A batch also counts as empty if compaction has removed all its records from the fetch offset on. So does the
+//! marker of a promotion, which some of these consumers would deliver as a record.
 
 use super::{Log, ReadError, ReadSlice, RecordCodec, SliceEnd};
 use crate::compact::read_sound;
@@ -9,7 +10,7 @@ use crate::scan::{HeaderScan, LocatedBatch, ScanError};
 use crate::segment::Segment;
 use base::{EndOffset, LastOffset};
 use std::ops::Range;
-use wire::record::Records;
+use wire::record::{BatchHeader, Records};
 
 /// What remains of a [`ReadSlice`] without its empty batches.
 #[derive(Debug)]
@@ -37,6 +38,26 @@ impl Log {
         let found = self.segment(base).and_then(|segment| narrow(segment, slice, offsets, codec));
         found.map_err(|error| ReadError::scan(base, error))
     }
+
+    /// `end`, or the offset of the promotion markers that come directly before it.
+    pub fn before_promotion_markers(&mut self, mut end: EndOffset) -> EndOffset {
+        while end > self.start()
+            && let Ok(Some(last)) = self.header_at(EndOffset(end.0 - 1))
+            && is_promotion_marker(&last)
+            && last.end_offset() == end
+        {
+            end = EndOffset(end.0 - 1);
+        }
+        end
+    }
+}
+
+const fn is_promotion_marker(header: &BatchHeader) -> bool {
+    header.attributes.is_control() && !header.has_producer()
+}
+
+const fn is_empty(header: &BatchHeader) -> bool {
+    header.record_count == 0 || is_promotion_marker(header)
 }
 
 fn narrow(
@@ -69,7 +90,7 @@ fn narrow(
     while headers.position() < slice.position + slice.length
         && let Some(batch) = headers.next()?
     {
-        if batch.header.record_count == 0 {
+        if is_empty(&batch.header) {
             (slice.length, slice.end) = (batch.position - slice.position, SliceEnd::Boundary);
         }
     }
@@ -85,8 +106,8 @@ fn is_empty_from(
 ) -> Result<bool, ScanError> {
     let header = &batch.header;
     let skipped = from.0 - header.base_offset;
-    if header.record_count == 0 || i64::from(header.record_count) > skipped {
-        return Ok(header.record_count == 0);
+    if is_empty(header) || i64::from(header.record_count) > skipped {
+        return Ok(is_empty(header));
     }
     let Some(records) = read_sound(segment, batch, codec)? else { return Ok(false) };
     Ok(Records::new(&records, header.record_count)

@@ -6,10 +6,13 @@ use crate::gateway::tests::call_as;
 use crate::test_cluster::TestCluster;
 use base::plant::{self, Bug};
 use base::{BrokerId, EndOffset, PartitionIndex, TopicId, Uuid};
-use cluster::config::{MIRROR_CUTS_KEY, MIRROR_LINK_KEY, MIRROR_STATE_KEY, ResourceKind};
+use cluster::config::{
+    MIRROR_CUTS_KEY, MIRROR_LINK_KEY, MIRROR_PROMOTED_KEY, MIRROR_STATE_KEY, ResourceKind,
+};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
+use wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use wire::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
@@ -134,11 +137,15 @@ impl World {
 
     /// The end for consumers of committed records.
     fn stable_end(&mut self) -> i64 {
+        self.stable_end_in(7)
+    }
+
+    fn stable_end_in(&mut self, version: i16) -> i64 {
         let partition = ListOffsetsPartition { timestamp: -1, ..ListOffsetsPartition::default() };
         let topics =
             vec![ListOffsetsTopic { name: "t".into(), partitions: vec![partition], ..Default::default() }];
         let request = ListOffsetsRequest { replica_id: -1, isolation_level: 1, topics, ..Default::default() };
-        self.cluster.call(1, 7, &request).topics[0].partitions[0].offset
+        self.cluster.call(1, version, &request).topics[0].partitions[0].offset
     }
 }
 
@@ -206,6 +213,43 @@ fn a_promotion_aborts_open_transactions_and_forgets_producers() {
     own.push(&RecordFields { value: Some(b"never committed"), ..RecordFields::default() });
     let response = world.write(false, Some(own.finish()));
     assert_eq!((response.error_code, response.base_offset), (0, 3), "it is no repetition");
+}
+
+#[test]
+fn older_consumers_neither_get_the_promotion_marker_nor_wait_for_it() {
+    // The offsets of the batches, and the high watermark.
+    let fetch = |world: &mut World, version, fetch_offset| {
+        let partitions =
+            vec![FetchPartition { fetch_offset, partition_max_bytes: 1 << 20, ..Default::default() }];
+        let topics = vec![FetchTopic { topic: "t".into(), partitions, ..Default::default() }];
+        let part = world
+            .cluster
+            .call(1, version, &FetchRequest { topics, ..Default::default() })
+            .responses
+            .remove(0)
+            .partitions
+            .remove(0);
+        let Some(Records::Bytes(bytes)) = &part.records else { panic!("{part:?}") };
+        let offsets = wire::record::parse_batches(bytes).map(|batch| batch.unwrap().header().base_offset);
+        (offsets.collect::<Vec<_>>(), part.high_watermark)
+    };
+    let mut world = World::new();
+    let mut idempotent = BatchBuilder::new(BatchMeta {
+        producer_id: 7,
+        producer_epoch: 0,
+        base_sequence: 0,
+        ..Default::default()
+    });
+    idempotent.push(&RecordFields::default());
+    assert_eq!(world.copy(idempotent.finish()), Ok(1));
+    world.set(MIRROR_STATE_KEY, Some("promoting"));
+    assert_eq!(world.write(true, None).error_code, 0);
+    world.set_all(&[(MIRROR_LINK_KEY, None), (MIRROR_STATE_KEY, None), (MIRROR_PROMOTED_KEY, Some(":1"))]);
+    assert_eq!((fetch(&mut world, 12, 0), world.stable_end()), ((vec![0, 1], 2), 2));
+    assert_eq!((fetch(&mut world, 10, 0), world.stable_end_in(5)), ((vec![0], 1), 1));
+    assert_eq!(fetch(&mut world, 10, 1), (vec![], 1));
+    assert_eq!(world.write(false, Some(batch(0, "new", None))).base_offset, 2);
+    assert_eq!([0, 1].map(|offset| fetch(&mut world, 10, offset)), [(vec![0], 3), (vec![2], 3)]);
 }
 
 /// Two records are common, two were only written here, and the other cluster has three others instead.
