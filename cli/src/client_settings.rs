@@ -1,6 +1,7 @@
 //! Resolves what Kafka client settings refer to on this machine: config providers, and librdkafka's PEM files.
 
 use crate::connect::{Done, Failure};
+use crate::output::note;
 use crate::profile::BROKERS;
 use cluster::config::Overrides;
 use server::settings;
@@ -43,6 +44,28 @@ pub(crate) fn resolve(mut set: Overrides) -> Done<Overrides> {
         }
     }
     Ok(set)
+}
+
+/// Warns of the keys that neither configure the connection nor are among those that a command `reads`.
+pub(crate) fn warn_of_unused(set: &Overrides, reads: &[&str]) {
+    const CONNECTION: [&str; 8] = [
+        BROKERS,
+        "security.",
+        "sasl.",
+        "ssl.",
+        "enable.ssl.",
+        "schema.registry.",
+        "basic.auth.",
+        "bearer.auth.",
+    ];
+    let is_used = |key: &str| reads.contains(&key) || CONNECTION.iter().any(|prefix| key.starts_with(prefix));
+    let unused: Vec<&str> = set.keys().map(String::as_str).filter(|key| !is_used(key)).collect();
+    if !unused.is_empty() {
+        note(&format!(
+            "warning: this command ignores the client settings {}; see --help for its flags",
+            unused.join(", ")
+        ));
+    }
 }
 
 /// Reads a PEM file, or the certificates in a directory.

@@ -77,8 +77,18 @@ impl Consume {
 
     fn settings(&self) -> Done<ConsumerSettings> {
         let cluster = self.connect.settings()?;
-        let isolation =
-            if self.read_committed { Isolation::ReadCommitted } else { Isolation::ReadUncommitted };
+        let file = self.connect.client_settings()?;
+        crate::client_settings::warn_of_unused(&file, &["isolation.level"]);
+        let isolation = match file.get("isolation.level").map(|level| level.to_ascii_lowercase()).as_deref() {
+            _ if self.read_committed => Isolation::ReadCommitted,
+            Some("read_committed") => Isolation::ReadCommitted,
+            Some("read_uncommitted") | None => Isolation::ReadUncommitted,
+            Some(other) => {
+                return Err(Failure::usage(format!(
+                    "isolation.level={other}: expected read_committed or read_uncommitted"
+                )));
+            }
+        };
         let fresh = ConsumerSettings::new(cluster.bootstrap.clone());
         let group = self.group.as_deref().map(|id| {
             let (assignors, instance_id) = (self.assignor.clone(), self.instance_id.clone());

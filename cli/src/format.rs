@@ -71,6 +71,18 @@ impl std::str::FromStr for Format {
     }
 }
 
+/// A delimiter with the escapes of formats. Any other backslash stands for itself.
+pub(crate) fn unescaped(mut text: &str) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    while let Some((before, rest)) = text.split_once('\\') {
+        let (byte, length) = escape(rest.chars().next()).map_or((b'\\', 0), |byte| (byte, 1));
+        bytes.extend(before.bytes().chain([byte]));
+        text = &rest[length..];
+    }
+    bytes.extend(text.bytes());
+    bytes
+}
+
 fn escape(letter: Option<char>) -> Result<u8, String> {
     match letter {
         Some('n') => Ok(b'\n'),
@@ -196,7 +208,7 @@ fn set(field: Field, bytes: Bytes, record: &mut ProducerRecord) -> Result<(), St
         // An offset cannot be chosen; formats that were written by `consume` may carry one.
         Field::Offset => {}
         Field::Timestamp => {
-            let millis = number("timestamp").or_else(|_| input::timestamp(text()?))?;
+            let millis = input::timestamp(text()?)?;
             record.timestamp = Some(base::Timestamp(millis));
         }
         Field::Key => record.key = Some(bytes),

@@ -110,19 +110,32 @@ impl Produce {
         if self.topic.is_none() && !has_topic {
             return Err(Failure::usage("which topic? give it first, or %t in --format"));
         }
+        if self.whole && (self.format.is_some() || self.key_delimiter.is_some()) {
+            note("warning: --format and -K have no effect with --whole; --key sets the key");
+        }
         block_on(self.produce())
     }
 
     fn settings(&self) -> Done<ProducerSettings> {
         let cluster = self.connect.settings()?;
         let timeout = cluster.request_timeout;
+        let usual = ProducerSettings::new(cluster.bootstrap.clone());
+        let file = self.connect.client_settings()?;
+        crate::client_settings::warn_of_unused(&file, &["max.request.size"]);
+        let request_bytes_max = file.get("max.request.size").map_or(Ok(usual.request_bytes_max), |text| {
+            text.parse()
+                .map_err(|_| Failure::usage(format!("max.request.size={text}: expected a number of bytes")))
+        })?;
         Ok(ProducerSettings {
+            cluster,
+            request_bytes_max,
+            buffer_bytes: usual.buffer_bytes.max(request_bytes_max),
             acks: self.acks.into(),
             codec: self.compression,
             linger: span(self.linger),
             delivery_timeout: timeout + span(self.linger),
             metadata_timeout: timeout,
-            ..ProducerSettings { cluster: cluster.clone(), ..ProducerSettings::new(cluster.bootstrap) }
+            ..usual
         })
     }
 

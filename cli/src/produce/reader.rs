@@ -151,14 +151,23 @@ impl<'a, 'f> Pass<'a, 'f> {
         }
         let mut file = RecordFile::open(format, &header)?
             .with_timestamps(self.flags.keep.contains(&KeepArg::Timestamps));
-        let read = self.entries(lines, &mut file);
+        let mut incomplete = 0;
+        let read = self.entries(lines, &mut file, &mut incomplete);
+        if incomplete > 0 && self.shows_remarks {
+            note(&format!("{name}: records without the partition or timestamp for --keep: {incomplete}"));
+        }
         for (remark, count) in file.remarks().counts().filter(|_| self.shows_remarks) {
             note(&format!("{name}: {remark}: {count}"));
         }
         read
     }
 
-    fn entries(&mut self, lines: &mut Lines<impl Read>, file: &mut RecordFile) -> Result<(), String> {
+    fn entries(
+        &mut self,
+        lines: &mut Lines<impl Read>,
+        file: &mut RecordFile,
+        incomplete: &mut u64,
+    ) -> Result<(), String> {
         let mut text = Vec::new();
         while let Some(line) = self.first_line(lines)? {
             line.clone_into(&mut text);
@@ -172,6 +181,10 @@ impl<'a, 'f> Pass<'a, 'f> {
                 text.extend_from_slice(line);
             }
             if let Some(entry) = file.read(input::text::of_line(&text)?)? {
+                *incomplete += u64::from(self.flags.keep.iter().any(|kept| match kept {
+                    KeepArg::Partitions => entry.partition.is_none(),
+                    KeepArg::Timestamps => entry.timestamp.is_none(),
+                }));
                 self.chunk.push(self.records.of_entry(entry)?);
             }
         }
@@ -242,6 +255,18 @@ mod tests {
         assert_eq!((all.len(), all[1].value.as_deref()), (2, Some(&b"a"[..])));
         let all = records(&["--input", "json"], text).unwrap();
         assert_eq!((all[0].partition, all[0].timestamp), (None, None));
+    }
+
+    #[test]
+    fn a_key_delimiter_has_escapes() {
+        for (delimiter, line) in [(r"\t", "a\tb"), (r"\", r"a\b"), (r"\|", r"a\|b")] {
+            assert_eq!(records(&["-K", delimiter], line).unwrap()[0].key, Some("a".into()));
+        }
+    }
+
+    #[test]
+    fn a_timestamp_in_seconds_is_rejected() {
+        assert!(records(&["-f", "%T %v"], "1797760800 x").unwrap_err().contains("looks like seconds"));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use super::Produce;
 use crate::connect::{Done, Failure};
-use crate::format::Format;
+use crate::format::{Format, unescaped};
 use crate::schema::{Encoder, Schemas};
 use bytes::Bytes;
 use clap::ValueEnum;
@@ -42,6 +42,7 @@ pub(super) struct Records<'a> {
     /// What the flags say of every record.
     template: ProducerRecord,
     format: Option<Format>,
+    key_delimiter: Option<Vec<u8>>,
     /// That of `--schema`.
     encoder: Option<Encoder>,
     registry: Option<Schemas>,
@@ -60,8 +61,15 @@ impl<'a> Records<'a> {
             ..ProducerRecord::default()
         };
         let format = flags.format.clone().map(Format::for_lines);
-        let mut records =
-            Self { flags, template, format, encoder: None, registry: None, encoders: HashMap::new() };
+        let mut records = Self {
+            flags,
+            template,
+            format,
+            key_delimiter: flags.key_delimiter.as_deref().map(unescaped),
+            encoder: None,
+            registry: None,
+            encoders: HashMap::new(),
+        };
         if let Some(wanted) = &flags.schema {
             let wanted = if wanted.is_empty() { &format!("{topic}-value") } else { wanted };
             records.encoder = Some(records.encoder_of(wanted)?.clone());
@@ -76,9 +84,9 @@ impl<'a> Records<'a> {
             return Ok(None);
         }
         let (line, mut record) = (Bytes::copy_from_slice(line), self.template.clone());
-        match (&self.format, &self.flags.key_delimiter) {
+        match (&self.format, &self.key_delimiter) {
             (Some(format), _) => format.read(&line, &mut record)?,
-            (None, Some(delimiter)) => split_key(&line, delimiter.as_bytes(), &mut record),
+            (None, Some(delimiter)) => split_key(&line, delimiter, &mut record),
             (None, None) => record.value = Some(line),
         }
         self.finish(record).map(Some)
