@@ -75,16 +75,23 @@ impl Connect {
         self.config.read(BROKERS, self.bootstrap_server.as_deref())
     }
 
-    /// A consumer and a producer that give up as soon as the other commands.
+    /// A consumer and a producer that give up as soon as the other commands. They move committed records between topics,
+    /// up to the size that a broker accepts by default.
     pub(crate) fn clients(&self) -> Done<(Consumer, Producer)> {
+        const BYTES_MAX: usize = 100 << 20;
         let cluster = self.settings()?;
         let (bootstrap, timeout) = (cluster.bootstrap.clone(), cluster.request_timeout);
-        let consumer =
-            ConsumerSettings { cluster: cluster.clone(), ..ConsumerSettings::new(bootstrap.clone()) };
+        let consumer = ConsumerSettings {
+            cluster: cluster.clone(),
+            isolation: client::Isolation::ReadCommitted,
+            ..ConsumerSettings::new(bootstrap.clone())
+        };
         let producer = ProducerSettings {
             cluster,
             delivery_timeout: timeout,
             metadata_timeout: timeout,
+            request_bytes_max: BYTES_MAX,
+            buffer_bytes: BYTES_MAX,
             ..ProducerSettings::new(bootstrap)
         };
         Ok((Consumer::new(consumer), Producer::new(producer)))

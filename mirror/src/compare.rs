@@ -37,14 +37,18 @@ struct Wanted {
 #[derive(Clone, Copy)]
 struct Common {
     end: i64,
-    /// The log start offset and the high watermark of the source. `None` if it lacks the partition.
-    source: Option<(i64, i64)>,
+    /// The log start offset and the high watermark of the source.
+    source: (i64, i64),
+    start_here: i64,
 }
 
 impl Common {
     /// Why truncating the log here at the common end would not make it equal to the source.
     fn why_copy_again(self, end_here: i64, is_compacted: bool, follows_start: bool) -> Option<&'static str> {
-        let (start, end) = self.source?;
+        let (start, end) = self.source;
+        if self.start_here > start {
+            return Some("the source has records that were deleted here");
+        }
         // Any replica here may have dropped a key's common value for one that is about to be removed, and the source may
         // have dropped a tombstone that never arrived here.
         if is_compacted && end_here.max(end) > self.end && !planted!(F7) {
@@ -132,9 +136,11 @@ async fn compare<N: Node>(
         )
     })?;
     let index = usize::try_from(wanted.index).unwrap_or(usize::MAX);
-    // A partition that only this cluster has is not copied, and loses nothing.
     let Some(partition) = theirs.partitions.get(index) else {
-        return Ok(Common { end: i64::MAX, source: None });
+        let (name, count) = (&wanted.source, wanted.topic.partitions.len());
+        return Err(format!(
+            "the source topic lacks this partition; run `ottla topic alter {name} --partitions {count}` there"
+        ));
     };
     let leader = partition.leader.ok_or("the partition has no leader in the other cluster")?;
     let replica = view.replicas.get(&(wanted.topic.id, PartitionIndex(wanted.index)));
@@ -171,7 +177,7 @@ async fn compare<N: Node>(
             common = promoted;
         }
     }
-    Ok(Common { end: common, source: Some((start_there, end_there)) })
+    Ok(Common { end: common, source: (start_there, end_there), start_here: start.0 })
 }
 
 /// The end of the last batch that both logs have. `end_of_same` returns the end of the batch at an offset if both have it.

@@ -25,7 +25,7 @@ mod throttle;
 mod topics;
 
 pub use node::Node;
-pub use settings::without_files;
+pub use settings::{selected_topics, without_files};
 
 use broker::View;
 use cluster::config::{Overrides, ResourceKind};

@@ -28,10 +28,23 @@ pub(crate) async fn here<N: Node>(node: &N, topics: &[&Topic], spec: OffsetSpec)
 
 /// Offsets in the source cluster.
 pub(crate) async fn there(source: &Admin, topics: &[&TopicDescription], spec: OffsetSpec) -> Offsets {
-    let parts = topics.iter().flat_map(|topic| {
+    of_leaders(source, led(topics), spec).await
+}
+
+/// The high watermarks of the source's partitions that have no open transaction.
+pub(crate) async fn stable_ends_there(source: &Admin, topics: &[&TopicDescription]) -> Offsets {
+    let mut committed = requests(led(topics), OffsetSpec::Latest);
+    committed.values_mut().for_each(|request| request.isolation_level = 1);
+    let stable = ask(source, committed).await;
+    let mut ends = there(source, topics, OffsetSpec::Latest).await;
+    ends.retain(|partition, end| stable.get(partition) == Some(end));
+    ends
+}
+
+fn led<'a>(topics: &'a [&TopicDescription]) -> impl Iterator<Item = (i32, &'a str, i32)> {
+    topics.iter().flat_map(|topic| {
         topic.partitions.iter().filter_map(|part| Some((part.leader?, topic.name.as_str(), part.index)))
-    });
-    of_leaders(source, parts, spec).await
+    })
 }
 
 /// Offsets in the source cluster, of partitions given as leader, topic and index.
@@ -40,8 +53,12 @@ pub(crate) async fn of_leaders<'a>(
     parts: impl Iterator<Item = (i32, &'a str, i32)>,
     spec: OffsetSpec,
 ) -> Offsets {
+    ask(source, requests(parts, spec)).await
+}
+
+async fn ask(source: &Admin, requests: BTreeMap<i32, ListOffsetsRequest>) -> Offsets {
     let mut found = Offsets::new();
-    for (leader, request) in requests(parts, spec) {
+    for (leader, request) in requests {
         if let Ok(response) = source.call(client::core::Target::Broker(leader), 1..=7, request).await {
             collect(&response, &mut found);
         }

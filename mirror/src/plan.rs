@@ -106,7 +106,9 @@ fn plan(view: &View, link: &str, known: &SourceTopics) -> Plan {
             let leader =
                 theirs.and_then(|theirs| theirs.partitions.get(usize::try_from(index).ok()?)?.leader);
             let error = match (theirs, leader) {
-                (None, _) => format!("{source} is not in the other cluster, or may not be read there"),
+                (None, _) => format!(
+                    "{source} is not in the other cluster, may not be read there, or is excluded from the link. To detach it, use `ottla mirror failover` or delete it here"
+                ),
                 (Some(_), _) if is_other => {
                     format!(
                         "{source} was deleted and created again in the other cluster. Delete the topic here to copy it anew"

@@ -3,8 +3,8 @@
 use crate::configs::Retention;
 use crate::node::Node;
 use base::Span;
-use client::Security;
 use client::core::{ClusterSettings, parse_addresses};
+use client::{Security, TopicDescription};
 use cluster::config::{MIRROR_CLIENT_KEY, MIRROR_RETENTION_KEY, Overrides, mirror_link_keys};
 use regex_lite::Regex;
 
@@ -39,7 +39,23 @@ pub(crate) struct Filter {
     exclude: Vec<Regex>,
 }
 
+/// The names here of the source topics that a link with these settings selects.
+///
+/// # Errors
+/// When a pattern is invalid.
+pub fn selected_topics(set: &Overrides, source: &[TopicDescription]) -> Result<Vec<String>, String> {
+    let (filter, prefix) = (Filter::read(set, "topics")?, value(set, "topics.prefix"));
+    let selected = source.iter().filter(|topic| !topic.is_internal && filter.has(&topic.name));
+    Ok(selected.map(|topic| format!("{prefix}{}", topic.name)).collect())
+}
+
 impl Filter {
+    /// From `key` and `key.exclude`.
+    fn read(set: &Overrides, key: &str) -> Result<Self, String> {
+        let of = |key: &str| patterns(key, &value(set, key));
+        Ok(Self { include: of(key)?, exclude: of(&format!("{key}.exclude"))? })
+    }
+
     pub(crate) fn has(&self, name: &str) -> bool {
         self.includes(name) && !self.exclude.iter().any(|pattern| pattern.is_match(name))
     }
@@ -68,17 +84,11 @@ impl Settings {
         let get = |key: &str| value(set, key);
         let security = security(node, link, &get(MIRROR_CLIENT_KEY), &get("client.config.file"))?;
         let source = node.reach(source(link, &get("bootstrap.servers"), security)?);
-        let filter = |include: &str, exclude: &str| -> Result<Filter, String> {
-            Ok(Filter {
-                include: patterns(include, &get(include))?,
-                exclude: patterns(exclude, &get(exclude))?,
-            })
-        };
         Ok(Self {
             source,
-            topics: filter("topics", "topics.exclude")?,
+            topics: Filter::read(set, "topics")?,
             prefix: get("topics.prefix"),
-            groups: filter("groups", "groups.exclude")?,
+            groups: Filter::read(set, "groups")?,
             copies_offsets: get("sync.group.offsets.enabled") == "true",
             copies_configs: get("sync.topic.configs.enabled") == "true",
             copies_acls: get("sync.topic.acls.enabled") == "true",

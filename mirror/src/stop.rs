@@ -137,7 +137,7 @@ impl<N: Node> Round<'_, N> {
         let mut ends = source::final_ends(admin, &source_names(&to_stop), self.fence)
             .await
             .map_err(|error| error.to_string())?;
-        ends.extend(offsets::there(admin, &described(&stopped), OffsetSpec::Latest).await);
+        ends.extend(offsets::stable_ends_there(admin, &described(&stopped)).await);
         let moving = [to_stop, stopped].concat();
         let own: Vec<&Topic> = moving.iter().map(|(topic, _)| *topic).collect();
         let here = [

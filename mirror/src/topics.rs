@@ -302,7 +302,8 @@ async fn create<N: Node>(
     topics: Vec<CreatableTopic>,
     conflicts: &mut BTreeMap<String, String>,
 ) -> Result<(), String> {
-    if topics.is_empty() {
+    // The work of a deleted link ends with a delay.
+    if topics.is_empty() || link.node.view().image.overrides(ResourceKind::MirrorLink, &link.name).is_none() {
         return Ok(());
     }
     let timeout_ms = i32::try_from(TIMEOUT.as_millis()).unwrap_or(i32::MAX);

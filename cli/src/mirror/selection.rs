@@ -19,6 +19,10 @@ pub(crate) struct Selection {
 }
 
 impl Selection {
+    pub(super) const fn is_whole_link(&self) -> bool {
+        self.link.is_some()
+    }
+
     /// The selected topics, and a status that has no others.
     pub(super) async fn resolve(&self, admin: &Admin) -> Done<(BTreeSet<String>, Status)> {
         let mut status = status(admin).await?;

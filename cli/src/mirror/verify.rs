@@ -6,8 +6,9 @@ use super::selection::Selection;
 use crate::connect::{Connect, Done, Failure};
 use crate::output::{note, say, table};
 use clap::Args;
+use client::core::ClusterSettings;
 use client::{Admin, ConfigResource};
-use cluster::config::MIRROR_SOURCE_KEY;
+use cluster::config::{MIRROR_SOURCE_KEY, Overrides};
 use mirror::admin::{Verified, Verifier};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -30,7 +31,19 @@ impl Verify {
         let (topics, status) = self.selection.resolve(&admin).await?;
         let (mut rows, mut failed) = (Vec::new(), Vec::new());
         for link in status.topics.values().map(|topic| &topic.link).collect::<BTreeSet<_>>() {
-            let verifier = self.verifier(&admin, link).await?;
+            let set = own_settings(&admin, link).await?;
+            let set = set.into_iter().filter_map(|entry| Some((entry.name, entry.value?))).collect();
+            let source = self.source(link, &set)?;
+            if self.selection.is_whole_link() {
+                // The link looks for new topics only every few seconds, and not while it is paused.
+                let all = Admin::new(source.clone()).describe_all_topics().await?;
+                let selected = mirror::selected_topics(&set, &all).map_err(Failure::failed)?;
+                for topic in status.unnoticed(link, selected) {
+                    note(&format!("{topic} is left out: it is not mirrored yet"));
+                    failed.push(topic);
+                }
+            }
+            let verifier = Verifier::new(self.connect.settings()?, source, self.connect.patience());
             for topic in status.topics_of(link) {
                 let found = verify(&admin, &verifier, &topic).await;
                 rows.extend(found.iter().flatten().map(|found| row(&topic, found)));
@@ -58,9 +71,8 @@ impl Verify {
         )))
     }
 
-    async fn verifier(&self, admin: &Admin, link: &str) -> Done<Verifier> {
-        let set = own_settings(admin, link).await?;
-        let value = |key: &str| set.iter().find(|entry| entry.name == key)?.value.clone();
+    fn source(&self, link: &str, set: &Overrides) -> Done<ClusterSettings> {
+        let value = |key: &str| set.get(key).cloned();
         let source = Source {
             from: value("bootstrap.servers")
                 .ok_or_else(|| Failure::not_found(format!("the link {link} was deleted")))?,
@@ -69,7 +81,7 @@ impl Verify {
                 .clone()
                 .or_else(|| value("client.config.file").map(PathBuf::from)),
         };
-        Ok(Verifier::new(self.connect.settings()?, source.settings()?, self.connect.patience()))
+        source.settings()
     }
 }
 

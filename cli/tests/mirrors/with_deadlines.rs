@@ -57,6 +57,51 @@ fn a_mirror_keeps_its_records_when_its_source_is_recreated() {
 }
 
 #[test]
+fn verify_names_a_topic_that_the_link_has_not_seen() {
+    let east = source(&["orders"], 5);
+    let west = Node::target(&east.address, "");
+    west.holds("orders", 0..5);
+    west.ok("mirror link pause east");
+    east.ok("topic create fresh");
+    west.says("mirror verify --link east", false, &["fresh is left out"]);
+}
+
+#[test]
+fn a_failback_sets_large_records_aside_and_no_aborted_ones() {
+    let east = source(&["orders"], 5);
+    let west = Node::target(&east.address, "");
+    west.holds("orders", 0..5);
+    west.ok("mirror failover orders");
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "max.request.size=5000000\nisolation.level=read_committed").unwrap();
+    let config = format!("--command-config {}", file.path().display());
+    let (is_written, warning) = east.run(&format!("produce orders {config}"), &"x".repeat(3_000_000));
+    assert!(is_written && warning.contains("ignores the client settings isolation.level"), "{warning}");
+    east.open_transaction("orders");
+    let (_, committed) = east.run(&format!("consume orders -e -f %o, {config}"), "");
+    assert!(committed.contains("4,5,") && !committed.contains("6,"), "{committed}");
+    east.ok(&format!("mirror link create west --from {}", west.address));
+    east.ok("mirror failback --link west");
+    let (_, aside) = east.run("consume orders.diverged -e -f %h;", "");
+    assert_eq!(aside, "ottla.partition=0,ottla.offset=5;");
+}
+
+#[test]
+fn a_failback_restores_trimmed_records_and_needs_all_partitions() {
+    let east = source(&["trimmed", "grown"], 5);
+    let west = Node::target(&east.address, "");
+    west.holds("trimmed", 0..5);
+    west.holds("grown", 0..5);
+    west.ok("mirror failover --link east");
+    east.trim("trimmed", 2);
+    east.ok("topic alter grown --partitions 2");
+    east.ok(&format!("mirror link create west --from {}", west.address));
+    east.says("mirror failback trimmed --link west", true, &["copied again"]);
+    east.holds("trimmed", 0..5);
+    east.says("mirror failback grown --link west --timeout 8", false, &["topic alter grown --partitions 2"]);
+}
+
+#[test]
 fn a_link_keeps_more_than_its_source_until_the_operator_opts_in() {
     let east = source(&["orders"], 5);
     let west = Node::target(&east.address, "--set retention.policy=explicit");
@@ -101,6 +146,7 @@ fn a_failed_promotion_resumes_the_source_and_open_transactions_are_named() {
         false,
         &["open transaction", "the source topic is writable"],
     );
+    west.says("mirror promote orders --producers-stopped --timeout 8", false, &["open transaction"]);
     east.write("orders", 0..1);
     assert!(!west.run("produce orders", "late\n").0);
     west.says("mirror failover orders --dry-run", true, &["may be torn", "orders-0 from offset 5"]);

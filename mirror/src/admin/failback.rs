@@ -309,12 +309,20 @@ async fn state_of(admin: &Admin, topic: &str) -> Outcome<Option<String>> {
 }
 
 async fn create_aside(admin: &Admin, topic: &str) -> Outcome {
-    let new = NewTopic {
-        partitions: Some(1),
-        configs: vec![("retention.ms".to_owned(), "-1".to_owned())],
-        ..NewTopic::named(&name_aside(topic))
-    };
-    match admin.create_topic(new).await {
+    // It has to accept and keep every record, whatever the defaults of the brokers are.
+    let configs = [
+        ("cleanup.policy", "delete".to_owned()),
+        ("retention.ms", "-1".to_owned()),
+        ("retention.bytes", "-1".to_owned()),
+        ("max.message.bytes", i32::MAX.to_string()),
+        ("message.timestamp.before.max.ms", i64::MAX.to_string()),
+        ("message.timestamp.after.max.ms", i64::MAX.to_string()),
+    ];
+    let configs = configs.map(|(key, value)| (key.to_owned(), value)).into();
+    match admin
+        .create_topic(NewTopic { partitions: Some(1), configs, ..NewTopic::named(&name_aside(topic)) })
+        .await
+    {
         Err(AdminError::Refused { code: ErrorCode::TopicAlreadyExists, .. }) | Ok(_) => Ok(()),
         Err(error) => Err(error.into()),
     }

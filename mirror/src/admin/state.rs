@@ -235,6 +235,17 @@ impl Status {
         conflicts
     }
 
+    /// Those of `selected` that a link has neither mirrored nor reported yet.
+    #[must_use]
+    pub fn unnoticed(&self, link: &str, mut selected: Vec<String>) -> Vec<String> {
+        if let Some(link) = self.links.get(link) {
+            let omitted: BTreeMap<String, String> = link.notes(LinkNote::Omitted).collect();
+            selected.retain(|topic| !omitted.contains_key(topic) && !link.conflicts.contains_key(topic));
+        }
+        selected.retain(|topic| !self.topics.contains_key(topic));
+        selected
+    }
+
     /// The source topics that a link leaves out on purpose, with the reason.
     #[must_use]
     pub fn omitted(&self, link: &str) -> BTreeMap<String, String> {

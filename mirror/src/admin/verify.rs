@@ -88,6 +88,10 @@ impl Verifier {
             }
             all.push(found);
         }
+        for partition in here.leaders.keys().filter(|partition| !there.leaders.contains_key(partition)) {
+            let failures = vec!["the source has no such partition".to_owned()];
+            all.push(Verified { partition: *partition, failures, ..Verified::default() });
+        }
         Ok(all)
     }
 
