@@ -240,7 +240,7 @@ fn older_consumers_neither_get_the_promotion_marker_nor_wait_for_it() {
         base_sequence: 0,
         ..Default::default()
     });
-    idempotent.push(&RecordFields::default());
+    idempotent.push(&RecordFields { timestamp: world.cluster.clock().wall.0, ..Default::default() });
     assert_eq!(world.copy(idempotent.finish()), Ok(1));
     world.set(MIRROR_STATE_KEY, Some("promoting"));
     assert_eq!(world.write(true, None).error_code, 0);
