@@ -123,7 +123,7 @@ impl Upkeep {
     }
 
     pub(crate) async fn await_equal(&self, source: usize) -> Result<(), String> {
-        let (mut difference, mut was_ahead) = (String::new(), false);
+        let (mut difference, mut ahead) = (String::new(), None);
         for patience in EQUAL_WITHIN {
             let until = Instant::now() + patience;
             while Instant::now() < until {
@@ -134,16 +134,13 @@ impl Upkeep {
                         if own == theirs {
                             return Ok(());
                         }
-                        if was_ahead
-                            && theirs.audit.is_some()
-                            && own.audit.is_none()
+                        if let (Some(from), Some(to), None) = (ahead, theirs.audit, own.audit)
                             && patience == EQUAL_WITHIN[1]
                         {
-                            return Err(
-                                "an offset has expired in the mirror instead of following a reset".to_owned()
-                            );
+                            // The offset has expired in the mirror, which would hide a reset that was not followed.
+                            self.check_follows(source, [from, to]).await?;
                         }
-                        was_ahead = own.audit > theirs.audit;
+                        ahead = own.audit.filter(|_| own.audit > theirs.audit);
                         if let Some(offset) = theirs.audit {
                             // They must not expire while they differ.
                             self.commit_audit(source, offset).await?;
@@ -157,6 +154,21 @@ impl Upkeep {
             self.sites.borrow_mut().end_faults();
         }
         Err(difference)
+    }
+
+    /// Without faults, the mirror follows each of these commits before an offset can expire.
+    async fn check_follows(&self, source: usize, offsets: [i64; 2]) -> Result<(), String> {
+        for offset in offsets {
+            self.commit_audit(source, offset).await?;
+            let until = Instant::now() + Duration::from_secs(45);
+            while !self.see(1 - source).await.is_ok_and(|seen| seen.audit == Some(offset)) {
+                if Instant::now() > until {
+                    return Err(format!("the mirror does not follow a reset to offset {offset}"));
+                }
+                sleep(Duration::from_secs(1)).await;
+            }
+        }
+        Ok(())
     }
 
     async fn write(&self, cluster: usize, topic: &str, keys: std::ops::Range<u32>) -> Result<(), String> {
