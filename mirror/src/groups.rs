@@ -10,7 +10,7 @@ use crate::offsets::{self, Offsets};
 use base::{TopicId, planted};
 use broker::loggers::MIRRORS;
 use broker::{LinkNote, MIRRORED_OFFSET_EPOCH, Target, View};
-use client::{ErrorCode, GroupOffset, OffsetSpec};
+use client::{Admin, AdminError, ErrorCode, GroupListing, GroupOffset, OffsetSpec};
 use cluster::config::{MIRROR_LINK_KEY, Mirroring, ResourceKind};
 use cluster::{OFFSETS_TOPIC, Topic};
 use std::collections::{BTreeMap, BTreeSet};
@@ -64,7 +64,9 @@ pub(crate) async fn sync<N: Node>(link: &Link<N>, promoted: Option<&BTreeSet<Str
         return Ok(());
     }
     let mut synced = link.group_sync.lock().await;
-    let mut groups = link.source.list_groups().await.map_err(|error| error.to_string())?;
+    let groups =
+        if promoted.is_some() { list_all(&link.source).await } else { link.source.list_groups().await };
+    let mut groups = groups.map_err(|error| error.to_string())?;
     groups.retain(|group| link.settings.groups.has(&group.id));
     if link.node.view().image.topic(OFFSETS_TOPIC).is_none() {
         create_offsets_topic(&link.node).await?;
@@ -101,6 +103,24 @@ pub(crate) async fn sync<N: Node>(link: &Link<N>, promoted: Option<&BTreeSet<Str
         link.node.links().update(&link.name, |state| drop(state.notes.insert(LinkNote::Groups, notes)));
     }
     outcome
+}
+
+/// Lists the groups, unless some may be missing: no broker reports a group whose coordinator is down or has just moved.
+/// Without the permission to describe `__consumer_offsets`, that cannot be checked.
+pub(crate) async fn list_all(admin: &Admin) -> Result<Vec<GroupListing>, AdminError> {
+    let coordinators = async || match admin.describe_topics(&[OFFSETS_TOPIC]).await {
+        Ok(topics) => {
+            Ok(Vec::from_iter(topics.iter().flat_map(|topic| &topic.partitions).map(|part| part.leader)))
+        }
+        Err(error) if error.is_not_found() || !error.code().is_retriable() => Ok(Vec::new()),
+        Err(error) => Err(error),
+    };
+    let (before, groups) = (coordinators().await?, admin.list_groups().await?);
+    if before.contains(&None) || before != coordinators().await? {
+        let code = ErrorCode::CoordinatorNotAvailable;
+        return Err(AdminError::Refused { code, subject: OFFSETS_TOPIC.to_owned(), message: None });
+    }
+    Ok(groups)
 }
 
 /// The first FindCoordinator request for a group creates `__consumer_offsets`.

@@ -178,6 +178,29 @@ fn a_failover_covers_all_topics_of_a_link_that_has_lost_its_source() {
 }
 
 #[test]
+fn a_promotion_fails_while_a_group_coordinator_of_the_source_is_down() {
+    let east = Node::source(&[
+        "offsets.topic.num.partitions=2",
+        "offsets.topic.replication.factor=1",
+        "ottla.balancer.enable=false",
+    ]);
+    east.ok("topic create orders");
+    east.write("orders", 0..5);
+    let second =
+        Node::source(&["node.id=2", &format!("controller.quorum.bootstrap.servers={}", east.address)]);
+    east.ok("group reset readers orders --to end");
+    drop(second);
+    let west = Node::target(&east.address, "");
+    west.holds("orders", 0..5);
+    let promote = || {
+        let (is_promoted, output) = west.run("mirror promote orders --producers-stopped --timeout 5", "");
+        assert!(!is_promoted, "{output}");
+        output
+    };
+    eventually(promote, |output| output.contains("__consumer_offsets"));
+}
+
+#[test]
 fn groups_follow_resets_and_are_copied_once_more_by_a_promotion() {
     let east = source(&["orders"], 100);
     let groups = ["reset", "late", "moved"];

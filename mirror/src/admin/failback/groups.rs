@@ -1,7 +1,7 @@
 //! The group offsets of topics that become mirror topics again.
 
 use super::{Found, LOOK_EVERY, MirrorError, Outcome};
-use crate::groups::{is_accepted, mirrored};
+use crate::groups::{is_accepted, list_all, mirrored};
 use client::core::Target;
 use client::{Admin, AdminError, ErrorCode, GroupOffset};
 use std::collections::BTreeMap;
@@ -12,7 +12,7 @@ use wire::offset_commit::{OffsetCommitRequest, OffsetCommitRequestTopic};
 
 /// Members of a group would go on with offsets of records that are gone.
 pub(super) async fn check(admin: &Admin, found: &Found) -> Outcome {
-    for group in admin.list_groups().await? {
+    for group in list_all(admin).await? {
         if is_beyond_cut(&admin.group_offsets(&group.id).await?, found)
             && !admin.describe_group(&group.id).await?.members.is_empty()
         {
@@ -24,7 +24,7 @@ pub(super) async fn check(admin: &Admin, found: &Found) -> Outcome {
 
 /// Moves groups back to where the clusters differ, and marks their offsets as mirrored, so that they follow the source.
 pub(super) async fn hand_over(admin: &Admin, found: &Found, patience: Duration) -> Outcome {
-    for group in admin.list_groups().await? {
+    for group in list_all(admin).await? {
         let offsets = admin.group_offsets(&group.id).await?;
         let mut topics: BTreeMap<&str, Vec<_>> = BTreeMap::new();
         for at in &offsets {
