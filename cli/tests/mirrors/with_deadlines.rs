@@ -78,6 +78,7 @@ fn a_failback_sets_large_records_aside_and_no_aborted_ones() {
     let (is_written, warning) = east.run(&format!("produce orders {config}"), &"x".repeat(3_000_000));
     assert!(is_written && warning.contains("ignores the client settings isolation.level"), "{warning}");
     east.open_transaction("orders");
+    east.ok("txn abort ledger");
     let (_, committed) = east.run(&format!("consume orders -e -f %o, {config}"), "");
     assert!(committed.contains("4,5,") && !committed.contains("6,"), "{committed}");
     east.ok(&format!("mirror link create west --from {}", west.address));
