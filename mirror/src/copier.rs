@@ -4,6 +4,7 @@
 //! end. A partition that begins anew first fetches the last batch that is here already: the log compares the two.
 
 mod log_start;
+mod pause;
 mod quota;
 
 pub(crate) use log_start::{PLACEHOLDER_PRODUCER, deleted_here};
@@ -190,9 +191,12 @@ impl<N: Node> Copier<N> {
             self.store(records).await?;
         }
         self.follow_starts().await?;
-        let pause = self.link.throttle.copied(bytes as u64, self.link.node.now()).max(throttled);
-        if pause > Span::ZERO {
-            rest(pause).await;
+        let pause = self.link.throttle.copied(bytes as u64, self.link.node.now());
+        if throttled > pause {
+            // The source does not respond meanwhile.
+            rest(throttled).await;
+        } else {
+            self.watch_ends(pause).await;
         }
         Ok(())
     }

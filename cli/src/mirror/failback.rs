@@ -42,6 +42,7 @@ impl Failback {
                 say(&shown(found))
             }
             Step::Aborted(id) => say(&format!("aborted the open transaction of {id}")),
+            Step::SetAside(0, _) => Ok(()),
             Step::SetAside(count, topics) => {
                 let topics = topics.iter().map(String::as_str).collect::<Vec<_>>().join(", ");
                 note(&format!("{count} records that only this cluster has are in {topics} now"));

@@ -3,6 +3,7 @@
 use crate::connect::{Connect, Done};
 use crate::output::{Json, Output, note, show, table};
 use clap::Args;
+use cluster::config::MIRROR_NOT_A_COPY;
 use mirror::admin::{CopyState, LinkState, MirrorTopic, Status, status};
 
 /// `ottla mirror list`
@@ -30,7 +31,11 @@ impl List {
         for (name, link) in &status.links {
             let of_link = link.errors.values().next().filter(|_| status.topics_of(name).is_empty());
             left_out.extend(of_link.map(|why| vec!["all topics".to_owned(), name.clone(), why.clone()]));
-            let topics = link.conflicts.clone().into_iter().chain(status.omitted(name));
+            // After a failback, the link's last report can be older than the metadata.
+            let is_current = |(topic, why): &(String, String)| {
+                why != MIRROR_NOT_A_COPY || !status.topics.contains_key(topic)
+            };
+            let topics = link.conflicts.clone().into_iter().filter(is_current).chain(status.omitted(name));
             left_out.extend(
                 topics.filter(|(what, _)| is_wanted(what)).map(|(what, why)| vec![what, name.clone(), why]),
             );

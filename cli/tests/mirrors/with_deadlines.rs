@@ -179,6 +179,18 @@ fn a_failover_covers_all_topics_of_a_link_that_has_lost_its_source() {
 }
 
 #[test]
+fn a_throttled_link_keeps_its_lag_current() {
+    let east = source(&["orders"], 400);
+    // The first fetch uses up the rate of more than an hour.
+    let west = Node::target(&east.address, "--set replication.throttled.rate=1");
+    west.shows("mirror list", "orders east 1 0 0.0 s copies");
+    east.write("orders", 400..407);
+    west.shows("mirror list", "orders east 1 7");
+    drop(east);
+    west.shows("mirror failover orders --dry-run", "at least 7 records of the source are not copied");
+}
+
+#[test]
 fn a_promotion_fails_while_a_group_coordinator_of_the_source_is_down() {
     let east = Node::source(&[
         "offsets.topic.num.partitions=2",
@@ -204,7 +216,7 @@ fn a_promotion_fails_while_a_group_coordinator_of_the_source_is_down() {
 #[test]
 fn groups_follow_resets_and_are_copied_once_more_by_a_promotion() {
     let east = source(&["orders"], 100);
-    let groups = ["reset", "late", "moved"];
+    let groups = ["reset", "connect-sink", "moved"];
     groups.iter().for_each(|group| east.commit(group, "orders", 50));
     let west = Node::target(&east.address, "");
     eventually(|| groups.map(|group| west.committed(group)), |all| *all == [Some((50, -1)); 3]);
@@ -214,7 +226,7 @@ fn groups_follow_resets_and_are_copied_once_more_by_a_promotion() {
     east.commit("reset", "orders", 20);
     west.ok("mirror link resume east");
     eventually(|| west.committed("reset"), |at| *at == Some((20, -1)));
-    east.commit("late", "orders", 80);
+    east.commit("connect-sink", "orders", 80);
     west.says("mirror promote orders", true, &["keep their own offsets: moved"]);
     assert_eq!(groups.map(|group| west.committed(group).unwrap().0), [20, 80, 70]);
 }
@@ -240,7 +252,7 @@ fn a_gap_stops_an_empty_mirror_and_is_recorded_when_it_is_skipped() {
     east.write("orders", 0..110);
     east.trim("orders", 100);
     west.ok("mirror link resume east");
-    west.shows("mirror list", "deleted the records from 0 to 100");
+    west.shows("mirror list", "deleted the records from 0 to 99");
     west.ok("mirror link set east gap.policy=skip");
     west.holds("orders", 100..110);
     west.ok("mirror link pause east");

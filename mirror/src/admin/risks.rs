@@ -51,7 +51,10 @@ pub async fn failover_risks(
 
 fn missing(status: &Status, topic: &str) -> Option<String> {
     let count: i64 = status.partitions(topic).iter().filter_map(|(_, part)| part.missing()).sum();
-    match (count, status.error(topic)) {
+    let link = status.topics.get(topic).and_then(|topic| status.links.get(&topic.link));
+    let throttled =
+        link.filter(|link| link.is_throttled()).map(|_| "the source throttles the link".to_owned());
+    match (count, status.error(topic).or(throttled)) {
         (0, None) => None,
         (0, Some(why)) => Some(format!("{topic}: the number of missing records is unknown ({why})")),
         (_, None) => Some(format!("{topic}: {count} records of the source are not copied")),

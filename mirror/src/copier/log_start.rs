@@ -117,7 +117,8 @@ impl<N: Node> Copier<N> {
         }
         self.note_source_end(part, latest);
         let gap = format!(
-            "the other cluster has deleted the records from {end} to {earliest} before they were copied"
+            "the other cluster has deleted the records from {end} to {} before they were copied",
+            earliest - 1
         );
         if !self.link.settings.skips_gaps {
             return Err((format!("{gap}. Set gap.policy=skip to go on without them"), LONG_PAUSE));

@@ -1,0 +1,49 @@
+//! Keeps the lag current while the link's throttle holds the next fetch back.
+
+use super::{Copier, PAUSE, rest};
+use crate::link::SILENT;
+use crate::node::Node;
+use crate::offsets;
+use base::Span;
+use client::{OffsetSpec, TopicPartition};
+use std::time::Duration;
+
+/// After this time without a response, the lag is unknown.
+const OVERDUE: Duration = Duration::from_secs(2);
+
+impl<N: Node> Copier<N> {
+    pub(super) async fn watch_ends(&mut self, pause: Span) {
+        let until = self.link.node.now() + pause;
+        while self.link.node.now() + PAUSE < until {
+            rest(PAUSE).await;
+            self.ask_for_ends().await;
+        }
+        let left = until.since(self.link.node.now());
+        if left > Span::ZERO {
+            rest(left).await;
+        }
+    }
+
+    async fn ask_for_ends(&mut self) {
+        let healthy =
+            self.parts.iter().filter(|(_, known)| known.next.is_some() && known.not_before.is_none());
+        let parts: Vec<TopicPartition> = healthy.map(|(part, _)| part.clone()).collect();
+        let asked = parts.iter().map(|part| (self.broker, part.topic.as_str(), part.partition));
+        let ends = offsets::of_leaders(&self.source, asked, OffsetSpec::Latest);
+        let ends = tokio::time::timeout(OVERDUE, ends).await.unwrap_or_default();
+        if !ends.is_empty() {
+            self.responded_at = self.link.node.now();
+            self.link.responded_at.set(self.responded_at);
+        }
+        for part in parts {
+            match (self.extent(&part), ends.get(&(part.topic.to_string(), part.partition))) {
+                (Some((_, end)), Some(source_end)) => self.note(&part, end, *source_end, 0),
+                (_, None) | (None, _) => {
+                    self.set_error(&part, SILENT.to_owned(), Span::ZERO);
+                    // The next response has to report the partition even if nothing has changed.
+                    self.session.reset();
+                }
+            }
+        }
+    }
+}
