@@ -26,7 +26,7 @@ pub(crate) struct Consume {
     #[arg(short, long, value_delimiter = ',', value_name = "N")]
     partitions: Vec<i32>,
     /// Where to begin: beginning, end, an offset, -N for the last N of each partition, or @TIME: milliseconds since
-    /// 1970, 2026-12-20T10:00+01:00 (UTC without a zone), or -90m for so long ago.
+    /// 1970, 2026-12-20T10:00+01:00 (UTC without a zone), or @-90m for so long ago.
     #[arg(short, long, default_value = "beginning", allow_hyphen_values = true, value_name = "WHERE")]
     offset: Place,
     /// Where to stop: an offset (not included), end for what is there now, or @TIME.

@@ -56,6 +56,7 @@ fn a_data_directory_of_kafka_is_refused_and_left_unchanged() {
         let before = contents(home.path());
         let mut lines = vec![
             "server --config node".to_owned(),
+            "server --config node --set zookeeper.connect=127.0.0.1:1".to_owned(),
             "server --config node --set controller.quorum.voters=1@127.0.0.1:1,2@127.0.0.1:2,3@127.0.0.1:3"
                 .to_owned(),
             format!("{DEV} kafka"),

@@ -22,7 +22,7 @@ use base::Span;
 use broker::loggers::NODE;
 use broker::{Boot, Booted, Census, Founding, Input, Mail, OpenedDirectory, Owner};
 use cluster::Endpoint;
-use cluster::config::{ConnectionLimits, Layers, ListenerConfig, NodeConfig, Overrides};
+use cluster::config::{ConnectionLimits, Layers, ListenerConfig, NodeConfig, Overrides, items};
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 use seglog::disk::{HandleCache, RealDisk};
 use std::fmt;
@@ -87,6 +87,7 @@ fn failed(error: impl fmt::Display) -> ServerError {
 pub fn run(options: Options) -> Result<(), ServerError> {
     let Options { settings, logging, shutdown_timeout, announce } = options;
     let settings = settings::provide(settings).map_err(failed)?;
+    check_named_dirs(&settings)?;
     let config = settings::resolve(&settings).map_err(failed)?;
     crate::check_data_dir(config.log.dir.as_ref())?;
     for warning in cluster::config::file_warnings(&settings, &config) {
@@ -155,6 +156,12 @@ pub fn run(options: Options) -> Result<(), ServerError> {
     // Requests to issuers may take seconds.
     runtime.shutdown_background();
     ended
+}
+
+/// Comes before the other checks, which the file of a Kafka node may fail too.
+fn check_named_dirs(settings: &Overrides) -> Result<(), ServerError> {
+    let dirs = settings.get("log.dirs").or_else(|| settings.get("log.dir"));
+    dirs.into_iter().flat_map(|dirs| items(dirs)).try_for_each(|dir| crate::check_data_dir(dir.as_ref()))
 }
 
 /// A process with private keys or passwords leaves no core dump, and other processes of its user cannot read its memory or its

@@ -2,10 +2,11 @@
 
 use super::to_rule;
 use crate::connect::{Connect, Done, Failure};
-use crate::output::say;
+use crate::output::{note, say};
 use clap::Args;
 use client::{Acl, AclFilter, Admin, PatternType};
 use serde_json::Value;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 /// `ottla acl apply`
@@ -28,6 +29,9 @@ impl Apply {
         let text = input::text::read(&self.file);
         let text = text.map_err(|error| in_file(&self.file, &error.to_string()))?;
         let wanted = parse(&text).map_err(|error| in_file(&self.file, &error))?;
+        for (acl, flaw) in wanted.iter().filter_map(|acl| Some((acl, flaw(acl)?))) {
+            note(&format!("warning: {}: {}: {flaw}", self.file.display(), to_rule(acl)));
+        }
         let admin = self.connect.admin()?;
         let present = admin.describe_acls(&AclFilter::default()).await?;
         let added: Vec<Acl> = wanted.iter().filter(|acl| !present.contains(acl)).cloned().collect();
@@ -67,6 +71,22 @@ async fn remove(admin: &Admin, acl: &Acl) -> Done {
     admin.delete_acls(&filter).await.map(drop).map_err(Failure::from)
 }
 
+/// Why an ACL that brokers accept is unlikely to match any request.
+fn flaw(acl: &Acl) -> Option<&'static str> {
+    let (kind, user) = acl.principal.split_once(':')?;
+    let address = acl.host.split('/').next()?;
+    if [kind, user, &acl.name].iter().any(|text| text.trim() != *text) {
+        Some("spaces around a name are part of it")
+    } else if user.is_empty() {
+        Some("the principal has no name")
+    } else if ["User", "Group", "Role"].iter().any(|known| kind != *known && kind.eq_ignore_ascii_case(known))
+    {
+        Some("the type of a principal is case-sensitive")
+    } else {
+        (acl.host != "*" && address.parse::<IpAddr>().is_err()).then_some("the host is no IP address")
+    }
+}
+
 fn in_file(file: &Path, error: &str) -> Failure {
     Failure::usage(format!("{}: {error}", file.display()))
 }
@@ -96,6 +116,9 @@ fn acl_of(value: &Value) -> Result<Acl, String> {
     let principal = text("principal")?;
     if !principal.contains(':') {
         return Err(format!("{principal} is no principal: write User:{principal}"));
+    }
+    if text("name")?.is_empty() {
+        return Err("name is empty: write * for all resources".to_owned());
     }
     Ok(Acl {
         resource: parsed("resource", text("resource")?)?,
@@ -130,6 +153,18 @@ mod tests {
             parse(&super::super::json(&acls[0]).to_string().replace('{', "[{").replace('}', "}]")).unwrap(),
             acls
         );
+    }
+
+    #[test]
+    fn an_acl_that_cannot_match_is_flagged() {
+        let good = r#"[{"principal": "User:a", "operation": "read", "resource": "topic", "name": "t", "host": "::1/128"}]"#;
+        let flaw_with = |from, to| flaw(&parse(&good.replace(from, to)).unwrap()[0]);
+        assert_eq!(flaw_with("::1/128", "*"), None);
+        for (from, to) in
+            [(":a", ":a "), (":a", ":"), ("User", "user"), ("\"t\"", "\" t\""), ("::1/128", "db-1")]
+        {
+            assert!(flaw_with(from, to).is_some(), "{to}");
+        }
     }
 
     #[test]

@@ -30,7 +30,7 @@ pub(crate) struct Reset {
     /// The topics, or TOPIC:0,1 for some partitions of one. Without any: all partitions that have a committed offset.
     topics: Vec<Selection>,
     /// The new position: beginning, end, an offset, -N for the last N of each partition, or @TIME: milliseconds since
-    /// 1970, 2026-12-20T10:00+01:00 (UTC without a zone), or -90m for so long ago.
+    /// 1970, 2026-12-20T10:00+01:00 (UTC without a zone), or @-90m for so long ago.
     #[arg(long, allow_hyphen_values = true, value_name = "WHERE")]
     to: Option<Place>,
     /// Set the committed offsets again, for instance so that they do not expire.
@@ -92,8 +92,10 @@ impl Reset {
         let admin = self.connect.admin()?;
         let committed = self.committed(&admin).await?;
         let wanted = match &self.from_file {
-            Some(file) => parse(&input::text::read(file).map_err(|error| unreadable(file, &error))?)
-                .map_err(|line| Failure::usage(format!("{}: {line}", file.display())))?,
+            Some(file) => {
+                parse(&input::text::read(file).map_err(|error| unreadable(file, &error))?, &self.name)
+                    .map_err(|line| Failure::usage(format!("{}: {line}", file.display())))?
+            }
             None => self.wanted(&admin, &committed).await?,
         };
         let changes = within_logs(&admin, &committed, wanted).await?;
@@ -335,10 +337,11 @@ fn lines(offsets: &BTreeMap<Partition, Option<i64>>) -> String {
     })
 }
 
-/// Also reads what a spreadsheet saves: semicolons or tabs, a header, empty rows and empty last columns.
-fn parse(text: &str) -> Result<BTreeMap<Partition, Option<i64>>, String> {
+/// Also reads what a spreadsheet saves: semicolons or tabs, a header, empty rows and empty last columns. If a column names
+/// groups, the rows of other groups are skipped.
+fn parse(text: &str, group: &str) -> Result<BTreeMap<Partition, Option<i64>>, String> {
     let separator = RecordFile::separator(text);
-    let mut header = None;
+    let (mut header, mut group_column) = (None, None);
     let mut offsets = BTreeMap::new();
     for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !RecordFile::is_preamble(line)) {
         let wrong = || format!("line {number} is not TOPIC,PARTITION,OFFSET: {line}");
@@ -348,10 +351,18 @@ fn parse(text: &str) -> Result<BTreeMap<Partition, Option<i64>>, String> {
         let column = |name| fields.iter().position(|field| field.eq_ignore_ascii_case(name));
         if let [Some(topic), Some(partition), Some(offset)] = ["topic", "partition", "offset"].map(column) {
             header = Some(([topic, partition, offset], fields.len()));
+            group_column =
+                ["group", "group id", "group_id", "group.id", "groupid"].into_iter().find_map(column);
             continue;
         }
+        match group_column.map(|at| fields.get(at).copied().unwrap_or_default()) {
+            Some("") => return Err(format!("line {number} names no group")),
+            Some(other) if other != group => continue,
+            Some(_) | None => {}
+        }
         let (columns, width) = header.unwrap_or(([0, 1, 2], 3));
-        let cells = columns.map(|at| fields.get(at).copied().filter(|_| fields.len() <= width));
+        let cells = columns
+            .map(|at| fields.get(at).copied().filter(|cell| !cell.is_empty() && fields.len() <= width));
         let [Some(topic), Some(partition), Some(offset)] = cells else { return Err(wrong()) };
         let offset =
             if offset == "-" { None } else { Some(RecordFile::whole_number(offset).ok_or_else(wrong)?) };
@@ -361,7 +372,7 @@ fn parse(text: &str) -> Result<BTreeMap<Partition, Option<i64>>, String> {
             return Err(format!("line {number}: an earlier line has another offset for {topic}-{partition}"));
         }
     }
-    if offsets.is_empty() { Err("the file has no offsets".to_owned()) } else { Ok(offsets) }
+    if offsets.is_empty() { Err(format!("the file has no offsets for {group}")) } else { Ok(offsets) }
 }
 
 fn text(changes: &[Change]) -> String {
@@ -387,13 +398,25 @@ fn json(change: &Change) -> Json {
 mod tests {
     use super::*;
 
+    fn parse(text: &str) -> Result<BTreeMap<Partition, Option<i64>>, String> {
+        super::parse(text, "billing")
+    }
+
+    #[test]
+    fn rows_of_other_groups_are_skipped() {
+        let text = "Group,topic,partition,offset\nbilling,a,0,7\naudit,a,0,8\naudit,a,1,9\n";
+        assert_eq!(lines(&parse(text).unwrap()), "a,0,7\n");
+        assert_eq!(parse(&text.replace("billing", "x")).unwrap_err(), "the file has no offsets for billing");
+        assert_eq!(parse(&text.replace("audit", "")).unwrap_err(), "line 3 names no group");
+    }
+
     #[test]
     fn offsets_are_saved_in_kafkas_format() {
         let offsets = BTreeMap::from([(("a".to_owned(), 0), Some(7)), (("b".to_owned(), 11), None)]);
         assert_eq!(lines(&offsets), "a,0,7\nb,11,-\n");
         assert_eq!(parse(&lines(&offsets)), Ok(offsets));
         assert_eq!(parse("\"a\", 0, 7\n\n").unwrap().len(), 1);
-        for wrong in ["a,0", "a,b,1", "a,0,x", "g,a,0,1"] {
+        for wrong in ["a,0", ",0,1", "a,b,1", "a,0,x", "g,a,0,1"] {
             assert!(parse(wrong).unwrap_err().starts_with("line 1 is not TOPIC,PARTITION,OFFSET"));
         }
     }

@@ -265,6 +265,12 @@ mod tests {
     }
 
     #[test]
+    fn an_empty_line_is_no_keyed_record() {
+        assert_eq!(records(&["-K", ":", "-Z"], "anna:tea\n\nbert:\n\n").unwrap().len(), 2);
+        assert_eq!(records(&[], "anna\n\n").unwrap().len(), 2);
+    }
+
+    #[test]
     fn a_timestamp_in_seconds_is_rejected() {
         assert!(records(&["-f", "%T %v"], "1797760800 x").unwrap_err().contains("looks like seconds"));
     }

@@ -14,6 +14,7 @@ use std::collections::HashMap;
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(super) enum InputArg {
     /// JSON lines.
+    #[value(alias = "jsonl", alias = "ndjson")]
     Json,
     /// A table with the names of its columns in the first line.
     Csv,
@@ -80,7 +81,8 @@ impl<'a> Records<'a> {
     /// `None` for a blank line where JSON is expected, unless it is a tombstone for `--key`.
     pub(super) fn of_line(&self, line: &[u8]) -> Result<Option<ProducerRecord>, String> {
         let is_tombstone = line.is_empty() && self.flags.tombstone && self.flags.key.is_some();
-        if self.encoder.is_some() && line.trim_ascii().is_empty() && !is_tombstone {
+        let lacks_key = line.is_empty() && self.key_delimiter.is_some() && self.flags.key.is_none();
+        if lacks_key || (self.encoder.is_some() && line.trim_ascii().is_empty() && !is_tombstone) {
             return Ok(None);
         }
         let (line, mut record) = (Bytes::copy_from_slice(line), self.template.clone());
