@@ -4,6 +4,7 @@
 //! end. A partition that begins anew first fetches the last batch that is here already: the log compares the two.
 
 mod log_start;
+mod markers;
 mod pause;
 mod quota;
 
@@ -56,6 +57,8 @@ struct Part {
     bytes_max: i32,
     /// The log start offset of the source. Negative if it is unknown.
     source_start: i64,
+    /// Where the source began when the log here was empty. Its first batch may have records before that.
+    first_start: i64,
     /// The log here is known to be a prefix of the source.
     is_matched: bool,
     /// It had all records at the latest response.
@@ -155,6 +158,7 @@ impl<N: Node> Copier<N> {
                 not_before: None,
                 bytes_max: PARTITION_BYTES_MAX,
                 source_start: -1,
+                first_start: -1,
                 is_matched: false,
                 is_caught_up: false,
             };
@@ -320,6 +324,8 @@ impl<N: Node> Copier<N> {
             known.bytes_max = i32::try_from(needed).unwrap_or(i32::MAX).saturating_add(PARTITION_BYTES_MAX);
             return None;
         }
+        let records = self.with_lost_markers(part, records).await;
+        let records = records.map_err(|(error, pause)| self.fail(part, error, pause)).ok()?;
         Some(Fetched { part: part.clone(), source_end: data.high_watermark, records })
     }
 

@@ -5,8 +5,9 @@ use crate::node::Node;
 use base::Span;
 use client::core::{ClusterSettings, parse_addresses};
 use client::{Security, TopicDescription};
-use cluster::config::{MIRROR_CLIENT_KEY, MIRROR_RETENTION_KEY, Overrides, mirror_link_keys};
+use cluster::config::{MIRROR_CLIENT_KEY, MIRROR_RETENTION_KEY, Overrides, items, mirror_link_keys};
 use regex_lite::Regex;
+use std::collections::BTreeSet;
 
 /// The largest response of the other cluster. A batch may be larger than what a fetch asks for.
 const RESPONSE_BYTES_MAX: usize = 128 << 20;
@@ -37,6 +38,8 @@ pub(crate) struct Settings {
 pub(crate) struct Filter {
     include: Vec<Regex>,
     exclude: Vec<Regex>,
+    /// The items of `include` that look like plain names.
+    names: Vec<String>,
 }
 
 /// The names here of the source topics that a link with these settings selects.
@@ -53,7 +56,20 @@ impl Filter {
     /// From `key` and `key.exclude`.
     fn read(set: &Overrides, key: &str) -> Result<Self, String> {
         let of = |key: &str| patterns(key, &value(set, key));
-        Ok(Self { include: of(key)?, exclude: of(&format!("{key}.exclude"))? })
+        let is_name =
+            |item: &&str| item.chars().all(|sign| sign.is_ascii_alphanumeric() || "._-".contains(sign));
+        let names = items(&value(set, key)).filter(is_name).map(str::to_owned).collect();
+        Ok(Self { include: of(key)?, exclude: of(&format!("{key}.exclude"))?, names })
+    }
+
+    /// The plain names that are not among `existing`. A dot in them matches any character.
+    pub(crate) fn unmatched(&self, existing: &BTreeSet<&String>) -> impl Iterator<Item = &String> {
+        let fits = |name: &str, other: &str| {
+            name.len() == other.len() && name.bytes().zip(other.bytes()).all(|(a, b)| a == b || a == b'.')
+        };
+        self.names
+            .iter()
+            .filter(move |name| !existing.contains(name) && !existing.iter().any(|other| fits(name, other)))
     }
 
     pub(crate) fn has(&self, name: &str) -> bool {
@@ -168,10 +184,8 @@ mod tests {
     use super::*;
 
     fn filter(include: &str, exclude: &str) -> Filter {
-        Filter {
-            include: patterns("topics", include).unwrap(),
-            exclude: patterns("topics.exclude", exclude).unwrap(),
-        }
+        let set = [("topics".into(), include.into()), ("topics.exclude".into(), exclude.into())];
+        Filter::read(&set.into(), "topics").unwrap()
     }
 
     #[test]

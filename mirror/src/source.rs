@@ -1,6 +1,7 @@
 //! What is asked of one partition in the other cluster, besides its records.
 
 use crate::offsets;
+use bytes::Bytes;
 use client::core::Target;
 use client::{Admin, ErrorCode, OffsetSpec, TopicPartition};
 use std::ops::RangeInclusive;
@@ -29,15 +30,25 @@ pub(crate) async fn batch(
     offset: i64,
 ) -> Result<Option<BatchHeader>, String> {
     // Brokers return the first batch whole, however little is asked for.
+    Ok(BatchHeader::decode(&records(source, broker, part, (offset, 1)).await?).ok())
+}
+
+/// The batches from an offset on, up to a number of bytes. The last one may be cut off.
+pub(crate) async fn records(
+    source: &Admin,
+    broker: i32,
+    part: &TopicPartition,
+    (offset, max_bytes): (i64, i32),
+) -> Result<Bytes, String> {
     let partition = FetchPartition {
         partition: part.partition,
         fetch_offset: offset,
-        partition_max_bytes: 1,
+        partition_max_bytes: max_bytes,
         ..FetchPartition::default()
     };
     let topic =
         FetchTopic { topic: part.topic.clone(), partitions: vec![partition], ..FetchTopic::default() };
-    let request = FetchRequest { max_bytes: 1, topics: vec![topic], ..FetchRequest::default() };
+    let request = FetchRequest { max_bytes, topics: vec![topic], ..FetchRequest::default() };
     let response = source.call(Target::Broker(broker), FETCH_VERSIONS, request).await;
     let mut response = response.map_err(|error| error.to_string())?;
     check(response.error_code)?;
@@ -46,8 +57,8 @@ pub(crate) async fn batch(
     let data = data.ok_or("the other cluster does not know the partition")?;
     check(data.error_code)?;
     match data.records {
-        Some(Records::Bytes(bytes)) => Ok(BatchHeader::decode(&bytes).ok()),
-        Some(Records::Elsewhere { .. }) | None => Ok(None),
+        Some(Records::Bytes(bytes)) => Ok(bytes),
+        Some(Records::Elsewhere { .. }) | None => Ok(Bytes::new()),
     }
 }
 

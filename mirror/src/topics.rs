@@ -86,6 +86,10 @@ pub(crate) async fn sync<N: Node>(
     for topic in excluded.into_iter().filter(|topic| !topic.name.starts_with("__")) {
         pass.report.omitted.insert(pass.name_of(topic), "it matches topics.exclude".to_owned());
     }
+    for name in filter.unmatched(&names) {
+        let name = format!("{}{name}", link.settings.prefix);
+        pass.report.omitted.insert(name, "the link names it, but the source has no such topic".to_owned());
+    }
     for topics in wanted.chunks(TOPICS_MAX) {
         pass.sync(topics).await?;
     }

@@ -157,6 +157,14 @@ fn pairs(settings: &[String]) -> Done<Vec<(String, AlterOp)>> {
     settings.iter().map(pair).collect()
 }
 
+fn check_patterns(changes: &[(String, AlterOp)]) -> Done {
+    let set = changes.iter().filter_map(|(key, change)| {
+        if let AlterOp::Set(value) = change { Some((key.clone(), value.clone())) } else { None }
+    });
+    let selected = ::mirror::selected_topics(&set.collect(), &[]);
+    selected.map(drop).map_err(|error| Failure::usage(format!("{error}. Commas separate patterns")))
+}
+
 impl Source {
     /// How a client reaches the other cluster.
     pub(super) fn settings(&self) -> Done<client::ClusterSettings> {
@@ -193,6 +201,7 @@ impl Create {
         let mut changes = vec![("bootstrap.servers".to_owned(), AlterOp::Set(self.source.from))];
         changes.extend(given);
         changes.extend(pairs(&self.settings)?);
+        check_patterns(&changes)?;
         admin.alter_configs(&resource(&self.name), &changes).await?;
         say(&format!("created link {}; `ottla mirror list` shows how far the copies are", self.name))
     }
@@ -203,6 +212,7 @@ impl Set {
         let admin = self.connect.admin()?;
         let _exists = link(&admin, &self.name).await?;
         let mut changes = pairs(&self.settings)?;
+        check_patterns(&changes)?;
         let client = stored(self.client_config.as_deref())?;
         changes.extend(client.map(|client| (MIRROR_CLIENT_KEY.to_owned(), AlterOp::Set(client))));
         admin.alter_configs(&resource(&self.name), &changes).await?;

@@ -2,15 +2,16 @@
 
 use base::EndOffset;
 use client::core::{Target, parse_addresses};
-use client::{Admin, ClusterSettings, GroupOffset};
+use client::{Admin, ClusterSettings, GroupOffset, OffsetSpec};
 use std::io::Write as _;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use wire::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
+use wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use wire::find_coordinator::FindCoordinatorRequest;
 use wire::init_producer_id::InitProducerIdRequest;
 use wire::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use wire::record::{BatchBuilder, BatchMeta, RecordFields};
+use wire::record::{BatchBuilder, BatchHeader, BatchMeta, RecordFields};
 
 /// The timestamp of all records: older than the default retention.
 const LONG_AGO: i64 = 1_700_000_000_000;
@@ -139,6 +140,23 @@ impl Node {
         self.admin(async |admin| admin.delete_records(topic, 0, EndOffset(offset)).await.unwrap());
     }
 
+    pub(crate) fn await_end(&self, topic: &str, offset: i64) {
+        let end =
+            || self.admin(async |admin| admin.list_offsets(topic, None, OffsetSpec::Latest).await.unwrap());
+        eventually(|| end()[0].offset, |end| *end == Some(EndOffset(offset)));
+    }
+
+    /// The base offset of the batch that a fetch from `fetch_offset` begins with.
+    pub(crate) fn first_batch(&self, topic: &str, fetch_offset: i64) -> i64 {
+        let partitions = vec![FetchPartition { fetch_offset, partition_max_bytes: 1, ..Default::default() }];
+        let topics = vec![FetchTopic { topic: topic.into(), partitions, ..Default::default() }];
+        let mut response = self.call(12, FetchRequest { max_bytes: 1, topics, ..Default::default() });
+        let Some(wire::Records::Bytes(records)) = response.responses[0].partitions[0].records.take() else {
+            panic!("{response:?}");
+        };
+        BatchHeader::decode(&records).unwrap().base_offset
+    }
+
     pub(crate) fn commit(&self, group: &str, topic: &str, offset: i64) {
         let offset = GroupOffset {
             topic: topic.into(),
@@ -189,7 +207,12 @@ impl Node {
             base_sequence: 0,
             ..BatchMeta::default()
         });
-        batch.push(&RecordFields { timestamp: LONG_AGO, value: Some(b"open"), ..RecordFields::default() });
+        batch.push(&RecordFields {
+            timestamp: LONG_AGO,
+            key: Some(b"open"),
+            value: Some(b"open"),
+            ..RecordFields::default()
+        });
         let partition_data = vec![PartitionProduceData {
             records: Some(wire::Records::Bytes(batch.finish().into())),
             ..Default::default()

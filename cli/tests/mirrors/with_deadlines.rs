@@ -262,6 +262,60 @@ fn a_gap_stops_an_empty_mirror_and_is_recorded_when_it_is_skipped() {
 }
 
 #[test]
+fn a_transaction_whose_marker_is_in_a_skipped_gap_is_aborted() {
+    for written in [0, 2] {
+        let east = source(&["orders"], 1);
+        east.open_transaction("orders");
+        let west = Node::target(&east.address, "--set gap.policy=skip --set retention.policy=keep");
+        west.shows("mirror list --partitions", "orders 0 east 2 2");
+        west.ok("mirror link pause east");
+        east.ok("txn abort ledger");
+        east.await_end("orders", 3);
+        east.write("orders", 0..written);
+        east.trim("orders", 3);
+        west.ok("mirror link resume east");
+        west.shows("mirror list", "skipped offsets 2-2");
+        east.write("orders", 0..1);
+        let wanted: String =
+            [0].into_iter().chain(3..4 + written).map(|offset| format!("{offset},")).collect();
+        eventually(|| west.run("consume orders -e -f %o, --read-committed", "").1, |read| *read == wanted);
+    }
+}
+
+#[test]
+fn a_transaction_whose_marker_was_compacted_is_aborted() {
+    let table = "table -c cleanup.policy=compact -c segment.ms=100 -c delete.retention.ms=0 -c min.cleanable.dirty.ratio=0";
+    let east = source(&[table], 1);
+    east.open_transaction("table");
+    let west = Node::target(&east.address, "");
+    west.shows("mirror list --partitions", "table 0 east 2 2");
+    west.ok("mirror link pause east");
+    east.ok("txn abort ledger");
+    east.await_end("table", 3);
+    // The producer's next transaction lets compaction drop all batches of the first one.
+    east.open_transaction("table");
+    east.ok("txn abort ledger");
+    let compact = || {
+        assert!(east.run("produce table -k filler", "value\n").0);
+        east.first_batch("table", 1)
+    };
+    eventually(compact, |offset| *offset > 2);
+    west.ok("mirror link resume east");
+    west.shows("mirror verify table", "same last value");
+    assert!(west.first_batch("table", 2) < east.first_batch("table", 1), "a marker is in the hole");
+}
+
+#[test]
+fn a_new_link_begins_at_the_log_start_and_names_topics_that_it_cannot_find() {
+    let east = source(&["orders"], 5);
+    east.trim("orders", 4);
+    let west = Node::target(&east.address, "--topics orders,ordres --set retention.policy=keep");
+    west.holds("orders", 4..5);
+    west.says("mirror verify --link east", true, &["ordres is left out: the link names it"]);
+    west.says("mirror link set east topics=p{1,2}", false, &["Commas separate patterns"]);
+}
+
+#[test]
 fn a_failback_recognizes_mirrored_records_that_the_source_has_deleted() {
     let east = source(&["orders"], 100);
     let west = Node::target(&east.address, "");

@@ -1,5 +1,6 @@
 //! Records that the source has deleted: the log start offset here follows, and records that were never copied are a gap.
 
+use super::markers::{abort_all, abort_marker};
 use super::{Copier, Fetched, LONG_PAUSE, PAUSE};
 use crate::configs::{alter_each, altered};
 use crate::node::{Node, TIMEOUT};
@@ -7,13 +8,11 @@ use crate::{offsets, source};
 use base::{Span, Timestamp, planted};
 use broker::Target;
 use broker::loggers::MIRRORS;
-use bytes::Bytes;
 use client::{ErrorCode, OffsetSpec, TopicPartition};
 use cluster::config::{MIRROR_SKIPPED_KEY, MIRROR_TRIMMED_KEY, ResourceKind, items};
 use std::collections::BTreeMap;
 use wire::config_operation::{APPEND, SUBTRACT};
 use wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
-use wire::record::{EndTxn, EndTxnMarker};
 
 /// The producer of placeholder batches. No cluster assigns this id.
 pub(crate) const PLACEHOLDER_PRODUCER: i64 = i64::MAX;
@@ -45,10 +44,10 @@ impl<N: Node> Copier<N> {
             self.parts.iter().filter(|(_, known)| known.is_matched && known.source_start >= 0)
         {
             let Some((start, end)) = self.extent(part) else { continue };
-            let offset = known.source_start;
-            if start > offset {
-                self.show(part, |copy| copy.deleted = Some(deleted_here(offset, start)));
-            } else if follows && start < offset && offset <= end {
+            let offset = if follows { known.source_start } else { known.first_start };
+            if start > known.source_start {
+                self.show(part, |copy| copy.deleted = Some(deleted_here(known.source_start, start)));
+            } else if start < offset && offset <= end {
                 let part =
                     DeleteRecordsPartition { partition_index: part.partition, offset, ..Default::default() };
                 topics.entry(&known.topic.name).or_default().push(part);
@@ -87,14 +86,26 @@ impl<N: Node> Copier<N> {
     }
 
     /// The source does not have the record that follows here: it has deleted it, or never had it. Returns a batch to store.
+    /// If the source is empty, that is a marker, which consumers skip. Without it, the offsets of a promoted topic would go back.
     pub(super) async fn find_start(&mut self, part: &TopicPartition) -> Option<Fetched> {
         let found = self.next_after_gap(part).await;
         let (next, source_end) = found.map_err(|(error, pause)| self.fail(part, error, pause)).ok()?;
         self.parts.get_mut(part)?.next = Some(next);
         // The next response has to report the partition even if nothing has changed.
         self.session.reset();
-        let is_source_empty = next == source_end && self.extent(part)?.1 < next;
-        is_source_empty.then(|| Fetched { part: part.clone(), source_end, records: placeholder(next) })
+        let (start, end) = self.extent(part)?;
+        if start == end {
+            self.parts.get_mut(part)?.first_start = next;
+        }
+        if next != source_end || end >= next {
+            return None;
+        }
+        let records = match self.open_transactions(part).as_slice() {
+            [] => Ok(abort_marker((PLACEHOLDER_PRODUCER, 0, 0), next - 1, Timestamp(0))),
+            open => abort_all(part, open, end..next),
+        };
+        let records = records.map_err(|error| self.fail(part, error, LONG_PAUSE)).ok()?;
+        Some(Fetched { part: part.clone(), source_end, records: records.into() })
     }
 
     /// The offset to go on from, and the end of the source.
@@ -159,14 +170,4 @@ impl<N: Node> Copier<N> {
         }
         Ok(())
     }
-}
-
-/// A batch that consumers skip, and that makes the log end where an emptied source ends. Without it, the offsets of a promoted
-/// topic would go back.
-fn placeholder(end: i64) -> Bytes {
-    let marker = EndTxnMarker { end: EndTxn::Abort, coordinator_epoch: 0 };
-    let mut batch = marker.batch(PLACEHOLDER_PRODUCER, 0, Timestamp(0));
-    // The checksum does not cover the base offset.
-    batch[..8].copy_from_slice(&(end - 1).to_be_bytes());
-    batch.into()
 }
