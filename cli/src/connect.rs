@@ -148,6 +148,11 @@ impl Failure {
     pub(crate) const fn is_silent(&self) -> bool {
         self.message.is_empty()
     }
+
+    /// True for a timeout, or a service that cannot be reached.
+    pub(crate) const fn is_unhealthy(&self) -> bool {
+        self.exit == UNHEALTHY
+    }
 }
 
 impl fmt::Display for Failure {

@@ -126,12 +126,14 @@ impl Consume {
             let most = usize::try_from(left).unwrap_or(POLL_MAX).min(POLL_MAX);
             let polled = tokio::select! {
                 polled = consumer.poll(most) => polled,
-                _ = tokio::signal::ctrl_c() => return Ok(()),
+                _ = tokio::signal::ctrl_c() => return Decoder::finish(schemas),
             };
-            for record in &polled.records {
-                self.print(&mut out, record, &mut schemas)?;
+            let printed =
+                polled.records.iter().try_for_each(|record| self.print(&mut out, record, &mut schemas));
+            if let Err(failure) = printed.and_then(|()| Ok(out.flush()?)) {
+                rewind(consumer, &polled.records);
+                return Err(failure);
             }
-            out.flush()?;
             left -= polled.records.len() as u64;
             for event in polled.events {
                 if let ConsumerEvent::End(partition) = &event {
@@ -141,10 +143,10 @@ impl Consume {
             }
             let mine = consumer.assignment();
             if self.exit && !mine.is_empty() && mine.iter().all(|partition| ended.contains(partition)) {
-                return Ok(());
+                return Decoder::finish(schemas);
             }
         }
-        Ok(())
+        Decoder::finish(schemas)
     }
 
     async fn consume(self) -> Done {
@@ -210,11 +212,11 @@ impl Consume {
         loop {
             drop_reached(consumer, stops.as_mut());
             if left == 0 || stops.as_ref().is_some_and(BTreeMap::is_empty) {
-                return Ok(());
+                return Decoder::finish(schemas);
             }
             let polled = tokio::select! {
                 polled = consumer.poll(POLL_MAX) => polled,
-                _ = tokio::signal::ctrl_c() => return Ok(()),
+                _ = tokio::signal::ctrl_c() => return Decoder::finish(schemas),
             };
             for record in &polled.records {
                 if left > 0 && is_wanted(record, stops.as_ref()) {
@@ -227,15 +229,16 @@ impl Consume {
         }
     }
 
-    fn schemas(&self) -> Done<Option<Schemas>> {
-        self.schema.then(|| self.registry.open_with(&self.connect)).transpose()
+    fn schemas(&self) -> Done<Option<Decoder>> {
+        let open = || Ok(Decoder { schemas: self.registry.open_with(&self.connect)?, failed_values: 0 });
+        self.schema.then(open).transpose()
     }
 
-    fn print(&self, out: &mut impl Write, record: &ConsumerRecord, schemas: &mut Option<Schemas>) -> Done {
+    fn print(&self, out: &mut impl Write, record: &ConsumerRecord, schemas: &mut Option<Decoder>) -> Done {
         let decoded;
         let record = match schemas {
             Some(schemas) => {
-                decoded = decode(record, schemas);
+                decoded = decode(record, schemas)?;
                 &decoded
             }
             None => record,
@@ -248,27 +251,62 @@ impl Consume {
     }
 }
 
+/// Goes back to before records that may not have been written out, so that they are not committed.
+fn rewind(consumer: &Consumer, records: &[ConsumerRecord]) {
+    let place = |record: &ConsumerRecord| {
+        (
+            TopicPartition { topic: record.topic.clone(), partition: record.partition },
+            EndOffset(record.offset.0),
+        )
+    };
+    let first: BTreeMap<_, _> = records.iter().rev().map(place).collect();
+    for (partition, offset) in first {
+        consumer.seek(&partition, Seek::Offset(offset));
+    }
+}
+
+/// The schemas of `--schema`, and how many values they could not decode.
+struct Decoder {
+    schemas: Schemas,
+    failed_values: u64,
+}
+
+impl Decoder {
+    /// Keys do not count: a binary number can look like a schema id.
+    fn finish(decoder: Option<Self>) -> Done {
+        match decoder.map_or(0, |decoder| decoder.failed_values) {
+            0 => Ok(()),
+            count => Err(Failure::failed(format!(
+                "{count} values could not be decoded, and were printed as bytes"
+            ))),
+        }
+    }
+}
+
 /// The record with the JSON of its key and value. What cannot be decoded stays as it is, and a note says why.
-fn decode(record: &ConsumerRecord, schemas: &mut Schemas) -> ConsumerRecord {
+/// An unreachable registry is an error, because another attempt can succeed.
+fn decode(record: &ConsumerRecord, decoder: &mut Decoder) -> Done<ConsumerRecord> {
     let mut decode = |part: &str, payload: Option<&Bytes>| {
         let header = format!("__{part}_schema_id");
         let hash =
             record.headers.iter().find(|own| own.key == header.as_bytes()).and_then(|own| own.value.clone());
-        let payload = payload?;
-        match schemas.decode(payload, hash.as_deref()) {
-            Ok(Some(text)) => Some(text.into()),
-            Ok(None) => Some(payload.clone()),
+        let Some(payload) = payload else { return Ok(None) };
+        match decoder.schemas.decode(payload, hash.as_deref()) {
+            Ok(Some(text)) => Ok(Some(text.into())),
+            Ok(None) => Ok(Some(payload.clone())),
+            Err(failure) if failure.is_unhealthy() => Err(failure),
             Err(failure) => {
+                decoder.failed_values += u64::from(part == "value");
                 let (topic, partition, offset) = (&record.topic, record.partition, record.offset.0);
                 note(&format!(
                     "{topic}-{partition}, offset {offset}: the {part} cannot be decoded: {failure}"
                 ));
-                Some(payload.clone())
+                Ok(Some(payload.clone()))
             }
         }
     };
-    let (key, value) = (decode("key", record.key.as_ref()), decode("value", record.value.as_ref()));
-    ConsumerRecord { key, value, ..record.clone() }
+    let (key, value) = (decode("key", record.key.as_ref())?, decode("value", record.value.as_ref())?);
+    Ok(ConsumerRecord { key, value, ..record.clone() })
 }
 
 /// Where reading a partition begins (or ends) that is asked for as a place.

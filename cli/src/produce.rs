@@ -9,7 +9,7 @@ use crate::format::{Format, header};
 use crate::output::note;
 use crate::schema;
 use clap::{Args, ValueEnum};
-use client::{Acks, Codec, Header, Producer, ProducerSettings};
+use client::{Acks, Codec, ConfigResource, Header, Producer, ProducerSettings};
 use deliveries::Deliveries;
 use reader::Chunks;
 use records::{InputArg, KeepArg};
@@ -141,6 +141,9 @@ impl Produce {
 
     async fn produce(self) -> Done {
         let producer = Producer::new(self.settings()?);
+        if let Some(topic) = self.topic.as_ref().filter(|_| self.keep.contains(&KeepArg::Timestamps)) {
+            self.warn_of_broker_time(topic).await?;
+        }
         let mut deliveries = Deliveries::new(self.report.clone(), self.acks);
         let mut signals = Signals::new()?;
         let second_signal = async {
@@ -155,6 +158,19 @@ impl Produce {
             note(&deliveries.summary());
         }
         done.map_err(|failure| failure.with_progress(&deliveries.summary()))
+    }
+
+    async fn warn_of_broker_time(&self, topic: &str) -> Done {
+        let (admin, resource) = (self.connect.admin()?, ConfigResource::Topic(topic.to_owned()));
+        // The topic may not exist yet, and a producer need not have the permission.
+        let configs =
+            admin.describe_configs(&resource, Some(&["message.timestamp.type"])).await.unwrap_or_default();
+        if configs.iter().any(|config| config.value.as_deref() == Some("LogAppendTime")) {
+            note(&format!(
+                "warning: --keep timestamps has no effect: {topic} has message.timestamp.type=LogAppendTime"
+            ));
+        }
+        Ok(())
     }
 
     /// Whatever ends the input, the records before it are delivered, so that their count is exact.

@@ -1,4 +1,4 @@
-//! `ottla produce` at the end of a pipe.
+//! `ottla produce` and `ottla consume` at the ends of pipes.
 
 use super::Node;
 use rustix::process::{Pid, Signal, kill_process};
@@ -67,4 +67,24 @@ fn a_failed_import_says_how_many_records_it_wrote() {
         "{said}"
     );
     assert_eq!(node.say(&["consume", "t", "-e", "-f", "%v"]), "A".repeat(700));
+}
+
+#[test]
+fn a_group_does_not_commit_what_it_could_not_print() {
+    let node = node();
+    // The second value names a schema that no registry has.
+    assert!(node.run(&["produce", "t"], "a\n\0\0\0\0\x07b\n").status.success());
+    let consume = ["consume", "t", "-G", "readers", "-e", "--timeout", "2m"];
+    let mut to_full_disk = std::process::Command::new(super::OTTLA);
+    to_full_disk
+        .args(consume)
+        .args(["-b", &node.address])
+        .stdout(std::fs::File::create("/dev/full").unwrap());
+    assert!(!to_full_disk.output().unwrap().status.success());
+    let closed = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let (exit, error) =
+        node.fail(&[&consume[..], &["--schema", "--registry", &format!("http://{closed}")]].concat());
+    assert_eq!(exit, 4, "{error}");
+    assert_eq!(node.say(&[&consume[..], &["-f", "%o,"]].concat()), "0,1,");
+    assert_eq!(node.say(&consume), "");
 }
