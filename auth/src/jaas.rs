@@ -1,7 +1,11 @@
-//! Kafka's JAAS strings: `CLASS required KEY=VALUE …;`.
+//! Kafka's JAAS strings: `CLASS required KEY=VALUE …;`, and JAAS files, which have named sections of them.
 //!
-//! Unquoted values may have letters, digits, `.`, `_`, `-` and `$`. Kafka would read other characters in them in unexpected ways:
+//! Unquoted values may have letters, digits, `.`, `_`, `-`, `*` and `$`. Kafka would read other characters in them in unexpected ways:
 //! `/` begins a comment.
+
+mod file;
+
+pub use file::{JaasFile, file_in_java_options, java_property};
 
 use crate::sasl::Account;
 use crate::secret::Secret;
@@ -42,31 +46,34 @@ impl LoginModule {
     /// # Errors
     /// When the text is not exactly one entry.
     pub fn parse(text: &str) -> Result<Self, JaasError> {
-        let mut tokens = Tokens(text.chars().peekable());
+        let mut tokens = Tokens(text.chars().peekable(), Source::Entry);
         let Some(Token::Word(class)) = tokens.next()? else {
             return Err(error("it does not begin with the class of a login module"));
         };
+        let module = tokens.module(class)?;
         match tokens.next()? {
-            Some(Token::Word(flag)) if is_flag(&flag) => {}
-            _ => return Err(error("`required` has to follow the login module")),
-        }
-        let mut options = BTreeMap::new();
-        loop {
-            let key = match tokens.next()? {
-                Some(Token::Word(key)) => key,
-                Some(Token::End) => break,
-                Some(Token::Equals) => return Err(error("an option has no name")),
-                None => return Err(error("it does not end with a semicolon")),
-            };
-            let (Some(Token::Equals), Some(Token::Word(value))) = (tokens.next()?, tokens.next()?) else {
-                return Err(error(&format!("the option {key} has no value")));
-            };
-            options.insert(key, Secret::from(value.into_bytes()));
-        }
-        match tokens.next()? {
-            None => Ok(Self { class, options }),
+            None => Ok(module),
             Some(_) => Err(error("it has more than one login module")),
         }
+    }
+
+    /// The entry as one line that [`LoginModule::parse`] reads. It contains the passwords.
+    #[must_use]
+    pub fn to_text(&self) -> String {
+        let name = |name: &str| {
+            let is_bare = !name.is_empty() && name.is_ascii() && name.chars().all(is_word);
+            if is_bare { name.to_owned() } else { quote(name) }
+        };
+        let mut text = name(&self.class) + " required";
+        for (key, value) in &self.options {
+            text.extend([" ", &name(key), "=", &quote(value.expose_text())]);
+        }
+        text + ";"
+    }
+
+    /// All options, in the order of their names.
+    pub fn options(&self) -> impl Iterator<Item = (&str, &Secret)> {
+        self.options.iter().map(|(name, value)| (name.as_str(), value))
     }
 
     /// The account in `username` and `password`, by which this node logs in to others.
@@ -94,6 +101,11 @@ fn error(text: &str) -> JaasError {
     JaasError(text.into())
 }
 
+fn quote(text: &str) -> String {
+    let escaped = text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', "\\r");
+    format!("\"{escaped}\"")
+}
+
 fn is_flag(word: &str) -> bool {
     ["required", "requisite", "sufficient", "optional"].iter().any(|flag| flag.eq_ignore_ascii_case(word))
 }
@@ -103,11 +115,55 @@ enum Token {
     Equals,
     /// A semicolon.
     End,
+    /// A brace. Only files have braces.
+    Open,
+    Close,
 }
 
-struct Tokens<'a>(Peekable<Chars<'a>>);
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Source {
+    Entry,
+    /// Errors quote nothing of a file, because they name the line.
+    File,
+}
+
+struct Tokens<'a>(Peekable<Chars<'a>>, Source);
 
 impl Tokens<'_> {
+    /// The rest of an entry after its class, with the semicolon.
+    fn module(&mut self, class: String) -> Result<LoginModule, JaasError> {
+        match self.next()? {
+            Some(Token::Word(flag)) if is_flag(&flag) => {}
+            _ => return Err(error("`required` has to follow the login module")),
+        }
+        let mut options = BTreeMap::new();
+        loop {
+            let key = match self.next()? {
+                Some(Token::Word(key)) => key,
+                Some(Token::End) => return Ok(LoginModule { class, options }),
+                Some(Token::Equals) => return Err(error("an option has no name")),
+                None | Some(Token::Open | Token::Close) => {
+                    return Err(error("the login module does not end with a semicolon"));
+                }
+            };
+            let value = if matches!(self.next()?, Some(Token::Equals)) { self.next()? } else { None };
+            let Some(Token::Word(value)) = value else {
+                return Err(match self.1 {
+                    Source::Entry => error(&format!("the option {key} has no value")),
+                    Source::File => {
+                        error("an option has no value, or a semicolon is missing before this line")
+                    }
+                });
+            };
+            if self.1 == Source::File && file::refers_to_property(&value) {
+                return Err(error(
+                    "a value refers to a Java system property with `${…}`; write the value itself",
+                ));
+            }
+            options.insert(key, Secret::from(value.into_bytes()));
+        }
+    }
+
     fn next(&mut self) -> Result<Option<Token>, JaasError> {
         loop {
             return Ok(Some(match self.0.next() {
@@ -121,6 +177,13 @@ impl Tokens<'_> {
                 Some(';') => Token::End,
                 Some(quote @ ('"' | '\'')) => Token::Word(self.quoted(quote)?),
                 Some(first) if is_word(first) => Token::Word(self.word(first)),
+                Some('{') if self.1 == Source::File => Token::Open,
+                Some('}') if self.1 == Source::File => Token::Close,
+                Some(_) if self.1 == Source::File => {
+                    return Err(error(
+                        "values with special characters have to be in double quotes, and comments begin with `//`",
+                    ));
+                }
                 Some(other) => {
                     return Err(error(&format!("values with `{other}` have to be in double quotes")));
                 }
@@ -176,7 +239,7 @@ impl Tokens<'_> {
     /// `// …` to the end of the line, or `/* … */`.
     fn skip_comment(&mut self) -> Result<(), JaasError> {
         match self.0.next() {
-            Some('/') => while self.0.next_if(|next| *next != '\n').is_some() {},
+            Some('/') => while self.0.next_if(|next| !['\n', '\r'].contains(next)).is_some() {},
             Some('*') => {
                 let mut last = ' ';
                 for next in self.0.by_ref() {
@@ -194,7 +257,7 @@ impl Tokens<'_> {
 }
 
 fn is_word(character: char) -> bool {
-    character.is_ascii_alphanumeric() || "._-$".contains(character) || character >= '\u{a0}'
+    character.is_ascii_alphanumeric() || "._-$*".contains(character) || character >= '\u{a0}'
 }
 
 #[cfg(test)]

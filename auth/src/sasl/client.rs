@@ -27,7 +27,7 @@ pub struct Client(State);
 enum State {
     Plain(Account),
     Scram(ScramClient),
-    OAuthBearer(Secret),
+    OAuthBearer(Secret, oauth::Extensions),
     Gssapi(gssapi::Client),
 }
 
@@ -64,9 +64,15 @@ impl Client {
         Some(Self(match mechanism {
             Mechanism::Plain => State::Plain(account),
             Mechanism::Scram(mechanism) => State::Scram(ScramClient::new(mechanism, account, nonce)),
-            Mechanism::OAuthBearer => State::OAuthBearer(account.password),
+            Mechanism::OAuthBearer => State::OAuthBearer(account.password, oauth::Extensions::default()),
             Mechanism::Gssapi => return None,
         }))
+    }
+
+    /// A login by OAUTHBEARER that has not begun, and that sends extensions with the token.
+    #[must_use]
+    pub const fn bearer(token: Secret, extensions: oauth::Extensions) -> Self {
+        Self(State::OAuthBearer(token, extensions))
     }
 
     /// A login by GSSAPI that has not begun. The context may have to wait for a ticket.
@@ -82,7 +88,7 @@ impl Client {
     pub const fn salted_password(&mut self) -> Option<&mut Option<SaltedPassword>> {
         match &mut self.0 {
             State::Scram(client) => Some(&mut client.salted),
-            State::Plain(_) | State::OAuthBearer(_) | State::Gssapi(_) => None,
+            State::Plain(_) | State::OAuthBearer(..) | State::Gssapi(_) => None,
         }
     }
 
@@ -92,7 +98,7 @@ impl Client {
         match &self.0 {
             State::Plain(Account { user, password, .. }) => plain::message(user, password),
             State::Scram(client) => client.first(),
-            State::OAuthBearer(token) => oauth::message(token),
+            State::OAuthBearer(token, extensions) => oauth::message(token, extensions),
             State::Gssapi(client) => client.ticket.clone(),
         }
     }
@@ -105,7 +111,7 @@ impl Client {
         match &mut self.0 {
             State::Plain(_) => Ok(None),
             State::Scram(client) => client.step(message),
-            State::OAuthBearer(_) => Ok(oauth::reply(message)),
+            State::OAuthBearer(..) => Ok(oauth::reply(message)),
             State::Gssapi(client) => client.step(message),
         }
     }

@@ -8,7 +8,7 @@ pub mod scram;
 
 pub use client::{Account, Client, ClientError};
 pub use gssapi::{Kerberos, NoKerberos, SecurityContext};
-pub use oauth::{Bearer, NoTokens, Tokens};
+pub use oauth::{Bearer, Extensions, NoTokens, Tokens};
 pub use plain::PasswordDigest;
 
 use crate::secret::{NodeSecret, Secret};

@@ -125,9 +125,32 @@ fn bearer(value: &str) -> Option<&str> {
         .then_some(token)
 }
 
+/// Pairs that a client sends with its token (KIP-342), such as `logicalCluster=lkc-1`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Extensions(String);
+
+impl Extensions {
+    /// Adds a pair.
+    ///
+    /// # Errors
+    /// When RFC 7628 does not allow the name or the value. The text does not contain the value.
+    pub fn add(&mut self, name: &str, value: &str) -> Result<(), String> {
+        if !is_key(name) || name == "auth" {
+            return Err(format!(
+                "the name of the extension `{name}` must consist of letters and not be `auth`"
+            ));
+        }
+        if !is_value(value) {
+            return Err(format!("the value of the extension `{name}` must be printable ASCII and not empty"));
+        }
+        self.0.extend([name, "=", value, "\x01"]);
+        Ok(())
+    }
+}
+
 /// The client's first message.
-pub(super) fn message(token: &Secret) -> Vec<u8> {
-    [b"n,,\x01auth=Bearer ", token.expose(), &[SEPARATOR; 2]].concat()
+pub(super) fn message(token: &Secret, extensions: &Extensions) -> Vec<u8> {
+    [b"n,,\x01auth=Bearer ", token.expose(), &[SEPARATOR], extensions.0.as_bytes(), &[SEPARATOR]].concat()
 }
 
 /// The client's reply. The server's last message is empty if the token is accepted.
