@@ -8,7 +8,7 @@ use crate::gateway::Gateway;
 use crate::groups::Groups;
 use crate::key_stores::CheckStores;
 use crate::metadata::{Metadata, RaftStore, Start, StoreError};
-use crate::peer::{Address, Identity};
+use crate::peer::{Address, Identity, NodeLogins};
 use crate::reactor::Reactor;
 use crate::replication::Replication;
 use crate::schemas::Schemas;
@@ -17,7 +17,7 @@ use crate::transactions::Transactions;
 use crate::view::{Node, View};
 use auth::sasl::{Kerberos, Tokens};
 use auth::{Encryption, NodeSecret};
-use base::{BrokerId, Now, Rng, Uuid};
+use base::{Now, Rng, Uuid};
 use cluster::Endpoint;
 use cluster::acl::AclSet;
 use cluster::config::{NodeConfig, Overrides};
@@ -100,8 +100,13 @@ pub enum BootError {
         /// The id of this node.
         own: i32,
     },
-    /// Its identity makes no sense.
-    Identity(String),
+    /// It belongs to another cluster than the settings name.
+    OtherCluster {
+        /// The id in the directory.
+        found: String,
+        /// The id in the settings.
+        wanted: String,
+    },
     /// The metadata cannot be read.
     Metadata(StoreError),
     /// The metadata contradicts itself.
@@ -130,7 +135,10 @@ impl fmt::Display for BootError {
                 f,
                 "the data directory belongs to node {found} and this is node {own}: set node.id={found}, or use another directory"
             ),
-            Self::Identity(text) => write!(f, "meta.properties in the data directory: {text}"),
+            Self::OtherCluster { found, wanted } => write!(
+                f,
+                "the data directory belongs to cluster {found}, and the settings name {wanted}: change or remove CLUSTER_ID (ottla.cluster.id), or use another directory"
+            ),
             Self::Metadata(error) => write!(f, "the metadata cannot be read: {error}"),
             Self::Quorum(error) => write!(f, "the metadata log contradicts itself: {error}"),
             Self::Disk(error) => write!(f, "the data directory failed: {error}"),
@@ -165,7 +173,7 @@ impl Boot {
         let endpoint = self.endpoints.iter().find(|endpoint| Some(&endpoint.listener) == listener);
         let endpoint = endpoint.or(self.endpoints.first());
         let missing = BootError::Settings("listeners: a node needs a listener for other nodes");
-        endpoint.map(|at| Address { host: at.host.clone(), port: at.port }).ok_or(missing)
+        endpoint.map(|at| Address::of_quorum(&at.host, at.port)).ok_or(missing)
     }
 }
 
@@ -210,17 +218,18 @@ fn start(
         check_forming(&boot.config)?;
     }
     let mut rng = Rng::new(boot.seed);
-    let (cluster_id, directory_id) = identify(&dir, boot.config.node_id, &mut rng)?;
+    let (cluster_name, (cluster_id, directory_id)) = identify(&dir, &boot.config, &mut rng)?;
     let stored = RaftStore::open(&dir, (cluster_id, directory_id), boot.seed, now);
     let stored = stored.map_err(BootError::Metadata)?;
     let peer_address = boot.peer_address()?;
-    let node = Arc::new(node_of(boot.clone(), (cluster_id, directory_id), authorizer));
+    let node = Arc::new(node_of(boot.clone(), (cluster_name, directory_id), authorizer));
     let identity = Identity {
-        cluster_id,
+        cluster_id: stored.image.cluster_id,
         node: node.config.node_id,
         directory: directory_id,
         address: peer_address,
         is_controller: node.config.roles.controller,
+        logins: Some(node.logins.clone()),
     };
     let shared = Arc::new(Shared::new(boot.disk, DataDir::new(dir), &node.config.quotas, rng.fork(7)));
     shared.throttles.measure(&node.config.replication);
@@ -263,15 +272,16 @@ fn start(
     })
 }
 
-fn node_of(boot: Boot, (cluster_id, directory_id): (Uuid, Uuid), authorizer: Arc<dyn Authorizer>) -> Node {
+fn node_of(boot: Boot, (cluster_id, directory_id): (String, Uuid), authorizer: Arc<dyn Authorizer>) -> Node {
     let audit: Arc<dyn AuditLog> = match boot.config.has_audit_topic {
         true => Arc::new(WithRecords { log: boot.audit, records: AuditRecords::new(boot.config.node_id) }),
         false => boot.audit,
     };
     Node {
+        logins: Arc::new(NodeLogins::new(&boot.config, boot.secret.clone())),
         config: boot.config,
         fixed: boot.fixed,
-        cluster_id: cluster_id.to_string(),
+        cluster_id,
         directory_id,
         directory: boot.directory,
         authorizer,
@@ -285,7 +295,10 @@ fn node_of(boot: Boot, (cluster_id, directory_id): (Uuid, Uuid), authorizer: Arc
 }
 
 /// Refuses to form a cluster whose authorizer would deny every request, including those that create ACLs.
-pub(crate) fn check_forming(config: &NodeConfig) -> Result<(), BootError> {
+///
+/// # Errors
+/// Says what to set.
+pub fn check_forming(config: &NodeConfig) -> Result<(), BootError> {
     match &config.authorizer {
         Some(policy) if policy.locks_everybody_out(&AclSet::default()) => {
             Err(BootError::Settings(LOCKED_OUT))
@@ -294,22 +307,29 @@ pub(crate) fn check_forming(config: &NodeConfig) -> Result<(), BootError> {
     }
 }
 
-/// The directory's identity: its own, or a new one for an empty directory.
-fn identify(dir: &LogDir, node_id: BrokerId, rng: &mut Rng) -> Result<(Uuid, Uuid), BootError> {
-    let own = node_id.0;
+/// The directory's identity: its own, or a new one for an empty directory. That is the cluster's id for clients, the id of the
+/// quorum if the node has to form one, and the directory's id.
+///
+/// The quorum never gets an id from the settings. A node that has lost its disk would otherwise pass for the cluster that it was in.
+fn identify(dir: &LogDir, config: &NodeConfig, rng: &mut Rng) -> Result<(String, (Uuid, Uuid)), BootError> {
+    let (own, wanted) = (config.node_id.0, config.cluster_id.clone());
     if let Some(identity) = dir.identity() {
+        let found = identity.cluster_id.clone();
         if identity.node_id != own {
             return Err(BootError::OtherNode { found: identity.node_id, own });
         }
-        let cluster_id = identity.cluster_id.parse();
-        let cluster_id = cluster_id
-            .map_err(|_| BootError::Identity(format!("cluster.id {} is no id", identity.cluster_id)))?;
-        return Ok((cluster_id, identity.directory_id));
+        let quorum = match wanted {
+            Some(wanted) if wanted != found => return Err(BootError::OtherCluster { found, wanted }),
+            Some(_) => rng.uuid(),
+            None => found.parse().unwrap_or_else(|_| rng.uuid()),
+        };
+        return Ok((found, (quorum, identity.directory_id)));
     }
-    let (cluster_id, directory_id) = (rng.uuid(), rng.uuid());
-    let identity = DirIdentity { cluster_id: cluster_id.to_string(), node_id: own, directory_id };
+    let (quorum, directory_id) = (rng.uuid(), rng.uuid());
+    let identity =
+        DirIdentity { cluster_id: wanted.unwrap_or_else(|| quorum.to_string()), node_id: own, directory_id };
     dir.write_identity(&identity).map_err(BootError::Disk)?;
-    Ok((cluster_id, directory_id))
+    Ok((identity.cluster_id, (quorum, directory_id)))
 }
 
 /// Flushes all partitions and marks the directory as closed, so that the next start has nothing to recover. Waits for

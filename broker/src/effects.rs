@@ -40,6 +40,8 @@ pub struct Dial {
     pub host: String,
     /// The TCP port.
     pub port: u16,
+    /// Whose TLS settings it uses.
+    pub route: cluster::config::Route,
 }
 
 /// Why a link is down.

@@ -3,27 +3,25 @@
 //! Clients are not served meanwhile. Files are written synchronously, because nothing else waits for this node. When
 //! the directory has become that of a member, this machine is done and the node is opened like every other.
 
+mod callers;
 mod charter;
 
-use crate::api;
 use crate::boot::{Boot, BootError, check_forming};
-use crate::effects::{ConnId, Effects, EncodedFrame, Input, Level};
+use crate::effects::{Effects, Input, Level};
 use crate::metadata::{StoreError, become_founder, become_member};
-use crate::peer::{Address, Identity, LinkEvent, Links, PeerIdentity, forming_from_wire, forming_to_wire};
+use crate::peer::{Address, Identity, LinkEvent, Links, NodeLogins, PeerIdentity, forming_to_wire};
 use base::{BrokerId, Instant, Now, Rng, Span, Uuid, hit};
-use bytes::Bytes;
+use callers::Callers;
 use charter::CharterFile;
-use cluster::config::{NodeIdentities, QuorumConfig};
+use cluster::config::QuorumConfig;
 use quorum::RaftId;
 use quorum::forming::{Charter, DirectoryState, Forming, Founder, Message, Outcome, Output};
 use seglog::dir::LogDir;
 use seglog::text::DirIdentity;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use wire::peer_form::PeerFormRequest;
-use wire::peer_hello::{PeerHelloRequest, PeerHelloResponse};
+use wire::Message as _;
 use wire::peer_join::{PeerJoinRequest, PeerJoinResponse};
-use wire::{ApiKey, Message as _, Reader, RequestHead};
 
 /// How often requests are sent again to nodes that have not responded.
 const ROUND: Span = Span::from_millis(200);
@@ -39,6 +37,15 @@ enum Target {
     Leader,
 }
 
+impl Target {
+    fn leads_to(self, node: BrokerId, found: &PeerIdentity) -> bool {
+        match self {
+            Self::Voter(id) => id == node,
+            Self::Server(_) | Self::Leader => found.node == node,
+        }
+    }
+}
+
 /// How the node becomes a member.
 #[derive(Debug)]
 enum Mode {
@@ -52,7 +59,10 @@ enum Mode {
 #[derive(Debug)]
 pub struct Founding {
     config: QuorumConfig,
-    identities: NodeIdentities,
+    /// The id for clients that the settings give the cluster.
+    cluster_name: Option<String>,
+    /// Whether this node may form a cluster with its bootstrap servers, and the id that it would give it.
+    may_form: Option<Uuid>,
     dir: Arc<LogDir>,
     own: Founder,
     links: Links<Target>,
@@ -61,8 +71,7 @@ pub struct Founding {
     /// Join requests in flight, by correlation id.
     join_requests: BTreeMap<i32, Target>,
     mode: Mode,
-    /// Connections that other nodes opened, and their ids once they have identified themselves.
-    peers: BTreeMap<ConnId, Option<BrokerId>>,
+    callers: Callers,
     next_round: Instant,
     /// The last log line, which is not repeated.
     last_log: String,
@@ -94,31 +103,47 @@ impl Founding {
             None => CharterFile::new(dir, &mut rng).map_err(BootError::Metadata)?,
         };
         let own = Founder { node: node_id, directory: promise.directory };
-        let state = promise.charter.map_or(DirectoryState::Empty, DirectoryState::Prepared);
-        let voters = config.voters.iter().map(|voter| voter.id).collect();
-        let mode = if is_named && config.bootstrap_servers.is_empty() {
-            check_forming(&boot.config)?;
-            Mode::Form(Forming::new(own, voters, state, rng.uuid()))
-        } else {
-            Mode::Join
+        let is_listed =
+            boot.config.roles.controller && config.voters.is_empty() && config.bootstrap_servers.len() > 1;
+        let mode = match promise.charter {
+            charter if is_named && config.bootstrap_servers.is_empty() => {
+                check_forming(&boot.config)?;
+                let state = charter.map_or(DirectoryState::Empty, DirectoryState::Prepared);
+                Mode::Form(Forming::new(
+                    own,
+                    config.voters.iter().map(|voter| voter.id).collect(),
+                    state,
+                    rng.uuid(),
+                ))
+            }
+            Some(charter) if is_listed => {
+                let (founders, id) =
+                    (charter.founders.iter().map(|founder| founder.node).collect(), charter.cluster_id);
+                Mode::Form(Forming::new(own, founders, DirectoryState::Prepared(charter), id))
+            }
+            Some(_) | None => Mode::Join,
         };
+        let may_form = (is_listed && check_forming(&boot.config).is_ok()).then(|| rng.uuid());
+        let logins = Arc::new(NodeLogins::new(&boot.config, boot.secret.clone()));
         let identity = Identity {
             cluster_id: Uuid::ZERO,
             node: own.node,
             directory: own.directory,
             address: boot.peer_address()?,
             is_controller: boot.config.roles.controller,
+            logins: Some(logins.clone()),
         };
         Ok(Some(Self {
             config: config.clone(),
-            identities: boot.config.node_identities(),
+            cluster_name: boot.config.cluster_id.clone(),
+            may_form,
             dir: dir.clone(),
             own,
             links: Links::new(identity, rng.fork(1)),
             connected: BTreeMap::new(),
             join_requests: BTreeMap::new(),
             mode,
-            peers: BTreeMap::new(),
+            callers: Callers::new(boot, own, logins),
             next_round: now.mono,
             last_log: String::new(),
             is_done: false,
@@ -127,7 +152,7 @@ impl Founding {
 
     /// Opens links to the other nodes.
     pub fn start(&mut self, now: Now, fx: &mut Effects) {
-        let address = |host: &String, port| Address { host: host.clone(), port };
+        let address = Address::of_quorum;
         for voter in self.config.voters.iter().filter(|voter| voter.id != self.own.node) {
             self.links.ensure(Target::Voter(voter.id), &address(&voter.host, voter.port), fx);
         }
@@ -143,50 +168,34 @@ impl Founding {
         self.is_done
     }
 
-    /// The nodes that cannot be reached, as text.
+    /// What it waits for, as text.
     #[must_use]
     pub fn waits_for(&self) -> Vec<String> {
-        let unanswered = |target: &Target| !self.connected.contains_key(target);
         let name = |target: Target| match target {
-            Target::Voter(id) => format!("node {id}"),
-            Target::Server(at) => self
-                .config
-                .bootstrap_servers
-                .get(at)
-                .map_or_else(String::new, |(host, port)| format!("{host}:{port}")),
-            Target::Leader => "the controller".to_owned(),
+            Target::Voter(id) => format!("node {id} at {}", self.links.describe(target)),
+            Target::Server(_) => self.links.describe(target),
+            Target::Leader => format!("the controller at {}", self.links.describe(target)),
         };
-        self.links.targets().filter(unanswered).map(name).collect()
+        let missing: Vec<String> =
+            self.links.targets().filter(|target| !self.connected.contains_key(target)).map(name).collect();
+        match &self.mode {
+            _ if !missing.is_empty() => missing,
+            Mode::Form(_) => vec!["all voters to agree; each needs the role controller and the same list of them".to_owned()],
+            Mode::Join if self.connected.values().any(|peer| !peer.cluster_id.is_zero()) => vec!["the controller to admit it".to_owned()],
+            Mode::Join => vec!["the nodes in its settings to be in a cluster; controller.quorum.voters names those that form a new one".to_owned()],
+        }
     }
 
     /// Handles an input.
     pub fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
-        let event = match input {
-            Input::Connected { conn, subject, .. } => {
-                self.peers.insert(conn, None);
-                if let Err(reason) = self.identities.check_subject(subject.as_deref()) {
-                    self.log_once(Level::Warn, reason, fx);
-                    self.close(conn, fx);
-                }
-                None
-            }
-            Input::Closed { conn } => {
-                self.peers.remove(&conn);
-                None
-            }
-            Input::Frame { conn, frame } => {
-                self.peer_frame(conn, frame, fx);
-                None
-            }
-            Input::LinkUp { link } => {
-                self.links.connected(now.mono, link, fx);
-                None
-            }
-            Input::LinkFrame { link, frame } => self.links.frame(now.mono, link, &frame, fx),
-            Input::LinkDown { link, reason } => self.links.down(now.mono, link, reason, fx),
-            Input::Tick | Input::Mail(_) | Input::JobDone(_) => None,
-        };
-        event.into_iter().for_each(|event| self.link_event(event, fx));
+        if let Some(event) = self.links.handle(now.mono, &input, fx) {
+            self.link_event(event, fx);
+        }
+        match self.callers.handle(now.mono, input, fx) {
+            Ok(Some((from, message))) => self.form_message(from, message, fx),
+            Ok(None) => {}
+            Err(refusal) => self.log_once(Level::Warn, refusal, fx),
+        }
         for event in self.links.tick(now.mono, fx) {
             self.link_event(event, fx);
         }
@@ -217,7 +226,11 @@ impl Founding {
         while let Some(output) = next.take() {
             for (to, message) in &output.send {
                 let request = forming_to_wire(message);
-                let _not_up = self.links.send_one_way(Target::Voter(*to), &request, fx);
+                if let Some((target, _)) =
+                    self.connected.iter().find(|(target, peer)| target.leads_to(*to, peer))
+                {
+                    let _not_up = self.links.send_one_way(*target, &request, fx);
+                }
             }
             if let Some(conflict) = output.conflict {
                 self.log_once(Level::Error, format!("No cluster can be formed: {conflict}"), fx);
@@ -239,7 +252,11 @@ impl Founding {
                     return self.ask_for_admission(fx);
                 }
                 Some(Outcome::Founded(charter)) => {
-                    self.log_once(Level::Info, format!("Founded cluster {}", charter.cluster_id), fx);
+                    self.log_once(
+                        Level::Info,
+                        format!("Founded cluster {}", self.name_of(charter.cluster_id)),
+                        fx,
+                    );
                     self.is_done = true;
                 }
                 None => {}
@@ -248,13 +265,14 @@ impl Founding {
     }
 
     fn save(&mut self, state: DirectoryState, fx: &mut Effects) -> Option<Output> {
+        let name = self.cluster_name.as_deref();
         let Mode::Form(forming) = &mut self.mode else { return None };
         let saved = match (&state, forming.state()) {
             (DirectoryState::Prepared(charter), _) => {
                 charter::promise(&self.dir, self.own.directory, charter)
             }
             (DirectoryState::Member(_), DirectoryState::Prepared(charter)) => {
-                become_one_of(&self.dir, self.own, charter)
+                become_one_of(&self.dir, self.own, charter, name)
             }
             (DirectoryState::Member(_) | DirectoryState::Empty, _) => Ok(()),
         };
@@ -267,12 +285,46 @@ impl Founding {
         }
     }
 
+    /// Controllers without a list of voters form a cluster if all their bootstrap servers are distinct nodes with empty disks, and
+    /// they are among them.
+    fn form_with_servers(&mut self) {
+        let servers =
+            (0..self.config.bootstrap_servers.len()).map(|at| self.connected.get(&Target::Server(at)));
+        let (Some(cluster_id), Some(servers)) = (self.may_form, servers.collect::<Option<Vec<_>>>()) else {
+            return;
+        };
+        let voters: BTreeSet<BrokerId> = servers.iter().map(|server| server.node).collect();
+        let is_among = servers.iter().any(|server| server.directory == self.own.directory);
+        if is_among
+            && voters.len() == servers.len()
+            && servers.iter().all(|server| server.cluster_id.is_zero())
+        {
+            self.mode = Mode::Form(Forming::new(
+                self.own,
+                voters.into_iter().collect(),
+                DirectoryState::Empty,
+                cluster_id,
+            ));
+        }
+    }
+
+    fn name_of(&self, cluster_id: Uuid) -> String {
+        self.cluster_name.clone().unwrap_or_else(|| cluster_id.to_string())
+    }
+
     // --- joining ---
 
     /// A node has identified itself, and named its cluster if it has one.
     fn peer_connected(&mut self, peer: PeerIdentity, fx: &mut Effects) {
+        if !peer.cluster_id.is_zero() {
+            // A node that has seen a cluster never forms another.
+            self.may_form = None;
+        }
         match &mut self.mode {
-            Mode::Join => self.ask_for_admission(fx),
+            Mode::Join => {
+                self.form_with_servers();
+                self.ask_for_admission(fx);
+            }
             Mode::Form(forming) if !peer.cluster_id.is_zero() => {
                 let state = DirectoryState::Member(peer.cluster_id);
                 let report = Message::Report { voters: Vec::new(), directory: peer.directory, state };
@@ -298,14 +350,16 @@ impl Founding {
         }
     }
 
-    fn join_response(&mut self, response: &PeerJoinResponse, fx: &mut Effects) {
+    fn join_response(&mut self, from: Target, response: &PeerJoinResponse, fx: &mut Effects) {
         if response.error_code == 0 {
             hit!(node_admitted);
-            let joined = identify(&self.dir, self.own, response.cluster_id)
+            let name =
+                self.links.cluster_name(from).map_or_else(|| response.cluster_id.to_string(), str::to_owned);
+            let joined = identify(&self.dir, self.own, name.clone())
                 .and_then(|()| become_member(&self.dir, response.cluster_id, RaftId::of(self.own.directory)));
             match joined {
                 Ok(()) => {
-                    self.log_once(Level::Info, format!("Joined cluster {}", response.cluster_id), fx);
+                    self.log_once(Level::Info, format!("Joined cluster {name}"), fx);
                     self.is_done = true;
                 }
                 Err(error) => fx.fatal = Some(format!("the data directory cannot be prepared: {error}")),
@@ -313,8 +367,7 @@ impl Founding {
             return;
         }
         if response.leader_id >= 0 {
-            let address =
-                Address { host: response.leader_host.as_str().to_owned(), port: response.leader_port };
+            let address = Address::of_quorum(&response.leader_host, response.leader_port);
             self.links.ensure(Target::Leader, &address, fx);
         } else if let Some(text) = &response.error_message {
             self.log_once(Level::Warn, format!("Not admitted to the cluster yet: {text}"), fx);
@@ -326,66 +379,44 @@ impl Founding {
     fn link_event(&mut self, event: LinkEvent<Target>, fx: &mut Effects) {
         match event {
             LinkEvent::Up { to, peer } => {
+                if let Err(refusal) = self.check_name(to, peer) {
+                    return self.log_once(Level::Error, refusal, fx);
+                }
                 self.connected.insert(to, peer);
                 self.peer_connected(peer, fx);
             }
             LinkEvent::Down { to, .. } => {
                 self.connected.remove(&to);
             }
-            LinkEvent::Response { number, mut body, .. } => {
+            LinkEvent::Response { to, number, mut body, .. } => {
                 let response =
                     self.join_requests.remove(&number).map(|_| PeerJoinResponse::decode(&mut body, 0));
                 if let Some(Ok(response)) = response
                     && !self.is_done
                 {
-                    self.join_response(&response, fx);
+                    self.join_response(to, &response, fx);
                 }
             }
         }
     }
 
-    /// Handles a request of another node. Requests that only members handle close the connection.
-    fn peer_frame(&mut self, conn: ConnId, frame: Bytes, fx: &mut Effects) {
-        let Some(from) = self.peers.get(&conn).copied() else { return };
-        let mut reader = Reader::new(frame);
-        let key = RequestHead::decode(&mut reader)
-            .ok()
-            .and_then(|head| Some((ApiKey::try_from(head.api_key).ok()?, head)));
-        match (key, from) {
-            (Some((ApiKey::PeerHello, head)), _) => match PeerHelloRequest::decode(&mut reader, 0) {
-                Ok(hello) => self.respond_to_hello(conn, &head, &hello, fx),
-                Err(_) => self.close(conn, fx),
-            },
-            (Some((ApiKey::PeerForm, head)), Some(from)) => {
-                let message =
-                    PeerFormRequest::decode(&mut reader, head.version).ok().and_then(forming_from_wire);
-                match message {
-                    Some(message) => self.form_message(from, message, fx),
-                    None => self.close(conn, fx),
-                }
-            }
-            _ => self.close(conn, fx),
+    /// Founders have the same id in their settings, or none. A node without one joins any cluster.
+    fn check_name(&self, to: Target, peer: PeerIdentity) -> Result<(), String> {
+        let is_member = !peer.cluster_id.is_zero();
+        let theirs = self
+            .links
+            .cluster_name(to)
+            .map(str::to_owned)
+            .or_else(|| is_member.then(|| peer.cluster_id.to_string()));
+        let is_founder = matches!(self.mode, Mode::Form(_)) || self.may_form.is_some();
+        if theirs == self.cluster_name || (self.cluster_name.is_none() && (is_member || !is_founder)) {
+            return Ok(());
         }
-    }
-
-    fn respond_to_hello(
-        &mut self,
-        conn: ConnId,
-        head: &RequestHead,
-        hello: &PeerHelloRequest,
-        fx: &mut Effects,
-    ) {
-        self.peers.insert(conn, Some(BrokerId(hello.node_id)));
-        let response = PeerHelloResponse {
-            node_id: self.own.node.0,
-            directory_id: self.own.directory,
-            apis: api::api_versions_for_nodes(),
-            ..PeerHelloResponse::default()
-        };
-        match wire::encode_response(ApiKey::PeerHello, 0, head.correlation_id, &response) {
-            Ok(encoded) => fx.responses.push((conn, EncodedFrame::bytes(encoded.bytes))),
-            Err(_) => self.close(conn, fx),
-        }
+        let [theirs, own] = [&theirs, &self.cluster_name].map(|name| name.as_deref().unwrap_or("none"));
+        Err(format!(
+            "Node {} has the cluster id {theirs}, and this node {own}: give both the same CLUSTER_ID (ottla.cluster.id)",
+            peer.node
+        ))
     }
 
     fn form_message(&mut self, from: BrokerId, message: Message, fx: &mut Effects) {
@@ -393,11 +424,6 @@ impl Founding {
             let output = forming.handle(from, message);
             self.apply_output(output, fx);
         }
-    }
-
-    fn close(&mut self, conn: ConnId, fx: &mut Effects) {
-        self.peers.remove(&conn);
-        fx.close.push(conn);
     }
 
     /// Logs a line unless it is the same as the last one.
@@ -409,13 +435,17 @@ impl Founding {
     }
 }
 
-fn become_one_of(dir: &LogDir, own: Founder, charter: &Charter) -> Result<(), StoreError> {
-    identify(dir, own, charter.cluster_id)?;
+fn become_one_of(
+    dir: &LogDir,
+    own: Founder,
+    charter: &Charter,
+    name: Option<&str>,
+) -> Result<(), StoreError> {
+    identify(dir, own, name.map_or_else(|| charter.cluster_id.to_string(), str::to_owned))?;
     become_founder(dir, charter.cluster_id, RaftId::of(own.directory), charter.membership())
 }
 
-fn identify(dir: &LogDir, own: Founder, cluster_id: Uuid) -> Result<(), StoreError> {
-    let identity =
-        DirIdentity { cluster_id: cluster_id.to_string(), node_id: own.node.0, directory_id: own.directory };
+fn identify(dir: &LogDir, own: Founder, cluster_id: String) -> Result<(), StoreError> {
+    let identity = DirIdentity { cluster_id, node_id: own.node.0, directory_id: own.directory };
     Ok(dir.write_identity(&identity)?)
 }

@@ -52,7 +52,7 @@ pub use api::{Denial, Need, Right, Row, StateOwner, TABLE};
 pub use authorizer::{
     Action, AllowAll, Authorizer, CLUSTER_NAME, Operation, ResourceType, StandardAuthorizer,
 };
-pub use boot::{Boot, BootError, Booted, OpenedDirectory, boot, close, open};
+pub use boot::{Boot, BootError, Booted, OpenedDirectory, boot, check_forming, close, open};
 pub use caller::{Caller, Principal, Software};
 pub use census::Census;
 pub use connected::{Connected, ConnectedClient};
@@ -68,6 +68,7 @@ pub use key_stores::{CheckStores, NO_STORES};
 pub use metadata::Metadata;
 pub use mirrors::{Compared, CopyState, LinkNote, LinkState, MIRRORED_OFFSET_EPOCH, MirrorLinks};
 pub use peer::Identity;
+pub use peer::NodeLogins;
 pub use quotas::QuotaUse;
 pub use reactor::{IN_FLIGHT_MAX, Reactor};
 pub use recent_log::{RecentLine, RecentLog};

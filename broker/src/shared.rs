@@ -47,6 +47,8 @@ pub struct Shared {
     pub mirrors: MirrorLinks,
     /// The metrics that clients have pushed.
     pub telemetry: Telemetry,
+    /// What the node waits for, until it serves.
+    pub waits_for: Mutex<String>,
 }
 
 impl Shared {
@@ -79,6 +81,7 @@ impl Shared {
             schemas: KnownSchemas::default(),
             mirrors: MirrorLinks::default(),
             telemetry: Telemetry::new(rng),
+            waits_for: Mutex::default(),
         }
     }
 

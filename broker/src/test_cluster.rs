@@ -11,6 +11,7 @@ use base::{Instant, Now, Span, Timestamp};
 use bytes::{Bytes, BytesMut};
 use cluster::Endpoint;
 use cluster::config::{Layers, NodeConfig, Overrides};
+use cluster::controller::{FeatureUpdate, OTTLA_VERSION};
 use seglog::disk::MemDisk;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -64,6 +65,8 @@ pub(crate) struct TestCluster {
     pub(crate) log: Vec<String>,
     /// The size of each response that a follower has received from its leader.
     pub(crate) replicated: Vec<usize>,
+    /// Which owner of a node has connected to which listener of another.
+    pub(crate) dialled: BTreeSet<(usize, Owner, usize, &'static str)>,
     /// How long a job that opens partitions takes.
     pub(crate) opening_time: Span,
 }
@@ -74,8 +77,19 @@ impl TestCluster {
         let voters: Vec<_> = (1..=count).map(|id| format!("{id}@node-{id}:9093")).collect();
         let members =
             (1..=count).map(|id| Member::new(id, ("controller.quorum.voters", &voters.join(",")), more));
+        Self::of_members(members.collect())
+    }
+
+    /// A node for each file, in which `{id}` stands for its number.
+    pub(crate) fn of_files(files: &[Vec<(&str, &str)>]) -> Self {
+        let members = (1..).zip(files).map(|(id, file)| Member::new(id, ("broker.rack", ""), file));
+        Self::of_members(members.collect())
+    }
+
+    fn of_members(members: Vec<Member>) -> Self {
+        let count = members.len();
         let mut cluster = Self {
-            members: members.collect(),
+            members,
             events: BTreeMap::new(),
             next_event: 0,
             now: Instant::from_nanos(1),
@@ -84,6 +98,7 @@ impl TestCluster {
             wakes: BTreeSet::new(),
             log: Vec::new(),
             replicated: Vec::new(),
+            dialled: BTreeSet::new(),
             opening_time: HOP,
         };
         (0..count).for_each(|at| cluster.start(at + 1));
@@ -298,8 +313,8 @@ impl TestCluster {
         for conn in fx.close {
             self.hang_up_on(at, conn);
         }
-        for Dial { link, host, .. } in fx.dials {
-            self.dial(Opener(at, owner, link), &host);
+        for Dial { link, host, port, .. } in fx.dials {
+            self.dial(Opener(at, owner, link), &host, if port == 9092 { CLIENTS } else { PEER });
         }
         for (link, frame) in fx.sends {
             if let Some((to, conn)) = self.links.get(&Opener(at, owner, link)).copied() {
@@ -317,14 +332,15 @@ impl TestCluster {
         }
     }
 
-    fn dial(&mut self, opener: Opener, host: &str) {
+    fn dial(&mut self, opener: Opener, host: &str, listener: &'static str) {
         let Opener(from, owner, link) = opener;
         let to = (0..self.members.len()).find(|at| format!("node-{}", at + 1) == host);
         let up = to.filter(|to| !matches!(self.members[*to].state, NodeState::Down));
         let Some(to) = up else {
             return self.after(HOP * 2, from, owner, Input::LinkDown { link, reason: LinkFailure::Refused });
         };
-        let conn = self.connect_by(to, PEER);
+        let conn = self.connect_by(to, listener);
+        self.dialled.insert((from + 1, owner, to + 1, listener));
         self.links.insert(opener, (to, conn));
         self.after(HOP * 2, from, owner, Input::LinkUp { link });
     }
@@ -466,7 +482,9 @@ impl Member {
             ("listeners", format!("{CLIENTS}://node-{id}:9092,{PEER}://node-{id}:9093")),
             (way.0, way.1.to_owned()),
         ];
-        let own = own.into_iter().chain(more.iter().map(|(key, value)| (*key, (*value).to_owned())));
+        let own = own
+            .into_iter()
+            .chain(more.iter().map(|(key, value)| (*key, value.replace("{id}", &id.to_string()))));
         let settings = own.map(|(key, value)| (key.to_owned(), value)).collect();
         Self {
             state: NodeState::Down,
@@ -484,13 +502,20 @@ impl Member {
         let layers = Layers { broker: &none, cluster: &none, fixed: &self.settings };
         let endpoint =
             |listener: &str, port| Endpoint { listener: listener.into(), host: format!("node-{id}"), port };
+        let config = NodeConfig::resolve(&layers).unwrap();
+        let mut endpoints = vec![endpoint(CLIENTS, 9092), endpoint(PEER, 9093)];
+        endpoints.retain(|endpoint| config.listeners.named(&endpoint.listener).is_some());
+        for advertised in &config.listeners.advertised {
+            let own = endpoints.iter_mut().filter(|endpoint| endpoint.listener == advertised.name);
+            own.for_each(|endpoint| endpoint.host.clone_from(&advertised.host));
+        }
         Boot {
-            config: NodeConfig::resolve(&layers).unwrap(),
+            config,
             fixed: self.settings.clone(),
             disk: Arc::new(self.disk.clone()),
             directory: "data".into(),
             boot_id: format!("boot-{}", self.start),
-            endpoints: vec![endpoint(CLIENTS, 9092), endpoint(PEER, 9093)],
+            endpoints,
             reactors: 1,
             seed: 100 * id as u64 + self.start,
             secret: auth::NodeSecret::new([7; 32]),
@@ -501,4 +526,17 @@ impl Member {
             encryption: Arc::new(auth::NoEncryption),
         }
     }
+}
+
+/// A setting with which a new cluster is like one that an earlier release has formed, at this `ottla.version`.
+pub(crate) const EARLIER_LEVEL: &str = "test.ottla.version";
+
+pub(crate) fn as_earlier_release(
+    mut updates: Vec<FeatureUpdate>,
+    settings: &Overrides,
+) -> Vec<FeatureUpdate> {
+    for update in updates.iter_mut().filter(|update| update.name == OTTLA_VERSION) {
+        update.level = settings.get(EARLIER_LEVEL).map_or(update.level, |level| level.parse().unwrap());
+    }
+    updates
 }

@@ -5,12 +5,12 @@ use crate::audit::AuditLog;
 use crate::authorizer::Authorizer;
 use crate::departures::Departures;
 use crate::key_stores::CheckStores;
-use crate::peer::Address;
+use crate::peer::{Address, NodeLogins, address_at_level};
 use auth::sasl::{Kerberos, Tokens};
 use auth::{Encryption, NodeSecret};
 use base::{BrokerId, LeaderEpoch, PartitionIndex, Span, TopicId, Uuid};
 use cluster::config::{ConfigError, ConnectionLimits, Layers, NodeConfig, Overrides, SEGMENT_BYTES_MIN};
-use cluster::controller::{NewTopic, TRANSACTION_VERSION};
+use cluster::controller::{NewTopic, OTTLA_VERSION, TRANSACTION_VERSION};
 use cluster::{AUDIT_TOPIC, Image, OFFSETS_TOPIC, PartitionState, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, Topic};
 use coordinator::transaction::TransactionVersion;
 use replica::Replica;
@@ -24,7 +24,7 @@ pub struct Node {
     pub config: NodeConfig,
     /// The settings of its file, environment and command line, by key.
     pub fixed: Overrides,
-    /// The cluster's id, as text.
+    /// The cluster's id for clients. Nodes go by the id in the metadata, which is never chosen by a setting.
     pub cluster_id: String,
     /// The data directory's id.
     pub directory_id: Uuid,
@@ -34,6 +34,8 @@ pub struct Node {
     pub authorizer: Arc<dyn Authorizer>,
     /// What the nonces of logins are derived from.
     pub secret: NodeSecret,
+    /// The accounts by which nodes log in to each other.
+    pub logins: Arc<NodeLogins>,
     /// Receives what was refused to clients and what they have changed.
     pub audit: Arc<dyn AuditLog>,
     /// Checks the tokens by which clients log in.
@@ -121,8 +123,7 @@ impl View {
 
     /// The address of a broker for other nodes.
     pub(crate) fn peer_address(&self, id: BrokerId) -> Option<Address> {
-        let endpoint = self.image.broker(id)?.peer_endpoint()?;
-        Some(Address { host: endpoint.host.clone(), port: endpoint.port })
+        address_at_level(&self.node.config, self.image.broker(id)?, self.image.feature_level(OTTLA_VERSION))
     }
 
     /// Calls `use_layers` with the settings that apply to this node.

@@ -11,10 +11,14 @@ use std::path::PathBuf;
 /// `ottla config …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Config {
-    /// Check a config file without starting anything.
+    /// Check the settings of a node as its start would: file, environment variables and key stores.
     Check {
-        /// The file.
-        file: PathBuf,
+        /// The config file.
+        #[arg(env = "OTTLA_CONFIG")]
+        file: Option<PathBuf>,
+        /// A setting that overrides the file. May be repeated.
+        #[arg(long, value_name = "KEY=VALUE")]
+        set: Vec<String>,
     },
     /// Show the configs of a topic, a broker or all brokers.
     Get(Get),
@@ -77,8 +81,8 @@ pub(crate) struct Set {
 impl Config {
     pub(crate) fn run(self) -> Done {
         match self {
-            Self::Check { file } => {
-                crate::serve::check(&file).map_err(|error| Failure::failed(error.to_string()))
+            Self::Check { file, set } => {
+                crate::serve::check(file, &set).map_err(|error| Failure::failed(error.to_string()))
             }
             Self::Get(get) => block_on(get.run()),
             Self::Set(set) => block_on(set.run()),

@@ -3,7 +3,8 @@
 use crate::nodes::{self, Common};
 use crate::secure;
 use clap::{Args, ValueEnum};
-use cluster::config::Overrides;
+use cluster::config::{KAFKA_ENVIRONMENT_KEY, Overrides};
+use server::settings::{Sources, Validation};
 use server::{Announced, Levels, LogFormat, Logging, Options, settings};
 use std::error::Error;
 use std::io::Write as _;
@@ -12,6 +13,9 @@ use std::time::Duration;
 
 /// The key of the addresses for health and metrics.
 const HTTP: &str = "ottla.http.listeners";
+
+/// Where `ottla dev` listens by default.
+const DEV_LISTEN: &str = "127.0.0.1:9092";
 
 type Done = Result<(), Box<dyn Error>>;
 
@@ -50,7 +54,7 @@ pub(crate) struct Dev {
     #[arg(long)]
     no_restart: bool,
     /// Where Kafka clients connect; port 0 lets the system choose.
-    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9092")]
+    #[arg(long, value_name = "HOST:PORT", default_value = DEV_LISTEN)]
     listen: String,
     /// What clients are told to connect to, if it differs.
     #[arg(long, value_name = "HOST:PORT")]
@@ -72,9 +76,9 @@ pub(crate) struct Dev {
 /// `ottla server`.
 #[derive(Debug, Args)]
 pub(crate) struct Server {
-    /// The config file.
-    #[arg(long, value_name = "FILE")]
-    config: PathBuf,
+    /// The config file. KAFKA_… and OTTLA_… variables override it, or replace it.
+    #[arg(long, value_name = "FILE", env = "OTTLA_CONFIG")]
+    config: Option<PathBuf>,
     /// Where health and metrics are served.
     #[arg(long, value_name = "HOST:PORT")]
     http: Option<String>,
@@ -105,6 +109,11 @@ impl Dev {
         let form = form.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default();
         let timeout = format!("{}ms", self.shutdown_timeout.as_millis());
         let arguments = ["--shutdown-timeout", &timeout, "--log-format", &form, "--log", &spelled(levels)];
+        // The same id and ports for all nodes would be of no use.
+        if settings::has_kafka_variables(environment()) {
+            crate::output::note("warning: KAFKA_… variables have no effect with --brokers; use --set");
+        }
+        let own_settings = ["--set".to_owned(), format!("{KAFKA_ENVIRONMENT_KEY}=false")];
         let schema_registry = host_port(&self.schema_registry()?, "--schema-registry")?;
         let sets: Result<_, _> = self.set.iter().map(|set| settings::parse_set(set)).collect();
         nodes::run(&Common {
@@ -115,7 +124,7 @@ impl Dev {
             http: host_port(&self.http, "--http")?,
             schema_registry,
             settings: sets?,
-            arguments: arguments.map(str::to_owned).to_vec(),
+            arguments: arguments.map(str::to_owned).into_iter().chain(own_settings).collect(),
             restarts: !self.no_restart,
         })
     }
@@ -128,7 +137,12 @@ impl Dev {
 
     pub(crate) fn run(self, logging: Logging) -> Done {
         let schema_registry = self.schema_registry()?;
-        let data_dir = self.data_dir.unwrap_or_else(|| "./ottla-data".into());
+        let is_default = |key: &str| match key {
+            "log.dirs" => self.data_dir.is_none(),
+            "listeners" => self.listen == DEV_LISTEN,
+            _ => false,
+        };
+        let data_dir = self.data_dir.clone().unwrap_or_else(|| "./ottla-data".into());
         let mut given = Overrides::from([
             ("log.dirs".to_owned(), data_dir.to_string_lossy().into_owned()),
             ("listeners".to_owned(), format!("PLAINTEXT://{}", self.listen)),
@@ -145,10 +159,14 @@ impl Dev {
             let listener = if self.secure { "CLIENTS" } else { "PLAINTEXT" };
             given.insert("advertised.listeners".to_owned(), format!("{listener}://{advertise}"));
         }
-        given.extend(settings::from_environment(environment()));
-        add_sets(&mut given, &self.set)?;
+        let (defaults, flags) = given.into_iter().partition(|(key, _)| is_default(key) && !self.secure);
         let announce = if self.secure { announce_secure } else { announce_dev };
-        run(given, logging, self.shutdown_timeout, announce)
+        run(
+            Sources { defaults, flags, ..sources(None, &self.set)? },
+            logging,
+            self.shutdown_timeout,
+            announce,
+        )
     }
 }
 
@@ -165,44 +183,39 @@ impl Server {
         if let Some(parent) = self.ends_with {
             nodes::end_with(parent)?;
         }
-        let mut given = settings::read_file(&self.config)?;
-        given.extend(settings::from_environment(environment()));
-        add_sets(&mut given, &self.set)?;
+        let mut sources = sources(self.config, &self.set)?;
         if let Some(http) = &self.http {
             host_port(http, "--http")?;
-            given.insert(HTTP.to_owned(), format!("http://{http}"));
+            sources.sets.insert(HTTP.to_owned(), format!("http://{http}"));
         }
-        run(given, logging, self.shutdown_timeout, announce)
+        run(sources, logging, self.shutdown_timeout, announce)
     }
 }
 
 /// `ottla config check`.
-pub(crate) fn check(file: &Path) -> Done {
-    let given = settings::provide(settings::read_file(file)?)?;
-    let config = settings::resolve(&given)?;
-    let mut warnings = cluster::config::file_warnings(&given, &config);
-    // Only a warning: the file may be meant for another machine or user.
-    warnings.extend(server::check_data_dir(config.log.dir.as_ref()).err().map(|error| error.to_string()));
+pub(crate) fn check(file: Option<PathBuf>, sets: &[String]) -> Done {
+    let name = file.as_ref().map_or_else(|| "the environment".to_owned(), |file| file.display().to_string());
+    let Validation { warnings, outcome } = settings::validate(&sources(file, sets)?);
     for warning in &warnings {
         crate::output::note(&format!("warning: {warning}"));
     }
-    let but = if warnings.is_empty() { String::new() } else { format!("; warnings: {}", warnings.len()) };
-    say(&format!("{}: every key is known and every value fits{but}", file.display()));
+    outcome?;
+    match warnings.len() {
+        0 => say(&format!("{name}: every key is known and every value fits")),
+        count => say(&format!("{name}: a node can start with these settings; warnings: {count}")),
+    }
     Ok(())
+}
+
+fn sources(file: Option<PathBuf>, sets: &[String]) -> Result<Sources, Box<dyn Error>> {
+    let sets: Result<_, _> = sets.iter().map(|set| settings::parse_set(set)).collect();
+    Ok(Sources { file, environment: environment().collect(), sets: sets?, ..Sources::default() })
 }
 
 fn environment() -> impl Iterator<Item = (String, String)> {
     // Names and values that are not Unicode cannot be settings.
     std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-}
-
-fn add_sets(given: &mut Overrides, sets: &[String]) -> Done {
-    for set in sets {
-        let (key, value) = settings::parse_set(set)?;
-        given.insert(key, value);
-    }
-    Ok(())
 }
 
 fn host_port(text: &str, flag: &str) -> Result<(String, u16), Box<dyn Error>> {
@@ -212,9 +225,9 @@ fn host_port(text: &str, flag: &str) -> Result<(String, u16), Box<dyn Error>> {
     Ok((host.to_owned(), port.parse().map_err(|_| wrong())?))
 }
 
-fn run(given: Overrides, logging: Logging, shutdown_timeout: Duration, announce: fn(&Announced)) -> Done {
+fn run(settings: Sources, logging: Logging, shutdown_timeout: Duration, announce: fn(&Announced)) -> Done {
     let announce = Box::new(announce);
-    server::run(Options { settings: given, logging, shutdown_timeout, announce })?;
+    server::run(Options { settings, logging, shutdown_timeout, announce })?;
     Ok(())
 }
 

@@ -89,7 +89,7 @@ fn the_check_names_each_setting_without_effect() {
     for (settings, expected) in [
         ("num.io.threads=8", "num.io.threads has no effect"),
         ("log.segment.delete.delay.ms=1", "removed at once"),
-        ("inter.broker.listener.name=PLAINTEXT", "replicates over it"),
+        ("inter.broker.protocol.version=3.6", "is unknown and has no effect"),
         ("listener.name.plaintext.max.connections=5", "cannot be set per listener"),
         ("listener.name.outer.ssl.keystore.location=f", "no listener OUTER"),
         ("max.connections.per.ip.overrides=localhost:5", "host names are not resolved"),

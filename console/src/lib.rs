@@ -378,7 +378,7 @@ impl<C: Cluster> Session<C> {
         let may = |operation| !self.is_read_only && self.may(operation, ResourceType::Cluster, CLUSTER_NAME);
         let schemas = if access.has_schemas { SCHEMA_PAGES } else { &[] };
         json!({
-            "cluster": self.cluster.image().cluster_id.to_string(),
+            "cluster": self.cluster.cluster_id(),
             "version": env!("CARGO_PKG_VERSION"),
             "broker": self.cluster.node().0,
             "user": self.caller.principal.to_string(),

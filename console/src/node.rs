@@ -37,6 +37,11 @@ pub trait Cluster: Clone + Send + Sync + 'static {
     /// The latest metadata.
     fn image(&self) -> Arc<Image>;
 
+    /// The cluster's id, as clients get it.
+    fn cluster_id(&self) -> String {
+        self.image().cluster_id.to_string()
+    }
+
     /// The settings of a topic. The name of no topic gives those of topics without settings of their own.
     fn topic_config(&self, image: &Image, topic: &str) -> TopicConfig;
 

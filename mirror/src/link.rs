@@ -84,8 +84,12 @@ async fn follow<N: Node>(node: &N, name: &Arc<str>, set: &Overrides) -> String {
         Ok(cluster) => cluster,
         Err(error) => return format!("the other cluster does not answer: {error}"),
     };
-    if cluster == node.view().node.cluster_id {
-        return "bootstrap.servers names this cluster itself".to_owned();
+    // A migration may keep the CLUSTER_ID of its Kafka cluster.
+    if cluster == node.view().node.cluster_id
+        && !matches!(crate::origins::source_links(&source).await, Ok(None))
+    {
+        return "bootstrap.servers names this cluster itself, or an Ottla cluster with the same CLUSTER_ID"
+            .to_owned();
     }
     tracing::info!(target: MIRRORS, link = %name, %cluster, "connected to another cluster");
     node.links().update(name, |state| {

@@ -1,9 +1,33 @@
-//! Keeps a node out of the data directories of Apache Kafka.
+//! Whose a data directory is: a node keeps out of Kafka's, and reads its settings as before in one of an earlier release.
 
 use crate::ServerError;
 use seglog::dir::find_kafka_file;
-use seglog::disk::RealDisk;
+use seglog::disk::{DiskError, RealDisk};
+use seglog::durable::write_small;
 use std::path::Path;
+
+/// An empty file in the directories that were created since nodes read Kafka's variables and Java's escapes.
+const SETTINGS_MARK: &str = "ottla-settings";
+/// A directory belongs to a cluster once it has this file.
+const IDENTITY: &str = "meta.properties";
+
+/// True unless the directory belongs to a cluster.
+pub(crate) fn is_new(path: &Path) -> bool {
+    !path.join(IDENTITY).exists()
+}
+
+pub(crate) fn is_from_earlier_release(path: &Path) -> bool {
+    !is_new(path) && !path.join(SETTINGS_MARK).exists() && check_data_dir(path).is_ok()
+}
+
+/// Opens a data directory, which is created if need be.
+pub(crate) fn create(path: &Path) -> Result<RealDisk, DiskError> {
+    let disk = RealDisk::create_root(path)?;
+    if is_new(path) {
+        write_small(&disk, SETTINGS_MARK, &[])?;
+    }
+    Ok(disk)
+}
 
 /// Checks, without changing anything, that a node may use or create a data directory.
 ///
@@ -12,7 +36,7 @@ use std::path::Path;
 pub fn check_data_dir(path: &Path) -> Result<(), ServerError> {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     let Some(existing) = path.ancestors().find(|ancestor| ancestor.is_dir()) else { return Ok(()) };
-    if existing != path && !existing.join("meta.properties").exists() {
+    if existing != path && !existing.join(IDENTITY).exists() {
         return Ok(());
     }
     let shown = existing.display();

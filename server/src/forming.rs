@@ -2,6 +2,7 @@
 
 use crate::accept::{Acceptor, LimitsNow};
 use crate::clock::Clock;
+use crate::links::LinkSecurity;
 use crate::listen::BoundListener;
 use crate::reactor::{self, Core, Limits};
 use crate::router::{End, Mailbox, Owners, Router, ToReactor};
@@ -19,9 +20,9 @@ use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 
 /// When the log first names the nodes that cannot be reached. Nodes that are started together need no such line.
-const PROGRESS_FIRST: Duration = Duration::from_secs(1);
+pub(crate) const PROGRESS_FIRST: Duration = Duration::from_secs(1);
 /// The interval of such lines.
-const PROGRESS_EVERY: Duration = Duration::from_secs(5);
+pub(crate) const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
 /// The nodes that cannot be reached yet.
 type UnreachableNodes = Arc<Mutex<Vec<String>>>;
@@ -71,7 +72,7 @@ impl Forming {
     /// Starts them. Only other nodes are listened to.
     pub(crate) fn start(
         founding: Box<Founding>,
-        peers: &BoundListener,
+        (peers, security): (&BoundListener, LinkSecurity),
         limits: (Limits, (LimitsNow, u32)),
         clock: Clock,
         end: UnboundedSender<End>,
@@ -94,7 +95,7 @@ impl Forming {
             drop(tell_over);
         };
         let forming = thread::start("forming", end.clone(), work)?;
-        let links = links::start(wanted, owners, (frame_bytes_max, peers.tls.clone()), end)?;
+        let links = links::start(wanted, owners, (frame_bytes_max, security), end)?;
         Ok(Self { accepting, threads: vec![forming, links], over, unreachable })
     }
 

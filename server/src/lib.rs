@@ -3,6 +3,7 @@
 
 mod accept;
 mod admission;
+mod advertised;
 mod audit;
 mod clock;
 mod connection;

@@ -3,11 +3,14 @@
 //! An owner opens a link and sends frames over it; its inputs are that the link is up, frames, and that the link is
 //! down. The owner decides which nodes to connect to and when to retry.
 
+mod security;
+
+pub(crate) use security::{ControllerTls, LinkSecurity, of_routes};
+
 use crate::connection::{Outbox, Sent};
 use crate::inbox::{Arriving, Inbox};
 use crate::router::{End, Owners};
 use crate::thread;
-use crate::tls_files::ListenerTls;
 use crate::transport::Transport;
 use broker::loggers::NETWORK;
 use broker::{Dial, Effects, EncodedFrame, Input, LinkFailure, LinkId, Owner};
@@ -18,7 +21,6 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, HashMap};
 use std::io::{self, ErrorKind};
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::sync::Notify;
@@ -108,15 +110,14 @@ struct Links {
     links: RefCell<HashMap<Key, RunningLink>>,
     owners: Owners,
     frame_bytes_max: usize,
-    /// If the listener by which nodes reach each other encrypts.
-    tls: Option<Arc<ListenerTls>>,
+    tls: LinkSecurity,
 }
 
 /// Starts the thread of the links. It ends when all owners have ended.
 pub(crate) fn start(
     wanted: UnboundedReceiver<ToLinks>,
     owners: Owners,
-    (frame_bytes_max, tls): (usize, Option<Arc<ListenerTls>>),
+    (frame_bytes_max, tls): (usize, LinkSecurity),
     end: UnboundedSender<End>,
 ) -> io::Result<std::thread::JoinHandle<()>> {
     let fatal = end.clone();
@@ -189,9 +190,9 @@ impl Links {
 
     async fn connect(&self, dial: &Dial, inbox: &mut Inbox) -> Result<Transport, LinkFailure> {
         let socket = connect(&dial.host, dial.port).await?;
-        let tls = self.tls.as_ref().and_then(|tls| Some((tls.client()?, tls)));
-        let Some((config, tls)) = tls else { return Ok(Transport::plain(socket)) };
+        let Some(tls) = self.tls.get(&dial.route) else { return Ok(Transport::plain(socket)) };
         let begin = async {
+            let config = tls.client().map_err(|error| io::Error::other(error.0))?;
             let name = ServerName::try_from(dial.host.clone()).map_err(io::Error::other)?;
             let session = ClientConnection::new(config, name).map_err(io::Error::other)?;
             let transport = Transport::tls(socket, session.into());
@@ -205,7 +206,7 @@ impl Links {
             Err(error) => tls::explained(&error),
         };
         tracing::warn!(target: NETWORK, host = dial.host, port = dial.port, %error, "TLS handshake with another node failed");
-        if !tls.is_optional {
+        if !tls.is_optional() {
             return Err(LinkFailure::Lost);
         }
         // The other node does not use TLS yet.

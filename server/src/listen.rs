@@ -2,10 +2,10 @@
 
 use crate::http::{HttpSocket, HttpSockets};
 use crate::tls_files::ListenerTls;
-use cluster::Endpoint;
-use cluster::config::{HTTP_LISTENER, HttpConfig, HttpListener, Listener, ListenerConfig, NodeIdentities};
+use cluster::config::{HTTP_LISTENER, HttpConfig, HttpListener, Listener, NodeConfig, Route};
+use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
 use std::io::ErrorKind;
-use std::net::{IpAddr, SocketAddr, TcpListener, ToSocketAddrs};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, ToSocketAddrs};
 use std::sync::Arc;
 
 /// A listener that is bound.
@@ -16,7 +16,7 @@ pub(crate) struct BoundListener {
     pub(crate) for_nodes: bool,
     pub(crate) tls: Option<Arc<ListenerTls>>,
     pub(crate) socket: TcpListener,
-    address: SocketAddr,
+    pub(crate) address: SocketAddr,
 }
 
 /// What connections of a listener have in common.
@@ -33,22 +33,29 @@ impl BoundListener {
     }
 }
 
-const OPEN_TO_ALL: &str = "clients must authenticate, but every host that reaches this listener can act as a node: use SSL with \
+const OPEN_TO_ALL: &str = "clients must authenticate, but every host that reaches this listener can act as a node: use SASL, SSL with \
     listener.name.NAME.ssl.client.auth=required, or a firewall";
 
 /// Binds all listeners of a node.
-pub(crate) fn open(config: &ListenerConfig, peers: &NodeIdentities) -> Result<Vec<BoundListener>, String> {
+pub(crate) fn open(node: &NodeConfig) -> Result<Vec<BoundListener>, String> {
+    let config = &node.listeners;
     let open = |listener: &Listener| {
         let key = match config.all.as_slice() {
             [_] => "--listen (listeners)".to_owned(),
             _ => format!("listeners ({})", listener.name),
         };
-        let (socket, address) = bind(&listener.host, listener.port, &key)?;
+        let is_port_shared = config.all.iter().filter(|other| other.port == listener.port).count() > 1;
+        let (socket, address) = bind((&listener.host, listener.port), is_port_shared, &key)?;
         let (name, for_nodes) =
             (listener.name.as_str().into(), config.is_controller_listener(&listener.name));
-        let is_for_peers = config.for_peers().is_some_and(|peers| peers.name == listener.name);
+        let is_for_peers = listener.name == node.peers.own.listener;
+        let route = [Route::Own, Route::Broker]
+            .into_iter()
+            .find(|route| node.peers.connector(*route).listener == listener.name);
         let tls = config.tls.get(&listener.name);
-        let tls = tls.map(|tls| ListenerTls::open(&listener.name, tls, is_for_peers.then(|| peers.clone())));
+        let tls = tls.map(|tls| {
+            ListenerTls::open(&listener.name, tls, route.map(|route| node.node_identities(route)))
+        });
         if is_for_peers
             && config.authenticates_clients()
             && !config.authenticates(&listener.name)
@@ -69,7 +76,7 @@ pub(crate) fn open_http(config: &HttpConfig, connections_max: usize) -> Result<H
     let tls = tls.transpose()?.map(Arc::new);
     let open = |listeners: &[HttpListener], key: &str| {
         let open = |listener: &HttpListener| {
-            let (socket, _) = bind(&listener.host, listener.port, key)?;
+            let (socket, _) = bind((&listener.host, listener.port), false, key)?;
             Ok(HttpSocket { socket, tls: tls.clone().filter(|_| listener.is_tls), connections_max })
         };
         listeners.iter().map(open).collect::<Result<_, String>>()
@@ -80,33 +87,27 @@ pub(crate) fn open_http(config: &HttpConfig, connections_max: usize) -> Result<H
     Ok(HttpSockets { main, schema_registry, tls })
 }
 
-/// The addresses of all listeners for clients and nodes. A client listener that is not advertised is left out.
-pub(crate) fn endpoints(
-    config: &ListenerConfig,
-    listening: &[BoundListener],
-) -> Result<Vec<Endpoint>, String> {
-    let of = |listener: &Listener| listening.iter().find(|open| *open.name == *listener.name);
-    let reported = config.all.iter().filter(|listener| is_reported(config, listener));
-    reported.filter_map(|listener| Some(endpoint(config, listener, of(listener)?.address))).collect()
-}
-
-fn is_reported(config: &ListenerConfig, listener: &Listener) -> bool {
-    let named = config.advertised.iter().any(|other| other.name == listener.name);
-    named || config.advertised.is_empty() || config.is_controller_listener(&listener.name)
-}
-
 /// Connections that the kernel holds until they are accepted. A client beyond them waits a second, and Rust's default is 128.
 const BACKLOG: i32 = 4_096;
 
-/// Binds `host:port`; `flag` is what the operator changes if that fails.
+/// Binds `host:port`; `flag` is what the operator changes if that fails. A port may be shared by an IPv4 and an IPv6 listener.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the system has many errors, these have advice")]
-pub(crate) fn bind(host: &str, port: u16, flag: &str) -> Result<(TcpListener, SocketAddr), String> {
+fn bind(
+    (host, port): (&str, u16),
+    is_port_shared: bool,
+    flag: &str,
+) -> Result<(TcpListener, SocketAddr), String> {
+    let bound = match host.parse::<Ipv6Addr>() {
+        _ if host.is_empty() => bind_everywhere(port),
+        Ok(Ipv6Addr::UNSPECIFIED) if is_port_shared => bind_ipv6(port, true),
+        Ok(_) | Err(_) => {
+            let addresses = (host, port)
+                .to_socket_addrs()
+                .map_err(|error| format!("The host name {host} in {flag} cannot be resolved: {error}"))?;
+            TcpListener::bind(addresses.collect::<Vec<_>>().as_slice())
+        }
+    };
     let host = if host.is_empty() { "0.0.0.0" } else { host };
-    let addresses = (host, port)
-        .to_socket_addrs()
-        .map_err(|error| format!("The host name {host} in {flag} cannot be resolved: {error}"))?;
-    let addresses: Vec<SocketAddr> = addresses.collect();
-    let bound = TcpListener::bind(addresses.as_slice());
     let listener = bound.map_err(|error| match error.kind() {
         ErrorKind::AddrInUse => {
             format!("Port {port} on {host} is in use by another program: choose another with {flag}")
@@ -123,51 +124,40 @@ pub(crate) fn bind(host: &str, port: u16, flag: &str) -> Result<(TcpListener, So
     Ok((listener, address))
 }
 
-/// The advertised address of a listener, or the bound one.
-fn endpoint(config: &ListenerConfig, listener: &Listener, bound: SocketAddr) -> Result<Endpoint, String> {
-    let advertised = config.advertised.iter().find(|other| other.name == listener.name);
-    let (host, port) = match advertised {
-        Some(advertised) => (advertised.host.clone(), advertised.port),
-        None => (listener.host.clone(), 0),
-    };
-    let port = if port == 0 { bound.port() } else { port };
-    if host.is_empty() || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()) {
-        return Err(unreachable(&listener.name, &host, config.is_controller_listener(&listener.name)));
+/// As in Java, an empty host stands for both families, where the machine has IPv6.
+fn bind_everywhere(port: u16) -> std::io::Result<TcpListener> {
+    match bind_ipv6(port, false) {
+        Err(error) if !matches!(error.kind(), ErrorKind::AddrInUse | ErrorKind::PermissionDenied) => {
+            TcpListener::bind((Ipv4Addr::UNSPECIFIED, port))
+        }
+        bound => bound,
     }
-    Ok(Endpoint { listener: listener.name.clone(), host, port })
 }
 
-fn unreachable(name: &str, host: &str, for_nodes: bool) -> String {
-    let to = if host.is_empty() { "nothing" } else { host };
-    if for_nodes {
-        return format!(
-            "The listener {name} would tell other nodes to connect to {to}, which is no address: give it one in listeners, or \
-             add {name}://HOST:PORT to advertised.listeners"
-        );
-    }
-    format!(
-        "The listener {name} would tell clients to connect to {to}, which is no address: set --advertise HOST:PORT \
-         (advertised.listeners) to one that clients can reach"
-    )
+fn bind_ipv6(port: u16, is_only_ipv6: bool) -> std::io::Result<TcpListener> {
+    let socket =
+        rustix::net::socket_with(AddressFamily::INET6, SocketType::STREAM, SocketFlags::CLOEXEC, None)?;
+    sockopt::set_ipv6_v6only(&socket, is_only_ipv6)?;
+    sockopt::set_socket_reuseaddr(&socket, true)?;
+    rustix::net::bind(&socket, &SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)))?;
+    Ok(socket.into())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::advertised;
+    use cluster::Endpoint;
     use cluster::config::Overrides;
 
-    fn config(settings: &[(&str, &str)]) -> ListenerConfig {
-        let given: Overrides = settings.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
-        crate::settings::resolve(&given).unwrap().listeners
-    }
-
     fn reported(settings: &[(&str, &str)]) -> Result<Vec<(String, String, bool)>, String> {
-        let config = config(settings);
-        let listening = open(&config, &NodeIdentities::Any)?;
-        let endpoints = endpoints(&config, &listening)?;
+        let given: Overrides = settings.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())).collect();
+        let config = crate::settings::resolve(&given).unwrap();
+        advertised::errors(&config).next().map_or(Ok(()), Err)?;
+        let listening = open(&config)?;
         let port = |name: &str| listening.iter().find(|open| *open.name == *name).unwrap().address.port();
         let row = |e: Endpoint| (e.listener.clone(), e.host, e.port == port(&e.listener));
-        Ok(endpoints.into_iter().map(row).collect())
+        Ok(advertised::endpoints(&config, &listening).into_iter().map(row).collect())
     }
 
     fn row(name: &str, host: &str, own_port: bool) -> (String, String, bool) {
@@ -191,11 +181,33 @@ mod tests {
     }
 
     #[test]
+    fn an_empty_host_is_advertised_as_in_the_voters_or_by_the_name_of_the_machine() {
+        let (listeners, machine) =
+            (("listeners", "PLAINTEXT://:0,CONTROLLER://0.0.0.0:0"), advertised::host_name());
+        assert_eq!(
+            reported(&[listeners]).unwrap(),
+            [row("PLAINTEXT", &machine, true), row("CONTROLLER", &machine, true)]
+        );
+        let more =
+            [listeners, ("controller.quorum.voters", "1@one:7"), ("advertised.listeners", "PLAINTEXT://:7")];
+        assert_eq!(
+            reported(&more).unwrap(),
+            [row("PLAINTEXT", &machine, false), row("CONTROLLER", "one", false)]
+        );
+    }
+
+    #[test]
+    fn an_empty_host_accepts_both_families() {
+        let (_socket, address) = bind(("", 0), false, "").unwrap();
+        let has_ipv6 = TcpListener::bind("[::1]:0").is_ok();
+        assert!(std::net::TcpStream::connect(("127.0.0.1", address.port())).is_ok());
+        assert_eq!(std::net::TcpStream::connect(("::1", address.port())).is_ok(), has_ipv6);
+    }
+
+    #[test]
     fn an_unreachable_advertised_address_is_refused_with_its_key() {
         let error = reported(&[("listeners", "PLAINTEXT://0.0.0.0:0")]).unwrap_err();
         assert!(error.contains("--advertise") && error.contains("advertised.listeners"), "{error}");
-        let error = reported(&[("listeners", "PLAINTEXT://127.0.0.1:0,CONTROLLER://:0")]).unwrap_err();
-        assert!(error.contains("other nodes") && error.contains("CONTROLLER://HOST:PORT"), "{error}");
         let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let port = taken.local_addr().unwrap().port();
         let listeners = format!("PLAINTEXT://127.0.0.1:0,OUT://127.0.0.1:{port}");

@@ -4,27 +4,30 @@ use crate::accept::{Acceptor, LimitsNow};
 use crate::audit::AuditLines;
 use crate::clock::{Clock, entropy};
 use crate::descriptors::{self, Descriptors};
-use crate::forming::Forming;
+use crate::forming::{Forming, PROGRESS_EVERY, PROGRESS_FIRST};
 use crate::http::{self, HttpSockets, HttpState, Phase};
 use crate::inbox::Arriving;
 use crate::issuers::Issuers;
 use crate::key_file::KeyFile;
 use crate::keytabs::Keytabs;
+use crate::links::LinkSecurity;
 use crate::listen::{self, BoundListener};
 use crate::logging::Logging;
 use crate::owner::{self, OwnerLoop};
 use crate::reactor::{self, Limits};
 use crate::router::{self, End, Router, ToReactor};
+use crate::settings::{Checked, Sources, Validation};
 use crate::tls_files::ListenerTls;
-use crate::{disk_space, jobs, links, mirrors, settings, thread, tls_files};
+use crate::{advertised, data_dir, disk_space, jobs, links, mirrors, settings, thread, tls_files};
 use auth::{Encryption, NoEncryption, NodeSecret};
 use base::Span;
 use broker::loggers::NODE;
 use broker::{Boot, Booted, Census, Founding, Input, Mail, OpenedDirectory, Owner};
 use cluster::Endpoint;
-use cluster::config::{ConnectionLimits, Layers, ListenerConfig, NodeConfig, Overrides, items};
+use cluster::config::{ConnectionLimits, Layers, ListenerConfig, NodeConfig, Overrides};
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
-use seglog::disk::{HandleCache, RealDisk};
+use seglog::disk::HandleCache;
+use std::convert::Infallible;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::mpsc::Receiver;
@@ -39,8 +42,8 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How to run a node.
 pub struct Options {
-    /// Its settings, by Kafka's keys.
-    pub settings: Overrides,
+    /// Where its settings come from.
+    pub settings: Sources,
     /// Where it logs, and how much at first.
     pub logging: Logging,
     /// How long a drain may take.
@@ -86,26 +89,20 @@ fn failed(error: impl fmt::Display) -> ServerError {
 /// When it cannot start, or must not go on.
 pub fn run(options: Options) -> Result<(), ServerError> {
     let Options { settings, logging, shutdown_timeout, announce } = options;
-    let settings = settings::provide(settings).map_err(failed)?;
-    check_named_dirs(&settings)?;
-    let config = settings::resolve(&settings).map_err(failed)?;
-    crate::check_data_dir(config.log.dir.as_ref())?;
-    for warning in cluster::config::file_warnings(&settings, &config) {
-        tracing::warn!(target: NODE, "{warning}");
-    }
-    protect_secrets(&config)?;
+    let Checked { settings, config } = checked(&settings)?;
     let descriptors = Descriptors::of_process();
-    let listening = listen::open(&config.listeners, &config.node_identities()).map_err(ServerError)?;
-    let endpoints = listen::endpoints(&config.listeners, &listening).map_err(ServerError)?;
+    let listening = listen::open(&config).map_err(ServerError)?;
+    let endpoints = advertised::endpoints(&config, &listening);
+    let link_security = links::of_routes(&config.peers, &listening).map_err(ServerError)?;
     let http = listen::open_http(&config.http, descriptors.http_connections()).map_err(ServerError)?;
     let (http_address, registry_address) = http.addresses();
     let (end, end_box) = unbounded_channel();
     let issuers = Arc::new(Issuers::open(&config.sasl).map_err(ServerError)?);
     let key_file = config.secrets_key_file.as_deref().map(KeyFile::open).transpose().map_err(ServerError)?;
     let key_file = key_file.map(Arc::new);
-    let clock = Clock::new();
+    let (clock, state) = (Clock::new(), Arc::default());
     let process =
-        Process { clock, config, listening, issuers, key_file, end, http: Arc::default(), descriptors };
+        Process { clock, config, listening, link_security, issuers, key_file, end, http: state, descriptors };
     let http_tls: Vec<_> = http.tls.iter().cloned().collect();
     process.serve_http(http).map_err(failed)?;
     let boot = process.boot(settings, endpoints)?;
@@ -131,7 +128,7 @@ pub fn run(options: Options) -> Result<(), ServerError> {
         let (early, late): (Vec<_>, Vec<_>) =
             process.listening.iter().partition(|listening| node.is_early(&process.config, listening));
         acceptor.accept_on(early, &mut accepting).map_err(failed)?;
-        if !lifecycle.serving().await? {
+        if !lifecycle.serving(&node.shared).await? {
             return Ok(());
         }
         node.refresh(&encrypted);
@@ -139,7 +136,7 @@ pub fn run(options: Options) -> Result<(), ServerError> {
         node.copy_from_others(process.end.clone()).map_err(failed)?;
         process.http.enter(Phase::Ready);
         announce(&Announced {
-            kafka: advertised(&process.config.listeners, &boot.endpoints),
+            kafka: client_address(&process.config.listeners, &boot.endpoints),
             http: http_address,
             schema_registry: registry_address,
             cluster_id: node.cluster_id.clone(),
@@ -158,10 +155,15 @@ pub fn run(options: Options) -> Result<(), ServerError> {
     ended
 }
 
-/// Comes before the other checks, which the file of a Kafka node may fail too.
-fn check_named_dirs(settings: &Overrides) -> Result<(), ServerError> {
-    let dirs = settings.get("log.dirs").or_else(|| settings.get("log.dir"));
-    dirs.into_iter().flat_map(|dirs| items(dirs)).try_for_each(|dir| crate::check_data_dir(dir.as_ref()))
+/// Validates the settings, and logs those that do not take effect.
+fn checked(sources: &Sources) -> Result<Checked, ServerError> {
+    let Validation { warnings, outcome } = settings::validate(sources);
+    for warning in warnings {
+        tracing::warn!(target: NODE, "{warning}");
+    }
+    let checked = outcome.map_err(ServerError)?;
+    protect_secrets(&checked.config)?;
+    Ok(checked)
 }
 
 /// A process with private keys or passwords leaves no core dump, and other processes of its user cannot read its memory or its
@@ -175,7 +177,7 @@ fn protect_secrets(config: &NodeConfig) -> Result<(), ServerError> {
 }
 
 /// The advertised addresses, for the log.
-fn advertised(config: &ListenerConfig, endpoints: &[Endpoint]) -> String {
+fn client_address(config: &ListenerConfig, endpoints: &[Endpoint]) -> String {
     let for_clients = endpoints.iter().find(|endpoint| !config.is_controller_listener(&endpoint.listener));
     let shown = |endpoint: &Endpoint| format!("{}:{}", bracketed(&endpoint.host), endpoint.port);
     for_clients.or(endpoints.first()).map(shown).unwrap_or_default()
@@ -212,6 +214,7 @@ struct Process {
     clock: Clock,
     config: NodeConfig,
     listening: Vec<BoundListener>,
+    link_security: LinkSecurity,
     issuers: Arc<Issuers>,
     /// The keys for secrets in the metadata.
     key_file: Option<Arc<KeyFile>>,
@@ -223,7 +226,7 @@ struct Process {
 impl Process {
     fn boot(&self, settings: Overrides, endpoints: Vec<Endpoint>) -> Result<Boot, ServerError> {
         let config = &self.config;
-        let disk = RealDisk::create_root(config.log.dir.as_ref());
+        let disk = data_dir::create(config.log.dir.as_ref());
         let disk = disk.map_err(|error| unusable_directory(&config.log.dir, &error))?;
         Ok(Boot {
             config: config.clone(),
@@ -295,7 +298,13 @@ impl Process {
             Ok((limits, Duration::ZERO))
         });
         let accepted = (limits_now as LimitsNow, self.descriptors.connections);
-        Forming::start(founding, peers, (self.limits(), accepted), self.clock, self.end.clone())
+        Forming::start(
+            founding,
+            (peers, self.link_security.clone()),
+            (self.limits(), accepted),
+            self.clock,
+            self.end.clone(),
+        )
     }
 
     /// The listener by which other nodes reach this one.
@@ -352,8 +361,9 @@ impl Signals {
 
 impl Lifecycle {
     /// Waits until the node serves. False if a signal came first.
-    async fn serving(&mut self) -> Result<bool, ServerError> {
+    async fn serving(&mut self, shared: &broker::Shared) -> Result<bool, ServerError> {
         tokio::select! {
+            never = log_waiting(shared) => match never {},
             end = self.end.recv() => match end {
                 Some(End::Serving) => Ok(true),
                 Some(End::Fatal(reason)) => Err(ServerError(reason)),
@@ -391,6 +401,16 @@ impl Lifecycle {
     }
 }
 
+async fn log_waiting(shared: &broker::Shared) -> Infallible {
+    let mut progress =
+        tokio::time::interval_at(tokio::time::Instant::now() + PROGRESS_FIRST * 2, PROGRESS_EVERY);
+    loop {
+        progress.tick().await;
+        let reason = shared.waits_for.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        tracing::info!(target: NODE, "not ready yet: waiting for {reason}");
+    }
+}
+
 /// A node whose threads run.
 struct Running {
     router: Router,
@@ -409,8 +429,7 @@ impl Running {
             reactors.iter().map(|_| unbounded_channel::<ToReactor>()).unzip();
         let (router, mailboxes) = router::new(senders, end.clone());
         jobs::run(mailboxes.jobs, &shared, &router.owners, &end).map_err(failed)?;
-        let tls = process.peers().and_then(|peers| peers.tls.clone());
-        let links = (process.answer_bytes_max(), tls);
+        let links = (process.answer_bytes_max(), process.link_security.clone());
         links::start(mailboxes.links, router.owners.clone(), links, end.clone()).map_err(failed)?;
         let limits = process.limits();
         for (core, mailbox) in reactors.into_iter().zip(boxes) {
@@ -467,7 +486,8 @@ impl Running {
 
     /// Whether a listener is served before the node is ready for clients: other nodes are needed to become so.
     fn is_early(&self, config: &NodeConfig, listening: &BoundListener) -> bool {
-        let is_for_peers = config.listeners.for_peers().is_some_and(|peers| *peers.name == *listening.name);
+        let is_for_peers =
+            config.peers.accepted_on(&listening.name).is_some_and(|(_, takes_quorum)| takes_quorum);
         let census = Census::take(&self.view.lock().unwrap_or_else(PoisonError::into_inner));
         let has_peers = config.quorum.has_peers() || census.active_brokers + census.fenced_brokers > 1;
         listening.for_nodes || (is_for_peers && has_peers)

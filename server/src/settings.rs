@@ -1,11 +1,17 @@
 //! Reads settings from a file in the syntax of Kafka's `server.properties`, the environment, and the command line.
 
+mod environment;
+mod java;
 mod providers;
+mod sources;
+mod validation;
 
+pub use environment::has_kafka_variables;
 pub use providers::provide;
+pub use sources::Sources;
+pub use validation::{Checked, Validation, validate};
 
-use cluster::config::{ConfigError, Layers, NodeConfig, Overrides};
-use std::collections::BTreeMap;
+use cluster::config::{ConfigError, Overrides};
 use std::fmt;
 use std::path::Path;
 
@@ -27,27 +33,18 @@ impl From<ConfigError> for SettingsError {
     }
 }
 
-/// The prefix of environment variables that are settings: `OTTLA_NUM_PARTITIONS` is `num.partitions`.
-const PREFIX: &str = "OTTLA_";
-/// Variables with that prefix that are not settings of a node. Builds set `OTTLA_COMMIT`, and Cargo passes it on to tests.
-const NOT_SETTINGS: &[&str] = &[
-    "OTTLA_BOOTSTRAP_SERVER",
-    "OTTLA_COMMAND_CONFIG",
-    "OTTLA_COMMIT",
-    "OTTLA_LOG",
-    "OTTLA_PROFILE",
-    "OTTLA_SCHEMA_REGISTRY",
-];
-
-/// Reads a properties file.
+/// Reads the properties file of a client. librdkafka has no escapes, so backslashes stay unless Java would write them.
 ///
 /// # Errors
 /// When the file cannot be read, or a line is no `key=value`.
 pub fn read_file(path: &Path) -> Result<Overrides, SettingsError> {
-    let text = std::fs::read(path)
+    parse_properties(&read_text(path)?).map_err(|line| SettingsError(format!("{}: {line}", path.display())))
+}
+
+fn read_text(path: &Path) -> Result<String, SettingsError> {
+    std::fs::read(path)
         .and_then(|bytes| input::text::decode_or_latin1(&bytes))
-        .map_err(|error| SettingsError(format!("Cannot read the config file {}: {error}", path.display())))?;
-    parse_properties(&text).map_err(|line| SettingsError(format!("{}: {line}", path.display())))
+        .map_err(|error| SettingsError(format!("Cannot read the config file {}: {error}", path.display())))
 }
 
 /// Reads a properties file that a request names, which may be a device, a pipe or a log segment.
@@ -119,16 +116,6 @@ pub fn to_properties(settings: &Overrides) -> String {
     settings.iter().map(line).collect()
 }
 
-/// The settings among environment variables.
-#[must_use]
-pub fn from_environment(variables: impl Iterator<Item = (String, String)>) -> Overrides {
-    let setting = |(name, value): (String, String)| {
-        let key = name.strip_prefix(PREFIX)?.to_ascii_lowercase().replace('_', ".");
-        (!NOT_SETTINGS.contains(&name.as_str())).then_some((key, value))
-    };
-    variables.filter_map(setting).collect()
-}
-
 /// Parses the `key=value` of a `--set`.
 ///
 /// # Errors
@@ -140,14 +127,14 @@ pub fn parse_set(text: &str) -> Result<(String, String), SettingsError> {
     Ok((key.trim().to_owned(), value.trim().to_owned()))
 }
 
-/// Checks settings and makes them a node's config.
-///
-/// # Errors
-/// The first key that is unknown or whose value does not fit.
-pub fn resolve(settings: &Overrides) -> Result<NodeConfig, SettingsError> {
-    NodeConfig::check(settings)?;
-    let none = BTreeMap::new();
-    Ok(NodeConfig::resolve(&Layers { broker: &none, cluster: &none, fixed: settings })?)
+#[cfg(test)]
+pub(crate) fn resolve(settings: &Overrides) -> Result<cluster::config::NodeConfig, ConfigError> {
+    let none = Overrides::new();
+    cluster::config::NodeConfig::resolve(&cluster::config::Layers {
+        broker: &none,
+        cluster: &none,
+        fixed: settings,
+    })
 }
 
 #[cfg(test)]
@@ -173,23 +160,5 @@ mod tests {
             std::fs::write(&file, bytes).unwrap();
             assert_eq!(read_file(file.path()).unwrap(), expected.clone().into());
         }
-    }
-
-    #[test]
-    fn environment_variables_are_upper_case() {
-        let variables = [
-            ("OTTLA_NUM_PARTITIONS", "3"),
-            ("OTTLA_LOG", "debug"),
-            ("OTTLA_COMMIT", "04b7f21"),
-            ("PATH", "x"),
-        ];
-        let settings = from_environment(variables.iter().map(|(k, v)| ((*k).to_owned(), (*v).to_owned())));
-        assert_eq!(settings.into_iter().collect::<Vec<_>>(), [("num.partitions".to_owned(), "3".to_owned())]);
-    }
-
-    #[test]
-    fn an_unknown_key_names_its_neighbour() {
-        let settings = [("num.partition".to_owned(), "3".to_owned())].into();
-        assert!(resolve(&settings).unwrap_err().0.contains("Did you mean num.partitions?"));
     }
 }

@@ -10,7 +10,7 @@ use rustls::{ClientConfig, ServerConfig};
 use std::fs::Metadata;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
-use tls::{ClientAuth, HostNames, Store, TlsError, Versions};
+use tls::{Certificates, ClientAuth, HostNames, Identity, Store, TlsError, Versions};
 
 /// What to do about a certificate that expires.
 const RENEW: &str = "Replace its file; `ottla secure certificate` renews one of `ottla secure init`";
@@ -36,14 +36,16 @@ struct Current {
     files: Vec<Stamp>,
     /// Why newer settings or files cannot be used. The log has each reason once.
     error: Option<String>,
+    stores: (Identity, Option<Certificates>),
     server: Arc<ServerConfig>,
+    /// For connections to other nodes, once one is opened.
     client: Option<Arc<ClientConfig>>,
     /// When the certificate expires, in seconds since 1970.
     expires: Option<i64>,
 }
 
 /// What tells whether a file has changed.
-type Stamp = Option<(SystemTime, u64)>;
+pub(crate) type Stamp = Option<(SystemTime, u64)>;
 
 impl ListenerTls {
     pub(crate) fn open(
@@ -51,8 +53,7 @@ impl ListenerTls {
         settings: &TlsConfig,
         peers: Option<NodeIdentities>,
     ) -> Result<Self, String> {
-        let current =
-            load(settings, peers.is_some()).map_err(|error| format!("listener {listener}: {error}"))?;
+        let current = load(settings).map_err(|error| format!("listener {listener}: {error}"))?;
         let listener = listener.to_owned();
         Ok(Self { listener, peers, is_optional: false, current: Mutex::new(current) })
     }
@@ -72,8 +73,20 @@ impl ListenerTls {
     }
 
     /// For connections to other nodes. They are shown the certificate of this listener.
-    pub(crate) fn client(&self) -> Option<Arc<ClientConfig>> {
-        self.current().client.clone()
+    pub(crate) fn client(&self) -> Result<Arc<ClientConfig>, TlsError> {
+        let mut current = self.current();
+        let Current { settings, stores: (identity, trusted), client, .. } = &mut *current;
+        if let Some(client) = client {
+            return Ok(client.clone());
+        }
+        let versions = Versions { protocols: settings.protocols.clone(), ciphers: settings.ciphers.clone() };
+        let built = tls::client(
+            Some(identity.clone()),
+            trusted.as_ref(),
+            host_names(settings.checks_host_names),
+            &versions,
+        )?;
+        Ok(client.insert(built).clone())
     }
 
     /// Checks that the certificate at the other end of such a connection is that of a node.
@@ -101,7 +114,7 @@ impl ListenerTls {
         let files = stamps(settings);
         let is_loaded = |current: &Current| current.files == files && current.settings == *settings;
         if !is_loaded(&self.current()) {
-            let loaded = load(settings, self.peers.is_some()).map_err(|error| error.0)?;
+            let loaded = load(settings).map_err(|error| error.0)?;
             *self.current() = loaded;
             tracing::info!(target: broker::loggers::NETWORK, listener = self.listener, "new connections use the changed certificate");
         }
@@ -141,10 +154,22 @@ pub(crate) async fn watch(listeners: Vec<Arc<ListenerTls>>, view: Arc<Mutex<Arc<
 
 /// Tries the stores of a listener.
 pub(crate) fn check(settings: &TlsConfig) -> Result<(), String> {
-    load(settings, false).map(drop).map_err(|error| error.0)
+    load(settings).map(drop).map_err(|error| error.0)
 }
 
-fn load(settings: &TlsConfig, is_for_peers: bool) -> Result<Current, TlsError> {
+/// Why the stores of a listener cannot be used, each on its own.
+pub(crate) fn errors(settings: &TlsConfig) -> Vec<String> {
+    let Err(first) = check(settings) else { return Vec::new() };
+    let of_trust_store = settings.trust_store.as_ref().and_then(|config| store(config).certificates().err());
+    let second = of_trust_store.map(|error| error.0).filter(|second| *second != first);
+    [first].into_iter().chain(second).collect()
+}
+
+pub(crate) const fn host_names(are_checked: bool) -> HostNames {
+    if are_checked { HostNames::Checked } else { HostNames::Unchecked }
+}
+
+fn load(settings: &TlsConfig) -> Result<Current, TlsError> {
     // Before the files are read: a change in between is noticed next time.
     let files = stamps(settings);
     let key_password = settings.key_password.as_ref().map(Secret::expose_text);
@@ -157,21 +182,19 @@ fn load(settings: &TlsConfig, is_for_peers: bool) -> Result<Current, TlsError> {
         ClientCertificates::Required => ClientAuth::Required,
     };
     let versions = Versions { protocols: settings.protocols.clone(), ciphers: settings.ciphers.clone() };
-    let names = if settings.checks_host_names { HostNames::Checked } else { HostNames::Unchecked };
-    let client =
-        is_for_peers.then(|| tls::client(Some(identity.clone()), trusted.as_ref(), names, &versions));
-    let server = tls::server(identity, trusted.as_ref(), auth, &versions)?;
+    let server = tls::server(identity.clone(), trusted.as_ref(), auth, &versions)?;
     Ok(Current {
         settings: settings.clone(),
         files,
         error: None,
+        stores: (identity, trusted),
         server,
-        client: client.transpose()?,
+        client: None,
         expires,
     })
 }
 
-fn store(config: &StoreConfig) -> Store<'_> {
+pub(crate) fn store(config: &StoreConfig) -> Store<'_> {
     match config {
         StoreConfig::File { location, password } => {
             Store::File { location, password: password.as_ref().map(Secret::expose_text) }
@@ -181,12 +204,15 @@ fn store(config: &StoreConfig) -> Store<'_> {
 }
 
 fn stamps(settings: &TlsConfig) -> Vec<Stamp> {
-    let stamp = |store: &StoreConfig| match store {
+    [Some(&settings.key_store), settings.trust_store.as_ref()].into_iter().flatten().map(stamp).collect()
+}
+
+pub(crate) fn stamp(store: &StoreConfig) -> Stamp {
+    match store {
         StoreConfig::File { location, .. } => {
             let of = |metadata: Metadata| Some((metadata.modified().ok()?, metadata.len()));
             std::fs::metadata(location).ok().and_then(of)
         }
         StoreConfig::Inline { .. } => None,
-    };
-    [Some(&settings.key_store), settings.trust_store.as_ref()].into_iter().flatten().map(stamp).collect()
+    }
 }

@@ -331,6 +331,7 @@ fn settings(index: usize, layout: &Layout, swarm: &Swarm, (options, rng): (&Opti
     settings.extend(crate::world::outsider::settings(options.seed));
     if options.nodes > 1 {
         settings.extend(cluster_settings(index, layout, swarm, (options, rng)));
+        connect_as_in_kafka(&mut settings, index, options.seed);
     }
     settings
 }
@@ -383,6 +384,30 @@ fn cluster_settings(
         ]);
     }
     settings
+}
+
+/// In some runs, nodes that are only brokers have no listener for the quorum, and either replication has its own listener or nodes
+/// log in to controllers. The seeds of planted bugs are below those runs.
+fn connect_as_in_kafka(settings: &mut Overrides, index: usize, seed: u64) {
+    const SEEDS_FROM: u64 = 1_000;
+    const ACCOUNT: &str = "PlainLoginModule required username=node password=secret user_node=secret;";
+    let added: &[(&str, &str)] = match seed % 4 {
+        _ if seed < SEEDS_FROM => return,
+        2 => &[("inter.broker.listener.name", CLIENTS.name)],
+        3 => &[
+            ("listener.security.protocol.map", "PEERS:SASL_PLAINTEXT,PLAINTEXT:PLAINTEXT"),
+            ("sasl.enabled.mechanisms", "PLAIN"),
+            ("sasl.mechanism.controller.protocol", "PLAIN"),
+            ("listener.name.peers.plain.sasl.jaas.config", ACCOUNT),
+        ],
+        _ => return,
+    };
+    settings.extend(added.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
+    settings.entry("super.users".to_owned()).or_default().push_str(";User:node");
+    if index >= VOTERS {
+        settings
+            .insert("listeners".to_owned(), format!("{}://{}:{}", CLIENTS.name, host(index), CLIENTS.port));
+    }
 }
 
 /// Arms a planted bug for this thread, if there is one.

@@ -143,6 +143,7 @@ api_keys! {
         DescribeScramKeys = 20008;
         CopyScramUsers = 20009;
         DescribeLogLines = 20010;
+        PeerPoll = 20011;
     }
 }
 

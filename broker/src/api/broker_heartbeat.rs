@@ -2,6 +2,7 @@
 //! node.
 
 use super::{Api, Handled, NODE, Need, OnController, ResponseOf, ToController, ViewContext};
+use crate::peer::tags;
 use base::BrokerId;
 use cluster::config::RegisteredSettings;
 use cluster::controller::{Command, Heartbeat, HeartbeatReply, Reply};
@@ -22,6 +23,7 @@ impl OnController for BrokerHeartbeat {
             replayed: u64::try_from(request.current_metadata_offset).unwrap_or(0),
             wants_fence: request.want_fence,
             settings: RegisteredSettings::from_tags(&request.unknown_tags),
+            unverified: tags::unverified(&request.unknown_tags),
         }))
     }
 
@@ -36,7 +38,9 @@ impl OnController for BrokerHeartbeat {
 
 impl ToController for BrokerHeartbeat {
     fn request(command: &Command) -> Option<BrokerHeartbeatRequest> {
-        let Command::Heartbeat(Heartbeat { broker, epoch, replayed, wants_fence, settings }) = command else {
+        let Command::Heartbeat(Heartbeat { broker, epoch, replayed, wants_fence, settings, unverified }) =
+            command
+        else {
             return None;
         };
         Some(BrokerHeartbeatRequest {
@@ -44,7 +48,10 @@ impl ToController for BrokerHeartbeat {
             broker_epoch: *epoch,
             current_metadata_offset: i64::try_from(*replayed).unwrap_or(i64::MAX),
             want_fence: *wants_fence,
-            unknown_tags: RegisteredSettings::to_tags(settings.as_ref()),
+            unknown_tags: tags::with_unverified(
+                RegisteredSettings::to_tags(settings.as_ref()),
+                unverified.as_deref(),
+            ),
             ..BrokerHeartbeatRequest::default()
         })
     }

@@ -77,6 +77,7 @@ mod outcomes;
 mod peer_form;
 mod peer_hello;
 mod peer_join;
+mod peer_poll;
 mod peer_progress;
 mod peer_quorum;
 mod peer_schemas;
@@ -136,6 +137,7 @@ pub(crate) use list_offsets::answer as answer_list_offsets;
 pub(crate) use outcomes::refused;
 pub(crate) use peer_hello::api_versions_for_nodes;
 pub(crate) use peer_join::{Admission, response as join_response};
+pub(crate) use peer_poll::response as poll_response;
 pub(crate) use peer_quorum::PeerQuorum;
 pub(crate) use produce::{
     Produce, response as produce_response, resume as resume_produce,
@@ -291,6 +293,7 @@ pub(crate) const PEER_TABLE: &[Row] = &[
     one_way::<peer_quorum::PeerQuorum>(Owner::Metadata, StateOwner::Quorum),
     one_way::<peer_form::PeerForm>(Owner::Metadata, StateOwner::Quorum),
     quorum::<peer_join::PeerJoin>(peer_join::handle),
+    quorum::<peer_poll::PeerPoll>(peer_poll::handle),
     quorum::<peer_snapshot::PeerSnapshot>(peer_snapshot::handle),
     row_of::<peer_schemas::PeerSchemas>(
         StateOwner::Schemas,

@@ -4,9 +4,11 @@ use super::access::Access;
 use super::{Api, Malformed, NODE, Need};
 use crate::authorizer::{CLUSTER_NAME, Operation, ResourceType};
 use crate::effects::{Effects, EncodedFrame, RawRequest};
-use crate::peer::{Address, Identity};
+use crate::peer::{Address, Identity, tags};
 use crate::reactor::Reactor;
 use base::{BrokerId, Now, Uuid, hit};
+use cluster::config::{INTER_BROKER_LEVEL, Route};
+use cluster::controller::OTTLA_VERSION;
 use wire::ErrorCode;
 use wire::peer_hello::{PeerApi, PeerHelloRequest, PeerHelloResponse};
 
@@ -44,31 +46,51 @@ pub(super) fn handle(
         error_message: Some(message.into()),
         ..PeerHelloResponse::default()
     };
+    let (route, takes_quorum) =
+        node.config.peers.accepted_on(&raw.caller.listener).unwrap_or((Route::Own, false));
+    let is_probe = tags::is_probe(&request.unknown_tags);
     let access = Access::of::<PeerHello>(&reactor.view, &raw.caller).cluster();
     let response = if let Err(code) = access {
         refused(code, format!("{} is not allowed {}", raw.caller.principal, NODE[0]))
-    } else if let Err(message) = node.config.node_identities().check_user(&raw.caller.principal.name) {
+    } else if let Err(message) = node.config.node_identities(route).check_user(&raw.caller.principal.name) {
         node.audit.refused(&raw.caller, Operation::ClusterAction, ResourceType::Cluster, CLUSTER_NAME);
         refused(ErrorCode::ClusterAuthorizationFailed, message)
     } else if is_other {
         hit!(node_of_another_cluster_refused);
         let (id, theirs) = (node.config.node_id, request.cluster_id);
-        let message = format!("node {id} belongs to cluster {own}, not to {theirs}");
+        let message = format!(
+            "node {id} belongs to cluster {own}, not to {theirs}. If a node has formed a new cluster after losing its disk, empty its data \
+             directory and name the other nodes in its controller.quorum.bootstrap.servers"
+        );
         refused(ErrorCode::InconsistentClusterId, message)
+    } else if route == Route::Broker
+        && !is_probe
+        && reactor.view.image.feature_level(OTTLA_VERSION) < INTER_BROKER_LEVEL
+    {
+        refused(
+            ErrorCode::UnsupportedVersion,
+            format!("it has not replayed ottla.version={INTER_BROKER_LEVEL} yet"),
+        )
     } else {
         let identity = Identity {
             cluster_id: request.cluster_id,
             node: BrokerId(request.node_id),
             directory: request.directory_id,
-            address: Address { host: request.host.as_str().to_owned(), port: request.port },
+            address: Address::of_quorum(&request.host, request.port),
             is_controller: request.is_controller,
+            logins: None,
         };
-        reactor.peer_hello(raw.token.conn, identity, fx);
+        if !is_probe {
+            reactor.peer_hello(raw.token.conn, identity, takes_quorum, fx);
+        }
         PeerHelloResponse {
             cluster_id: own,
             node_id: node.config.node_id.0,
             directory_id: node.directory_id,
             apis: api_versions_for_nodes(),
+            unknown_tags: tags::of_cluster_name(
+                Some(&*node.cluster_id).filter(|name| *name != own.to_string()),
+            ),
             ..PeerHelloResponse::default()
         }
     };

@@ -44,7 +44,7 @@ pub(crate) fn response(raw: &RawRequest, admission: Admission) -> Result<Bytes, 
         |code: ErrorCode| PeerJoinResponse { error_code: code as i16, ..PeerJoinResponse::default() };
     let response = match admission {
         Admission::Member(cluster_id) => PeerJoinResponse { cluster_id, ..PeerJoinResponse::default() },
-        Admission::Elsewhere(node, Address { host, port }) => PeerJoinResponse {
+        Admission::Elsewhere(node, Address { host, port, .. }) => PeerJoinResponse {
             leader_id: node.0,
             leader_host: host.into(),
             leader_port: port,

@@ -268,7 +268,9 @@ impl Metadata {
             name: (*name).to_owned(),
             level: *high,
         };
-        let updates = served.map(update).collect();
+        let updates: Vec<_> = served.map(update).collect();
+        #[cfg(test)]
+        let updates = crate::test_cluster::as_earlier_release(updates, &self.node.fixed);
         self.decide(
             now,
             Requester::Controller,

@@ -5,6 +5,7 @@ use crate::effects::{Effects, Level};
 use crate::job::Job;
 use base::{BrokerId, Now, hit, planted};
 use bytes::Bytes;
+use cluster::controller::OTTLA_VERSION;
 use cluster::record_codec::decode_entry;
 use cluster::{Delta, Record};
 use quorum::{Committed, Persist, ProposalId, Role, SnapshotPoint};
@@ -85,6 +86,7 @@ impl Metadata {
         let mut delta = Delta::default();
         let mut replies = Vec::new();
         let mut membership_changed = false;
+        let level = self.committed.feature_level(OTTLA_VERSION);
         for entry in entries {
             let (index, term, data) = match entry {
                 Committed::Data { index, term, data } => (index, term, data),
@@ -126,6 +128,11 @@ impl Metadata {
         self.apply_delta(&delta, now, fx);
         if membership_changed {
             self.settle_admissions(fx);
+            self.warn_if_grown(fx);
+        }
+        if !delta.brokers.is_empty() || level != self.committed.feature_level(OTTLA_VERSION) {
+            self.update_probes(fx);
+            self.warn_of_replication(fx);
         }
         if membership_changed || !delta.brokers.is_empty() {
             self.update_links(fx);

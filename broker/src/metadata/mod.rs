@@ -13,6 +13,9 @@ mod live_settings;
 mod local;
 mod partitions;
 mod peers;
+mod polls;
+mod probes;
+mod readiness;
 mod repair;
 mod report;
 mod secrets;
@@ -87,6 +90,8 @@ pub struct Metadata {
     local: Local,
     /// Partitions whose files are damaged.
     damage: Damage,
+    /// The warnings that are not repeated.
+    warned: readiness::Warned,
     /// The records so far of a decision that spans entries.
     open: Option<Vec<Record>>,
 }
@@ -142,6 +147,7 @@ impl Metadata {
             full: None,
             local,
             damage: Damage::default(),
+            warned: readiness::Warned::default(),
             open: None,
         })
     }
@@ -161,6 +167,7 @@ impl Metadata {
     pub fn start(&mut self, now: Now, fx: &mut Effects) {
         self.apply_delta(&partitions::everything(&self.committed), now, fx);
         self.update_links(fx);
+        self.update_probes(fx);
         self.run_due(now, fx);
     }
 
@@ -169,14 +176,8 @@ impl Metadata {
         match input {
             Input::Mail(mail) => self.mail(now, mail, fx),
             Input::JobDone(done) => self.job_done(now, done, fx),
-            Input::LinkUp { link } => self.peers.links.connected(now.mono, link, fx),
-            Input::LinkFrame { link, frame } => {
-                let event = self.peers.links.frame(now.mono, link, &frame, fx);
-                event.into_iter().for_each(|event| self.link_event(now, event, fx));
-            }
-            Input::LinkDown { link, reason } => {
-                let event = self.peers.links.down(now.mono, link, reason, fx);
-                event.into_iter().for_each(|event| self.link_event(now, event, fx));
+            Input::LinkUp { .. } | Input::LinkFrame { .. } | Input::LinkDown { .. } => {
+                self.link_input(now, &input, fx)
             }
             Input::Tick => {}
             Input::Connected { .. } | Input::Frame { .. } | Input::Closed { .. } => {
@@ -188,9 +189,7 @@ impl Metadata {
 
     /// Does all work that is due, after every input.
     fn run_due(&mut self, now: Now, fx: &mut Effects) {
-        for event in self.peers.links.tick(now.mono, fx) {
-            self.link_event(now, event, fx);
-        }
+        self.tick_links(now, fx);
         self.tick_quorum(now, fx);
         self.link_to_leader(fx);
         self.send_hello_without_leader(now, fx);
@@ -206,6 +205,8 @@ impl Metadata {
         self.send_waiting(now, fx);
         self.expire_fetch(now, fx);
         self.drive(now, fx);
+        self.serve_polls(now, fx);
+        self.note_readiness();
         self.retry_when_due(now, fx);
         self.open_when_due(now, fx);
         self.run_postponed(now, fx);
@@ -290,7 +291,11 @@ impl Metadata {
             return;
         }
         let Ok(request) = api::decode::<PeerQuorum>(raw) else { return };
-        if let Err(error) = self.quorum.step(&request.message) {
+        self.step_quorum(&request.message, fx);
+    }
+
+    fn step_quorum(&mut self, message: &Bytes, fx: &mut Effects) {
+        if let Err(error) = self.quorum.step(message) {
             fx.fatal = Some(error.to_string());
         }
     }
@@ -379,3 +384,5 @@ fn refuse(token: crate::effects::Token, reason: String, fx: &mut Effects) {
 
 #[cfg(test)]
 mod tests;
+#[cfg(test)]
+mod topology_tests;

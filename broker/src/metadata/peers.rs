@@ -2,7 +2,8 @@
 
 use super::Metadata;
 use super::forwarding::{Payload, Requester};
-use crate::effects::{Effects, LinkFailure};
+use super::polls::Polls;
+use crate::effects::{Effects, Input, LinkFailure};
 use crate::peer::{Address, Identity, KnownNodes, LinkEvent, Links, PeerIdentity};
 use crate::view::ViewChanges;
 use base::{BrokerId, Instant, Now, Rng, Span, hit};
@@ -19,10 +20,21 @@ const TICK: Span = Span::from_millis(50);
 /// How long there is no leader before hellos are sent again, and the interval after that.
 const LEADERLESS_MAX: Span = Span::from_secs(2);
 
+/// A link besides those that carry the quorum.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Side {
+    /// This broker fetches Raft messages from a voter.
+    Poll(BrokerId),
+    /// This broker tries the listener of another one.
+    Probe(BrokerId),
+}
+
 /// The other members and their links.
 #[derive(Debug)]
 pub(super) struct Peers {
     pub(super) links: Links<BrokerId>,
+    pub(super) side_links: Links<Side>,
+    pub(super) polls: Polls,
     pub(super) nodes: KnownNodes,
     own: BrokerId,
     /// The latest identity of each node whose id another member has, as far as is known here: a foreign node, or the
@@ -41,6 +53,8 @@ impl Peers {
         let all: Vec<_> = image.brokers().map(|broker| broker.id).collect();
         nodes.add_registered(image, &all);
         Self {
+            side_links: Links::second(identity.clone(), rng.clone().fork(2)),
+            polls: Polls::default(),
             links: Links::new(identity, rng),
             nodes,
             own,
@@ -55,7 +69,9 @@ impl Peers {
         for (to, message) in messages {
             let Some(node) = self.nodes.node(to) else { continue };
             let request = PeerQuorumRequest { message, ..PeerQuorumRequest::default() };
-            let _not_up = self.links.send_one_way(node, &request, fx);
+            if self.links.send_one_way(node, &request, fx).is_none() {
+                self.polls.push(node, request.message);
+            }
         }
     }
 
@@ -136,12 +152,56 @@ impl Metadata {
             wanted.extend(nodes.known());
         }
         wanted.extend(self.controller_node());
+        wanted.retain(|node| self.can_link_to(*node));
+        if self.node.config.peers.polls {
+            let is_voter = |node: &&BrokerId| !KnownNodes::is_placeholder(**node) && **node != self.peers.own;
+            self.update_polls(&wanted.iter().filter(is_voter).copied().collect(), fx);
+        }
         for gone in self.peers.links.targets().filter(|node| !wanted.contains(node)).collect::<Vec<_>>() {
             self.peers.links.close(gone, fx);
             self.fetch_failed_from(gone);
         }
         for node in wanted {
             self.peers.want(node, fx);
+        }
+    }
+
+    /// False for a broker whose listener has other security than that of the controllers.
+    fn can_link_to(&self, node: BrokerId) -> bool {
+        let peers = &self.node.config.peers;
+        let is_like_this =
+            self.committed.broker(node).is_some_and(|broker| broker.peer_listener == peers.own.listener);
+        !self.peers.polls.only_polls(node) && (peers.takes_quorum_links() || !is_like_this)
+    }
+
+    /// Passes an input to the links that it belongs to.
+    pub(super) fn link_input(&mut self, now: Now, input: &Input, fx: &mut Effects) {
+        if let Some(event) = self.peers.links.handle(now.mono, input, fx) {
+            self.link_event(now, event, fx);
+        }
+        let event = self.peers.side_links.handle(now.mono, input, fx);
+        event.into_iter().for_each(|event| self.side_event(now, event, fx));
+    }
+
+    /// Opens links again, and closes those that do not respond.
+    pub(super) fn tick_links(&mut self, now: Now, fx: &mut Effects) {
+        for event in self.peers.links.tick(now.mono, fx) {
+            self.link_event(now, event, fx);
+        }
+        for event in self.peers.side_links.tick(now.mono, fx) {
+            self.side_event(now, event, fx);
+        }
+        self.expire_polls(now, fx);
+    }
+
+    fn side_event(&mut self, now: Now, event: LinkEvent<Side>, fx: &mut Effects) {
+        let (LinkEvent::Up { to, .. } | LinkEvent::Down { to, .. } | LinkEvent::Response { to, .. }) = event;
+        match (to, &event) {
+            (Side::Poll(node), _) => self.poll_event(now, node, event, fx),
+            (Side::Probe(node), LinkEvent::Up { peer, .. }) if peer.node != node => {
+                let _down = self.peers.side_links.reconnect(now.mono, to, fx);
+            }
+            (Side::Probe(_), _) => {}
         }
     }
 
@@ -186,9 +246,11 @@ impl Metadata {
             }
             LinkEvent::Down { to, reason, was_up } => {
                 if was_up {
+                    self.forget_poller(to, fx);
                     self.link_lost(now, to, fx);
                 }
-                if reason == LinkFailure::Refused {
+                // A broker that polls may advertise an address that only its clients can use.
+                if reason == LinkFailure::Refused && !self.peers.polls.is_polling(to) {
                     self.process_ended(now, to, fx);
                 }
             }

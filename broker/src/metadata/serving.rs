@@ -65,7 +65,8 @@ impl BrokerLifecycle {
         Self {
             peer_listener: peer_listener.or_else(first).unwrap_or_default(),
             endpoints,
-            settings: RegisteredSettings::of(&node.fixed),
+            settings: RegisteredSettings::of(&node.fixed)
+                .with_replication_listener(node.config.peers.replication_listener()),
             incarnation: rng.uuid(),
             phase: Phase::Starting(Instant::ZERO),
             next_heartbeat: Instant::ZERO,
@@ -198,6 +199,9 @@ impl Metadata {
         self.clean_up(now, fx);
         fx.log(Level::Info, format!("Node {} serves", self.node.config.node_id));
         self.warn_of_all_settings(fx);
+        self.warn_of_upgrade(fx);
+        self.warn_of_replication(fx);
+        self.warn_if_grown(fx);
         let policy = self.node.config.authorizer.as_ref();
         if policy.is_some_and(|policy| policy.locks_everybody_out(&self.committed.acls)) {
             let text = "There are no ACLs and no super users, so that nobody may do anything: set super.users=User:NAME and restart the nodes";
@@ -233,6 +237,7 @@ impl Metadata {
             replayed,
             wants_fence: self.lifecycle.shutdown != Shutdown::No,
             settings: Some(self.lifecycle.settings.clone()),
+            unverified: self.unverified(),
         };
         self.submit(now, Requester::Registration, Payload::Command(Command::Heartbeat(heartbeat)), fx);
     }

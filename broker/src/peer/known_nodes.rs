@@ -20,7 +20,7 @@ impl KnownNodes {
     /// The nodes in the settings. Voters have ids there. Bootstrap servers have none, so they get negative numbers
     /// until they identify themselves.
     pub(crate) fn new(config: &QuorumConfig) -> Self {
-        let address = |host: &String, port| Address { host: host.clone(), port };
+        let address = Address::of_quorum;
         let voters = config.voters.iter().map(|voter| (voter.id, address(&voter.host, voter.port)));
         let servers = (1..).map(|at: i32| BrokerId(-at)).zip(&config.bootstrap_servers);
         let servers = servers.map(|(id, (host, port))| (id, address(host, *port)));
@@ -63,8 +63,7 @@ impl KnownNodes {
     pub(crate) fn add_registered(&mut self, image: &Image, brokers: &[BrokerId]) {
         for broker in brokers.iter().filter_map(|id| image.broker(*id)) {
             if let Some(endpoint) = broker.peer_endpoint() {
-                let address = Address { host: endpoint.host.clone(), port: endpoint.port };
-                self.addresses.insert(broker.id, address);
+                self.addresses.insert(broker.id, Address::of_quorum(&endpoint.host, endpoint.port));
             }
             for directory in &broker.directories {
                 self.add_directory(broker.id, *directory);

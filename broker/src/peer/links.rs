@@ -1,15 +1,21 @@
-//! Links to other nodes. A link starts with a hello, and is opened again when it is lost.
+//! Links to other nodes. A link starts with a login if the listener demands one, and a hello. It is opened again when it
+//! is lost.
 //!
 //! A link is identified by its target (`K`). An address is not an identity: the node there identifies itself, and the
 //! link is closed if it belongs to another cluster. Requests over a lost link have no response. The owner gets a
 //! [`LinkEvent::Down`] and sends them again over the next link.
 
-use super::Address;
-use crate::effects::{Dial, Effects, Level, LinkFailure, LinkId};
+mod login;
+
+use super::{Address, NodeLogins, tags};
+use crate::effects::{Dial, Effects, Input, Level, LinkFailure, LinkId};
+use auth::sasl::Client;
+use auth::sasl::scram::SaltedPassword;
 use base::{BrokerId, Instant, Rng, Span, Uuid, hit};
 use bytes::Bytes;
 use core::ops::RangeInclusive;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use wire::frame::{decode_response_head, encode_request};
 use wire::peer_hello::{PeerApi, PeerHelloRequest, PeerHelloResponse};
 use wire::{ApiKey, Message, Reader, Request, Str};
@@ -23,9 +29,11 @@ const BACKOFF_MAX: Span = Span::from_millis(500);
 const STABLE_AFTER: Span = Span::from_millis(500);
 /// How long the response to a hello may take. A process that has ended since the link was opened sends none.
 const HELLO_TIMEOUT: Span = Span::from_secs(1);
+/// A refusal that repeats is logged once in so many attempts.
+const REFUSALS_PER_LINE: u32 = 60;
 
 /// How a node identifies itself to other nodes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Identity {
     /// Zero if it belongs to no cluster yet.
     pub(crate) cluster_id: Uuid,
@@ -35,6 +43,8 @@ pub struct Identity {
     pub(crate) address: Address,
     /// It has the role of a controller, so it can become a voter.
     pub(crate) is_controller: bool,
+    /// The accounts of this node; `None` for another one.
+    pub(crate) logins: Option<Arc<NodeLogins>>,
 }
 
 /// The node at the other end of a link.
@@ -62,6 +72,8 @@ enum State {
     /// It is opened again at this time.
     Backoff(Instant),
     Connecting,
+    /// It is closed at this time if the login is not over.
+    LoggingIn(Instant, Box<Client>),
     /// It is closed at this time if there is no response.
     AwaitingHello(Instant),
     /// It is up since this time.
@@ -79,6 +91,16 @@ struct Link {
     in_flight: BTreeMap<i32, (ApiKey, i16)>,
     /// The deadline of a hello that was sent to check the link.
     hello_deadline: Option<Instant>,
+    /// Its address has changed while it was up. It is opened again at the next tick.
+    is_outdated: bool,
+    /// It only tries whether this node is accepted.
+    is_probe: bool,
+    /// Why the other node has refused it last time.
+    refusal: Option<String>,
+    /// What SCRAM has derived for an earlier login.
+    salted: Option<SaltedPassword>,
+    /// The id that the other end gives its cluster, if that is not the one of the quorum.
+    cluster_name: Option<String>,
     /// The versions of each API that the other end serves.
     api_versions: BTreeMap<i16, RangeInclusive<i16>>,
 }
@@ -109,10 +131,27 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
         }
     }
 
+    /// The same for an owner that has other links already.
+    pub(crate) fn second(own: Identity, rng: Rng) -> Self {
+        Self { next_link: 1 << 63, ..Self::new(own, rng) }
+    }
+
+    /// Opens a link that only tries whether this node is accepted, unless there is one.
+    pub(crate) fn probe(&mut self, to: K, address: &Address, fx: &mut Effects) {
+        self.ensure(to, address, fx);
+        self.links.entry(to).and_modify(|link| link.is_probe = true);
+    }
+
     /// Opens a link to `to` at `address`, unless there is one.
     pub(crate) fn ensure(&mut self, to: K, address: &Address, fx: &mut Effects) {
         match self.links.get_mut(&to) {
             Some(link) if link.address == *address => {}
+            Some(link) if link.address.route != address.route && matches!(link.state, State::Up(_)) => {
+                // The other node runs, and requests may be in flight: the owner needs the event to send them again.
+                (link.address, link.is_outdated) = (address.clone(), true);
+                self.due.insert((Instant::ZERO, to));
+                fx.wake(Instant::ZERO);
+            }
             Some(_) => {
                 self.close(to, fx);
                 self.open(to, address.clone(), fx);
@@ -144,6 +183,19 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
     /// True once the hello was answered.
     pub(crate) fn is_up(&self, to: K) -> bool {
         self.links.get(&to).is_some_and(|link| matches!(link.state, State::Up(_)))
+    }
+
+    /// The address of a link, and why it was refused if it was.
+    pub(crate) fn describe(&self, to: K) -> String {
+        let Some(Link { address, refusal, .. }) = self.links.get(&to) else { return String::new() };
+        refusal
+            .as_ref()
+            .map_or_else(|| address.to_string(), |refusal| format!("{address} (refused: {refusal})"))
+    }
+
+    /// The id that the other end gives its cluster, if that is not the one of the quorum.
+    pub(crate) fn cluster_name(&self, to: K) -> Option<&str> {
+        self.links.get(&to)?.cluster_name.as_deref()
     }
 
     /// The versions of an API that the other end serves.
@@ -184,9 +236,33 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
         }
     }
 
-    /// A link was opened: sends a hello.
+    /// Handles an input, if it is about one of these links.
+    pub(crate) fn handle(&mut self, now: Instant, input: &Input, fx: &mut Effects) -> Option<LinkEvent<K>> {
+        match input {
+            Input::LinkUp { link } => {
+                self.connected(now, *link, fx);
+                None
+            }
+            Input::LinkFrame { link, frame } => self.frame(now, *link, frame, fx),
+            Input::LinkDown { link, reason } => self.down(now, *link, *reason, fx),
+            Input::Connected { .. }
+            | Input::Frame { .. }
+            | Input::Closed { .. }
+            | Input::Mail(_)
+            | Input::JobDone(_)
+            | Input::Tick => None,
+        }
+    }
+
+    /// A link was opened: begins its login, or sends a hello.
     pub(crate) fn connected(&mut self, now: Instant, id: LinkId, fx: &mut Effects) {
         let Some(to) = self.by_id.get(&id).copied() else { return };
+        if !self.begin_login(now, to, fx) {
+            self.await_hello(now, to, fx);
+        }
+    }
+
+    fn await_hello(&mut self, now: Instant, to: K, fx: &mut Effects) {
         self.send_hello(to, fx);
         let Some(link) = self.links.get_mut(&to) else { return };
         link.state = State::AwaitingHello(now + HELLO_TIMEOUT);
@@ -209,8 +285,7 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
     }
 
     fn send_hello(&mut self, to: K, fx: &mut Effects) {
-        self.next_number = self.next_number.wrapping_add(1).max(1);
-        let Identity { cluster_id, node, directory, address, is_controller } = &self.own;
+        let Identity { cluster_id, node, directory, address, is_controller, .. } = &self.own;
         let hello = PeerHelloRequest {
             cluster_id: *cluster_id,
             node_id: node.0,
@@ -218,12 +293,17 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
             host: address.host.as_str().into(),
             port: address.port,
             is_controller: *is_controller,
-            ..PeerHelloRequest::default()
+            unknown_tags: tags::of_probe(self.links.get(&to).is_some_and(|link| link.is_probe)),
         };
+        self.send_opening(to, 0, &hello, fx);
+    }
+
+    /// Sends a request that does not wait for the link to be up.
+    fn send_opening<R: Request>(&mut self, to: K, version: i16, request: &R, fx: &mut Effects) {
+        self.next_number = self.next_number.wrapping_add(1).max(1);
         let Some(link) = self.links.get_mut(&to) else { return };
-        let number = self.next_number;
-        if let Ok(encoded) = encode_request(number, Some(&Str::from("ottla")), 0, &hello) {
-            link.in_flight.insert(number, (ApiKey::PeerHello, 0));
+        if let Ok(encoded) = encode_request(self.next_number, Some(&Str::from("ottla")), version, request) {
+            link.in_flight.insert(self.next_number, (R::KEY, version));
             fx.sends.push((link.id, encoded.bytes));
         }
     }
@@ -243,6 +323,10 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
             fx.log(Level::Warn, format!("Link to {}: a response has no request", link.address));
             return Some(self.fail(now, to, LinkFailure::Lost, true, fx));
         };
+        if matches!(link.state, State::LoggingIn(..)) {
+            let refusal = self.login_response(now, to, (key, body), fx).err()?;
+            return Some(self.refused(now, to, refusal, fx));
+        }
         if key != ApiKey::PeerHello {
             return Some(LinkEvent::Response { to, number, version, body });
         }
@@ -250,13 +334,19 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
         match self.hello_response(now, to, body) {
             Ok(_) if was_up => None,
             Ok(peer) => Some(LinkEvent::Up { to, peer }),
-            Err(reason) => {
-                hit!(link_refused);
-                let address = self.links.get(&to).map(|link| link.address.to_string()).unwrap_or_default();
-                fx.log(Level::Warn, format!("Link to {address} refused: {reason}"));
-                Some(self.fail(now, to, LinkFailure::Lost, true, fx))
-            }
+            Err(reason) => Some(self.refused(now, to, reason, fx)),
         }
+    }
+
+    fn refused(&mut self, now: Instant, to: K, reason: String, fx: &mut Effects) -> LinkEvent<K> {
+        hit!(link_refused);
+        if let Some(link) = self.links.get_mut(&to) {
+            if link.refusal.as_ref() != Some(&reason) || link.failures.is_multiple_of(REFUSALS_PER_LINE) {
+                fx.log(Level::Warn, format!("Link to {} refused: {reason}", link.address));
+            }
+            link.refusal = Some(reason);
+        }
+        self.fail(now, to, LinkFailure::Lost, true, fx)
     }
 
     fn hello_response(&mut self, now: Instant, to: K, mut body: Reader) -> Result<PeerIdentity, String> {
@@ -273,7 +363,8 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
             if !matches!(link.state, State::Up(_)) {
                 link.state = State::Up(now);
             }
-            link.hello_deadline = None;
+            (link.hello_deadline, link.refusal) = (None, None);
+            link.cluster_name = tags::cluster_name(&hello.unknown_tags);
             let range = |api: PeerApi| (api.api_key, api.min_version..=api.max_version);
             link.api_versions = hello.apis.into_iter().map(range).collect();
         }
@@ -318,7 +409,7 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
             fx.close_links.push(link.id);
         }
         link.in_flight.clear();
-        link.hello_deadline = None;
+        (link.hello_deadline, link.is_outdated) = (None, false);
         // A link that was stable is opened again at once: if that is refused, the process has ended.
         let pause = if was_stable { Span::ZERO } else { backoff(link.failures, &mut self.rng) };
         link.failures += 1;
@@ -338,15 +429,22 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
             let Some(link) = self.links.get_mut(&to) else { continue };
             match link.state {
                 State::Backoff(until) if until <= now => self.dial(to, fx),
-                State::AwaitingHello(until) if until <= now => {
+                State::AwaitingHello(until) | State::LoggingIn(until, _) if until <= now => {
                     hit!(link_hello_timed_out);
                     events.push(self.fail(now, to, LinkFailure::Lost, true, fx));
+                }
+                State::Up(_) if link.is_outdated => {
+                    events.push(self.fail(now, to, LinkFailure::Lost, true, fx))
                 }
                 State::Up(_) if link.hello_deadline.is_some_and(|until| until <= now) => {
                     hit!(link_without_hello_response);
                     events.push(self.fail(now, to, LinkFailure::Lost, true, fx));
                 }
-                State::Backoff(_) | State::AwaitingHello(_) | State::Connecting | State::Up(_) => {}
+                State::Backoff(_)
+                | State::LoggingIn(..)
+                | State::AwaitingHello(_)
+                | State::Connecting
+                | State::Up(_) => {}
             }
         }
         if let Some((at, _)) = self.due.first() {
@@ -364,6 +462,11 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
             failures: 0,
             in_flight,
             hello_deadline: None,
+            is_outdated: false,
+            is_probe: false,
+            refusal: None,
+            salted: None,
+            cluster_name: None,
             api_versions: BTreeMap::new(),
         };
         self.links.insert(to, link);
@@ -376,8 +479,8 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
         link.id = LinkId(self.next_link);
         link.state = State::Connecting;
         self.by_id.insert(link.id, to);
-        let Address { host, port } = link.address.clone();
-        fx.dials.push(Dial { link: link.id, host, port });
+        let Address { host, port, route } = link.address.clone();
+        fx.dials.push(Dial { link: link.id, host, port, route });
     }
 }
 

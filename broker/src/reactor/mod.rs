@@ -224,23 +224,32 @@ impl Reactor {
         self.run(now, row, raw, false, fx);
     }
 
-    /// The row of an API for nodes only. The request has to come over the listener for nodes, from a node that has
+    /// The row of an API for nodes only. The request has to come over a listener for nodes, from a node that has
     /// identified itself and is allowed to use it.
     fn peer_row(&self, raw: &RawRequest) -> Option<&'static Row> {
         let row = api::peer_row(raw.head.api_key)?;
-        let own = self.view.node.config.listeners.for_peers();
-        let is_peers = own.is_some_and(|listener| *listener.name == *raw.caller.listener);
+        let (_, takes_quorum) = self.view.node.config.peers.accepted_on(&raw.caller.listener)?;
+        let is_between_brokers =
+            [ApiKey::Envelope, ApiKey::PeerProgress, ApiKey::PeerSchemas].contains(&row.key);
         let access = api::Access::new(row.needs, &self.view, &raw.caller);
         let is_node = raw.caller.node.is_some() && access.cluster().is_ok();
         // A hello always has a response, so that the other node can log why it is refused.
-        (is_peers && (is_node || row.key == ApiKey::PeerHello)).then_some(row)
+        (row.key == ApiKey::PeerHello || (is_node && (takes_quorum || is_between_brokers))).then_some(row)
     }
 
     /// A node has identified itself.
-    pub(crate) fn peer_hello(&mut self, conn: ConnId, identity: Identity, fx: &mut Effects) {
+    pub(crate) fn peer_hello(
+        &mut self,
+        conn: ConnId,
+        identity: Identity,
+        takes_quorum: bool,
+        fx: &mut Effects,
+    ) {
         if let Some(connection) = self.connections.get_mut(&conn) {
             connection.change_caller(|caller| caller.node = Some(identity.node));
-            fx.send_mail(Owner::Metadata, Mail::PeerHello(identity));
+            if takes_quorum {
+                fx.send_mail(Owner::Metadata, Mail::PeerHello(identity));
+            }
         }
     }
 

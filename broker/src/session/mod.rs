@@ -20,7 +20,8 @@ use auth::sasl::{
 };
 use base::{Instant, Now, Span};
 use cluster::DelegationTokens;
-use cluster::config::SaslListener;
+use cluster::config::{INTER_BROKER_LEVEL, SaslListener};
+use cluster::controller::OTTLA_VERSION;
 use std::cell::RefCell;
 use std::sync::Arc;
 use wire::{ApiKey, ErrorCode};
@@ -132,7 +133,14 @@ impl Users for Directory<'_> {
     }
 
     fn credential(&self, mechanism: ScramMechanism, name: &str) -> Option<Arc<Credential>> {
-        self.view.image.scram_users.credential(name, mechanism).cloned()
+        let View { node, image, .. } = self.view;
+        let stored = image.scram_users.credential(name, mechanism);
+        let own = node.logins.credential(&self.listener.name, mechanism, name).filter(|own| {
+            // An upgrade alone gives nobody a new way to log in.
+            own.is_needed_for_metadata
+                || (stored.is_none() && image.feature_level(OTTLA_VERSION) >= INTER_BROKER_LEVEL)
+        });
+        own.map(|own| &own.credential).or(stored).cloned()
     }
 
     fn some_credentials(&self, mechanism: ScramMechanism) -> Vec<&Credential> {

@@ -92,9 +92,11 @@ impl World {
 /// A node with these logins and delegation tokens, and no metadata.
 fn view(sasl: SaslConfig) -> View {
     let (none, fixed) = (Overrides::new(), [("delegation.token.secret.key".into(), "key".into())].into());
-    let config = NodeConfig::resolve(&Layers { broker: &none, cluster: &none, fixed: &fixed }).unwrap();
+    let mut config = NodeConfig::resolve(&Layers { broker: &none, cluster: &none, fixed: &fixed }).unwrap();
+    config.sasl = sasl;
     let node = Node {
-        config: NodeConfig { sasl, ..config },
+        logins: Arc::new(crate::NodeLogins::new(&config, NodeSecret::new([1; 32]))),
+        config,
         fixed,
         cluster_id: String::new(),
         directory_id: Uuid::ZERO,

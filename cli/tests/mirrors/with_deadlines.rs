@@ -201,7 +201,7 @@ fn a_promotion_fails_while_a_group_coordinator_of_the_source_is_down() {
     east.write("orders", 0..5);
     let second =
         Node::source(&["node.id=2", &format!("controller.quorum.bootstrap.servers={}", east.address)]);
-    east.ok("group reset readers orders --to end");
+    east.ok("group reset readers orders --to end --undo-file /dev/null");
     drop(second);
     let west = Node::target(&east.address, "");
     west.holds("orders", 0..5);

@@ -85,3 +85,8 @@ pub(super) fn parse_address(text: &str) -> Option<(String, u16)> {
     let host = host.strip_prefix('[').and_then(|h| h.strip_suffix(']')).unwrap_or(host);
     Some((host.to_string(), port.parse().ok()?))
 }
+
+/// Adds an error to those found so far, so that the checks can go on.
+pub(super) fn keep<T>(result: Result<T, ConfigError>, errors: &mut Vec<ConfigError>) -> Option<T> {
+    result.map_err(|error| errors.push(error)).ok()
+}

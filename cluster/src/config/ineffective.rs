@@ -24,14 +24,6 @@ pub(super) const INSTEAD: &[(&[&str], &str)] = &[
     ),
     (
         &[
-            "inter.broker.listener.name",
-            "security.inter.broker.protocol",
-            "sasl.mechanism.inter.broker.protocol",
-        ],
-        "a node that has a controller listener replicates over it, with that listener's security",
-    ),
-    (
-        &[
             "remote.storage.enable",
             "remote.log.storage.system.enable",
             "local.retention.ms",
@@ -41,10 +33,7 @@ pub(super) const INSTEAD: &[(&[&str], &str)] = &[
     ),
     (&["metadata.log.dir"], "the metadata log is kept in log.dirs"),
     (&["log.cleaner.enable"], "topics with cleanup.policy=compact are always compacted"),
-    (
-        &["create.topic.policy.class.name", "alter.config.policy.class.name"],
-        "no Java class is loaded, so the policy is not enforced",
-    ),
+    (&["metric.reporters"], "no Java class is loaded; metrics are served at /metrics"),
     (&["ssl.keystore.type", "ssl.truststore.type"], "the format is detected from the content"),
 ];
 
@@ -60,15 +49,10 @@ pub(super) const CONTROLLER_KEYS: &[&str] = &[
 ];
 
 /// A warning for each of a node's static settings that does not take effect.
-#[must_use]
-pub fn file_warnings(fixed: &Overrides, node: &NodeConfig) -> Vec<String> {
+pub(super) fn file_warnings(fixed: &Overrides, node: &NodeConfig) -> Vec<String> {
     let warning = |(name, value): (&String, &String)| {
         let key = key_of(ResourceKind::Broker, name)?;
         let value = key.canonical(value);
-        if name == "inter.broker.listener.name" {
-            let used = node.listeners.for_peers()?;
-            return unused(name, key).filter(|_| !used.name.eq_ignore_ascii_case(value));
-        }
         if name == super::REMOVAL_KEY {
             return Some(format!(
                 "{name} has no effect in a file: `ottla cluster remove` sets it at run time"
@@ -76,6 +60,12 @@ pub fn file_warnings(fixed: &Overrides, node: &NodeConfig) -> Vec<String> {
         }
         let misplaced = || wrong_listener(name, key, node).or_else(|| wrong_role(name, value, node));
         let misplaced = || Some(format!("{name} has no effect: {}", misplaced()?));
+        // The format that such a key states is the one that is detected.
+        if key.name.ends_with("store.type")
+            && ["JKS", "PKCS12", "PEM"].contains(&&*value.to_ascii_uppercase())
+        {
+            return None;
+        }
         unused(name, key).or_else(misplaced).or_else(|| partly_used(name, value))
     };
     fixed.iter().filter_map(warning).collect()
@@ -115,7 +105,10 @@ fn wrong_listener(name: &str, key: &ConfigKey, node: &NodeConfig) -> Option<Stri
         Some(format!("{} cannot be set per listener", key.name))
     } else if listener.contains(char::is_uppercase) {
         Some("write the name of the listener in lower case".into())
-    } else if node.listeners.protocol(&upper).is_none() && upper != HTTP_LISTENER {
+    } else if node.listeners.protocol(&upper).is_none()
+        && upper != HTTP_LISTENER
+        && upper != node.peers.controller.listener
+    {
         Some(format!("this node has no listener {upper}"))
     } else {
         None
@@ -136,7 +129,8 @@ fn is_of_brokers(name: &str) -> bool {
     let components = ["group.", "log.", "offset", "producer.", "replica", "transaction", "fetch."];
     let is_of_component = components.iter().any(|prefix| name.starts_with(prefix));
     (is_of_component && !name.starts_with("log.dir") && !name.ends_with(".replication.factor"))
-        || [DURABILITY_KEY, CORDON_KEY, "auto.create.topics.enable"].contains(&name)
+        || [DURABILITY_KEY, CORDON_KEY, "auto.create.topics.enable", "inter.broker.listener.name"]
+            .contains(&name)
         || topic_keys().any(|key| key.broker_key == Some(name))
 }
 

@@ -16,6 +16,7 @@ mod mirror;
 mod node;
 mod own_keys;
 mod registered;
+mod review;
 mod schemas;
 mod stores;
 mod throttle;
@@ -25,7 +26,7 @@ mod topic_keys;
 pub use client_metrics::{ClientAttribute, ClientMetrics};
 pub use connections::ConnectionLimits;
 pub use group::{ConsumerGroupConfig, ConsumerGroupOverrides, Limited, Migration};
-pub use ineffective::{file_warnings, why_ineffective};
+pub use ineffective::why_ineffective;
 pub use key::{ConfigError, ConfigKey, Effect, Kind, Update, Valid, items};
 pub use layers::{Described, Layers, Overrides, Source, Synonym};
 pub use mirror::{
@@ -37,14 +38,17 @@ pub use mirror::{
     MIRROR_TRIMMED_KEY, Mirroring, StopFence, is_described_by_name_only, link_secret_place,
 };
 pub use node::{
-    ClientCertificates, ConsoleMode, ControllerConfig, DelegationConfig, FetchConfig, GroupCoordinatorConfig,
-    HTTP_LISTENER, HttpConfig, HttpListener, IssuerConfig, KerberosConfig, Listener, ListenerConfig,
-    LogConfig, LogUpkeep, NetworkConfig, NodeConfig, NodeIdentities, QuorumConfig, QuotaConfig,
-    ReplicationConfig, Roles, SaslConfig, SaslListener, SecurityProtocol, StoreConfig, TlsConfig,
-    TransactionCoordinatorConfig, Voter,
+    ClientCertificates, ClientTlsConfig, Connector, ConsoleMode, ControllerConfig, DelegationConfig,
+    FetchConfig, GroupCoordinatorConfig, HTTP_LISTENER, HttpConfig, HttpListener, INTER_BROKER_LEVEL,
+    IssuerConfig, KerberosConfig, Listener, ListenerConfig, LogConfig, LogUpkeep, NetworkConfig, NodeConfig,
+    NodeIdentities, NodeLogin, PeerConfig, QuorumConfig, QuotaConfig, ReplicationConfig, Roles, Route,
+    SaslConfig, SaslListener, SecurityProtocol, StoreConfig, TlsConfig, TransactionCoordinatorConfig, Voter,
+    is_wildcard, jaas_settings,
 };
+pub use own_keys::{CLUSTER_ID_KEY, KAFKA_ENVIRONMENT_KEY};
 pub use registered::RegisteredSettings;
 pub(crate) use registered::{affects_elections, is_unclean_election_vetoed, sets_durability};
+pub use review::{Review, data_dirs, review};
 pub use schemas::{SchemaCheck, SchemaChecks, SubjectName};
 pub use stores::store_key;
 pub use throttle::{

@@ -7,6 +7,12 @@ use super::{BALANCER_KEY, DURABILITY_KEY, REMOVAL_KEY};
 /// The key that names the file with the keys for secrets.
 pub(super) const SECRETS_KEY_FILE: &str = "ottla.secrets.key.file";
 
+/// The key that chooses the id of a new cluster.
+pub const CLUSTER_ID_KEY: &str = "ottla.cluster.id";
+
+/// The key that says whether a node reads the variables of Kafka's images.
+pub const KAFKA_ENVIRONMENT_KEY: &str = "ottla.kafka.environment.enable";
+
 /// Keys that Kafka does not have.
 pub(super) const OWN_KEYS: &[ConfigKey] = &[
     row(
@@ -41,6 +47,17 @@ pub(super) const OWN_KEYS: &[ConfigKey] = &[
         ),
     ),
     row(
+        CLUSTER_ID_KEY,
+        Kind::String,
+        None,
+        Valid::Any,
+        Update::ReadOnly,
+        None,
+        Effect::Used(
+            "The id of a new cluster, also read from CLUSTER_ID. A node does not start in, or join, a cluster with another id.",
+        ),
+    ),
+    row(
         DURABILITY_KEY,
         Kind::String,
         Some("flushed"),
@@ -48,6 +65,17 @@ pub(super) const OWN_KEYS: &[ConfigKey] = &[
         Update::Dynamic,
         None,
         Effect::Used("The durability of topics that do not set flush.messages: flushed or replicated."),
+    ),
+    row(
+        KAFKA_ENVIRONMENT_KEY,
+        Kind::Boolean,
+        None,
+        Valid::Any,
+        Update::ReadOnly,
+        None,
+        Effect::Used(
+            "Whether KAFKA_… variables and CLUSTER_ID are read. They are, unless an earlier release created the data directory.",
+        ),
     ),
     row(
         "ottla.metadata.snapshot.entries",

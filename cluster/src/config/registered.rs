@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 use wire::{Reader, UnknownTags, Writer};
 
 const FLUSH_KEY: &str = "log.flush.interval.messages";
+const INTER_BROKER_KEY: &str = "inter.broker.listener.name";
 const MIN_ISR_KEY: &str = "min.insync.replicas";
 const UNCLEAN_KEY: &str = "unclean.leader.election.enable";
 
@@ -53,6 +54,19 @@ impl RegisteredSettings {
     pub fn of(fixed: &Overrides) -> Self {
         let set = KEYS.iter().filter_map(|key| Some((key.to_string(), fixed.get(*key)?.clone())));
         Self(Arc::new(set.collect()))
+    }
+
+    /// Adds the listener over which the broker replicates.
+    #[must_use]
+    pub fn with_replication_listener(mut self, name: Option<&str>) -> Self {
+        Arc::make_mut(&mut self.0).extend(name.map(|name| (INTER_BROKER_KEY.into(), name.into())));
+        self
+    }
+
+    /// The listener over which the broker replicates, if its settings name one.
+    #[must_use]
+    pub fn replication_listener(&self) -> Option<&str> {
+        self.0.get(INTER_BROKER_KEY).map(String::as_str)
     }
 
     /// What is assumed of a broker of an earlier release: it has the settings of the controller, but it may acknowledge

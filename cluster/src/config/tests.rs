@@ -294,7 +294,8 @@ fn the_authorizer_has_settings_of_its_own() {
         allows_unruled: true,
     };
     assert_eq!(policy(&[class, users, ("allow.everyone.if.no.acl.found", "True")]), Ok(Some(expected)));
-    let other = policy(&[("authorizer.class.name", "kafka.security.authorizer.AclAuthorizer")]).unwrap_err();
+    assert_eq!(policy(&[(class.0, "kafka.security.authorizer.AclAuthorizer")]), policy(&[class]));
+    let other = policy(&[("authorizer.class.name", "org.example.Authorizer")]).unwrap_err();
     assert!(
         other.ends_with("set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
     );
@@ -317,8 +318,6 @@ fn a_node_is_not_less_secure_than_its_file_says() {
     assert_eq!(node(&file).err(), None);
     let cases = [
         (("listener.security.protocol.map", "OUTT:SSL,CONTROLLER:PLAINTEXT"), "the listener OUT is missing"),
-        (("inter.broker.listener.name", "OUT"), "set CONTROLLER:SSL"),
-        (("security.inter.broker.protocol", "SSL"), "set CONTROLLER:SSL"),
         (("listener.name.controller.ssl.client.auth", "required"), "has no TLS"),
         (("listener.name.outt.ssl.client.auth", "required"), "no listener OUTT"),
         (("listener.name.OUT.ssl.client.auth", "required"), "lower case"),

@@ -1,8 +1,9 @@
 //! Broker registrations, features and producer ids.
 
-use super::{Outcome, PRODUCER_ID_BLOCK, Refusal, Reply};
+use super::{Outcome, PRODUCER_ID_BLOCK, Refusal, Reply, VolatileState};
+use crate::config::INTER_BROKER_LEVEL;
 use crate::image::Image;
-use crate::record::Record;
+use crate::record::{Record, Registration};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -14,7 +15,8 @@ pub const GROUP_VERSION: &str = "group.version";
 
 /// Our own feature, which switches on what Kafka has no feature for. Level 1: ACLs, users of SCRAM and
 /// client quotas and delegation tokens. Level 2: links to other clusters. Level 3: roles. Level 4: the retention
-/// policy of links, and the history of mirror topics. Earlier builds cannot read their records.
+/// policy of links, and the history of mirror topics. Earlier builds cannot read their records. Level 5: replication
+/// over the listener between brokers.
 pub const OTTLA_VERSION: &str = "ottla.version";
 
 /// The feature that switches transactions on.
@@ -27,7 +29,7 @@ pub const FEATURES: &[(&str, i16, i16)] = &[
     (GROUP_VERSION, 0, 1),
     ("kraft.version", 0, 0),
     ("metadata.version", 7, 33),
-    (OTTLA_VERSION, 0, 4),
+    (OTTLA_VERSION, 0, 5),
     ("share.version", 0, 0),
     ("streams.version", 0, 0),
     (TRANSACTION_VERSION, 0, 2),
@@ -39,7 +41,7 @@ pub(super) fn check_security(image: &Image) -> Outcome<()> {
         return Ok(());
     }
     let message = "ACLs, users, quotas and delegation tokens are off: once all nodes run this version, set the feature ottla.version to 1 \
-                   (kafka-features upgrade --feature ottla.version=1).";
+                   or higher (ottla cluster upgrade).";
     Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
 }
 
@@ -49,8 +51,7 @@ pub(super) fn check_level(image: &Image, level: i16, what: &str) -> Outcome<()> 
         return Ok(());
     }
     let message = format!(
-        "{what} are off: once all nodes run this version, set the feature ottla.version to {level} (kafka-features upgrade --feature \
-         ottla.version={level})."
+        "{what} are off: once all nodes run this version, set the feature ottla.version to {level} or higher (ottla cluster upgrade)."
     );
     Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
 }
@@ -71,12 +72,12 @@ pub struct FeatureUpdate {
 }
 
 pub(super) fn update_features(
-    image: &Image,
+    (image, soft): (&Image, &VolatileState),
     updates: Vec<FeatureUpdate>,
     validate_only: bool,
     records: &mut Vec<Record>,
 ) -> Reply {
-    if let Some(refusal) = updates.iter().find_map(|update| check_feature(image, update).err()) {
+    if let Some(refusal) = updates.iter().find_map(|update| check_feature(image, soft, update).err()) {
         return Reply::Done(Err(refusal));
     }
     for FeatureUpdate { name, level } in updates {
@@ -87,7 +88,7 @@ pub(super) fn update_features(
     Reply::Done(Ok(()))
 }
 
-fn check_feature(image: &Image, update: &FeatureUpdate) -> Outcome<()> {
+fn check_feature(image: &Image, soft: &VolatileState, update: &FeatureUpdate) -> Outcome<()> {
     let FeatureUpdate { name, level } = update;
     let refuse = |why: String| {
         let message = format!("Invalid update version {level} for feature {name}. {why}");
@@ -102,6 +103,23 @@ fn check_feature(image: &Image, update: &FeatureUpdate) -> Outcome<()> {
     // What a later level has written, an earlier one may not be able to read.
     match image.feature_level(name) {
         current if *level < current => refuse(format!("It is {current} and cannot be lowered.")),
+        current if name == OTTLA_VERSION && current < INTER_BROKER_LEVEL && *level >= INTER_BROKER_LEVEL => {
+            image.brokers().find_map(|broker| unverified(soft, broker)).map_or(Ok(()), refuse)
+        }
         _ => Ok(()),
     }
+}
+
+/// Why a broker may lose its replication at the level that moves it to another listener.
+fn unverified(soft: &VolatileState, broker: &Registration) -> Option<String> {
+    let id = broker.id;
+    let Some(unverified) = soft.unverified.get(&id).filter(|_| !broker.fenced) else {
+        return Some(format!(
+            "Broker {id} has not confirmed that it supports this level: it is down, has just started, or runs an earlier release."
+        ));
+    };
+    let other = unverified.first()?;
+    Some(format!(
+        "Broker {id} has not authenticated to broker {other} over inter.broker.listener.name, which replication uses from this level on. Its log has the cause."
+    ))
 }

@@ -49,6 +49,9 @@ pub struct Heartbeat {
     pub wants_fence: bool,
     /// Its settings; `None` from an earlier release.
     pub settings: Option<RegisteredSettings>,
+    /// The brokers that it cannot reach over the listener between brokers. `None` from an earlier release, and once that
+    /// listener is in use.
+    pub unverified: Option<Vec<BrokerId>>,
 }
 
 /// The reply to a heartbeat.
@@ -94,6 +97,7 @@ pub(super) fn register(
     }
     soft.sessions.remove(&id);
     soft.serves_since.remove(&id);
+    soft.unverified.remove(&id);
     let surviving_data = surviving_data(image, &registration, closed_in);
     records.push(Record::RegisterBroker(registration));
     partitions::broker_restarted(image, soft, id, surviving_data, records);
@@ -142,6 +146,7 @@ pub(super) fn heartbeat(
         Err(refusal) => return Reply::Done(Err(refusal)),
     };
     soft.sessions.insert(heartbeat.broker, now.mono);
+    soft.unverified.extend(heartbeat.unverified.map(|others| (heartbeat.broker, others)));
     if broker.settings.is_none() && heartbeat.settings.is_some() {
         records.push(Record::RegisterBroker(Registration { settings: heartbeat.settings, ..broker.clone() }));
     }

@@ -277,6 +277,8 @@ pub struct VolatileState {
     pub sessions: BTreeMap<BrokerId, Instant>,
     /// Since when each broker is unfenced, as far as this controller has seen.
     pub serves_since: BTreeMap<BrokerId, Instant>,
+    /// What each broker has last reported as [`Heartbeat::unverified`].
+    pub unverified: BTreeMap<BrokerId, Vec<BrokerId>>,
     /// Delegation tokens.
     pub delegation: DelegationState,
     /// The source of topic ids.
@@ -352,7 +354,7 @@ impl Machine for Controller {
             Command::CreateAcls { acls } => acls::create(image, soft, acls, &mut records),
             Command::DeleteAcls { filters } => acls::delete(image, soft, filters, &mut records),
             Command::UpdateFeatures { updates, validate_only } => {
-                brokers::update_features(image, updates, validate_only, &mut records)
+                brokers::update_features((image, soft), updates, validate_only, &mut records)
             }
             Command::AlterScramUsers { changes } => scram::alter(image, &changes, &mut records),
             Command::CopyScramUsers { link, users } => scram::copy(image, &link, &users, &mut records),
@@ -387,6 +389,7 @@ impl VolatileState {
         self.delegation.ids = None;
         self.sessions.clear();
         self.serves_since.clear();
+        self.unverified.clear();
     }
 
     /// True if a broker has been unfenced for so long that its clients have reconnected.

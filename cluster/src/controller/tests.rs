@@ -324,6 +324,7 @@ fn ready(broker: BrokerId, epoch: i64) -> Command {
         replayed: u64::MAX >> 1,
         wants_fence: false,
         settings: None,
+        unverified: None,
     })
 }
 
@@ -439,7 +440,14 @@ fn the_difference_of_two_images_equals_the_changes_of_a_replay() {
 }
 
 fn heartbeat(id: i32) -> Heartbeat {
-    Heartbeat { broker: BrokerId(id), epoch: 1, replayed: 1, wants_fence: false, settings: None }
+    Heartbeat {
+        broker: BrokerId(id),
+        epoch: 1,
+        replayed: 1,
+        wants_fence: false,
+        settings: None,
+        unverified: None,
+    }
 }
 
 #[test]

@@ -95,8 +95,9 @@ pub(crate) async fn create<C: Cluster>(session: &Session<C>, body: &Value) -> Re
         Problem::invalid(format!("The other cluster cannot be reached: {why}"))
             .advice(format!("ottla mirror link test --from {from}"))
     })?;
-    if cluster == session.cluster.image().cluster_id.to_string() {
-        return Err(Problem::invalid(format!("{from} is this cluster itself")));
+    if cluster == session.cluster.cluster_id() {
+        let problem = Problem::invalid(format!("{from} is this cluster itself, or has the same CLUSTER_ID"));
+        return Err(problem.advice(format!("ottla mirror link create NAME --from {from}")));
     }
     let fields = FIELDS.iter().map(|(field, _)| *field).chain(["name"]);
     let change: Map<String, Value> = fields.map(|field| (field.to_owned(), wanted[field].clone())).collect();

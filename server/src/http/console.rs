@@ -101,6 +101,10 @@ impl Cluster for ConsoleNode {
         self.state.view().image.clone()
     }
 
+    fn cluster_id(&self) -> String {
+        self.state.view().node.cluster_id.clone()
+    }
+
     fn topic_config(&self, image: &Image, topic: &str) -> TopicConfig {
         let view = self.state.view();
         image.topic_config(topic, view.node.config.node_id, &view.node.fixed)

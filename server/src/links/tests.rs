@@ -2,8 +2,11 @@
 
 use super::*;
 use crate::router::Mailbox;
+use crate::tls_files::ListenerTls;
+use cluster::config::Route;
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener as Listener, TcpStream as Stream};
+use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
@@ -36,6 +39,7 @@ impl TestLinks {
             gateway: other(),
         };
         let (end, _nobody) = unbounded_channel();
+        let tls = tls.map(|tls| (Route::Own, security::LinkTls::Listener(tls))).into_iter().collect();
         crate::thread::start("links", end, move || {
             run(wishes, Links { links: RefCell::default(), owners, frame_bytes_max: FRAME_BYTES_MAX, tls })
                 .unwrap()
@@ -91,7 +95,10 @@ impl TestLinks {
 }
 
 fn dial(link: u64, host: &str, port: u16) -> Effects {
-    Effects { dials: vec![Dial { link: LinkId(link), host: host.to_owned(), port }], ..Effects::default() }
+    Effects {
+        dials: vec![Dial { link: LinkId(link), host: host.to_owned(), port, route: Route::Own }],
+        ..Effects::default()
+    }
 }
 
 fn listen() -> Listener {
@@ -228,9 +235,12 @@ fn tls_with(super_user: &str, is_optional: bool) -> Arc<ListenerTls> {
     ];
     let settings = settings.map(|(key, value)| (key.to_owned(), value)).into();
     let config = crate::settings::resolve(&settings).unwrap();
-    let tls =
-        ListenerTls::open("CONTROLLER", &config.listeners.tls["CONTROLLER"], Some(config.node_identities()))
-            .unwrap();
+    let tls = ListenerTls::open(
+        "CONTROLLER",
+        &config.listeners.tls["CONTROLLER"],
+        Some(config.node_identities(Route::Own)),
+    )
+    .unwrap();
     Arc::new(tls.with_optional(is_optional))
 }
 

@@ -66,6 +66,7 @@ pub mod offset_for_leader_epoch;
 pub mod peer_form;
 pub mod peer_hello;
 pub mod peer_join;
+pub mod peer_poll;
 pub mod peer_progress;
 pub mod peer_quorum;
 pub mod peer_schemas;
@@ -217,6 +218,8 @@ pub mod messages {
     pub use super::peer_hello::PeerHelloResponse;
     pub use super::peer_join::PeerJoinRequest;
     pub use super::peer_join::PeerJoinResponse;
+    pub use super::peer_poll::PeerPollRequest;
+    pub use super::peer_poll::PeerPollResponse;
     pub use super::peer_progress::PeerProgressRequest;
     pub use super::peer_progress::PeerProgressResponse;
     pub use super::peer_quorum::PeerQuorumRequest;
@@ -332,6 +335,7 @@ macro_rules! with_requests {
             peer_form, PeerFormRequest, PeerFormResponse;
             peer_hello, PeerHelloRequest, PeerHelloResponse;
             peer_join, PeerJoinRequest, PeerJoinResponse;
+            peer_poll, PeerPollRequest, PeerPollResponse;
             peer_progress, PeerProgressRequest, PeerProgressResponse;
             peer_quorum, PeerQuorumRequest, PeerQuorumResponse;
             peer_schemas, PeerSchemasRequest, PeerSchemasResponse;

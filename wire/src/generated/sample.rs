@@ -3530,6 +3530,30 @@ mod peer_join {
     }
 }
 
+mod peer_poll {
+    use super::{Sample, Sampler};
+    use crate::peer_poll::*;
+    impl Sample for PeerPollRequest {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { takes_links: s.bool(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for PeerPollResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                error_code: s.i16(),
+                messages: s.array(|s| PolledMessage::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for PolledMessage {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { message: s.bytes(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+}
+
 mod peer_progress {
     use super::{Sample, Sampler};
     use crate::peer_progress::*;

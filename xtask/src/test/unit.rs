@@ -36,7 +36,20 @@ pub(super) fn tests(_: Extent) -> Result<(), String> {
 
 /// The tests that the lane `unit` leaves to the lane `clients`, because they cannot wait for the processor.
 pub(super) fn with_deadlines() -> Result<(), String> {
-    run("cargo", &["test", "--quiet", "--locked", "--workspace", FEATURES, "--test", "secure"])
+    run(
+        "cargo",
+        &[
+            "test",
+            "--quiet",
+            "--locked",
+            "--workspace",
+            FEATURES,
+            "--test",
+            "secure",
+            "--test",
+            "deployments",
+        ],
+    )
 }
 
 /// Those that it leaves to the lane `mirrors`. They mostly wait, so several run at once.

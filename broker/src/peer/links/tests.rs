@@ -6,13 +6,14 @@ const OWN: Uuid = Uuid([1; 16]);
 const PEER: BrokerId = BrokerId(2);
 
 fn links() -> Links<BrokerId> {
-    let address = Address { host: "one".into(), port: 1 };
+    let address = Address::of_quorum("one", 1);
     let own = Identity {
         cluster_id: OWN,
         node: BrokerId(1),
         directory: Uuid([9; 16]),
         address,
         is_controller: true,
+        logins: None,
     };
     Links::new(own, Rng::new(1))
 }
@@ -23,9 +24,9 @@ fn at(millis: u64) -> Instant {
 
 fn dialled(links: &mut Links<BrokerId>, now: Instant) -> LinkId {
     let mut fx = Effects::default();
-    links.ensure(PEER, &Address { host: "two".into(), port: 2 }, &mut fx);
+    links.ensure(PEER, &Address::of_quorum("two", 2), &mut fx);
     links.tick(now, &mut fx);
-    let [Dial { link, host, port }] = fx.dials.as_slice() else { panic!("{:?}", fx.dials) };
+    let [Dial { link, host, port, .. }] = fx.dials.as_slice() else { panic!("{:?}", fx.dials) };
     assert_eq!((host.as_str(), *port), ("two", 2));
     *link
 }
@@ -150,7 +151,7 @@ fn a_link_without_a_hello_is_closed_and_follows_a_new_address() {
     let mut links = self::links();
     let link = up(&mut links);
     let mut fx = Effects::default();
-    links.ensure(PEER, &Address { host: "elsewhere".into(), port: 3 }, &mut fx);
+    links.ensure(PEER, &Address::of_quorum("elsewhere", 3), &mut fx);
     assert_eq!((fx.close_links.as_slice(), fx.dials[0].host.as_str()), (&[link][..], "elsewhere"));
     links.close(PEER, &mut fx);
     assert_eq!((links.targets().count(), fx.close_links.len()), (0, 2));

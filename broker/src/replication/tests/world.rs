@@ -119,6 +119,7 @@ impl World {
         let secret = auth::NodeSecret::new([1; 32]);
         let quotas = config.quotas.clone();
         let settings = Arc::new(NodeSettings {
+            logins: Arc::new(crate::NodeLogins::new(&config, secret.clone())),
             config,
             fixed,
             cluster_id,
@@ -146,7 +147,8 @@ impl World {
             cluster_id: self.image.cluster_id,
             node: id(at),
             directory: directory_id,
-            address: Address { host: format!("n{at}"), port: 9_000 },
+            address: Address::of_quorum(&format!("n{at}"), 9_000),
+            logins: None,
             is_controller: true,
         };
         Broker {
@@ -291,7 +293,8 @@ impl World {
     pub(super) fn fence(&mut self, at: usize, wants_fence: bool) {
         let epoch = self.image.broker(id(at)).unwrap().epoch;
         let replayed = self.image.index;
-        let beat = Heartbeat { broker: id(at), epoch, replayed, wants_fence, settings: None };
+        let beat =
+            Heartbeat { broker: id(at), epoch, replayed, wants_fence, settings: None, unverified: None };
         self.control(Command::Heartbeat(beat));
         self.rest();
     }

@@ -1,11 +1,14 @@
 //! The listeners of a node: where it listens, what it advertises, and Kafka's rules for which listeners go together.
 
-use crate::config::getter::{Getter, parse_address, wrong};
+use crate::config::getter::{Getter, keep, parse_address, wrong};
 use crate::config::key::{ConfigError, ConfigKey, Effect, Kind, Update, Valid, items, row};
 use crate::config::node::tls::{ClientCertificates, TlsConfig};
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
+
+/// The listener that Kafka's brokers use among themselves unless a file names another.
+pub(super) const DEFAULT_INTER_BROKER: &str = "PLAINTEXT";
 
 /// Kafka's security protocols.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +59,20 @@ pub struct Listener {
     pub port: u16,
 }
 
+impl Listener {
+    /// True if its host stands for all interfaces.
+    #[must_use]
+    pub fn is_wildcard(&self) -> bool {
+        is_wildcard(&self.host)
+    }
+}
+
+/// True for an empty host, `0.0.0.0` and `::`.
+#[must_use]
+pub fn is_wildcard(host: &str) -> bool {
+    host.is_empty() || host.parse::<core::net::IpAddr>().is_ok_and(|ip| ip.is_unspecified())
+}
+
 /// The settings of listeners.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListenerConfig {
@@ -69,38 +86,58 @@ pub struct ListenerConfig {
     pub tls: BTreeMap<String, TlsConfig>,
     /// The names of the listeners that serve only nodes.
     pub controller_names: Vec<String>,
-    /// The name of the listener that brokers use among themselves if none serves only nodes.
+    /// The name of the listener that brokers use among themselves, if the settings name one.
     pub inter_broker_name: Option<String>,
     /// Whether nodes may connect to each other without TLS, although their listener has it.
     pub is_tls_optional: bool,
 }
 
 impl ListenerConfig {
-    pub(super) fn resolve(get: &Getter<'_>, is_broker: bool) -> Result<Self, ConfigError> {
+    /// Fails only if the listeners cannot be read. Other faults are added to `errors`.
+    pub(super) fn resolve(
+        get: &Getter<'_>,
+        is_broker: bool,
+        errors: &mut Vec<ConfigError>,
+    ) -> Result<Self, ConfigError> {
         let all = listeners(get, "listeners")?;
-        let map = get.text("listener.security.protocol.map");
         let protocols: Vec<_> =
-            all.iter().map(|listener| protocol(listener, &map)).collect::<Result<_, _>>()?;
+            all.iter().map(|listener| protocol(get, &listener.name)).collect::<Result<_, _>>()?;
         let encrypted = all.iter().zip(&protocols).filter(|(_, protocol)| protocol.is_tls());
-        let tls = encrypted.map(|(listener, protocol)| {
-            let config = TlsConfig::resolve(get, &listener.name, protocol.is_sasl())?;
-            Ok((listener.name.clone(), config))
+        let tls = encrypted.filter_map(|(listener, protocol)| {
+            let config = TlsConfig::resolve(get, &listener.name, protocol.is_sasl());
+            Some((listener.name.clone(), keep(config, errors)?))
         });
-        let config = Self {
-            tls: tls.collect::<Result<_, ConfigError>>()?,
+        let mut config = Self {
+            tls: tls.collect(),
+            advertised: keep(listeners(get, "advertised.listeners"), errors).unwrap_or_default(),
+            controller_names: names(get, "controller.listener.names"),
+            inter_broker_name: inter_broker_name(get, &all),
+            is_tls_optional: get.flag("ottla.nodes.tls.optional"),
             all,
             protocols,
-            advertised: listeners(get, "advertised.listeners")?,
-            controller_names: names(get, "controller.listener.names"),
-            inter_broker_name: names(get, "inter.broker.listener.name").pop(),
-            is_tls_optional: get.flag("ottla.nodes.tls.optional"),
         };
-        distinct("listeners", &config.all)?;
-        distinct("advertised.listeners", &config.advertised)?;
-        config.check_clients(is_broker)?;
-        config.check_advertised(is_broker)?;
-        config.check_inter_broker()?;
+        // Files that are shared between roles name listeners that only the other role has.
+        let is_own = |name: &String| config.all.iter().any(|listener| listener.name == *name);
+        let is_others =
+            |name: &String| !is_own(name) && (!is_broker || config.controller_names.contains(name));
+        config.advertised.retain(|listener| !is_others(&listener.name));
+        config.inter_broker_name.take_if(|name| !is_broker && !is_own(name));
+        let checks = [
+            distinct_names("listeners", &config.all),
+            distinct_addresses(&config.all),
+            distinct_names("advertised.listeners", &config.advertised),
+            config.check_clients(is_broker),
+            config.check_advertised(is_broker),
+            if is_broker { config.check_inter_broker() } else { Ok(()) },
+        ];
+        errors.extend(checks.into_iter().filter_map(Result::err));
         Ok(config)
+    }
+
+    /// The listener of this name.
+    #[must_use]
+    pub fn named(&self, name: &str) -> Option<&Listener> {
+        self.all.iter().find(|listener| listener.name == name)
     }
 
     /// The security protocol of a listener.
@@ -117,12 +154,15 @@ impl ListenerConfig {
     }
 
     /// The listener by which other nodes reach this one: the first of `controller.listener.names`, else the one that brokers use
-    /// among themselves, else the first.
+    /// among themselves, else the first. Kafka's default replaces a first one that demands a login.
     #[must_use]
     pub fn for_peers(&self) -> Option<&Listener> {
-        let named = |name: &String| self.all.iter().find(|listener| listener.name == *name);
+        let named = |name: &String| self.named(name);
         let own = self.controller_names.iter().find_map(named);
-        own.or_else(|| self.inter_broker_name.as_ref().and_then(named)).or_else(|| self.all.first())
+        let is_first_sasl = self.protocols.first().is_some_and(|protocol| protocol.is_sasl());
+        own.or_else(|| self.inter_broker_name.as_ref().and_then(named))
+            .or_else(|| self.named(DEFAULT_INTER_BROKER).filter(|_| is_first_sasl))
+            .or_else(|| self.all.first())
     }
 
     /// True if a listener demands a login or a certificate.
@@ -189,7 +229,7 @@ impl ListenerConfig {
     }
 }
 
-fn listeners(get: &Getter<'_>, name: &str) -> Result<Vec<Listener>, ConfigError> {
+pub(super) fn listeners(get: &Getter<'_>, name: &str) -> Result<Vec<Listener>, ConfigError> {
     let expected = "expected NAME://HOST:PORT, for instance PLAINTEXT://127.0.0.1:9092";
     get.list(name, expected, |text| {
         let (name, address) = text.split_once("://")?;
@@ -199,39 +239,66 @@ fn listeners(get: &Getter<'_>, name: &str) -> Result<Vec<Listener>, ConfigError>
 }
 
 /// Names of listeners, upper case.
-fn names(get: &Getter<'_>, name: &str) -> Vec<String> {
+pub(super) fn names(get: &Getter<'_>, name: &str) -> Vec<String> {
     items(&get.text(name)).map(str::to_ascii_uppercase).collect()
 }
 
-/// Each name once, and each fixed address once.
-fn distinct(key: &str, listeners: &[Listener]) -> Result<(), ConfigError> {
-    for (at, listener) in listeners.iter().enumerate() {
-        let others = &listeners[..at];
-        if others.iter().any(|other| other.name == listener.name) {
-            return Err(wrong(key, &listener.name, "each listener needs a name of its own"));
-        }
-        let same = |other: &Listener| other.port == listener.port && other.host == listener.host;
-        if listener.port != 0 && others.iter().any(same) {
-            return Err(wrong(key, &listener.name, "each listener needs an address of its own"));
-        }
+/// `inter.broker.listener.name`, else the listener that is called like `security.inter.broker.protocol`, if either is set.
+fn inter_broker_name(get: &Getter<'_>, all: &[Listener]) -> Option<String> {
+    let by_protocol = || {
+        let name = get.set_text("security.inter.broker.protocol")?.to_ascii_uppercase();
+        let is_for_nodes = names(get, "controller.listener.names").contains(&name);
+        let has = |listeners: &[Listener]| listeners.iter().any(|listener| listener.name == name);
+        let advertised = listeners(get, "advertised.listeners").unwrap_or_default();
+        (has(all) && (advertised.is_empty() || has(&advertised)) && !is_for_nodes).then_some(name)
+    };
+    names(get, "inter.broker.listener.name").pop().or_else(by_protocol)
+}
+
+fn distinct_names(key: &str, listeners: &[Listener]) -> Result<(), ConfigError> {
+    match repeated(listeners, |a, b| a.name == b.name) {
+        Some(listener) => Err(wrong(key, &listener.name, "each listener needs a name of its own")),
+        None => Ok(()),
     }
-    Ok(())
+}
+
+fn distinct_addresses(listeners: &[Listener]) -> Result<(), ConfigError> {
+    match repeated(listeners, |a, b| a.port != 0 && a.port == b.port && a.host == b.host) {
+        Some(listener) => {
+            Err(wrong("listeners", &listener.name, "each listener needs an address of its own"))
+        }
+        None => Ok(()),
+    }
+}
+
+fn repeated(listeners: &[Listener], is_same: impl Fn(&Listener, &Listener) -> bool) -> Option<&Listener> {
+    let is_repeated =
+        |(at, listener): &(usize, &Listener)| listeners[..*at].iter().any(|other| is_same(listener, other));
+    listeners.iter().enumerate().find(is_repeated).map(|(_, listener)| listener)
+}
+
+/// The protocol that `listener.security.protocol.map` gives a listener, as it is written.
+pub(super) fn mapped_protocol(get: &Getter<'_>, listener: &str) -> Option<String> {
+    let map = get.text("listener.security.protocol.map");
+    let mapped = items(&map).filter_map(|item| item.split_once(':'));
+    mapped
+        .filter(|(name, _)| name.trim().eq_ignore_ascii_case(listener))
+        .last()
+        .map(|(_, name)| name.trim().into())
 }
 
 /// The security protocol of a listener. One that `listener.security.protocol.map` does not have uses the protocol of its
 /// name, else PLAINTEXT.
-fn protocol(listener: &Listener, map: &str) -> Result<SecurityProtocol, ConfigError> {
-    let mapped = items(map).filter_map(|item| item.split_once(':'));
-    let mapped = mapped.filter(|(name, _)| name.trim().eq_ignore_ascii_case(&listener.name)).last();
-    Ok(match mapped {
-        Some((_, name)) => SecurityProtocol::from_name(name.trim()).ok_or_else(|| {
+pub(super) fn protocol(get: &Getter<'_>, listener: &str) -> Result<SecurityProtocol, ConfigError> {
+    Ok(match mapped_protocol(get, listener) {
+        Some(name) => SecurityProtocol::from_name(&name).ok_or_else(|| {
             wrong(
                 "listener.security.protocol.map",
-                name.trim(),
+                &name,
                 "expected PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL",
             )
         })?,
-        None => SecurityProtocol::from_name(&listener.name).unwrap_or(SecurityProtocol::Plaintext),
+        None => SecurityProtocol::from_name(listener).unwrap_or(SecurityProtocol::Plaintext),
     })
 }
 
@@ -248,11 +315,11 @@ fn joined(listeners: &[Listener]) -> String {
 /// The keys, sorted by name.
 #[rustfmt::skip] // one row per key reads as the table it is
 pub(super) const KEYS: &[ConfigKey] = &[
-    row("advertised.listeners", Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::Used("What clients are told to connect to, in the same form.")),
+    row("advertised.listeners", Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::Used("What clients are told to connect to, in the same form. An empty host is the machine's name.")),
     row("controller.listener.names", Kind::List, Some("CONTROLLER"), Valid::Any, Update::ReadOnly, None, Effect::Used("Which listeners controllers use.")),
     row("early.start.listeners", Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("inter.broker.listener.name", Kind::String, None, Valid::Any, Update::ReadOnly, None, Effect::None),
+    row("inter.broker.listener.name", Kind::String, None, Valid::Any, Update::ReadOnly, None, Effect::Used("The listener over which brokers replicate. Without it, they use the controller listener, if they have one.")),
     row("listener.security.protocol.map", Kind::String, Some("SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT"), Valid::Any, Update::ReadOnly, None, Effect::Used("The security protocol of each listener: PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL.")),
-    row("listeners", Kind::List, Some("PLAINTEXT://127.0.0.1:9092"), Valid::Any, Update::ReadOnly, None, Effect::Used("Where to accept connections, as NAME://HOST:PORT, separated by commas.")),
-    row("security.inter.broker.protocol", Kind::String, Some("PLAINTEXT"), Valid::Any, Update::ReadOnly, None, Effect::None),
+    row("listeners", Kind::List, Some("PLAINTEXT://127.0.0.1:9092"), Valid::Any, Update::ReadOnly, None, Effect::Used("Where to accept connections, as NAME://HOST:PORT, separated by commas. An empty host is all IPv4 and IPv6 addresses.")),
+    row("security.inter.broker.protocol", Kind::String, Some("PLAINTEXT"), Valid::Any, Update::ReadOnly, None, Effect::Used("If it is set, the same as inter.broker.listener.name with this name.")),
 ];

@@ -3,6 +3,7 @@
 use crate::config::Layers;
 use crate::config::getter::{Getter, wrong};
 use crate::config::key::{ConfigError, ConfigKey, Effect, Kind, Update, Valid, items, row};
+use alloc::borrow::Cow;
 use alloc::string::{String, ToString};
 use base::Span;
 
@@ -38,20 +39,32 @@ impl LogUpkeep {
 
 impl LogConfig {
     pub(super) fn resolve(get: &Getter<'_>) -> Result<Self, ConfigError> {
-        Ok(Self { dir: dir(get)?, retention_check_interval: get.span("log.retention.check.interval.ms")? })
+        Self::with_dir(get, dir(get)?)
+    }
+
+    pub(super) fn with_dir(get: &Getter<'_>, dir: String) -> Result<Self, ConfigError> {
+        Ok(Self { dir, retention_check_interval: get.span("log.retention.check.interval.ms")? })
+    }
+}
+
+pub(in crate::config) fn dirs<'a>(get: &Getter<'a>) -> Cow<'a, str> {
+    match get.text("log.dirs") {
+        dirs if dirs.is_empty() => get.text("log.dir"),
+        dirs => dirs,
     }
 }
 
 /// The one directory of `log.dirs`, else of `log.dir`.
 fn dir(get: &Getter<'_>) -> Result<String, ConfigError> {
-    let text = match get.text("log.dirs") {
-        dirs if dirs.is_empty() => get.text("log.dir"),
-        dirs => dirs,
-    };
+    let text = dirs(get);
     let mut dirs = items(&text);
     match (dirs.next(), dirs.next()) {
         (Some(dir), None) => Ok(dir.to_string()),
-        _ => Err(wrong("log.dirs", &text, "expected exactly one directory")),
+        _ => Err(wrong(
+            "log.dirs",
+            &text,
+            "expected exactly one directory; combine several disks with RAID or LVM",
+        )),
     }
 }
 

@@ -7,11 +7,13 @@ mod group_coordinator;
 mod http;
 mod identities;
 mod issuer;
+mod jaas_file;
 mod kerberos;
 mod listeners;
-mod log;
+pub(super) mod log;
 mod metrics;
 mod network;
+mod peers;
 mod quorum;
 pub(super) mod quotas;
 mod remote_log;
@@ -32,23 +34,26 @@ pub use http::{ConsoleMode, HTTP_LISTENER, HttpConfig, HttpListener};
 pub use identities::NodeIdentities;
 pub(super) use issuer::GROUPS_CLAIM_KEY;
 pub use issuer::IssuerConfig;
+pub use jaas_file::jaas_settings;
 pub use kerberos::KerberosConfig;
-pub use listeners::{Listener, ListenerConfig, SecurityProtocol};
+pub use listeners::{Listener, ListenerConfig, SecurityProtocol, is_wildcard};
 pub use log::{LogConfig, LogUpkeep};
 pub use network::NetworkConfig;
+pub use peers::{Connector, INTER_BROKER_LEVEL, NodeLogin, PeerConfig, Route};
 pub use quorum::{QuorumConfig, Voter};
 pub use quotas::QuotaConfig;
 pub use replication::ReplicationConfig;
 pub use sasl::{SaslConfig, SaslListener};
-pub use tls::{ClientCertificates, StoreConfig, TlsConfig};
+pub use tls::{ClientCertificates, ClientTlsConfig, StoreConfig, TlsConfig};
 pub use transactions::TransactionCoordinatorConfig;
 
-use super::getter::{Getter, wrong};
+use super::getter::{Getter, keep, wrong};
 use super::key::{ConfigError, ConfigKey, Effect, Kind, Update, Valid, items, row};
 use super::layers::{Layers, Overrides};
-use super::own_keys::SECRETS_KEY_FILE;
+use super::own_keys::{CLUSTER_ID_KEY, SECRETS_KEY_FILE};
 use crate::acl::Policy;
 use alloc::string::String;
+use alloc::vec::Vec;
 use base::BrokerId;
 
 /// What a node does.
@@ -71,6 +76,12 @@ pub struct NodeConfig {
     pub rack: Option<String>,
     /// Where the node listens, and what it advertises.
     pub listeners: ListenerConfig,
+    /// How the node connects to other nodes.
+    pub peers: PeerConfig,
+    /// The id that clients get for the cluster, if the settings choose one.
+    pub cluster_id: Option<String>,
+    /// The principals in `super.users`, also without an authorizer.
+    super_users: Vec<String>,
     /// How clients log in.
     pub sasl: SaslConfig,
     /// The quorum of controllers and the metadata log.
@@ -111,42 +122,77 @@ impl NodeConfig {
     /// # Errors
     /// Names the key whose value does not fit.
     pub fn resolve(layers: &Layers<'_>) -> Result<Self, ConfigError> {
-        let get = &Getter { layers };
-        let node_id = BrokerId(get.int("node.id")?);
-        let roles = roles(get)?;
-        let listeners = ListenerConfig::resolve(get, roles.broker)?;
-        let quorum = QuorumConfig::resolve(get, node_id, roles)?;
-        let sasl = SaslConfig::resolve(get, &listeners)?;
-        sasl.check_peers(&listeners, &quorum)?;
-        safeguards::check(get, &listeners, &quorum)?;
-        Ok(Self {
+        let mut errors = Vec::new();
+        let config = Self::resolve_all(&Getter { layers }, &mut errors);
+        match (errors.into_iter().next(), config) {
+            (None, Some(config)) => Ok(config),
+            (error, _) => Err(error.unwrap_or_else(|| ConfigError("The settings cannot be read".into()))),
+        }
+    }
+
+    /// Finds all faults. What it returns in spite of them is good for further checks only.
+    pub(super) fn resolve_all(get: &Getter<'_>, errors: &mut Vec<ConfigError>) -> Option<Self> {
+        let node_id = BrokerId(keep(get.int("node.id"), errors).unwrap_or_default());
+        let roles = keep(roles(get), errors).unwrap_or(Roles { broker: true, controller: true });
+        let listeners = ListenerConfig::resolve(get, roles.broker, errors);
+        let listeners = keep(listeners, errors);
+        let mut quorum = keep(QuorumConfig::resolve(get, node_id, roles), errors);
+        let sasl = listeners.as_ref().map(|listeners| SaslConfig::resolve(get, listeners, errors));
+        let sasl = sasl.and_then(|sasl| keep(sasl, errors));
+        let peers =
+            listeners.as_ref().and_then(|listeners| keep(PeerConfig::resolve(get, listeners, roles), errors));
+        if let (Some(quorum), Some(listeners), Some(peers)) = (&mut quorum, &listeners, &peers) {
+            if roles.controller {
+                quorum.forget_own_server(listeners, "");
+            }
+            errors.extend(peers.missing_logins().into_iter().filter(|_| quorum.has_peers() || !roles.broker));
+        }
+        safeguards::check(get, listeners.as_ref(), errors);
+        let log = keep(LogConfig::resolve(get), errors)
+            .or_else(|| keep(LogConfig::with_dir(get, String::new()), errors));
+        let controller = keep(ControllerConfig::resolve(get), errors);
+        let replication = keep(ReplicationConfig::resolve(get), errors);
+        let group_coordinator = keep(GroupCoordinatorConfig::resolve(get), errors);
+        let transaction_coordinator = keep(TransactionCoordinatorConfig::resolve(get), errors);
+        let (network, fetch) =
+            (keep(NetworkConfig::resolve(get), errors), keep(FetchConfig::resolve(get), errors));
+        let (quotas, http) =
+            (keep(QuotaConfig::resolve(get), errors), keep(HttpConfig::resolve(get), errors));
+        let (authorizer, delegation) =
+            (keep(security::policy(get), errors), keep(DelegationConfig::resolve(get), errors));
+        let text = |key| Some(get.text(key).into_owned()).filter(|text| !text.is_empty());
+        Some(Self {
             node_id,
             roles,
-            rack: Some(get.text("broker.rack").into_owned()).filter(|rack| !rack.is_empty()),
-            listeners,
-            sasl,
-            quorum,
-            controller: ControllerConfig::resolve(get)?,
-            replication: ReplicationConfig::resolve(get)?,
-            log: LogConfig::resolve(get)?,
-            group_coordinator: GroupCoordinatorConfig::resolve(get)?,
-            transaction_coordinator: TransactionCoordinatorConfig::resolve(get)?,
-            network: NetworkConfig::resolve(get)?,
-            fetch: FetchConfig::resolve(get)?,
-            quotas: QuotaConfig::resolve(get)?,
-            http: HttpConfig::resolve(get)?,
-            authorizer: security::policy(get)?,
-            delegation: DelegationConfig::resolve(get)?,
+            rack: text("broker.rack"),
+            cluster_id: keep(cluster_id(get), errors).flatten(),
+            telemetry_bytes_max: keep(get.int("telemetry.max.bytes"), errors)?,
+            super_users: security::super_users(get).unwrap_or_default(),
+            listeners: listeners?,
+            peers: peers?,
+            sasl: sasl?,
+            quorum: quorum?,
+            controller: controller?,
+            replication: replication?,
+            log: log?,
+            group_coordinator: group_coordinator?,
+            transaction_coordinator: transaction_coordinator?,
+            network: network?,
+            fetch: fetch?,
+            quotas: quotas?,
+            http: http?,
+            authorizer: authorizer.flatten(),
+            delegation: delegation?,
             has_audit_topic: get.flag("ottla.audit.topic.enable"),
-            telemetry_bytes_max: get.int("telemetry.max.bytes")?,
-            secrets_key_file: Some(get.text(SECRETS_KEY_FILE).into_owned()).filter(|file| !file.is_empty()),
+            secrets_key_file: text(SECRETS_KEY_FILE),
         })
     }
 
-    /// Which connections can be those of other nodes.
+    /// Which connections to the listener of a route can be those of other nodes.
     #[must_use]
-    pub fn node_identities(&self) -> NodeIdentities {
-        NodeIdentities::resolve(&self.listeners, self.authorizer.as_ref())
+    pub fn node_identities(&self, route: Route) -> NodeIdentities {
+        let users = (&*self.super_users, self.authorizer.is_some());
+        NodeIdentities::resolve(&self.listeners, self.peers.connector(route), users)
     }
 
     /// Whether the node has private keys or passwords in its memory.
@@ -154,6 +200,7 @@ impl NodeConfig {
     pub fn has_secrets(&self) -> bool {
         let has_tls = !self.listeners.tls.is_empty() || self.http.tls.is_some();
         has_tls
+            || self.peers.controller.protocol != SecurityProtocol::Plaintext
             || !self.sasl.listeners.is_empty()
             || self.secrets_key_file.is_some()
             || self.delegation.key.is_some()
@@ -166,6 +213,19 @@ impl NodeConfig {
     pub fn check(settings: &Overrides) -> Result<(), ConfigError> {
         settings.iter().try_for_each(|(name, value)| super::check_broker(name, value))
     }
+}
+
+/// Kafka takes any text. This one is stored in `meta.properties` without escapes.
+fn cluster_id(get: &Getter<'_>) -> Result<Option<String>, ConfigError> {
+    let id = get.text(CLUSTER_ID_KEY);
+    if id.len() > 255 || !id.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'\\') {
+        return Err(wrong(
+            CLUSTER_ID_KEY,
+            &id,
+            "expected up to 255 ASCII characters without spaces or backslashes",
+        ));
+    }
+    Ok(Some(id.into_owned()).filter(|id| !id.is_empty()))
 }
 
 fn roles(get: &Getter<'_>) -> Result<Roles, ConfigError> {

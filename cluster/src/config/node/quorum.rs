@@ -1,6 +1,7 @@
 //! The quorum of controllers: its voters, how a node finds and joins it, and the metadata log.
 
 use super::Roles;
+use super::listeners::{Listener, ListenerConfig, is_wildcard};
 use crate::config::getter::{Getter, parse_address, wrong};
 use crate::config::key::{ConfigError, ConfigKey, Effect, Kind, Update, Valid, row};
 use alloc::format;
@@ -30,17 +31,49 @@ pub struct QuorumConfig {
     pub auto_join: bool,
     /// The number of entries in the metadata log after which a snapshot is taken.
     pub snapshot_entries: usize,
+    /// The id of this node.
+    own: BrokerId,
 }
 
 impl QuorumConfig {
     /// Whether the settings name other nodes.
     #[must_use]
-    pub const fn has_peers(&self) -> bool {
-        self.voters.len() > 1 || !self.bootstrap_servers.is_empty()
+    pub fn has_peers(&self) -> bool {
+        self.voters.iter().any(|voter| voter.id != self.own) || !self.bootstrap_servers.is_empty()
+    }
+
+    /// This node's entry in `controller.quorum.voters`.
+    #[must_use]
+    pub fn own_voter(&self) -> Option<&Voter> {
+        self.voters.iter().find(|voter| voter.id == self.own)
+    }
+
+    /// Forgets the bootstrap server of a controller that names only itself, so that it forms a cluster alone. `host_name` is that
+    /// of the machine, or empty. Names are not resolved: one that many nodes share may lead to this one.
+    pub fn forget_own_server(&mut self, listeners: &ListenerConfig, host_name: &str) {
+        let ([(host, port)], Some(listener)) = (self.bootstrap_servers.as_slice(), listeners.for_peers())
+        else {
+            return;
+        };
+        let is_local = |host: &str| ["localhost", "127.0.0.1", "::1"].contains(&host);
+        let is_host = |own: &str| !own.is_empty() && own.eq_ignore_ascii_case(host);
+        let is_advertised =
+            |own: &Listener| own.name == listener.name && own.port == *port && is_host(&own.host);
+        let is_machine = || {
+            let short = host_name.split('.').next().unwrap_or_default();
+            let advertised = listeners.advertised.iter().map(|own| &*own.host);
+            is_local(host) || is_wildcard(host) || advertised.chain([host_name, short]).any(is_host)
+        };
+        let is_bound = is_host(&listener.host)
+            || (is_local(host) && is_local(&listener.host))
+            || (listener.is_wildcard() && is_machine());
+        if (listener.port == *port && is_bound) || listeners.advertised.iter().any(is_advertised) {
+            self.bootstrap_servers.clear();
+        }
     }
 
     pub(super) fn resolve(get: &Getter<'_>, node_id: BrokerId, roles: Roles) -> Result<Self, ConfigError> {
-        let config = Self {
+        let mut config = Self {
             voters: get.list("controller.quorum.voters", "expected ID@HOST:PORT", parse_voter)?,
             bootstrap_servers: get.list(
                 "controller.quorum.bootstrap.servers",
@@ -49,7 +82,17 @@ impl QuorumConfig {
             )?,
             auto_join: get.flag("controller.quorum.auto.join.enable"),
             snapshot_entries: get.int("ottla.metadata.snapshot.entries")?,
+            own: node_id,
         };
+        if config.own_voter().is_some() {
+            // As in Kafka, the voters form the cluster if the file lists them under both keys.
+            let is_voter = |(host, port): &(String, u16)| {
+                config.voters.iter().any(|voter| voter.host == *host && voter.port == *port)
+            };
+            if config.bootstrap_servers.iter().all(is_voter) {
+                config.bootstrap_servers.clear();
+            }
+        }
         if !roles.controller {
             config.check_broker(node_id)?;
         }
@@ -82,7 +125,7 @@ fn parse_voter(text: &str) -> Option<Voter> {
 pub(super) const KEYS: &[ConfigKey] = &[
     row("controller.quorum.append.linger.ms", Kind::Int, Some("25"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("controller.quorum.auto.join.enable", Kind::Boolean, Some("false"), Valid::Any, Update::ReadOnly, None, Effect::Used("Whether a controller that has no vote asks for one by itself, for instance after its disk was replaced (KIP-853).")),
-    row("controller.quorum.bootstrap.servers", Kind::List, Some(""), Valid::Any, Update::ReadOnly, None, Effect::Used("Addresses, as HOST:PORT, of nodes whose cluster this node joins when its directory is empty; one is enough.")),
+    row("controller.quorum.bootstrap.servers", Kind::List, Some(""), Valid::Any, Update::ReadOnly, None, Effect::Used("Addresses, as HOST:PORT, of nodes whose cluster this node joins when its directory is empty; one is enough. Controllers that are all in this list form a new cluster.")),
     row("controller.quorum.election.backoff.max.ms", Kind::Int, Some("1000"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("controller.quorum.election.timeout.ms", Kind::Int, Some("1000"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("controller.quorum.fetch.max.bytes", Kind::Int, Some("1048576"), Valid::Any, Update::ReadOnly, None, Effect::None),

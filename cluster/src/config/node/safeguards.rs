@@ -1,11 +1,11 @@
 //! Refuses settings with which a node would be less secure than its file says.
 
 use super::listeners::{ListenerConfig, SecurityProtocol};
-use super::quorum::QuorumConfig;
 use super::{HTTP_LISTENER, Listener};
 use crate::config::getter::{Getter, wrong};
 use crate::config::key::{ConfigError, items};
 use alloc::format;
+use alloc::vec::Vec;
 
 const MAP: &str = "listener.security.protocol.map";
 
@@ -20,17 +20,12 @@ const PLUGINS: [(&str, &str); 4] = [
     ("ssl.engine.factory.class", "ssl.keystore.location and ssl.truststore.location"),
 ];
 
-pub(super) fn check(
-    get: &Getter<'_>,
-    listeners: &ListenerConfig,
-    quorum: &QuorumConfig,
-) -> Result<(), ConfigError> {
-    listeners.all.iter().try_for_each(|listener| check_mapped(get, listener))?;
-    for (key, value) in get.layers.fixed {
-        check_plugin(key, value.trim())?;
-        check_client_auth(get, listeners, (key, value.trim()))?;
-    }
-    if quorum.has_peers() { check_replication(get, listeners) } else { Ok(()) }
+pub(super) fn check(get: &Getter<'_>, listeners: Option<&ListenerConfig>, errors: &mut Vec<ConfigError>) {
+    let settings = || get.layers.fixed.iter().map(|(key, value)| (key.as_str(), value.trim()));
+    errors.extend(settings().filter_map(|(key, value)| check_plugin(key, value).err()));
+    let Some(listeners) = listeners else { return };
+    errors.extend(listeners.all.iter().filter_map(|listener| check_mapped(get, listener).err()));
+    errors.extend(settings().filter_map(|setting| check_client_auth(get, listeners, setting).err()));
 }
 
 /// The listeners and protocols in the map, if the file has one.
@@ -83,23 +78,5 @@ fn check_client_auth(
             Ok(())
         }
         None => Err(wrong(key, value, &format!("there is no listener {name}; correct the name"))),
-    }
-}
-
-/// Kafka replicates records over the inter-broker listener. Here, all traffic between nodes uses one listener.
-fn check_replication(get: &Getter<'_>, listeners: &ListenerConfig) -> Result<(), ConfigError> {
-    let wanted = match &listeners.inter_broker_name {
-        Some(name) => listeners.protocol(name),
-        None => SecurityProtocol::from_name(get.text("security.inter.broker.protocol").trim()),
-    };
-    match listeners.for_peers() {
-        Some(Listener { name, .. })
-            if wanted.is_some_and(SecurityProtocol::is_tls) && !listeners.tls.contains_key(name) =>
-        {
-            Err(ConfigError(format!(
-                "The settings demand TLS between brokers, but records are replicated over the listener {name}, which has none: set {name}:SSL in {MAP}"
-            )))
-        }
-        Some(_) | None => Ok(()),
     }
 }

@@ -2,9 +2,8 @@
 
 use super::issuer::IssuerConfig;
 use super::kerberos::KerberosConfig;
-use super::listeners::{Listener, ListenerConfig};
-use super::quorum::QuorumConfig;
-use crate::config::getter::{Getter, wrong};
+use super::listeners::ListenerConfig;
+use crate::config::getter::{Getter, keep, wrong};
 use crate::config::key::{ConfigError, items};
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -46,30 +45,20 @@ pub struct SaslListener {
 }
 
 impl SaslConfig {
-    pub(super) fn resolve(get: &Getter<'_>, config: &ListenerConfig) -> Result<Self, ConfigError> {
+    pub(super) fn resolve(
+        get: &Getter<'_>,
+        config: &ListenerConfig,
+        errors: &mut Vec<ConfigError>,
+    ) -> Result<Self, ConfigError> {
         let all = config.all.iter().zip(&config.protocols);
         let with_login = all.filter(|(_, protocol)| protocol.is_sasl());
-        let listeners = with_login.map(|(listener, _)| SaslListener::resolve(get, &listener.name));
+        let listeners =
+            with_login.filter_map(|(listener, _)| keep(SaslListener::resolve(get, &listener.name), errors));
         Ok(Self {
-            listeners: listeners.collect::<Result<_, _>>()?,
+            listeners: listeners.collect(),
             failure_delay: get.span("connection.failed.authentication.delay.ms")?,
             frame_bytes_max: get.int::<usize>("sasl.server.max.receive.size")?.min(FRAME_BYTES_MAX),
         })
-    }
-
-    /// Nodes cannot log in to each other: the listener by which they connect must not demand it.
-    pub(super) fn check_peers(
-        &self,
-        listeners: &ListenerConfig,
-        quorum: &QuorumConfig,
-    ) -> Result<(), ConfigError> {
-        match listeners.for_peers() {
-            Some(Listener { name, .. }) if quorum.has_peers() && self.listener(name).is_some() => {
-                let why = "nodes identify each other by certificates, not by SASL: add an SSL listener with ssl.client.auth=required, and name it in controller.listener.names";
-                Err(wrong("listeners", name, why))
-            }
-            _ => Ok(()),
-        }
     }
 
     /// The login of a listener; `None` if its clients need none.
@@ -118,7 +107,7 @@ fn passwords(get: &Getter<'_>, listener: &str) -> Result<BTreeMap<String, Passwo
     let Some(text) = get.layers.broker_value(&key).0 else {
         let module = "org.apache.kafka.common.security.plain.PlainLoginModule";
         return Err(ConfigError(format!(
-            "The listener {listener} has the mechanism PLAIN and no users: set {key} to `{module} required user_NAME=\"PASSWORD\";`"
+            "The listener {listener} has the mechanism PLAIN and no users: set {key} to `{module} required user_NAME=\"PASSWORD\";`, or name a JAAS file in KAFKA_OPTS"
         )));
     };
     let module = LoginModule::parse(&text).map_err(|error| ConfigError(format!("{key}: {error}")))?;

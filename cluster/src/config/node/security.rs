@@ -8,15 +8,19 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-/// The only value of `authorizer.class.name` besides none.
+/// Kafka's authorizer.
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+
+/// The authorizers of Kafka with ZooKeeper, which decide in the same way.
+pub(in crate::config) const OLDER_AUTHORIZERS: [&str; 2] =
+    ["kafka.security.authorizer.AclAuthorizer", "kafka.security.auth.SimpleAclAuthorizer"];
 
 /// What the rules of access control leave open. `None` if everybody may do everything.
 pub(super) fn policy(get: &Getter<'_>) -> Result<Option<Policy>, ConfigError> {
     let class = get.text(AUTHORIZER);
     match class.trim() {
         "" => Ok(None),
-        STANDARD_AUTHORIZER => {
+        class if class == STANDARD_AUTHORIZER || OLDER_AUTHORIZERS.contains(&class) => {
             Ok(Some(Policy { super_users: super_users(get)?, allows_unruled: allows_unruled(get)? }))
         }
         other => {
@@ -27,7 +31,7 @@ pub(super) fn policy(get: &Getter<'_>) -> Result<Option<Policy>, ConfigError> {
 }
 
 /// Unlike other lists, this one has semicolons: the name of a principal may contain commas.
-fn super_users(get: &Getter<'_>) -> Result<Vec<String>, ConfigError> {
+pub(super) fn super_users(get: &Getter<'_>) -> Result<Vec<String>, ConfigError> {
     let text = get.text(SUPER_USERS);
     let users = text.split(';').map(str::trim).filter(|user| !user.is_empty());
     let check = |user: &str| match user.split_once(':') {
@@ -77,7 +81,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("principal.builder.class", Kind::Class, Some("org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"), Valid::Any, Update::PerBroker, None, Effect::None),
     row("sasl.client.callback.handler.class", Kind::Class, None, Valid::Any, Update::ReadOnly, None, Effect::None),
     row("sasl.enabled.mechanisms", Kind::List, Some("GSSAPI"), Valid::Any, Update::ReadOnly, None, Effect::Used("How clients of SASL listeners can log in: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI.")),
-    row("sasl.jaas.config", Kind::Password, None, Valid::Any, Update::ReadOnly, None, Effect::Used("The users of PLAIN, as listener.name.NAME.plain.sasl.jaas.config; the keytab and the principal of GSSAPI, as listener.name.NAME.gssapi.sasl.jaas.config.")),
+    row("sasl.jaas.config", Kind::Password, None, Valid::Any, Update::ReadOnly, None, Effect::Used("As listener.name.NAME.MECHANISM.sasl.jaas.config: the users of PLAIN, the account of this node, or the keytab and the principal of GSSAPI.")),
     row("sasl.kerberos.kinit.cmd", Kind::String, Some("/usr/bin/kinit"), Valid::Any, Update::PerBroker, None, Effect::None),
     row("sasl.kerberos.min.time.before.relogin", Kind::Long, Some("60000"), Valid::Any, Update::PerBroker, None, Effect::None),
     row("sasl.kerberos.principal.to.local.rules", Kind::List, Some("DEFAULT"), Valid::Any, Update::ReadOnly, None, Effect::Used("How a Kerberos principal becomes a user.")),
@@ -94,8 +98,8 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("sasl.login.refresh.window.jitter", Kind::Double, Some("0.05"), Valid::Any, Update::PerBroker, None, Effect::None),
     row("sasl.login.retry.backoff.max.ms", Kind::Long, Some("10000"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("sasl.login.retry.backoff.ms", Kind::Long, Some("100"), Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("sasl.mechanism.controller.protocol", Kind::String, Some("GSSAPI"), Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("sasl.mechanism.inter.broker.protocol", Kind::String, Some("GSSAPI"), Valid::Any, Update::PerBroker, None, Effect::None),
+    row("sasl.mechanism.controller.protocol", Kind::String, Some("GSSAPI"), Valid::Any, Update::ReadOnly, None, Effect::Used("How nodes log in to a controller listener with SASL: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512.")),
+    row("sasl.mechanism.inter.broker.protocol", Kind::String, Some("GSSAPI"), Valid::Any, Update::ReadOnly, None, Effect::Used("The same for the listener between brokers.")),
     row("sasl.oauthbearer.allow.unverified.audience", Kind::Boolean, Some("false"), Valid::Any, Update::ReadOnly, None, Effect::Used("Accepts tokens that are for any service, if no audience is expected.")),
     row("sasl.oauthbearer.allow.unverified.issuer", Kind::Boolean, Some("false"), Valid::Any, Update::ReadOnly, None, Effect::Used("Accepts tokens that name any issuer, if no issuer is expected.")),
     row("sasl.oauthbearer.assertion.algorithm", Kind::String, Some("RS256"), Valid::Any, Update::ReadOnly, None, Effect::None),
@@ -138,7 +142,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("ssl.keymanager.algorithm", Kind::String, Some("SunX509"), Valid::Any, Update::PerBroker, None, Effect::None),
     row("ssl.keystore.certificate.chain", Kind::Password, None, Valid::Any, Update::PerBroker, None, Effect::Used("The node's certificates as PEM text, with ssl.keystore.key.")),
     row("ssl.keystore.key", Kind::Password, None, Valid::Any, Update::PerBroker, None, Effect::Used("The node's private key as PEM text.")),
-    row("ssl.keystore.location", Kind::String, None, Valid::Any, Update::PerBroker, None, Effect::Used("The file with the node's private key and certificates: PEM or PKCS12.")),
+    row("ssl.keystore.location", Kind::String, None, Valid::Any, Update::PerBroker, None, Effect::Used("The file with the node's private key and certificates: PEM, PKCS12 or JKS.")),
     row("ssl.keystore.password", Kind::Password, None, Valid::Any, Update::PerBroker, None, Effect::Used("The password of this file.")),
     row("ssl.keystore.type", Kind::String, Some("JKS"), Valid::Any, Update::PerBroker, None, Effect::None),
     row("ssl.principal.mapping.rules", Kind::String, Some("DEFAULT"), Valid::Any, Update::ReadOnly, None, Effect::Used("How the name in a client's certificate becomes a user.")),
@@ -147,7 +151,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("ssl.secure.random.implementation", Kind::String, None, Valid::Any, Update::PerBroker, None, Effect::None),
     row("ssl.trustmanager.algorithm", Kind::String, Some("PKIX"), Valid::Any, Update::PerBroker, None, Effect::None),
     row("ssl.truststore.certificates", Kind::Password, None, Valid::Any, Update::PerBroker, None, Effect::Used("The trusted certificates as PEM text.")),
-    row("ssl.truststore.location", Kind::String, None, Valid::Any, Update::PerBroker, None, Effect::Used("The file with the trusted certificates: PEM or PKCS12.")),
+    row("ssl.truststore.location", Kind::String, None, Valid::Any, Update::PerBroker, None, Effect::Used("The file with the trusted certificates: PEM, PKCS12 or JKS.")),
     row("ssl.truststore.password", Kind::Password, None, Valid::Any, Update::PerBroker, None, Effect::Used("The password of this file.")),
     row("ssl.truststore.type", Kind::String, Some("JKS"), Valid::Any, Update::PerBroker, None, Effect::None),
 ];

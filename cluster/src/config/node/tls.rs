@@ -60,6 +60,37 @@ pub struct TlsConfig {
     pub checks_host_names: bool,
 }
 
+/// The TLS settings with which a broker connects to a controller listener that it does not have itself.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClientTlsConfig {
+    /// The private key of the node and its certificates, if it has any.
+    pub key_store: Option<StoreConfig>,
+    /// `ssl.key.password`.
+    pub key_password: Option<Secret>,
+    /// Whose certificates are accepted; without it, the system's authorities.
+    pub trust_store: Option<StoreConfig>,
+    /// `ssl.enabled.protocols`.
+    pub protocols: Vec<String>,
+    /// `ssl.cipher.suites`.
+    pub ciphers: Vec<String>,
+    /// Whether a certificate has to belong to the host.
+    pub checks_host_names: bool,
+}
+
+impl ClientTlsConfig {
+    pub(super) fn resolve(get: &Getter<'_>, listener: &str) -> Self {
+        let own = OfListener { get, listener };
+        Self {
+            key_store: own.key_store(),
+            key_password: own.secret("ssl.key.password"),
+            trust_store: own.trust_store(),
+            protocols: own.list("ssl.enabled.protocols"),
+            ciphers: own.list("ssl.cipher.suites"),
+            checks_host_names: !own.text("ssl.endpoint.identification.algorithm").is_empty(),
+        }
+    }
+}
+
 /// The prefix of the settings of one listener.
 fn prefix(listener: &str) -> String {
     format!("listener.name.{}.", listener.to_ascii_lowercase())

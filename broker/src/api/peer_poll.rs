@@ -1,0 +1,34 @@
+//! PeerPoll (Ottla's own): a broker without a controller listener fetches its Raft messages. The response waits for some.
+
+use super::{Api, Malformed, NODE, Need};
+use crate::effects::{Effects, RawRequest};
+use crate::metadata::Metadata;
+use base::Now;
+use bytes::Bytes;
+use wire::peer_poll::{PeerPollRequest, PeerPollResponse, PolledMessage};
+
+pub(crate) struct PeerPoll;
+
+impl Api for PeerPoll {
+    type Request = PeerPollRequest;
+    const NEEDS: &'static [Need] = NODE;
+}
+
+pub(super) fn handle(
+    metadata: &mut Metadata,
+    raw: RawRequest,
+    now: Now,
+    fx: &mut Effects,
+) -> Result<(), Malformed> {
+    let PeerPollRequest { takes_links, .. } = super::decode::<PeerPoll>(&raw)?;
+    metadata.hold_poll(now, raw.without_body(), takes_links, fx);
+    Ok(())
+}
+
+pub(crate) fn response(raw: &RawRequest, messages: Vec<Bytes>) -> Result<Bytes, Malformed> {
+    let messages = messages.into_iter().map(|message| PolledMessage { message, ..PolledMessage::default() });
+    super::encode::<PeerPoll>(
+        raw,
+        PeerPollResponse { messages: messages.collect(), ..PeerPollResponse::default() },
+    )
+}

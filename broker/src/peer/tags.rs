@@ -1,0 +1,48 @@
+//! Tagged fields of the messages between nodes, which earlier releases skip.
+
+use base::BrokerId;
+use bytes::Bytes;
+use wire::UnknownTags;
+
+/// In a PeerHello request, without content: the link only tries whether the node is accepted.
+const PROBE: u32 = 0;
+/// In a PeerHello response: the cluster id that clients get, as text.
+const CLUSTER_NAME: u32 = 0;
+/// In a BrokerHeartbeat request: broker ids of four bytes each.
+const UNVERIFIED: u32 = 10_002;
+
+pub(crate) fn of_probe(is_probe: bool) -> UnknownTags {
+    with(UnknownTags::default(), PROBE, is_probe.then(Vec::new))
+}
+
+pub(crate) fn is_probe(tags: &UnknownTags) -> bool {
+    find(tags, PROBE).is_some()
+}
+
+pub(crate) fn of_cluster_name(name: Option<&str>) -> UnknownTags {
+    with(UnknownTags::default(), CLUSTER_NAME, name.map(Vec::from))
+}
+
+pub(crate) fn cluster_name(tags: &UnknownTags) -> Option<String> {
+    Some(String::from_utf8_lossy(find(tags, CLUSTER_NAME)?).into_owned())
+}
+
+pub(crate) fn with_unverified(tags: UnknownTags, brokers: Option<&[BrokerId]>) -> UnknownTags {
+    with(tags, UNVERIFIED, brokers.map(|brokers| brokers.iter().flat_map(|id| id.0.to_be_bytes()).collect()))
+}
+
+pub(crate) fn unverified(tags: &UnknownTags) -> Option<Vec<BrokerId>> {
+    let (ids, _) = find(tags, UNVERIFIED)?.as_chunks();
+    Some(ids.iter().map(|id| BrokerId(i32::from_be_bytes(*id))).collect())
+}
+
+fn with(mut tags: UnknownTags, tag: u32, content: Option<Vec<u8>>) -> UnknownTags {
+    if let Some(content) = content {
+        tags.insert(tag, content.into());
+    }
+    tags
+}
+
+fn find(tags: &UnknownTags, wanted: u32) -> Option<&Bytes> {
+    tags.as_slice().iter().find(|(tag, _)| *tag == wanted).map(|(_, content)| content)
+}

@@ -1,0 +1,126 @@
+//! Merges the sources of a node's settings.
+
+use super::environment::{self, Variables};
+use super::{java, parse_properties, provide, read_text};
+use crate::data_dir::is_from_earlier_release;
+use auth::jaas::JaasFile;
+use cluster::config::{KAFKA_ENVIRONMENT_KEY, Overrides, data_dirs, jaas_settings};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+/// Where the settings of a node come from. Later ones win: `defaults`, `file`, `KAFKA_…`, `flags`, `OTTLA_…`, `sets`.
+#[derive(Clone, Debug, Default)]
+pub struct Sources {
+    /// The defaults of a command.
+    pub defaults: Overrides,
+    /// A properties file.
+    pub file: Option<PathBuf>,
+    /// What the flags of a command stand for.
+    pub flags: Overrides,
+    /// All environment variables.
+    pub environment: Vec<(String, String)>,
+    /// The settings of `--set`.
+    pub sets: Overrides,
+}
+
+/// The settings of all sources.
+#[derive(Debug, Default)]
+pub(super) struct Merged {
+    pub(super) settings: Overrides,
+    /// The variables that keys come from.
+    pub(super) variables: BTreeMap<String, String>,
+    /// An earlier release has created the data directory.
+    pub(super) is_upgraded: bool,
+    pub(super) errors: Vec<String>,
+    pub(super) warnings: Vec<String>,
+}
+
+impl Sources {
+    /// Fails only if the file cannot be read, because everything else would be reported for the wrong settings.
+    pub(super) fn merge(&self) -> Result<Merged, String> {
+        let own = Variables::of_ottla(&self.environment);
+        let above_kafka: Overrides =
+            [&self.flags, &own.settings, &self.sets].into_iter().flatten().map(cloned).collect();
+        let mut merged = Merged::default();
+        let file = self.read_file(&above_kafka, &mut merged)?;
+        let switch = above_kafka.get(KAFKA_ENVIRONMENT_KEY).or_else(|| file.get(KAFKA_ENVIRONMENT_KEY));
+        let reads_kafkas = switch.map_or(!merged.is_upgraded, |switch| switch.eq_ignore_ascii_case("true"));
+        let (mut kafka, mut jaas_file) =
+            (Variables::of_kafka(&self.environment), environment::jaas_file(&self.environment));
+        if reads_kafkas {
+            kafka.complete(&file, &mut merged.errors);
+        } else {
+            let mut names: Vec<String> = std::mem::take(&mut kafka).names.into_values().collect();
+            names.extend(jaas_file.take().map(|file| format!("the JAAS file {file}")));
+            merged.warnings.extend((!names.is_empty() && switch.is_none()).then(|| ignored(&names)));
+        }
+        let settings = [&self.defaults, &file, &kafka.settings, &above_kafka]
+            .into_iter()
+            .flatten()
+            .map(cloned)
+            .collect();
+        kafka.names.retain(|key, _| !above_kafka.contains_key(key));
+        merged.variables = kafka
+            .names
+            .into_iter()
+            .chain(own.names)
+            .filter(|(key, _)| !self.sets.contains_key(key))
+            .collect();
+        merged.settings = provide(settings).map_err(|error| error.0)?;
+        match jaas_file.map(|path| read_jaas(&path)) {
+            Some(Ok(file)) => merged.settings.extend(jaas_settings(&file, &merged.settings)),
+            // Kafka reads the file only if a listener needs it, and such a listener has an error of its own.
+            Some(Err(error)) => merged.warnings.push(error),
+            None => {}
+        }
+        Ok(merged)
+    }
+
+    /// Earlier releases kept backslashes that Java drops. A password or a rule must not change with an upgrade.
+    fn read_file(&self, above: &Overrides, merged: &mut Merged) -> Result<Overrides, String> {
+        let text =
+            self.file.as_deref().map(read_text).transpose().map_err(|error| error.0)?.unwrap_or_default();
+        let name = self.file.as_ref().map(|file| file.display().to_string()).unwrap_or_default();
+        let as_java = java::parse(&text).map_err(|error| format!("{name}: {error}"));
+        let Some(as_before) = parse_properties(&text).ok().or_else(|| as_java.clone().ok()) else {
+            return as_java;
+        };
+        let before: Overrides =
+            [&self.defaults, &as_before, above].into_iter().flatten().map(cloned).collect();
+        let dirs = data_dirs(&provide(before.clone()).unwrap_or(before));
+        let could_start = self.file.is_some() || !self.defaults.is_empty();
+        merged.is_upgraded = could_start && dirs.iter().any(|dir| is_from_earlier_release(dir.as_ref()));
+        for (key, value) in as_java.iter().flatten() {
+            // Both readings of PEM text are the same certificate.
+            let differs = |before: &String| before.replace("\\n", "\n").replace("\\r", "\r").trim() != value;
+            if as_before.get(key).is_some_and(differs) {
+                let reading = if merged.is_upgraded {
+                    "is kept, although Kafka and new nodes read it as an escape"
+                } else {
+                    "is read as an escape, as in Kafka"
+                };
+                merged
+                    .warnings
+                    .push(format!("{key} has a backslash that {reading}. Write \\\\ for a backslash"));
+            }
+        }
+        if merged.is_upgraded { Ok(as_before) } else { as_java }
+    }
+}
+
+fn ignored(names: &[String]) -> String {
+    format!(
+        "An earlier release created this node, so it ignores {}. Set {KAFKA_ENVIRONMENT_KEY} to true to read them, or to false",
+        names.join(", ")
+    )
+}
+
+fn read_jaas(path: &str) -> Result<JaasFile, String> {
+    let text = std::fs::read(path).and_then(|bytes| input::text::decode_or_latin1(&bytes));
+    let text = text.map_err(|error| format!("The JAAS file {path} cannot be read: {error}"))?;
+    JaasFile::parse(&text).map_err(|error| format!("{path}: {error}"))
+}
+
+fn cloned((key, value): (&String, &String)) -> (String, String) {
+    (key.clone(), value.clone())
+}

@@ -1,0 +1,182 @@
+//! The one validation of a node's settings, for `ottla config check` and for the start. It changes nothing and opens no socket.
+
+use super::sources::{Merged, Sources};
+use crate::key_file::KeyFile;
+use crate::keytabs::Keytabs;
+use crate::links::ControllerTls;
+use crate::{advertised, data_dir, tls_files};
+use cluster::config::{HTTP_LISTENER, NodeConfig, Overrides, data_dirs, review};
+use std::collections::BTreeMap;
+
+/// Everything that there is to say about the settings of a node.
+#[derive(Debug)]
+pub struct Validation {
+    /// What does not take effect.
+    pub warnings: Vec<String>,
+    /// The settings, or one message with all that has to change.
+    pub outcome: Result<Checked, String>,
+}
+
+/// Settings with which a node can start.
+#[derive(Debug)]
+pub struct Checked {
+    pub(crate) settings: Overrides,
+    pub(crate) config: NodeConfig,
+}
+
+/// Reads and checks the settings of a node, and the files that they name.
+#[must_use]
+pub fn validate(sources: &Sources) -> Validation {
+    let Merged { settings, variables, is_upgraded, mut errors, mut warnings } = match sources.merge() {
+        Ok(merged) => merged,
+        Err(error) => return Validation { warnings: Vec::new(), outcome: Err(error) },
+    };
+    errors.extend(
+        data_dirs(&settings).iter().filter_map(|dir| Some(crate::check_data_dir(dir.as_ref()).err()?.0)),
+    );
+    let mut review = review(&settings, is_upgraded);
+    errors.append(&mut review.errors);
+    warnings.append(&mut review.warnings);
+    if let Some(config) = &mut review.config {
+        if config.roles.controller && config.quorum.bootstrap_servers.len() == 1 {
+            config.quorum.forget_own_server(&config.listeners, &advertised::host_name());
+        }
+        errors.extend(advertised::errors(config));
+        errors.extend(unusable_files(config));
+        let may_form = config.roles.controller
+            && !config.quorum.has_peers()
+            && data_dir::is_new(config.log.dir.as_ref());
+        errors
+            .extend(broker::check_forming(config).err().filter(|_| may_form).map(|error| error.to_string()));
+    }
+    let name_variables = |texts: Vec<String>| {
+        texts.into_iter().map(|text| with_variable(text, &variables)).collect::<Vec<_>>()
+    };
+    let outcome = match (review.config, name_variables(errors).as_slice()) {
+        (Some(config), []) => Ok(Checked { settings: review.settings, config }),
+        (_, [error]) => Err(error.clone()),
+        (_, errors) => Err(format!("{} things have to change:\n- {}", errors.len(), errors.join("\n- "))),
+    };
+    Validation { warnings: name_variables(warnings), outcome }
+}
+
+fn unusable_files(config: &NodeConfig) -> Vec<String> {
+    let listeners = config.listeners.tls.iter().map(|(name, tls)| (name.as_str(), tls));
+    let stores = listeners.chain(config.http.tls.iter().map(|tls| (HTTP_LISTENER, tls)));
+    let mut errors: Vec<String> = stores
+        .flat_map(|(name, tls)| {
+            tls_files::errors(tls).into_iter().map(move |error| format!("listener {name}: {error}"))
+        })
+        .collect();
+    errors.extend(ControllerTls::open(&config.peers).err());
+    errors.extend(config.secrets_key_file.as_deref().and_then(|path| KeyFile::open(path).err()));
+    errors.extend(Keytabs::open(&config.sasl).err());
+    errors
+}
+
+/// Names the variable of the first key in a message, if that key comes from one.
+fn with_variable(text: String, variables: &BTreeMap<String, String>) -> String {
+    let subject = text.split_once(" for configuration ").map_or(&*text, |(_, rest)| rest);
+    let subject = subject.strip_prefix("Unknown broker config name: ").unwrap_or(subject);
+    let key = subject.split([' ', ':']).next().unwrap_or_default().trim_end_matches('.');
+    match variables.get(key) {
+        Some(variable) => format!("{text} ({variable})"),
+        None => text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::path::Path;
+
+    fn validated(home: &Path, file: &str, variables: &str, sets: &str) -> Validation {
+        let pairs = |text: &str| -> Vec<(String, String)> {
+            text.split_whitespace()
+                .filter_map(|pair| pair.split_once('='))
+                .map(|(key, value)| (key.into(), value.into()))
+                .collect()
+        };
+        std::fs::write(home.join("node"), format!("log.dirs={}/data\n{file}", home.display())).unwrap();
+        let sets = pairs(sets).into_iter().collect();
+        validate(&Sources {
+            file: Some(home.join("node")),
+            environment: pairs(variables),
+            sets,
+            ..Sources::default()
+        })
+    }
+
+    #[test]
+    fn set_wins_over_ottla_over_kafka_over_the_file() {
+        let home = tempfile::tempdir().unwrap();
+        let rack = |variables, sets| {
+            validated(home.path(), "broker.rack=file", variables, sets).outcome.unwrap().config.rack.unwrap()
+        };
+        let both = "OTTLA_BROKER_RACK=ottla KAFKA_BROKER_RACK=kafka";
+        assert_eq!(
+            [
+                rack("", ""),
+                rack("KAFKA_BROKER_RACK=kafka", ""),
+                rack(both, ""),
+                rack(both, "broker.rack=set")
+            ],
+            ["file", "kafka", "ottla", "set"]
+        );
+    }
+
+    #[test]
+    fn a_node_of_an_earlier_release_reads_its_settings_as_before() {
+        let home = tempfile::tempdir().unwrap();
+        let (file, variables) = ("broker.rack=a\\b\ncreate.topic.policy.class.name=A", "KAFKA_NODE_ID=7");
+        assert!(validated(home.path(), file, variables, "").outcome.unwrap_err().contains("not enforced"));
+        let data = home.path().join("data");
+        std::fs::create_dir(&data).unwrap();
+        for name in ["meta.properties", "ottla-format"] {
+            std::fs::write(data.join(name), "").unwrap();
+        }
+        let Validation { warnings, outcome } = validated(home.path(), file, variables, "");
+        let config = outcome.unwrap().config;
+        assert_eq!((config.node_id.0, config.rack.as_deref()), (1, Some("a\\b")));
+        assert!(
+            ["backslash", "ignores KAFKA_NODE_ID", "not enforced"]
+                .iter()
+                .zip(&warnings)
+                .all(|(text, line)| line.contains(text)),
+            "{warnings:?}"
+        );
+        assert_eq!(
+            validated(home.path(), file, variables, "ottla.kafka.environment.enable=true")
+                .outcome
+                .unwrap()
+                .config
+                .node_id
+                .0,
+            7
+        );
+
+        std::fs::remove_dir_all(&data).unwrap();
+        data_dir::create(&data).unwrap();
+        for name in ["meta.properties", "ottla-format"] {
+            std::fs::write(data.join(name), "").unwrap();
+        }
+        let config = validated(home.path(), "broker.rack=a\\b", variables, "").outcome.unwrap().config;
+        assert_eq!((config.node_id.0, config.rack.as_deref()), (7, Some("ab")));
+    }
+
+    #[test]
+    fn one_message_has_faults_of_values_addresses_and_stores() {
+        let home = tempfile::tempdir().unwrap();
+        let file = "listeners=SSL://0.0.0.0:1\nssl.keystore.location=no-key\nssl.truststore.location=no-ca";
+        let Validation { warnings, outcome } =
+            validated(home.path(), file, "KAFKA_NUM_PARTITIONS=many OTTLA_SERVIS_HOST=h", "");
+        let error = outcome.unwrap_err();
+        assert!(
+            ["4 things", "(KAFKA_NUM_PARTITIONS)", "no-key", "no-ca", "advertised.listeners"]
+                .iter()
+                .all(|text| error.contains(text)),
+            "{error}"
+        );
+        assert_eq!(warnings, ["servis.host is unknown and has no effect (OTTLA_SERVIS_HOST)"]);
+    }
+}
