@@ -4,6 +4,7 @@ use crate::effects::Owner;
 use crate::test_cluster::{EARLIER_LEVEL, TestCluster};
 use base::BrokerId;
 use cluster::controller::OTTLA_VERSION;
+use seglog::disk::Disk as _;
 use std::collections::BTreeSet;
 use wire::create_topics::{CreatableReplicaAssignment, CreatableTopic, CreateTopicsRequest};
 use wire::update_features::{FeatureUpdateKey, UpdateFeaturesRequest};
@@ -265,7 +266,8 @@ fn a_founder_that_lost_its_disk_is_refused_although_it_has_the_same_cluster_id()
     for _ in 0..2 {
         cluster.run(20_000);
         let view = cluster.node(2).unwrap().metadata.view();
-        assert_eq!((view.image.cluster_id, view.replicas.size()), (before, 1));
+        assert_eq!(view.image.cluster_id, before);
+        assert!(cluster.disk(2).list("t-0").unwrap().iter().any(|file| file.name.ends_with(".log")));
         assert!(
             cluster.is_serving(1)
                 && !serves(&cluster, 2)

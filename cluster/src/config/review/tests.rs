@@ -35,7 +35,13 @@ fn all_problems_are_found_at_once() {
     );
     assert_each(
         &found.warnings,
-        &["zookeeper.session.timeout.ms is unknown", "mean num.partitions?", "confluent.support"],
+        &[
+            "zookeeper.session.timeout.ms is unknown",
+            "mean num.partitions?",
+            "confluent.support",
+            "zookeeper.connect is",
+            "principal.builder",
+        ],
     );
 }
 
