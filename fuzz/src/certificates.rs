@@ -57,5 +57,11 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         bytes
     };
     let der = CertificateDer::from_pem_slice(&PEM).expect("a certificate").to_vec();
-    vec![PEM.clone(), der, hello("TLSv1.2"), hello("TLSv1.3")]
+    vec![
+        PEM.clone(),
+        der,
+        hello("TLSv1.2"),
+        hello("TLSv1.3"),
+        include_bytes!("../../tls/tests/keytool/trust.jks").into(),
+    ]
 }

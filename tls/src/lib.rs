@@ -5,6 +5,7 @@
 mod authority;
 mod config;
 mod files;
+mod jks;
 mod pem;
 mod pkcs12;
 mod secret_keys;
@@ -14,6 +15,7 @@ mod subject;
 pub use authority::{Authority, Issued};
 pub use config::{ClientAuth, HostNames, Versions, client, explained, nonce, server};
 pub use files::Store;
+pub use input::text::decode_or_latin1 as decode_text;
 pub use rustls;
 pub use secret_keys::SecretKeys;
 pub use store::{Certificates, Identity, Source, TlsError};

@@ -51,3 +51,20 @@ pub(crate) fn some_certificates(source: &Source<'_>) -> Result<Vec<CertificateDe
     let found = certificates(source)?;
     if found.is_empty() { Err(source.wrong("there is no certificate in PEM")) } else { Ok(found) }
 }
+
+pub(crate) fn of_key(key: &PrivateKeyDer<'_>) -> String {
+    let label = match key {
+        PrivateKeyDer::Pkcs1(_) => "RSA PRIVATE KEY",
+        PrivateKeyDer::Sec1(_) => "EC PRIVATE KEY",
+        PrivateKeyDer::Pkcs8(_) | _ => "PRIVATE KEY",
+    };
+    section(label, key.secret_der())
+}
+
+pub(crate) fn of_certificates(certificates: &[CertificateDer<'_>]) -> String {
+    certificates.iter().map(|certificate| section("CERTIFICATE", certificate)).collect()
+}
+
+fn section(label: &str, der: &[u8]) -> String {
+    pkcs8::der::pem::encode_string(label, pkcs8::LineEnding::LF, der).expect("the labels are valid")
+}

@@ -1,7 +1,7 @@
 //! Key stores and trust stores, whatever their format: it is recognised by the content, because keytool has written PKCS12
 //! into files called `.jks` for years.
 
-use crate::{pem, pkcs12};
+use crate::{jks, pem, pkcs12};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use std::fmt;
 
@@ -62,17 +62,21 @@ enum Format {
     /// With the decoded text.
     Pem(String),
     Pkcs12,
+    Jks,
 }
 
-/// Both begin with four bytes of their own.
-const JKS: [&[u8]; 2] = [&[0xfe, 0xed, 0xfe, 0xed], &[0xce, 0xce, 0xce, 0xce]];
+/// The beginning of a store in JCEKS.
+const JCEKS: [u8; 4] = [0xce; 4];
 
 fn format(source: &Source<'_>) -> Result<Format, TlsError> {
     let bytes = source.bytes;
-    if JKS.iter().any(|magic| bytes.starts_with(magic)) {
+    if bytes.starts_with(&jks::MAGIC) {
+        return Ok(Format::Jks);
+    }
+    if bytes.starts_with(&JCEKS) {
         return Err(source.wrong(format!(
-            "the old format JKS is not read; convert it with `keytool -importkeystore -srckeystore {name} -destkeystore \
-             {name}.p12 -deststoretype PKCS12`",
+            "the format JCEKS is not read; convert it with `keytool -importkeystore -srckeystore {name} -srcstoretype JCEKS \
+             -destkeystore {name}.p12 -deststoretype PKCS12`",
             name = source.name
         )));
     }
@@ -86,7 +90,7 @@ fn format(source: &Source<'_>) -> Result<Format, TlsError> {
         let lines = text.lines().flat_map(|line| [line.trim_start_matches('\u{feff}').trim(), "\n"]);
         return Ok(Format::Pem(lines.collect()));
     }
-    Err(source.wrong("this is neither PEM nor PKCS12"))
+    Err(source.wrong("this is not PEM, PKCS12 or JKS"))
 }
 
 impl Identity {
@@ -101,11 +105,18 @@ impl Identity {
                 Self { key: pem::key(source)?, chain: pem::certificates(source)? }
             }
             Format::Pkcs12 => pkcs12::identity(source)?,
+            Format::Jks => jks::identity(source)?,
         };
         if identity.chain.is_empty() {
             return Err(source.wrong("there is no certificate beside the private key"));
         }
         Ok(identity)
+    }
+
+    /// The private key, without encryption, and its certificates as PEM text.
+    #[must_use]
+    pub fn to_pem(&self) -> String {
+        pem::of_key(&self.key) + &pem::of_certificates(&self.chain)
     }
 
     /// When the first of its certificates expires, in seconds since 1970.
@@ -126,6 +137,19 @@ impl Certificates {
                 pem::some_certificates(&Source { bytes: text.as_bytes(), ..*source }).map(Self)
             }
             Format::Pkcs12 => pkcs12::certificates(source).map(Self),
+            Format::Jks => jks::certificates(source).map(Self),
         }
+    }
+
+    /// The certificates in DER.
+    #[must_use]
+    pub fn der(&self) -> &[CertificateDer<'static>] {
+        &self.0
+    }
+
+    /// The certificates as PEM text.
+    #[must_use]
+    pub fn to_pem(&self) -> String {
+        pem::of_certificates(&self.0)
     }
 }

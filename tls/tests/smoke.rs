@@ -43,6 +43,32 @@ fn damaged_stores_do_not_panic() {
 }
 
 #[test]
+fn damage_to_a_jks_store_is_detected_with_its_password_and_does_not_panic_without() {
+    let whole = include_bytes!("keytool/several.jks");
+    let read = |bytes: &[u8], password| {
+        let source = Source { name: "store", bytes, password, key_password: Some("key-secret") };
+        [
+            Identity::read(&source).map(|identity| identity.expires()).is_ok(),
+            Certificates::read(&source).is_ok(),
+        ]
+    };
+    assert_eq!(read(whole, Some("store-secret")), [true; 2]);
+    for at in 0..whole.len() {
+        let mut changed = whole.to_vec();
+        changed[at] ^= 0x80;
+        assert_eq!(
+            (read(&changed, Some("store-secret")), read(&whole[..at], None)),
+            ([false; 2], [false; 2]),
+            "{at}"
+        );
+    }
+    let mut rng = Rng::new(4);
+    for _ in 0..rounds(1_000) {
+        let _any = read(&damaged(whole, &mut rng), None);
+    }
+}
+
+#[test]
 fn the_fuzz_target_passes_with_damaged_seeds() {
     damage::feed(body::certificates, &body::seeds());
 }

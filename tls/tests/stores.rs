@@ -112,8 +112,8 @@ fn stores_are_told_apart_by_their_content() {
     let wrong = Source { password: Some("wrong"), ..store };
     assert_eq!(error(&wrong), "node.jks: the password of the store is wrong");
     assert_eq!(error(&Source { password: None, ..store }), "node.jks: the store needs a password");
-    assert!(error(&source(&[0xfe, 0xed, 0xfe, 0xed, 0, 0])).contains("keytool -importkeystore"));
-    assert_eq!(error(&source(b"hello")), "node.store: this is neither PEM nor PKCS12");
+    assert!(error(&source(&[0xce; 6])).contains("keytool -importkeystore"));
+    assert_eq!(error(&source(b"hello")), "node.store: this is not PEM, PKCS12 or JKS");
     assert!(error(&source(node.certificate.pem().as_bytes())).contains("no private key"));
 }
 
@@ -280,4 +280,59 @@ fn a_self_signed_authority_as_a_server_is_explained() {
         client(None, Some(&authority.trusted()), HostNames::Unchecked, &Versions::default()).unwrap();
     let error = shake_hands(listener(own, None, ClientAuth::None), client, "localhost").unwrap_err();
     assert!(ottla_tls::explained(&error).contains("CA:FALSE"), "{error}");
+}
+
+/// A store that `keytool/make.sh` has made.
+fn keytool(name: &str) -> Vec<u8> {
+    std::fs::read(format!("{}/tests/keytool/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+}
+
+#[test]
+fn trust_stores_of_keytool_are_read_and_jks_needs_no_password() {
+    let read = |name, password| Certificates::read(&Source { password, ..source(&keytool(name)) });
+    let trusted = read("trust.jks", None).unwrap();
+    for name in ["trust.jks", "trust.p12", "legacy.p12"] {
+        assert_eq!(read(name, Some("store-secret")).unwrap(), trusted, "{name}");
+        assert!(read(name, Some("wrong")).unwrap_err().0.contains("the password of the store is wrong"));
+    }
+    assert_eq!(read("umlaut.jks", Some("geheim-ä€")).unwrap(), trusted);
+    assert_eq!(Certificates::read(&source(trusted.to_pem().as_bytes())).unwrap(), trusted);
+    assert_eq!(read("several.jks", None).unwrap().der().len(), 4, "each entry has one");
+    assert!(read("trust.jceks", Some("store-secret")).unwrap_err().0.contains("-srcstoretype JCEKS"));
+}
+
+#[test]
+fn the_first_usable_key_of_a_jks_store_serves_tls() {
+    let trusted = Certificates::read(&source(&keytool("trust.jks"))).unwrap();
+    for (name, key_password, expected) in [
+        ("rsa.jks", None, "CN=rsa"),
+        ("several.jks", Some("key-secret"), "CN=c-ec"),
+        ("several.jks", Some("other-secret"), "CN=b-other"),
+    ] {
+        let own = Identity::read(&Source {
+            password: Some("store-secret"),
+            key_password,
+            ..source(&keytool(name))
+        })
+        .unwrap();
+        let copy = Identity::read(&source(own.to_pem().as_bytes())).unwrap();
+        let client = client(Some(copy), Some(&trusted), HostNames::Checked, &Versions::default()).unwrap();
+        let server =
+            shake_hands(listener(own, Some(&trusted), ClientAuth::Required), client, "localhost").unwrap();
+        assert_eq!(subject(&server.peer_certificates().unwrap()[0]).unwrap(), expected);
+    }
+}
+
+#[test]
+fn errors_of_jks_stores_name_the_password_that_is_wrong() {
+    for (name, password, key_password, why) in [
+        ("rsa.jks", None, None, "the store needs a password"),
+        ("rsa.jks", Some("wrong"), Some("store-secret"), "the password of the store is wrong"),
+        ("rsa.jks", Some("store-secret"), Some("wrong"), "ssl.key.password does not fit"),
+        ("several.jks", Some("store-secret"), None, "set ssl.key.password"),
+        ("trust.jks", Some("store-secret"), None, "no private key"),
+    ] {
+        let error = Identity::read(&Source { password, key_password, ..source(&keytool(name)) }).unwrap_err();
+        assert!(error.0.contains(why), "{name}: {error}");
+    }
 }
