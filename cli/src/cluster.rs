@@ -1,6 +1,7 @@
 //! `ottla cluster …`
 
 mod logs;
+mod upgrade;
 
 use crate::connect::{Connect, Done, block_on};
 use crate::members::{Add, Drain, Remove};
@@ -14,6 +15,7 @@ use client::{
 use logs::Logs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use upgrade::{Levels, Upgrade};
 
 /// How long a broker may take to say what is on its disks: one that does not answer must not hide the others.
 const DISKS_MAX: Duration = Duration::from_secs(3);
@@ -33,6 +35,8 @@ pub(crate) enum Cluster {
     Remove(Remove),
     /// Let copies go as fast as they can again.
     Unthrottle(Unthrottle),
+    /// Show the feature levels, or finalize them after all nodes run a new release.
+    Upgrade(Upgrade),
 }
 
 /// `ottla cluster info`
@@ -53,6 +57,7 @@ impl Cluster {
             Self::Drain(drain) => drain.run(),
             Self::Remove(remove) => remove.run(),
             Self::Unthrottle(unthrottle) => unthrottle.run(),
+            Self::Upgrade(upgrade) => block_on(upgrade.run()),
         }
     }
 }
@@ -64,8 +69,9 @@ impl Info {
         let topics = admin.describe_all_topics().await?;
         // Not every cluster has a quorum of its own, and one without a leader cannot tell of it.
         let quorum = admin.describe_quorum().await.ok();
-        let bytes = bytes_on_disks(&admin, &cluster).await;
-        let picture = Picture { cluster, topics, quorum, bytes };
+        let (bytes, levels) =
+            tokio::join!(bytes_on_disks(&admin, &cluster), Levels::read(&admin, &cluster, DISKS_MAX));
+        let picture = Picture { cluster, topics, quorum, bytes, levels };
         show(self.output, || picture.text(), || picture.json())
     }
 }
@@ -89,6 +95,7 @@ struct Picture {
     topics: Vec<TopicDescription>,
     quorum: Option<QuorumDescription>,
     bytes: BTreeMap<i32, i64>,
+    levels: Levels,
 }
 
 /// A partition with the name of its topic.
@@ -148,7 +155,11 @@ impl Picture {
             "bytes",
         ];
         let nodes = table(&columns, self.nodes().iter().map(Node::row));
-        let mut text = format!("cluster {}  {head}\n{quorum}\n{nodes}", self.cluster.id);
+        let upgrade = match self.levels.unfinalized().join(", ") {
+            names if names.is_empty() => names,
+            names => format!("upgrade: not finalized ({names}); see `ottla cluster upgrade`\n"),
+        };
+        let mut text = format!("cluster {}  {head}\n{quorum}\n{upgrade}{nodes}", self.cluster.id);
         for (title, partitions) in [("under-replicated", short), ("without a leader", leaderless)] {
             if !partitions.is_empty() {
                 let columns = [title, "partition", "leader", "replicas", "isr"];
@@ -170,6 +181,8 @@ impl Picture {
             ("quorum", self.quorum.as_ref().map(quorum_json).into()),
             ("under_replicated", self.under_replicated().into_iter().map(partition_json).collect()),
             ("leaderless", self.leaderless().into_iter().map(partition_json).collect()),
+            ("upgrade_finalized", self.levels.is_finalized().into()),
+            ("unfinalized_features", self.levels.unfinalized().into_iter().collect()),
         ])
     }
 }
@@ -330,6 +343,7 @@ mod tests {
             topics: vec![topic],
             quorum: Some(quorum),
             bytes: BTreeMap::from([(1, 5)]),
+            levels: Levels::default(),
         }
     }
 

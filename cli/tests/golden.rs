@@ -72,31 +72,7 @@ fn keys(json: &str) -> Vec<&str> {
     keys.collect()
 }
 
-#[test]
-fn commands_keep_their_keys_and_exit_codes() {
-    let node = Node::start();
-    let created =
-        node.say(&["topic", "create", "t", "-p", "1", "-c", "retention.ms=1000000", "--output", "json"]);
-    assert_eq!(keys(&created), ["name", "id", "partitions", "replication_factor"]);
-    let listed = node.say(&["topic", "list", "--output", "json"]);
-    assert_eq!(keys(&listed), ["name", "id", "internal", "partitions", "replication_factor"]);
-    let described = node.say(&["topic", "describe", "t", "--output", "json"]);
-    let expected = [
-        "name",
-        "id",
-        "internal",
-        "partitions",
-        "partition",
-        "leader",
-        "leader_epoch",
-        "replicas",
-        "isr",
-        "start_offset",
-        "end_offset",
-        "configs",
-        "retention.ms",
-    ];
-    assert_eq!(keys(&described), expected);
+fn check_keys_of_cluster_info(node: &Node) {
     let info = node.say(&["cluster", "info", "--output", "json"]);
     let expected = [
         "cluster_id",
@@ -127,8 +103,51 @@ fn commands_keep_their_keys_and_exit_codes() {
         "caught_up_ms",
         "under_replicated",
         "leaderless",
+        "upgrade_finalized",
+        "unfinalized_features",
     ];
     assert_eq!(keys(&info), expected);
+}
+
+#[test]
+fn a_new_cluster_is_finalized_and_the_controller_refuses_lower_levels() {
+    let node = Node::start();
+    assert!(node.say(&["cluster", "upgrade", "--finalize"]).ends_with("All feature levels are finalized.\n"));
+    let json = node.say(&["cluster", "upgrade", "--output", "json"]);
+    assert!(json.starts_with("{\"upgrade_finalized\":true,"), "{json}");
+    assert_eq!(keys(&json)[1..6], ["features", "name", "finalized", "supported", "nodes_behind"]);
+    assert!(keys(&json).ends_with(&["unknown_nodes", "changes", "dry_run"]));
+    let (exit, message) = node.fail(&["cluster", "upgrade", "--feature", "ottla.version=1", "--dry-run"]);
+    assert!(exit == 1 && message.contains("cannot be lowered"), "{message}");
+    assert_eq!(node.fail(&["cluster", "upgrade", "--feature", "other=1"]).0, 3);
+}
+
+#[test]
+fn commands_keep_their_keys_and_exit_codes() {
+    let node = Node::start();
+    let created =
+        node.say(&["topic", "create", "t", "-p", "1", "-c", "retention.ms=1000000", "--output", "json"]);
+    assert_eq!(keys(&created), ["name", "id", "partitions", "replication_factor"]);
+    let listed = node.say(&["topic", "list", "--output", "json"]);
+    assert_eq!(keys(&listed), ["name", "id", "internal", "partitions", "replication_factor"]);
+    let described = node.say(&["topic", "describe", "t", "--output", "json"]);
+    let expected = [
+        "name",
+        "id",
+        "internal",
+        "partitions",
+        "partition",
+        "leader",
+        "leader_epoch",
+        "replicas",
+        "isr",
+        "start_offset",
+        "end_offset",
+        "configs",
+        "retention.ms",
+    ];
+    assert_eq!(keys(&described), expected);
+    check_keys_of_cluster_info(&node);
     let configs = node.say(&["config", "get", "--topic", "t", "--output", "json"]);
     assert_eq!(keys(&configs), ["key", "value", "source", "read_only", "sensitive"]);
 

@@ -16,10 +16,10 @@ mod tokens;
 
 pub use admin::{
     Acl, AclFilter, Admin, AdminError, AlterOp, BrokerDescription, ClientQuota, ClusterDescription,
-    ConfigEntry, ConfigResource, ConfigSource, CreatedTopic, DelegationToken, GroupDescription, GroupListing,
-    GroupMember, GroupOffset, LogDir, LogDirPartition, NewTopic, OffsetAt, OffsetSpec, OngoingReassignment,
-    OpenTransaction, QuorumDescription, QuorumMember, QuotaEntity, Reassignment, ScramUser, TopicDescription,
-    TopicListing, TransactionDescription, TransactionListing,
+    ConfigEntry, ConfigResource, ConfigSource, CreatedTopic, DelegationToken, Features, GroupDescription,
+    GroupListing, GroupMember, GroupOffset, LogDir, LogDirPartition, NewTopic, OffsetAt, OffsetSpec,
+    OngoingReassignment, OpenTransaction, QuorumDescription, QuorumMember, QuotaEntity, Reassignment,
+    ScramUser, TopicDescription, TopicListing, TransactionDescription, TransactionListing,
 };
 pub use consumer::{Consumer, Polled};
 pub use dial::{Dial, Dialled, Stream};

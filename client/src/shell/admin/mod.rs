@@ -5,6 +5,7 @@ mod cluster;
 mod configs;
 mod delegation;
 mod error;
+mod features;
 mod group_offsets;
 mod groups;
 mod members;
@@ -23,6 +24,7 @@ pub use cluster::{BrokerDescription, ClusterDescription, LogDir, LogDirPartition
 pub use configs::{AlterOp, ConfigEntry, ConfigResource, ConfigSource};
 pub use delegation::DelegationToken;
 pub use error::AdminError;
+pub use features::Features;
 pub use group_offsets::GroupOffset;
 pub use groups::{GroupDescription, GroupListing, GroupMember};
 pub use offsets::{OffsetAt, OffsetSpec};
