@@ -1,19 +1,16 @@
-//! Resolves what Kafka client settings refer to on this machine: config providers, and librdkafka's PEM files.
+//! Resolves what Kafka client settings refer to on this machine: config providers, and the JAAS file in `KAFKA_OPTS`.
 
 use crate::connect::{Done, Failure};
 use crate::output::note;
 use crate::profile::BROKERS;
+use auth::jaas::{JaasFile, LoginModule, file_in_java_options};
+use client::Security;
 use cluster::config::Overrides;
 use server::settings;
-use std::io;
+use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::{Mutex, PoisonError};
 
-/// librdkafka's key for a PEM file, the Java key for its content, and the Java key for a store that replaces both.
-const PEM_FILES: [(&str, &str, &str); 3] = [
-    ("ssl.ca.location", "ssl.truststore.certificates", "ssl.truststore.location"),
-    ("ssl.certificate.location", "ssl.keystore.certificate.chain", "ssl.keystore.location"),
-    ("ssl.key.location", "ssl.keystore.key", "ssl.keystore.location"),
-];
 /// The value of `ssl.ca.location` that means the CAs of the system.
 pub(crate) const SYSTEM_CAS: &str = "probe";
 
@@ -26,34 +23,51 @@ pub(crate) fn read_file(file: &Path) -> Done<Overrides> {
     Ok(set)
 }
 
-/// Replaces placeholders by their values, and librdkafka's PEM files by their content.
+/// Replaces placeholders by their values, and adds the login of a JAAS file if the settings need one and have none.
+#[expect(clippy::disallowed_methods, reason = "this loads the configuration")]
 pub(crate) fn resolve(mut set: Overrides) -> Done<Overrides> {
     // Without providers, `${a:b}` may be part of a password.
     if set.contains_key("config.providers") {
         set = settings::provide(set).map_err(|error| Failure::usage(error.0))?;
     }
-    let has_tls = set.get("security.protocol").is_some_and(|name| name.to_ascii_uppercase().ends_with("SSL"));
-    for (key, content, store) in PEM_FILES {
-        let Some(path) = set.remove(key).filter(|path| !path.is_empty() && path != SYSTEM_CAS) else {
-            continue;
-        };
-        if has_tls && !set.contains_key(content) && !set.contains_key(store) {
-            let text = read_pem(Path::new(&path))
-                .map_err(|error| Failure::usage(format!("{key}: {path}: {error}")))?;
-            set.insert(content.to_owned(), text);
+    let has = |key: &str| set.get(key).is_some_and(|value| !value.is_empty());
+    let has_login =
+        set.get("security.protocol").is_some_and(|name| name.to_ascii_uppercase().starts_with("SASL"));
+    let file = std::env::var("KAFKA_OPTS").ok().and_then(|options| file_in_java_options(&options));
+    if let Some(file) = file.filter(|_| has_login && !has("sasl.jaas.config") && !has("sasl.username")) {
+        match login_in(&file, &set) {
+            Ok(entry) => drop(set.insert("sasl.jaas.config".to_owned(), entry)),
+            // Tickets and tokens can do without the file.
+            Err(error) => warn(format!("ignoring the JAAS file {file} in KAFKA_OPTS: {error}")),
         }
     }
     Ok(set)
 }
 
+/// Warns of the security settings that have no effect on connections to brokers.
+pub(crate) fn warn_of_security(set: &Overrides) {
+    Security::warnings(set).into_iter().for_each(warn);
+}
+
+/// Prints each warning once, although commands read their settings for each of their clients.
+pub(crate) fn warn(text: String) {
+    static PRINTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    let line = format!("warning: {text}");
+    if PRINTED.lock().unwrap_or_else(PoisonError::into_inner).insert(text) {
+        note(&line);
+    }
+}
+
 /// Warns of the keys that neither configure the connection nor are among those that a command `reads`.
 pub(crate) fn warn_of_unused(set: &Overrides, reads: &[&str]) {
-    const CONNECTION: [&str; 8] = [
+    const CONNECTION: [&str; 10] = [
         BROKERS,
         "security.",
         "sasl.",
         "ssl.",
         "enable.ssl.",
+        "enable.sasl.",
+        "https.",
         "schema.registry.",
         "basic.auth.",
         "bearer.auth.",
@@ -68,25 +82,30 @@ pub(crate) fn warn_of_unused(set: &Overrides, reads: &[&str]) {
     }
 }
 
-/// Reads a PEM file, or the certificates in a directory.
-fn read_pem(path: &Path) -> io::Result<String> {
-    let read = |file: &Path| input::text::decode_or_latin1(&std::fs::read(file)?);
-    let text = if path.is_dir() {
-        let files =
-            std::fs::read_dir(path)?.flatten().map(|entry| entry.path()).filter(|file| file.is_file());
-        let is_public =
-            |text: &String| text.contains("-----BEGIN CERTIFICATE") && !text.contains("PRIVATE KEY");
-        files.filter_map(|file| read(&file).ok()).filter(is_public).collect::<Vec<_>>().join("\n")
-    } else {
-        read(path)?
+/// The entry for the mechanism in the section `KafkaClient` of a JAAS file.
+fn login_in(file: &str, set: &Overrides) -> Result<String, String> {
+    let text = std::fs::read(file).and_then(|bytes| input::text::decode_or_latin1(&bytes));
+    let file =
+        JaasFile::parse(&text.map_err(|error| error.to_string())?).map_err(|error| error.to_string())?;
+    let modules = file.section("KafkaClient").ok_or("it has no section KafkaClient")?;
+    let mechanism = set.get("sasl.mechanism").or_else(|| set.get("sasl.mechanisms"));
+    let mechanism = mechanism.map_or("GSSAPI", |name| name.trim());
+    // As in Java, the account of either module serves both PLAIN and SCRAM.
+    let classes: &[&str] = match mechanism {
+        "GSSAPI" => &["Krb5LoginModule"],
+        "OAUTHBEARER" => &["OAuthBearerLoginModule"],
+        "PLAIN" => &["PlainLoginModule", "ScramLoginModule"],
+        _ => &["ScramLoginModule", "PlainLoginModule"],
     };
-    if text.contains("-----BEGIN ") { Ok(text) } else { Err(io::Error::other("found no PEM data")) }
+    let found = classes.iter().find_map(|class| modules.iter().find(|module| module.class.ends_with(class)));
+    found
+        .map(LoginModule::to_text)
+        .ok_or_else(|| format!("KafkaClient has no login module for sasl.mechanism={mechanism}"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use client::Security;
 
     /// Resolves a client file in a directory `DIR` whose files are saved as UTF-16 with CRLF.
     fn resolved(text: &str) -> Done<Overrides> {
@@ -102,6 +121,7 @@ mod tests {
             std::fs::write(directory.path().join(name), bytes).unwrap();
         }
         let set = resolve(read_file(&directory.path().join("client"))?)?;
+        let set = Security::embed_stores(&set).map_err(|error| Failure::usage(error.0))?;
         assert!(Security::from_settings(&set).unwrap().is_encrypted());
         Ok(set)
     }
@@ -114,7 +134,7 @@ mod tests {
         )
         .unwrap();
         assert_eq!((&*set[BROKERS], &*set["sasl.password"]), ("localhost:1", "${a:b}"));
-        assert_eq!(set["ssl.truststore.certificates"], set["ssl.keystore.certificate.chain"]);
+        assert!(set["ssl.keystore.key"].ends_with(&set["ssl.truststore.certificates"]));
         assert!(set["ssl.keystore.key"].contains("PRIVATE KEY"));
         let error = resolved("security.protocol=SSL\nssl.ca.location=DIR/secrets").unwrap_err();
         assert!(error.to_string().starts_with("ssl.ca.location: "), "{error}");

@@ -54,6 +54,7 @@ impl Connect {
         let bootstrap = self.bootstrap_server.as_ref().or_else(|| file.get(BROKERS));
         let bootstrap = parse_addresses(bootstrap.map_or(DEFAULT_ADDRESS, String::as_str))
             .map_err(|error| Failure::usage(format!("--bootstrap-server: {error}")))?;
+        crate::client_settings::warn_of_security(&file);
         let security = Security::from_settings(&file).map_err(|error| Failure::usage(error.to_string()))?;
         Ok(ClusterSettings {
             client_id: Some("ottla-cli".to_owned()),

@@ -3,11 +3,13 @@
 use crate::configs::Retention;
 use crate::node::Node;
 use base::Span;
+use broker::loggers::MIRRORS;
 use client::core::{ClusterSettings, parse_addresses};
 use client::{Security, TopicDescription};
 use cluster::config::{MIRROR_CLIENT_KEY, MIRROR_RETENTION_KEY, Overrides, items, mirror_link_keys};
 use regex_lite::Regex;
 use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
 
 /// The largest response of the other cluster. A batch may be larger than what a fetch asks for.
 const RESPONSE_BYTES_MAX: usize = 128 << 20;
@@ -145,7 +147,29 @@ fn security(node: &impl Node, link: &str, stored: &str, file: &str) -> Result<Se
         }
         (stored, _) => (MIRROR_CLIENT_KEY, without_files(node.stored_settings(link, stored)?)?),
     };
+    let mut warnings = Security::warnings(&set);
+    if set.contains_key("config.providers") {
+        warnings.push(
+            "ignoring config.providers: brokers do not replace placeholders in a link's settings".into(),
+        );
+    }
+    for warning in warnings {
+        warn_once(link, &format!("{from}: {warning}"));
+    }
     Security::from_settings(&set).map_err(|error| format!("{from}: {error}"))
+}
+
+/// A link that fails reads its settings again and again.
+fn warn_once(link: &str, warning: &str) {
+    const REMEMBERED_MAX: usize = 1_000;
+    static LOGGED: Mutex<BTreeSet<(String, String)>> = Mutex::new(BTreeSet::new());
+    let mut logged = LOGGED.lock().unwrap_or_else(PoisonError::into_inner);
+    if logged.len() >= REMEMBERED_MAX {
+        logged.clear();
+    }
+    if logged.insert((link.to_owned(), warning.to_owned())) {
+        tracing::warn!(target: MIRRORS, link, "{warning}");
+    }
 }
 
 /// Stored settings come from a client. It must not make the broker send a file to a server, or log in with the broker's TLS key.
@@ -154,7 +178,8 @@ fn security(node: &impl Node, link: &str, stored: &str, file: &str) -> Result<Se
 /// Names the setting that refers to such a file.
 pub fn without_files(set: Overrides) -> Result<Overrides, String> {
     let names_file = |(key, value): &(&String, &String)| {
-        *key == "ssl.keystore.location" || (key.ends_with(".url") && value.starts_with("file:"))
+        ["ssl.keystore.location", "ssl.key.location", "ssl.certificate.location"].contains(&key.as_str())
+            || (key.ends_with(".url") && value.starts_with("file:"))
     };
     match set.iter().find(names_file) {
         Some((key, _)) => Err(format!(
@@ -194,6 +219,7 @@ mod tests {
         assert!(check("sasl.oauthbearer.token.endpoint.url", "https://issuer").is_ok());
         assert!(check("sasl.oauthbearer.token.endpoint.url", "file:///node.pem").is_err());
         assert!(check("ssl.keystore.location", "node.pem").is_err());
+        assert!(check("ssl.key.location", "node.pem").is_err());
     }
 
     #[test]

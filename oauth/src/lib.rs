@@ -7,10 +7,11 @@
 mod http;
 mod keys;
 mod provider;
+mod proxy;
 mod rules;
 mod source;
 
-pub use http::agent;
+pub use http::{Https, agent};
 pub use keys::KeySet;
 pub use rules::Rules;
 pub use source::{Fetched, TokenSource};
@@ -20,6 +21,14 @@ pub use source::{Fetched, TokenSource};
 /// # Errors
 /// Says what failed, and names the URL.
 pub fn fetch_keys(url: &str) -> Result<KeySet, String> {
-    let text = http::get(url)?;
+    fetch_keys_with(url, &Https::default())
+}
+
+/// The same with other certificate authorities.
+///
+/// # Errors
+/// Says what failed, and names the URL.
+pub fn fetch_keys_with(url: &str, https: &Https) -> Result<KeySet, String> {
+    let text = http::get(url, https)?;
     KeySet::parse(&text).map_err(|error| format!("{url}: {error}"))
 }

@@ -1,6 +1,6 @@
 //! Where clients get tokens: from a file that another program writes, or from the issuer (RFC 6749, client credentials).
 
-use crate::http;
+use crate::http::{self, Https};
 use auth::Secret;
 use base::Span;
 use base64::Engine as _;
@@ -40,9 +40,17 @@ impl TokenSource {
     /// # Errors
     /// Says what failed, and names the URL.
     pub fn fetch(&self) -> Result<Fetched, String> {
+        self.fetch_with(&Https::default())
+    }
+
+    /// The same with other certificate authorities.
+    ///
+    /// # Errors
+    /// Says what failed, and names the URL.
+    pub fn fetch_with(&self, https: &Https) -> Result<Fetched, String> {
         match self {
             Self::File(url) => {
-                let token = Secret::from(http::get(url)?.trim());
+                let token = Secret::from(http::get(url, https)?.trim());
                 Ok(Fetched { token, lifetime: None })
             }
             Self::Issuer { url, id, secret, scope } => {
@@ -52,7 +60,8 @@ impl TokenSource {
                 let authorization = format!("Basic {}", STANDARD.encode(credentials));
                 let scope = scope.as_deref().map(|scope| ("scope", scope));
                 let form: Vec<_> = [("grant_type", "client_credentials")].into_iter().chain(scope).collect();
-                parse(&http::post(url, &authorization, &form)?).map_err(|error| format!("{url}: {error}"))
+                parse(&http::post(url, &authorization, &form, https)?)
+                    .map_err(|error| format!("{url}: {error}"))
             }
         }
     }

@@ -1,15 +1,17 @@
 //! The issuers of the tokens by which clients log in (OAUTHBEARER): their public keys are fetched here, and reactors check tokens
 //! with them.
 
+use auth::Secret;
 use auth::sasl::{Bearer, NoTokens, Refusal, Tokens};
 use base::{Span, Timestamp};
 use broker::loggers::NETWORK;
-use cluster::config::{IssuerConfig, SaslConfig};
-use oauth::{KeySet, Rules};
+use cluster::config::{IssuerConfig, SaslConfig, StoreConfig};
+use oauth::{Https, KeySet, Rules};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
+use tls::Store;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
@@ -77,7 +79,7 @@ impl Issuer {
             is_fresh: AtomicBool::new(false),
             has_unknown_key: Notify::new(),
         };
-        match oauth::fetch_keys(&config.keys_url) {
+        match fetch_keys(listener, config) {
             Ok(keys) => issuer.replace(keys),
             Err(error) if config.keys_url.starts_with("file:") => {
                 return Err(format!("listener {listener}: sasl.oauthbearer.jwks.endpoint.url: {error}"));
@@ -134,13 +136,36 @@ impl Issuer {
     }
 
     async fn fetch(&self) {
-        let url = self.config.keys_url.clone();
-        match tokio::task::spawn_blocking(move || oauth::fetch_keys(&url)).await {
+        let (listener, config) = (self.listener.clone(), self.config.clone());
+        match tokio::task::spawn_blocking(move || fetch_keys(&listener, &config)).await {
             Ok(Ok(keys)) => self.replace(keys),
             Ok(Err(error)) => self.report(&error),
             Err(error) => self.report(&error.to_string()),
         }
     }
+}
+
+/// Reads the trust store each time, so that it can be renewed.
+fn fetch_keys(listener: &str, config: &IssuerConfig) -> Result<KeySet, String> {
+    let store =
+        config.trust_store.as_ref().filter(|_| config.keys_url.starts_with("https:")).map(
+            |store| match store {
+                StoreConfig::File { location, password } => {
+                    Store::File { location, password: password.as_ref().map(Secret::expose_text) }
+                }
+                StoreConfig::Inline { certificates, .. } => Store::Text { key: "", certificates },
+            },
+        );
+    let https = match store.map(|store| store.certificates()) {
+        Some(Ok(trusted)) => Https::trusting_only(trusted.der()),
+        Some(Err(error)) => {
+            // A node whose issuer has a public certificate keeps working with a path that is left over from Kafka.
+            tracing::warn!(target: NETWORK, listener, error = error.0, "the trust store in the JAAS entry of OAUTHBEARER cannot be used: the certificate authorities of the system are trusted instead");
+            Https::default()
+        }
+        None => Https::default(),
+    };
+    oauth::fetch_keys_with(&config.keys_url, &https)
 }
 
 /// At least a little, so that a setting of 0 does not keep a thread busy.

@@ -8,30 +8,27 @@ use std::path::Path;
 
 /// Reads a file with the settings of a Kafka client.
 pub(super) fn read(file: &Path) -> Done<Overrides> {
-    let mut set = client_settings::resolve(client_settings::read_file(file)?)?;
-    include(&mut set, "ssl.truststore", "certificates")?;
-    include(&mut set, "ssl.keystore", "key")?;
-    Security::from_settings(&set).map_err(|error| Failure::usage(format!("{}: {error}", file.display())))?;
+    let set = client_settings::resolve(client_settings::read_file(file)?)?;
+    client_settings::warn_of_security(&set);
+    let failed = |error| Failure::usage(format!("{}: {error}", file.display()));
+    let set = Security::embed_stores(&set).map_err(failed)?;
+    Security::from_settings(&set).map_err(failed)?;
     Ok(set)
 }
 
-/// Replaces the name of a PEM file by its content.
-fn include(set: &mut Overrides, store: &str, content_key: &str) -> Done {
-    let Some(location) = set.remove(&format!("{store}.location")) else { return Ok(()) };
-    let text = std::fs::read(&location).map_err(|error| Failure::usage(format!("{location}: {error}")))?;
-    let text = input::text::decode_or_latin1(&text)
-        .ok()
-        .filter(|text| text.contains("-----BEGIN"))
-        .ok_or_else(|| {
-            let remedy = format!("openssl pkcs12 -in {location} -out store.pem -nodes");
-            Failure::usage(format!(
-                "{store}.location: a link can only store PEM files; `{remedy}` converts others"
-            ))
-        })?;
-    set.remove(&format!("{store}.type"));
-    set.remove(&format!("{store}.password"));
-    set.insert(format!("{store}.{content_key}"), text);
-    Ok(())
+/// The text of the settings, if a link can store that much.
+pub(super) fn check_size(text: String) -> Done<String> {
+    // The longest string of Kafka's protocol.
+    const BYTES_MAX: usize = i16::MAX as usize;
+    if text.len() <= BYTES_MAX {
+        return Ok(text);
+    }
+    Err(Failure::usage(format!(
+        "--client-config: the settings have {} bytes with their certificates, and a link stores at most {BYTES_MAX}. If the trust \
+         store is a copy of Java's cacerts, remove it from the file: the brokers then trust their system's authorities. Otherwise name \
+         a store with only the authority of the other cluster, or use --set client.config.file=FILE",
+        text.len()
+    )))
 }
 
 #[cfg(test)]
@@ -57,5 +54,6 @@ mod tests {
         file("ca.pem", "no certificate");
         let refused = read(&file("client.properties", &text)).unwrap_err();
         assert!(format!("{refused:?}").contains("PEM"));
+        assert!(check_size("x".repeat(40_000)).unwrap_err().to_string().contains("cacerts"));
     }
 }

@@ -138,7 +138,7 @@ fn resource(name: &str) -> ConfigResource {
 fn stored(client_config: Option<&Path>) -> Done<Option<String>> {
     let set = client_config.map(client_file::read).transpose()?;
     let set = set.map(::mirror::without_files).transpose().map_err(Failure::usage)?;
-    Ok(set.as_ref().map(settings::to_properties))
+    set.as_ref().map(settings::to_properties).map(client_file::check_size).transpose()
 }
 
 fn pairs(settings: &[String]) -> Done<Vec<(String, AlterOp)>> {

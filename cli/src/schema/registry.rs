@@ -1,14 +1,19 @@
 //! The HTTP client of the schema registry.
 
+use crate::client_settings::warn;
 use crate::connect::{Done, Failure};
 use clap::Args;
+use client::{Security, SecurityError};
 use cluster::config::Overrides;
+use oauth::Https;
 use serde_json::Value;
 use ureq::Agent;
 use ureq::http::Request;
 
 /// The key of the registry in the settings of a client.
 pub(super) const URL_KEY: &str = "schema.registry.url";
+/// What Confluent's clients put before the keys that are for the registry alone.
+const PREFIX: &str = "schema.registry.";
 /// Where `ottla dev` serves the registry.
 const DEFAULT_URL: &str = "http://127.0.0.1:8081";
 /// The largest response: as much as the registry lists at once.
@@ -36,13 +41,62 @@ impl At {
                 Failure::usage(format!("--registry {url}: expected http://HOST:PORT or https://HOST:PORT"))
             })?;
         let (user, host) = rest.rsplit_once('@').map_or((None, rest), |(user, host)| (Some(user), host));
-        let user = user.or_else(|| file.get("basic.auth.user.info").map(String::as_str));
+        let own = own_settings(file);
+        warn_of_unused(&own);
+        let basic = |user: &str| format!("Basic {}", crate::output::base64(user.as_bytes()));
+        let authorization = user.or_else(|| own.get("basic.auth.user.info").map(String::as_str)).map(basic);
+        let https = if scheme == "https" { https(file, &own) } else { Ok(Https::default()) };
         Ok(Registry {
             url: format!("{scheme}://{host}"),
-            authorization: user.map(|user| format!("Basic {}", crate::output::base64(user.as_bytes()))),
-            agent: oauth::agent(url).map_err(Failure::failed)?,
+            authorization: authorization
+                .or_else(|| Some(format!("Bearer {}", own.get("bearer.auth.token")?))),
+            agent: https.map_err(|error| Failure::usage(error.0))?.agent(url).map_err(Failure::failed)?,
         })
     }
+}
+
+/// The settings for the registry, without their prefix. Those for its login need none.
+fn own_settings(file: &Overrides) -> Overrides {
+    let set = || file.iter().filter(|(_, value)| !value.is_empty()).map(|(key, value)| (key.as_str(), value));
+    let logins = set().filter(|(key, _)| key.starts_with("basic.auth.") || key.starts_with("bearer.auth."));
+    let prefixed = set().filter_map(|(key, value)| Some((key.strip_prefix(PREFIX)?, value)));
+    logins.chain(prefixed).map(|(key, value)| (key.to_owned(), value.clone())).collect()
+}
+
+fn warn_of_unused(own: &Overrides) {
+    const USED: [&str; 8] = [
+        "url",
+        "basic.auth.user.info",
+        "bearer.auth.token",
+        "ssl.truststore.",
+        "ssl.keystore.",
+        "ssl.ca.",
+        "ssl.certificate.",
+        "ssl.key.",
+    ];
+    let is_used = |key: &str, value: &str| {
+        USED.iter().any(|start| key.starts_with(start))
+            || (key.ends_with(".credentials.source") && ["USER_INFO", "URL", "STATIC_TOKEN"].contains(&value))
+    };
+    let unused: Vec<&str> =
+        own.iter().filter(|(key, value)| !is_used(key, value)).map(|(key, _)| key.as_str()).collect();
+    if !unused.is_empty() {
+        warn(format!("ignoring {} for the schema registry: not supported by this client", unused.join(", ")));
+    }
+}
+
+/// The brokers' trust store only adds to the system's authorities, because hosted registries often have public certificates.
+fn https(file: &Overrides, own: &Overrides) -> Result<Https, SecurityError> {
+    let https = match Security::trust_store(own)? {
+        Some(trusted) => Https::trusting_only(trusted.der()),
+        None => Security::trust_store(file)?
+            .map(|trusted| Https::trusting_also(trusted.der()))
+            .unwrap_or_default(),
+    };
+    Ok(match Security::key_store(own)? {
+        Some(identity) => https.with_identity(identity.to_pem().into_bytes().into()),
+        None => https,
+    })
 }
 
 /// A schema registry.
@@ -69,9 +123,17 @@ impl Registry {
         let request = request.map_err(|error| Failure::usage(format!("{url}: {error}")))?;
         let response = self.agent.run(request);
         let mut response = response.map_err(|error| {
-            Failure::unhealthy(format!(
-                "{url}: {error}: is the schema registry there? Choose another with --registry"
-            ))
+            let text = tls::explained(&error);
+            let remedy = if text.contains("UnknownIssuer") {
+                "; name the registry's certificate authority by schema.registry.ssl.truststore.location in --command-config"
+            } else if text.contains("CertificateRequired") {
+                "; name the client's certificate by schema.registry.ssl.keystore.location in --command-config"
+            } else if text.contains("certificate") {
+                ""
+            } else {
+                ": is the schema registry there? Choose another with --registry"
+            };
+            Failure::unhealthy(format!("{url}: {text}{remedy}"))
         })?;
         let text = response.body_mut().with_config().limit(RESPONSE_BYTES_MAX).read_to_string();
         let text = text.map_err(|error| Failure::failed(format!("{url}: {error}")))?;

@@ -1,5 +1,6 @@
 //! Handshakes and logins have deadlines. These tests therefore run in the lane `clients`, and not at the low priority of `unit`.
 
+mod client_files;
 mod settings;
 
 use super::*;

@@ -1,22 +1,23 @@
 //! How connections are secured: encryption by TLS, and a login by SASL before the first request.
 
+mod settings;
+mod stores;
+mod unused;
+
 use super::dial::{Dial, Stream};
 use super::tokens::Tokens;
 use crate::core::Address;
-use auth::Secret;
-use auth::jaas::LoginModule;
 use auth::sasl::scram::SaltedPassword;
-use auth::sasl::{Account, Client, Mechanism};
+use auth::sasl::{Account, Client, Extensions, Mechanism};
 use bytes::{Bytes, BytesMut};
-use oauth::TokenSource;
 use rustls::pki_types::ServerName;
 use rustls::{CertificateError, ClientConfig, Error};
+use settings::Settings;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tls::{HostNames, Identity, Store, Versions};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
@@ -50,7 +51,7 @@ pub struct Security {
 #[derive(Clone, Debug)]
 enum Login {
     Password(Mechanism, Account),
-    Token(Arc<Tokens>),
+    Token(Arc<Tokens>, Extensions),
     /// The client, and the name of the brokers' service.
     Ticket(kerberos::Identity, String),
 }
@@ -59,7 +60,7 @@ impl Login {
     const fn mechanism(&self) -> Mechanism {
         match self {
             Self::Password(mechanism, _) => *mechanism,
-            Self::Token(_) => Mechanism::OAuthBearer,
+            Self::Token(..) => Mechanism::OAuthBearer,
             Self::Ticket(..) => Mechanism::Gssapi,
         }
     }
@@ -68,7 +69,7 @@ impl Login {
     fn user(&self) -> Option<&str> {
         match self {
             Self::Password(_, account) => Some(&account.user),
-            Self::Token(_) => None,
+            Self::Token(..) => None,
             Self::Ticket(identity, _) => identity.principal.as_deref(),
         }
     }
@@ -77,8 +78,8 @@ impl Login {
     async fn begin(&self, host: &str) -> Result<Client, String> {
         let account = match self {
             Self::Password(_, account) => account.clone(),
-            Self::Token(tokens) => {
-                Account { user: String::new(), password: tokens.token().await?, is_token: false }
+            Self::Token(tokens, extensions) => {
+                return Ok(Client::bearer(tokens.token().await?, extensions.clone()));
             }
             Self::Ticket(identity, service) => {
                 return with_ticket(identity.clone(), service.clone(), host.to_owned()).await;
@@ -117,130 +118,6 @@ impl From<tls::TlsError> for SecurityError {
     }
 }
 
-/// Keys of Kafka's Java clients with librdkafka's names for them. The Java key wins if both are set.
-const ALIASES: [(&str, &str); 6] = [
-    ("sasl.mechanism", "sasl.mechanisms"),
-    ("sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.id"),
-    ("sasl.oauthbearer.client.credentials.client.secret", "sasl.oauthbearer.client.secret"),
-    ("ssl.keystore.certificate.chain", "ssl.certificate.pem"),
-    ("ssl.keystore.key", "ssl.key.pem"),
-    ("ssl.truststore.certificates", "ssl.ca.pem"),
-];
-
-/// Settings under the names of Kafka's Java clients.
-struct Settings<'a>(&'a BTreeMap<String, String>);
-
-impl<'a> Settings<'a> {
-    fn get(&self, key: &str) -> Option<&'a str> {
-        let value = |key: &str| self.0.get(key).map(String::as_str).filter(|value| !value.is_empty());
-        value(key).or_else(|| value(ALIASES.iter().find(|(java, _)| *java == key)?.1))
-    }
-
-    fn tls(&self) -> Result<Arc<ClientConfig>, SecurityError> {
-        let trusted = match (self.get("ssl.truststore.certificates"), self.get("ssl.truststore.location")) {
-            (Some(certificates), _) => Some(Store::Text { key: "", certificates }),
-            (None, Some(location)) => {
-                Some(Store::File { location, password: self.get("ssl.truststore.password") })
-            }
-            (None, None) => None,
-        };
-        let trusted = trusted.map(|store| store.certificates()).transpose()?;
-        let names = match self.0.get("ssl.endpoint.identification.algorithm").map(String::as_str) {
-            Some("" | "none") => HostNames::Unchecked,
-            Some(_) | None => HostNames::Checked,
-        };
-        let list = |key| {
-            self.get(key)
-                .map_or_else(Vec::new, |text| text.split(',').map(|item| item.trim().to_owned()).collect())
-        };
-        let versions =
-            Versions { protocols: list("ssl.enabled.protocols"), ciphers: list("ssl.cipher.suites") };
-        Ok(tls::client(self.identity()?, trusted.as_ref(), names, &versions)?)
-    }
-
-    fn identity(&self) -> Result<Option<Identity>, SecurityError> {
-        let store = match (self.get("ssl.keystore.key"), self.get("ssl.keystore.location")) {
-            (Some(key), _) => {
-                let certificates = self.get("ssl.keystore.certificate.chain").unwrap_or_default();
-                Store::Text { key, certificates }
-            }
-            (None, Some(location)) => Store::File { location, password: self.get("ssl.keystore.password") },
-            (None, None) => return Ok(None),
-        };
-        Ok(Some(store.identity(self.get("ssl.key.password"))?))
-    }
-
-    fn login(&self) -> Result<Login, SecurityError> {
-        let name = self.get("sasl.mechanism").unwrap_or("GSSAPI");
-        let mechanism = Mechanism::from_name(name).ok_or_else(|| {
-            let known: Vec<_> = Mechanism::ALL.iter().map(|mechanism| mechanism.name()).collect();
-            SecurityError(format!(
-                "sasl.mechanism: {name} is not supported; supported are {}",
-                known.join(", ")
-            ))
-        })?;
-        if mechanism == Mechanism::OAuthBearer {
-            return Ok(Login::Token(Arc::new(Tokens::new(self.token_source()?))));
-        }
-        if mechanism == Mechanism::Gssapi {
-            return self.ticket();
-        }
-        if let (Some(user), Some(password)) = (self.get("sasl.username"), self.get("sasl.password")) {
-            let account = Account { user: user.to_owned(), password: password.into(), is_token: false };
-            return Ok(Login::Password(mechanism, account));
-        }
-        let missing =
-            "a login needs sasl.jaas.config with username and password, or sasl.username and sasl.password";
-        let account = self.jaas()?.and_then(|module| module.account());
-        Ok(Login::Password(mechanism, account.ok_or_else(|| SecurityError(missing.to_owned()))?))
-    }
-
-    /// The options of Java's `Krb5LoginModule`, or librdkafka's keys.
-    fn ticket(&self) -> Result<Login, SecurityError> {
-        kerberos::library().map_err(|error| SecurityError(format!("sasl.mechanism: {error}")))?;
-        let jaas = self.jaas()?;
-        let option = |name: &str| Some(jaas.as_ref()?.option(name)?.expose_text().to_owned());
-        let get = |key: &str, name: &str| self.get(key).map(str::to_owned).or_else(|| option(name));
-        let identity = kerberos::Identity {
-            principal: get("sasl.kerberos.principal", "principal"),
-            keytab: get("sasl.kerberos.keytab", "keyTab"),
-            ticket_cache: option("ticketCache"),
-        };
-        let service = get("sasl.kerberos.service.name", "serviceName");
-        Ok(Login::Ticket(identity, service.unwrap_or_else(|| "kafka".to_owned())))
-    }
-
-    fn jaas(&self) -> Result<Option<LoginModule>, SecurityError> {
-        let module = self.get("sasl.jaas.config").map(LoginModule::parse).transpose();
-        module.map_err(|error| SecurityError(format!("sasl.jaas.config: {error}")))
-    }
-
-    /// Older clients have the name and the password of the client in their JAAS configuration.
-    fn token_source(&self) -> Result<TokenSource, SecurityError> {
-        let url = self.get("sasl.oauthbearer.token.endpoint.url").ok_or_else(|| {
-            let remedy = "the issuer's endpoint for tokens, or file:///PATH of a file with a token";
-            SecurityError(format!("OAUTHBEARER needs sasl.oauthbearer.token.endpoint.url: {remedy}"))
-        })?;
-        if url.starts_with("file:") {
-            return Ok(TokenSource::File(url.to_owned()));
-        }
-        let jaas = self.jaas()?;
-        let get = |key: &str, option: &str| {
-            let in_jaas = || jaas.as_ref()?.option(option).map(Secret::expose_text);
-            self.get(key).or_else(in_jaas).filter(|value| !value.is_empty())
-        };
-        let needed = |key: &str, option: &str| {
-            get(key, option).ok_or_else(|| SecurityError(format!("{url} demands a login: set {key}")))
-        };
-        Ok(TokenSource::Issuer {
-            url: url.to_owned(),
-            id: needed("sasl.oauthbearer.client.credentials.client.id", "clientId")?.to_owned(),
-            secret: needed("sasl.oauthbearer.client.credentials.client.secret", "clientSecret")?.into(),
-            scope: get("sasl.oauthbearer.scope", "scope").map(str::to_owned),
-        })
-    }
-}
-
 impl Security {
     /// Whether connections are encrypted.
     #[must_use]
@@ -254,23 +131,14 @@ impl Security {
         self.tls.is_none() && self.login.is_none()
     }
 
-    /// What a Kafka client's settings say: `security.protocol`, `ssl.…`, `sasl.…`. Other keys are ignored.
+    /// What a Kafka client's settings say: `security.protocol`, `ssl.…`, `sasl.…`. Other keys are ignored; see
+    /// [`Security::warnings`].
     ///
     /// # Errors
     /// Names the setting to change.
     pub fn from_settings(settings: &BTreeMap<String, String>) -> Result<Self, SecurityError> {
         let settings = Settings(settings);
-        let protocol = settings.get("security.protocol").unwrap_or("PLAINTEXT").to_ascii_uppercase();
-        let (has_tls, has_login) = match protocol.as_str() {
-            "PLAINTEXT" => (false, false),
-            "SSL" => (true, false),
-            "SASL_PLAINTEXT" => (false, true),
-            "SASL_SSL" => (true, true),
-            _ => {
-                let expected = "expected PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL";
-                return Err(SecurityError(format!("security.protocol: {protocol} is unknown; {expected}")));
-            }
-        };
+        let (has_tls, has_login) = settings.protocol()?;
         let tls = has_tls.then(|| settings.tls()).transpose()?;
         let login = has_login.then(|| settings.login()).transpose()?;
         Ok(Self { dialler: None, tls, login, salted: Arc::default() })

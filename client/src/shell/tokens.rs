@@ -3,7 +3,7 @@
 use super::clock::Clock;
 use auth::Secret;
 use base::{Instant, Span};
-use oauth::TokenSource;
+use oauth::{Https, TokenSource};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 
@@ -11,13 +11,14 @@ use tokio::task::spawn_blocking;
 #[derive(Debug)]
 pub(super) struct Tokens {
     source: TokenSource,
+    https: Https,
     clock: Clock,
     latest: Mutex<Option<(Secret, Instant)>>,
 }
 
 impl Tokens {
-    pub(super) fn new(source: TokenSource) -> Self {
-        Self { source, clock: Clock::new(), latest: Mutex::default() }
+    pub(super) fn new(source: TokenSource, https: Https) -> Self {
+        Self { source, https, clock: Clock::new(), latest: Mutex::default() }
     }
 
     /// A valid token. Connections that begin at the same time wait for one request.
@@ -28,8 +29,9 @@ impl Tokens {
         {
             return Ok(token.clone());
         }
-        let source = self.source.clone();
-        let fetched = spawn_blocking(move || source.fetch()).await.map_err(|error| error.to_string())??;
+        let (source, https) = (self.source.clone(), self.https.clone());
+        let fetched =
+            spawn_blocking(move || source.fetch_with(&https)).await.map_err(|error| error.to_string())??;
         // Without a lifetime, as for a file, the next connection looks again.
         let usable = fetched.lifetime.unwrap_or(Span::from_nanos(0)).as_nanos() / 5 * 4;
         *latest = Some((fetched.token.clone(), self.clock.now().mono + Span::from_nanos(usable)));

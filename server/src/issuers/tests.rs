@@ -9,6 +9,7 @@ const TOKEN: &str = "eyJhbGciOiJFZERTQSIsImtpZCI6Im5ldyJ9.e30.AAAA";
 fn config(keys_url: String) -> IssuerConfig {
     IssuerConfig {
         keys_url,
+        trust_store: None,
         refresh_every: Span::from_secs(3_600),
         retry: (Span::from_millis(10), Span::from_millis(50)),
         audiences: vec![],

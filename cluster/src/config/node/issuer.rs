@@ -1,10 +1,13 @@
 //! The issuer of the tokens by which clients log in (OAUTHBEARER). The keys are in `security.rs`.
 
+use crate::config::StoreConfig;
 use crate::config::getter::{Getter, wrong};
 use crate::config::key::{ConfigError, items};
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
+use auth::Secret;
+use auth::jaas::LoginModule;
 use auth::sasl::Mechanism;
 use base::Span;
 
@@ -16,6 +19,8 @@ pub(in crate::config) const GROUPS_CLAIM_KEY: &str = "confluent.oauth.groups.cla
 pub struct IssuerConfig {
     /// Where its public keys are: `https:`, `http:` or `file:`.
     pub keys_url: String,
+    /// The authorities of the certificate of that server. `None`: those of the system.
+    pub trust_store: Option<StoreConfig>,
     /// How often they are fetched.
     pub refresh_every: Span,
     /// How long to wait after a failed attempt: at first, and at most.
@@ -57,6 +62,24 @@ impl Scope<'_> {
         self.number(key).map(Span::from_millis)
     }
 
+    /// As in Kafka, it is named by options of the listener's JAAS entry, which has no other effect.
+    fn trust_store(&self) -> Option<StoreConfig> {
+        let jaas = LoginModule::parse(&self.whole("sasl.jaas.config")).ok()?;
+        let option = |name: &str| {
+            jaas.option(&format!("ssl.truststore.{name}")).filter(|value| !value.expose().is_empty())
+        };
+        if let Some(certificates) = option("certificates") {
+            return Some(StoreConfig::Inline {
+                key: Secret::default(),
+                certificates: certificates.expose_text().into(),
+            });
+        }
+        Some(StoreConfig::File {
+            location: option("location")?.expose_text().into(),
+            password: option("password").cloned(),
+        })
+    }
+
     /// The listener accepts tokens and lacks a setting.
     fn missing(&self, key: &str, value: &str, why: &str) -> ConfigError {
         let (name, listener) = (self.listener, self.listener.to_ascii_lowercase());
@@ -91,6 +114,7 @@ impl IssuerConfig {
         }
         Ok(Self {
             keys_url,
+            trust_store: scope.trust_store(),
             refresh_every: scope.millis("jwks.endpoint.refresh.ms")?,
             retry: (
                 scope.millis("jwks.endpoint.retry.backoff.ms")?,
