@@ -18,8 +18,8 @@ pub(super) fn read(file: &Path) -> Done<Overrides> {
 
 /// The text of the settings, if a link can store that much.
 pub(super) fn check_size(text: String) -> Done<String> {
-    // The longest string of Kafka's protocol.
-    const BYTES_MAX: usize = i16::MAX as usize;
+    // The limit of the brokers for a stored secret. Far longer text could not even be sent to them.
+    const BYTES_MAX: usize = 16_000;
     if text.len() <= BYTES_MAX {
         return Ok(text);
     }
