@@ -278,6 +278,19 @@ impl Replica {
         inner.committed(hit.map(position), isolation)
     }
 
+    /// The first offsets of at most `count` segments, in descending order. With `until`, they begin with the newest
+    /// segment that was not written to after that time. They may be above the high watermark.
+    ///
+    /// # Errors
+    /// When the log cannot be read.
+    pub fn segment_starts(
+        &self,
+        until: Option<Timestamp>,
+        count: usize,
+    ) -> Result<Vec<EndOffset>, ErrorCode> {
+        self.inner().log.segment_starts(until, count).map_err(|e| read_code(e).code)
+    }
+
     /// The record with the greatest timestamp.
     ///
     /// # Errors

@@ -1,6 +1,6 @@
-//! Runs scripts: `ottla-script [--server HOST:PORT | --kafka HOST:PORT] [--settings SETTINGS] [PATH]...`; with
-//! `UPDATE=1` it rewrites the expected output. `--list-settings` prints all settings that scripts require, one node's
-//! per line.
+//! Runs scripts: `ottla-script [--server HOST:PORT | --kafka HOST:PORT | --old-kafka HOST:PORT] [--settings SETTINGS]
+//! [PATH]...`; with `UPDATE=1` it rewrites the expected output. `--list-settings` prints all settings that scripts
+//! require, one node's per line, and `--list-old-settings` those of the scripts for Kafka 3.9.
 #![forbid(unsafe_code)]
 
 use ottla_sim::script::{Node, Runner, all_settings, campaign, folder};
@@ -13,10 +13,15 @@ fn main() -> ExitCode {
     let mut arguments = std::env::args().skip(1);
     while let Some(argument) = arguments.next() {
         match argument.as_str() {
-            "--list-settings" => return list_settings(),
+            "--list-settings" => return list_settings(false),
+            "--list-old-settings" => return list_settings(true),
             "--settings" => node.settings = arguments.next().unwrap_or_default(),
-            "--server" | "--kafka" => {
-                runner = Some(if argument == "--kafka" { Runner::Kafka } else { Runner::Server });
+            "--server" | "--kafka" | "--old-kafka" => {
+                runner = Some(match argument.as_str() {
+                    "--kafka" => Runner::Kafka,
+                    "--old-kafka" => Runner::OldKafka,
+                    _ => Runner::Server,
+                });
                 node.address = arguments.next().unwrap_or_default();
             }
             path => paths.push(path.into()),
@@ -42,8 +47,8 @@ fn main() -> ExitCode {
     }
 }
 
-fn list_settings() -> ExitCode {
-    match all_settings() {
+fn list_settings(only_old: bool) -> ExitCode {
+    match all_settings(only_old) {
         Ok(settings) => {
             settings.iter().for_each(|line| say(line));
             ExitCode::SUCCESS

@@ -28,11 +28,15 @@ const ONE_SIDED: &[(&str, &str)] = &[
     ("DefaultPrincipalData", "token_groups"),
     ("DefaultPrincipalData", "listener"),
     ("DeleteGroupsResponse", "error_message"),
+    ("DescribeConfigsResponse", "is_default"),
     ("DescribeLogDirsResponse", "is_cordoned"),
     ("InitProducerIdRequest", "enable_2_pc"),
     ("InitProducerIdRequest", "keep_prepared_txn"),
     ("InitProducerIdResponse", "ongoing_txn_producer_id"),
     ("InitProducerIdResponse", "ongoing_txn_producer_epoch"),
+    ("ListOffsetsRequest", "max_num_offsets"),
+    ("ListOffsetsResponse", "old_style_offsets"),
+    ("OffsetCommitRequest", "commit_timestamp"),
     ("TxnOffsetCommitRequest", "topic_id"),
     ("TxnOffsetCommitResponse", "topic_id"),
     ("WriteTxnMarkersRequest", "transaction_version"),
@@ -48,6 +52,8 @@ where
     Theirs: Encodable + Decodable + OracleMessage + Debug,
 {
     let known = Theirs::VERSIONS.min..=Theirs::VERSIONS.max;
+    // The oracle lacks the versions that Kafka 4 has removed. The scripts in `old_versions` compare them with Kafka 3.9.
+    let versions = versions.filter(|version| version >= known.start());
     let (both, skipped): (Vec<i16>, Vec<i16>) = versions.partition(|version| known.contains(version));
     for version in both {
         for seed in 0..ROUNDS {

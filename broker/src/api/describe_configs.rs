@@ -1,4 +1,6 @@
 //! DescribeConfigs (32): the settings of topics, brokers and groups with where each comes from.
+//!
+//! Version notes: version 0 has a flag for defaults in place of the source. It is always false, as in Kafka 3.9.
 
 use super::{Api, Handled, Need, OnView, Operation, ResourceType, ViewContext, broker_loggers};
 use cluster::config::{self, Described, Layers, Overrides, ResourceKind, Source, Synonym, Update};

@@ -31,12 +31,15 @@ use wire::{ErrorCode, Records};
 
 pub(super) struct Fetch;
 
+const _: () = assert!(*<FetchRequest as wire::Request>::VERSIONS.end() == *Fetch::SERVED.end());
+
 impl Api for Fetch {
     type Request = FetchRequest;
     const NEEDS: &'static [Need] = &[
         Need::new(Operation::Read, ResourceType::Topic),
         Need::new(Operation::ClusterAction, ResourceType::Cluster).only("for replicas"),
     ];
+    const SERVED: core::ops::RangeInclusive<i16> = 4..=18;
 
     fn upgrade(version: i16, request: &mut FetchRequest) {
         // From version 15 on the replica's id lies in a structure of its own (KIP-903).

@@ -284,7 +284,9 @@ fn limit_changes<A: Api>(cx: &ViewContext<'_>, raw: &mut RawRequest, command: &m
     let quotas = &cx.view.image.quotas;
     let has_limits = quotas.has(QuotaKey::ControllerMutationRate);
     let Some(client) = QuotaClient::of(cx.caller).filter(|_| has_limits) else { return };
-    let is_strict = raw.head.version >= A::STRICT_QUOTA_FROM;
+    // The time to wait reaches the client's broker in the response. Versions without that field would never wait.
+    let version = raw.head.version;
+    let is_strict = version >= A::STRICT_QUOTA_FROM || version < A::Request::THROTTLED_FROM;
     let mut throttle_time = Span::ZERO;
     commands::limit(cx.view, command, &mut raw.checks.refusals, |partitions| {
         let excess = cx.quotas.change(quotas, client, (partitions, is_strict), cx.now);

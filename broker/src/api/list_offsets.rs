@@ -2,7 +2,8 @@
 //!
 //! Version notes: special timestamps came one by one: −3 (the record with the greatest timestamp) with
 //! version 7, −4 and −5 (tiered storage) with 8 and 9, −6 with 11. There is no tier: its earliest local
-//! offset is the log's start, its latest tiered one is none.
+//! offset is the log's start, its latest tiered one is none. Version 0 returns a list of offsets: where the segments
+//! begin that were last written to before the timestamp, newest first.
 //!
 //! A search by timestamp may read segments that are not in the page cache, so it is a job.
 
@@ -14,6 +15,7 @@ use crate::reactor::Reactor;
 use crate::view::View;
 use base::{LeaderEpoch, Now, Timestamp};
 use replica::{Isolation, Position, Replica};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use wire::ErrorCode;
 use wire::list_offsets::{
@@ -41,6 +43,9 @@ impl Api for ListOffsets {
     const NEEDS: &'static [Need] = &[Need::new(Operation::Describe, ResourceType::Topic)];
 
     fn upgrade(version: i16, request: &mut ListOffsetsRequest) {
+        if version == 0 {
+            limit_repeated_lists(request);
+        }
         for partition in request.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
             if SINCE.iter().any(|(special, since)| partition.timestamp == *special && version < *since) {
                 partition.timestamp = UNKNOWN;
@@ -57,6 +62,18 @@ impl Api for ListOffsets {
             // Nor do they know OFFSET_NOT_AVAILABLE (KIP-207).
             if version < 5 && partition.error_code == ErrorCode::OffsetNotAvailable as i16 {
                 partition.error_code = ErrorCode::LeaderNotAvailable as i16;
+            }
+        }
+    }
+}
+
+/// A partition that the request has named before gets one offset, so that the request's size bounds that of the response.
+fn limit_repeated_lists(request: &mut ListOffsetsRequest) {
+    let mut named = BTreeSet::new();
+    for topic in &mut request.topics {
+        for part in &mut topic.partitions {
+            if !named.insert((topic.name.clone(), part.partition_index)) {
+                part.max_num_offsets = part.max_num_offsets.min(1);
             }
         }
     }
@@ -81,10 +98,15 @@ impl Search {
 pub(super) fn handle(
     reactor: &mut Reactor,
     raw: RawRequest,
-    _now: Now,
+    now: Now,
     fx: &mut Effects,
 ) -> Result<(), Malformed> {
-    let request = super::decode::<ListOffsets>(&raw)?;
+    let mut request = super::decode::<ListOffsets>(&raw)?;
+    if raw.head.version == 0 {
+        // The end of the log counts as a segment that is written to now.
+        let parts = request.topics.iter_mut().flat_map(|topic| &mut topic.partitions);
+        parts.filter(|part| part.timestamp >= now.wall.0).for_each(|part| part.timestamp = LATEST);
+    }
     let ticket = reactor.produces.next_ticket();
     let access = Access::of::<ListOffsets>(&reactor.view, &raw.caller).silent();
     let mut pending = 0;
@@ -129,6 +151,11 @@ fn respond(view: &View, raw: &RawRequest, request: ListOffsetsRequest) -> Result
     let hides_promotion = raw.head.version < 6;
     let access = Access::of::<ListOffsets>(view, &raw.caller);
     let topics = request.topics.into_iter().map(|topic| {
+        if raw.head.version == 0 {
+            let partitions =
+                topic.partitions.iter().map(|part| list_for(&access, &topic.name, part)).collect();
+            return ListOffsetsTopicResponse { name: topic.name, partitions, ..Default::default() };
+        }
         // A partition that the request names repeatedly is refused once.
         let repeated = super::repeated(topic.partitions.iter().map(|part| part.partition_index));
         let mut partitions: Vec<_> = topic
@@ -194,4 +221,33 @@ fn look_up(
         other if other < 0 => Err(ErrorCode::UnsupportedVersion),
         other => replica.offset_at(Timestamp(other), isolation),
     }
+}
+
+/// The response for a partition in version 0.
+fn list_for(access: &Access<'_>, topic: &str, part: &ListOffsetsPartition) -> ListOffsetsPartitionResponse {
+    let count = usize::try_from(part.max_num_offsets).unwrap_or(0);
+    let listed = access.find_replica(topic, part.partition_index).and_then(|replica| {
+        replica.check_epoch(LeaderEpoch(part.current_leader_epoch)).map_err(|error| error.code)?;
+        list(replica, part.timestamp, count)
+    });
+    match listed {
+        Ok(mut old_style_offsets) => {
+            old_style_offsets.dedup();
+            old_style_offsets.truncate(count);
+            ListOffsetsPartitionResponse { old_style_offsets, ..blank(part) }
+        }
+        Err(code) => failed(part, code),
+    }
+}
+
+fn list(replica: &Replica, timestamp: i64, count: usize) -> Result<Vec<i64>, ErrorCode> {
+    let until = match timestamp {
+        EARLIEST => return Ok(vec![replica.earliest().offset.0]),
+        LATEST => None,
+        other if other < 0 => return Err(ErrorCode::UnsupportedVersion),
+        other => Some(Timestamp(other)),
+    };
+    let end = replica.latest(Isolation::ReadUncommitted, true)?.offset;
+    let starts = replica.segment_starts(until, count)?.into_iter().map(|start| start.min(end));
+    Ok(until.is_none().then_some(end).into_iter().chain(starts).map(|offset| offset.0).collect())
 }

@@ -73,6 +73,7 @@ mod offset_commit;
 mod offset_delete;
 mod offset_fetch;
 mod offset_for_leader_epoch;
+mod old_records;
 mod outcomes;
 mod peer_form;
 mod peer_hello;
@@ -134,6 +135,7 @@ pub(crate) use handler::{
 };
 pub(crate) use list_offsets::Search;
 pub(crate) use list_offsets::answer as answer_list_offsets;
+pub(crate) use old_records::{OLD_RECORDS_REMEDY, has_old_records, refuse_old_records};
 pub(crate) use outcomes::refused;
 pub(crate) use peer_hello::api_versions_for_nodes;
 pub(crate) use peer_join::{Admission, response as join_response};

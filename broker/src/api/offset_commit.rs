@@ -1,7 +1,8 @@
 //! OffsetCommit (8): stores the offsets of a group. The response is sent when they are committed.
 //!
 //! Version notes: from version 10 on topics are named by id. Up to version 8 a claim of a generation of a group
-//! that does not exist is `ILLEGAL_GENERATION`; up to version 4 a commit may choose how long it is kept.
+//! that does not exist is `ILLEGAL_GENERATION`; up to version 4 a commit may choose how long it is kept. Version 1
+//! may set the time of the commit. Version 0 stores offsets in ZooKeeper, so it is refused, as by Kafka 3.9 in KRaft mode.
 
 use super::{Api, CoordinatorContext, Need, OnCoordinator, Operation, ResourceType, error_of};
 use crate::groups::ShardCommands;
@@ -41,6 +42,9 @@ impl OnCoordinator for OffsetCommit {
         let (command, response) = commit_command(&request, |topic| {
             group.and_then(|()| access.admit_topic(&topic.name, topic.topic_id))
         });
+        if cx.raw.head.version == 0 && !command.topics.is_empty() {
+            return unsupported(&request);
+        }
         if !command.topics.is_empty() {
             let shard = commands.shard_of(&request.group_id);
             commands.add(shard, places(&command), |token| Command::CommitOffsets(token, command));
@@ -66,6 +70,22 @@ impl OnCoordinator for OffsetCommit {
             }
         }
     }
+}
+
+fn unsupported(request: &OffsetCommitRequest) -> OffsetCommitResponse {
+    let topics = request.topics.iter().map(|topic| {
+        let partitions = topic.partitions.iter().map(|entry| OffsetCommitResponsePartition {
+            partition_index: entry.partition_index,
+            error_code: ErrorCode::UnsupportedVersion.code(),
+            ..OffsetCommitResponsePartition::default()
+        });
+        OffsetCommitResponseTopic {
+            name: topic.name.clone(),
+            partitions: partitions.collect(),
+            ..OffsetCommitResponseTopic::default()
+        }
+    });
+    OffsetCommitResponse { topics: topics.collect(), ..OffsetCommitResponse::default() }
 }
 
 pub(super) fn places(command: &CommitOffsets) -> Vec<OffsetCommitResponseTopic> {

@@ -2,7 +2,8 @@
 //!
 //! Version notes: up to version 7 one group, from 8 on many; from version 10 on topics are named by id. A topic
 //! that does not exist has no offset, which is an error only for an unknown id. Version 1 has no place for an
-//! error of the whole group and gives it to every partition.
+//! error of the whole group and gives it to every partition. Version 0 reads offsets from ZooKeeper, so it is refused,
+//! as by Kafka 3.9 in KRaft mode.
 
 use super::access::Access;
 use super::{Api, CoordinatorContext, Denial, Need, OnCoordinator, Operation, ResourceType, error_of};
@@ -90,7 +91,8 @@ impl OnCoordinator for OffsetFetch {
             let is_link = cx.raw.caller.is_copier(cx.raw.head.client_id.as_deref());
             let requested =
                 RequestedGroup { is_link, group: at, topics: group.topics, caller: cx.raw.caller.clone() };
-            if let Err(code) = access.group(&group.group_id) {
+            let served = if cx.raw.head.version == 0 { Err(ErrorCode::UnsupportedVersion) } else { Ok(()) };
+            if let Err(code) = access.group(&group.group_id).and(served) {
                 Self::add_reply(cx.view, &mut response, requested, Err(code));
                 continue;
             }

@@ -31,12 +31,15 @@ use wire::{ErrorCode, Records};
 
 pub(crate) struct Produce;
 
+const _: () = assert!(*<ProduceRequest as wire::Request>::VERSIONS.end() == *Produce::SERVED.end());
+
 impl Api for Produce {
     type Request = ProduceRequest;
     const NEEDS: &'static [Need] = &[
         Need::new(Operation::Write, ResourceType::Topic),
         Need::new(Operation::Write, ResourceType::TransactionalId).only("with a transactional id"),
     ];
+    const SERVED: RangeInclusive<i16> = 3..=13;
     const ADVERTISED: RangeInclusive<i16> = 0..=13;
 
     fn downgrade(version: i16, response: &mut ProduceResponse) {

@@ -24,6 +24,8 @@ pub(crate) struct Connection {
     pub(crate) session: Option<Session>,
     /// What its response is for, if there is no socket.
     pub(crate) receiver: Option<Receiver>,
+    /// Whether the log says already that the client uses an old record format.
+    pub(crate) has_logged_old_records: bool,
     /// The slot of the oldest request whose response was not sent.
     first: u64,
     waiting: VecDeque<PendingResponse>,
@@ -60,6 +62,7 @@ impl Connection {
             counted: None,
             session: None,
             receiver: None,
+            has_logged_old_records: false,
             first: 0,
             waiting: VecDeque::new(),
         }

@@ -89,11 +89,8 @@ func staticMember(topic string) {
 	suite.Cell("static membership", "comes back without a rebalance")
 }
 
+// commits uses OffsetCommit version 1 in release 1.38.
 func commits(admin sarama.ClusterAdmin, topic string) {
-	if isOld {
-		suite.Cell("groups, commits", "groups, no commits")
-		return
-	}
 	config := settings()
 	config.Consumer.Offsets.AutoCommit.Enable = true
 	defer join(topic, "commits", config).leave()

@@ -10,9 +10,6 @@ import (
 	"ottla/clients/suite"
 )
 
-// Release 1.38 commits offsets with OffsetCommit version 1, which Kafka 4 has removed.
-var isOld = !sarama.MaxVersion.IsAtLeast(suite.Must(sarama.ParseKafkaVersion("3.4.0")))
-
 // The prefix of topics and groups, which keeps the two builds apart.
 var prefix = "sarama-" + sarama.MaxVersion.String() + "-"
 

@@ -249,6 +249,7 @@ impl Model {
         let partition = PartitionIndex(i32::try_from(self.rng.below(3)).unwrap());
         let entry = CommitPartition {
             partition,
+            timestamp: None,
             offset: EndOffset(self.next_offset),
             leader_epoch: None,
             metadata: Label::from(""),

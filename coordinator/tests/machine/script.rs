@@ -370,6 +370,7 @@ impl Runner {
             let (name, partition) = topic_partition(partition);
             let offset = CommitPartition {
                 partition,
+                timestamp: None,
                 offset: EndOffset(offset.parse().unwrap()),
                 leader_epoch: line.get("epoch").map(|epoch| LeaderEpoch(epoch.parse().unwrap())),
                 metadata: Label::from(metadata.as_str()),

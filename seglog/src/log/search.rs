@@ -3,7 +3,7 @@
 use super::{Log, ReadError, is_untimed};
 use crate::scan::{HeaderScan, LocatedBatch, ScanError};
 use crate::segment::Segment;
-use base::{LastOffset, LeaderEpoch, Timestamp};
+use base::{EndOffset, LastOffset, LeaderEpoch, Timestamp};
 use wire::record::{Batch, Compression, Records, TimestampType};
 
 /// Largest batch that is read into memory to look at its records.
@@ -59,6 +59,28 @@ impl Log {
             }
         }
         Ok(None)
+    }
+
+    /// The first offsets of at most `count` segments, in descending order. With `until`, they begin with the newest
+    /// segment that was not written to after that time; only then are segments opened.
+    ///
+    /// # Errors
+    /// [`ReadError::Damaged`], `Disk`.
+    pub fn segment_starts(
+        &mut self,
+        until: Option<Timestamp>,
+        count: usize,
+    ) -> Result<Vec<EndOffset>, ReadError> {
+        let mut newest = self.active.base;
+        while let Some(until) = until
+            && self.summary(newest).map_err(|error| ReadError::scan(newest, error))?.modified > until
+        {
+            let Some((earlier, _)) = self.closed.range(..newest).next_back() else { return Ok(Vec::new()) };
+            newest = *earlier;
+        }
+        let earlier = self.closed.range(..newest).rev().map(|(base, _)| *base);
+        let bases = std::iter::once(newest).chain(earlier).take(count);
+        Ok(bases.map(|base| EndOffset(base).max(self.start)).collect())
     }
 
     /// The first record that has the latest timestamp of the log (KIP-734).

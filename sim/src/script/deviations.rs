@@ -11,7 +11,7 @@ const HEAD: &str = "# Where we answer differently from Apache Kafka
 
 Generated from the scripts in `broker/tests/scripts` (`UPDATE=1 cargo test -p ottla-sim deviations`), which are played
 against Apache Kafka 4.4.0 as well: a difference that is no more turns the lane red. Lines with `ottla|` are ours, lines
-with `kafka|` Kafka's, the others are common. What else is different on purpose stands at the end.
+with `kafka|` Kafka's, the others are common. The scripts in `old_versions` are played against Kafka 3.9.1 instead. What else is different on purpose stands at the end.
 ";
 
 /// Where the page lies.

@@ -37,12 +37,16 @@ pub(super) struct Script {
     pub(super) machine_only: Option<String>,
     /// What its node has besides the settings that all have: `key=value`, with blanks between them.
     pub(super) settings: String,
+    /// True if it has versions that Kafka 4 has removed. It is compared with Kafka 3.9.
+    pub(super) is_old: bool,
 }
 
 /// Marks a script for the simulated node only, in its first block.
 const MACHINE_ONLY: &str = "# machine only: ";
 /// Names the settings of a script's node, in its first block.
 const SETTINGS: &str = "# settings: ";
+/// Marks a script that is compared with Kafka 3.9, in its first block.
+const OLD: &str = "# oracle: Kafka 3.9";
 const RULE: &str = "----";
 const OTTLA: &str = "ottla| ";
 const KAFKA: &str = "kafka| ";
@@ -61,6 +65,7 @@ impl Script {
         script.machine_only = lines().find_map(|line| line.strip_prefix(MACHINE_ONLY)).map(str::to_owned);
         let settings: Vec<_> = lines().filter_map(|line| line.strip_prefix(SETTINGS)).collect();
         script.settings = settings.join(" ");
+        script.is_old = lines().any(|line| line == OLD);
         Ok(script)
     }
 

@@ -44,6 +44,8 @@ pub enum Runner {
     Server(Node),
     /// Apache Kafka.
     Kafka(Node),
+    /// Apache Kafka 3.9, for the scripts with versions that Kafka 4 has removed.
+    OldKafka(Node),
 }
 
 /// A node that was started by the caller.
@@ -64,7 +66,7 @@ pub struct Tally {
     pub steps: usize,
     /// Scripts in which something differed.
     pub failed: usize,
-    /// Scripts that are for the machine alone, or for a node with other settings.
+    /// Scripts that are for the machine alone, for another Kafka, or for a node with other settings.
     pub left_out: usize,
 }
 
@@ -75,7 +77,7 @@ impl Runner {
     const fn side(&self) -> Side {
         match self {
             Self::Machine | Self::Server(_) => Side::Ottla,
-            Self::Kafka(_) => Side::Kafka,
+            Self::Kafka(_) | Self::OldKafka(_) => Side::Kafka,
         }
     }
 
@@ -89,7 +91,7 @@ impl Runner {
                 prepare(schemas, &mut machine)?;
                 play(script, self.side(), suffix, schemas, &mut machine)
             }
-            Self::Server(_) | Self::Kafka(_) => {
+            Self::Server(_) | Self::Kafka(_) | Self::OldKafka(_) => {
                 play(script, self.side(), suffix, schemas, &mut self.broker())
             }
         }
@@ -99,14 +101,16 @@ impl Runner {
         match self {
             Self::Machine => Broker::new("", Duration::ZERO),
             Self::Server(node) => Broker::new(&node.address, Duration::ZERO),
-            Self::Kafka(node) => Broker::new(&node.address, KAFKA_SETTLES_AFTER),
+            Self::Kafka(node) | Self::OldKafka(node) => Broker::new(&node.address, KAFKA_SETTLES_AFTER),
         }
     }
 
     fn plays(&self, script: &Script) -> bool {
         match self {
             Self::Machine => true,
-            Self::Server(node) | Self::Kafka(node) => {
+            Self::Kafka(_) if script.is_old => false,
+            Self::OldKafka(_) if !script.is_old => false,
+            Self::Server(node) | Self::Kafka(node) | Self::OldKafka(node) => {
                 script.machine_only.is_none() && script.settings == node.settings
             }
         }
@@ -172,7 +176,7 @@ pub fn campaign(
             Ok(found) if update => learn(path, &mut script, runner.side(), found)?,
             Ok(found) => {
                 let mut differences = differences(&script, runner.side(), &found);
-                if !differences.is_empty() && matches!(runner, Runner::Kafka(_)) {
+                if !differences.is_empty() && runner.side() == Side::Kafka {
                     // Kafka's background threads can be late on a busy machine. What differs twice is a difference.
                     let again = runner.play(&script, &format!("{run:x}y{number}"), &stage)?;
                     differences = self::differences(&script, runner.side(), &again);
@@ -211,15 +215,15 @@ fn differences(script: &Script, side: Side, found: &[Vec<String>]) -> String {
     out
 }
 
-/// All settings that scripts require besides those of all nodes, each once.
+/// All settings that scripts require besides those of all nodes, each once. With `only_old`, those of the scripts for Kafka 3.9.
 ///
 /// # Errors
 /// When a script cannot be read.
-pub fn all_settings() -> Result<BTreeSet<String>, String> {
+pub fn all_settings(only_old: bool) -> Result<BTreeSet<String>, String> {
     let mut found = BTreeSet::new();
     for path in scripts(&[folder()])? {
         let script = Script::parse(&read(&path)?).map_err(|error| format!("{}: {error}", path.display()))?;
-        if script.machine_only.is_none() {
+        if script.machine_only.is_none() && (script.is_old || !only_old) {
             found.insert(script.settings);
         }
     }

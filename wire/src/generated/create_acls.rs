@@ -10,7 +10,7 @@ use crate::writer::Writer;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
-/// The request of CreateAcls (API 30), versions 1 to 3, flexible from 2.
+/// The request of CreateAcls (API 30), versions 0 to 3, flexible from 2.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CreateAclsRequest {
     /// `Creations`, v0+.
@@ -21,7 +21,7 @@ pub struct CreateAclsRequest {
 
 impl Message for CreateAclsRequest {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 1, 3)?;
+        r.check_version(v, 0, 3)?;
         let flexible = v >= 2;
         let mut m = Self {
             creations: r.array(flexible, 8, |r| AclCreation::decode(r, v))?,
@@ -34,7 +34,7 @@ impl Message for CreateAclsRequest {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 1, 3);
+        w.check_version(v, 0, 3);
         let flexible = v >= 2;
         w.array(flexible, &self.creations, |w, x| x.encode(w, v));
         if flexible {
@@ -47,13 +47,13 @@ impl Message for CreateAclsRequest {
 
 impl Request for CreateAclsRequest {
     const KEY: ApiKey = ApiKey::CreateAcls;
-    const VERSIONS: RangeInclusive<i16> = 1..=3;
+    const VERSIONS: RangeInclusive<i16> = 0..=3;
     const FLEXIBLE_FROM: i16 = 2;
     const THROTTLED_FROM: i16 = 0;
     type Response = CreateAclsResponse;
 }
 
-/// Nested in the messages of this module, versions 1 to 3, flexible from 2.
+/// Nested in the messages of this module, versions 0 to 3, flexible from 2.
 #[derive(Clone, Debug, PartialEq)]
 pub struct AclCreation {
     /// `ResourceType`, v0+.
@@ -95,7 +95,7 @@ impl Message for AclCreation {
         let mut m = Self {
             resource_type: r.i8()?,
             resource_name: r.string(flexible)?,
-            resource_pattern_type: r.i8()?,
+            resource_pattern_type: if v >= 1 { r.i8()? } else { 3 },
             principal: r.string(flexible)?,
             host: r.string(flexible)?,
             operation: r.i8()?,
@@ -112,7 +112,11 @@ impl Message for AclCreation {
         let flexible = v >= 2;
         w.i8(self.resource_type);
         w.string(flexible, &self.resource_name);
-        w.i8(self.resource_pattern_type);
+        if v >= 1 {
+            w.i8(self.resource_pattern_type);
+        } else {
+            w.lacks(self.resource_pattern_type != 3, "ResourcePatternType");
+        }
         w.string(flexible, &self.principal);
         w.string(flexible, &self.host);
         w.i8(self.operation);
@@ -125,7 +129,7 @@ impl Message for AclCreation {
     }
 }
 
-/// The response, versions 1 to 3, flexible from 2.
+/// The response, versions 0 to 3, flexible from 2.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CreateAclsResponse {
     /// `ThrottleTimeMs`, v0+.
@@ -138,7 +142,7 @@ pub struct CreateAclsResponse {
 
 impl Message for CreateAclsResponse {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 1, 3)?;
+        r.check_version(v, 0, 3)?;
         let flexible = v >= 2;
         let mut m = Self {
             throttle_time_ms: r.i32()?,
@@ -152,7 +156,7 @@ impl Message for CreateAclsResponse {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 1, 3);
+        w.check_version(v, 0, 3);
         let flexible = v >= 2;
         w.i32(self.throttle_time_ms);
         w.array(flexible, &self.results, |w, x| x.encode(w, v));
@@ -164,7 +168,7 @@ impl Message for CreateAclsResponse {
     }
 }
 
-/// Nested in the messages of this module, versions 1 to 3, flexible from 2.
+/// Nested in the messages of this module, versions 0 to 3, flexible from 2.
 #[derive(Clone, Debug, PartialEq)]
 pub struct AclCreationResult {
     /// `ErrorCode`, v0+.

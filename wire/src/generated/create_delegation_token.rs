@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use core::ops::RangeInclusive;
 
-/// The request of CreateDelegationToken (API 38), versions 1 to 3, flexible from 2.
+/// The request of CreateDelegationToken (API 38), versions 0 to 3, flexible from 2.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CreateDelegationTokenRequest {
     /// `OwnerPrincipalType`, v3+, nullable.
@@ -40,7 +40,7 @@ impl Default for CreateDelegationTokenRequest {
 
 impl Message for CreateDelegationTokenRequest {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 1, 3)?;
+        r.check_version(v, 0, 3)?;
         let flexible = v >= 2;
         let mut m = Self {
             owner_principal_type: if v >= 3 { r.opt_string(flexible, v >= 3)? } else { Some(Str::EMPTY) },
@@ -56,7 +56,7 @@ impl Message for CreateDelegationTokenRequest {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 1, 3);
+        w.check_version(v, 0, 3);
         let flexible = v >= 2;
         if v >= 3 {
             w.not_null(v < 3 && self.owner_principal_type.is_none(), "OwnerPrincipalType");
@@ -88,13 +88,13 @@ impl Message for CreateDelegationTokenRequest {
 
 impl Request for CreateDelegationTokenRequest {
     const KEY: ApiKey = ApiKey::CreateDelegationToken;
-    const VERSIONS: RangeInclusive<i16> = 1..=3;
+    const VERSIONS: RangeInclusive<i16> = 0..=3;
     const FLEXIBLE_FROM: i16 = 2;
     const THROTTLED_FROM: i16 = i16::MAX;
     type Response = CreateDelegationTokenResponse;
 }
 
-/// Nested in the messages of this module, versions 1 to 3, flexible from 2.
+/// Nested in the messages of this module, versions 0 to 3, flexible from 2.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CreatableRenewers {
     /// `PrincipalType`, v0+.
@@ -131,7 +131,7 @@ impl Message for CreatableRenewers {
     }
 }
 
-/// The response, versions 1 to 3, flexible from 2.
+/// The response, versions 0 to 3, flexible from 2.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CreateDelegationTokenResponse {
     /// `ErrorCode`, v0+.
@@ -162,7 +162,7 @@ pub struct CreateDelegationTokenResponse {
 
 impl Message for CreateDelegationTokenResponse {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 1, 3)?;
+        r.check_version(v, 0, 3)?;
         let flexible = v >= 2;
         let mut m = Self {
             error_code: r.i16()?,
@@ -185,7 +185,7 @@ impl Message for CreateDelegationTokenResponse {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 1, 3);
+        w.check_version(v, 0, 3);
         let flexible = v >= 2;
         w.i16(self.error_code);
         w.string(flexible, &self.principal_type);

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use base::Uuid;
 use core::ops::RangeInclusive;
 
-/// The request of CreateTopics (API 19), versions 2 to 7, flexible from 5.
+/// The request of CreateTopics (API 19), versions 0 to 7, flexible from 5.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CreateTopicsRequest {
     /// `Topics`, v0+.
@@ -37,12 +37,12 @@ impl Default for CreateTopicsRequest {
 
 impl Message for CreateTopicsRequest {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 2, 7)?;
+        r.check_version(v, 0, 7)?;
         let flexible = v >= 5;
         let mut m = Self {
             topics: r.array(flexible, 10, |r| CreatableTopic::decode(r, v))?,
             timeout_ms: r.i32()?,
-            validate_only: r.bool()?,
+            validate_only: if v >= 1 { r.bool()? } else { false },
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
@@ -52,11 +52,15 @@ impl Message for CreateTopicsRequest {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 2, 7);
+        w.check_version(v, 0, 7);
         let flexible = v >= 5;
         w.array(flexible, &self.topics, |w, x| x.encode(w, v));
         w.i32(self.timeout_ms);
-        w.bool(self.validate_only);
+        if v >= 1 {
+            w.bool(self.validate_only);
+        } else {
+            w.lacks(self.validate_only, "ValidateOnly");
+        }
         if flexible {
             w.tags(0, &self.unknown_tags).finish();
         } else {
@@ -67,13 +71,13 @@ impl Message for CreateTopicsRequest {
 
 impl Request for CreateTopicsRequest {
     const KEY: ApiKey = ApiKey::CreateTopics;
-    const VERSIONS: RangeInclusive<i16> = 2..=7;
+    const VERSIONS: RangeInclusive<i16> = 0..=7;
     const FLEXIBLE_FROM: i16 = 5;
     const THROTTLED_FROM: i16 = 2;
     type Response = CreateTopicsResponse;
 }
 
-/// Nested in the messages of this module, versions 2 to 7, flexible from 5.
+/// Nested in the messages of this module, versions 0 to 7, flexible from 5.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CreatableTopic {
     /// `Name`, v0+.
@@ -122,7 +126,7 @@ impl Message for CreatableTopic {
     }
 }
 
-/// Nested in the messages of this module, versions 2 to 7, flexible from 5.
+/// Nested in the messages of this module, versions 0 to 7, flexible from 5.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CreatableReplicaAssignment {
     /// `PartitionIndex`, v0+.
@@ -159,7 +163,7 @@ impl Message for CreatableReplicaAssignment {
     }
 }
 
-/// Nested in the messages of this module, versions 2 to 7, flexible from 5.
+/// Nested in the messages of this module, versions 0 to 7, flexible from 5.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CreatableTopicConfig {
     /// `Name`, v0+.
@@ -202,7 +206,7 @@ impl Message for CreatableTopicConfig {
     }
 }
 
-/// The response, versions 2 to 7, flexible from 5.
+/// The response, versions 0 to 7, flexible from 5.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct CreateTopicsResponse {
     /// `ThrottleTimeMs`, v2+, ignorable.
@@ -215,11 +219,11 @@ pub struct CreateTopicsResponse {
 
 impl Message for CreateTopicsResponse {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 2, 7)?;
+        r.check_version(v, 0, 7)?;
         let flexible = v >= 5;
         let mut m = Self {
-            throttle_time_ms: r.i32()?,
-            topics: r.array(flexible, 6, |r| CreatableTopicResult::decode(r, v))?,
+            throttle_time_ms: if v >= 2 { r.i32()? } else { 0 },
+            topics: r.array(flexible, 4, |r| CreatableTopicResult::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
@@ -229,9 +233,11 @@ impl Message for CreateTopicsResponse {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 2, 7);
+        w.check_version(v, 0, 7);
         let flexible = v >= 5;
-        w.i32(self.throttle_time_ms);
+        if v >= 2 {
+            w.i32(self.throttle_time_ms);
+        }
         w.array(flexible, &self.topics, |w, x| x.encode(w, v));
         if flexible {
             w.tags(0, &self.unknown_tags).finish();
@@ -241,7 +247,7 @@ impl Message for CreateTopicsResponse {
     }
 }
 
-/// Nested in the messages of this module, versions 2 to 7, flexible from 5.
+/// Nested in the messages of this module, versions 0 to 7, flexible from 5.
 #[derive(Clone, Debug, PartialEq)]
 pub struct CreatableTopicResult {
     /// `Name`, v0+.
@@ -287,7 +293,7 @@ impl Message for CreatableTopicResult {
             name: r.string(flexible)?,
             topic_id: if v >= 7 { r.uuid()? } else { Uuid::ZERO },
             error_code: r.i16()?,
-            error_message: r.opt_string(flexible, true)?,
+            error_message: if v >= 1 { r.opt_string(flexible, true)? } else { Some(Str::EMPTY) },
             topic_config_error_code: 0,
             num_partitions: if v >= 5 { r.i32()? } else { -1 },
             replication_factor: if v >= 5 { r.i16()? } else { -1 },
@@ -317,7 +323,9 @@ impl Message for CreatableTopicResult {
             w.uuid(self.topic_id);
         }
         w.i16(self.error_code);
-        w.opt_string(flexible, self.error_message.as_ref());
+        if v >= 1 {
+            w.opt_string(flexible, self.error_message.as_ref());
+        }
         if v >= 5 {
             w.i32(self.num_partitions);
         }

@@ -10,7 +10,7 @@ use crate::writer::Writer;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
-/// The request of DeleteAcls (API 31), versions 1 to 3, flexible from 2.
+/// The request of DeleteAcls (API 31), versions 0 to 3, flexible from 2.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DeleteAclsRequest {
     /// `Filters`, v0+.
@@ -21,7 +21,7 @@ pub struct DeleteAclsRequest {
 
 impl Message for DeleteAclsRequest {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 1, 3)?;
+        r.check_version(v, 0, 3)?;
         let flexible = v >= 2;
         let mut m = Self {
             filters: r.array(flexible, 8, |r| DeleteAclsFilter::decode(r, v))?,
@@ -34,7 +34,7 @@ impl Message for DeleteAclsRequest {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 1, 3);
+        w.check_version(v, 0, 3);
         let flexible = v >= 2;
         w.array(flexible, &self.filters, |w, x| x.encode(w, v));
         if flexible {
@@ -47,13 +47,13 @@ impl Message for DeleteAclsRequest {
 
 impl Request for DeleteAclsRequest {
     const KEY: ApiKey = ApiKey::DeleteAcls;
-    const VERSIONS: RangeInclusive<i16> = 1..=3;
+    const VERSIONS: RangeInclusive<i16> = 0..=3;
     const FLEXIBLE_FROM: i16 = 2;
     const THROTTLED_FROM: i16 = 0;
     type Response = DeleteAclsResponse;
 }
 
-/// Nested in the messages of this module, versions 1 to 3, flexible from 2.
+/// Nested in the messages of this module, versions 0 to 3, flexible from 2.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DeleteAclsFilter {
     /// `ResourceTypeFilter`, v0+.
@@ -95,7 +95,7 @@ impl Message for DeleteAclsFilter {
         let mut m = Self {
             resource_type_filter: r.i8()?,
             resource_name_filter: r.opt_string(flexible, true)?,
-            pattern_type_filter: r.i8()?,
+            pattern_type_filter: if v >= 1 { r.i8()? } else { 3 },
             principal_filter: r.opt_string(flexible, true)?,
             host_filter: r.opt_string(flexible, true)?,
             operation: r.i8()?,
@@ -112,7 +112,11 @@ impl Message for DeleteAclsFilter {
         let flexible = v >= 2;
         w.i8(self.resource_type_filter);
         w.opt_string(flexible, self.resource_name_filter.as_ref());
-        w.i8(self.pattern_type_filter);
+        if v >= 1 {
+            w.i8(self.pattern_type_filter);
+        } else {
+            w.lacks(self.pattern_type_filter != 3, "PatternTypeFilter");
+        }
         w.opt_string(flexible, self.principal_filter.as_ref());
         w.opt_string(flexible, self.host_filter.as_ref());
         w.i8(self.operation);
@@ -125,7 +129,7 @@ impl Message for DeleteAclsFilter {
     }
 }
 
-/// The response, versions 1 to 3, flexible from 2.
+/// The response, versions 0 to 3, flexible from 2.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DeleteAclsResponse {
     /// `ThrottleTimeMs`, v0+.
@@ -138,7 +142,7 @@ pub struct DeleteAclsResponse {
 
 impl Message for DeleteAclsResponse {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 1, 3)?;
+        r.check_version(v, 0, 3)?;
         let flexible = v >= 2;
         let mut m = Self {
             throttle_time_ms: r.i32()?,
@@ -152,7 +156,7 @@ impl Message for DeleteAclsResponse {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 1, 3);
+        w.check_version(v, 0, 3);
         let flexible = v >= 2;
         w.i32(self.throttle_time_ms);
         w.array(flexible, &self.filter_results, |w, x| x.encode(w, v));
@@ -164,7 +168,7 @@ impl Message for DeleteAclsResponse {
     }
 }
 
-/// Nested in the messages of this module, versions 1 to 3, flexible from 2.
+/// Nested in the messages of this module, versions 0 to 3, flexible from 2.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DeleteAclsFilterResult {
     /// `ErrorCode`, v0+.
@@ -216,7 +220,7 @@ impl Message for DeleteAclsFilterResult {
     }
 }
 
-/// Nested in the messages of this module, versions 1 to 3, flexible from 2.
+/// Nested in the messages of this module, versions 0 to 3, flexible from 2.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DeleteAclsMatchingAcl {
     /// `ErrorCode`, v0+.
@@ -266,7 +270,7 @@ impl Message for DeleteAclsMatchingAcl {
             error_message: r.opt_string(flexible, true)?,
             resource_type: r.i8()?,
             resource_name: r.string(flexible)?,
-            pattern_type: r.i8()?,
+            pattern_type: if v >= 1 { r.i8()? } else { 3 },
             principal: r.string(flexible)?,
             host: r.string(flexible)?,
             operation: r.i8()?,
@@ -285,7 +289,11 @@ impl Message for DeleteAclsMatchingAcl {
         w.opt_string(flexible, self.error_message.as_ref());
         w.i8(self.resource_type);
         w.string(flexible, &self.resource_name);
-        w.i8(self.pattern_type);
+        if v >= 1 {
+            w.i8(self.pattern_type);
+        } else {
+            w.lacks(self.pattern_type != 3, "PatternType");
+        }
         w.string(flexible, &self.principal);
         w.string(flexible, &self.host);
         w.i8(self.operation);

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use base::Uuid;
 use core::ops::RangeInclusive;
 
-/// The request of DeleteTopics (API 20), versions 1 to 6, flexible from 4.
+/// The request of DeleteTopics (API 20), versions 0 to 6, flexible from 4.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DeleteTopicsRequest {
     /// `Topics`, v6+.
@@ -26,7 +26,7 @@ pub struct DeleteTopicsRequest {
 
 impl Message for DeleteTopicsRequest {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 1, 6)?;
+        r.check_version(v, 0, 6)?;
         let flexible = v >= 4;
         let mut m = Self {
             topics: if v >= 6 {
@@ -45,7 +45,7 @@ impl Message for DeleteTopicsRequest {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 1, 6);
+        w.check_version(v, 0, 6);
         let flexible = v >= 4;
         if v >= 6 {
             w.array(flexible, &self.topics, |w, x| x.encode(w, v));
@@ -66,7 +66,7 @@ impl Message for DeleteTopicsRequest {
 
 impl Request for DeleteTopicsRequest {
     const KEY: ApiKey = ApiKey::DeleteTopics;
-    const VERSIONS: RangeInclusive<i16> = 1..=6;
+    const VERSIONS: RangeInclusive<i16> = 0..=6;
     const FLEXIBLE_FROM: i16 = 4;
     const THROTTLED_FROM: i16 = 1;
     type Response = DeleteTopicsResponse;
@@ -101,7 +101,7 @@ impl Message for DeleteTopicState {
     }
 }
 
-/// The response, versions 1 to 6, flexible from 4.
+/// The response, versions 0 to 6, flexible from 4.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DeleteTopicsResponse {
     /// `ThrottleTimeMs`, v1+, ignorable.
@@ -114,10 +114,10 @@ pub struct DeleteTopicsResponse {
 
 impl Message for DeleteTopicsResponse {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 1, 6)?;
+        r.check_version(v, 0, 6)?;
         let flexible = v >= 4;
         let mut m = Self {
-            throttle_time_ms: r.i32()?,
+            throttle_time_ms: if v >= 1 { r.i32()? } else { 0 },
             responses: r.array(flexible, 4, |r| DeletableTopicResult::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
@@ -128,9 +128,11 @@ impl Message for DeleteTopicsResponse {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 1, 6);
+        w.check_version(v, 0, 6);
         let flexible = v >= 4;
-        w.i32(self.throttle_time_ms);
+        if v >= 1 {
+            w.i32(self.throttle_time_ms);
+        }
         w.array(flexible, &self.responses, |w, x| x.encode(w, v));
         if flexible {
             w.tags(0, &self.unknown_tags).finish();
@@ -140,7 +142,7 @@ impl Message for DeleteTopicsResponse {
     }
 }
 
-/// Nested in the messages of this module, versions 1 to 6, flexible from 4.
+/// Nested in the messages of this module, versions 0 to 6, flexible from 4.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DeletableTopicResult {
     /// `Name`, v0+, nullable v6+.

@@ -10,7 +10,7 @@ use crate::writer::Writer;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
-/// The request of DescribeAcls (API 29), versions 1 to 3, flexible from 2.
+/// The request of DescribeAcls (API 29), versions 0 to 3, flexible from 2.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DescribeAclsRequest {
     /// `ResourceTypeFilter`, v0+.
@@ -48,12 +48,12 @@ impl Default for DescribeAclsRequest {
 
 impl Message for DescribeAclsRequest {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 1, 3)?;
+        r.check_version(v, 0, 3)?;
         let flexible = v >= 2;
         let mut m = Self {
             resource_type_filter: r.i8()?,
             resource_name_filter: r.opt_string(flexible, true)?,
-            pattern_type_filter: r.i8()?,
+            pattern_type_filter: if v >= 1 { r.i8()? } else { 3 },
             principal_filter: r.opt_string(flexible, true)?,
             host_filter: r.opt_string(flexible, true)?,
             operation: r.i8()?,
@@ -67,11 +67,15 @@ impl Message for DescribeAclsRequest {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 1, 3);
+        w.check_version(v, 0, 3);
         let flexible = v >= 2;
         w.i8(self.resource_type_filter);
         w.opt_string(flexible, self.resource_name_filter.as_ref());
-        w.i8(self.pattern_type_filter);
+        if v >= 1 {
+            w.i8(self.pattern_type_filter);
+        } else {
+            w.lacks(self.pattern_type_filter != 3, "PatternTypeFilter");
+        }
         w.opt_string(flexible, self.principal_filter.as_ref());
         w.opt_string(flexible, self.host_filter.as_ref());
         w.i8(self.operation);
@@ -86,13 +90,13 @@ impl Message for DescribeAclsRequest {
 
 impl Request for DescribeAclsRequest {
     const KEY: ApiKey = ApiKey::DescribeAcls;
-    const VERSIONS: RangeInclusive<i16> = 1..=3;
+    const VERSIONS: RangeInclusive<i16> = 0..=3;
     const FLEXIBLE_FROM: i16 = 2;
     const THROTTLED_FROM: i16 = 0;
     type Response = DescribeAclsResponse;
 }
 
-/// The response, versions 1 to 3, flexible from 2.
+/// The response, versions 0 to 3, flexible from 2.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DescribeAclsResponse {
     /// `ThrottleTimeMs`, v0+.
@@ -121,7 +125,7 @@ impl Default for DescribeAclsResponse {
 
 impl Message for DescribeAclsResponse {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 1, 3)?;
+        r.check_version(v, 0, 3)?;
         let flexible = v >= 2;
         let mut m = Self {
             throttle_time_ms: r.i32()?,
@@ -137,7 +141,7 @@ impl Message for DescribeAclsResponse {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 1, 3);
+        w.check_version(v, 0, 3);
         let flexible = v >= 2;
         w.i32(self.throttle_time_ms);
         w.i16(self.error_code);
@@ -151,7 +155,7 @@ impl Message for DescribeAclsResponse {
     }
 }
 
-/// Nested in the messages of this module, versions 1 to 3, flexible from 2.
+/// Nested in the messages of this module, versions 0 to 3, flexible from 2.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DescribeAclsResource {
     /// `ResourceType`, v0+.
@@ -184,7 +188,7 @@ impl Message for DescribeAclsResource {
         let mut m = Self {
             resource_type: r.i8()?,
             resource_name: r.string(flexible)?,
-            pattern_type: r.i8()?,
+            pattern_type: if v >= 1 { r.i8()? } else { 3 },
             acls: r.array(flexible, 5, |r| AclDescription::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
@@ -198,7 +202,11 @@ impl Message for DescribeAclsResource {
         let flexible = v >= 2;
         w.i8(self.resource_type);
         w.string(flexible, &self.resource_name);
-        w.i8(self.pattern_type);
+        if v >= 1 {
+            w.i8(self.pattern_type);
+        } else {
+            w.lacks(self.pattern_type != 3, "PatternType");
+        }
         w.array(flexible, &self.acls, |w, x| x.encode(w, v));
         if flexible {
             w.tags(0, &self.unknown_tags).finish();
@@ -208,7 +216,7 @@ impl Message for DescribeAclsResource {
     }
 }
 
-/// Nested in the messages of this module, versions 1 to 3, flexible from 2.
+/// Nested in the messages of this module, versions 0 to 3, flexible from 2.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct AclDescription {
     /// `Principal`, v0+.

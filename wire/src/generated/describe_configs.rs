@@ -10,7 +10,7 @@ use crate::writer::Writer;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
-/// The request of DescribeConfigs (API 32), versions 1 to 4, flexible from 4.
+/// The request of DescribeConfigs (API 32), versions 0 to 4, flexible from 4.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DescribeConfigsRequest {
     /// `Resources`, v0+.
@@ -25,11 +25,11 @@ pub struct DescribeConfigsRequest {
 
 impl Message for DescribeConfigsRequest {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 1, 4)?;
+        r.check_version(v, 0, 4)?;
         let flexible = v >= 4;
         let mut m = Self {
             resources: r.array(flexible, 4, |r| DescribeConfigsResource::decode(r, v))?,
-            include_synonyms: r.bool()?,
+            include_synonyms: if v >= 1 { r.bool()? } else { false },
             include_documentation: if v >= 3 { r.bool()? } else { false },
             unknown_tags: UnknownTags::default(),
         };
@@ -40,10 +40,14 @@ impl Message for DescribeConfigsRequest {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 1, 4);
+        w.check_version(v, 0, 4);
         let flexible = v >= 4;
         w.array(flexible, &self.resources, |w, x| x.encode(w, v));
-        w.bool(self.include_synonyms);
+        if v >= 1 {
+            w.bool(self.include_synonyms);
+        } else {
+            w.lacks(self.include_synonyms, "IncludeSynonyms");
+        }
         if v >= 3 {
             w.bool(self.include_documentation);
         } else {
@@ -59,13 +63,13 @@ impl Message for DescribeConfigsRequest {
 
 impl Request for DescribeConfigsRequest {
     const KEY: ApiKey = ApiKey::DescribeConfigs;
-    const VERSIONS: RangeInclusive<i16> = 1..=4;
+    const VERSIONS: RangeInclusive<i16> = 0..=4;
     const FLEXIBLE_FROM: i16 = 4;
     const THROTTLED_FROM: i16 = 0;
     type Response = DescribeConfigsResponse;
 }
 
-/// Nested in the messages of this module, versions 1 to 4, flexible from 4.
+/// Nested in the messages of this module, versions 0 to 4, flexible from 4.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DescribeConfigsResource {
     /// `ResourceType`, v0+.
@@ -117,7 +121,7 @@ impl Message for DescribeConfigsResource {
     }
 }
 
-/// The response, versions 1 to 4, flexible from 4.
+/// The response, versions 0 to 4, flexible from 4.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DescribeConfigsResponse {
     /// `ThrottleTimeMs`, v0+.
@@ -130,7 +134,7 @@ pub struct DescribeConfigsResponse {
 
 impl Message for DescribeConfigsResponse {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 1, 4)?;
+        r.check_version(v, 0, 4)?;
         let flexible = v >= 4;
         let mut m = Self {
             throttle_time_ms: r.i32()?,
@@ -144,7 +148,7 @@ impl Message for DescribeConfigsResponse {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 1, 4);
+        w.check_version(v, 0, 4);
         let flexible = v >= 4;
         w.i32(self.throttle_time_ms);
         w.array(flexible, &self.results, |w, x| x.encode(w, v));
@@ -156,7 +160,7 @@ impl Message for DescribeConfigsResponse {
     }
 }
 
-/// Nested in the messages of this module, versions 1 to 4, flexible from 4.
+/// Nested in the messages of this module, versions 0 to 4, flexible from 4.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DescribeConfigsResult {
     /// `ErrorCode`, v0+.
@@ -194,7 +198,7 @@ impl Message for DescribeConfigsResult {
             error_message: r.opt_string(flexible, true)?,
             resource_type: r.i8()?,
             resource_name: r.string(flexible)?,
-            configs: r.array(flexible, 9, |r| DescribeConfigsResourceResult::decode(r, v))?,
+            configs: r.array(flexible, 7, |r| DescribeConfigsResourceResult::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
@@ -218,7 +222,7 @@ impl Message for DescribeConfigsResult {
     }
 }
 
-/// Nested in the messages of this module, versions 1 to 4, flexible from 4.
+/// Nested in the messages of this module, versions 0 to 4, flexible from 4.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DescribeConfigsResourceResult {
     /// `Name`, v0+.
@@ -227,6 +231,8 @@ pub struct DescribeConfigsResourceResult {
     pub value: Option<Str>,
     /// `ReadOnly`, v0+.
     pub read_only: bool,
+    /// `IsDefault`, v0, ignorable.
+    pub is_default: bool,
     /// `ConfigSource`, v1+, ignorable.
     pub config_source: i8,
     /// `IsSensitive`, v0+.
@@ -247,6 +253,7 @@ impl Default for DescribeConfigsResourceResult {
             name: Str::EMPTY,
             value: Some(Str::EMPTY),
             read_only: false,
+            is_default: false,
             config_source: -1,
             is_sensitive: false,
             synonyms: Vec::new(),
@@ -264,9 +271,14 @@ impl Message for DescribeConfigsResourceResult {
             name: r.string(flexible)?,
             value: r.opt_string(flexible, true)?,
             read_only: r.bool()?,
-            config_source: r.i8()?,
+            is_default: if v <= 0 { r.bool()? } else { false },
+            config_source: if v >= 1 { r.i8()? } else { -1 },
             is_sensitive: r.bool()?,
-            synonyms: r.array(flexible, 4, |r| DescribeConfigsSynonym::decode(r, v))?,
+            synonyms: if v >= 1 {
+                r.array(flexible, 4, |r| DescribeConfigsSynonym::decode(r, v))?
+            } else {
+                Vec::new()
+            },
             config_type: if v >= 3 { r.i8()? } else { 0 },
             documentation: if v >= 3 { r.opt_string(flexible, true)? } else { Some(Str::EMPTY) },
             unknown_tags: UnknownTags::default(),
@@ -282,9 +294,16 @@ impl Message for DescribeConfigsResourceResult {
         w.string(flexible, &self.name);
         w.opt_string(flexible, self.value.as_ref());
         w.bool(self.read_only);
-        w.i8(self.config_source);
+        if v <= 0 {
+            w.bool(self.is_default);
+        }
+        if v >= 1 {
+            w.i8(self.config_source);
+        }
         w.bool(self.is_sensitive);
-        w.array(flexible, &self.synonyms, |w, x| x.encode(w, v));
+        if v >= 1 {
+            w.array(flexible, &self.synonyms, |w, x| x.encode(w, v));
+        }
         if v >= 3 {
             w.i8(self.config_type);
         }

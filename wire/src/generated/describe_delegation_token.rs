@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 use core::ops::RangeInclusive;
 
-/// The request of DescribeDelegationToken (API 41), versions 1 to 3, flexible from 2.
+/// The request of DescribeDelegationToken (API 41), versions 0 to 3, flexible from 2.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DescribeDelegationTokenRequest {
     /// `Owners`, v0+, nullable.
@@ -28,7 +28,7 @@ impl Default for DescribeDelegationTokenRequest {
 
 impl Message for DescribeDelegationTokenRequest {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 1, 3)?;
+        r.check_version(v, 0, 3)?;
         let flexible = v >= 2;
         let mut m = Self {
             owners: r.opt_array(flexible, true, 3, |r| DescribeDelegationTokenOwner::decode(r, v))?,
@@ -41,7 +41,7 @@ impl Message for DescribeDelegationTokenRequest {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 1, 3);
+        w.check_version(v, 0, 3);
         let flexible = v >= 2;
         w.opt_array(flexible, self.owners.as_deref(), |w, x| x.encode(w, v));
         if flexible {
@@ -54,13 +54,13 @@ impl Message for DescribeDelegationTokenRequest {
 
 impl Request for DescribeDelegationTokenRequest {
     const KEY: ApiKey = ApiKey::DescribeDelegationToken;
-    const VERSIONS: RangeInclusive<i16> = 1..=3;
+    const VERSIONS: RangeInclusive<i16> = 0..=3;
     const FLEXIBLE_FROM: i16 = 2;
     const THROTTLED_FROM: i16 = i16::MAX;
     type Response = DescribeDelegationTokenResponse;
 }
 
-/// Nested in the messages of this module, versions 1 to 3, flexible from 2.
+/// Nested in the messages of this module, versions 0 to 3, flexible from 2.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DescribeDelegationTokenOwner {
     /// `PrincipalType`, v0+.
@@ -97,7 +97,7 @@ impl Message for DescribeDelegationTokenOwner {
     }
 }
 
-/// The response, versions 1 to 3, flexible from 2.
+/// The response, versions 0 to 3, flexible from 2.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DescribeDelegationTokenResponse {
     /// `ErrorCode`, v0+.
@@ -112,7 +112,7 @@ pub struct DescribeDelegationTokenResponse {
 
 impl Message for DescribeDelegationTokenResponse {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 1, 3)?;
+        r.check_version(v, 0, 3)?;
         let flexible = v >= 2;
         let mut m = Self {
             error_code: r.i16()?,
@@ -127,7 +127,7 @@ impl Message for DescribeDelegationTokenResponse {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 1, 3);
+        w.check_version(v, 0, 3);
         let flexible = v >= 2;
         w.i16(self.error_code);
         w.array(flexible, &self.tokens, |w, x| x.encode(w, v));
@@ -140,7 +140,7 @@ impl Message for DescribeDelegationTokenResponse {
     }
 }
 
-/// Nested in the messages of this module, versions 1 to 3, flexible from 2.
+/// Nested in the messages of this module, versions 0 to 3, flexible from 2.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DescribedDelegationToken {
     /// `PrincipalType`, v0+.
@@ -217,7 +217,7 @@ impl Message for DescribedDelegationToken {
     }
 }
 
-/// Nested in the messages of this module, versions 1 to 3, flexible from 2.
+/// Nested in the messages of this module, versions 0 to 3, flexible from 2.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DescribedDelegationTokenRenewer {
     /// `PrincipalType`, v0+.

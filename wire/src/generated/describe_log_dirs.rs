@@ -10,7 +10,7 @@ use crate::writer::Writer;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
-/// The request of DescribeLogDirs (API 35), versions 1 to 5, flexible from 2.
+/// The request of DescribeLogDirs (API 35), versions 0 to 5, flexible from 2.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DescribeLogDirsRequest {
     /// `Topics`, v0+, nullable.
@@ -27,7 +27,7 @@ impl Default for DescribeLogDirsRequest {
 
 impl Message for DescribeLogDirsRequest {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 1, 5)?;
+        r.check_version(v, 0, 5)?;
         let flexible = v >= 2;
         let mut m = Self {
             topics: r.opt_array(flexible, true, 3, |r| DescribableLogDirTopic::decode(r, v))?,
@@ -40,7 +40,7 @@ impl Message for DescribeLogDirsRequest {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 1, 5);
+        w.check_version(v, 0, 5);
         let flexible = v >= 2;
         w.opt_array(flexible, self.topics.as_deref(), |w, x| x.encode(w, v));
         if flexible {
@@ -53,13 +53,13 @@ impl Message for DescribeLogDirsRequest {
 
 impl Request for DescribeLogDirsRequest {
     const KEY: ApiKey = ApiKey::DescribeLogDirs;
-    const VERSIONS: RangeInclusive<i16> = 1..=5;
+    const VERSIONS: RangeInclusive<i16> = 0..=5;
     const FLEXIBLE_FROM: i16 = 2;
     const THROTTLED_FROM: i16 = 0;
     type Response = DescribeLogDirsResponse;
 }
 
-/// Nested in the messages of this module, versions 1 to 5, flexible from 2.
+/// Nested in the messages of this module, versions 0 to 5, flexible from 2.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DescribableLogDirTopic {
     /// `Topic`, v0+.
@@ -96,7 +96,7 @@ impl Message for DescribableLogDirTopic {
     }
 }
 
-/// The response, versions 1 to 5, flexible from 2.
+/// The response, versions 0 to 5, flexible from 2.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DescribeLogDirsResponse {
     /// `ThrottleTimeMs`, v0+.
@@ -111,7 +111,7 @@ pub struct DescribeLogDirsResponse {
 
 impl Message for DescribeLogDirsResponse {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 1, 5)?;
+        r.check_version(v, 0, 5)?;
         let flexible = v >= 2;
         let mut m = Self {
             throttle_time_ms: r.i32()?,
@@ -126,7 +126,7 @@ impl Message for DescribeLogDirsResponse {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 1, 5);
+        w.check_version(v, 0, 5);
         let flexible = v >= 2;
         w.i32(self.throttle_time_ms);
         if v >= 3 {
@@ -141,7 +141,7 @@ impl Message for DescribeLogDirsResponse {
     }
 }
 
-/// Nested in the messages of this module, versions 1 to 5, flexible from 2.
+/// Nested in the messages of this module, versions 0 to 5, flexible from 2.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DescribeLogDirsResult {
     /// `ErrorCode`, v0+.
@@ -214,7 +214,7 @@ impl Message for DescribeLogDirsResult {
     }
 }
 
-/// Nested in the messages of this module, versions 1 to 5, flexible from 2.
+/// Nested in the messages of this module, versions 0 to 5, flexible from 2.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DescribeLogDirsTopic {
     /// `Name`, v0+.
@@ -251,7 +251,7 @@ impl Message for DescribeLogDirsTopic {
     }
 }
 
-/// Nested in the messages of this module, versions 1 to 5, flexible from 2.
+/// Nested in the messages of this module, versions 0 to 5, flexible from 2.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DescribeLogDirsPartition {
     /// `PartitionIndex`, v0+.

@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use base::Uuid;
 use core::ops::RangeInclusive;
 
-/// The request of Fetch (API 1), versions 4 to 18, flexible from 12.
+/// The request of Fetch (API 1), versions 0 to 18, flexible from 12.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FetchRequest {
     /// `ClusterId`, v12+, nullable, tag 0, ignorable.
@@ -65,7 +65,7 @@ impl Default for FetchRequest {
 
 impl Message for FetchRequest {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 4, 18)?;
+        r.check_version(v, 0, 18)?;
         let flexible = v >= 12;
         let mut m = Self {
             cluster_id: None,
@@ -73,8 +73,8 @@ impl Message for FetchRequest {
             replica_state: ReplicaState::default(),
             max_wait_ms: r.i32()?,
             min_bytes: r.i32()?,
-            max_bytes: r.i32()?,
-            isolation_level: r.i8()?,
+            max_bytes: if v >= 3 { r.i32()? } else { i32::MAX },
+            isolation_level: if v >= 4 { r.i8()? } else { 0 },
             session_id: if v >= 7 { r.i32()? } else { 0 },
             session_epoch: if v >= 7 { r.i32()? } else { -1 },
             topics: r.array(flexible, 3, |r| FetchTopic::decode(r, v))?,
@@ -100,7 +100,7 @@ impl Message for FetchRequest {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 4, 18);
+        w.check_version(v, 0, 18);
         let flexible = v >= 12;
         if v <= 14 {
             w.i32(self.replica_id);
@@ -112,8 +112,12 @@ impl Message for FetchRequest {
         }
         w.i32(self.max_wait_ms);
         w.i32(self.min_bytes);
-        w.i32(self.max_bytes);
-        w.i8(self.isolation_level);
+        if v >= 3 {
+            w.i32(self.max_bytes);
+        }
+        if v >= 4 {
+            w.i8(self.isolation_level);
+        }
         if v >= 7 {
             w.i32(self.session_id);
         }
@@ -144,7 +148,7 @@ impl Message for FetchRequest {
 
 impl Request for FetchRequest {
     const KEY: ApiKey = ApiKey::Fetch;
-    const VERSIONS: RangeInclusive<i16> = 4..=18;
+    const VERSIONS: RangeInclusive<i16> = 0..=18;
     const FLEXIBLE_FROM: i16 = 12;
     const THROTTLED_FROM: i16 = 1;
     type Response = FetchResponse;
@@ -182,7 +186,7 @@ impl Message for ReplicaState {
     }
 }
 
-/// Nested in the messages of this module, versions 4 to 18, flexible from 12.
+/// Nested in the messages of this module, versions 0 to 18, flexible from 12.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct FetchTopic {
     /// `Topic`, v0–12, ignorable.
@@ -227,7 +231,7 @@ impl Message for FetchTopic {
     }
 }
 
-/// Nested in the messages of this module, versions 4 to 18, flexible from 12.
+/// Nested in the messages of this module, versions 0 to 18, flexible from 12.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FetchPartition {
     /// `Partition`, v0+.
@@ -367,7 +371,7 @@ impl Message for ForgottenTopic {
     }
 }
 
-/// The response, versions 4 to 18, flexible from 12.
+/// The response, versions 0 to 18, flexible from 12.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct FetchResponse {
     /// `ThrottleTimeMs`, v1+, ignorable.
@@ -386,10 +390,10 @@ pub struct FetchResponse {
 
 impl Message for FetchResponse {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 4, 18)?;
+        r.check_version(v, 0, 18)?;
         let flexible = v >= 12;
         let mut m = Self {
-            throttle_time_ms: r.i32()?,
+            throttle_time_ms: if v >= 1 { r.i32()? } else { 0 },
             error_code: if v >= 7 { r.i16()? } else { 0 },
             session_id: if v >= 7 { r.i32()? } else { 0 },
             responses: r.array(flexible, 3, |r| FetchableTopicResponse::decode(r, v))?,
@@ -409,9 +413,11 @@ impl Message for FetchResponse {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 4, 18);
+        w.check_version(v, 0, 18);
         let flexible = v >= 12;
-        w.i32(self.throttle_time_ms);
+        if v >= 1 {
+            w.i32(self.throttle_time_ms);
+        }
         if v >= 7 {
             w.i16(self.error_code);
         }
@@ -435,7 +441,7 @@ impl Message for FetchResponse {
     }
 }
 
-/// Nested in the messages of this module, versions 4 to 18, flexible from 12.
+/// Nested in the messages of this module, versions 0 to 18, flexible from 12.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct FetchableTopicResponse {
     /// `Topic`, v0–12, ignorable.
@@ -454,7 +460,7 @@ impl Message for FetchableTopicResponse {
         let mut m = Self {
             topic: if v <= 12 { r.string(flexible)? } else { Str::EMPTY },
             topic_id: if v >= 13 { r.uuid()? } else { Uuid::ZERO },
-            partitions: r.array(flexible, 30, |r| PartitionData::decode(r, v))?,
+            partitions: r.array(flexible, 18, |r| PartitionData::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
@@ -480,7 +486,7 @@ impl Message for FetchableTopicResponse {
     }
 }
 
-/// Nested in the messages of this module, versions 4 to 18, flexible from 12.
+/// Nested in the messages of this module, versions 0 to 18, flexible from 12.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PartitionData {
     /// `PartitionIndex`, v0+.
@@ -535,12 +541,16 @@ impl Message for PartitionData {
             partition_index: r.i32()?,
             error_code: r.i16()?,
             high_watermark: r.i64()?,
-            last_stable_offset: r.i64()?,
+            last_stable_offset: if v >= 4 { r.i64()? } else { -1 },
             log_start_offset: if v >= 5 { r.i64()? } else { -1 },
             diverging_epoch: EpochEndOffset::default(),
             current_leader: LeaderIdAndEpoch::default(),
             snapshot_id: SnapshotId::default(),
-            aborted_transactions: r.opt_array(flexible, true, 16, |r| AbortedTransaction::decode(r, v))?,
+            aborted_transactions: if v >= 4 {
+                r.opt_array(flexible, v >= 4, 16, |r| AbortedTransaction::decode(r, v))?
+            } else {
+                Some(Vec::new())
+            },
             preferred_read_replica: if v >= 11 { r.i32()? } else { -1 },
             records: r.opt_records(flexible, true)?,
             unknown_tags: UnknownTags::default(),
@@ -564,7 +574,9 @@ impl Message for PartitionData {
         w.i32(self.partition_index);
         w.i16(self.error_code);
         w.i64(self.high_watermark);
-        w.i64(self.last_stable_offset);
+        if v >= 4 {
+            w.i64(self.last_stable_offset);
+        }
         if v >= 5 {
             w.i64(self.log_start_offset);
         }
@@ -574,7 +586,10 @@ impl Message for PartitionData {
         if v < 12 {
             w.lacks(self.snapshot_id != SnapshotId::default(), "SnapshotId");
         }
-        w.opt_array(flexible, self.aborted_transactions.as_deref(), |w, x| x.encode(w, v));
+        if v >= 4 {
+            w.not_null(v < 4 && self.aborted_transactions.is_none(), "AbortedTransactions");
+            w.opt_array(flexible, self.aborted_transactions.as_deref(), |w, x| x.encode(w, v));
+        }
         if v >= 11 {
             w.i32(self.preferred_read_replica);
         } else {

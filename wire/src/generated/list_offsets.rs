@@ -10,7 +10,7 @@ use crate::writer::Writer;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
-/// The request of ListOffsets (API 2), versions 1 to 11, flexible from 6.
+/// The request of ListOffsets (API 2), versions 0 to 11, flexible from 6.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ListOffsetsRequest {
     /// `ReplicaId`, v0+.
@@ -27,7 +27,7 @@ pub struct ListOffsetsRequest {
 
 impl Message for ListOffsetsRequest {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 1, 11)?;
+        r.check_version(v, 0, 11)?;
         let flexible = v >= 6;
         let mut m = Self {
             replica_id: r.i32()?,
@@ -43,7 +43,7 @@ impl Message for ListOffsetsRequest {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 1, 11);
+        w.check_version(v, 0, 11);
         let flexible = v >= 6;
         w.i32(self.replica_id);
         if v >= 2 {
@@ -65,13 +65,13 @@ impl Message for ListOffsetsRequest {
 
 impl Request for ListOffsetsRequest {
     const KEY: ApiKey = ApiKey::ListOffsets;
-    const VERSIONS: RangeInclusive<i16> = 1..=11;
+    const VERSIONS: RangeInclusive<i16> = 0..=11;
     const FLEXIBLE_FROM: i16 = 6;
     const THROTTLED_FROM: i16 = 2;
     type Response = ListOffsetsResponse;
 }
 
-/// Nested in the messages of this module, versions 1 to 11, flexible from 6.
+/// Nested in the messages of this module, versions 0 to 11, flexible from 6.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ListOffsetsTopic {
     /// `Name`, v0+.
@@ -108,7 +108,7 @@ impl Message for ListOffsetsTopic {
     }
 }
 
-/// Nested in the messages of this module, versions 1 to 11, flexible from 6.
+/// Nested in the messages of this module, versions 0 to 11, flexible from 6.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ListOffsetsPartition {
     /// `PartitionIndex`, v0+.
@@ -117,6 +117,8 @@ pub struct ListOffsetsPartition {
     pub current_leader_epoch: i32,
     /// `Timestamp`, v0+.
     pub timestamp: i64,
+    /// `MaxNumOffsets`, v0, ignorable.
+    pub max_num_offsets: i32,
     /// Tagged fields of later versions.
     pub unknown_tags: UnknownTags,
 }
@@ -127,6 +129,7 @@ impl Default for ListOffsetsPartition {
             partition_index: 0,
             current_leader_epoch: -1,
             timestamp: 0,
+            max_num_offsets: 1,
             unknown_tags: UnknownTags::default(),
         }
     }
@@ -139,6 +142,7 @@ impl Message for ListOffsetsPartition {
             partition_index: r.i32()?,
             current_leader_epoch: if v >= 4 { r.i32()? } else { -1 },
             timestamp: r.i64()?,
+            max_num_offsets: if v <= 0 { r.i32()? } else { 1 },
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
@@ -154,6 +158,9 @@ impl Message for ListOffsetsPartition {
             w.i32(self.current_leader_epoch);
         }
         w.i64(self.timestamp);
+        if v <= 0 {
+            w.i32(self.max_num_offsets);
+        }
         if flexible {
             w.tags(0, &self.unknown_tags).finish();
         } else {
@@ -162,7 +169,7 @@ impl Message for ListOffsetsPartition {
     }
 }
 
-/// The response, versions 1 to 11, flexible from 6.
+/// The response, versions 0 to 11, flexible from 6.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ListOffsetsResponse {
     /// `ThrottleTimeMs`, v2+, ignorable.
@@ -175,7 +182,7 @@ pub struct ListOffsetsResponse {
 
 impl Message for ListOffsetsResponse {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 1, 11)?;
+        r.check_version(v, 0, 11)?;
         let flexible = v >= 6;
         let mut m = Self {
             throttle_time_ms: if v >= 2 { r.i32()? } else { 0 },
@@ -189,7 +196,7 @@ impl Message for ListOffsetsResponse {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 1, 11);
+        w.check_version(v, 0, 11);
         let flexible = v >= 6;
         if v >= 2 {
             w.i32(self.throttle_time_ms);
@@ -203,7 +210,7 @@ impl Message for ListOffsetsResponse {
     }
 }
 
-/// Nested in the messages of this module, versions 1 to 11, flexible from 6.
+/// Nested in the messages of this module, versions 0 to 11, flexible from 6.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ListOffsetsTopicResponse {
     /// `Name`, v0+.
@@ -219,7 +226,7 @@ impl Message for ListOffsetsTopicResponse {
         let flexible = v >= 6;
         let mut m = Self {
             name: r.string(flexible)?,
-            partitions: r.array(flexible, 22, |r| ListOffsetsPartitionResponse::decode(r, v))?,
+            partitions: r.array(flexible, 10, |r| ListOffsetsPartitionResponse::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
@@ -240,13 +247,15 @@ impl Message for ListOffsetsTopicResponse {
     }
 }
 
-/// Nested in the messages of this module, versions 1 to 11, flexible from 6.
+/// Nested in the messages of this module, versions 0 to 11, flexible from 6.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ListOffsetsPartitionResponse {
     /// `PartitionIndex`, v0+.
     pub partition_index: i32,
     /// `ErrorCode`, v0+.
     pub error_code: i16,
+    /// `OldStyleOffsets`, v0.
+    pub old_style_offsets: Vec<i64>,
     /// `Timestamp`, v1+.
     pub timestamp: i64,
     /// `Offset`, v1+.
@@ -262,6 +271,7 @@ impl Default for ListOffsetsPartitionResponse {
         Self {
             partition_index: 0,
             error_code: 0,
+            old_style_offsets: Vec::new(),
             timestamp: -1,
             offset: -1,
             leader_epoch: -1,
@@ -276,8 +286,9 @@ impl Message for ListOffsetsPartitionResponse {
         let mut m = Self {
             partition_index: r.i32()?,
             error_code: r.i16()?,
-            timestamp: r.i64()?,
-            offset: r.i64()?,
+            old_style_offsets: if v <= 0 { r.array(flexible, 8, Reader::i64)? } else { Vec::new() },
+            timestamp: if v >= 1 { r.i64()? } else { -1 },
+            offset: if v >= 1 { r.i64()? } else { -1 },
             leader_epoch: if v >= 4 { r.i32()? } else { -1 },
             unknown_tags: UnknownTags::default(),
         };
@@ -291,8 +302,21 @@ impl Message for ListOffsetsPartitionResponse {
         let flexible = v >= 6;
         w.i32(self.partition_index);
         w.i16(self.error_code);
-        w.i64(self.timestamp);
-        w.i64(self.offset);
+        if v <= 0 {
+            w.array(flexible, &self.old_style_offsets, |w, x| w.i64(*x));
+        } else {
+            w.lacks(!self.old_style_offsets.is_empty(), "OldStyleOffsets");
+        }
+        if v >= 1 {
+            w.i64(self.timestamp);
+        } else {
+            w.lacks(self.timestamp != -1, "Timestamp");
+        }
+        if v >= 1 {
+            w.i64(self.offset);
+        } else {
+            w.lacks(self.offset != -1, "Offset");
+        }
         if v >= 4 {
             w.i32(self.leader_epoch);
         } else {

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use base::Uuid;
 use core::ops::RangeInclusive;
 
-/// The request of OffsetCommit (API 8), versions 2 to 10, flexible from 8.
+/// The request of OffsetCommit (API 8), versions 0 to 10, flexible from 8.
 #[derive(Clone, Debug, PartialEq)]
 pub struct OffsetCommitRequest {
     /// `GroupId`, v0+.
@@ -46,14 +46,14 @@ impl Default for OffsetCommitRequest {
 
 impl Message for OffsetCommitRequest {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 2, 10)?;
+        r.check_version(v, 0, 10)?;
         let flexible = v >= 8;
         let mut m = Self {
             group_id: r.string(flexible)?,
-            generation_id_or_member_epoch: r.i32()?,
-            member_id: r.string(flexible)?,
+            generation_id_or_member_epoch: if v >= 1 { r.i32()? } else { -1 },
+            member_id: if v >= 1 { r.string(flexible)? } else { Str::EMPTY },
             group_instance_id: if v >= 7 { r.opt_string(flexible, v >= 7)? } else { None },
-            retention_time_ms: if v <= 4 { r.i64()? } else { -1 },
+            retention_time_ms: if (2..=4).contains(&v) { r.i64()? } else { -1 },
             topics: r.array(flexible, 3, |r| OffsetCommitRequestTopic::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
@@ -64,18 +64,22 @@ impl Message for OffsetCommitRequest {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 2, 10);
+        w.check_version(v, 0, 10);
         let flexible = v >= 8;
         w.string(flexible, &self.group_id);
-        w.i32(self.generation_id_or_member_epoch);
-        w.string(flexible, &self.member_id);
+        if v >= 1 {
+            w.i32(self.generation_id_or_member_epoch);
+        }
+        if v >= 1 {
+            w.string(flexible, &self.member_id);
+        }
         if v >= 7 {
             w.not_null(v < 7 && self.group_instance_id.is_none(), "GroupInstanceId");
             w.opt_string(flexible, self.group_instance_id.as_ref());
         } else {
             w.lacks(self.group_instance_id.is_some(), "GroupInstanceId");
         }
-        if v <= 4 {
+        if (2..=4).contains(&v) {
             w.i64(self.retention_time_ms);
         }
         w.array(flexible, &self.topics, |w, x| x.encode(w, v));
@@ -89,13 +93,13 @@ impl Message for OffsetCommitRequest {
 
 impl Request for OffsetCommitRequest {
     const KEY: ApiKey = ApiKey::OffsetCommit;
-    const VERSIONS: RangeInclusive<i16> = 2..=10;
+    const VERSIONS: RangeInclusive<i16> = 0..=10;
     const FLEXIBLE_FROM: i16 = 8;
     const THROTTLED_FROM: i16 = 3;
     type Response = OffsetCommitResponse;
 }
 
-/// Nested in the messages of this module, versions 2 to 10, flexible from 8.
+/// Nested in the messages of this module, versions 0 to 10, flexible from 8.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OffsetCommitRequestTopic {
     /// `Name`, v0–9, ignorable.
@@ -140,7 +144,7 @@ impl Message for OffsetCommitRequestTopic {
     }
 }
 
-/// Nested in the messages of this module, versions 2 to 10, flexible from 8.
+/// Nested in the messages of this module, versions 0 to 10, flexible from 8.
 #[derive(Clone, Debug, PartialEq)]
 pub struct OffsetCommitRequestPartition {
     /// `PartitionIndex`, v0+.
@@ -149,6 +153,8 @@ pub struct OffsetCommitRequestPartition {
     pub committed_offset: i64,
     /// `CommittedLeaderEpoch`, v6+, ignorable.
     pub committed_leader_epoch: i32,
+    /// `CommitTimestamp`, v1, ignorable.
+    pub commit_timestamp: i64,
     /// `CommittedMetadata`, v0+, nullable.
     pub committed_metadata: Option<Str>,
     /// Tagged fields of later versions.
@@ -161,6 +167,7 @@ impl Default for OffsetCommitRequestPartition {
             partition_index: 0,
             committed_offset: 0,
             committed_leader_epoch: -1,
+            commit_timestamp: -1,
             committed_metadata: Some(Str::EMPTY),
             unknown_tags: UnknownTags::default(),
         }
@@ -174,6 +181,7 @@ impl Message for OffsetCommitRequestPartition {
             partition_index: r.i32()?,
             committed_offset: r.i64()?,
             committed_leader_epoch: if v >= 6 { r.i32()? } else { -1 },
+            commit_timestamp: if v == 1 { r.i64()? } else { -1 },
             committed_metadata: r.opt_string(flexible, true)?,
             unknown_tags: UnknownTags::default(),
         };
@@ -190,6 +198,9 @@ impl Message for OffsetCommitRequestPartition {
         if v >= 6 {
             w.i32(self.committed_leader_epoch);
         }
+        if v == 1 {
+            w.i64(self.commit_timestamp);
+        }
         w.opt_string(flexible, self.committed_metadata.as_ref());
         if flexible {
             w.tags(0, &self.unknown_tags).finish();
@@ -199,7 +210,7 @@ impl Message for OffsetCommitRequestPartition {
     }
 }
 
-/// The response, versions 2 to 10, flexible from 8.
+/// The response, versions 0 to 10, flexible from 8.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OffsetCommitResponse {
     /// `ThrottleTimeMs`, v3+, ignorable.
@@ -212,7 +223,7 @@ pub struct OffsetCommitResponse {
 
 impl Message for OffsetCommitResponse {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 2, 10)?;
+        r.check_version(v, 0, 10)?;
         let flexible = v >= 8;
         let mut m = Self {
             throttle_time_ms: if v >= 3 { r.i32()? } else { 0 },
@@ -226,7 +237,7 @@ impl Message for OffsetCommitResponse {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 2, 10);
+        w.check_version(v, 0, 10);
         let flexible = v >= 8;
         if v >= 3 {
             w.i32(self.throttle_time_ms);
@@ -240,7 +251,7 @@ impl Message for OffsetCommitResponse {
     }
 }
 
-/// Nested in the messages of this module, versions 2 to 10, flexible from 8.
+/// Nested in the messages of this module, versions 0 to 10, flexible from 8.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OffsetCommitResponseTopic {
     /// `Name`, v0–9, ignorable.
@@ -285,7 +296,7 @@ impl Message for OffsetCommitResponseTopic {
     }
 }
 
-/// Nested in the messages of this module, versions 2 to 10, flexible from 8.
+/// Nested in the messages of this module, versions 0 to 10, flexible from 8.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OffsetCommitResponsePartition {
     /// `PartitionIndex`, v0+.

@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use base::Uuid;
 use core::ops::RangeInclusive;
 
-/// The request of OffsetFetch (API 9), versions 1 to 10, flexible from 6.
+/// The request of OffsetFetch (API 9), versions 0 to 10, flexible from 6.
 #[derive(Clone, Debug, PartialEq)]
 pub struct OffsetFetchRequest {
     /// `GroupId`, v0–7.
@@ -40,7 +40,7 @@ impl Default for OffsetFetchRequest {
 
 impl Message for OffsetFetchRequest {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 1, 10)?;
+        r.check_version(v, 0, 10)?;
         let flexible = v >= 6;
         let mut m = Self {
             group_id: if v <= 7 { r.string(flexible)? } else { Str::EMPTY },
@@ -64,7 +64,7 @@ impl Message for OffsetFetchRequest {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 1, 10);
+        w.check_version(v, 0, 10);
         let flexible = v >= 6;
         if v <= 7 {
             w.string(flexible, &self.group_id);
@@ -97,13 +97,13 @@ impl Message for OffsetFetchRequest {
 
 impl Request for OffsetFetchRequest {
     const KEY: ApiKey = ApiKey::OffsetFetch;
-    const VERSIONS: RangeInclusive<i16> = 1..=10;
+    const VERSIONS: RangeInclusive<i16> = 0..=10;
     const FLEXIBLE_FROM: i16 = 6;
     const THROTTLED_FROM: i16 = 3;
     type Response = OffsetFetchResponse;
 }
 
-/// Nested in the messages of this module, versions 1 to 7, flexible from 6.
+/// Nested in the messages of this module, versions 0 to 7, flexible from 6.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OffsetFetchRequestTopic {
     /// `Name`, v0–7.
@@ -231,7 +231,7 @@ impl Message for OffsetFetchRequestTopics {
     }
 }
 
-/// The response, versions 1 to 10, flexible from 6.
+/// The response, versions 0 to 10, flexible from 6.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OffsetFetchResponse {
     /// `ThrottleTimeMs`, v3+, ignorable.
@@ -248,7 +248,7 @@ pub struct OffsetFetchResponse {
 
 impl Message for OffsetFetchResponse {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 1, 10)?;
+        r.check_version(v, 0, 10)?;
         let flexible = v >= 6;
         let mut m = Self {
             throttle_time_ms: if v >= 3 { r.i32()? } else { 0 },
@@ -272,7 +272,7 @@ impl Message for OffsetFetchResponse {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 1, 10);
+        w.check_version(v, 0, 10);
         let flexible = v >= 6;
         if v >= 3 {
             w.i32(self.throttle_time_ms);
@@ -298,7 +298,7 @@ impl Message for OffsetFetchResponse {
     }
 }
 
-/// Nested in the messages of this module, versions 1 to 7, flexible from 6.
+/// Nested in the messages of this module, versions 0 to 7, flexible from 6.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OffsetFetchResponseTopic {
     /// `Name`, v0–7.
@@ -335,7 +335,7 @@ impl Message for OffsetFetchResponseTopic {
     }
 }
 
-/// Nested in the messages of this module, versions 1 to 7, flexible from 6.
+/// Nested in the messages of this module, versions 0 to 7, flexible from 6.
 #[derive(Clone, Debug, PartialEq)]
 pub struct OffsetFetchResponsePartition {
     /// `PartitionIndex`, v0–7.

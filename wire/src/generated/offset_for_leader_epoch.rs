@@ -10,7 +10,7 @@ use crate::writer::Writer;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
-/// The request of OffsetForLeaderEpoch (API 23), versions 2 to 4, flexible from 4.
+/// The request of OffsetForLeaderEpoch (API 23), versions 0 to 4, flexible from 4.
 #[derive(Clone, Debug, PartialEq)]
 pub struct OffsetForLeaderEpochRequest {
     /// `ReplicaId`, v3+, ignorable.
@@ -29,7 +29,7 @@ impl Default for OffsetForLeaderEpochRequest {
 
 impl Message for OffsetForLeaderEpochRequest {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 2, 4)?;
+        r.check_version(v, 0, 4)?;
         let flexible = v >= 4;
         let mut m = Self {
             replica_id: if v >= 3 { r.i32()? } else { -2 },
@@ -43,7 +43,7 @@ impl Message for OffsetForLeaderEpochRequest {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 2, 4);
+        w.check_version(v, 0, 4);
         let flexible = v >= 4;
         if v >= 3 {
             w.i32(self.replica_id);
@@ -59,13 +59,13 @@ impl Message for OffsetForLeaderEpochRequest {
 
 impl Request for OffsetForLeaderEpochRequest {
     const KEY: ApiKey = ApiKey::OffsetForLeaderEpoch;
-    const VERSIONS: RangeInclusive<i16> = 2..=4;
+    const VERSIONS: RangeInclusive<i16> = 0..=4;
     const FLEXIBLE_FROM: i16 = 4;
     const THROTTLED_FROM: i16 = 2;
     type Response = OffsetForLeaderEpochResponse;
 }
 
-/// Nested in the messages of this module, versions 2 to 4, flexible from 4.
+/// Nested in the messages of this module, versions 0 to 4, flexible from 4.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OffsetForLeaderTopic {
     /// `Topic`, v0+.
@@ -81,7 +81,7 @@ impl Message for OffsetForLeaderTopic {
         let flexible = v >= 4;
         let mut m = Self {
             topic: r.string(flexible)?,
-            partitions: r.array(flexible, 12, |r| OffsetForLeaderPartition::decode(r, v))?,
+            partitions: r.array(flexible, 8, |r| OffsetForLeaderPartition::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
@@ -102,7 +102,7 @@ impl Message for OffsetForLeaderTopic {
     }
 }
 
-/// Nested in the messages of this module, versions 2 to 4, flexible from 4.
+/// Nested in the messages of this module, versions 0 to 4, flexible from 4.
 #[derive(Clone, Debug, PartialEq)]
 pub struct OffsetForLeaderPartition {
     /// `Partition`, v0+.
@@ -126,7 +126,7 @@ impl Message for OffsetForLeaderPartition {
         let flexible = v >= 4;
         let mut m = Self {
             partition: r.i32()?,
-            current_leader_epoch: r.i32()?,
+            current_leader_epoch: if v >= 2 { r.i32()? } else { -1 },
             leader_epoch: r.i32()?,
             unknown_tags: UnknownTags::default(),
         };
@@ -139,7 +139,9 @@ impl Message for OffsetForLeaderPartition {
     fn encode(&self, w: &mut Writer, v: i16) {
         let flexible = v >= 4;
         w.i32(self.partition);
-        w.i32(self.current_leader_epoch);
+        if v >= 2 {
+            w.i32(self.current_leader_epoch);
+        }
         w.i32(self.leader_epoch);
         if flexible {
             w.tags(0, &self.unknown_tags).finish();
@@ -149,7 +151,7 @@ impl Message for OffsetForLeaderPartition {
     }
 }
 
-/// The response, versions 2 to 4, flexible from 4.
+/// The response, versions 0 to 4, flexible from 4.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OffsetForLeaderEpochResponse {
     /// `ThrottleTimeMs`, v2+, ignorable.
@@ -162,10 +164,10 @@ pub struct OffsetForLeaderEpochResponse {
 
 impl Message for OffsetForLeaderEpochResponse {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 2, 4)?;
+        r.check_version(v, 0, 4)?;
         let flexible = v >= 4;
         let mut m = Self {
-            throttle_time_ms: r.i32()?,
+            throttle_time_ms: if v >= 2 { r.i32()? } else { 0 },
             topics: r.array(flexible, 3, |r| OffsetForLeaderTopicResult::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
@@ -176,9 +178,11 @@ impl Message for OffsetForLeaderEpochResponse {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 2, 4);
+        w.check_version(v, 0, 4);
         let flexible = v >= 4;
-        w.i32(self.throttle_time_ms);
+        if v >= 2 {
+            w.i32(self.throttle_time_ms);
+        }
         w.array(flexible, &self.topics, |w, x| x.encode(w, v));
         if flexible {
             w.tags(0, &self.unknown_tags).finish();
@@ -188,7 +192,7 @@ impl Message for OffsetForLeaderEpochResponse {
     }
 }
 
-/// Nested in the messages of this module, versions 2 to 4, flexible from 4.
+/// Nested in the messages of this module, versions 0 to 4, flexible from 4.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OffsetForLeaderTopicResult {
     /// `Topic`, v0+.
@@ -204,7 +208,7 @@ impl Message for OffsetForLeaderTopicResult {
         let flexible = v >= 4;
         let mut m = Self {
             topic: r.string(flexible)?,
-            partitions: r.array(flexible, 18, |r| EpochEndOffset::decode(r, v))?,
+            partitions: r.array(flexible, 14, |r| EpochEndOffset::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
@@ -225,7 +229,7 @@ impl Message for OffsetForLeaderTopicResult {
     }
 }
 
-/// Nested in the messages of this module, versions 2 to 4, flexible from 4.
+/// Nested in the messages of this module, versions 0 to 4, flexible from 4.
 #[derive(Clone, Debug, PartialEq)]
 pub struct EpochEndOffset {
     /// `ErrorCode`, v0+.
@@ -258,7 +262,7 @@ impl Message for EpochEndOffset {
         let mut m = Self {
             error_code: r.i16()?,
             partition: r.i32()?,
-            leader_epoch: r.i32()?,
+            leader_epoch: if v >= 1 { r.i32()? } else { -1 },
             end_offset: r.i64()?,
             unknown_tags: UnknownTags::default(),
         };
@@ -272,7 +276,9 @@ impl Message for EpochEndOffset {
         let flexible = v >= 4;
         w.i16(self.error_code);
         w.i32(self.partition);
-        w.i32(self.leader_epoch);
+        if v >= 1 {
+            w.i32(self.leader_epoch);
+        }
         w.i64(self.end_offset);
         if flexible {
             w.tags(0, &self.unknown_tags).finish();

@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use base::Uuid;
 use core::ops::RangeInclusive;
 
-/// The request of Produce (API 0), versions 3 to 13, flexible from 9.
+/// The request of Produce (API 0), versions 0 to 13, flexible from 9.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ProduceRequest {
     /// `TransactionalId`, v3+, nullable.
@@ -29,10 +29,10 @@ pub struct ProduceRequest {
 
 impl Message for ProduceRequest {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 3, 13)?;
+        r.check_version(v, 0, 13)?;
         let flexible = v >= 9;
         let mut m = Self {
-            transactional_id: r.opt_string(flexible, true)?,
+            transactional_id: if v >= 3 { r.opt_string(flexible, v >= 3)? } else { None },
             acks: r.i16()?,
             timeout_ms: r.i32()?,
             topic_data: r.array(flexible, 3, |r| TopicProduceData::decode(r, v))?,
@@ -45,9 +45,14 @@ impl Message for ProduceRequest {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 3, 13);
+        w.check_version(v, 0, 13);
         let flexible = v >= 9;
-        w.opt_string(flexible, self.transactional_id.as_ref());
+        if v >= 3 {
+            w.not_null(v < 3 && self.transactional_id.is_none(), "TransactionalId");
+            w.opt_string(flexible, self.transactional_id.as_ref());
+        } else {
+            w.lacks(self.transactional_id.is_some(), "TransactionalId");
+        }
         w.i16(self.acks);
         w.i32(self.timeout_ms);
         w.array(flexible, &self.topic_data, |w, x| x.encode(w, v));
@@ -61,13 +66,13 @@ impl Message for ProduceRequest {
 
 impl Request for ProduceRequest {
     const KEY: ApiKey = ApiKey::Produce;
-    const VERSIONS: RangeInclusive<i16> = 3..=13;
+    const VERSIONS: RangeInclusive<i16> = 0..=13;
     const FLEXIBLE_FROM: i16 = 9;
     const THROTTLED_FROM: i16 = i16::MAX;
     type Response = ProduceResponse;
 }
 
-/// Nested in the messages of this module, versions 3 to 13, flexible from 9.
+/// Nested in the messages of this module, versions 0 to 13, flexible from 9.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TopicProduceData {
     /// `Name`, v0–12, ignorable.
@@ -112,7 +117,7 @@ impl Message for TopicProduceData {
     }
 }
 
-/// Nested in the messages of this module, versions 3 to 13, flexible from 9.
+/// Nested in the messages of this module, versions 0 to 13, flexible from 9.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct PartitionProduceData {
     /// `Index`, v0+.
@@ -149,7 +154,7 @@ impl Message for PartitionProduceData {
     }
 }
 
-/// The response, versions 3 to 13, flexible from 9.
+/// The response, versions 0 to 13, flexible from 9.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ProduceResponse {
     /// `Responses`, v0+.
@@ -164,11 +169,11 @@ pub struct ProduceResponse {
 
 impl Message for ProduceResponse {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 3, 13)?;
+        r.check_version(v, 0, 13)?;
         let flexible = v >= 9;
         let mut m = Self {
             responses: r.array(flexible, 3, |r| TopicProduceResponse::decode(r, v))?,
-            throttle_time_ms: r.i32()?,
+            throttle_time_ms: if v >= 1 { r.i32()? } else { 0 },
             node_endpoints: Vec::new(),
             unknown_tags: UnknownTags::default(),
         };
@@ -185,10 +190,12 @@ impl Message for ProduceResponse {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 3, 13);
+        w.check_version(v, 0, 13);
         let flexible = v >= 9;
         w.array(flexible, &self.responses, |w, x| x.encode(w, v));
-        w.i32(self.throttle_time_ms);
+        if v >= 1 {
+            w.i32(self.throttle_time_ms);
+        }
         if v < 10 {
             w.lacks(!self.node_endpoints.is_empty(), "NodeEndpoints");
         }
@@ -203,7 +210,7 @@ impl Message for ProduceResponse {
     }
 }
 
-/// Nested in the messages of this module, versions 3 to 13, flexible from 9.
+/// Nested in the messages of this module, versions 0 to 13, flexible from 9.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TopicProduceResponse {
     /// `Name`, v0–12, ignorable.
@@ -222,7 +229,7 @@ impl Message for TopicProduceResponse {
         let mut m = Self {
             name: if v <= 12 { r.string(flexible)? } else { Str::EMPTY },
             topic_id: if v >= 13 { r.uuid()? } else { Uuid::ZERO },
-            partition_responses: r.array(flexible, 22, |r| PartitionProduceResponse::decode(r, v))?,
+            partition_responses: r.array(flexible, 14, |r| PartitionProduceResponse::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
@@ -248,7 +255,7 @@ impl Message for TopicProduceResponse {
     }
 }
 
-/// Nested in the messages of this module, versions 3 to 13, flexible from 9.
+/// Nested in the messages of this module, versions 0 to 13, flexible from 9.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PartitionProduceResponse {
     /// `Index`, v0+.
@@ -294,7 +301,7 @@ impl Message for PartitionProduceResponse {
             index: r.i32()?,
             error_code: r.i16()?,
             base_offset: r.i64()?,
-            log_append_time_ms: r.i64()?,
+            log_append_time_ms: if v >= 2 { r.i64()? } else { -1 },
             log_start_offset: if v >= 5 { r.i64()? } else { -1 },
             record_errors: if v >= 8 {
                 r.array(flexible, 6, |r| BatchIndexAndErrorMessage::decode(r, v))?
@@ -322,7 +329,9 @@ impl Message for PartitionProduceResponse {
         w.i32(self.index);
         w.i16(self.error_code);
         w.i64(self.base_offset);
-        w.i64(self.log_append_time_ms);
+        if v >= 2 {
+            w.i64(self.log_append_time_ms);
+        }
         if v >= 5 {
             w.i64(self.log_start_offset);
         }

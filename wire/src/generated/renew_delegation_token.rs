@@ -9,7 +9,7 @@ use crate::writer::Writer;
 use bytes::Bytes;
 use core::ops::RangeInclusive;
 
-/// The request of RenewDelegationToken (API 39), versions 1 to 2, flexible from 2.
+/// The request of RenewDelegationToken (API 39), versions 0 to 2, flexible from 2.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RenewDelegationTokenRequest {
     /// `Hmac`, v0+.
@@ -22,7 +22,7 @@ pub struct RenewDelegationTokenRequest {
 
 impl Message for RenewDelegationTokenRequest {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 1, 2)?;
+        r.check_version(v, 0, 2)?;
         let flexible = v >= 2;
         let mut m = Self {
             hmac: r.bytes(flexible)?,
@@ -36,7 +36,7 @@ impl Message for RenewDelegationTokenRequest {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 1, 2);
+        w.check_version(v, 0, 2);
         let flexible = v >= 2;
         w.bytes(flexible, &self.hmac);
         w.i64(self.renew_period_ms);
@@ -50,13 +50,13 @@ impl Message for RenewDelegationTokenRequest {
 
 impl Request for RenewDelegationTokenRequest {
     const KEY: ApiKey = ApiKey::RenewDelegationToken;
-    const VERSIONS: RangeInclusive<i16> = 1..=2;
+    const VERSIONS: RangeInclusive<i16> = 0..=2;
     const FLEXIBLE_FROM: i16 = 2;
     const THROTTLED_FROM: i16 = i16::MAX;
     type Response = RenewDelegationTokenResponse;
 }
 
-/// The response, versions 1 to 2, flexible from 2.
+/// The response, versions 0 to 2, flexible from 2.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct RenewDelegationTokenResponse {
     /// `ErrorCode`, v0+.
@@ -71,7 +71,7 @@ pub struct RenewDelegationTokenResponse {
 
 impl Message for RenewDelegationTokenResponse {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
-        r.check_version(v, 1, 2)?;
+        r.check_version(v, 0, 2)?;
         let flexible = v >= 2;
         let mut m = Self {
             error_code: r.i16()?,
@@ -86,7 +86,7 @@ impl Message for RenewDelegationTokenResponse {
     }
 
     fn encode(&self, w: &mut Writer, v: i16) {
-        w.check_version(v, 1, 2);
+        w.check_version(v, 0, 2);
         let flexible = v >= 2;
         w.i16(self.error_code);
         w.i64(self.expiry_timestamp_ms);

@@ -938,7 +938,7 @@ mod create_acls {
             Self {
                 resource_type: s.i8(),
                 resource_name: s.string(),
-                resource_pattern_type: s.i8(),
+                resource_pattern_type: if v >= 1 { s.i8() } else { 3 },
                 principal: s.string(),
                 host: s.string(),
                 operation: s.i8(),
@@ -1069,6 +1069,7 @@ mod create_partitions {
 mod create_topics {
     use super::{Sample, Sampler};
     use crate::create_topics::*;
+    use crate::text::Str;
     use alloc::vec::Vec;
     use base::Uuid;
     impl Sample for CreateTopicsRequest {
@@ -1077,7 +1078,7 @@ mod create_topics {
             Self {
                 topics: s.array(|s| CreatableTopic::sample(s, v)),
                 timeout_ms: s.i32(),
-                validate_only: s.bool(),
+                validate_only: if v >= 1 { s.bool() } else { false },
                 unknown_tags: s.tags(flexible, 0),
             }
         }
@@ -1115,7 +1116,7 @@ mod create_topics {
         fn sample(s: &mut Sampler, v: i16) -> Self {
             let flexible = v >= 5;
             Self {
-                throttle_time_ms: s.i32(),
+                throttle_time_ms: if v >= 2 { s.i32() } else { 0 },
                 topics: s.array(|s| CreatableTopicResult::sample(s, v)),
                 unknown_tags: s.tags(flexible, 0),
             }
@@ -1128,7 +1129,7 @@ mod create_topics {
                 name: s.string(),
                 topic_id: if v >= 7 { s.uuid() } else { Uuid::ZERO },
                 error_code: s.i16(),
-                error_message: s.opt(true, |s| s.string()),
+                error_message: if v >= 1 { s.opt(true, |s| s.string()) } else { Some(Str::EMPTY) },
                 topic_config_error_code: if v >= 5 { s.i16() } else { 0 },
                 num_partitions: if v >= 5 { s.i32() } else { -1 },
                 replication_factor: if v >= 5 { s.i16() } else { -1 },
@@ -1170,7 +1171,7 @@ mod delete_acls {
             Self {
                 resource_type_filter: s.i8(),
                 resource_name_filter: s.opt(true, |s| s.string()),
-                pattern_type_filter: s.i8(),
+                pattern_type_filter: if v >= 1 { s.i8() } else { 3 },
                 principal_filter: s.opt(true, |s| s.string()),
                 host_filter: s.opt(true, |s| s.string()),
                 operation: s.i8(),
@@ -1208,7 +1209,7 @@ mod delete_acls {
                 error_message: s.opt(true, |s| s.string()),
                 resource_type: s.i8(),
                 resource_name: s.string(),
-                pattern_type: s.i8(),
+                pattern_type: if v >= 1 { s.i8() } else { 3 },
                 principal: s.string(),
                 host: s.string(),
                 operation: s.i8(),
@@ -1338,7 +1339,7 @@ mod delete_topics {
         fn sample(s: &mut Sampler, v: i16) -> Self {
             let flexible = v >= 4;
             Self {
-                throttle_time_ms: s.i32(),
+                throttle_time_ms: if v >= 1 { s.i32() } else { 0 },
                 responses: s.array(|s| DeletableTopicResult::sample(s, v)),
                 unknown_tags: s.tags(flexible, 0),
             }
@@ -1367,7 +1368,7 @@ mod describe_acls {
             Self {
                 resource_type_filter: s.i8(),
                 resource_name_filter: s.opt(true, |s| s.string()),
-                pattern_type_filter: s.i8(),
+                pattern_type_filter: if v >= 1 { s.i8() } else { 3 },
                 principal_filter: s.opt(true, |s| s.string()),
                 host_filter: s.opt(true, |s| s.string()),
                 operation: s.i8(),
@@ -1394,7 +1395,7 @@ mod describe_acls {
             Self {
                 resource_type: s.i8(),
                 resource_name: s.string(),
-                pattern_type: s.i8(),
+                pattern_type: if v >= 1 { s.i8() } else { 3 },
                 acls: s.array(|s| AclDescription::sample(s, v)),
                 unknown_tags: s.tags(flexible, 0),
             }
@@ -1524,12 +1525,13 @@ mod describe_configs {
     use super::{Sample, Sampler};
     use crate::describe_configs::*;
     use crate::text::Str;
+    use alloc::vec::Vec;
     impl Sample for DescribeConfigsRequest {
         fn sample(s: &mut Sampler, v: i16) -> Self {
             let flexible = v >= 4;
             Self {
                 resources: s.array(|s| DescribeConfigsResource::sample(s, v)),
-                include_synonyms: s.bool(),
+                include_synonyms: if v >= 1 { s.bool() } else { false },
                 include_documentation: if v >= 3 { s.bool() } else { false },
                 unknown_tags: s.tags(flexible, 0),
             }
@@ -1576,9 +1578,10 @@ mod describe_configs {
                 name: s.string(),
                 value: s.opt(true, |s| s.string()),
                 read_only: s.bool(),
-                config_source: s.i8(),
+                is_default: if v <= 0 { s.bool() } else { false },
+                config_source: if v >= 1 { s.i8() } else { -1 },
                 is_sensitive: s.bool(),
-                synonyms: s.array(|s| DescribeConfigsSynonym::sample(s, v)),
+                synonyms: if v >= 1 { s.array(|s| DescribeConfigsSynonym::sample(s, v)) } else { Vec::new() },
                 config_type: if v >= 3 { s.i8() } else { 0 },
                 documentation: if v >= 3 { s.opt(true, |s| s.string()) } else { Some(Str::EMPTY) },
                 unknown_tags: s.tags(flexible, 0),
@@ -2360,8 +2363,8 @@ mod fetch {
                 replica_state: if v >= 15 { ReplicaState::sample(s, v) } else { ReplicaState::default() },
                 max_wait_ms: s.i32(),
                 min_bytes: s.i32(),
-                max_bytes: s.i32(),
-                isolation_level: s.i8(),
+                max_bytes: if v >= 3 { s.i32() } else { i32::MAX },
+                isolation_level: if v >= 4 { s.i8() } else { 0 },
                 session_id: if v >= 7 { s.i32() } else { 0 },
                 session_epoch: if v >= 7 { s.i32() } else { -1 },
                 topics: s.array(|s| FetchTopic::sample(s, v)),
@@ -2422,7 +2425,7 @@ mod fetch {
         fn sample(s: &mut Sampler, v: i16) -> Self {
             let flexible = v >= 12;
             Self {
-                throttle_time_ms: s.i32(),
+                throttle_time_ms: if v >= 1 { s.i32() } else { 0 },
                 error_code: if v >= 7 { s.i16() } else { 0 },
                 session_id: if v >= 7 { s.i32() } else { 0 },
                 responses: s.array(|s| FetchableTopicResponse::sample(s, v)),
@@ -2449,7 +2452,7 @@ mod fetch {
                 partition_index: s.i32(),
                 error_code: s.i16(),
                 high_watermark: s.i64(),
-                last_stable_offset: s.i64(),
+                last_stable_offset: if v >= 4 { s.i64() } else { -1 },
                 log_start_offset: if v >= 5 { s.i64() } else { -1 },
                 diverging_epoch: if v >= 12 {
                     EpochEndOffset::sample(s, v)
@@ -2462,7 +2465,11 @@ mod fetch {
                     LeaderIdAndEpoch::default()
                 },
                 snapshot_id: if v >= 12 { SnapshotId::sample(s, v) } else { SnapshotId::default() },
-                aborted_transactions: s.opt(true, |s| s.array(|s| AbortedTransaction::sample(s, v))),
+                aborted_transactions: if v >= 4 {
+                    s.opt(v >= 4, |s| s.array(|s| AbortedTransaction::sample(s, v)))
+                } else {
+                    Some(Vec::new())
+                },
                 preferred_read_replica: if v >= 11 { s.i32() } else { -1 },
                 records: s.opt(true, |s| s.records()),
                 unknown_tags: s.tags(flexible, 3),
@@ -2899,6 +2906,7 @@ mod list_groups {
 mod list_offsets {
     use super::{Sample, Sampler};
     use crate::list_offsets::*;
+    use alloc::vec::Vec;
     impl Sample for ListOffsetsRequest {
         fn sample(s: &mut Sampler, v: i16) -> Self {
             let flexible = v >= 6;
@@ -2928,6 +2936,7 @@ mod list_offsets {
                 partition_index: s.i32(),
                 current_leader_epoch: if v >= 4 { s.i32() } else { -1 },
                 timestamp: s.i64(),
+                max_num_offsets: if v <= 0 { s.i32() } else { 1 },
                 unknown_tags: s.tags(flexible, 0),
             }
         }
@@ -2958,8 +2967,9 @@ mod list_offsets {
             Self {
                 partition_index: s.i32(),
                 error_code: s.i16(),
-                timestamp: s.i64(),
-                offset: s.i64(),
+                old_style_offsets: if v <= 0 { s.array(|s| s.i64()) } else { Vec::new() },
+                timestamp: if v >= 1 { s.i64() } else { -1 },
+                offset: if v >= 1 { s.i64() } else { -1 },
                 leader_epoch: if v >= 4 { s.i32() } else { -1 },
                 unknown_tags: s.tags(flexible, 0),
             }
@@ -3149,10 +3159,10 @@ mod offset_commit {
             let flexible = v >= 8;
             Self {
                 group_id: s.string(),
-                generation_id_or_member_epoch: s.i32(),
-                member_id: s.string(),
+                generation_id_or_member_epoch: if v >= 1 { s.i32() } else { -1 },
+                member_id: if v >= 1 { s.string() } else { Str::EMPTY },
                 group_instance_id: if v >= 7 { s.opt(v >= 7, |s| s.string()) } else { None },
-                retention_time_ms: if v <= 4 { s.i64() } else { -1 },
+                retention_time_ms: if (2..=4).contains(&v) { s.i64() } else { -1 },
                 topics: s.array(|s| OffsetCommitRequestTopic::sample(s, v)),
                 unknown_tags: s.tags(flexible, 0),
             }
@@ -3176,6 +3186,7 @@ mod offset_commit {
                 partition_index: s.i32(),
                 committed_offset: s.i64(),
                 committed_leader_epoch: if v >= 6 { s.i32() } else { -1 },
+                commit_timestamp: if v == 1 { s.i64() } else { -1 },
                 committed_metadata: s.opt(true, |s| s.string()),
                 unknown_tags: s.tags(flexible, 0),
             }
@@ -3399,7 +3410,7 @@ mod offset_for_leader_epoch {
             let flexible = v >= 4;
             Self {
                 partition: s.i32(),
-                current_leader_epoch: s.i32(),
+                current_leader_epoch: if v >= 2 { s.i32() } else { -1 },
                 leader_epoch: s.i32(),
                 unknown_tags: s.tags(flexible, 0),
             }
@@ -3409,7 +3420,7 @@ mod offset_for_leader_epoch {
         fn sample(s: &mut Sampler, v: i16) -> Self {
             let flexible = v >= 4;
             Self {
-                throttle_time_ms: s.i32(),
+                throttle_time_ms: if v >= 2 { s.i32() } else { 0 },
                 topics: s.array(|s| OffsetForLeaderTopicResult::sample(s, v)),
                 unknown_tags: s.tags(flexible, 0),
             }
@@ -3431,7 +3442,7 @@ mod offset_for_leader_epoch {
             Self {
                 error_code: s.i16(),
                 partition: s.i32(),
-                leader_epoch: s.i32(),
+                leader_epoch: if v >= 1 { s.i32() } else { -1 },
                 end_offset: s.i64(),
                 unknown_tags: s.tags(flexible, 0),
             }
@@ -3684,7 +3695,7 @@ mod produce {
         fn sample(s: &mut Sampler, v: i16) -> Self {
             let flexible = v >= 9;
             Self {
-                transactional_id: s.opt(true, |s| s.string()),
+                transactional_id: if v >= 3 { s.opt(v >= 3, |s| s.string()) } else { None },
                 acks: s.i16(),
                 timeout_ms: s.i32(),
                 topic_data: s.array(|s| TopicProduceData::sample(s, v)),
@@ -3714,7 +3725,7 @@ mod produce {
             let flexible = v >= 9;
             Self {
                 responses: s.array(|s| TopicProduceResponse::sample(s, v)),
-                throttle_time_ms: s.i32(),
+                throttle_time_ms: if v >= 1 { s.i32() } else { 0 },
                 node_endpoints: if v >= 10 { s.array(|s| NodeEndpoint::sample(s, v)) } else { Vec::new() },
                 unknown_tags: s.tags(flexible, 1),
             }
@@ -3738,7 +3749,7 @@ mod produce {
                 index: s.i32(),
                 error_code: s.i16(),
                 base_offset: s.i64(),
-                log_append_time_ms: s.i64(),
+                log_append_time_ms: if v >= 2 { s.i64() } else { -1 },
                 log_start_offset: if v >= 5 { s.i64() } else { -1 },
                 record_errors: if v >= 8 {
                     s.array(|s| BatchIndexAndErrorMessage::sample(s, v))

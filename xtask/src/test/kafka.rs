@@ -24,7 +24,15 @@ pub(super) struct Kafka {
 impl Kafka {
     /// Fetches Kafka, formats a directory and starts a node with these settings, each `key=value`.
     pub(super) fn start(name: &str, settings: &[String]) -> Result<Self, String> {
-        let class_path = jars("kafka.xml", "kafka")?;
+        Self::start_from(&jars("kafka.xml", "kafka")?, name, settings)
+    }
+
+    /// The same with Kafka 3.9, the last release that has the old versions of APIs.
+    pub(super) fn start_old(name: &str, settings: &[String]) -> Result<Self, String> {
+        Self::start_from(&jars("kafka-3.9.xml", "kafka-3.9")?, name, settings)
+    }
+
+    fn start_from(class_path: &str, name: &str, settings: &[String]) -> Result<Self, String> {
         let dir = root().join("target/lanes").join(name);
         if dir.exists() {
             std::fs::remove_dir_all(&dir).map_err(|error| error.to_string())?;
@@ -33,7 +41,7 @@ impl Kafka {
         let address = free_address()?;
         let file = properties(&dir, &address, settings)?;
         let file = file.to_string_lossy();
-        let java = ["-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", LOG_LEVEL, "-cp", &class_path];
+        let java = ["-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", LOG_LEVEL, "-cp", class_path];
         let format =
             [&java[..], &["kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", &file]].concat();
         capture("java", &format)?;

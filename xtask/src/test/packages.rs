@@ -12,6 +12,7 @@ static FETCHING: Mutex<()> = Mutex::new(());
 pub(super) fn fetch_all() {
     let fetched = [
         jars("kafka.xml", "kafka").map(drop),
+        jars("kafka-3.9.xml", "kafka-3.9").map(drop),
         jars("tools.xml", "tools").map(drop),
         jars("pom.xml", "java").map(drop),
         jars("streams.xml", "streams").map(drop),
@@ -21,6 +22,7 @@ pub(super) fn fetch_all() {
         package("kafkajs_client.js").map(drop),
         environment("kafka-python-2.0").map(drop),
         environment("aiokafka").map(drop),
+        environment("faust").map(drop),
         environment("differential").map(drop),
         go(&["mod", "download"]).map(drop),
         console().map(drop),

@@ -1,5 +1,6 @@
 //! Runs every script against a simulated node, against `ottla dev` over sockets, and against Apache Kafka, whose
-//! responses must match those in the scripts. Scripts with settings of their own run grouped by settings.
+//! responses must match those in the scripts. Scripts with settings of their own run grouped by settings. Those with
+//! versions that Kafka 4 has removed run against Kafka 3.9.
 
 use super::kafka::Kafka;
 use super::node::Node;
@@ -18,8 +19,10 @@ pub(super) fn run(_: Extent) -> Result<(), String> {
         let others: Result<Vec<_>, _> = others.collect();
         (usual.join().map_err(|_| "the scripts panicked".to_owned()).flatten(), others)
     });
+    let old = capture(SCRIPT, &["--list-old-settings"])?;
+    let old = old.lines().map(play_on_old_kafka).collect::<Result<Vec<_>, _>>()?;
     let all: Vec<Played> =
-        [vec![play("machine", "", None)?], usual?].into_iter().chain(others?).flatten().collect();
+        [vec![play("machine", "", None)?], usual?, old].into_iter().chain(others?).flatten().collect();
     say("\n| runner | settings | outcome |\n|---|---|---|");
     all.iter().for_each(|played| say(&played.row));
     let failed: Vec<_> = all.iter().filter_map(|played| played.failed_on).collect();
@@ -56,6 +59,13 @@ fn play_on_kafka(name: &str, own: &str, settings: &[String]) -> Result<Vec<Playe
         played.push(Played { row: row.to_owned(), failed_on: None });
     }
     Ok(played)
+}
+
+fn play_on_old_kafka(own: &str) -> Result<Played, String> {
+    let mut settings = settings()?;
+    settings.extend(own.split_whitespace().map(str::to_owned));
+    let kafka = Kafka::start_old("script-old-kafka", &settings)?;
+    play("Kafka 3.9.1", own, Some(("--old-kafka", &kafka.address)))
 }
 
 const SCRIPT: &str = "target/debug/ottla-script";

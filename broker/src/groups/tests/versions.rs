@@ -67,7 +67,8 @@ fn members_of_all_versions_join_and_leave() {
 fn offsets_are_committed_and_fetched_in_all_versions() {
     let mut node = TestNode::new();
     let id = node.topic_id("t");
-    for (version, offset) in OffsetCommitRequest::VERSIONS.zip(100..) {
+    // Version 0 is for ZooKeeper, and is refused.
+    for (version, offset) in OffsetCommitRequest::VERSIONS.skip(1).zip(100..) {
         let mut request = commit_request("g", "t", &[0, 3], offset);
         if version >= 10 {
             request.topics[0].topic_id = id;
@@ -78,7 +79,7 @@ fn offsets_are_committed_and_fetched_in_all_versions() {
         assert_eq!(committed(&mut node, "g", "t"), offset);
     }
     let last = committed(&mut node, "g", "t");
-    for version in OffsetFetchRequest::VERSIONS {
+    for version in OffsetFetchRequest::VERSIONS.skip(1) {
         let mut request = fetch_request(&["g", "nobody"], "t");
         if version < 8 {
             let topic = OffsetFetchRequestTopic {

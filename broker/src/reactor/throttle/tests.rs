@@ -141,4 +141,5 @@ fn topics_over_the_limit_are_refused_or_delay_older_clients() {
     assert_eq!(create(&mut node, 5, ["b", "c"]), (vec![0, 0], 25_000, false));
     node.advance(25);
     assert_eq!(create(&mut node, 7, ["a", "d"]), (vec![36, 0], 0, true));
+    assert_eq!(create(&mut node, 1, ["e", "f"]).0, [89, 89], "this version has no time to wait");
 }

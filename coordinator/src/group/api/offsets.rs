@@ -8,7 +8,7 @@ use crate::group::offsets::{
 };
 use alloc::vec;
 use alloc::vec::Vec;
-use base::{EndOffset, PartitionIndex, Span, TopicId};
+use base::{EndOffset, PartitionIndex, Span, Timestamp, TopicId};
 use wire::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
@@ -92,6 +92,7 @@ fn commit_partition(partition: &OffsetCommitRequestPartition) -> CommitPartition
         offset: EndOffset(partition.committed_offset),
         leader_epoch: crate::group::committed_epoch(epoch),
         metadata: Label::from(partition.committed_metadata.as_deref().unwrap_or_default()),
+        timestamp: (partition.commit_timestamp >= 0).then_some(Timestamp(partition.commit_timestamp)),
     }
 }
 

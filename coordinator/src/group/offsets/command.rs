@@ -44,6 +44,8 @@ pub struct CommitPartition {
     pub leader_epoch: Option<LeaderEpoch>,
     /// Free text of the client.
     pub metadata: Label,
+    /// The time from which its age counts, if the client has set one (version 1).
+    pub timestamp: Option<base::Timestamp>,
 }
 
 /// Offsets to read from a group.

@@ -91,7 +91,7 @@ fn commit_record(
         offset: entry.offset,
         leader_epoch: entry.leader_epoch.filter(|_| is_modern),
         metadata: entry.metadata.clone(),
-        commit_timestamp: now,
+        commit_timestamp: entry.timestamp.unwrap_or(now),
         expire_timestamp,
         topic_id: if is_modern { topic.id } else { TopicId::ZERO },
     };

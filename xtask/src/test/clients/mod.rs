@@ -50,7 +50,9 @@ pub(super) fn run(_: Extent) -> Result<(), String> {
             Column::parse(client, &capture(&go.join(program).to_string_lossy(), &[&node.address])?)
         };
         let programs = GO_CLIENTS.map(|client| scope.spawn(move || column(client)));
+        let faust = scope.spawn(|| python(&node, "faust", "faust_app.py"));
         let histories = histories::run(&go);
+        join(faust)?;
         columns.extend(programs.into_iter().map(join).collect::<Result<Vec<_>, _>>()?);
         histories
     })?;
