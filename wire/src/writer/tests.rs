@@ -60,7 +60,7 @@ fn what_a_version_lacks_is_refused_unless_ignorable() {
     let request = FetchRequest { replica_id: 3, rack_id: "ignored below 11".into(), ..Default::default() };
     assert!(request.to_bytes(4).is_ok());
     assert_eq!(refused(&request, 15), (EncodeReason::FieldNotInVersion, "ReplicaId"));
-    assert_eq!(refused(&request, 3), (EncodeReason::UnsupportedVersion, ""));
+    assert_eq!(refused(&request, 99), (EncodeReason::UnsupportedVersion, ""));
     let mut unknown_tags = UnknownTags::default();
     unknown_tags.insert(100, Bytes::new());
     let request = FetchRequest { unknown_tags, ..Default::default() };

@@ -19,8 +19,7 @@ pub(super) fn run(_: Extent) -> Result<(), String> {
         let others: Result<Vec<_>, _> = others.collect();
         (usual.join().map_err(|_| "the scripts panicked".to_owned()).flatten(), others)
     });
-    let old = capture(SCRIPT, &["--list-old-settings"])?;
-    let old = old.lines().map(play_on_old_kafka).collect::<Result<Vec<_>, _>>()?;
+    let old = play_on_old_kafkas()?;
     let all: Vec<Played> =
         [vec![play("machine", "", None)?], usual?, old].into_iter().chain(others?).flatten().collect();
     say("\n| runner | settings | outcome |\n|---|---|---|");
@@ -61,10 +60,21 @@ fn play_on_kafka(name: &str, own: &str, settings: &[String]) -> Result<Vec<Playe
     Ok(played)
 }
 
-fn play_on_old_kafka(own: &str) -> Result<Played, String> {
+/// Runs the scripts for Kafka 3.9, with one node for each line of settings, side by side.
+fn play_on_old_kafkas() -> Result<Vec<Played>, String> {
+    let listed = capture(SCRIPT, &["--list-old-settings"])?;
+    std::thread::scope(|scope| {
+        let start = |(number, own)| scope.spawn(move || play_on_old_kafka(number, own));
+        let running: Vec<_> = listed.lines().enumerate().map(start).collect();
+        let panicked = |_| "the scripts for Kafka 3.9 panicked".to_owned();
+        running.into_iter().map(|thread| thread.join().map_err(panicked).flatten()).collect()
+    })
+}
+
+fn play_on_old_kafka(number: usize, own: &str) -> Result<Played, String> {
     let mut settings = settings()?;
     settings.extend(own.split_whitespace().map(str::to_owned));
-    let kafka = Kafka::start_old("script-old-kafka", &settings)?;
+    let kafka = Kafka::start_old(&format!("script-old-kafka-{number}"), &settings)?;
     play("Kafka 3.9.1", own, Some(("--old-kafka", &kafka.address)))
 }
 
