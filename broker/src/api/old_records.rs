@@ -14,7 +14,7 @@ use wire::{ApiKey, ErrorCode, Records};
 
 /// For the log: the responses of these versions have no error message.
 pub(crate) const OLD_RECORDS_REMEDY: &str = "the record formats v0 and v1 are not supported. Upgrade the client, or set \
-    its Kafka version to 0.11 or later (sarama: Config.Version, kafka-python: api_version, librdkafka: \
+    its Kafka version to 0.11.0 or later (sarama: Config.Version, kafka-python: api_version, librdkafka: \
     api.version.request=true)";
 
 const REFUSAL: ErrorCode = ErrorCode::UnsupportedVersion;
