@@ -1,5 +1,6 @@
 //! Finds the commit that `ottla --version` names: `OTTLA_COMMIT` where it is set, else the commit that the checkout is at.
 //! Sources without a repository, such as an unpacked archive, have none.
+//! Also passes the linker the option that `src/entropy.rs` needs.
 
 use std::path::Path;
 use std::process::Command;
@@ -12,6 +13,7 @@ fn main() {
     let given = std::env::var_os(VARIABLE).and_then(|commit| commit.into_string().ok());
     let commit = given.or_else(checked_out).unwrap_or_else(|| "unknown".to_owned());
     println!("cargo::rustc-env={VARIABLE}={commit}");
+    println!("cargo::rustc-link-arg-bins=-Wl,--wrap=aws_lc_0_48_0_CRYPTO_get_vm_ube_supported");
 }
 
 /// The commit of the repository that tracks this file. An archive may have been unpacked inside of another repository.
