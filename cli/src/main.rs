@@ -1,5 +1,4 @@
 //! The only binary: the server's modes and the command line.
-#![forbid(unsafe_code)]
 
 mod serve;
 mod throttle;
@@ -11,8 +10,10 @@ mod cluster;
 mod config;
 mod connect;
 mod consume;
+mod entropy;
 mod format;
 mod group;
+mod manual;
 mod members;
 mod mirror;
 mod moves;
@@ -32,7 +33,7 @@ mod topic;
 mod txn;
 mod user;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use connect::{Done, Failure};
 use server::Levels;
 use std::process::ExitCode;
@@ -115,6 +116,10 @@ enum Command {
     /// Look at the cluster.
     #[command(subcommand)]
     Cluster(cluster::Cluster),
+    /// Print the script by which a shell completes commands and options.
+    Completions(manual::Completions),
+    /// Write a man page for each command.
+    Manual(manual::Manual),
 }
 
 /// Exit codes: 0 done, 1 failed, 2 wrong usage, 3 not found, 4 timeout or unhealthy.
@@ -156,6 +161,8 @@ impl Cli {
             Command::Profile(profile) => profile.run(),
             Command::Perf(perf) => perf.run(),
             Command::Cluster(cluster) => cluster.run(),
+            Command::Completions(completions) => completions.run(Self::command()),
+            Command::Manual(manual) => manual.run(Self::command()),
         }
     }
 }

@@ -7,6 +7,7 @@ mod clock;
 mod codegen;
 mod fuzz;
 mod licences;
+mod package;
 mod shell;
 mod test;
 mod tidy;
@@ -24,6 +25,12 @@ const USAGE: &str = "usage: cargo xtask CHORE
                       only the clusters of the lane `process`: kill -9, pauses, restarts, growth, busy loops, power loss (as
                       root); or of these `grow`, `starved` or `outage`
   net [SEED [ROW]]    only the bad network of the lane `process`: cuts, delays, torn frames, from a seed
+  metrics | containers
+                      only these parts of the lane `process`, with target/debug/ottla as it is; containers as root
+  package [--binary FILE]
+                      a tarball and a Debian package in target/packages, of a new binary or of this one
+  install-test [tarball] [deb] [cargo] [--binary FILE]
+                      the lane `install`, or these parts of it (as root)
   sim [ARGUMENT]...   seeds in the simulator, as `ottla-sim` takes them: --seeds N --from S, --seed S --shrink
                       (docs/recipes/reproduce-a-seed.md)
   tidy                the rules of the house: edges, fences, sizes
@@ -46,6 +53,10 @@ fn main() -> ExitCode {
         ["cluster"] => test::cluster::alone(None),
         ["cluster", what] => test::cluster::alone(Some(what)),
         ["net", rest @ ..] => test::net::alone(rest),
+        ["metrics"] => test::metrics::run(),
+        ["containers"] => test::install::containers(),
+        ["package", rest @ ..] => package::main(rest),
+        ["install-test", rest @ ..] => test::install::alone(rest),
         ["sim", rest @ ..] => test::sim::seeds(rest),
         ["licences"] => licences::write(),
         ["tidy"] => tidy::check(),

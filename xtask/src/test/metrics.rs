@@ -1,9 +1,12 @@
-//! A real Prometheus scrapes a real node; every query that docs/metrics.md lists must find something.
+//! A real Prometheus scrapes a real node; every query of docs/metrics.md, the dashboard and the alerts must find something.
 
 use super::kafka::free_address;
 use super::node::Node;
+use super::queries;
 use crate::clock::sleep;
 use crate::shell::{capture, root, say};
+use std::io::Write as _;
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -12,29 +15,55 @@ use std::time::Duration;
 const LOOKS_MAX: usize = 60;
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-pub(super) fn run() -> Result<(), String> {
+pub(crate) fn run() -> Result<(), String> {
     let node = Node::start("metrics")?;
     let prometheus = Prometheus::start(&node)?;
-    let queries = queries()?;
+    let queries = [queries::of_the_docs()?, queries::of_the_dashboard()?].concat();
+    let alerts = queries::of_the_alerts()?;
+    capture("promtool", &["check", "rules", queries::ALERTS])?;
     // Rates need traffic between two scrapes.
     for round in 0..3 {
         write_and_read(&node, round)?;
         sleep(Duration::from_millis(1_200));
     }
+    let page = page(&node).map_err(|error| format!("{}: {error}", node.http))?;
+    queries.iter().chain(&alerts).try_for_each(|query| check_names(query, &page))?;
     for query in &queries {
         prometheus.until_found(query)?;
     }
-    say(&format!("Prometheus finds something for each of {} queries", queries.len()));
+    for alert in &alerts {
+        prometheus.query(alert)?;
+        if has_samples(alert, &page) {
+            prometheus.until_found(queries::measured(alert))?;
+        }
+    }
+    let (queries, alerts) = (queries.len(), alerts.len());
+    say(&format!("Prometheus finds something for each of {queries} queries, and evaluates {alerts} alerts"));
     Ok(())
 }
 
-/// The text between backquotes in the first column of the table of queries.
-fn queries() -> Result<Vec<String>, String> {
-    let page = std::fs::read_to_string(root().join("docs/metrics.md")).map_err(|error| error.to_string())?;
-    let table = page.split("| query |").nth(1).ok_or("docs/metrics.md has no table of queries")?;
-    let rows = table.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());
-    let queries: Vec<String> = rows.map(str::to_owned).collect();
-    if queries.is_empty() { Err("docs/metrics.md lists no queries".into()) } else { Ok(queries) }
+/// The node's page of metrics.
+fn page(node: &Node) -> std::io::Result<String> {
+    let mut socket = TcpStream::connect(&node.http)?;
+    socket.write_all(b"GET /metrics HTTP/1.0\r\n\r\n")?;
+    std::io::read_to_string(socket)
+}
+
+/// The page declares all metrics, also those that have no samples now. Prometheus itself adds `up`.
+fn check_names(query: &str, page: &str) -> Result<(), String> {
+    let exists = |name: &str| {
+        let counter = name.strip_suffix("_total").map(|family| format!("# TYPE {family} counter\n"));
+        name == "up" || page.contains(&counter.unwrap_or_else(|| format!("# TYPE {name} gauge\n")))
+    };
+    match queries::metrics(query).into_iter().find(|name| !exists(name)) {
+        Some(name) => Err(format!("a node has no metric {name}, which this query names: {query}")),
+        None => Ok(()),
+    }
+}
+
+/// A node without certificates, links and open transactions has no samples for some alerts.
+fn has_samples(query: &str, page: &str) -> bool {
+    queries::metrics(query).into_iter().all(|name| name == "up" || page.contains(&format!("\n{name}")))
 }
 
 fn write_and_read(node: &Node, round: usize) -> Result<(), String> {
@@ -80,12 +109,15 @@ impl Prometheus {
         Ok(Self { process, address })
     }
 
+    fn query(&self, query: &str) -> Result<String, String> {
+        capture("promtool", &["query", "instant", &format!("http://{}", self.address), query])
+    }
+
     fn until_found(&self, query: &str) -> Result<(), String> {
-        let url = format!("http://{}", self.address);
         let mut last = String::new();
         for _ in 0..LOOKS_MAX {
             // It refuses while it starts.
-            last = capture("promtool", &["query", "instant", &url, query]).unwrap_or_else(|error| error);
+            last = self.query(query).unwrap_or_else(|error| error);
             if last.contains("=> ") && !last.contains("=> NaN") {
                 return Ok(());
             }

@@ -5,12 +5,13 @@ pub(crate) mod cluster;
 mod console;
 mod differential;
 mod grow;
+pub(crate) mod install;
 mod kafka;
 mod lanes;
 mod leaders;
 mod load;
 pub(crate) mod members;
-mod metrics;
+pub(crate) mod metrics;
 mod mirrors;
 pub(crate) mod net;
 pub(crate) mod node;
@@ -18,6 +19,7 @@ mod outage;
 mod packages;
 mod power;
 mod process;
+mod queries;
 mod script;
 pub(crate) mod sim;
 mod soak;
@@ -81,7 +83,7 @@ const LANES: &[Lane] = &[
     },
     Lane {
         name: "process",
-        what: "real processes under kill -9, power loss, a full disk, clusters under faults and on bad networks, the tour, Prometheus",
+        what: "real processes under kill -9, power loss, a full disk, clusters under faults and on bad networks, the tour, Prometheus, containers",
         needs: &[
             ("kcat", "kcat"),
             ("java", "default-jdk-headless"),
@@ -92,6 +94,9 @@ const LANES: &[Lane] = &[
             ("mount", "mount"),
             ("prometheus", "prometheus"),
             ("promtool", "prometheus"),
+            ("ip", "iproute2"),
+            ("unshare", "util-linux"),
+            ("go", "golang-go"),
         ],
         minutes: 8,
         schedule: Schedule::Waiting,
@@ -168,6 +173,22 @@ const LANES: &[Lane] = &[
         minutes: 9,
         schedule: Schedule::Computing,
         run: sim::lane,
+    },
+    Lane {
+        name: "install",
+        what: "the tarball, the Debian package and `cargo install`: installed, then produce and consume",
+        needs: &[
+            ("python3", "python3-venv"),
+            ("ip", "iproute2"),
+            ("unshare", "util-linux"),
+            ("dpkg-shlibdeps", "dpkg-dev"),
+            ("xz", "xz-utils"),
+            ("mandb", "man-db"),
+            ("systemd-analyze", "systemd"),
+        ],
+        minutes: 30,
+        schedule: Schedule::OnlyLong,
+        run: install::lane,
     },
     Lane {
         name: "soak",
@@ -274,11 +295,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_ordinary_run_has_every_lane_but_the_soak() {
+    fn an_ordinary_run_has_every_lane_but_install_and_soak() {
         let names = |arguments: &[&str]| -> Vec<&str> {
             Selection::parse(arguments).unwrap().lanes.iter().map(|lane| lane.name).collect()
         };
-        assert_eq!(names(&[]).len() + 1, LANES.len());
+        assert_eq!(names(&[]).len() + 2, LANES.len());
         assert_eq!(names(&["--long"]).len(), LANES.len());
         assert_eq!(names(&["--soak", "3", "--lane", "soak"]), ["soak"]);
         assert!(Selection::parse(&["--soak"]).is_err() && Selection::parse(&["--lane", "none"]).is_err());

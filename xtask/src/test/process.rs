@@ -29,6 +29,7 @@ pub(super) fn run(extent: Extent) -> Result<(), String> {
     super::starved::run()?;
     hostile()?;
     super::metrics::run()?;
+    super::install::containers()?;
     crate::tour::take(&crate::tour::Input::choose(&[])?)
 }
 

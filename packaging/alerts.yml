@@ -1,0 +1,109 @@
+# Alert rules for Prometheus: add this file to `rule_files`. They expect one job per cluster, with a name that begins with
+# "ottla". docs/operations.md says what to do.
+groups:
+  - name: ottla
+    rules:
+      - alert: OttlaNodeDown
+        expr: up{job=~"ottla.*"} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} does not answer."
+
+      - alert: OttlaNoController
+        expr: sum by (job) (kafka_controller_kafkacontroller_activecontrollercount{job=~"ottla.*"}) != 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Cluster {{ $labels.job }} has {{ $value }} active controllers instead of one."
+
+      - alert: OttlaPartitionsWithoutLeader
+        expr: max by (job) (kafka_controller_kafkacontroller_offlinepartitionscount{job=~"ottla.*"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions of {{ $labels.job }} can be neither read nor written."
+
+      - alert: OttlaPartitionsRefuseWrites
+        expr: sum by (job) (kafka_server_replicamanager_underminisrpartitioncount{job=~"ottla.*"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} partitions of {{ $labels.job }} have fewer in-sync replicas than min.insync.replicas."
+
+      - alert: OttlaPartitionsUnderReplicated
+        expr: sum by (job) (kafka_server_replicamanager_underreplicatedpartitions{job=~"ottla.*"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} partitions of {{ $labels.job }} have a replica that is out of sync."
+
+      - alert: OttlaReplicasOffline
+        expr: kafka_server_replicamanager_offlinereplicacount{job=~"ottla.*"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} cannot serve {{ $value }} replicas. Its log says why."
+
+      - alert: OttlaDiskFilling
+        expr: ottla_disk_free_bytes{job=~"ottla.*"} / ottla_disk_total_bytes < 0.15
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} left."
+
+      - alert: OttlaDiskAlmostFull
+        expr: ottla_disk_free_bytes{job=~"ottla.*"} / ottla_disk_total_bytes < 0.05
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} left."
+
+      - alert: OttlaFileDescriptorsRunOut
+        expr: process_open_fds{job=~"ottla.*"} / process_max_fds > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors."
+
+      - alert: OttlaCertificateExpires
+        expr: ottla_tls_certificate_expires_seconds{job=~"ottla.*"} - time() < 1209600
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
+
+      - alert: OttlaTransactionHangs
+        expr: ottla_partition_open_transaction_seconds{job=~"ottla.*"} > 1200
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A transaction in {{ $labels.topic }} has been open for {{ $value | humanizeDuration }}. See `ottla txn`."
+
+      - alert: OttlaAuditRecordsLost
+        expr: increase(ottla_audit_records_lost_total{job=~"ottla.*"}[10m]) > 0
+        for: 0m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} could not write records to the audit topic."
+
+      - alert: OttlaMirrorLinkDown
+        expr: ottla_mirror_link_up{job=~"ottla.*"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} gets no response over the link {{ $labels.link }}."
+
+      - alert: OttlaMirrorFailed
+        expr: max by (job, link, topic) (ottla_mirror_failed{job=~"ottla.*"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Topic {{ $labels.topic }} cannot be copied. `ottla mirror list` says why."
+
+      - alert: OttlaMirrorLags
+        expr: max by (job, link, topic) (ottla_mirror_lag_seconds{job=~"ottla.*"}) > 300
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The copy of {{ $labels.topic }} is {{ $value | humanizeDuration }} behind."

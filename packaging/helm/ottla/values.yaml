@@ -1,0 +1,36 @@
+# Required: build packaging/Containerfile, and push the image to a registry of yours.
+image: ""
+imagePullSecrets: []
+
+# Every node is a broker. Drain and remove the last node before you lower this number: see docs/operations.md.
+replicas: 3
+# The first so many nodes form the cluster and vote. Later, `ottla cluster add --voter ID` changes the voters.
+voters: 3
+
+# Settings by Kafka's keys. They override those of the chart. Passwords belong in `env` or in a mounted file.
+config:
+  default.replication.factor: 3
+  min.insync.replicas: 2
+
+storage:
+  size: 20Gi
+  # Empty for the default class.
+  className: ""
+
+resources:
+  requests:
+    cpu: 500m
+    memory: 1Gi
+
+# A node is ready before its replicas have caught up. A rolling update waits this long before it stops the next node.
+minReadySeconds: 60
+
+clusterDomain: cluster.local
+
+# These are added to the pod as they are.
+env: []
+volumes: []
+volumeMounts: []
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
