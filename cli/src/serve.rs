@@ -248,7 +248,14 @@ fn announce_dev(announced: &Announced) {
     let broker = &announced.kafka;
     let registry =
         announced.schema_registry.map(|at| format!(", and schemas on http://{at}")).unwrap_or_default();
-    let console = announced.http.map(|at| format!("The console is at http://{at}\n")).unwrap_or_default();
+    let console = match (&announced.console, announced.http) {
+        (Some(url), _) => format!("The console is at {url}\n"),
+        (None, Some(at)) => format!(
+            "The console is off. `--set ottla.console=on` opens it to everybody who can reach port {}.\n",
+            at.port()
+        ),
+        (None, None) => String::new(),
+    };
     say(&format!(
         "\nOttla serves Kafka clients on {broker}{registry}; data is in {}.\n{console}Try it:\n  \
          echo hello | kcat -b {broker} -P -t greetings\n  \

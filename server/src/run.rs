@@ -59,6 +59,8 @@ pub struct Announced {
     pub kafka: String,
     /// Where health and metrics are.
     pub http: Option<SocketAddr>,
+    /// The URL of the console, unless it is off.
+    pub console: Option<String>,
     /// Where the schema registry is.
     pub schema_registry: Option<SocketAddr>,
     /// The cluster's id.
@@ -137,8 +139,9 @@ pub fn run(options: Options) -> Result<(), ServerError> {
         process.http.enter(Phase::Ready);
         announce(&Announced {
             kafka: client_address(&process.config.listeners, &boot.endpoints),
-            http: http_address,
-            schema_registry: registry_address,
+            http: http_address.map(http::connectable),
+            console: http_address.and_then(|address| process.http.console_url(address)),
+            schema_registry: registry_address.map(http::connectable),
             cluster_id: node.cluster_id.clone(),
             directory: boot.directory,
         });

@@ -372,7 +372,7 @@ async fn look_at_other(servers: &str, client_config: &str) -> Result<(String, us
 }
 
 /// Who may use the console on a listener. `None` if it is off there.
-fn access(view: &View, is_local: bool) -> Option<Access> {
+pub(super) fn access(view: &View, is_local: bool) -> Option<Access> {
     let config = &view.node.config;
     let needs_login = !config.sasl.listeners.is_empty();
     let is_read_only = match config.http.console {

@@ -24,7 +24,7 @@ use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
 use login::KnownPasswords;
 use metrics::Scrape;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -61,6 +61,14 @@ impl HttpState {
     pub(crate) fn show(&self, node: State) {
         // A process has one node.
         let _second = self.node.set(node);
+    }
+
+    /// The URL of the console on the first listener, which has this address, unless the console is off there.
+    pub(crate) fn console_url(&self, address: SocketAddr) -> Option<String> {
+        let view = self.node.get()?.view();
+        let listener = view.node.config.http.listeners.first()?;
+        console::access(&view, address.ip().is_loopback())?;
+        Some(format!("{}://{}", if listener.is_tls { "https" } else { "http" }, connectable(address)))
     }
 
     fn readiness(&self) -> Answer {
@@ -123,6 +131,11 @@ impl HttpSockets {
     pub(crate) const fn is_empty(&self) -> bool {
         self.main.is_empty() && self.schema_registry.is_empty()
     }
+}
+
+/// An address by which this machine reaches a socket. Browsers refuse wildcard addresses.
+pub(crate) fn connectable(bound: SocketAddr) -> SocketAddr {
+    if bound.ip().is_unspecified() { (Ipv4Addr::LOCALHOST, bound.port()).into() } else { bound }
 }
 
 /// Serves until the process ends.
