@@ -88,7 +88,7 @@ impl Sources {
         let before: Overrides =
             [&self.defaults, &as_before, above].into_iter().flatten().map(cloned).collect();
         let dirs = data_dirs(&provide(before.clone()).unwrap_or(before));
-        let could_start = self.file.is_some() || !self.defaults.is_empty();
+        let could_start = self.file.is_some() || !self.defaults.is_empty() || !self.flags.is_empty();
         merged.is_upgraded = could_start && dirs.iter().any(|dir| is_from_earlier_release(dir.as_ref()));
         for (key, value) in as_java.iter().flatten() {
             // Both readings of PEM text are the same certificate.
