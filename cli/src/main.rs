@@ -10,6 +10,7 @@ mod cluster;
 mod config;
 mod connect;
 mod consume;
+mod container;
 mod entropy;
 mod format;
 mod group;
@@ -63,7 +64,7 @@ static VERSION: LazyLock<String> = LazyLock::new(|| {
 enum Command {
     /// Run a platform on this machine for development: no config file, no format step.
     Dev(serve::Dev),
-    /// Run a node by its config file (Kafka's server.properties syntax).
+    /// Run a node by its config file (Kafka's server.properties syntax) or by variables.
     Server(serve::Server),
     /// Create, list, describe, alter and delete topics.
     #[command(subcommand)]
@@ -124,7 +125,7 @@ enum Command {
 
 /// Exit codes: 0 done, 1 failed, 2 wrong usage, 3 not found, 4 timeout or unhealthy.
 fn main() -> ExitCode {
-    match Cli::parse().run() {
+    match Cli::parse_from(container::arguments(Cli::command)).run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             if !failure.is_silent() {

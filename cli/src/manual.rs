@@ -40,3 +40,22 @@ impl Manual {
             })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::CommandFactory as _;
+
+    #[test]
+    fn every_command_has_a_page() {
+        let home = tempfile::tempdir().unwrap();
+        let directory = home.path().join("man1");
+        Manual { directory: directory.clone() }.run(crate::Cli::command()).unwrap();
+        for command in crate::Cli::command().get_subcommands() {
+            assert!(directory.join(format!("ottla-{}.1", command.get_name())).exists());
+        }
+        assert!(
+            std::fs::read_to_string(directory.join("ottla-topic-create.1")).unwrap().contains("partitions")
+        );
+    }
+}

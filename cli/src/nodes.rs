@@ -243,7 +243,10 @@ fn announce(
     let nodes_table = table(&columns, nodes.iter().zip(pids).map(row));
     let victim = pids.first().copied().flatten().unwrap_or_default();
     let first = nodes.first().map(advertised).unwrap_or_default();
-    let console = nodes.first().map(|node| format!("The console is at http://{}\n", node.http));
+    // By default the console is on only where other machines cannot connect.
+    let local =
+        nodes.first().filter(|node| node.http.starts_with("127.") || node.http.starts_with("localhost:"));
+    let console = local.map(|node| format!("The console is at http://{}\n", node.http));
     let console = console.unwrap_or_default();
     say(&format!(
         "kafka={all}\n\n{nodes_table}\n\n{console}Try it:\n  \

@@ -235,7 +235,7 @@ def the_image_runs_server_for_the_variables_of_kafka():
 def check_cluster(client, broker, nodes):
     """Three replicas keep the records when the first node stops."""
     produce_and_consume(client, broker)
-    described = json.loads(client("topic", "describe", "orders", "-b", broker, "--output", "json"))
+    [described] = json.loads(client("topic", "describe", "orders", "-b", broker, "--output", "json"))
     assert [len(partition["replicas"]) for partition in described["partitions"]] == [3, 3, 3], described
     nodes[0].stop()
     consume(client, broker)

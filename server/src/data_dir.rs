@@ -16,7 +16,9 @@ pub(crate) fn is_new(path: &Path) -> bool {
     !path.join(IDENTITY).exists()
 }
 
-pub(crate) fn is_from_earlier_release(path: &Path) -> bool {
+/// True if a release that did not read Kafka's variables has created a node in this directory.
+#[must_use]
+pub fn is_from_earlier_release(path: &Path) -> bool {
     !is_new(path) && !path.join(SETTINGS_MARK).exists() && check_data_dir(path).is_ok()
 }
 
