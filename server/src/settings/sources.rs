@@ -54,7 +54,7 @@ impl Sources {
             names.extend(jaas_file.take().map(|file| format!("the JAAS file {file}")));
             merged.warnings.extend((!names.is_empty() && switch.is_none()).then(|| ignored(&names)));
         }
-        let settings = [&self.defaults, &file, &kafka.settings, &above_kafka]
+        let settings: Overrides = [&self.defaults, &file, &kafka.settings, &above_kafka]
             .into_iter()
             .flatten()
             .map(cloned)
@@ -66,6 +66,7 @@ impl Sources {
             .chain(own.names)
             .filter(|(key, _)| !self.sets.contains_key(key))
             .collect();
+        merged.warnings.extend(settings.iter().filter_map(read_once));
         merged.settings = provide(settings).map_err(|error| error.0)?;
         match jaas_file.map(|path| read_jaas(&path)) {
             Some(Ok(file)) => merged.settings.extend(jaas_settings(&file, &merged.settings)),
@@ -113,6 +114,15 @@ fn ignored(names: &[String]) -> String {
         "An earlier release created this node, so it ignores {}. Set {KAFKA_ENVIRONMENT_KEY} to true to read them, or to false",
         names.join(", ")
     )
+}
+
+/// Certificates get renewed, and only files that a key names by their location are read again.
+fn read_once((key, value): (&String, &String)) -> Option<String> {
+    (key.ends_with("ssl.keystore.certificate.chain") && value.contains("${")).then(|| {
+        format!(
+            "{key} is read only at start-up. For renewal without a restart, put the key and the chain in one PEM file and set ssl.keystore.location"
+        )
+    })
 }
 
 fn read_jaas(path: &str) -> Result<JaasFile, String> {

@@ -126,6 +126,15 @@ mod tests {
     }
 
     #[test]
+    fn a_certificate_from_a_provider_is_reported_as_read_once() {
+        let home = tempfile::tempdir().unwrap();
+        let file = "config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider
+            ssl.keystore.certificate.chain=${env:CARGO_PKG_NAME}";
+        let warnings = validated(home.path(), file, "", "").warnings;
+        assert!(warnings.iter().any(|text| text.contains("is read only at start-up")), "{warnings:?}");
+    }
+
+    #[test]
     fn a_node_of_an_earlier_release_reads_its_settings_as_before() {
         let home = tempfile::tempdir().unwrap();
         let (file, variables) = ("broker.rack=a\\b\ncreate.topic.policy.class.name=A", "KAFKA_NODE_ID=7");

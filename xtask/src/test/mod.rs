@@ -63,6 +63,8 @@ const CLIENT_NEEDS: &[(&str, &str)] = &[
     // It has only a library, in a folder that depends on the processor.
     ("/usr/share/doc/libsasl2-modules-gssapi-mit/copyright", "libsasl2-modules-gssapi-mit"),
     ("openssl", "openssl"),
+    ("ip", "iproute2"),
+    ("unshare", "util-linux"),
     ("go", "golang-go"),
     ("kcat", "kcat"),
     ("java", "default-jdk-headless"),
