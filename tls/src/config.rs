@@ -1,5 +1,6 @@
 //! Configurations of rustls, for listeners and for clients.
 
+use crate::subject::key_of_version_1;
 use crate::{Certificates, Identity, TlsError};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -7,9 +8,10 @@ use rustls::crypto::CryptoProvider;
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{
-    CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, ServerConfig,
-    SignatureScheme, SupportedProtocolVersion, version,
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, InconsistentKeys, RootCertStore,
+    ServerConfig, SignatureScheme, SupportedProtocolVersion, version,
 };
 use std::sync::Arc;
 
@@ -132,6 +134,18 @@ pub fn explained(error: &impl std::fmt::Display) -> String {
     REMEDIES.iter().find(|(part, _)| text.contains(part)).map_or(text, |(_, remedy)| (*remedy).to_owned())
 }
 
+/// `openssl x509 -req` before OpenSSL 3.2 issues version 1 certificates, and Java and librdkafka accept them.
+fn certified(identity: Identity, provider: &CryptoProvider) -> Result<CertifiedKey, Error> {
+    let Some(public) = identity.chain.first().and_then(key_of_version_1) else {
+        return CertifiedKey::from_der(identity.chain, identity.key, provider);
+    };
+    let key = provider.key_provider.load_private_key(identity.key)?;
+    if key.public_key().is_some_and(|own| *own != *public) {
+        return Err(InconsistentKeys::KeyMismatch.into());
+    }
+    Ok(CertifiedKey::new(identity.chain, key))
+}
+
 /// The configuration of a listener.
 ///
 /// # Errors
@@ -143,6 +157,12 @@ pub fn server(
     versions: &Versions,
 ) -> Result<Arc<ServerConfig>, TlsError> {
     let provider = versions.provider()?;
+    let certified = certified(identity, &provider).map_err(|error| {
+        if matches!(error, Error::InconsistentKeys(_)) {
+            return TlsError("ssl.keystore: the certificate is not that of the private key".into());
+        }
+        unusable(explained(&error))
+    })?;
     let builder = ServerConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(&versions.protocols()?)
         .map_err(unusable)?;
@@ -160,12 +180,7 @@ pub fn server(
             builder.with_client_cert_verifier(verifier.build().map_err(unusable)?)
         }
     };
-    let mut config = builder.with_single_cert(identity.chain, identity.key).map_err(|error| {
-        if matches!(error, Error::InconsistentKeys(_)) {
-            return TlsError("ssl.keystore: the certificate is not that of the private key".into());
-        }
-        unusable(explained(&error))
-    })?;
+    let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(certified)));
     // A resumed session does not show its certificate again, so it would outlast the certificate.
     if auth != ClientAuth::None {
         config.session_storage = Arc::new(NoServerSessionStorage {});

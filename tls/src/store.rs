@@ -124,6 +124,12 @@ impl Identity {
     pub fn expires(&self) -> Option<i64> {
         self.chain.iter().filter_map(|certificate| crate::expires(certificate)).min()
     }
+
+    /// Whether its certificate is X.509 version 1. A listener can present one, but a client of this crate refuses it.
+    #[must_use]
+    pub fn is_version_1(&self) -> bool {
+        self.chain.first().and_then(crate::subject::key_of_version_1).is_some()
+    }
 }
 
 impl Certificates {

@@ -60,6 +60,14 @@ fn write_attribute(text: &mut String, attribute: &AttributeTypeAndValue) -> Opti
     Some(())
 }
 
+/// The encoded public key of an X.509 version 1 certificate, which rustls cannot parse. `None` for any other.
+pub(crate) fn key_of_version_1(certificate: &CertificateDer<'_>) -> Option<Vec<u8>> {
+    let certificate = Certificate::from_der(certificate).ok()?;
+    let content = certificate.tbs_certificate();
+    let key = (content.version() == x509_cert::Version::V1).then(|| content.subject_public_key_info())?;
+    key.to_der().ok()
+}
+
 /// When a certificate expires, in seconds since 1970.
 #[must_use]
 pub fn expires(certificate: &CertificateDer<'_>) -> Option<i64> {

@@ -336,3 +336,26 @@ fn errors_of_jks_stores_name_the_password_that_is_wrong() {
         assert!(error.0.contains(why), "{name}: {error}");
     }
 }
+
+#[test]
+fn a_listener_presents_a_certificate_of_version_1() {
+    let bytes = keytool("version-1.p12");
+    let identity = Identity::read(&Source { password: Some("store-secret"), ..source(&bytes) }).unwrap();
+    let authority = Authority::new();
+    let other = authority.issue("localhost", &[(DnType::CommonName, "node")]);
+    assert!(identity.is_version_1() && !other.identity().is_version_1());
+
+    let client =
+        client(None, Some(&authority.trusted()), HostNames::Unchecked, &Versions::default()).unwrap();
+    let refusal =
+        shake_hands(listener(identity.clone(), None, ClientAuth::None), client, "localhost").unwrap_err();
+    assert!(ottla_tls::explained(&refusal).contains("X.509 version 1"), "{refusal}");
+
+    let pem = identity.to_pem();
+    let certificate =
+        &pem[pem.find("-----BEGIN CERTIFICATE").unwrap()..pem.rfind("-----END CERTIFICATE").unwrap()];
+    let mixed = format!("{}{certificate}-----END CERTIFICATE-----\n", other.key.serialize_pem());
+    let mixed = Identity::read(&source(mixed.as_bytes())).unwrap();
+    let error = server(mixed, None, ClientAuth::None, &Versions::default()).unwrap_err();
+    assert!(error.0.contains("not that of the private key"), "{}", error.0);
+}

@@ -68,6 +68,14 @@ fn unusable_files(config: &NodeConfig) -> Vec<String> {
             tls_files::errors(tls).into_iter().map(move |error| format!("listener {name}: {error}"))
         })
         .collect();
+    let peers = &config.peers;
+    let is_between_nodes = |name: &str| {
+        name == peers.own.listener || (peers.replicates_over_broker && name == peers.broker.listener)
+    };
+    for (name, tls) in config.listeners.tls.iter().filter(|_| config.quorum.has_peers()) {
+        let error = is_between_nodes(name).then(|| tls_files::error_between_nodes(tls)).flatten();
+        errors.extend(error.map(|error| format!("listener {name}: {error}")));
+    }
     errors.extend(ControllerTls::open(&config.peers).err());
     errors.extend(config.secrets_key_file.as_deref().and_then(|path| KeyFile::open(path).err()));
     errors.extend(Keytabs::open(&config.sasl).err());
@@ -132,6 +140,23 @@ mod tests {
             ssl.keystore.certificate.chain=${env:CARGO_PKG_NAME}";
         let warnings = validated(home.path(), file, "", "").warnings;
         assert!(warnings.iter().any(|text| text.contains("is read only at start-up")), "{warnings:?}");
+    }
+
+    #[test]
+    fn a_certificate_of_version_1_serves_only_clients() {
+        let home = tempfile::tempdir().unwrap();
+        let file = format!(
+            "node.id=1
+            controller.quorum.voters=1@localhost:9093,2@localhost:9193
+            controller.listener.names=CONTROLLER
+            listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093,SSL://localhost:9094
+            ssl.keystore.location={}/../tls/tests/keytool/version-1.p12
+            ssl.keystore.password=store-secret",
+            env!("CARGO_MANIFEST_DIR")
+        );
+        let between = |name| validated(home.path(), &file, "", &format!("inter.broker.listener.name={name}"));
+        between("PLAINTEXT").outcome.unwrap();
+        assert!(between("SSL").outcome.unwrap_err().starts_with("listener SSL: nodes refuse"));
     }
 
     #[test]

@@ -28,3 +28,8 @@ for store in trust.jks:JKS trust.p12:PKCS12 trust.jceks:JCEKS; do
 done
 k -importcert -keystore legacy.p12 -storetype PKCS12 -alias ca -file "$work/ca.der" -J-Dkeystore.pkcs12.legacy
 LC_ALL=C.UTF-8 keytool -importcert -noprompt -keystore umlaut.jks -storetype JKS -storepass 'geheim-ä€' -alias ca -file "$work/ca.der"
+
+# Without extensions, OpenSSL 3.0 issues a certificate of version 1.
+openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=localhost -keyout "$work/key" -out "$work/request"
+openssl x509 -req -in "$work/request" -signkey "$work/key" -days 36500 -out "$work/certificate"
+openssl pkcs12 -export -inkey "$work/key" -in "$work/certificate" -passout pass:store-secret -out version-1.p12

@@ -3,7 +3,7 @@
 use super::World;
 use crate::{ConnId, Input, LinkFailure, LinkId, Owner};
 use bytes::Bytes;
-use wire::{ApiKey, Message as _, Reader, RequestHead};
+use wire::{ApiKey, Reader, RequestHead};
 
 impl World {
     pub(in crate::replication::tests) fn sever(&mut self, one: usize, other: usize) {
