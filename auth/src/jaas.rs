@@ -41,6 +41,12 @@ impl core::error::Error for JaasError {}
 const USER_PREFIX: &str = "user_";
 
 impl LoginModule {
+    /// An entry with these options.
+    #[must_use]
+    pub fn new(class: &str, options: impl IntoIterator<Item = (String, Secret)>) -> Self {
+        Self { class: class.to_owned(), options: options.into_iter().collect() }
+    }
+
     /// Parses the value of a key such as `sasl.jaas.config`.
     ///
     /// # Errors

@@ -307,6 +307,20 @@ pub fn check_forming(config: &NodeConfig) -> Result<(), BootError> {
     }
 }
 
+/// Checks that a data directory is that of the node and the cluster in the settings.
+///
+/// # Errors
+/// Says whose it is.
+pub fn check_identity(identity: &DirIdentity, config: &NodeConfig) -> Result<(), BootError> {
+    if identity.node_id != config.node_id.0 {
+        return Err(BootError::OtherNode { found: identity.node_id, own: config.node_id.0 });
+    }
+    match config.cluster_id.clone().filter(|wanted| *wanted != identity.cluster_id) {
+        Some(wanted) => Err(BootError::OtherCluster { found: identity.cluster_id.clone(), wanted }),
+        None => Ok(()),
+    }
+}
+
 /// The directory's identity: its own, or a new one for an empty directory. That is the cluster's id for clients, the id of the
 /// quorum if the node has to form one, and the directory's id.
 ///
@@ -314,12 +328,9 @@ pub fn check_forming(config: &NodeConfig) -> Result<(), BootError> {
 fn identify(dir: &LogDir, config: &NodeConfig, rng: &mut Rng) -> Result<(String, (Uuid, Uuid)), BootError> {
     let (own, wanted) = (config.node_id.0, config.cluster_id.clone());
     if let Some(identity) = dir.identity() {
+        check_identity(identity, config)?;
         let found = identity.cluster_id.clone();
-        if identity.node_id != own {
-            return Err(BootError::OtherNode { found: identity.node_id, own });
-        }
         let quorum = match wanted {
-            Some(wanted) if wanted != found => return Err(BootError::OtherCluster { found, wanted }),
             Some(_) => rng.uuid(),
             None => found.parse().unwrap_or_else(|_| rng.uuid()),
         };

@@ -52,7 +52,7 @@ pub use api::{Denial, Need, Right, Row, StateOwner, TABLE};
 pub use authorizer::{
     Action, AllowAll, Authorizer, CLUSTER_NAME, Operation, ResourceType, StandardAuthorizer,
 };
-pub use boot::{Boot, BootError, Booted, OpenedDirectory, boot, check_forming, close, open};
+pub use boot::{Boot, BootError, Booted, OpenedDirectory, boot, check_forming, check_identity, close, open};
 pub use caller::{Caller, Principal, Software};
 pub use census::Census;
 pub use connected::{Connected, ConnectedClient};

@@ -1,7 +1,8 @@
 //! Whose a data directory is: a node keeps out of Kafka's, and reads its settings as before in one of an earlier release.
 
 use crate::ServerError;
-use seglog::dir::find_kafka_file;
+use cluster::config::NodeConfig;
+use seglog::dir::{LogDir, find_kafka_file};
 use seglog::disk::{DiskError, RealDisk};
 use seglog::durable::write_small;
 use std::path::Path;
@@ -20,6 +21,14 @@ pub(crate) fn is_new(path: &Path) -> bool {
 #[must_use]
 pub fn is_from_earlier_release(path: &Path) -> bool {
     !is_new(path) && !path.join(SETTINGS_MARK).exists() && check_data_dir(path).is_ok()
+}
+
+/// Why the data directory is not that of the node in `config`. Other trouble with it shows when it is opened.
+pub(crate) fn other_owner(config: &NodeConfig) -> Option<String> {
+    let path = Path::new(&config.log.dir);
+    check_data_dir(path).ok()?;
+    let identity = LogDir::read_identity(&RealDisk::open_root(path).ok()?).ok()??;
+    broker::check_identity(&identity, config).err().map(|error| error.to_string())
 }
 
 /// Opens a data directory, which is created if need be.

@@ -1,5 +1,6 @@
 //! Reads settings from a file in the syntax of Kafka's `server.properties`, the environment, and the command line.
 
+mod bitnami;
 mod environment;
 mod java;
 mod providers;

@@ -167,9 +167,7 @@ pub(crate) fn errors(settings: &TlsConfig) -> Vec<String> {
 
 /// Why other nodes would refuse the certificate of a listener, although Kafka's clients accept it.
 pub(crate) fn error_between_nodes(settings: &TlsConfig) -> Option<String> {
-    load(settings).ok()?.stores.0.is_version_1().then(|| {
-        "nodes refuse each other's X.509 version 1 certificates: issue this one again with an extension, such as subjectAltName".to_owned()
-    })
+    load(settings).ok()?.stores.0.refusal().map(|why| format!("nodes refuse each other, because {why}"))
 }
 
 pub(crate) const fn host_names(are_checked: bool) -> HostNames {

@@ -1,6 +1,6 @@
 //! Configurations of rustls, for listeners and for clients.
 
-use crate::subject::key_of_version_1;
+use crate::subject::{common_host_name, key_of_version_1};
 use crate::{Certificates, Identity, TlsError};
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -14,6 +14,11 @@ use rustls::{
     ServerConfig, SignatureScheme, SupportedProtocolVersion, version,
 };
 use std::sync::Arc;
+
+pub(crate) const VERSION_1: &str =
+    "the certificate is X.509 version 1: issue it again with an extension, such as subjectAltName";
+pub(crate) const OF_AUTHORITY: &str =
+    "the certificate is that of an authority: issue it again with basicConstraints=CA:FALSE";
 
 /// Whether clients must have certificates: `ssl.client.auth`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -117,17 +122,11 @@ fn unusable(error: impl std::fmt::Display) -> TlsError {
 pub fn explained(error: &impl std::fmt::Display) -> String {
     // rustls has no variants of its own for these.
     const REMEDIES: [(&str, &str); 3] = [
-        (
-            "UnsupportedCertVersion",
-            "the certificate is X.509 version 1: issue it again with an extension, such as subjectAltName",
-        ),
-        (
-            "CaUsedAsEndEntity",
-            "the certificate is that of an authority: issue it again with basicConstraints=CA:FALSE",
-        ),
+        ("UnsupportedCertVersion", VERSION_1),
+        ("CaUsedAsEndEntity", OF_AUTHORITY),
         (
             "not valid for any names",
-            "the certificate has no host names: issue it again with subjectAltName=DNS:HOST",
+            "the certificate does not name the host: issue it again with subjectAltName=DNS:HOST",
         ),
     ];
     let text = error.to_string();
@@ -213,12 +212,8 @@ pub fn client(
     let builder = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&versions.protocols()?)
         .map_err(unusable)?;
-    let builder = match names {
-        HostNames::Checked => builder.with_webpki_verifier(verifier),
-        HostNames::Unchecked => {
-            builder.dangerous().with_custom_certificate_verifier(Arc::new(AnyName { verifier }))
-        }
-    };
+    let builder =
+        builder.dangerous().with_custom_certificate_verifier(Arc::new(NamesAsInJava { verifier, names }));
     let config = match identity {
         None => builder.with_no_client_auth(),
         Some(identity) => builder
@@ -228,13 +223,25 @@ pub fn client(
     Ok(Arc::new(config))
 }
 
-/// Checks all but the name of the host, which rustls checks last.
+/// Leaves all checks to rustls, except that of the host name, which rustls does last.
 #[derive(Debug)]
-struct AnyName {
+struct NamesAsInJava {
     verifier: Arc<WebPkiServerVerifier>,
+    names: HostNames,
 }
 
-impl ServerCertVerifier for AnyName {
+/// An IP address is never looked for in the common name.
+fn has_common_name(certificate: &CertificateDer<'_>, server: &ServerName<'_>) -> bool {
+    let (ServerName::DnsName(host), Some(name)) = (server, common_host_name(certificate)) else {
+        return false;
+    };
+    match (name.strip_prefix("*."), host.as_ref().split_once('.')) {
+        (Some(domain), Some((_, own))) => domain.contains('.') && domain.eq_ignore_ascii_case(own),
+        _ => name.eq_ignore_ascii_case(host.as_ref()),
+    }
+}
+
+impl ServerCertVerifier for NamesAsInJava {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
@@ -248,7 +255,9 @@ impl ServerCertVerifier for AnyName {
         match verdict {
             Err(Error::InvalidCertificate(
                 CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-            )) => Ok(ServerCertVerified::assertion()),
+            )) if self.names == HostNames::Unchecked || has_common_name(end_entity, server_name) => {
+                Ok(ServerCertVerified::assertion())
+            }
             verdict => verdict,
         }
     }

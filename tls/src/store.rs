@@ -125,10 +125,13 @@ impl Identity {
         self.chain.iter().filter_map(|certificate| crate::expires(certificate)).min()
     }
 
-    /// Whether its certificate is X.509 version 1. A listener can present one, but a client of this crate refuses it.
+    /// Why clients of this crate refuse its certificate, whomever they trust, with the remedy. Java accepts it.
     #[must_use]
-    pub fn is_version_1(&self) -> bool {
-        self.chain.first().and_then(crate::subject::key_of_version_1).is_some()
+    pub fn refusal(&self) -> Option<&'static str> {
+        let certificate = self.chain.first()?;
+        let of_version = crate::subject::key_of_version_1(certificate).map(|_| crate::config::VERSION_1);
+        of_version
+            .or_else(|| crate::subject::is_of_authority(certificate).then_some(crate::config::OF_AUTHORITY))
     }
 }
 

@@ -5,10 +5,13 @@ use std::fmt::Write as _;
 use x509_cert::Certificate;
 use x509_cert::attr::AttributeTypeAndValue;
 use x509_cert::der::{Decode as _, Encode as _};
+use x509_cert::ext::pkix::name::GeneralName;
+use x509_cert::ext::pkix::{BasicConstraints, SubjectAltName};
 
+const COMMON_NAME: &str = "2.5.4.3";
 /// The attributes that Java writes by name in names of RFC 2253; Kafka's rules for principals are written for them.
 const NAMES: [(&str, &str); 9] = [
-    ("2.5.4.3", "CN"),
+    (COMMON_NAME, "CN"),
     ("2.5.4.6", "C"),
     ("2.5.4.7", "L"),
     ("2.5.4.8", "ST"),
@@ -58,6 +61,31 @@ fn write_attribute(text: &mut String, attribute: &AttributeTypeAndValue) -> Opti
         text.push(char);
     }
     Some(())
+}
+
+/// The host name in the last common name, where Java and librdkafka look if a certificate has no alternative DNS name.
+pub(crate) fn common_host_name(certificate: &CertificateDer<'_>) -> Option<String> {
+    let certificate = Certificate::from_der(certificate).ok()?;
+    let content = certificate.tbs_certificate();
+    let alternatives = content.get_extension::<SubjectAltName>().ok()?;
+    if alternatives
+        .is_some_and(|(_, names)| names.0.iter().any(|name| matches!(name, GeneralName::DnsName(_))))
+    {
+        return None;
+    }
+    let attributes = content.subject().iter_rdn().flat_map(|rdn| rdn.iter());
+    let name = attributes.filter(|attribute| attribute.oid.to_string() == COMMON_NAME).last()?;
+    String::from_utf8(name.value.value().to_vec()).ok()
+}
+
+/// Whether a certificate has `CA:TRUE`.
+pub(crate) fn is_of_authority(certificate: &CertificateDer<'_>) -> bool {
+    let constraints =
+        |certificate: Certificate| certificate.tbs_certificate().get_extension::<BasicConstraints>().ok()?;
+    Certificate::from_der(certificate)
+        .ok()
+        .and_then(constraints)
+        .is_some_and(|(_, constraints)| constraints.ca)
 }
 
 /// The encoded public key of an X.509 version 1 certificate, which rustls cannot parse. `None` for any other.

@@ -26,7 +26,8 @@ impl Authority {
     }
 
     fn issue(&self, host: &str, names: &[(DnType, &str)]) -> Issued {
-        let mut params = CertificateParams::new(vec![host.to_owned()]).unwrap();
+        let hosts: Vec<_> = host.split_whitespace().map(str::to_owned).collect();
+        let mut params = CertificateParams::new(hosts).unwrap();
         params.distinguished_name = rcgen::DistinguishedName::new();
         for (kind, name) in names {
             params.distinguished_name.push(kind.clone(), *name);
@@ -343,7 +344,7 @@ fn a_listener_presents_a_certificate_of_version_1() {
     let identity = Identity::read(&Source { password: Some("store-secret"), ..source(&bytes) }).unwrap();
     let authority = Authority::new();
     let other = authority.issue("localhost", &[(DnType::CommonName, "node")]);
-    assert!(identity.is_version_1() && !other.identity().is_version_1());
+    assert!(identity.refusal().is_some() && other.identity().refusal().is_none());
 
     let client =
         client(None, Some(&authority.trusted()), HostNames::Unchecked, &Versions::default()).unwrap();
@@ -358,4 +359,37 @@ fn a_listener_presents_a_certificate_of_version_1() {
     let mixed = Identity::read(&source(mixed.as_bytes())).unwrap();
     let error = server(mixed, None, ClientAuth::None, &Versions::default()).unwrap_err();
     assert!(error.0.contains("not that of the private key"), "{}", error.0);
+}
+
+#[test]
+fn the_common_name_is_the_host_name_only_without_an_alternative() {
+    let (authority, stranger) = (Authority::new(), Authority::new());
+    let accepts = |issuer: &Authority, alternatives, name, host| {
+        let node = issuer.issue(alternatives, &[(DnType::CommonName, name)]);
+        let client =
+            client(None, Some(&authority.trusted()), HostNames::Checked, &Versions::default()).unwrap();
+        shake_hands(listener(node.identity(), None, ClientAuth::None), client, host).is_ok()
+    };
+    for (alternatives, name, host, expected) in [
+        ("", "Kafka1", "kafka1", true),
+        ("10.0.0.1", "kafka1", "kafka1", true),
+        ("", "*.example.org", "a.example.org", true),
+        ("", "kafka1", "kafka2", false),
+        ("other", "kafka1", "kafka1", false),
+        ("", "10.0.0.1", "10.0.0.1", false),
+        ("", "*.example.org", "a.b.example.org", false),
+        ("", "*.org", "example.org", false),
+    ] {
+        assert_eq!(accepts(&authority, alternatives, name, host), expected, "{alternatives} {name} {host}");
+    }
+    assert!(!accepts(&stranger, "", "kafka1", "kafka1"));
+}
+
+#[test]
+fn the_certificate_of_an_authority_is_known_to_be_refused() {
+    let mut params = CertificateParams::default();
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let key = KeyPair::generate().unwrap();
+    let own = Issued { certificate: params.self_signed(&key).unwrap(), key };
+    assert!(own.identity().refusal().unwrap().contains("CA:FALSE"));
 }

@@ -59,8 +59,9 @@ pub(super) fn handle(
         hit!(node_of_another_cluster_refused);
         let (id, theirs) = (node.config.node_id, request.cluster_id);
         let message = format!(
-            "node {id} belongs to cluster {own}, not to {theirs}. If a node has formed a new cluster after losing its disk, empty its data \
-             directory and name the other nodes in its controller.quorum.bootstrap.servers"
+            "node {id} belongs to cluster {own}, not to {theirs}. These ids are drawn when a cluster forms, whatever CLUSTER_ID is. If a \
+             controller has formed a new cluster after losing its disk, empty its data directory and name the other controllers in its \
+             controller.quorum.bootstrap.servers. If there are none, restore its directory from a backup"
         );
         refused(ErrorCode::InconsistentClusterId, message)
     } else if route == Route::Broker

@@ -120,6 +120,10 @@ impl Metadata {
                 replies.extend(done.replies);
             }
         }
+        if let Some(why) = cluster::controller::unsupported_level(&self.committed) {
+            fx.fatal = Some(why);
+            return;
+        }
         self.peers.nodes.add_registered(&self.committed, &delta.brokers);
         if self.quorum.is_established() && !self.controller.is_active() {
             self.become_controller(now, fx);

@@ -241,6 +241,9 @@ impl Levels {
             None => {
                 return "This is not an Ottla cluster. This command does not change its levels.".to_owned();
             }
+            Some(true) if is_mixed => {
+                "Some nodes run a release below the finalized levels. Upgrade them.".to_owned()
+            }
             Some(true) => "All feature levels are finalized.".to_owned(),
             Some(false) if is_mixed => {
                 "The upgrade is not finalized. Upgrade the nodes that are behind first.".to_owned()

@@ -28,6 +28,9 @@ const SECURITY_KEYS: [&str; 14] = [
     "ssl.",
     "super.users",
 ];
+/// Without these keys a node is open, so any unknown name with such a beginning is taken for them.
+const GUARDS: [(&str, &str); 2] =
+    [("authorizer.class", "authorizer.class.name"), ("ssl.client.auth", "ssl.client.auth")];
 /// Keys by which Kafka loads code that restricts clients.
 const POLICIES: [&str; 3] =
     ["alter.config.policy.class.name", "client.quota.callback.class", "create.topic.policy.class.name"];
@@ -55,7 +58,7 @@ pub fn review(given: &Overrides, is_upgraded: bool) -> Review {
     for (name, value) in given {
         if POLICIES.contains(&name.as_str()) && !value.trim().is_empty() {
             refusals.push(format!("{name} is not enforced, because no Java class can be loaded: remove it, and restrict clients by ACLs and quotas"));
-        } else {
+        } else if name != "zookeeper.connect" || zookeeper(given).is_none() {
             review.add(name, value);
         }
     }
@@ -65,6 +68,7 @@ pub fn review(given: &Overrides, is_upgraded: bool) -> Review {
     if let Some(config) = &review.config {
         review.warnings.extend(file_warnings(&review.settings, config));
         review.warnings.extend(unreachable_default(&review.settings, config));
+        review.warnings.extend(anonymous_nodes(config));
         match config.unused_inter_broker(get) {
             Some((text, true)) if config.quorum.has_peers() => refusals.push(text),
             unused => review.warnings.extend(unused.map(|(text, _)| text)),
@@ -134,7 +138,8 @@ fn zookeeper(given: &Overrides) -> Option<String> {
     (is_set("zookeeper.connect") && !has_quorum).then(|| {
         "zookeeper.connect: Ottla does not use ZooKeeper, and controller.quorum.voters replaces it. Remove the zookeeper.… keys, give each \
          node a node.id or broker.id, add CONTROLLER://:9093 to listeners and CONTROLLER:PLAINTEXT to listener.security.protocol.map, and set \
-         controller.quorum.voters=ID@HOST:9093,… to the same one or three nodes in all files. Other nodes also need process.roles=broker"
+         controller.quorum.voters=ID@HOST:9093,… to the same one or three nodes in all files. Other nodes also need process.roles=broker. \
+         If clients authenticate, give CONTROLLER the protocol and the login of the listener between brokers instead of PLAINTEXT"
             .into()
     })
 }
@@ -157,6 +162,9 @@ fn unknown(name: &str) -> String {
 /// The key of security that an unknown name comes close to, with or without the prefix of a listener.
 fn misspelled_security_key(name: &str) -> Option<String> {
     let near = |name: &str| {
+        if let Some((_, meant)) = GUARDS.iter().find(|(start, _)| name.starts_with(start)) {
+            return Some(*meant);
+        }
         let is_security = |name: &str| SECURITY_KEYS.iter().any(|start| name.starts_with(start));
         let keys = broker_keys().filter(|key| matches!(key.effect, Effect::Used(_)) && is_security(key.name));
         let nearest = keys.map(|key| (distance(&name.to_ascii_lowercase(), key.name), key.name)).min()?;
@@ -173,6 +181,18 @@ fn misspelled_security_key(name: &str) -> Option<String> {
         return None;
     }
     Some(format!("listener.name.{}.{key}", parts[2..at].join(if is_of_mechanism { "." } else { "_" })))
+}
+
+/// Only a warning, because a cluster that exists may have an ACL for them.
+fn anonymous_nodes(config: &NodeConfig) -> Option<String> {
+    let (policy, listener) = (config.authorizer.as_ref()?, &config.peers.own.listener);
+    let is_allowed = policy.allows_unruled || policy.super_users.iter().any(|user| user == "User:ANONYMOUS");
+    (config.quorum.has_peers() && !config.listeners.authenticates(listener) && !is_allowed).then(|| {
+        format!(
+            "Nodes are User:ANONYMOUS on the listener {listener}, and the authorizer denies them ClusterAction, so a new cluster does not \
+             form. Secure that listener by SASL or client certificates, or add User:ANONYMOUS to super.users if no client is anonymous"
+        )
+    })
 }
 
 /// Kafka listens on all interfaces by default.

@@ -223,6 +223,9 @@ fn the_memory_for_requests_holds_the_largest_of_them() {
     assert_eq!(resolve("-1"), Ok(None));
     assert_eq!(resolve("0"), Ok(None));
     assert!(resolve("104857599").unwrap_err().0.contains("socket.request.max.bytes"));
+    let fixed = with(&[("socket.request.max.bytes", "2147483647"), ("log.dirs", "data")]);
+    let node = NodeConfig::resolve(&Layers { broker: &none, cluster: &none, fixed: &fixed }).unwrap();
+    assert_eq!(node.network.queued_bytes_max, Some(2_147_483_647));
 }
 
 #[test]

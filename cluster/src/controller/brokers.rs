@@ -35,6 +35,16 @@ pub const FEATURES: &[(&str, i16, i16)] = &[
     (TRANSACTION_VERSION, 0, 2),
 ];
 
+/// Why this release must not run a node of a cluster, which a later release has finalized.
+#[must_use]
+pub fn unsupported_level(image: &Image) -> Option<String> {
+    let (name, _, high) = FEATURES.iter().find(|(name, _, high)| image.feature_level(name) > *high)?;
+    let level = image.feature_level(name);
+    Some(format!(
+        "the cluster has finalized {name}={level}, and this release supports at most {high}: upgrade this node"
+    ))
+}
+
 /// Refuses what earlier builds cannot read, as long as one of them may run.
 pub(super) fn check_security(image: &Image) -> Outcome<()> {
     if image.feature_level(OTTLA_VERSION) >= 1 {

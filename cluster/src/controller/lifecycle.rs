@@ -5,8 +5,8 @@
 //! `broker.session.timeout.ms`. A new controller starts a new session for every broker.
 
 use super::partitions::{self, SurvivingData};
-use super::{Outcome, Refusal, Reply, VolatileState, moves, next_broker_epoch};
-use crate::config::{RegisteredSettings, ResourceKind, is_marked_for_removal};
+use super::{OTTLA_VERSION, Outcome, Refusal, Reply, VolatileState, moves, next_broker_epoch};
+use crate::config::{MIRROR_HISTORY_LEVEL, RegisteredSettings, ResourceKind, is_marked_for_removal};
 use crate::image::Image;
 use crate::record::{Endpoint, Record, Registration};
 use alloc::format;
@@ -72,6 +72,13 @@ pub(super) fn register(
 ) -> Reply {
     let StartedBroker { id, incarnation, endpoints, peer_listener, rack, directories, settings, closed_in } =
         broker;
+    // All releases that have this level register their settings.
+    if settings.is_none() && image.feature_level(OTTLA_VERSION) >= MIRROR_HISTORY_LEVEL {
+        let why = format!(
+            "Broker {id} runs a release that does not support the finalized {OTTLA_VERSION}: upgrade it."
+        );
+        return Reply::Done(Err(Refusal::new(ErrorCode::UnsupportedVersion, why)));
+    }
     let epoch = next_broker_epoch(image);
     let registration = Registration {
         id,

@@ -35,7 +35,9 @@ use base::{BrokerId, Decision, Instant, Machine, Now, PartitionIndex, ProducerId
 use wire::ErrorCode;
 
 pub use acls::ACLS_PER_REQUEST_MAX;
-pub use brokers::{FEATURES, FeatureUpdate, GROUP_VERSION, OTTLA_VERSION, TRANSACTION_VERSION};
+pub use brokers::{
+    FEATURES, FeatureUpdate, GROUP_VERSION, OTTLA_VERSION, TRANSACTION_VERSION, unsupported_level,
+};
 pub use configs::{ConfigChange, ConfigOp, Subject};
 pub use delegation::{DelegationCommand, DelegationState, NewDelegationToken, TokenChange};
 pub use lifecycle::{Heartbeat, HeartbeatReply, StartedBroker};

@@ -94,7 +94,7 @@ impl LogDir {
         if fence::is_closed(&*disk, boot)? {
             return Err(OpenDirError::Fenced);
         }
-        let identity = decode_if_there(&*disk, names::META_PROPERTIES, text::decode_identity)?;
+        let identity = Self::read_identity(&*disk)?;
         let imported = if format.is_some() { Imported::default() } else { Imported::read(&*disk)? };
         let was_kafkas = format.unwrap_or(identity.is_some());
         let clean = consume_clean_shutdown(&*disk)?;
@@ -119,6 +119,14 @@ impl LogDir {
             identity,
             _lock: lock,
         }))
+    }
+
+    /// Reads `meta.properties`, without locking or changing the directory.
+    ///
+    /// # Errors
+    /// If the file is there and cannot be read.
+    pub fn read_identity(disk: &dyn Disk) -> Result<Option<DirIdentity>, OpenDirError> {
+        decode_if_there(disk, names::META_PROPERTIES, text::decode_identity)
     }
 
     /// The disk below.

@@ -1,11 +1,12 @@
 //! Settings in environment variables: `OTTLA_…`, and those of Kafka's container images.
 
-use super::java;
+use super::{bitnami, java};
 use cluster::config::{CLUSTER_ID_KEY, Overrides, broker_key, items};
 use std::collections::BTreeMap;
 use std::path::Path;
 
 const OWN_PREFIX: &str = "OTTLA_";
+const BITNAMI_PREFIX: &str = "KAFKA_CFG_";
 /// Variables with that prefix that are not settings of a node. Builds set `OTTLA_COMMIT`, and Cargo passes it on to tests.
 const NOT_OWN: [&str; 8] = [
     "BOOTSTRAP_SERVER",
@@ -66,7 +67,15 @@ pub fn has_kafka_variables(variables: impl Iterator<Item = (String, String)>) ->
 /// The JAAS file that Kafka's JVM would read.
 pub(super) fn jaas_file(variables: &[(String, String)]) -> Option<String> {
     let value = |wanted| variables.iter().find(|(name, _)| name == wanted).map(|(_, value)| value);
-    JAVA_OPTIONS.into_iter().find_map(|name| auth::jaas::file_in_java_options(value(name)?))
+    let named = JAVA_OPTIONS.into_iter().find_map(|name| auth::jaas::file_in_java_options(value(name)?));
+    named.or_else(|| {
+        is_of_bitnami(variables).then(|| bitnami::mounted(&bitnami::CONFIG_DIRS, "kafka_jaas.conf"))?
+    })
+}
+
+/// Whether the variables were written for Bitnami's image.
+pub(super) fn is_of_bitnami(variables: &[(String, String)]) -> bool {
+    variables.iter().any(|(name, _)| name.starts_with(BITNAMI_PREFIX))
 }
 
 impl Variables {
@@ -90,14 +99,22 @@ impl Variables {
         let mut found = Self::default();
         let mut variables: Vec<_> =
             variables.iter().filter(|(name, value)| !is_of_service(name, value)).collect();
-        variables.sort_by_key(|(name, _)| name.starts_with("KAFKA_CFG_"));
+        variables.sort_by_key(|(name, _)| name.starts_with(BITNAMI_PREFIX));
         for (name, value) in variables {
-            let key = match name.strip_prefix("KAFKA_CFG_").or_else(|| name.strip_prefix("KAFKA_")) {
+            let key = match name.strip_prefix(BITNAMI_PREFIX).or_else(|| name.strip_prefix("KAFKA_")) {
                 _ if CLUSTER_IDS.contains(&name.as_str()) => CLUSTER_ID_KEY.to_owned(),
                 Some(rest) if broker_key(&key_of(rest)).is_some() => key_of(rest),
                 Some(rest) if !NOT_KAFKAS.iter().any(|start| rest.starts_with(start)) => key_of(rest),
                 Some(_) | None => continue,
             };
+            // Bitnami's image has no escapes, and restores the underscore of these two listener names.
+            let key =
+                match key.strip_prefix("listener.name.sasl.").filter(|_| name.starts_with(BITNAMI_PREFIX)) {
+                    Some(rest) if rest.starts_with("ssl.") || rest.starts_with("plaintext.") => {
+                        format!("listener.name.sasl_{rest}")
+                    }
+                    Some(_) | None => key,
+                };
             // Images leave out an empty variable, unless that is how a host name check is switched off.
             if !value.trim().is_empty() || key.ends_with("identification.algorithm") {
                 // They write the values into a properties file as they are.

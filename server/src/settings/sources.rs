@@ -1,7 +1,7 @@
 //! Merges the sources of a node's settings.
 
 use super::environment::{self, Variables};
-use super::{java, parse_properties, provide, read_text};
+use super::{bitnami, java, parse_properties, provide, read_text};
 use crate::data_dir::is_from_earlier_release;
 use auth::jaas::JaasFile;
 use cluster::config::{KAFKA_ENVIRONMENT_KEY, Overrides, data_dirs, jaas_settings};
@@ -49,6 +49,11 @@ impl Sources {
             (Variables::of_kafka(&self.environment), environment::jaas_file(&self.environment));
         if reads_kafkas {
             kafka.complete(&file, &mut merged.errors);
+            if environment::is_of_bitnami(&self.environment) {
+                let Merged { errors, warnings, .. } = &mut merged;
+                let config_dirs = &bitnami::CONFIG_DIRS;
+                bitnami::Script { variables: &mut kafka, file: &file, config_dirs, errors, warnings }.run();
+            }
         } else {
             let mut names: Vec<String> = std::mem::take(&mut kafka).names.into_values().collect();
             names.extend(jaas_file.take().map(|file| format!("the JAAS file {file}")));

@@ -43,6 +43,8 @@ pub fn validate(sources: &Sources) -> Validation {
         }
         errors.extend(advertised::errors(config));
         errors.extend(unusable_files(config));
+        errors.extend(data_dir::other_owner(config));
+        if is_upgraded { &mut warnings } else { &mut errors }.extend(refused_certificates(config));
         let may_form = config.roles.controller
             && !config.quorum.has_peers()
             && data_dir::is_new(config.log.dir.as_ref());
@@ -68,18 +70,21 @@ fn unusable_files(config: &NodeConfig) -> Vec<String> {
             tls_files::errors(tls).into_iter().map(move |error| format!("listener {name}: {error}"))
         })
         .collect();
-    let peers = &config.peers;
-    let is_between_nodes = |name: &str| {
-        name == peers.own.listener || (peers.replicates_over_broker && name == peers.broker.listener)
-    };
-    for (name, tls) in config.listeners.tls.iter().filter(|_| config.quorum.has_peers()) {
-        let error = is_between_nodes(name).then(|| tls_files::error_between_nodes(tls)).flatten();
-        errors.extend(error.map(|error| format!("listener {name}: {error}")));
-    }
     errors.extend(ControllerTls::open(&config.peers).err());
     errors.extend(config.secrets_key_file.as_deref().and_then(|path| KeyFile::open(path).err()));
     errors.extend(Keytabs::open(&config.sasl).err());
     errors
+}
+
+fn refused_certificates(config: &NodeConfig) -> Vec<String> {
+    let peers = &config.peers;
+    let is_between_nodes = |name: &str| {
+        name == peers.own.listener || (peers.replicates_over_broker && name == peers.broker.listener)
+    };
+    let used =
+        config.listeners.tls.iter().filter(|(name, _)| config.quorum.has_peers() && is_between_nodes(name));
+    used.filter_map(|(name, tls)| Some(format!("listener {name}: {}", tls_files::error_between_nodes(tls)?)))
+        .collect()
 }
 
 /// Names the variable of the first key in a message, if that key comes from one.
@@ -88,9 +93,17 @@ fn with_variable(text: String, variables: &BTreeMap<String, String>) -> String {
     let subject = subject.strip_prefix("Unknown broker config name: ").unwrap_or(subject);
     let key = subject.split([' ', ':']).next().unwrap_or_default().trim_end_matches('.');
     match variables.get(key) {
+        Some(variable) if lacks_escape(key) => {
+            format!("{text} ({variable}; in a variable, write __ for an underscore and ___ for a hyphen)")
+        }
         Some(variable) => format!("{text} ({variable})"),
         None => text,
     }
+}
+
+/// Whether a key has a dot where the usual names of listeners and mechanisms have another sign.
+fn lacks_escape(key: &str) -> bool {
+    key.starts_with("listener.name.sasl.") || key.contains(".scram.sha.")
 }
 
 #[cfg(test)]
@@ -157,6 +170,33 @@ mod tests {
         let between = |name| validated(home.path(), &file, "", &format!("inter.broker.listener.name={name}"));
         between("PLAINTEXT").outcome.unwrap();
         assert!(between("SSL").outcome.unwrap_err().starts_with("listener SSL: nodes refuse"));
+    }
+
+    #[test]
+    fn a_variable_without_its_escape_gets_the_remedy() {
+        let home = tempfile::tempdir().unwrap();
+        let warnings =
+            validated(home.path(), "", "KAFKA_LISTENER_NAME_SASL_SSL_PLAIN_SASL_JAAS_CONFIG=x", "").warnings;
+        assert!(warnings.iter().any(|text| text.contains("write __ for an underscore")), "{warnings:?}");
+    }
+
+    #[test]
+    fn a_data_directory_of_another_node_or_cluster_is_reported() {
+        let home = tempfile::tempdir().unwrap();
+        let disk = data_dir::create(&home.path().join("data")).unwrap();
+        let identity = seglog::text::DirIdentity {
+            cluster_id: "first".into(),
+            node_id: 1,
+            directory_id: base::Uuid([1; 16]),
+        };
+        seglog::dir::LogDir::open(std::sync::Arc::new(disk), "boot")
+            .unwrap()
+            .write_identity(&identity)
+            .unwrap();
+        let outcome = |variables| validated(home.path(), "node.id=1", variables, "").outcome;
+        outcome("CLUSTER_ID=first").unwrap();
+        assert!(outcome("CLUSTER_ID=second").unwrap_err().contains("belongs to cluster first"));
+        assert!(outcome("KAFKA_NODE_ID=2").unwrap_err().contains("belongs to node 1"));
     }
 
     #[test]

@@ -6,7 +6,7 @@
 
 use super::Extent;
 use super::node::Node;
-use crate::clock::sleep;
+use crate::clock::{now, sleep};
 use crate::shell::{capture, root, run, say};
 use std::collections::HashSet;
 use std::io::Write;
@@ -26,6 +26,8 @@ const VICTIM_LINES: usize = 24_000;
 const FULL_LINES: usize = 36_000;
 /// How often a client tries to write to a nearly full disk.
 const REFUSALS_MAX: usize = 20;
+/// How long another mount namespace may keep a volume.
+const RELEASE_PATIENCE: Duration = Duration::from_secs(300);
 /// librdkafka's message for KAFKA_STORAGE_ERROR.
 const STORAGE_ERROR: &str = "Disk error when trying to access log file on disk";
 /// Ends a file system: EXT4_IOC_SHUTDOWN, without flushing its journal.
@@ -80,6 +82,15 @@ impl Volume {
 
     pub(super) fn power_on(&self) -> Result<(), String> {
         capture("umount", &[&self.mount.to_string_lossy()])?;
+        // A mount namespace that another test created meanwhile has a copy of the mount. Until that namespace ends, mounting
+        // the image would bring back the stopped file system.
+        let started = now();
+        while !capture("losetup", &["--associated", &self.image.to_string_lossy()])?.trim().is_empty() {
+            if now().duration_since(started) > RELEASE_PATIENCE {
+                return Err(format!("{} is still mounted in another namespace", self.image.display()));
+            }
+            sleep(Duration::from_millis(100));
+        }
         self.mount()
     }
 

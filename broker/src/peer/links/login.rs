@@ -50,7 +50,7 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
                 SaslAuthenticateResponse::decode(&mut body, VERSION).map_err(|error| error.to_string())?;
             if response.error_code != 0 {
                 return Err("the login has failed: the other node needs the same username and password in its JAAS entry, and with PLAIN \
-                            also as user_NAME".to_owned());
+                            also as user_NAME. With SCRAM, a cluster that was upgraded needs that user from `ottla user set`".to_owned());
             }
             client.step(&response.auth_bytes).map_err(|error| error.to_string())?
         };

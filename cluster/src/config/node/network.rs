@@ -30,7 +30,9 @@ impl NetworkConfig {
 fn queued_bytes_max(get: &Getter<'_>) -> Result<Option<u64>, ConfigError> {
     let name = "queued.max.request.bytes";
     let bytes: i64 = get.int(name)?;
-    if bytes > 0 && bytes < get.int::<i64>("socket.request.max.bytes")? {
+    let largest: i64 = get.int("socket.request.max.bytes")?;
+    let bytes = if get.set_text(name).is_some() { bytes } else { bytes.max(largest) };
+    if bytes > 0 && bytes < largest {
         return Err(wrong(name, &bytes.to_string(), "expected at least socket.request.max.bytes"));
     }
     Ok(u64::try_from(bytes).ok().filter(|bytes| *bytes > 0))
@@ -47,7 +49,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("max.request.partition.size.limit", Kind::Int, Some("2000"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("num.io.threads", Kind::Int, Some("8"), Valid::Any, Update::Dynamic, None, Effect::None),
     row("num.network.threads", Kind::Int, Some("3"), Valid::Any, Update::Dynamic, None, Effect::None),
-    row("queued.max.request.bytes", Kind::Long, Some("536870912"), Valid::Any, Update::ReadOnly, None, Effect::Used("The memory that requests above 64 KiB may take together while they arrive; others wait. Zero or less for no limit.")),
+    row("queued.max.request.bytes", Kind::Long, Some("536870912"), Valid::Any, Update::ReadOnly, None, Effect::Used("The memory that requests above 64 KiB may take together while they arrive; others wait. The default rises to `socket.request.max.bytes`. Zero or less for no limit.")),
     row("queued.max.requests", Kind::Int, Some("500"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("request.timeout.ms", Kind::Int, Some("30000"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("socket.connection.setup.timeout.max.ms", Kind::Long, Some("30000"), Valid::Any, Update::ReadOnly, None, Effect::None),

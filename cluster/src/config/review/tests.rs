@@ -39,7 +39,6 @@ fn all_problems_are_found_at_once() {
             "zookeeper.session.timeout.ms is unknown",
             "mean num.partitions?",
             "confluent.support",
-            "zookeeper.connect is",
             "principal.builder",
         ],
     );
@@ -49,6 +48,8 @@ fn all_problems_are_found_at_once() {
 fn only_near_misses_of_security_keys_are_errors() {
     for (name, meant) in [
         ("authorizer.class.nam", Some("authorizer.class.name")),
+        ("authorizer.class", Some("authorizer.class.name")),
+        ("ssl.client.authentication", Some("ssl.client.auth")),
         ("SSL.client.auth", Some("ssl.client.auth")),
         ("listeners.name.out.ssl.client.auth", Some("listener.name.out.ssl.client.auth")),
         ("listener.name.sasl.ssl.ssl.client.auth", Some("listener.name.sasl_ssl.ssl.client.auth")),
@@ -145,4 +146,14 @@ fn an_advertised_host_without_listeners_gets_a_warning() {
         &["listeners=PLAINTEXT://:9092"],
     );
     assert_each(&review(&settings("advertised.listeners=PLAINTEXT://localhost:9092"), false).warnings, &[]);
+}
+
+#[test]
+fn nodes_that_the_authorizer_would_deny_get_a_warning() {
+    let warns = |users: &str| {
+        let authorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+        let found = review(&settings(&format!("{THREE} {SASL} {authorizer} super.users={users}")), true);
+        found.warnings.iter().any(|text| text.contains("a new cluster does not form"))
+    };
+    assert_eq!([warns("User:admin"), warns("User:ANONYMOUS")], [true, false]);
 }

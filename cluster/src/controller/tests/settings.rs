@@ -62,3 +62,26 @@ fn a_topic_with_remote_storage_from_an_earlier_release_can_be_altered() {
             .contains("no tiered storage")
     );
 }
+
+#[test]
+fn a_release_below_the_finalized_level_does_not_serve() {
+    let mut world = upgraded();
+    let mut register_at = |level| {
+        replay(&mut world, &Record::FeatureLevel { name: OTTLA_VERSION.into(), level });
+        let reply = world.execute(Command::RegisterBroker(StartedBroker {
+            id: BrokerId(0),
+            incarnation: Uuid::ZERO,
+            endpoints: vec![],
+            peer_listener: String::new(),
+            rack: None,
+            directories: vec![],
+            settings: None,
+            closed_in: -1,
+        }));
+        (
+            matches!(reply, Reply::Registered { .. }),
+            unsupported_level(world.image.as_ref().unwrap()).is_none(),
+        )
+    };
+    assert_eq!([3, 4, i16::MAX].map(&mut register_at), [(true, true), (false, true), (false, false)]);
+}
