@@ -8,18 +8,11 @@ const GOLDEN: &str = include_str!("golden.txt");
 /// Fields of our own, as they are shown when they have their default: tagged, and absent from what Kafka writes.
 const OWN: &[&str] = &[", peer_listener: \"\"", ", mirror_link: None", ", token_groups: [], listener: \"\""];
 
-/// Fields of versions that Kafka 4 has removed, as they are shown when they have their default.
-const REMOVED: &[&str] = &[", max_num_offsets: 1", ", old_style_offsets: []"];
-
 /// Decodes to the values noted beside, and encodes to the same bytes.
 fn agrees<M: Message>(version: i16, bytes: &[u8], values: &str) {
     let what = format!("{} v{version}", std::any::type_name::<M>());
     let message = M::from_bytes(bytes.to_vec().into(), version).unwrap_or_else(|e| panic!("{what}: {e}"));
     let shown = OWN.iter().fold(format!("{message:?}"), |shown, own| shown.replace(own, ""));
-    let mut shown = REMOVED.iter().fold(shown, |shown, removed| shown.replace(removed, ""));
-    if what.contains("::OffsetCommitRequest") {
-        shown = shown.replace(", commit_timestamp: -1", "");
-    }
     assert_eq!(shown, values, "{what}");
     assert_eq!(message.to_bytes(version).unwrap().bytes, bytes, "{what}");
 }

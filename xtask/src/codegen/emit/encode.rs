@@ -1,7 +1,6 @@
 //! `Message::encode`: one line per field, then the tags.
 
 use super::super::layout::{Struct, When};
-use super::super::names;
 use super::{coded, flexible_binding, flexible_word, names_version, value};
 use schema::{Field, Type};
 use std::fmt::Write as _;
@@ -50,7 +49,7 @@ fn field_lines(field: &Field, laid: &Struct) -> String {
 }
 
 fn write_present(field: &Field, laid: &Struct) -> String {
-    let name = names::field(&field.name);
+    let name = value::access(field);
     let null = format!("self.{name}.is_none()");
     let check = match field.nullable.map(|versions| laid.when(versions)) {
         Some(When::If(condition)) => {
@@ -104,7 +103,7 @@ fn tags(laid: &Struct) -> String {
 /// The statement that writes a field which is there.
 fn write(field: &Field, laid: &Struct) -> String {
     let f = if field.legacy { "false" } else { flexible_word(laid) };
-    let name = names::field(&field.name);
+    let name = value::access(field);
     match (&field.ty, value::is_option(field)) {
         (Type::Fixed(fixed), _) => format!("w.{}(self.{name});", value::method(*fixed)),
         (Type::String, false) => format!("w.string({f}, &self.{name});"),

@@ -2,7 +2,7 @@
 
 use super::super::layout::{Module, Struct, When};
 use super::super::names;
-use super::{coded, condition, flexible_binding, flexible_word, names_version, value};
+use super::{accessor, coded, condition, flexible_binding, flexible_word, members, names_version, value};
 use schema::{Field, Type};
 use std::fmt::Write as _;
 
@@ -50,18 +50,25 @@ fn uses(module: &Module) -> String {
 
 fn implementation(laid: &Struct) -> String {
     let mut literal = String::new();
-    for field in coded(laid) {
+    for field in members(laid) {
         let _ = write!(literal, "{}: {},", names::field(&field.name), field_value(field, laid));
     }
     if laid.when_flexible() != When::Never {
         let tags = laid.fields.iter().filter_map(|field| field.tag).map(|(tag, _)| tag + 1).max();
         let _ = write!(literal, "unknown_tags: s.tags({}, {}),", flexible_word(laid), tags.unwrap_or(0));
     }
+    let s = if literal.is_empty() { "_s" } else { "s" };
+    let literal = match accessor(laid) {
+        None => format!("Self {{ {literal} }}"),
+        Some(field) => {
+            let (name, value) = (names::field(&field.name), field_value(field, laid));
+            format!("let mut m = Self {{ {literal} }}; m.set_{name}({value}); m")
+        }
+    };
     let binding = if names_flexible(&literal) { flexible_binding(laid) } else { String::new() };
     let v = if names_version(&literal) || names_version(&binding) { "v" } else { "_v" };
-    let s = if literal.is_empty() { "_s" } else { "s" };
     format!(
-        "impl Sample for {} {{ fn sample({s}: &mut Sampler, {v}: i16) -> Self {{ {binding} Self {{ {literal} }} }} }}\n",
+        "impl Sample for {} {{ fn sample({s}: &mut Sampler, {v}: i16) -> Self {{ {binding} {literal} }} }}\n",
         laid.name
     )
 }
