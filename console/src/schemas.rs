@@ -126,7 +126,7 @@ impl Schemas {
             return Content::Unknown(format!("It has the schema {schema}, but is too large to be decoded"));
         }
         match self.found.get(&schema) {
-            Some(Ok(found)) => match found.parsed.decode(&data) {
+            Some(Ok(found)) => match found.parsed.decode_json(&data) {
                 Ok(value) => Content::Json(value, found.json(topic, part)),
                 Err(error) => Content::Unknown(format!("It does not fit its schema {schema}: {error}")),
             },
@@ -185,7 +185,7 @@ impl Schema {
 
     /// A payload that names the schema.
     pub(crate) fn encode(&self, json: &[u8]) -> Result<Vec<u8>, String> {
-        let data = self.parsed.encode(json).map_err(|error| error.to_string())?;
+        let data = self.parsed.encode_json(json).map_err(|error| error.to_string())?;
         Ok([&[ID_FOLLOWS][..], &self.id.to_be_bytes(), &data].concat())
     }
 
@@ -313,6 +313,6 @@ mod tests {
         let subject = |topic, part| schema.json(topic, part)["subject"].clone();
         assert_eq!(subject("orders", Part::Value), "orders-value");
         assert_eq!(subject("orders", Part::Key), "returns-value");
-        assert_eq!(schema.parsed.decode(&[14]).unwrap(), "7");
+        assert_eq!(schema.parsed.decode_json(&[14]).unwrap(), "7");
     }
 }

@@ -19,7 +19,7 @@ pub(crate) fn schemas(data: &[u8]) {
     assert_eq!(again.canonical(), canonical, "{text}");
     let _ = (parsed.normalized(), parsed.differences(&again, Reader::New, Policy::Strict));
     let _ = parsed.validate(record);
-    if let Ok(value) = parsed.decode(record) {
-        let _ = parsed.encode(value.as_bytes());
+    if let Ok(value) = parsed.decode_json(record) {
+        let _ = parsed.encode_json(value.as_bytes());
     }
 }

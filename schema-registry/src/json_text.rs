@@ -114,6 +114,14 @@ fn children(mut rest: &str) -> impl Iterator<Item = JsonText<'_>> {
     })
 }
 
+/// A decoded record as a value. Its decoder has bounded the depth.
+pub(crate) fn record_value(json: &str) -> Result<serde_json::Value, crate::schema::RecordError> {
+    let mut reader = serde_json::Deserializer::from_str(json);
+    reader.disable_recursion_limit();
+    serde::Deserialize::deserialize(&mut reader)
+        .map_err(|error| crate::schema::RecordError(format!("the record is not JSON: {error}")))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -136,7 +136,7 @@ impl Parsed {
     ///
     /// # Errors
     /// When the record does not fit the schema.
-    pub fn decode(&self, data: &[u8]) -> Result<String, RecordError> {
+    pub fn decode_json(&self, data: &[u8]) -> Result<String, RecordError> {
         match self {
             Self::Avro(schema) => schema.decode_json(data),
             Self::Json(schema) => schema.decode_json(data),
@@ -144,11 +144,31 @@ impl Parsed {
         }
     }
 
+    /// [`Self::decode_json`] as a value, in which numbers that fit neither 64 bits nor a double lose digits.
+    ///
+    /// # Errors
+    /// When the record does not fit the schema.
+    pub fn decode(&self, data: &[u8]) -> Result<serde_json::Value, RecordError> {
+        crate::json_text::record_value(&self.decode_json(data)?)
+    }
+
+    /// Writes one record from a value. `message` names a message of a Protobuf schema; without it, the first one is meant.
+    ///
+    /// # Errors
+    /// When the value does not fit the schema.
+    pub fn encode(&self, value: &serde_json::Value, message: Option<&str>) -> Result<Vec<u8>, RecordError> {
+        match self {
+            Self::Avro(schema) => schema.encode(value),
+            Self::Json(schema) => schema.encode(value),
+            Self::Protobuf(schema) => schema.encode(value, message),
+        }
+    }
+
     /// Writes one record from JSON text. For Protobuf, it is the first message of the schema.
     ///
     /// # Errors
     /// When the text is not JSON, or not valid for the schema.
-    pub fn encode(&self, json: &[u8]) -> Result<Vec<u8>, RecordError> {
+    pub fn encode_json(&self, json: &[u8]) -> Result<Vec<u8>, RecordError> {
         let json = std::str::from_utf8(json).map_err(|error| {
             RecordError(format!("the record is not UTF-8 from byte {}", error.valid_up_to()))
         })?;

@@ -33,7 +33,7 @@ pub(crate) struct Encoder {
 impl Encoder {
     /// A payload from a line of JSON.
     pub(crate) fn encode(&self, line: &[u8]) -> Result<Bytes, String> {
-        let data = self.schema.encode(line).map_err(|error| error.to_string())?;
+        let data = self.schema.encode_json(line).map_err(|error| error.to_string())?;
         let mut payload = vec![ID_FOLLOWS];
         payload.extend_from_slice(&self.id.to_be_bytes());
         payload.extend_from_slice(&data);
@@ -71,7 +71,7 @@ impl Schemas {
             }
             _ => return Ok(None),
         };
-        let value = schema.decode(&data).map_err(|error| Failure::failed(error.to_string()))?;
+        let value = schema.decode_json(&data).map_err(|error| Failure::failed(error.to_string()))?;
         Ok(Some(value))
     }
 

@@ -106,6 +106,16 @@ impl Schema {
         Digits::parse(json, |value, digits| encode::encode(&self.tree, value, digits))
     }
 
+    /// [`Self::decode_json`] as a value, in which numbers that fit neither 64 bits nor a double lose digits.
+    pub fn decode(&self, data: &[u8]) -> Result<serde_json::Value, RecordError> {
+        crate::json_text::record_value(&self.decode_json(data)?)
+    }
+
+    /// [`Self::encode_json`] from a value.
+    pub fn encode(&self, value: &serde_json::Value) -> Result<Vec<u8>, RecordError> {
+        encode::encode(&self.tree, value, &Digits::default())
+    }
+
     /// Whether `data` is exactly one record of this schema.
     pub fn validate(&self, data: &[u8]) -> Result<(), RecordError> {
         decode::decode(&self.tree, data)

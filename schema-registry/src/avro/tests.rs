@@ -8,8 +8,7 @@ mod infer;
 mod records;
 
 use super::Schema;
-use crate::schema::{Reader, RecordError, Referenced};
-use serde_json::Value;
+use crate::schema::{Reader, Referenced};
 
 fn schema(text: &str) -> Schema {
     Schema::parse(text, &[], true).unwrap_or_else(|error| panic!("{error}: {text}"))
@@ -28,15 +27,4 @@ fn record(fields: &str) -> String {
 
 fn reads(reader: &str, writer: &str) -> bool {
     schema(reader).differences(&schema(writer), Reader::New).is_empty()
-}
-
-/// Records as trees, which tests compare.
-impl Schema {
-    fn decode(&self, data: &[u8]) -> Result<Value, RecordError> {
-        Ok(super::text::parse(&self.decode_json(data)?).unwrap())
-    }
-
-    fn encode(&self, value: &Value) -> Result<Vec<u8>, RecordError> {
-        super::encode::encode(&self.tree, value, &crate::digits::Digits::default())
-    }
 }

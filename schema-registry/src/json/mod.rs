@@ -124,6 +124,16 @@ impl Schema {
         self.decode_json(json.as_bytes()).map(String::into_bytes)
     }
 
+    /// [`Self::decode_json`] as a value, in which numbers that fit neither 64 bits nor a double lose digits.
+    pub fn decode(&self, data: &[u8]) -> Result<Value, RecordError> {
+        crate::json_text::record_value(&self.decode_json(data)?)
+    }
+
+    /// [`Self::encode_json`] from a value.
+    pub fn encode(&self, value: &Value) -> Result<Vec<u8>, RecordError> {
+        self.encode_json(&value.to_string())
+    }
+
     /// Whether `data` is exactly one record of this schema.
     pub fn validate(&self, data: &[u8]) -> Result<(), RecordError> {
         let rules =

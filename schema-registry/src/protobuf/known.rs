@@ -93,7 +93,7 @@ fn fraction(nanos: u32) -> String {
 
 /// Seconds since 1970 and nanoseconds of a time as RFC 3339 writes it.
 #[must_use]
-fn parse_timestamp(text: &str) -> Option<(i64, i32)> {
+pub fn parse_timestamp(text: &str) -> Option<(i64, i32)> {
     let (date, time) = text.split_once(['T', 't'])?;
     let [year, month, day] = numbers(date, '-', [4, 2, 2])?;
     let at = time.find(['Z', 'z', '+', '-'])?;

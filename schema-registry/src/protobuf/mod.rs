@@ -25,7 +25,7 @@ mod wire;
 #[cfg(test)]
 mod tests;
 
-pub use known::timestamp;
+pub use known::{parse_timestamp, timestamp};
 
 use crate::digits::Digits;
 use crate::schema::{DEPTH_MAX, Difference, Reader, RecordError, Referenced, SchemaError};
