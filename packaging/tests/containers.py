@@ -15,11 +15,13 @@ import subprocess
 import sys
 import threading
 import time
+from types import MappingProxyType
 
 import yaml
 from machine import PACKAGING, ROOT, consume, isolate, produce_and_consume, run, status, until
 
 WORK = ROOT / "target/lanes/containers"
+EMPTY = MappingProxyType({})
 BINARY, HELM = sys.argv[1:]
 
 # The variables of the examples for apache/kafka.
@@ -43,7 +45,10 @@ class Image:
     def __init__(self):
         text = (PACKAGING / "Containerfile").read_text().replace("\\\n", "")
         build, last = text.split("\nFROM scratch\n")
-        words = lambda name: re.findall(f"^{name} (.*)", last, re.M)
+
+        def words(name):
+            return re.findall(f"^{name} (.*)", last, re.M)
+
         assert not words("CMD")
         self.entrypoint = json.loads(*words("ENTRYPOINT"))
         self.environment = dict(line.split("=") for line in words("ENV"))
@@ -76,7 +81,7 @@ class Container:
         run("ip", "-n", self.name, "-batch", "-", input=commands)
         self.configure()
 
-    def configure(self, environment={}, volumes={}, hosts={}, is_read_only=True):
+    def configure(self, environment=EMPTY, volumes=EMPTY, hosts=EMPTY, is_read_only=True):
         self.environment = {**IMAGE.environment, "HOSTNAME": self.hostname.split(".")[0], **environment}
         self.volumes = {"/data": self.name, **volumes}
         self.is_read_only = is_read_only
@@ -98,7 +103,7 @@ class Container:
         script = " && ".join(shlex.join(map(str, line)) for line in [*mounts, start])
         return ["ip", "netns", "exec", self.name, "unshare", "--uts", "sh", "-c", script]
 
-    def start(self, *arguments, ports={}):
+    def start(self, *arguments, ports=EMPTY):
         command = self.command([*IMAGE.entrypoint, *arguments])
         self.process = subprocess.Popen(command, stdout=self.output.open("w"), stderr=self.log.open("a"))
         self.published = [publish(outer, (self.address, inner)) for outer, inner in ports.items()]

@@ -99,8 +99,10 @@ def check_node(program, command, **options):
 
 
 def check_seeding(program, folder):
+    def used():
+        return sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
+
     def processor_seconds(*arguments):
-        used = lambda: sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
         before = used()
         run(program, *arguments)
         return used() - before

@@ -1,10 +1,13 @@
-//! Lints the Python, JavaScript and Go programs in `clients`.
+//! Lints the Python, JavaScript and Go programs in `clients` and `packaging`.
 
 use crate::shell::{capture, run};
 use crate::test::packages::{environment, go, node_project};
 
 pub(super) fn check() -> Result<(), String> {
-    run(&environment("lint-python")?.to_string_lossy(), &["-m", "ruff", "check", "--no-cache", "clients"])?;
+    run(
+        &environment("lint-python")?.to_string_lossy(),
+        &["-m", "ruff", "check", "--no-cache", "clients", "packaging"],
+    )?;
     let project = node_project("lint")?;
     let (eslint, config) = (project.join("node_modules/.bin/eslint"), project.join("eslint.config.js"));
     run(&eslint.to_string_lossy(), &["--config", &config.to_string_lossy(), "clients"])?;
