@@ -1,4 +1,4 @@
-//! Whose a data directory is: a node keeps out of Kafka's, and reads its settings as before in one of an earlier release.
+//! Detects who created a data directory: Kafka, an earlier release, or another node.
 
 use crate::ServerError;
 use cluster::config::NodeConfig;

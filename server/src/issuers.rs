@@ -1,17 +1,15 @@
 //! The issuers of the tokens by which clients log in (OAUTHBEARER): their public keys are fetched here, and reactors check tokens
 //! with them.
 
-use auth::Secret;
 use auth::sasl::{Bearer, NoTokens, Refusal, Tokens};
 use base::{Span, Timestamp};
 use broker::loggers::NETWORK;
-use cluster::config::{IssuerConfig, SaslConfig, StoreConfig};
+use cluster::config::{IssuerConfig, SaslConfig};
 use oauth::{Https, KeySet, Rules};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tls::Store;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
@@ -147,15 +145,11 @@ impl Issuer {
 
 /// Reads the trust store each time, so that it can be renewed.
 fn fetch_keys(listener: &str, config: &IssuerConfig) -> Result<KeySet, String> {
-    let store =
-        config.trust_store.as_ref().filter(|_| config.keys_url.starts_with("https:")).map(
-            |store| match store {
-                StoreConfig::File { location, password } => {
-                    Store::File { location, password: password.as_ref().map(Secret::expose_text) }
-                }
-                StoreConfig::Inline { certificates, .. } => Store::Text { key: "", certificates },
-            },
-        );
+    let store = config
+        .trust_store
+        .as_ref()
+        .filter(|_| config.keys_url.starts_with("https:"))
+        .map(crate::tls_files::store);
     let https = match store.map(|store| store.certificates()) {
         Some(Ok(trusted)) => Https::trusting_only(trusted.der()),
         Some(Err(error)) => {

@@ -151,7 +151,7 @@ impl Metadata {
         }
     }
 
-    /// Opens links again whose voter has lost power, which an idle connection does not show.
+    /// Reconnects when a poll times out, because the connection may be half-open.
     pub(super) fn expire_polls(&mut self, now: Now, fx: &mut Effects) {
         for (node, _) in self.peers.polls.deadlines.extract_if(.., |_, at| *at <= now.mono) {
             let _down = self.peers.side_links.reconnect(now.mono, Side::Poll(node), fx);

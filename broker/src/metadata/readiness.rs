@@ -1,4 +1,4 @@
-//! What a node waits for before it serves, and what about its cluster needs the operator afterwards.
+//! Why a node is not ready, and warnings about feature levels, the inter-broker listener and bootstrap servers.
 
 use super::Metadata;
 use crate::effects::{Effects, Level};
@@ -15,7 +15,7 @@ pub(super) struct Warned {
 }
 
 impl Metadata {
-    /// Leaves the reason where the shell finds it, which logs it if the start takes long.
+    /// Publishes why the node is not ready. The server logs it during a slow start-up.
     pub(super) fn note_readiness(&self) {
         if !self.is_serving() {
             *self.shared.waits_for.lock().unwrap_or_else(PoisonError::into_inner) = self.waits_for();

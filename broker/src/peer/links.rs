@@ -136,7 +136,7 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
         Self { next_link: 1 << 63, ..Self::new(own, rng) }
     }
 
-    /// Opens a link that only tries whether this node is accepted, unless there is one.
+    /// Opens a link that only tests authentication, unless there is one.
     pub(crate) fn probe(&mut self, to: K, address: &Address, fx: &mut Effects) {
         self.ensure(to, address, fx);
         self.links.entry(to).and_modify(|link| link.is_probe = true);

@@ -136,7 +136,7 @@ impl Users for Directory<'_> {
         let View { node, image, .. } = self.view;
         let stored = image.scram_users.credential(name, mechanism);
         let own = node.logins.credential(&self.listener.name, mechanism, name).filter(|own| {
-            // An upgrade alone gives nobody a new way to log in.
+            // Until the feature level is finalized, the JAAS account is a valid SCRAM user only on the quorum's listener.
             own.is_needed_for_metadata
                 || (stored.is_none() && image.feature_level(OTTLA_VERSION) >= INTER_BROKER_LEVEL)
         });

@@ -28,7 +28,7 @@ const SECURITY_KEYS: [&str; 14] = [
     "ssl.",
     "super.users",
 ];
-/// Without these keys a node is open, so any unknown name with such a beginning is taken for them.
+/// These keys enable authentication and authorization, so any unknown key with the same prefix counts as a typo.
 const GUARDS: [(&str, &str); 2] =
     [("authorizer.class", "authorizer.class.name"), ("ssl.client.auth", "ssl.client.auth")];
 /// Keys by which Kafka loads code that restricts clients.

@@ -26,48 +26,23 @@ pub(super) fn build(extent: Extent) -> Result<(), String> {
     if extent.is_long { package() } else { Ok(()) }
 }
 
+fn cargo_test(selection: &[&str]) -> Result<(), String> {
+    run("cargo", &[&["test", "--quiet", "--locked", "--workspace", FEATURES], selection].concat())
+}
+
 /// Lane `unit`.
 pub(super) fn tests(_: Extent) -> Result<(), String> {
-    run(
-        "cargo",
-        &["test", "--quiet", "--locked", "--workspace", FEATURES, "--", "--skip", "with_deadlines::"],
-    )
+    cargo_test(&["--", "--skip", "with_deadlines::"])
 }
 
 /// The tests that the lane `unit` leaves to the lane `clients`, because they cannot wait for the processor.
 pub(super) fn with_deadlines() -> Result<(), String> {
-    run(
-        "cargo",
-        &[
-            "test",
-            "--quiet",
-            "--locked",
-            "--workspace",
-            FEATURES,
-            "--test",
-            "secure",
-            "--test",
-            "deployments",
-        ],
-    )
+    cargo_test(&["--test", "secure", "--test", "deployments"])
 }
 
 /// Those that it leaves to the lane `mirrors`. They mostly wait, so several run at once.
 pub(super) fn mirrors() -> Result<(), String> {
-    run(
-        "cargo",
-        &[
-            "test",
-            "--quiet",
-            "--locked",
-            "--workspace",
-            FEATURES,
-            "--test",
-            "mirrors",
-            "--",
-            "--test-threads=4",
-        ],
-    )
+    cargo_test(&["--test", "mirrors", "--", "--test-threads=4"])
 }
 
 /// The public crates, and the one that they have in common.

@@ -315,7 +315,7 @@ fn joined(listeners: &[Listener]) -> String {
 /// The keys, sorted by name.
 #[rustfmt::skip] // one row per key reads as the table it is
 pub(super) const KEYS: &[ConfigKey] = &[
-    row("advertised.listeners", Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::Used("What clients are told to connect to, in the same form. An empty host is the machine's name.")),
+    row("advertised.listeners", Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::Used("The addresses that brokers publish to clients, as NAME://HOST:PORT. An empty host defaults to the hostname.")),
     row("controller.listener.names", Kind::List, Some("CONTROLLER"), Valid::Any, Update::ReadOnly, None, Effect::Used("Which listeners controllers use.")),
     row("early.start.listeners", Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::None),
     row("inter.broker.listener.name", Kind::String, None, Valid::Any, Update::ReadOnly, None, Effect::Used("The listener over which brokers replicate. Without it, they use the controller listener, if they have one.")),
