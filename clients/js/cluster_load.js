@@ -3,6 +3,7 @@
 // lines leave when its last ones are acknowledged: kafkajs keeps no order otherwise. Lines that it gives up are counted
 // as failures and sent again as they were.
 const { Kafka, logLevel } = require("kafkajs");
+const dns = require("dns");
 const readline = require("readline");
 
 const [bootstrap, topic, count, rate] = process.argv.slice(2);
@@ -50,7 +51,10 @@ async function write(producer, partition) {
     }
     const messages = [];
     for (let line = from; line < to; line++) messages.push({ partition, value: `${line}` });
-    await deliver(producer, messages);
+    const responses = await deliver(producer, messages);
+    if (responses.length !== 1 || Number(responses[0].baseOffset) !== from) {
+      throw new Error(`line ${from} of partition ${partition} got the response ${JSON.stringify(responses)}`);
+    }
     longest[partition] = Math.max(longest[partition], now() - last[partition]);
     last[partition] = now();
     acknowledged[partition] = to;
@@ -75,7 +79,10 @@ function listen() {
 
 async function main() {
   listen();
-  const kafka = new Kafka({ brokers: bootstrap.split(","), logLevel: logLevel.WARN });
+  // If a bootstrap address is also an advertised one, kafkajs can confuse two brokers and drop records (docs/clients.md).
+  dns.setDefaultResultOrder("ipv4first");
+  const brokers = bootstrap.replaceAll("127.0.0.1", "localhost").split(",");
+  const kafka = new Kafka({ brokers, logLevel: logLevel.WARN });
   const producer = kafka.producer({ idempotent: true, maxInFlightRequests: 1 });
   await producer.connect();
   await Promise.all(partitions.map((partition) => write(producer, partition)));
