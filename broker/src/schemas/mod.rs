@@ -274,17 +274,21 @@ impl Schemas {
     fn send(&mut self, number: u64, now: Now, fx: &mut Effects) {
         let Some(waiting) = self.waiting.get(&number) else { return };
         if waiting.deadline <= now.mono {
-            let text = format!("No node leads the topic {SCHEMAS_TOPIC} at the moment: try again");
+            let text = match self.leader().filter(|id| self.links.contains(*id) && !self.links.is_up(*id)) {
+                Some(id) => format!(
+                    "Broker {id} leads the topic {SCHEMAS_TOPIC}, and there is no connection to {}: try again, or use another node",
+                    self.links.describe(id)
+                ),
+                None => format!("No node leads the topic {SCHEMAS_TOPIC} at the moment: try again"),
+            };
             return self.answer(number, Failure::unavailable(50004, &text).into(), now, fx);
         }
         let request = waiting.request.clone();
         self.start(now, fx);
-        let Some(topic) = self.view.image.topic(SCHEMAS_TOPIC) else {
+        if self.view.image.topic(SCHEMAS_TOPIC).is_none() {
             self.create_topic(SCHEMAS_TOPIC, fx);
-            return self.rest(number, now);
-        };
-        let leader = topic.partition(SHARD).and_then(|state| state.leader);
-        match leader {
+        }
+        match self.leader() {
             Some(leader) if leader == self.view.node.config.node_id => {
                 self.runtime.command(now, SHARD, number, |token| Command::Call(token, request), fx);
             }
@@ -301,6 +305,10 @@ impl Schemas {
             }
             Some(_) | None => self.rest(number, now),
         }
+    }
+
+    fn leader(&self) -> Option<BrokerId> {
+        self.view.image.topic(SCHEMAS_TOPIC)?.partition(SHARD)?.leader
     }
 
     fn rest(&mut self, number: u64, now: Now) {

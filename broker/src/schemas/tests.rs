@@ -295,3 +295,35 @@ fn the_audit_log_goes_to_a_topic_that_clients_cannot_write() {
     assert_eq!(values.len(), 2, "{values:?}");
     assert!(values[0].contains("topic first") && values[1].contains("topic second"), "{values:?}");
 }
+
+#[test]
+fn a_dedicated_controller_reaches_brokers_whose_listener_has_other_security() {
+    let account = "Module required username=node password=secret user_node=secret;";
+    for (map, describes_it) in [
+        ("PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT", true),
+        ("PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT", true),
+        ("PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT", false),
+    ] {
+        let common =
+            [("controller.quorum.voters", "1@node-1:9093"), ("controller.listener.names", "CONTROLLER")];
+        let security = [
+            ("listener.security.protocol.map", map),
+            ("inter.broker.listener.name", "PLAINTEXT"),
+            ("sasl.enabled.mechanisms", "PLAIN"),
+            ("sasl.mechanism.controller.protocol", "PLAIN"),
+            ("sasl.mechanism.inter.broker.protocol", "PLAIN"),
+            ("listener.name.controller.plain.sasl.jaas.config", account),
+            ("listener.name.plaintext.plain.sasl.jaas.config", account),
+        ];
+        let controller = [("process.roles", "controller"), ("listeners", "CONTROLLER://node-1:9093")];
+        let broker = [("process.roles", "broker"), ("listeners", "PLAINTEXT://node-2:9092")];
+        let mut cluster = TestCluster::of_files(&[
+            [&common[..], &controller, if describes_it { &security } else { &[] }].concat(),
+            [&common[..], &broker, &security].concat(),
+        ]);
+        cluster.all_serve();
+        let (status, body) = call(&mut cluster, 1, Method::Post, "/subjects/s/versions", &schema(1));
+        let expected = if describes_it { (200, "\"id\":1") } else { (500, "no connection to node-2:9092") };
+        assert!(status == expected.0 && body.contains(expected.1), "{map}: {body}");
+    }
+}

@@ -21,7 +21,7 @@ pub enum Route {
     Controller,
     /// Those of the listener by which other nodes reach this one.
     Own,
-    /// Those of the listener between brokers.
+    /// Those of the inter-broker listener.
     Broker,
 }
 
@@ -54,7 +54,7 @@ pub struct PeerConfig {
     pub controller: Connector,
     /// Its TLS settings, if this node has no such listener.
     pub controller_tls: Option<ClientTlsConfig>,
-    /// To the listener between brokers.
+    /// To the inter-broker listener.
     pub broker: Connector,
     /// The settings name that listener for replication, and it can be used.
     pub replicates_over_broker: bool,
@@ -83,7 +83,11 @@ impl PeerConfig {
         }
         let named = listeners.inter_broker_name.as_deref().filter(|_| roles.broker);
         let default = listeners.named(DEFAULT_INTER_BROKER).map(|listener| &*listener.name);
-        let broker = named.or(default).map_or_else(|| Ok(own.clone()), connector)?;
+        let broker = match named.or(default) {
+            Some(name) => connector(name)?,
+            None if roles.broker => own.clone(),
+            None => Connector::from_controller_to_brokers(get, listeners).unwrap_or_else(|| own.clone()),
+        };
         let is_weaker = listeners.authenticates(&own.listener) && !listeners.authenticates(&broker.listener);
         let replicates_over_broker = named.is_some() && broker.missing_login().is_none() && !is_weaker;
         Ok(Self { own, controller, controller_tls, broker, replicates_over_broker, polls })
@@ -135,6 +139,17 @@ impl Connector {
         let protocol = listeners::protocol(get, listener)?;
         let login = protocol.is_sasl().then(|| login(get, listener, is_for_controllers));
         Ok(Self { listener: listener.into(), protocol, login })
+    }
+
+    /// How a dedicated controller reaches brokers that have no controller listener, if its settings describe their inter-broker
+    /// listener. It has TLS settings only for its own listeners.
+    fn from_controller_to_brokers(get: &Getter<'_>, listeners: &ListenerConfig) -> Option<Self> {
+        let named = ["inter.broker.listener.name", "security.inter.broker.protocol"];
+        let name = named.into_iter().find_map(|key| get.set_text(key));
+        let name = name.map_or_else(|| DEFAULT_INTER_BROKER.into(), |name| name.to_ascii_uppercase());
+        listeners::mapped_protocol(get, &name)?;
+        let connector = Self::resolve(get, &name, listeners.is_controller_listener(&name)).ok()?;
+        (!connector.protocol.is_tls() && connector.missing_login().is_none()).then_some(connector)
     }
 
     /// The login, if the listener demands one and the settings have it.
