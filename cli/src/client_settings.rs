@@ -3,7 +3,7 @@
 use crate::connect::{Done, Failure};
 use crate::output::note;
 use crate::profile::BROKERS;
-use auth::jaas::{JaasFile, LoginModule, file_in_java_options};
+use auth::jaas::{LoginModule, file_in_java_options};
 use client::Security;
 use cluster::config::Overrides;
 use server::settings;
@@ -38,7 +38,7 @@ pub(crate) fn resolve(mut set: Overrides) -> Done<Overrides> {
         match login_in(&file, &set) {
             Ok(entry) => drop(set.insert("sasl.jaas.config".to_owned(), entry)),
             // Tickets and tokens can do without the file.
-            Err(error) => warn(format!("ignoring the JAAS file {file} in KAFKA_OPTS: {error}")),
+            Err(error) => warn(format!("ignoring the JAAS file in KAFKA_OPTS: {error}")),
         }
     }
     Ok(set)
@@ -84,10 +84,8 @@ pub(crate) fn warn_of_unused(set: &Overrides, reads: &[&str]) {
 
 /// The entry for the mechanism in the section `KafkaClient` of a JAAS file.
 fn login_in(file: &str, set: &Overrides) -> Result<String, String> {
-    let text = std::fs::read(file).and_then(|bytes| input::text::decode_or_latin1(&bytes));
-    let file =
-        JaasFile::parse(&text.map_err(|error| error.to_string())?).map_err(|error| error.to_string())?;
-    let modules = file.section("KafkaClient").ok_or("it has no section KafkaClient")?;
+    let jaas = server::settings::read_jaas(file)?;
+    let modules = jaas.section("KafkaClient").ok_or_else(|| format!("{file} has no section KafkaClient"))?;
     let mechanism = set.get("sasl.mechanism").or_else(|| set.get("sasl.mechanisms"));
     let mechanism = mechanism.map_or("GSSAPI", |name| name.trim());
     // As in Java, the account of either module serves both PLAIN and SCRAM.
@@ -100,7 +98,7 @@ fn login_in(file: &str, set: &Overrides) -> Result<String, String> {
     let found = classes.iter().find_map(|class| modules.iter().find(|module| module.class.ends_with(class)));
     found
         .map(LoginModule::to_text)
-        .ok_or_else(|| format!("KafkaClient has no login module for sasl.mechanism={mechanism}"))
+        .ok_or_else(|| format!("KafkaClient in {file} has no login module for sasl.mechanism={mechanism}"))
 }
 
 #[cfg(test)]

@@ -95,11 +95,8 @@ impl Container {
         let Ok(mut given) = file.unwrap_or_else(|| Ok(Default::default())) else { return Vec::new() };
         let sets = server.get_many::<String>("set").into_iter().flatten();
         given.extend(sets.filter_map(|set| settings::parse_set(set).ok()));
-        let is_given = |key: &str| {
-            let name = key.to_ascii_uppercase().replace('.', "_");
-            given.contains_key(key)
-                || ["OTTLA", "KAFKA", "KAFKA_CFG"].iter().any(|prefix| self.has(&format!("{prefix}_{name}")))
-        };
+        given.extend(settings::in_variables(&self.variables));
+        let is_given = |key: &str| given.get(key).is_some_and(|value| !value.trim().is_empty());
         let mut defaults = Vec::new();
         if !is_given("log.dirs") && !is_given("log.dir") {
             defaults.push(format!("--set=log.dirs={}", self.directory));
@@ -129,8 +126,7 @@ fn lacks_command(arguments: &[OsString]) -> bool {
 
 fn dev_defaults(dev: &ArgMatches) -> Vec<String> {
     let is_given = |flag: &str| dev.value_source(&flag.replace('-', "_")) == Some(ValueSource::CommandLine);
-    let listen =
-        dev.get_one::<String>("listen").filter(|_| is_given("listen")).map_or(LISTEN, String::as_str);
+    let listen = dev.get_one::<String>("listen").map_or(LISTEN, String::as_str);
     let advertise = published(listen);
     [("data-dir", VOLUME), ("listen", LISTEN), ("advertise", &advertise), ("http", "0.0.0.0:8080")]
         .into_iter()

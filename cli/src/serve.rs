@@ -53,9 +53,9 @@ pub(crate) struct Dev {
     /// With --brokers: leave a node that has died as it is.
     #[arg(long)]
     no_restart: bool,
-    /// Where Kafka clients connect; port 0 lets the system choose.
-    #[arg(long, value_name = "HOST:PORT", default_value = DEV_LISTEN)]
-    listen: String,
+    /// Where Kafka clients connect; port 0 lets the system choose [default: 127.0.0.1:9092]
+    #[arg(long, value_name = "HOST:PORT")]
+    listen: Option<String>,
     /// What clients are told to connect to, if it differs.
     #[arg(long, value_name = "HOST:PORT")]
     advertise: Option<String>,
@@ -118,8 +118,8 @@ impl Dev {
         let sets: Result<_, _> = self.set.iter().map(|set| settings::parse_set(set)).collect();
         nodes::run(&Common {
             count: self.brokers,
-            data_dir: self.data_dir.unwrap_or_else(|| nodes::default_directory().to_owned()),
-            listen: host_port(&self.listen, "--listen")?,
+            data_dir: self.data_dir.clone().unwrap_or_else(|| nodes::default_directory().to_owned()),
+            listen: host_port(self.listen(), "--listen")?,
             advertise: self.advertise.as_deref().map(|text| host_port(text, "--advertise")).transpose()?,
             http: host_port(&self.http, "--http")?,
             schema_registry,
@@ -127,6 +127,10 @@ impl Dev {
             arguments: arguments.map(str::to_owned).into_iter().chain(own_settings).collect(),
             restarts: !self.no_restart,
         })
+    }
+
+    fn listen(&self) -> &str {
+        self.listen.as_deref().unwrap_or(DEV_LISTEN)
     }
 
     fn schema_registry(&self) -> Result<String, Box<dyn Error>> {
@@ -139,20 +143,20 @@ impl Dev {
         let schema_registry = self.schema_registry()?;
         let is_default = |key: &str| match key {
             "log.dirs" => self.data_dir.is_none(),
-            "listeners" => self.listen == DEV_LISTEN,
+            "listeners" => self.listen.is_none(),
             _ => false,
         };
         let data_dir = self.data_dir.clone().unwrap_or_else(|| "./ottla-data".into());
         let mut given = Overrides::from([
             ("log.dirs".to_owned(), data_dir.to_string_lossy().into_owned()),
-            ("listeners".to_owned(), format!("PLAINTEXT://{}", self.listen)),
+            ("listeners".to_owned(), format!("PLAINTEXT://{}", self.listen())),
             (HTTP.to_owned(), format!("http://{}", self.http)),
             ("ottla.schema.registry.listeners".to_owned(), format!("http://{schema_registry}")),
         ]);
         if self.secure {
             server::check_data_dir(&data_dir)?;
             let directory = secure_directory(&data_dir.to_string_lossy());
-            let settings = secure::dev_settings(Path::new(&directory), &self.listen);
+            let settings = secure::dev_settings(Path::new(&directory), self.listen());
             given.extend(settings.map_err(|failure| failure.to_string())?);
         }
         if let Some(advertise) = &self.advertise {

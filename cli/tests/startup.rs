@@ -104,3 +104,20 @@ fn the_check_names_each_setting_without_effect() {
         assert!(found.contains(expected) && found.lines().count() == 1, "{settings}: {found}");
     }
 }
+
+#[test]
+fn the_default_address_as_a_flag_of_dev_overrides_a_variable() {
+    let home = tempfile::tempdir().unwrap();
+    let script = r#"ip link set lo up
+        for flag in "" --listen=127.0.0.1:9092; do
+            KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:1234 "$0" dev $flag > out & until grep -s kafka= out; do sleep 0.05; done
+            kill $!; wait; rm out
+        done"#;
+    let output = Command::new("timeout")
+        .args(["-s", "KILL", "60", "unshare", "--map-root-user", "--net", "--pid", "--fork", "--kill-child"])
+        .args(["sh", "-ec", script, env!("CARGO_BIN_EXE_ottla")])
+        .current_dir(home.path())
+        .output()
+        .unwrap();
+    assert_eq!(String::from_utf8_lossy(&output.stdout), "kafka=127.0.0.1:1234\nkafka=127.0.0.1:9092\n");
+}

@@ -7,9 +7,9 @@ mod providers;
 mod sources;
 mod validation;
 
-pub use environment::has_kafka_variables;
+pub use environment::{has_kafka_variables, in_variables};
 pub use providers::provide;
-pub use sources::Sources;
+pub use sources::{Sources, read_jaas};
 pub use validation::{Checked, Validation, validate};
 
 use cluster::config::{ConfigError, Overrides};

@@ -64,6 +64,16 @@ pub fn has_kafka_variables(variables: impl Iterator<Item = (String, String)>) ->
         .any(|key| key != CLUSTER_ID_KEY && broker_key(key).is_some())
 }
 
+/// The settings that `KAFKA_…` and `OTTLA_…` variables name.
+#[must_use]
+pub fn in_variables(variables: &[(String, String)]) -> Overrides {
+    Variables::of_kafka(variables)
+        .settings
+        .into_iter()
+        .chain(Variables::of_ottla(variables).settings)
+        .collect()
+}
+
 /// The JAAS file that Kafka's JVM would read.
 pub(super) fn jaas_file(variables: &[(String, String)]) -> Option<String> {
     let value = |wanted| variables.iter().find(|(name, _)| name == wanted).map(|(_, value)| value);

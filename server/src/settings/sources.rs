@@ -130,7 +130,11 @@ fn read_once((key, value): (&String, &String)) -> Option<String> {
     })
 }
 
-fn read_jaas(path: &str) -> Result<JaasFile, String> {
+/// Reads a JAAS file.
+///
+/// # Errors
+/// When it cannot be read or parsed. The message names the file.
+pub fn read_jaas(path: &str) -> Result<JaasFile, String> {
     let text = std::fs::read(path).and_then(|bytes| input::text::decode_or_latin1(&bytes));
     let text = text.map_err(|error| format!("The JAAS file {path} cannot be read: {error}"))?;
     JaasFile::parse(&text).map_err(|error| format!("{path}: {error}"))
