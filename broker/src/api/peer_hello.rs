@@ -6,7 +6,7 @@ use crate::authorizer::{CLUSTER_NAME, Operation, ResourceType};
 use crate::effects::{Effects, EncodedFrame, RawRequest};
 use crate::peer::{Address, Identity, tags};
 use crate::reactor::Reactor;
-use base::{BrokerId, Now, Uuid, hit};
+use base::{BrokerId, Now, Uuid, hit, planted};
 use cluster::config::{INTER_BROKER_LEVEL, Route};
 use cluster::controller::OTTLA_VERSION;
 use wire::ErrorCode;
@@ -40,7 +40,7 @@ pub(super) fn handle(
     let request = super::decode::<PeerHello>(&raw)?;
     let node = reactor.view.node.clone();
     let own: Uuid = reactor.view.image.cluster_id;
-    let is_other = !request.cluster_id.is_zero() && request.cluster_id != own;
+    let is_other = !request.cluster_id.is_zero() && request.cluster_id != own && !planted!(E12);
     let refused = |code: ErrorCode, message: String| PeerHelloResponse {
         error_code: code.code(),
         error_message: Some(message.into()),

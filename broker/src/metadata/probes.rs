@@ -1,4 +1,4 @@
-//! Before an upgraded cluster replicates over the listener between brokers, each broker verifies that it can authenticate there.
+//! Before an upgraded cluster replicates over the inter-broker listener, each broker verifies that it can authenticate there.
 
 use super::Metadata;
 use super::peers::Side;

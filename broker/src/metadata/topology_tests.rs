@@ -3,6 +3,7 @@
 use crate::effects::Owner;
 use crate::test_cluster::{EARLIER_LEVEL, TestCluster};
 use base::BrokerId;
+use base::plant::{self, Bug};
 use cluster::controller::OTTLA_VERSION;
 use seglog::disk::Disk as _;
 use std::collections::BTreeSet;
@@ -285,4 +286,18 @@ fn a_founder_that_lost_its_disk_is_refused_although_it_has_the_same_cluster_id()
             .waits_for()
             .contains("node-1:9093 (refused: node 1 belongs to cluster")
     );
+}
+
+#[test]
+fn without_their_rules_nodes_would_connect_wrongly() {
+    let rules: [(Bug, fn()); 2] = [
+        (Bug::E12, a_founder_that_lost_its_disk_is_refused_although_it_has_the_same_cluster_id),
+        (Bug::E13, an_upgraded_cluster_switches_its_listener_once_all_brokers_have_logged_in),
+    ];
+    for (bug, test) in rules {
+        plant::arm(Some(bug));
+        let failed = std::panic::catch_unwind(test).is_err();
+        plant::arm(None);
+        assert!(failed, "{bug:?}");
+    }
 }

@@ -11,7 +11,7 @@ use super::{Address, NodeLogins, tags};
 use crate::effects::{Dial, Effects, Input, Level, LinkFailure, LinkId};
 use auth::sasl::Client;
 use auth::sasl::scram::SaltedPassword;
-use base::{BrokerId, Instant, Rng, Span, Uuid, hit};
+use base::{BrokerId, Instant, Rng, Span, Uuid, hit, planted};
 use bytes::Bytes;
 use core::ops::RangeInclusive;
 use std::collections::{BTreeMap, BTreeSet};
@@ -356,7 +356,7 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
             return Err(message.unwrap_or_else(|| format!("error {}", hello.error_code)));
         }
         let (own, theirs) = (self.own.cluster_id, hello.cluster_id);
-        if own != theirs && !own.is_zero() && !theirs.is_zero() {
+        if own != theirs && !own.is_zero() && !theirs.is_zero() && !planted!(E12) {
             return Err(format!("it belongs to cluster {theirs}, and this node to {own}"));
         }
         if let Some(link) = self.links.get_mut(&to) {

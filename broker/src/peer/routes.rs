@@ -4,7 +4,7 @@ use super::Address;
 use cluster::Registration;
 use cluster::config::{INTER_BROKER_LEVEL, NodeConfig, RegisteredSettings, Route};
 
-/// The address of a broker at a level of `ottla.version`. The listener between brokers is used if both name the same one, so
+/// The address of a broker at a level of `ottla.version`. The inter-broker listener is used if both name the same one, so
 /// that it can be changed node by node.
 pub(crate) fn address_at_level(own: &NodeConfig, other: &Registration, level: i16) -> Option<Address> {
     let (peers, is_switched) = (&own.peers, level >= INTER_BROKER_LEVEL);

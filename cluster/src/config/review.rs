@@ -139,7 +139,7 @@ fn zookeeper(given: &Overrides) -> Option<String> {
         "zookeeper.connect: Ottla does not use ZooKeeper, and controller.quorum.voters replaces it. Remove the zookeeper.… keys, give each \
          node a node.id or broker.id, add CONTROLLER://:9093 to listeners and CONTROLLER:PLAINTEXT to listener.security.protocol.map, and set \
          controller.quorum.voters=ID@HOST:9093,… to the same one or three nodes in all files. Other nodes also need process.roles=broker. \
-         If clients authenticate, give CONTROLLER the protocol and the login of the listener between brokers instead of PLAINTEXT"
+         If clients authenticate, give CONTROLLER the protocol and the login of the inter-broker listener instead of PLAINTEXT"
             .into()
     })
 }

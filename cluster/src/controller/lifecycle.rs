@@ -49,7 +49,7 @@ pub struct Heartbeat {
     pub wants_fence: bool,
     /// Its settings; `None` from an earlier release.
     pub settings: Option<RegisteredSettings>,
-    /// The brokers that it cannot reach over the listener between brokers. `None` from an earlier release, and once that
+    /// The brokers that it cannot reach over the inter-broker listener. `None` from an earlier release, and once that
     /// listener is in use.
     pub unverified: Option<Vec<BrokerId>>,
 }
@@ -73,7 +73,7 @@ pub(super) fn register(
     let StartedBroker { id, incarnation, endpoints, peer_listener, rack, directories, settings, closed_in } =
         broker;
     // All releases that have this level register their settings.
-    if settings.is_none() && image.feature_level(OTTLA_VERSION) >= MIRROR_HISTORY_LEVEL {
+    if settings.is_none() && image.feature_level(OTTLA_VERSION) >= MIRROR_HISTORY_LEVEL && !planted!(E14) {
         let why = format!(
             "Broker {id} runs a release that does not support the finalized {OTTLA_VERSION}: upgrade it."
         );

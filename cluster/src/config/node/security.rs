@@ -99,7 +99,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("sasl.login.retry.backoff.max.ms", Kind::Long, Some("10000"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("sasl.login.retry.backoff.ms", Kind::Long, Some("100"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("sasl.mechanism.controller.protocol", Kind::String, Some("GSSAPI"), Valid::Any, Update::ReadOnly, None, Effect::Used("How nodes log in to a controller listener with SASL: PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512.")),
-    row("sasl.mechanism.inter.broker.protocol", Kind::String, Some("GSSAPI"), Valid::Any, Update::ReadOnly, None, Effect::Used("The same for the listener between brokers.")),
+    row("sasl.mechanism.inter.broker.protocol", Kind::String, Some("GSSAPI"), Valid::Any, Update::ReadOnly, None, Effect::Used("The same for the inter-broker listener.")),
     row("sasl.oauthbearer.allow.unverified.audience", Kind::Boolean, Some("false"), Valid::Any, Update::ReadOnly, None, Effect::Used("Accepts tokens that are for any service, if no audience is expected.")),
     row("sasl.oauthbearer.allow.unverified.issuer", Kind::Boolean, Some("false"), Valid::Any, Update::ReadOnly, None, Effect::Used("Accepts tokens that name any issuer, if no issuer is expected.")),
     row("sasl.oauthbearer.assertion.algorithm", Kind::String, Some("RS256"), Valid::Any, Update::ReadOnly, None, Effect::None),

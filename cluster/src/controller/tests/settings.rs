@@ -85,3 +85,8 @@ fn a_release_below_the_finalized_level_does_not_serve() {
     };
     assert_eq!([3, 4, i16::MAX].map(&mut register_at), [(true, true), (false, true), (false, false)]);
 }
+
+#[test]
+fn without_the_rule_an_earlier_release_would_register() {
+    assert!(is_noticed(Bug::E14, a_release_below_the_finalized_level_does_not_serve));
+}
