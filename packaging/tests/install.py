@@ -15,7 +15,7 @@ from pathlib import Path
 from machine import ROOT, isolate, produce_and_consume, run, status, until
 
 NOBODY = 65534
-# Seeding the random generator by CPU jitter takes about 60 ms (cli/src/entropy.rs).
+# Seeding the random generator by CPU jitter takes about 60 ms (crates/cli/src/entropy.rs).
 SEEDING_SECONDS_MAX = 0.02
 
 

@@ -1,0 +1,257 @@
+//! `cargo xtask bench`: this broker, Apache Kafka and the floor broker on this machine, interleaved.
+//!
+//! Results are only compared within one run: machines, and one machine at two times, differ by a factor of three. The
+//! method is described in ADR 0007; the rows and their goals are in [`rows`].
+
+mod broker;
+mod cluster;
+mod coordinators;
+mod fetching;
+mod latency;
+mod lifecycle;
+mod load;
+mod mirror;
+mod produce;
+mod report;
+mod rows;
+mod secure;
+mod series;
+
+use crate::clock::sleep;
+use crate::shell::{capture, root, run, say};
+use broker::Broker;
+pub(crate) use broker::memory_of;
+use cluster::Nodes;
+use rows::{ROWS, Row};
+use std::path::PathBuf;
+use std::process::{Child, ChildStdin, Command, Stdio};
+use std::sync::OnceLock;
+use std::time::Duration;
+
+const USAGE: &str = "usage: cargo xtask bench [cluster | ROW]... [--blocks N] [--seconds S] [--kills N] [--rest S] \
+                     [--now PROGRAM] [--before PROGRAM] [--report]";
+/// A build of `ottla` that is measured instead of a new one.
+static NOW: OnceLock<PathBuf> = OnceLock::new();
+/// An earlier build of `ottla` that is measured in Kafka's place.
+static BEFORE: OnceLock<PathBuf> = OnceLock::new();
+/// What the rows of clusters are called together; their names begin so.
+const CLUSTER: &str = "cluster";
+/// Default number of measured blocks.
+const BLOCKS: usize = 3;
+/// The longest that one load is measured.
+const SECONDS: u32 = 8;
+/// Kills of ours in the row that counts them.
+const KILLS: usize = 100;
+/// Seconds that a node has been up again before it leads and may be killed again.
+const REST: u32 = 10;
+/// The reservoir has settled once less memory is free.
+const FREE_SETTLED_KIB: u64 = 640 << 10;
+/// The time limit; much less if no other process needs memory.
+const SETTLE_TURNS: u32 = 1_200;
+
+/// Everything that rows need.
+pub(crate) struct Bench {
+    /// Blocks that count.
+    pub(crate) blocks: usize,
+    /// The longest that one load is measured.
+    pub(crate) seconds: u32,
+    /// Nodes of ours that are killed, in all.
+    pub(crate) kills: usize,
+    /// How long a node that was killed has been up before it leads again.
+    pub(crate) rest: Duration,
+    /// Where brokers keep their data; emptied at the beginning and the end.
+    pub(crate) data: PathBuf,
+    ours: Option<Broker>,
+    kafka: Option<Broker>,
+    floor: Option<Broker>,
+    our_nodes: Option<Nodes>,
+    kafka_nodes: Option<Nodes>,
+    topics: u32,
+    reservoir: Child,
+    _reservoir_input: Option<ChildStdin>,
+}
+
+pub(crate) fn main(args: &[&str]) -> Result<(), String> {
+    let selection = Selection::parse(args)?;
+    if selection.report {
+        return report::show();
+    }
+    build()?;
+    let mut bench = Bench::start(&selection)?;
+    for row in selection.rows {
+        say(&format!("\n## {}", row.title));
+        if let Some(before) = BEFORE.get() {
+            say(&format!("`kafka` is {} in this run", before.display()));
+        }
+        let finding = row.measure(&mut bench)?;
+        if BEFORE.get().is_none() {
+            report::keep(&finding)?;
+        }
+        say(&report::row(&finding));
+    }
+    bench.end();
+    if BEFORE.get().is_some() { Ok(()) } else { report::show() }
+}
+
+struct Selection {
+    rows: Vec<&'static Row>,
+    blocks: usize,
+    seconds: u32,
+    kills: usize,
+    rest: u32,
+    report: bool,
+}
+
+impl Selection {
+    fn parse(args: &[&str]) -> Result<Self, String> {
+        let (rows, blocks, seconds, kills, rest, report) = (Vec::new(), BLOCKS, SECONDS, KILLS, REST, false);
+        let mut selection = Self { rows, blocks, seconds, kills, rest, report };
+        let mut args = args.iter();
+        while let Some(arg) = args.next() {
+            if let Some((_, program)) =
+                [("--now", &NOW), ("--before", &BEFORE)].iter().find(|(name, _)| name == arg)
+            {
+                let path = args.next().ok_or(USAGE)?;
+                program.get_or_init(|| PathBuf::from(path));
+                continue;
+            }
+            let mut number = || args.next().and_then(|n| n.parse::<u32>().ok()).ok_or(USAGE);
+            match *arg {
+                "--blocks" => selection.blocks = number()?.max(1) as usize,
+                "--seconds" => selection.seconds = number()?.max(1),
+                "--kills" => selection.kills = number()?.max(1) as usize,
+                "--rest" => selection.rest = number()?,
+                CLUSTER => selection.rows.extend(ROWS.iter().filter(|row| row.name.starts_with(CLUSTER))),
+                "--report" => selection.report = true,
+                name => selection.rows.push(rows::find(name).ok_or_else(|| {
+                    let names: Vec<_> = ROWS.iter().map(|row| row.name).collect();
+                    format!("{USAGE}\nrows: {}", names.join(" "))
+                })?),
+            }
+        }
+        if selection.rows.is_empty() {
+            selection.rows = ROWS.iter().filter(|row| !row.name.starts_with(CLUSTER)).collect();
+        }
+        Ok(selection)
+    }
+}
+
+/// Builds what is measured and what measures, and fetches Kafka.
+fn build() -> Result<(), String> {
+    if NOW.get().is_none() {
+        run("cargo", &["build", "--quiet", "--locked", "--profile", "dist", "--package", "ottla-cli"])?;
+    }
+    run(
+        "cargo",
+        &["build", "--quiet", "--locked", "--release", "--manifest-path", "tools/bench/Cargo.toml"],
+    )?;
+    broker::fetch()
+}
+
+/// A program of `tools/bench`.
+fn program(name: &str) -> PathBuf {
+    root().join("tools/bench/target/release").join(name)
+}
+
+fn ottla() -> PathBuf {
+    NOW.get().cloned().unwrap_or_else(|| root().join("target/dist/ottla"))
+}
+
+impl Bench {
+    fn start(selection: &Selection) -> Result<Self, String> {
+        let data = root().join("target/bench/data");
+        empty(&data)?;
+        say("$ load reservoir");
+        let mut reservoir = Command::new(program("load"))
+            .arg("reservoir")
+            .stdin(Stdio::piped())
+            .spawn()
+            .map_err(|error| format!("the reservoir cannot be started: {error}"))?;
+        let input = reservoir.stdin.take();
+        Ok(Self {
+            blocks: selection.blocks,
+            seconds: selection.seconds,
+            kills: selection.kills,
+            rest: Duration::from_secs(selection.rest.into()),
+            data,
+            ours: None,
+            kafka: None,
+            floor: None,
+            our_nodes: None,
+            kafka_nodes: None,
+            topics: 0,
+            reservoir,
+            _reservoir_input: input,
+        })
+    }
+
+    /// Waits until all free memory has been touched.
+    pub(crate) fn settle(&self) -> Result<(), String> {
+        for _ in 0..SETTLE_TURNS {
+            if free_kib()? < FREE_SETTLED_KIB {
+                return Ok(());
+            }
+            sleep(Duration::from_millis(50));
+        }
+        Err("memory does not settle: is another program using it?".into())
+    }
+
+    /// A name for a topic of so many partitions that was never used before.
+    pub(crate) fn topic_name(&mut self, partitions: u32) -> String {
+        self.topics += 1;
+        format!("bench-{}-{partitions}", self.topics)
+    }
+
+    /// Ends brokers and removes what they wrote.
+    fn end(mut self) {
+        self.stop_all();
+        // Both fail only if it has ended already.
+        let _ = self.reservoir.kill();
+        let _ = self.reservoir.wait();
+        // What is left lies in a folder for such things.
+        let _ = empty(&self.data);
+    }
+
+    /// Ends the long-lived brokers and clusters, for rows that start their own.
+    pub(crate) fn stop_all(&mut self) {
+        (self.ours, self.kafka, self.floor) = (None, None, None);
+        (self.our_nodes, self.kafka_nodes) = (None, None);
+    }
+}
+
+fn empty(dir: &std::path::Path) -> Result<(), String> {
+    if dir.exists() {
+        std::fs::remove_dir_all(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
+    }
+    std::fs::create_dir_all(dir).map_err(|error| format!("{}: {error}", dir.display()))
+}
+
+fn free_kib() -> Result<u64, String> {
+    let text = std::fs::read_to_string("/proc/meminfo").map_err(|error| error.to_string())?;
+    let line = text.lines().find_map(|line| line.strip_prefix("MemFree:"));
+    let value = line.and_then(|line| line.split_whitespace().next()?.parse().ok());
+    value.ok_or_else(|| "a meminfo without MemFree".to_owned())
+}
+
+/// What a benchmark of this moment was made on.
+fn machine() -> String {
+    let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
+    let cpu = read("/proc/cpuinfo");
+    let cpu = cpu.lines().find_map(|line| line.strip_prefix("model name\t: ")).unwrap_or("unknown CPU");
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let kernel = read("/proc/sys/kernel/osrelease");
+    let memory = read("/proc/meminfo");
+    let memory = memory.lines().next().and_then(|line| line.split_whitespace().nth(1)?.parse().ok());
+    let memory: u64 = memory.unwrap_or(0);
+    let commit = capture("git", &["rev-parse", "--short", "HEAD"]).unwrap_or_default();
+    let steal = read("/proc/stat");
+    let steal: Vec<u64> =
+        steal.lines().next().unwrap_or("").split_whitespace().filter_map(|n| n.parse().ok()).collect();
+    let stolen = 100.0 * steal.get(7).copied().unwrap_or(0) as f64 / steal.iter().sum::<u64>().max(1) as f64;
+    format!(
+        "{cores} × {cpu}, {} MiB, Linux {}, {stolen:.1} % stolen since boot, commit {}",
+        memory >> 10,
+        kernel.trim(),
+        commit.trim()
+    )
+}

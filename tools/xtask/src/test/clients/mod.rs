@@ -1,0 +1,142 @@
+//! Real clients against a real broker: at least ten thousand records per client and codec, with their content checked.
+//! The clients are installed from their registries into `target/clients`. The results fill the matrix in
+//! `docs/clients.md`.
+
+mod histories;
+mod lines;
+mod lint;
+mod matrix;
+mod reset;
+mod schemas;
+mod secure;
+mod tools;
+
+use super::node::Node;
+use super::packages::{environment, go_programs, jars, package};
+use super::{Extent, unit};
+use crate::shell::{capture, root, say};
+use matrix::Column;
+
+/// A client's program: fills its column, or returns an error.
+type Program = fn(&Node) -> Result<Column, String>;
+
+/// Each waits for groups most of the time: they run side by side.
+const PROGRAMS: &[Program] = &[java, confluent, kafka_python, aiokafka, kafkajs, kcat, ottla];
+/// The clients in `tests/interop/go`, and their programs.
+const GO_CLIENTS: [(&str, &str); 3] =
+    [("sarama 1.62", "sarama"), ("sarama 1.38", "sarama-1.38"), ("kafka-go 0.4", "kafka-go")];
+
+pub(super) fn run(_: Extent) -> Result<(), String> {
+    unit::compile()?;
+    unit::with_deadlines()?;
+    let go = go_programs()?;
+    lint::check()?;
+    let node = Node::start("clients")?;
+    own_examples(&node)?;
+    let (columns, tools) = std::thread::scope(|scope| {
+        let programs: Vec<_> = PROGRAMS.iter().map(|program| scope.spawn(|| program(&node))).collect();
+        let tools = scope.spawn(|| tools::run(&node));
+        let secure = scope.spawn(|| secure::run().and_then(|()| secure::attacks()));
+        let schemas = scope.spawn(|| schemas::run(&node));
+        let reset = scope.spawn(|| reset::run(&node));
+        let columns: Result<Vec<Column>, String> = programs.into_iter().map(join).collect();
+        let others = [join(secure), join(schemas), join(reset)];
+        (columns, join(tools).and_then(|tools| others.into_iter().collect::<Result<(), _>>().map(|()| tools)))
+    });
+    let (mut columns, tools) = (columns?, tools?);
+    // A second round, so that the clients above keep their sessions on a machine with two cores.
+    let histories = std::thread::scope(|scope| {
+        let column = |(client, program)| {
+            Column::parse(client, &capture(&go.join(program).to_string_lossy(), &[&node.address])?)
+        };
+        let programs = GO_CLIENTS.map(|client| scope.spawn(move || column(client)));
+        let faust = scope.spawn(|| python(&node, "faust", "faust_app.py"));
+        let histories = histories::run(&go);
+        join(faust)?;
+        columns.extend(programs.into_iter().map(join).collect::<Result<Vec<_>, _>>()?);
+        histories
+    })?;
+    let matrix = matrix::table(&columns)?;
+    say(&format!("\n{matrix}\n{histories}\n{tools}"));
+    matrix::check_page(&[("clients", &matrix), ("histories", &histories), ("tools", &tools)])
+}
+
+fn join<T>(handle: std::thread::ScopedJoinHandle<'_, Result<T, String>>) -> Result<T, String> {
+    handle.join().map_err(|_| "a client's program panicked".to_owned())?
+}
+
+fn kcat(node: &Node) -> Result<Column, String> {
+    lines::kcat(&node.address)
+}
+
+fn ottla(node: &Node) -> Result<Column, String> {
+    lines::ottla(&node.address)
+}
+
+/// What our own command line does in this lane, against any broker.
+pub(super) fn own_command_line(broker: &str) -> Result<(), String> {
+    lines::ottla(broker).map(|_| ())
+}
+
+fn java(node: &Node) -> Result<Column, String> {
+    let class_path = jars("pom.xml", "java")?;
+    let cells = capture(
+        "java",
+        &["-Xmx512m", "-cp", &class_path, "tests/interop/java/RoundTrip.java", &node.address],
+    )?;
+    example("java", &["-Xmx256m", "-cp", &class_path, "examples/java/Orders.java", &node.address])?;
+    Column::parse("Java 4.4.0", &cells)
+}
+
+fn confluent(node: &Node) -> Result<Column, String> {
+    let cells = python(node, "confluent", "confluent_kafka_client.py")?;
+    example(&environment("confluent")?.to_string_lossy(), &["examples/python/orders.py", &node.address])?;
+    Column::parse("confluent-kafka 2.16", &cells)
+}
+
+fn kafka_python(node: &Node) -> Result<Column, String> {
+    Column::parse("kafka-python 3.0", &python(node, "kafka-python", "kafka_python_client.py")?)
+}
+
+fn aiokafka(node: &Node) -> Result<Column, String> {
+    Column::parse("aiokafka 0.15", &python(node, "aiokafka", "aiokafka_client.py")?)
+}
+
+/// Runs a Python program in an environment of its own.
+fn python(node: &Node, name: &str, script: &str) -> Result<String, String> {
+    let python = environment(name)?;
+    capture(&python.to_string_lossy(), &[&format!("tests/interop/python/{script}"), &node.address])
+}
+
+fn kafkajs(node: &Node) -> Result<Column, String> {
+    let script = package("kafkajs_client.js")?;
+    let cells = capture("node", &[&script.to_string_lossy(), &node.address])?;
+    // Beside its package, too.
+    let orders = script.with_file_name("orders.js");
+    std::fs::copy(root().join("examples/javascript/orders.js"), &orders)
+        .map_err(|error| error.to_string())?;
+    example("node", &[&orders.to_string_lossy(), &node.address])?;
+    Column::parse("kafkajs 2.2", &cells)
+}
+
+/// Runs one of the programs in `examples`: ten orders, each read once.
+fn example(program: &str, arguments: &[&str]) -> Result<(), String> {
+    let output = capture(program, arguments)?;
+    let mut orders: Vec<&str> = output.lines().filter_map(|line| line.split(" (").next()).collect();
+    orders.sort_unstable_by_key(|line| line.rsplit(' ').next());
+    let read_once = orders.iter().zip(0..).all(|(line, n)| line.ends_with(&format!(": order {n}")));
+    if orders.len() == 10 && read_once {
+        return Ok(());
+    }
+    Err(format!("{program} {} does not show ten orders: {output}", arguments.join(" ")))
+}
+
+/// The examples that need no package of another language.
+fn own_examples(node: &Node) -> Result<(), String> {
+    example("sh", &["examples/shell/orders.sh", &node.address])?;
+    for name in ["orders", "by_tenant"] {
+        let program = root().join("target/debug/examples").join(name);
+        example(&program.to_string_lossy(), &[&node.address])?;
+    }
+    Ok(())
+}

@@ -1,0 +1,28 @@
+//! Random topic settings and operations against our server and Apache Kafka: clients must observe the same. The test itself
+//! is in `tests/interop/differential`. `SEEDS=FIRST-LAST` chooses other seeds.
+
+use super::kafka::Kafka;
+use super::node::Node;
+use super::packages::environment;
+use super::{Extent, script, unit};
+use crate::shell;
+
+const FREQUENT_CLEANUP: [&str; 2] = ["log.cleaner.backoff.ms=200", "log.retention.check.interval.ms=200"];
+/// By default, Kafka applies no retention for 30 s, and clears 128 MiB of memory for each compaction.
+const ONLY_KAFKA: [&str; 2] = ["log.initial.task.delay.ms=0", "log.cleaner.dedupe.buffer.size=4194304"];
+
+pub(super) fn run(extent: Extent) -> Result<(), String> {
+    unit::compile()?;
+    let python = environment("differential")?;
+    let mut settings = script::settings()?;
+    settings.extend(FREQUENT_CLEANUP.map(str::to_owned));
+    let node = Node::start_with("differential", settings.clone())?;
+    settings.extend(ONLY_KAFKA.map(str::to_owned));
+    let kafka = Kafka::start("differential-kafka", &settings)?;
+    #[expect(clippy::disallowed_methods, reason = "the user chooses the seeds")]
+    let seeds = std::env::var("SEEDS").unwrap_or_else(|_| format!("1-{}", extent.choose(12, 300)));
+    shell::run(
+        &python.to_string_lossy(),
+        &["tests/interop/differential/main.py", &node.address, &kafka.address, &seeds],
+    )
+}

@@ -1,0 +1,141 @@
+//! The clients of other people, from their registries into `target/clients`: fetched once for as long as the list of what is
+//! wanted stays the same.
+
+use crate::shell::{capture, root, say};
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
+
+/// Held while packages are installed: two installations at once would write to the same directory.
+static FETCHING: Mutex<()> = Mutex::new(());
+
+/// Installs the packages of all lanes in advance. A lane whose packages are missing tries again and reports the reason.
+pub(super) fn fetch_all() {
+    let fetched = [
+        jars("kafka.xml", "kafka").map(drop),
+        jars("kafka-3.9.xml", "kafka-3.9").map(drop),
+        jars("tools.xml", "tools").map(drop),
+        jars("pom.xml", "java").map(drop),
+        jars("streams.xml", "streams").map(drop),
+        environment("confluent").map(drop),
+        environment("kafka-python").map(drop),
+        environment("schemas").map(drop),
+        package("kafkajs_client.js").map(drop),
+        environment("kafka-python-2.0").map(drop),
+        environment("aiokafka").map(drop),
+        environment("faust").map(drop),
+        environment("differential").map(drop),
+        go(&["mod", "download"]).map(drop),
+        console().map(drop),
+    ];
+    for error in fetched.into_iter().filter_map(Result::err) {
+        say(&format!("packages could not be fetched in advance: {error}"));
+    }
+}
+
+/// The jars of a Maven project in `tests/interop/java`, as a class path.
+pub(super) fn jars(pom: &str, name: &str) -> Result<String, String> {
+    let project = format!("tests/interop/java/{pom}");
+    let target = fetched(name, &project, |dir| {
+        let output = format!("-DoutputDirectory={}", dir.display());
+        capture("mvn", &["-q", "-B", "-f", &project, "dependency:copy-dependencies", &output]).map(drop)
+    })?;
+    Ok(format!("{}/*", target.display()))
+}
+
+/// A Python with the packages of a list in `tests/interop/python`.
+pub(super) fn environment(name: &str) -> Result<PathBuf, String> {
+    let requirements = format!("tests/interop/python/{name}.txt");
+    let environment = fetched(name, &requirements, |dir| {
+        capture("python3", &["-m", "venv", &dir.to_string_lossy()])?;
+        let python = dir.join("bin/python");
+        capture(&python.to_string_lossy(), &["-m", "pip", "install", "-q", "-r", &requirements]).map(drop)
+    })?;
+    Ok(environment.join("bin/python"))
+}
+
+/// A program of `tests/interop/js`, beside the packages that it needs: node looks for them there.
+pub(super) fn package(script: &str) -> Result<PathBuf, String> {
+    Ok(node_project("js")?.join(script))
+}
+
+/// A copy of a folder of `tests/interop` with the packages of its `package.json`.
+pub(super) fn node_project(name: &str) -> Result<PathBuf, String> {
+    let list = format!("tests/interop/{name}/package.json");
+    let project = fetched(name, &list, |dir| {
+        copy(&root().join(&list), &dir.join("package.json"))?;
+        let prefix = dir.to_string_lossy();
+        capture("npm", &["install", "--silent", "--no-audit", "--no-fund", "--prefix", &prefix]).map(drop)
+    })?;
+    let _alone = FETCHING.lock().unwrap_or_else(PoisonError::into_inner);
+    let files =
+        std::fs::read_dir(root().join("tests/interop").join(name)).map_err(|error| error.to_string())?;
+    for file in files.filter_map(Result::ok) {
+        let target = project.join(file.file_name());
+        // A file that is up to date may be in use.
+        if std::fs::read(&target).ok() != std::fs::read(file.path()).ok() {
+            copy(&file.path(), &target)?;
+        }
+    }
+    Ok(project)
+}
+
+/// Builds the programs of `tests/interop/go`, and returns their folder.
+pub(super) fn go_programs() -> Result<PathBuf, String> {
+    let dir = root().join("target/clients/go");
+    go(&["build", "-o", &format!("{}/", dir.display()), "./sarama", "./kafka-go"])?;
+    go(&["build", "-modfile=sarama-1.38.mod", "-o", &dir.join("sarama-1.38").to_string_lossy(), "./sarama"])?;
+    Ok(dir)
+}
+
+/// Runs Go in `tests/interop/go`. From 1.21 on, Go downloads the toolchain that `go.mod` names.
+pub(super) fn go(arguments: &[&str]) -> Result<String, String> {
+    capture(
+        "env",
+        &[&["GOTOOLCHAIN=auto", "CGO_ENABLED=0", "go", "-C", "tests/interop/go"], arguments].concat(),
+    )
+    .map_err(|error| format!("{error}\nThe Go clients need Go 1.21 or later."))
+}
+
+/// The console's tests, beside the packages that they need.
+pub(super) fn console() -> Result<PathBuf, String> {
+    let tests = root().join("crates/console/tests");
+    let target = fetched("console", "crates/console/tests/package-lock.json", |dir| {
+        for name in ["package.json", "package-lock.json"] {
+            copy(&tests.join(name), &dir.join(name))?;
+        }
+        capture("npm", &["ci", "--silent", "--no-audit", "--no-fund", "--prefix", &dir.to_string_lossy()])
+            .map(drop)
+    })?;
+    for file in std::fs::read_dir(&tests).map_err(|error| error.to_string())?.filter_map(Result::ok) {
+        if file.path().extension().is_some_and(|extension| extension == "mjs") {
+            copy(&file.path(), &target.join(file.file_name()))?;
+        }
+    }
+    Ok(target)
+}
+
+/// The folder of this name, filled by `fetch` unless it was filled for the same list before.
+fn fetched(
+    name: &str,
+    list: &str,
+    fetch: impl FnOnce(&Path) -> Result<(), String>,
+) -> Result<PathBuf, String> {
+    let _alone = FETCHING.lock().unwrap_or_else(PoisonError::into_inner);
+    let dir = root().join("target/clients").join(name);
+    let filled_for = dir.with_file_name(format!("{name}.fetched"));
+    let wanted = std::fs::read_to_string(root().join(list)).map_err(|error| format!("{list}: {error}"))?;
+    if std::fs::read_to_string(&filled_for).is_ok_and(|earlier| earlier == wanted) && dir.is_dir() {
+        return Ok(dir);
+    }
+    if dir.exists() {
+        std::fs::remove_dir_all(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
+    }
+    std::fs::create_dir_all(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
+    fetch(&dir)?;
+    std::fs::write(&filled_for, wanted).map_err(|error| format!("{}: {error}", filled_for.display()))?;
+    Ok(dir)
+}
+
+fn copy(from: &Path, to: &Path) -> Result<(), String> {
+    std::fs::copy(from, to).map(drop).map_err(|error| format!("{}: {error}", from.display()))
+}

@@ -1,0 +1,107 @@
+//! Runs every script against a simulated node, against `ottla dev` over sockets, and against Apache Kafka, whose
+//! responses must match those in the scripts. Scripts with settings of their own run grouped by settings. Those with
+//! versions that Kafka 4 has removed run against Kafka 3.9.
+
+use super::kafka::Kafka;
+use super::node::Node;
+use super::{Extent, unit};
+use crate::shell::{capture, root, say};
+use std::process::Command;
+
+pub(super) fn run(_: Extent) -> Result<(), String> {
+    unit::compile()?;
+    let listed = capture(SCRIPT, &["--list-settings"])?;
+    // Scripts mostly wait, and most of them have no settings of their own.
+    let (usual, others) = std::thread::scope(|scope| {
+        let usual = scope.spawn(|| play_on_nodes("script", ""));
+        let others =
+            listed.lines().filter(|own| !own.is_empty()).map(|own| play_on_nodes("script-settings", own));
+        let others: Result<Vec<_>, _> = others.collect();
+        (usual.join().map_err(|_| "the scripts panicked".to_owned()).flatten(), others)
+    });
+    let old = play_on_old_kafkas()?;
+    let all: Vec<Played> =
+        [vec![play("machine", "", None)?], usual?, old].into_iter().chain(others?).flatten().collect();
+    say("\n| runner | settings | outcome |\n|---|---|---|");
+    all.iter().for_each(|played| say(&played.row));
+    let failed: Vec<_> = all.iter().filter_map(|played| played.failed_on).collect();
+    if failed.is_empty() { Ok(()) } else { Err(format!("scripts failed on {}", failed.join(", "))) }
+}
+
+/// The result of the scripts with the same settings on one runner.
+struct Played {
+    row: String,
+    failed_on: Option<&'static str>,
+}
+
+/// Runs the scripts with these settings against our server and against Kafka. `name` is that of their directories.
+fn play_on_nodes(name: &str, own: &str) -> Result<Vec<Played>, String> {
+    let mut settings = settings()?;
+    settings.extend(own.split_whitespace().map(str::to_owned));
+    std::thread::scope(|scope| {
+        let kafka = scope.spawn(|| play_on_kafka(name, own, &settings));
+        let ours = Node::start_with(name, settings.clone())
+            .and_then(|node| play("server", own, Some(("--server", &node.address))));
+        let kafka = kafka.join().map_err(|_| "the scripts for Kafka panicked".to_owned()).flatten();
+        Ok(std::iter::once(ours?).chain(kafka?).collect())
+    })
+}
+
+fn play_on_kafka(name: &str, own: &str, settings: &[String]) -> Result<Vec<Played>, String> {
+    let kafka = Kafka::start(&format!("{name}-kafka"), settings)?;
+    let mut played = vec![play("Kafka 4.4.0", own, Some(("--kafka", &kafka.address)))?];
+    if own.is_empty() {
+        // Our command line uses only Kafka's protocol, so all of it works with Kafka, too.
+        super::clients::own_command_line(&kafka.address)
+            .map_err(|error| format!("ottla against Kafka: {error}"))?;
+        let row = "| our command line against Kafka 4.4.0 | | every cell of its column in docs/clients.md |";
+        played.push(Played { row: row.to_owned(), failed_on: None });
+    }
+    Ok(played)
+}
+
+/// Runs the scripts for Kafka 3.9, with one node for each line of settings, side by side.
+fn play_on_old_kafkas() -> Result<Vec<Played>, String> {
+    let listed = capture(SCRIPT, &["--list-old-settings"])?;
+    std::thread::scope(|scope| {
+        let start = |(number, own)| scope.spawn(move || play_on_old_kafka(number, own));
+        let running: Vec<_> = listed.lines().enumerate().map(start).collect();
+        let panicked = |_| "the scripts for Kafka 3.9 panicked".to_owned();
+        running.into_iter().map(|thread| thread.join().map_err(panicked).flatten()).collect()
+    })
+}
+
+fn play_on_old_kafka(number: usize, own: &str) -> Result<Played, String> {
+    let mut settings = settings()?;
+    settings.extend(own.split_whitespace().map(str::to_owned));
+    let kafka = Kafka::start_old(&format!("script-old-kafka-{number}"), &settings)?;
+    play("Kafka 3.9.1", own, Some(("--old-kafka", &kafka.address)))
+}
+
+const SCRIPT: &str = "target/debug/ottla-script";
+
+/// The settings that all three nodes have.
+pub(super) fn settings() -> Result<Vec<String>, String> {
+    let path = root().join("crates/broker/tests/scripts/node.properties");
+    let text = std::fs::read_to_string(&path).map_err(|error| format!("{}: {error}", path.display()))?;
+    Ok(text.lines().filter(|line| !line.starts_with('#')).map(str::to_owned).collect())
+}
+
+/// Runs the scripts and keeps the last line that the runner prints.
+fn play(name: &'static str, settings: &str, node: Option<(&str, &str)>) -> Result<Played, String> {
+    let mut command = Command::new(SCRIPT);
+    if let Some((flag, address)) = node {
+        command.args([flag, address, "--settings", settings]);
+    }
+    let output = command.current_dir(root()).output();
+    let output = output.map_err(|error| format!("ottla-script cannot be run: {error}"))?;
+    let text = String::from_utf8_lossy(&output.stdout);
+    if !output.status.success() {
+        say(&format!("{name}:\n{text}"));
+    }
+    let last = text.lines().last().unwrap_or("it said nothing");
+    Ok(Played {
+        row: format!("| {name} | {settings} | {last} |"),
+        failed_on: (!output.status.success()).then_some(name),
+    })
+}

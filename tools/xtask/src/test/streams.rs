@@ -1,0 +1,120 @@
+//! Lane `streams`: Kafka Streams with `exactly_once_v2` on three nodes, while nodes and instances of the application
+//! are killed. Every result must exist exactly once, compared with a recomputation of the whole input.
+
+use super::members::Cluster;
+use super::packages::jars;
+use super::{Extent, unit};
+use crate::clock::sleep;
+use crate::shell::{capture, root, say};
+use std::fs::File;
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+/// How often a node is killed, in an ordinary run and in a long one. Every second time an instance is killed as well.
+const KILLS: [usize; 2] = [4, 60];
+/// Lines of input per kill: the producer takes about as long for them as there is between two kills.
+const LINES: usize = 5_000;
+const BETWEEN_KILLS: Duration = Duration::from_secs(5);
+const TOPICS: [&str; 6] = ["words", "orders", "payments", "counts", "windows", "joined"];
+/// So that the topics that Kafka Streams creates survive the loss of a node as well.
+const SAFE: &str = "default.replication.factor=3\nmin.insync.replicas=2";
+
+/// The program of `tests/interop/java/Streams.java`, compiled.
+struct Program {
+    class_path: String,
+    brokers: String,
+    lane: PathBuf,
+}
+
+impl Program {
+    fn compile(brokers: String) -> Result<Self, String> {
+        let jars = jars("streams.xml", "streams")?;
+        let lane = root().join("target/lanes/streams-app");
+        let _absent = std::fs::remove_dir_all(&lane);
+        std::fs::create_dir_all(&lane).map_err(|error| format!("{}: {error}", lane.display()))?;
+        let classes = lane.display().to_string();
+        capture("javac", &["-cp", &jars, "-d", &classes, "tests/interop/java/Streams.java"])?;
+        Ok(Self { class_path: format!("{jars}:{classes}"), brokers, lane })
+    }
+
+    fn arguments<'a>(&'a self, what: &'a str) -> [&'a str; 6] {
+        ["-Xmx400m", "-XX:TieredStopAtLevel=1", "-cp", &self.class_path, "Streams", what]
+    }
+
+    /// Starts an instance of the application on its directory as it is.
+    fn instance(&self, number: usize) -> Result<Child, String> {
+        let log = self.lane.join(format!("instance-{number}.log"));
+        let failed = |error: std::io::Error| format!("{}: {error}", log.display());
+        let output = File::options().append(true).create(true).open(&log).map_err(failed)?;
+        let errors = output.try_clone().map_err(failed)?;
+        let state = self.lane.join(format!("state-{number}"));
+        let mut command = Command::new("java");
+        command.args(self.arguments("app")).arg(&self.brokers).arg(state).current_dir(root());
+        command.stdin(Stdio::null()).stdout(output).stderr(errors).spawn().map_err(failed)
+    }
+
+    fn run(&self, what: &str, numbers: &[usize]) -> Result<String, String> {
+        let numbers: Vec<String> = numbers.iter().map(usize::to_string).collect();
+        let mut arguments = self.arguments(what).to_vec();
+        arguments.push(&self.brokers);
+        arguments.extend(numbers.iter().map(String::as_str));
+        capture("java", &arguments)
+    }
+}
+
+/// The instances of the application. They end with the lane.
+struct Instances<'a> {
+    program: &'a Program,
+    children: Vec<Child>,
+}
+
+impl Instances<'_> {
+    /// Kills one and starts it again.
+    fn replace(&mut self, number: usize) -> Result<(), String> {
+        end(&mut self.children[number]);
+        self.children[number] = self.program.instance(number)?;
+        Ok(())
+    }
+}
+
+impl Drop for Instances<'_> {
+    fn drop(&mut self) {
+        self.children.iter_mut().for_each(end);
+    }
+}
+
+fn end(child: &mut Child) {
+    // It may have ended by itself.
+    let _killed = child.kill();
+    let _reaped = child.wait();
+}
+
+pub(super) fn run(extent: Extent) -> Result<(), String> {
+    unit::compile()?;
+    let kills = extent.choose(KILLS[0], KILLS[1]);
+    let lines = kills * LINES;
+    let lane = root().join("target/lanes/streams");
+    let mut cluster = Cluster::start_in(&lane, 3, SAFE)?;
+    for topic in TOPICS {
+        cluster.cli(&["topic", "create", topic, "-p", "4"])?;
+    }
+    let program = Program::compile(cluster.bootstrap())?;
+    let children = vec![program.instance(0)?, program.instance(1)?];
+    let mut instances = Instances { program: &program, children };
+    std::thread::scope(|scope| {
+        let load = scope.spawn(|| program.run("load", &[0, lines]));
+        for kill in 0..kills {
+            sleep(BETWEEN_KILLS);
+            cluster.kill(kill % 3);
+            if kill % 2 == 1 {
+                instances.replace(kill / 2 % 2)?;
+            }
+            cluster.restart(kill % 3)?;
+        }
+        load.join().map_err(|_| "the producer's thread panicked")?.map(drop)
+    })?;
+    let found = program.run("check", &[lines])?;
+    say(&format!("Kafka Streams, {kills} nodes and {} instances killed: {}", kills / 2, found.trim_end()));
+    Ok(())
+}
