@@ -1,20 +1,25 @@
 //! Opening a data directory and making the owners of a node.
 
-use crate::audit::{AuditLog, AuditRecords, WithRecords};
-use crate::authorizer::{self, Authorizer};
-use crate::effects::Owner;
+use crate::api;
 use crate::founding::Founding;
 use crate::gateway::Gateway;
 use crate::groups::Groups;
-use crate::key_stores::CheckStores;
-use crate::metadata::{Metadata, RaftStore, Start, StoreError};
-use crate::peer::{Address, Identity, NodeLogins};
+use crate::metadata::{Metadata, Start};
+use crate::node::audit::{AuditLog, AuditRecords, WithRecords};
+use crate::node::authorizer::{self, Authorizer};
+use crate::node::effects::OwnerLoop;
+use crate::node::effects::{Effects, Input};
+use crate::node::identity::{Address, Identity};
+use crate::node::key_stores::CheckStores;
+use crate::node::logins::NodeLogins;
+use crate::node::owner::Owner;
+use crate::node::raft_store::{RaftStore, StoreError};
+use crate::node::shared::Shared;
+use crate::node::view::{Node, View};
 use crate::reactor::Reactor;
 use crate::replication::Replication;
 use crate::schemas::Schemas;
-use crate::shared::Shared;
 use crate::transactions::Transactions;
-use crate::view::{Node, View};
 use auth::sasl::{Kerberos, Tokens};
 use auth::{Encryption, NodeSecret};
 use base::{Now, Rng, Uuid};
@@ -25,6 +30,7 @@ use replica::{DataDir, Replica};
 use seglog::dir::{LogDir, OpenDirError};
 use seglog::disk::{Disk, DiskError};
 use seglog::text::DirIdentity;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -69,18 +75,23 @@ pub struct Booted {
     pub reactors: Vec<Reactor>,
     /// The owner of the metadata; to be started first.
     pub metadata: Metadata,
-    /// The owner of the group coordinators.
-    pub groups: Groups,
-    /// The owner of replication from other nodes.
-    pub replication: Replication,
-    /// The owner of the transaction coordinators.
-    pub transactions: Transactions,
-    /// The owner of the schema registry.
-    pub schemas: Schemas,
-    /// The owner of requests that HTTP clients send to brokers.
-    pub gateway: Gateway,
+    /// All other owners.
+    pub others: BTreeMap<Owner, Box<dyn OwnerLoop>>,
     /// Always the latest view.
     pub latest_view: Arc<Mutex<Arc<View>>>,
+}
+
+impl Booted {
+    /// Passes an input to its owner. For shells that drive all owners from one thread.
+    pub fn handle(&mut self, owner: Owner, now: Now, input: Input, fx: &mut Effects) {
+        if let Owner::Reactor(id) = owner {
+            self.reactors[usize::from(id)].handle(now, input, fx);
+        } else if owner == Owner::Metadata {
+            self.metadata.handle(now, input, fx);
+        } else {
+            self.others.get_mut(&owner).expect("boot makes every owner").handle(now, input, fx);
+        }
+    }
 }
 
 /// The error for an authorizer that would deny every request.
@@ -214,7 +225,7 @@ fn start(
     now: Now,
     authorizer: Arc<dyn Authorizer>,
 ) -> Result<Booted, BootError> {
-    if !crate::metadata::is_member(&dir).map_err(BootError::Metadata)? {
+    if !crate::node::raft_store::is_member(&dir).map_err(BootError::Metadata)? {
         check_forming(&boot.config)?;
     }
     let mut rng = Rng::new(boot.seed);
@@ -234,15 +245,13 @@ fn start(
     let shared = Arc::new(Shared::new(boot.disk, DataDir::new(dir), &node.config.quotas, rng.fork(7)));
     shared.throttles.measure(&node.config.replication);
     let image = stored.image.clone();
-    let readers = (0..boot.reactors).map(Owner::Reactor).chain([
-        Owner::Groups,
-        Owner::Replication,
-        Owner::Transactions,
-        Owner::Schemas,
-    ]);
+    // The gateway reads the latest view when it needs one.
+    let is_reader = |owner: &Owner| ![Owner::Metadata, Owner::Gateway].contains(owner);
+    let readers = (0..boot.reactors).map(Owner::Reactor).chain(Owner::others().filter(is_reader));
     let start = Start {
         node,
         shared: shared.clone(),
+        apis: (api::ROWS, api::metadata_handler),
         stored,
         image,
         readers: readers.collect(),
@@ -251,25 +260,36 @@ fn start(
         rng: rng.fork(1),
     };
     let metadata = Metadata::new(start, now).map_err(BootError::Quorum)?;
-    let view = metadata.view().clone();
-    let reactors = (0..boot.reactors).map(|id| Reactor::new(id, view.clone(), shared.clone())).collect();
-    let groups = Groups::new(view.clone(), shared.clone(), rng.fork(2));
+    let (view, latest_view) = (metadata.view(), metadata.latest_view());
+    let reactor = |id| Reactor::new(id, view.clone(), shared.clone(), (api::ROWS, api::reactor_handler));
+    let reactors = (0..boot.reactors).map(reactor).collect();
+    let gateway = Gateway::new(latest_view.clone(), api::ROWS, boot.reactors, identity.clone(), rng.fork(6));
+    let mut others = followers_of(view, &shared, &identity, &rng);
+    others.insert(Owner::Gateway, Box::new(gateway));
+    Ok(Booted { shared, reactors, metadata, others, latest_view })
+}
+
+/// The owners that follow the views, apart from the reactors.
+fn followers_of(
+    view: &Arc<View>,
+    shared: &Arc<Shared>,
+    identity: &Identity,
+    rng: &Rng,
+) -> BTreeMap<Owner, Box<dyn OwnerLoop>> {
+    let groups =
+        Groups::new(view.clone(), shared.clone(), (api::groups_handler, api::transaction_of), rng.fork(2));
     let replication = Replication::new(view.clone(), shared.clone(), identity.clone(), rng.fork(3));
-    let transactions = Transactions::new(view.clone(), shared.clone(), identity.clone(), rng.fork(4));
-    let schemas = Schemas::new(view, shared.clone(), identity.clone(), rng.fork(5));
-    let latest_view = metadata.latest_view();
-    let gateway = Gateway::new(latest_view.clone(), boot.reactors, identity, rng.fork(6));
-    Ok(Booted {
-        shared,
-        reactors,
-        metadata,
-        groups,
-        replication,
-        transactions,
-        schemas,
-        gateway,
-        latest_view,
-    })
+    let handlers = (api::transaction_handler as _, api::markers_handler as _);
+    let transactions =
+        Transactions::new(view.clone(), shared.clone(), handlers, identity.clone(), rng.fork(4));
+    let schemas =
+        Schemas::new(view.clone(), shared.clone(), api::schemas_handler, identity.clone(), rng.fork(5));
+    BTreeMap::from([
+        (Owner::Groups, Box::new(groups) as Box<dyn OwnerLoop>),
+        (Owner::Replication, Box::new(replication)),
+        (Owner::Transactions, Box::new(transactions)),
+        (Owner::Schemas, Box::new(schemas)),
+    ])
 }
 
 fn node_of(boot: Boot, (cluster_id, directory_id): (String, Uuid), authorizer: Arc<dyn Authorizer>) -> Node {

@@ -7,9 +7,11 @@ mod callers;
 mod charter;
 
 use crate::boot::{Boot, BootError, check_forming};
-use crate::effects::{Effects, Input, Level};
-use crate::metadata::{StoreError, become_founder, become_member};
-use crate::peer::{Address, Identity, LinkEvent, Links, NodeLogins, PeerIdentity, forming_to_wire};
+use crate::node::effects::{Effects, Input, Level};
+use crate::node::identity::{Address, Identity};
+use crate::node::logins::NodeLogins;
+use crate::node::raft_store::{StoreError, become_founder, become_member};
+use crate::peer::{LinkEvent, Links, PeerIdentity, forming_to_wire};
 use base::{BrokerId, Instant, Now, Rng, Span, Uuid, hit};
 use callers::Callers;
 use charter::CharterFile;
@@ -82,7 +84,7 @@ impl Founding {
     /// `None` if the directory belongs to a cluster, or is to start one of its own.
     pub(crate) fn open(boot: &Boot, dir: &Arc<LogDir>, now: Now) -> Result<Option<Self>, BootError> {
         let (node_id, config) = (boot.config.node_id, &boot.config.quorum);
-        if crate::metadata::is_member(dir).map_err(BootError::Metadata)? {
+        if crate::node::raft_store::is_member(dir).map_err(BootError::Metadata)? {
             return Ok(None);
         }
         let promise = charter::read(dir).map_err(BootError::Metadata)?;

@@ -6,38 +6,21 @@
 #![forbid(unsafe_code)]
 
 mod api;
-pub mod audit;
-mod authorizer;
 mod boot;
-mod caller;
-mod census;
-mod connected;
-mod departures;
-mod effects;
-mod failed_logins;
 mod founding;
-mod frame;
 mod gateway;
 mod groups;
-mod job;
-mod key_stores;
-pub mod latency;
-pub mod loggers;
 mod metadata;
-mod mirrors;
+mod node;
 mod peer;
-mod quotas;
+mod protocol;
 mod reactor;
-mod recent_log;
 mod replication;
 mod runtime;
 mod schemas;
 mod session;
 #[cfg(test)]
 mod settings_tests;
-mod shared;
-mod storage;
-mod telemetry;
 #[cfg(test)]
 mod test_cluster;
 #[cfg(test)]
@@ -45,37 +28,40 @@ mod test_keys;
 #[cfg(test)]
 mod test_node;
 mod transactions;
-mod view;
-mod wall_clock;
 
-pub use api::{Denial, Need, Right, Row, StateOwner, TABLE};
-pub use authorizer::{
+pub use api::TABLE;
+pub use boot::{Boot, BootError, Booted, OpenedDirectory, boot, check_forming, check_identity, close, open};
+pub use founding::Founding;
+pub use metadata::Metadata;
+pub use node::authorizer::{
     Action, AllowAll, Authorizer, CLUSTER_NAME, Operation, ResourceType, StandardAuthorizer,
 };
-pub use boot::{Boot, BootError, Booted, OpenedDirectory, boot, check_forming, check_identity, close, open};
-pub use caller::{Caller, Principal, Software};
-pub use census::Census;
-pub use connected::{Connected, ConnectedClient};
-pub use effects::{
-    ConnId, Dial, Effects, EncodedFrame, Fragment, Input, LinkFailure, LinkId, Mail, Owner, RawRequest, Token,
-};
-pub use failed_logins::{FailedLogins, Turn};
-pub use founding::Founding;
-pub use gateway::{Gateway, GatewayCall, GatewayError, GatewayMail, GatewayResponse, Target};
-pub use groups::{CensusCallback, CountedGroup, CountedOffset, GroupCensus, Groups};
-pub use job::{Job, JobDone, Lane};
-pub use key_stores::{CheckStores, NO_STORES};
-pub use metadata::Metadata;
-pub use mirrors::{Compared, CopyState, LinkNote, LinkState, MIRRORED_OFFSET_EPOCH, MirrorLinks};
-pub use peer::Identity;
-pub use peer::NodeLogins;
-pub use quotas::QuotaUse;
+pub use node::caller::{Caller, Principal, Software};
+pub use node::census::Census;
+pub use node::connected::{Connected, ConnectedClient};
+pub use node::effects::OwnerLoop;
+pub use node::effects::{Dial, Effects, Input, LinkFailure, LinkId};
+pub use node::failed_logins::{FailedLogins, Turn};
+pub use node::identity::Identity;
+pub use node::job::{Job, JobDone, Lane};
+pub use node::key_stores::{CheckStores, NO_STORES};
+pub use node::logins::NodeLogins;
+pub use node::mail::Mail;
+pub use node::mail::{Addressed, GroupsMail, MetadataMail, SchemasMail};
+pub use node::mail::{CensusCallback, CountedGroup, CountedOffset, GroupCensus};
+pub use node::mail::{DeadLetters, SchemaCall, SchemaCallback};
+pub use node::mail::{GatewayCall, GatewayError, GatewayMail, GatewayResponse, Target};
+pub use node::mail::{OffsetsMarker, PartitionsToAdd};
+pub use node::mirrors::{Compared, CopyState, LinkNote, LinkState, MIRRORED_OFFSET_EPOCH, MirrorLinks};
+pub use node::owner::Owner;
+pub use node::quotas::QuotaUse;
+pub use node::recent_log::{RecentLine, RecentLog};
+pub use node::request::{ConnId, EncodedFrame, Fragment, RawRequest, Token};
+pub use node::shared::{Counters, LoadTimes, Shared};
+pub use node::telemetry::{PushedMetrics, Samples, Series, Telemetry};
+pub use node::throttles::{SharedThrottle, Throttles};
+pub use node::view::{Node, Replicas, View};
+pub use node::{audit, latency, loggers};
+pub use protocol::{Denial, Need, Right, Row, StateOwner};
 pub use reactor::{IN_FLIGHT_MAX, Reactor};
-pub use recent_log::{RecentLine, RecentLog};
 pub use replica::{Level, LocalPartition, LogLine, ReplicaSnapshot};
-pub use replication::{Replication, SharedThrottle, Throttles};
-pub use schemas::{DeadLetters, SchemaCall, SchemaCallback, Schemas};
-pub use shared::{Counters, LoadTimes, Shared};
-pub use telemetry::{PushedMetrics, Samples, Series, Telemetry};
-pub use transactions::{OffsetsMarker, PartitionsToAdd, Transactions};
-pub use view::{Node, Replicas, View};

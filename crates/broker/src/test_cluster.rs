@@ -273,19 +273,9 @@ impl TestCluster {
                 founding.handle(now, input, &mut fx);
                 is_founded = founding.is_done();
             }
-            NodeState::Up(booted) => match owner {
-                Owner::Reactor(_) => booted.reactors[0].handle(now, input, &mut fx),
-                Owner::Metadata => booted.metadata.handle(now, input, &mut fx),
-                Owner::Groups => match groups {
-                    Some(substitute) => substitute(now, input, &mut fx),
-                    None => booted.groups.handle(now, input, &mut fx),
-                },
-                Owner::Replication => booted.replication.handle(now, input, &mut fx),
-                Owner::Transactions => {
-                    booted.transactions.handle(now, input, &mut fx);
-                }
-                Owner::Schemas => booted.schemas.handle(now, input, &mut fx),
-                Owner::Gateway => booted.gateway.handle(now, input, &mut fx),
+            NodeState::Up(booted) => match groups.as_mut().filter(|_| owner == Owner::Groups) {
+                Some(substitute) => substitute(now, input, &mut fx),
+                None => booted.handle(owner, now, input, &mut fx),
             },
         }
         self.carry_out(at, owner, fx);
@@ -519,7 +509,7 @@ impl Member {
             reactors: 1,
             seed: 100 * id as u64 + self.start,
             secret: auth::NodeSecret::new([7; 32]),
-            audit: Arc::new(crate::audit::NoAudit),
+            audit: Arc::new(crate::node::audit::NoAudit),
             tokens: Arc::new(auth::sasl::NoTokens),
             kerberos: Arc::new(auth::sasl::NoKerberos),
             check_stores: crate::NO_STORES,

@@ -2,8 +2,8 @@
 //!
 //! Jobs run at once unless the test holds them back. Time stands still unless the test moves it.
 
-use crate::authorizer::{AllowAll, Authorizer};
 use crate::boot::boot_with;
+use crate::node::authorizer::{AllowAll, Authorizer};
 use crate::test_keys::TestKeys;
 use crate::{Boot, Booted, ConnId, Effects, Fragment, Input, Job, Owner};
 use base::{Now, Span, Timestamp, Uuid};
@@ -107,7 +107,7 @@ impl TestNode {
             reactors: 1,
             seed: 7,
             secret: auth::NodeSecret::new([7; 32]),
-            audit: Arc::new(crate::audit::NoAudit),
+            audit: Arc::new(crate::node::audit::NoAudit),
             tokens: Arc::new(auth::sasl::NoTokens),
             kerberos: Arc::new(auth::sasl::NoKerberos),
             check_stores: crate::test_keys::check_stores,
@@ -186,19 +186,7 @@ impl TestNode {
     fn rest(&mut self) {
         while let Some((owner, input)) = self.queue.pop_front() {
             let mut fx = Effects::default();
-            match owner {
-                Owner::Reactor(id) => {
-                    self.booted.reactors[usize::from(id)].handle(self.now, input, &mut fx);
-                }
-                Owner::Metadata => self.booted.metadata.handle(self.now, input, &mut fx),
-                Owner::Groups => self.booted.groups.handle(self.now, input, &mut fx),
-                Owner::Replication => self.booted.replication.handle(self.now, input, &mut fx),
-                Owner::Transactions => {
-                    self.booted.transactions.handle(self.now, input, &mut fx);
-                }
-                Owner::Schemas => self.booted.schemas.handle(self.now, input, &mut fx),
-                Owner::Gateway => self.booted.gateway.handle(self.now, input, &mut fx),
-            }
+            self.booted.handle(owner, self.now, input, &mut fx);
             self.carry_out(owner, fx);
         }
     }

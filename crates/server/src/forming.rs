@@ -131,16 +131,8 @@ fn route(
     end: UnboundedSender<End>,
 ) -> (Router, UnboundedReceiver<links::ToLinks>) {
     let (links, wanted) = unbounded_channel();
-    let mailbox = || Mailbox::Shell(shell.clone());
-    let owners = Owners {
-        reactors: Vec::new(),
-        metadata: mailbox(),
-        groups: mailbox(),
-        replication: mailbox(),
-        transactions: mailbox(),
-        schemas: mailbox(),
-        gateway: mailbox(),
-    };
+    let others = Owner::others().map(|owner| (owner, Mailbox::Shell(shell.clone())));
+    let owners = Owners { reactors: Vec::new(), others: Arc::new(others.collect()) };
     // It starts no jobs: what it writes it waits for.
     let (jobs, _nobody) = jobs::queues();
     (Router { owners, jobs, links, end }, wanted)

@@ -2,7 +2,7 @@
 
 use crate::router::Router;
 use base::{BrokerId, Span};
-use broker::{Caller, GatewayCall, GatewayError, GatewayMail, Mail, Owner, Target};
+use broker::{Caller, GatewayCall, GatewayError, GatewayMail, Target};
 use std::future::Future;
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -22,7 +22,7 @@ pub(crate) fn call<R: wire::Request + Send + 'static>(
     // Sending fails only if nobody waits any more.
     let callback = move |response| drop(sender.send(response));
     let call = GatewayCall::new(target, caller.clone(), request, timeout, callback);
-    router.mail(Owner::Gateway, Mail::Gateway(GatewayMail::Call(call)));
+    router.send(GatewayMail::Call(call));
     async move {
         let response = receiver.await.map_err(|_| GatewayError::Unavailable(to))??;
         response.decode::<R>().ok_or(GatewayError::Malformed(to))

@@ -3,89 +3,21 @@
 use crate::clock::Clock;
 use crate::links::OwnLinks;
 use crate::router::{End, Router};
-use base::{Instant, Now};
-use broker::loggers::{GROUPS, METADATA, NETWORK, REPLICATION, SCHEMAS, TRANSACTIONS};
-use broker::{
-    Effects, Gateway, Groups, Input, Level, LogLine, Metadata, Owner, Replication, Schemas, Transactions,
-};
+use base::Instant;
+use broker::loggers::{GROUPS, METADATA, NETWORK, NODE, REPLICATION, SCHEMAS, TRANSACTIONS};
+use broker::{Effects, Input, Level, LogLine, Owner, OwnerLoop};
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-/// An owner that has a thread of its own.
-pub(crate) trait OwnerLoop {
-    const OWNER: Owner;
-    fn start(&mut self, now: Now, fx: &mut Effects);
-    fn handle(&mut self, now: Now, input: Input, fx: &mut Effects);
-    /// True once the node serves clients.
-    fn is_serving(&self) -> bool {
-        false
-    }
-    /// True once a controlled shutdown is complete.
-    fn has_shut_down(&self) -> bool {
-        false
-    }
-}
-
-impl OwnerLoop for Metadata {
-    const OWNER: Owner = Owner::Metadata;
-    fn start(&mut self, now: Now, fx: &mut Effects) {
-        Self::start(self, now, fx);
-    }
-    fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
-        Self::handle(self, now, input, fx);
-    }
-    fn is_serving(&self) -> bool {
-        Self::is_serving(self)
-    }
-    fn has_shut_down(&self) -> bool {
-        Self::has_shut_down(self)
-    }
-}
-
-impl OwnerLoop for Groups {
-    const OWNER: Owner = Owner::Groups;
-    fn start(&mut self, _now: Now, _fx: &mut Effects) {}
-    fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
-        Self::handle(self, now, input, fx);
-    }
-}
-
-impl OwnerLoop for Replication {
-    const OWNER: Owner = Owner::Replication;
-    fn start(&mut self, _now: Now, _fx: &mut Effects) {}
-    fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
-        Self::handle(self, now, input, fx);
-    }
-}
-
-impl OwnerLoop for Transactions {
-    const OWNER: Owner = Owner::Transactions;
-    fn start(&mut self, _now: Now, _fx: &mut Effects) {}
-    fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
-        Self::handle(self, now, input, fx);
-    }
-}
-
-impl OwnerLoop for Gateway {
-    const OWNER: Owner = Owner::Gateway;
-    fn start(&mut self, _now: Now, _fx: &mut Effects) {}
-    fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
-        Self::handle(self, now, input, fx);
-    }
-}
-
-impl OwnerLoop for Schemas {
-    const OWNER: Owner = Owner::Schemas;
-    fn start(&mut self, _now: Now, _fx: &mut Effects) {}
-    fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
-        Self::handle(self, now, input, fx);
-    }
-}
-
 /// Runs an owner until its mailbox closes.
-pub(crate) fn run<D: OwnerLoop>(owner: D, mailbox: &Receiver<Input>, clock: Clock, router: &Router) {
-    let mut shell = Shell { owner, clock, router, links: OwnLinks::default(), wake_at: None };
+pub(crate) fn run(
+    (id, owner): (Owner, Box<dyn OwnerLoop>),
+    mailbox: &Receiver<Input>,
+    clock: Clock,
+    router: &Router,
+) {
+    let mut shell = Shell { id, owner, clock, router, links: OwnLinks::default(), wake_at: None };
     let mut effects = Effects::default();
     shell.owner.start(clock.now(), &mut effects);
     shell.carry_out(effects);
@@ -119,8 +51,9 @@ fn next_input(mailbox: &Receiver<Input>, wake_at: Option<Instant>, clock: Clock)
 }
 
 /// An owner with the state of its thread.
-struct Shell<'a, D> {
-    owner: D,
+struct Shell<'a> {
+    id: Owner,
+    owner: Box<dyn OwnerLoop>,
     clock: Clock,
     router: &'a Router,
     links: OwnLinks,
@@ -128,7 +61,7 @@ struct Shell<'a, D> {
     wake_at: Option<Instant>,
 }
 
-impl<D: OwnerLoop> Shell<'_, D> {
+impl Shell<'_> {
     fn input(&mut self, input: Input) {
         if !self.links.admit(&input) {
             return;
@@ -143,10 +76,10 @@ impl<D: OwnerLoop> Shell<'_, D> {
         let mut queue = VecDeque::from([effects]);
         while let Some(mut effects) = queue.pop_front() {
             self.links.note(&effects);
-            self.router.links(D::OWNER, &mut effects);
+            self.router.links(self.id, &mut effects);
             self.wake_at = self.wake_at.into_iter().chain(effects.wake_at).min();
             for (owner, mail) in effects.mail {
-                if owner == D::OWNER {
+                if owner == self.id {
                     let mut more = Effects::default();
                     self.owner.handle(self.clock.now(), Input::Mail(mail), &mut more);
                     queue.push_back(more);
@@ -155,9 +88,9 @@ impl<D: OwnerLoop> Shell<'_, D> {
                 }
             }
             for job in effects.jobs {
-                self.router.job(D::OWNER, job);
+                self.router.job(self.id, job);
             }
-            log(D::OWNER, &effects.log);
+            log(self.id, &effects.log);
             if let Some(reason) = effects.fatal {
                 self.router.fatal(reason);
             }
@@ -178,14 +111,14 @@ pub(crate) fn log(owner: Owner, lines: &[LogLine]) {
         };
     }
     for LogLine { level, text } in lines {
-        match owner {
-            Owner::Reactor(_) => write!(NETWORK, level, text),
-            Owner::Metadata => write!(METADATA, level, text),
-            Owner::Groups => write!(GROUPS, level, text),
-            Owner::Replication => write!(REPLICATION, level, text),
-            Owner::Transactions => write!(TRANSACTIONS, level, text),
-            Owner::Schemas => write!(SCHEMAS, level, text),
-            Owner::Gateway => write!(NETWORK, level, text),
+        match owner.logger() {
+            NETWORK => write!(NETWORK, level, text),
+            METADATA => write!(METADATA, level, text),
+            GROUPS => write!(GROUPS, level, text),
+            REPLICATION => write!(REPLICATION, level, text),
+            TRANSACTIONS => write!(TRANSACTIONS, level, text),
+            SCHEMAS => write!(SCHEMAS, level, text),
+            _ => write!(NODE, level, text),
         }
     }
 }

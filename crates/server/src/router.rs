@@ -3,8 +3,10 @@
 use crate::admission::Admitted;
 use crate::jobs::{self, Jobs, Queues};
 use crate::links::ToLinks;
+use broker::Addressed;
 use broker::loggers::NODE;
 use broker::{Effects, Input, Job, Mail, Owner};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -57,28 +59,18 @@ impl Mailbox {
 #[derive(Clone, Debug)]
 pub(crate) struct Owners {
     pub(crate) reactors: Vec<UnboundedSender<ToReactor>>,
-    pub(crate) metadata: Mailbox,
-    pub(crate) groups: Mailbox,
-    pub(crate) replication: Mailbox,
-    pub(crate) transactions: Mailbox,
-    pub(crate) schemas: Mailbox,
-    pub(crate) gateway: Mailbox,
+    pub(crate) others: Arc<BTreeMap<Owner, Mailbox>>,
 }
 
 impl Owners {
     /// Delivers an input. If the receiver has ended, the process is ending.
     pub(crate) fn deliver(&self, owner: Owner, input: Input) {
-        let taken = match owner {
-            Owner::Reactor(id) => match self.reactors.get(usize::from(id)) {
-                Some(reactor) => reactor.send(ToReactor::Input(input)).is_ok(),
-                None => false,
-            },
-            Owner::Metadata => self.metadata.put(input),
-            Owner::Groups => self.groups.put(input),
-            Owner::Replication => self.replication.put(input),
-            Owner::Transactions => self.transactions.put(input),
-            Owner::Schemas => self.schemas.put(input),
-            Owner::Gateway => self.gateway.put(input),
+        let taken = if let Owner::Reactor(id) = owner {
+            self.reactors
+                .get(usize::from(id))
+                .is_some_and(|reactor| reactor.send(ToReactor::Input(input)).is_ok())
+        } else {
+            self.others.get(&owner).is_some_and(|mailbox| mailbox.put(input))
         };
         if !taken {
             tracing::debug!(target: NODE, ?owner, "mail for an owner that has ended");
@@ -111,6 +103,11 @@ impl Router {
         self.owners.deliver(owner, Input::Mail(mail));
     }
 
+    pub(crate) fn send(&self, mail: impl Addressed) {
+        let (owner, mail) = mail.addressed();
+        self.mail(owner, mail);
+    }
+
     pub(crate) fn job(&self, owner: Owner, job: Job) {
         if !self.jobs.start(owner, job) {
             self.fatal("the job threads have ended".into());
@@ -135,12 +132,7 @@ impl Router {
 
 /// The receiving ends that the threads of a node take.
 pub(crate) struct Mailboxes {
-    pub(crate) metadata: Receiver<Input>,
-    pub(crate) groups: Receiver<Input>,
-    pub(crate) replication: Receiver<Input>,
-    pub(crate) transactions: Receiver<Input>,
-    pub(crate) schemas: Receiver<Input>,
-    pub(crate) gateway: Receiver<Input>,
+    pub(crate) owners: BTreeMap<Owner, Receiver<Input>>,
     pub(crate) jobs: Queues,
     pub(crate) links: UnboundedReceiver<ToLinks>,
 }
@@ -150,32 +142,12 @@ pub(crate) fn new(
     reactors: Vec<UnboundedSender<ToReactor>>,
     end: UnboundedSender<End>,
 ) -> (Router, Mailboxes) {
-    let (metadata, metadata_box) = channel();
-    let (groups, groups_box) = channel();
-    let (replication, replication_box) = channel();
-    let (transactions, transactions_box) = channel();
-    let (schemas, schemas_box) = channel();
-    let (gateway, gateway_box) = channel();
+    let channels = Owner::others().map(|owner| (owner, channel()));
+    let (others, inboxes) =
+        channels.map(|(owner, (sender, inbox))| ((owner, Mailbox::Thread(sender)), (owner, inbox))).unzip();
     let (jobs, jobs_box) = jobs::queues();
     let (links, links_box) = unbounded_channel();
-    let owners = Owners {
-        reactors,
-        metadata: Mailbox::Thread(metadata),
-        groups: Mailbox::Thread(groups),
-        replication: Mailbox::Thread(replication),
-        transactions: Mailbox::Thread(transactions),
-        schemas: Mailbox::Thread(schemas),
-        gateway: Mailbox::Thread(gateway),
-    };
-    let mailboxes = Mailboxes {
-        metadata: metadata_box,
-        groups: groups_box,
-        replication: replication_box,
-        transactions: transactions_box,
-        schemas: schemas_box,
-        gateway: gateway_box,
-        jobs: jobs_box,
-        links: links_box,
-    };
+    let owners = Owners { reactors, others: Arc::new(others) };
+    let mailboxes = Mailboxes { owners: inboxes, jobs: jobs_box, links: links_box };
     (Router { owners, jobs, links, end }, mailboxes)
 }

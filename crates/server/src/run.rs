@@ -13,7 +13,7 @@ use crate::keytabs::Keytabs;
 use crate::links::LinkSecurity;
 use crate::listen::{self, BoundListener};
 use crate::logging::Logging;
-use crate::owner::{self, OwnerLoop};
+use crate::owner;
 use crate::reactor::{self, Limits};
 use crate::router::{self, End, Router, ToReactor};
 use crate::settings::{Checked, Sources, Validation};
@@ -21,8 +21,10 @@ use crate::tls_files::ListenerTls;
 use crate::{advertised, data_dir, disk_space, jobs, links, mirrors, settings, thread, tls_files};
 use auth::{Encryption, NoEncryption, NodeSecret};
 use base::Span;
+use broker::MetadataMail;
+use broker::OwnerLoop;
 use broker::loggers::NODE;
-use broker::{Boot, Booted, Census, Founding, Input, Mail, OpenedDirectory, Owner};
+use broker::{Boot, Booted, Census, Founding, OpenedDirectory, Owner};
 use cluster::Endpoint;
 use cluster::config::{ConnectionLimits, Layers, ListenerConfig, NodeConfig, Overrides};
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
@@ -30,7 +32,6 @@ use seglog::disk::HandleCache;
 use std::convert::Infallible;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::mpsc::Receiver;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -146,7 +147,7 @@ pub fn run(options: Options) -> Result<(), ServerError> {
             directory: boot.directory,
         });
         lifecycle.ended().await?;
-        node.router.mail(Owner::Metadata, Mail::ControlledShutdown);
+        node.router.send(MetadataMail::ControlledShutdown);
         lifecycle.leadership_handed_over().await?;
         accepting.shutdown().await;
         process.close();
@@ -425,12 +426,11 @@ struct Running {
 
 impl Running {
     fn start(booted: Booted, process: &Process) -> Result<Self, ServerError> {
-        let Booted { shared, reactors, metadata, groups, replication, transactions, .. } = booted;
-        let (schemas, gateway, latest_view) = (booted.schemas, booted.gateway, booted.latest_view);
+        let Booted { shared, reactors, metadata, others, latest_view } = booted;
         let (clock, end) = (process.clock, process.end.clone());
         let (senders, boxes): (Vec<_>, Vec<_>) =
             reactors.iter().map(|_| unbounded_channel::<ToReactor>()).unzip();
-        let (router, mailboxes) = router::new(senders, end.clone());
+        let (router, mut mailboxes) = router::new(senders, end.clone());
         jobs::run(mailboxes.jobs, &shared, &router.owners, &end).map_err(failed)?;
         let links = (process.answer_bytes_max(), process.link_security.clone());
         links::start(mailboxes.links, router.owners.clone(), links, end.clone()).map_err(failed)?;
@@ -446,12 +446,13 @@ impl Running {
             .map_err(failed)?;
         }
         let cluster_id = metadata.view().node.cluster_id.clone();
-        drive("groups", groups, mailboxes.groups, clock, &router)?;
-        drive("replication", replication, mailboxes.replication, clock, &router)?;
-        drive("transactions", transactions, mailboxes.transactions, clock, &router)?;
-        drive("schemas", schemas, mailboxes.schemas, clock, &router)?;
-        drive("gateway", gateway, mailboxes.gateway, clock, &router)?;
-        drive("metadata", metadata, mailboxes.metadata, clock, &router)?;
+        let metadata: Box<dyn OwnerLoop> = Box::new(metadata);
+        for (id, owner) in others.into_iter().chain([(Owner::Metadata, metadata)]) {
+            let inbox = mailboxes.owners.remove(&id).expect("every owner has a mailbox");
+            let own = router.clone();
+            let work = move || owner::run((id, owner), &inbox, clock, &own);
+            thread::start(id.name(), end.clone(), work).map_err(failed)?;
+        }
         Ok(Self { router, cluster_id, shared, view: latest_view, clock })
     }
 
@@ -517,17 +518,4 @@ impl Running {
         let _closed = all_done.recv().await;
         broker::close(&self.shared, &self.view);
     }
-}
-
-/// Starts an owner's thread.
-fn drive<D: OwnerLoop + Send + 'static>(
-    name: &str,
-    owner: D,
-    inbox: Receiver<Input>,
-    clock: Clock,
-    router: &Router,
-) -> Result<(), ServerError> {
-    let own = router.clone();
-    let work = move || owner::run(owner, &inbox, clock, &own);
-    thread::start(name, router.end.clone(), work).map(drop).map_err(failed)
 }

@@ -209,17 +209,7 @@ impl SimNode {
             }
             Process::Node(booted) => booted,
         };
-        match owner {
-            Owner::Reactor(id) => booted.reactors.get_mut(usize::from(id))?.handle(now, input, &mut effects),
-            Owner::Metadata => booted.metadata.handle(now, input, &mut effects),
-            Owner::Groups => booted.groups.handle(now, input, &mut effects),
-            Owner::Replication => booted.replication.handle(now, input, &mut effects),
-            Owner::Transactions => {
-                booted.transactions.handle(now, input, &mut effects);
-            }
-            Owner::Schemas => booted.schemas.handle(now, input, &mut effects),
-            Owner::Gateway => booted.gateway.handle(now, input, &mut effects),
-        }
+        booted.handle(owner, now, input, &mut effects);
         Some(effects)
     }
 

@@ -1,5 +1,6 @@
 //! `cargo xtask tidy`: rules of the house that no compiler checks.
 
+mod layers;
 mod settings;
 
 use crate::shell::root;
@@ -123,6 +124,7 @@ pub(crate) fn check() -> Result<(), String> {
             check_file(&file, &mut wrong);
         }
     }
+    layers::check(&folder("broker").join("src"), &mut wrong);
     check_marks(&mut wrong);
     check_scripts(&mut wrong);
     settings::check(&mut wrong);

@@ -4,8 +4,8 @@
 //! group's partition (KIP-890).
 
 use super::{Api, CoordinatorContext, Need, OnCoordinator, Operation, ResourceType, fenced_before};
+use crate::node::view::View;
 use crate::runtime::ShardCommands;
-use crate::view::View;
 use cluster::OFFSETS_TOPIC;
 use coordinator::Producer;
 use coordinator::transaction::{AddPartitions, Command, Reply, TransactionMachine, TransactionVersion};

@@ -6,8 +6,8 @@
 
 use super::access::Access;
 use super::{Api, CoordinatorContext, Need, OnCoordinator, Operation, ResourceType, fenced_before};
+use crate::node::view::View;
 use crate::runtime::ShardCommands;
-use crate::view::View;
 use base::{PartitionIndex, planted};
 use coordinator::Producer;
 use coordinator::group::TopicName;

@@ -1,22 +1,14 @@
-//! AddRaftVoter (80): a member that follows the metadata log gets a vote (KIP-853).
-//!
-//! Version notes: from version 1 on the response may be sent before the change has committed; it never is here.
+//! The handler of AddRaftVoter (80). Its definition is in [`crate::protocol::add_raft_voter`].
 
-use super::{Api, Malformed, Need, Operation, ResourceType};
-use crate::effects::{Effects, RawRequest};
+pub(super) use crate::protocol::add_raft_voter::AddRaftVoter;
+
+use super::Malformed;
 use crate::metadata::{Metadata, VoterChange};
+use crate::node::effects::Effects;
+use crate::node::request::RawRequest;
+use crate::protocol::add_raft_voter::response;
 use base::{BrokerId, Now};
-use bytes::Bytes;
-use cluster::controller::Outcome;
 use wire::ErrorCode;
-use wire::add_raft_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
-
-pub(crate) struct AddRaftVoter;
-
-impl Api for AddRaftVoter {
-    type Request = AddRaftVoterRequest;
-    const NEEDS: &'static [Need] = &[Need::new(Operation::Alter, ResourceType::Cluster)];
-}
 
 pub(super) fn handle(
     metadata: &mut Metadata,
@@ -38,10 +30,4 @@ pub(super) fn handle(
     let change = VoterChange::Add(BrokerId(request.voter_id), request.voter_directory_id);
     metadata.change_voters(now, raw, change, fx);
     Ok(())
-}
-
-pub(crate) fn response(raw: &RawRequest, outcome: &Outcome<()>) -> Result<Bytes, Malformed> {
-    let (error_code, error_message) = super::outcome(outcome);
-    let response = AddRaftVoterResponse { error_code, error_message, ..AddRaftVoterResponse::default() };
-    super::encode::<AddRaftVoter>(raw, response)
 }

@@ -2,7 +2,7 @@
 
 use super::alter::{Altered, NEEDS, Wanted, altered, check_stores, command, encrypted, without_value};
 use super::{Api, Handled, Need, OnController, ResponseOf, ViewContext, decode};
-use crate::effects::RawRequest;
+use crate::node::request::RawRequest;
 use cluster::controller::{ConfigChange, ConfigOp, Outcome, Reply};
 use wire::alter_configs::{
     AlterConfigsRequest, AlterConfigsResourceResponse, AlterConfigsResponse, AlterableConfig,

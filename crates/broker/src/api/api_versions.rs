@@ -6,10 +6,11 @@
 //! (KAFKA-17011).
 
 use super::{Api, Malformed, Need, TABLE};
-use crate::caller::Software;
-use crate::effects::{Effects, EncodedFrame, RawRequest};
+use crate::node::caller::Software;
+use crate::node::effects::Effects;
+use crate::node::request::{EncodedFrame, RawRequest};
+use crate::node::view::View;
 use crate::reactor::Reactor;
-use crate::view::View;
 use base::Now;
 use cluster::config::ResourceKind;
 use cluster::controller::FEATURES;
@@ -90,7 +91,7 @@ fn is_software_name(name: &str) -> bool {
 }
 
 fn all(view: &View) -> ApiVersionsResponse {
-    let version = |row: &super::Row| ApiVersion {
+    let version = |row: &super::Entry| ApiVersion {
         api_key: row.key as i16,
         min_version: *row.advertised.start(),
         max_version: *row.advertised.end(),
@@ -111,28 +112,12 @@ fn all(view: &View) -> ApiVersionsResponse {
     // Clients that find the telemetry APIs ask for a subscription, and librdkafka logs the response.
     let has_subscriptions =
         view.image.configs_of(ResourceKind::ClientMetrics).any(|(_, set)| !set.is_empty());
-    let is_listed = |row: &&super::Row| has_subscriptions || !TELEMETRY.contains(&row.key);
+    let is_listed = |row: &&super::Entry| has_subscriptions || !TELEMETRY.contains(&row.key);
     ApiVersionsResponse {
         api_keys: TABLE.iter().filter(is_listed).map(version).collect(),
         supported_features: FEATURES.iter().map(supported).collect(),
         finalized_features_epoch: i64::try_from(view.image.index).unwrap_or(-1),
         finalized_features: view.image.features().map(finalized).collect(),
-        ..ApiVersionsResponse::default()
-    }
-}
-
-/// The response to an unknown version: version 0, with the supported versions of ApiVersions only.
-pub(crate) fn unsupported() -> ApiVersionsResponse {
-    let row = TABLE.iter().find(|row| row.key == ApiKey::ApiVersions);
-    let own = row.map(|row| ApiVersion {
-        api_key: row.key as i16,
-        min_version: *row.advertised.start(),
-        max_version: *row.advertised.end(),
-        ..ApiVersion::default()
-    });
-    ApiVersionsResponse {
-        error_code: ErrorCode::UnsupportedVersion as i16,
-        api_keys: own.into_iter().collect(),
         ..ApiVersionsResponse::default()
     }
 }

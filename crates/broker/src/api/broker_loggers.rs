@@ -1,8 +1,8 @@
 //! The loggers of this node, for DescribeConfigs and IncrementalAlterConfigs.
 
 use super::ViewContext;
-use crate::audit;
-use crate::loggers::{LogLevel, ROOT_LOGGER};
+use crate::node::audit;
+use crate::node::loggers::{LogLevel, ROOT_LOGGER};
 use cluster::controller::{ConfigChange, ConfigOp, Outcome, Refusal};
 use std::collections::BTreeMap;
 use wire::ErrorCode;

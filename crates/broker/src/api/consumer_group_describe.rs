@@ -5,9 +5,9 @@
 use super::access::NOT_ASKED;
 use super::consumer_group_heartbeat::is_enabled;
 use super::{Access, Api, CoordinatorContext, Need, OnCoordinator, Operation, ResourceType, error_of};
-use crate::caller::Caller;
 use crate::groups::ShardCommands;
-use crate::view::View;
+use crate::node::caller::Caller;
+use crate::node::view::View;
 use coordinator::group::api::described_consumers;
 use coordinator::group::{Command, GroupId, Reply};
 use std::sync::Arc;

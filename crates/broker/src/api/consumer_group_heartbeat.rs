@@ -5,7 +5,7 @@
 
 use super::{Access, Api, CoordinatorContext, Need, OnCoordinator, Operation, ResourceType, error_of};
 use crate::groups::ShardCommands;
-use crate::view::View;
+use crate::node::view::View;
 use cluster::Image;
 use cluster::controller::GROUP_VERSION;
 use coordinator::group::api::{Peer, consumer_heartbeat_command, consumer_heartbeat_response};

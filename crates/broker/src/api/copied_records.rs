@@ -4,9 +4,10 @@
 //! partition without records has its copying ended: clients can write to it next. Its response has the offset after the last
 //! copied record.
 
-use super::produce::{Produce, accepted, failed, refused};
 use super::{Malformed, decode};
-use crate::effects::{Effects, RawRequest};
+use crate::node::effects::Effects;
+use crate::node::request::RawRequest;
+use crate::protocol::produce::{Produce, accepted, failed, refused};
 use crate::reactor::Reactor;
 use crate::reactor::produce::{DelayedProduce, Part};
 use base::{Now, PartitionIndex, Span};

@@ -4,7 +4,7 @@
 
 use super::delegation::{admit, outcome, parts};
 use super::{Api, Handled, Need, OnController, Operation, ResourceType, ResponseOf, ViewContext, refused};
-use crate::effects::RawRequest;
+use crate::node::request::RawRequest;
 use base::Span;
 use cluster::DelegationToken;
 use cluster::controller::{Command, DelegationCommand, NewDelegationToken, Outcome, Reply};

@@ -2,7 +2,7 @@
 
 use super::{Api, CoordinatorContext, Need, OnCoordinator, Operation, ResourceType, error_of};
 use crate::groups::ShardCommands;
-use crate::view::View;
+use crate::node::view::View;
 use coordinator::group::api::deleted_groups;
 use coordinator::group::{Command, Reply};
 use wire::ErrorCode;

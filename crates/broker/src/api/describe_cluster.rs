@@ -47,7 +47,7 @@ fn brokers(cx: &ViewContext<'_>, request: &DescribeClusterRequest) -> DescribeCl
         true => cx.access::<DescribeCluster>().cluster_operations(),
         false => NOT_ASKED,
     };
-    let describe = |endpoint: crate::view::BrokerEndpoint<'_>| DescribeClusterBroker {
+    let describe = |endpoint: crate::node::view::BrokerEndpoint<'_>| DescribeClusterBroker {
         broker_id: endpoint.id.0,
         host: endpoint.host.into(),
         port: i32::from(endpoint.port),

@@ -6,7 +6,7 @@
 use super::access::NOT_ASKED;
 use super::{Api, CoordinatorContext, Need, OnCoordinator, Operation, ResourceType, error_of};
 use crate::groups::ShardCommands;
-use crate::view::View;
+use crate::node::view::View;
 use coordinator::group::api::{described_groups, downgrade_describe};
 use coordinator::group::{Command, Reply};
 use wire::ErrorCode;

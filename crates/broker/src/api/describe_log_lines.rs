@@ -2,8 +2,8 @@
 //! they need the right for the settings of brokers.
 
 use super::{Api, Handled, Need, OnView, Operation, ResourceType, ViewContext};
-use crate::loggers::LogLevel;
-use crate::recent_log::RecentLine;
+use crate::node::loggers::LogLevel;
+use crate::node::recent_log::RecentLine;
 use wire::ErrorCode;
 use wire::describe_log_lines::{DescribeLogLinesRequest, DescribeLogLinesResponse, DescribedLogLine};
 

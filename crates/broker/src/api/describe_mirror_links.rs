@@ -1,8 +1,8 @@
 //! DescribeMirrorLinks (20007, Ottla's own): how far this broker has copied the partitions that it leads from other clusters.
 
 use super::{Api, Handled, Need, OnView, Operation, ResourceType, ViewContext};
-use crate::mirrors::{Compared, CopyState, LinkState};
-use crate::view::View;
+use crate::node::mirrors::{Compared, CopyState, LinkState};
+use crate::node::view::View;
 use base::PartitionIndex;
 use cluster::config::{Mirroring, ResourceKind};
 use std::sync::Arc;

@@ -3,9 +3,10 @@
 //! Version notes: from version 2 on the response has the voters' addresses and directory ids (KIP-853).
 
 use super::{Api, Malformed, Need, Operation, ResourceType};
-use crate::effects::{Effects, RawRequest};
-use crate::metadata::METADATA_TOPIC;
 use crate::metadata::{MemberReport, Metadata};
+use crate::node::effects::Effects;
+use crate::node::raft_store::METADATA_TOPIC;
+use crate::node::request::RawRequest;
 use base::Now;
 use wire::ErrorCode;
 use wire::describe_quorum::{

@@ -4,8 +4,8 @@
 //! Version 1 and below know no PRODUCER_FENCED.
 
 use super::{Api, CoordinatorContext, Need, OnCoordinator, Operation, ResourceType, fenced_before};
+use crate::node::view::View;
 use crate::runtime::ShardCommands;
-use crate::view::View;
 use coordinator::Producer;
 use coordinator::transaction::{Command, EndTransaction, Reply, TransactionMachine, TransactionVersion};
 use wire::ErrorCode;

@@ -4,7 +4,7 @@ use super::alter::{
     Altered, NEEDS, Wanted, altered, check_stores, command, encrypted, refuse, without_value,
 };
 use super::{Api, Handled, Need, OnController, ResponseOf, ViewContext, decode};
-use crate::effects::RawRequest;
+use crate::node::request::RawRequest;
 use cluster::config::ResourceKind;
 use cluster::controller::{ConfigChange, ConfigOp, Outcome, Reply};
 use wire::incremental_alter_configs::{

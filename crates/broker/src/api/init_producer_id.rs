@@ -10,9 +10,9 @@ use super::{
     Api, CoordinatorContext, Handled, Need, OnCoordinator, OnView, Operation, ResourceType, ViewContext,
     fenced_before,
 };
-use crate::effects::Owner;
+use crate::node::owner::Owner;
+use crate::node::view::View;
 use crate::runtime::ShardCommands;
-use crate::view::View;
 use base::Span;
 use cluster::controller::Command;
 use coordinator::Producer;

@@ -6,7 +6,7 @@
 
 use super::{Api, CoordinatorContext, Need, OnCoordinator, Operation, ResourceType, error_of};
 use crate::groups::ShardCommands;
-use crate::view::View;
+use crate::node::view::View;
 use coordinator::group::api::{JoinAbilities, Peer, downgrade_join, join_command, join_response};
 use coordinator::group::{Command, Reply};
 use wire::join_group::{JoinGroupRequest, JoinGroupResponse};

@@ -4,7 +4,7 @@
 
 use super::{Api, CoordinatorContext, Need, OnCoordinator, Operation, ResourceType, error_of};
 use crate::groups::ShardCommands;
-use crate::view::View;
+use crate::node::view::View;
 use coordinator::group::api::{downgrade_leave, leave_command, leave_response, upgrade_leave};
 use coordinator::group::{Command, Reply};
 use wire::ErrorCode;

@@ -4,9 +4,9 @@
 
 use super::access::Access;
 use super::{Api, CoordinatorContext, Denial, Need, OnCoordinator, Operation, ResourceType, error_of};
-use crate::caller::Caller;
 use crate::groups::ShardCommands;
-use crate::view::View;
+use crate::node::caller::Caller;
+use crate::node::view::View;
 use coordinator::group::api::{list_command, listed_groups};
 use coordinator::group::{Command, Reply};
 use std::sync::Arc;

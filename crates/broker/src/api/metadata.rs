@@ -216,14 +216,14 @@ fn response(
         true => cx.access::<Metadata>().cluster_operations(),
         false => NOT_ASKED,
     };
-    let broker = |endpoint: crate::view::BrokerEndpoint<'_>| MetadataResponseBroker {
+    let broker = |endpoint: crate::node::view::BrokerEndpoint<'_>| MetadataResponseBroker {
         node_id: endpoint.id.0,
         host: endpoint.host.into(),
         port: i32::from(endpoint.port),
         rack: endpoint.rack.map(Into::into),
         ..MetadataResponseBroker::default()
     };
-    let is_listed = |endpoint: &crate::view::BrokerEndpoint<'_>| {
+    let is_listed = |endpoint: &crate::node::view::BrokerEndpoint<'_>| {
         !endpoint.fenced || cx.view.departures.is_listed(endpoint.id, cx.now)
     };
     MetadataResponse {

@@ -3,25 +3,18 @@
 //!
 //! An API file contains everything about the API: request and response, versions served and advertised, the owner of
 //! its state, the rights that callers need, and the handler. Handlers do not see versions; differences between versions
-//! are in `upgrade` and `downgrade`.
+//! are in `upgrade` and `downgrade`. If an owner needs an API's messages, its definition is in [`crate::protocol`].
 
-mod access;
 mod add_offsets_to_txn;
 mod add_partitions_to_txn;
 mod add_raft_voter;
-mod allocate_producer_ids;
 mod alter;
 mod alter_client_quotas;
 mod alter_configs;
-mod alter_partition;
 mod alter_partition_reassignments;
 mod alter_user_scram_credentials;
 mod api_versions;
-mod assign_replicas_to_dirs;
-mod broker_heartbeat;
 mod broker_loggers;
-mod broker_registration;
-mod commands;
 mod consumer_group_describe;
 mod consumer_group_heartbeat;
 mod copied_records;
@@ -29,7 +22,6 @@ mod copy_scram_users;
 mod create_acls;
 mod create_delegation_token;
 mod create_partitions;
-mod create_topics;
 mod delegation;
 mod delete_acls;
 mod delete_groups;
@@ -57,7 +49,7 @@ mod expire_delegation_token;
 mod fetch;
 mod find_coordinator;
 mod get_telemetry_subscriptions;
-mod handler;
+mod group_commands;
 mod heartbeat;
 mod incremental_alter_configs;
 mod init_producer_id;
@@ -73,14 +65,11 @@ mod offset_commit;
 mod offset_delete;
 mod offset_fetch;
 mod offset_for_leader_epoch;
-mod old_records;
-mod outcomes;
 mod peer_form;
 mod peer_hello;
 mod peer_join;
 mod peer_poll;
 mod peer_progress;
-mod peer_quorum;
 mod peer_schemas;
 mod peer_snapshot;
 mod produce;
@@ -90,129 +79,63 @@ mod renew_delegation_token;
 mod sasl_authenticate;
 mod sasl_handshake;
 mod sync_group;
-mod throttle_time;
 mod txn_offset_commit;
 mod unregister_broker;
 mod unregister_controller;
 mod update_features;
 mod write_txn_markers;
 
-use crate::authorizer::{Operation, ResourceType};
-use crate::effects::{Owner, RawRequest};
-use access::NODE;
-use bytes::Bytes;
-use cluster::controller::Reply as ControllerReply;
-use coordinator::transaction::TransactionMachine;
-use core::ops::RangeInclusive;
-use handler::{OnController, OnView, check_on_controller, run_command, run_response, run_view};
-use outcomes::{
-    cluster_refusal, error_of, fenced_before, first_two, keep_first, limit_repetitions, outcome, refusal,
+pub(crate) use peer_hello::api_versions_for_nodes;
+pub(crate) use txn_offset_commit::transaction_of;
+
+use crate::metadata::Metadata;
+use crate::node::authorizer::{Operation, ResourceType};
+use crate::node::owner::Owner;
+use crate::node::request::RawRequest;
+use crate::protocol::access::{self, NODE};
+use crate::protocol::handler::{self, OnView, run_command, run_response, run_view};
+use crate::protocol::outcomes::{
+    cluster_refusal, error_of, fenced_before, first_two, keep_first, limit_repetitions, outcome,
     refusal_code, repeated,
 };
-use wire::{ApiKey, Request};
+use crate::protocol::{
+    Access, Api, Denial, Handled, Malformed, Need, OnController, ResponseOf, Row, Rows, Run, StateOwner,
+    ViewContext, allocate_producer_ids, alter_partition, assign_replicas_to_dirs, broker_heartbeat,
+    broker_registration, create_topics, decode, encode, peer_quorum, refused,
+};
+use crate::runtime::{CoordinatorContext, OnCoordinator, Runtime};
+use coordinator::transaction::TransactionMachine;
+use wire::{ApiKey, ErrorCode, Request};
 
-pub(crate) use access::Access;
-pub use access::{Denial, Need, Right};
-pub(crate) use add_raft_voter::response as add_voter_response;
-pub(crate) use allocate_producer_ids::AllocateProducerIds;
-pub(crate) use alter_partition::AlterPartition;
-pub(crate) use api_versions::unsupported as unsupported_api_versions;
-pub(crate) use assign_replicas_to_dirs::AssignReplicasToDirs;
-pub(crate) use broker_heartbeat::BrokerHeartbeat;
-pub(crate) use broker_registration::BrokerRegistration;
-pub(crate) use create_topics::CreateTopics;
-pub(crate) use delete_records::{response as delete_records_response, timeout as delete_records_timeout};
-pub(crate) use envelope::{
-    refuse as refuse_envelope, wrap as wrap_in_envelope, wrap_frame as wrap_frame_in_envelope,
-};
-pub(crate) use fetch::{
-    FetchResult, read_partitions, refusal as fetch_refusal, response as fetch_response,
-    throttled as fetch_throttled, unreadable_bytes,
-};
-pub(crate) use handler::{
-    Api, CoordinatorContext, Handled, Malformed, OnCoordinator, ResponseOf, ToController, ViewContext,
-    decode, encode,
-};
-pub(crate) use list_offsets::Search;
-pub(crate) use list_offsets::answer as answer_list_offsets;
-pub(crate) use old_records::{OLD_RECORDS_REMEDY, has_old_records, refuse_old_records};
-pub(crate) use outcomes::refused;
-pub(crate) use peer_hello::api_versions_for_nodes;
-pub(crate) use peer_join::{Admission, response as join_response};
-pub(crate) use peer_poll::response as poll_response;
-pub(crate) use peer_quorum::PeerQuorum;
-pub(crate) use produce::{
-    Produce, response as produce_response, resume as resume_produce,
-    resume_after_dead_letters as continue_produce,
-};
-pub(crate) use remove_raft_voter::response as remove_voter_response;
-pub(crate) use sasl_authenticate::authenticate;
-pub(crate) use throttle_time::{millis as throttle_millis, set_throttle_time, throttle_time};
-pub(crate) use txn_offset_commit::{OffsetsTransaction, transaction_of};
-pub(crate) use unregister_controller::response as unregister_controller_response;
-pub(crate) use write_txn_markers::respond as respond_to_markers;
-
-/// The owner of the state that an API uses, which handles the request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StateOwner {
-    /// The immutable view: any reactor answers at once.
-    View,
-    /// The reactor itself, with its connections and waiting requests.
-    Reactor,
-    /// The group coordinators.
-    Groups,
-    /// The transaction coordinators, and the markers of transactions.
-    Transactions,
-    /// The controller.
-    Controller,
-    /// The metadata quorum: its member on this node, or its leader.
-    Quorum,
-    /// The replication owner.
-    Replication,
-    /// The schema registry.
-    Schemas,
-}
-
-/// One API of the table.
+/// A row with its handler.
 #[derive(Debug)]
-pub struct Row {
-    /// Its key.
-    pub key: ApiKey,
-    /// The versions that are served.
-    pub served: RangeInclusive<i16>,
-    /// The versions in ApiVersions responses. They differ only because of bugs in clients.
-    pub advertised: RangeInclusive<i16>,
-    /// The rights that its callers need.
-    pub needs: &'static [Need],
-    /// The owner of its state.
-    pub owner: StateOwner,
-    /// The first version whose response begins with the time for which the client is throttled.
-    pub(crate) throttled_from: i16,
-    pub(crate) run: Run,
+pub struct Entry {
+    row: Row,
+    handler: Handler,
 }
 
-/// The handler of a row, without the types of its messages.
+impl core::ops::Deref for Entry {
+    type Target = Row;
+
+    fn deref(&self) -> &Row {
+        &self.row
+    }
+}
+
+/// The handler of a row that needs the state of an owner.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Run {
-    View(fn(&ViewContext<'_>, &RawRequest) -> Result<Handled<Bytes>, Malformed>),
-    Controller {
-        fits: fn(&ViewContext<'_>, &RawRequest) -> bool,
-        local_reply: fn(&ViewContext<'_>, &RawRequest) -> Option<ControllerReply>,
-        command: fn(&ViewContext<'_>, &mut RawRequest) -> Result<Handled<Bytes>, Malformed>,
-        response: fn(&ViewContext<'_>, &RawRequest, ControllerReply) -> Result<Bytes, Malformed>,
-    },
+enum Handler {
+    None,
     Reactor(crate::reactor::Handler),
     Groups(crate::groups::Handler),
     Transactions(crate::transactions::Handler),
     TxnMarkers(crate::transactions::OwnHandler),
     Schemas(crate::schemas::Handler),
     Metadata(crate::metadata::Handler),
-    /// There is no response.
-    OneWay(Owner),
 }
 
 /// All APIs for clients, by key.
-pub const TABLE: &[Row] = &[
+pub const TABLE: &[Entry] = &[
     reactor::<produce::Produce>(produce::handle),
     reactor::<fetch::Fetch>(fetch::handle),
     reactor::<list_offsets::ListOffsets>(list_offsets::handle),
@@ -283,7 +206,7 @@ pub const TABLE: &[Row] = &[
 ];
 
 /// APIs between nodes, by key. They are not in ApiVersions responses.
-pub(crate) const PEER_TABLE: &[Row] = &[
+pub(crate) const PEER_TABLE: &[Entry] = &[
     controller::<alter_partition::AlterPartition>(),
     reactor::<envelope::Envelope>(envelope::handle),
     controller::<broker_registration::BrokerRegistration>(),
@@ -297,48 +220,59 @@ pub(crate) const PEER_TABLE: &[Row] = &[
     quorum::<peer_join::PeerJoin>(peer_join::handle),
     quorum::<peer_poll::PeerPoll>(peer_poll::handle),
     quorum::<peer_snapshot::PeerSnapshot>(peer_snapshot::handle),
-    row_of::<peer_schemas::PeerSchemas>(
-        StateOwner::Schemas,
-        Run::Schemas(crate::runtime::Runtime::run::<peer_schemas::PeerSchemas>),
-    ),
+    schemas::<peer_schemas::PeerSchemas>(),
 ];
 
-/// The handler of the schema registry for an API.
-pub(crate) fn schemas_handler(key: i16) -> Option<crate::schemas::Handler> {
-    let Run::Schemas(handle) = any_row(key)?.run else { return None };
-    Some(handle)
+/// What `boot` gives to owners.
+pub(crate) const ROWS: Rows = Rows {
+    of_clients: |key| TABLE.iter().find(|row| row.key as i16 == key).map(|entry| &entry.row),
+    of_peers: |key| PEER_TABLE.iter().find(|row| row.key as i16 == key).map(|entry| &entry.row),
+};
+
+fn handler_of(key: i16) -> Handler {
+    let entry = TABLE.iter().chain(PEER_TABLE).find(|row| row.key as i16 == key);
+    entry.map_or(Handler::None, |entry| entry.handler)
 }
 
-/// The handler of the transaction coordinator for an API.
+pub(crate) fn reactor_handler(key: i16) -> Option<crate::reactor::Handler> {
+    if let Handler::Reactor(handle) = handler_of(key) { Some(handle) } else { None }
+}
+
+pub(crate) fn metadata_handler(key: i16) -> Option<crate::metadata::Handler> {
+    if let Handler::Metadata(handle) = handler_of(key) { Some(handle) } else { None }
+}
+
+pub(crate) fn groups_handler(key: i16) -> Option<crate::groups::Handler> {
+    if let Handler::Groups(handle) = handler_of(key) { Some(handle) } else { None }
+}
+
+pub(crate) fn schemas_handler(key: i16) -> Option<crate::schemas::Handler> {
+    if let Handler::Schemas(handle) = handler_of(key) { Some(handle) } else { None }
+}
+
+pub(crate) fn markers_handler(key: i16) -> Option<crate::transactions::OwnHandler> {
+    if let Handler::TxnMarkers(handle) = handler_of(key) { Some(handle) } else { None }
+}
+
 pub(crate) fn transaction_handler(key: i16) -> Option<crate::transactions::Handler> {
     // Without a transactional id, any node answers.
     if key == ApiKey::InitProducerId as i16 {
-        return Some(crate::runtime::Runtime::run::<init_producer_id::InitProducerId>);
+        return Some(Runtime::run::<init_producer_id::InitProducerId>);
     }
-    let Run::Transactions(handle) = any_row(key)?.run else { return None };
-    Some(handle)
+    if let Handler::Transactions(handle) = handler_of(key) { Some(handle) } else { None }
 }
 
-/// The row of an API between nodes.
-#[must_use]
-pub(crate) fn peer_row(key: i16) -> Option<&'static Row> {
-    PEER_TABLE.iter().find(|row| row.key as i16 == key)
+/// Checks the row's right on the cluster if this node is the controller. Otherwise the request is forwarded, and
+/// checked there.
+fn check_on_controller<A: Api>(metadata: &Metadata, raw: &RawRequest) -> Result<(), ErrorCode> {
+    match metadata.is_controller() {
+        true => Access::of::<A>(metadata.view(), &raw.caller).cluster(),
+        false => Ok(()),
+    }
 }
 
-/// The row of an API for clients.
-#[must_use]
-pub(crate) fn row(key: i16) -> Option<&'static Row> {
-    TABLE.iter().find(|row| row.key as i16 == key)
-}
-
-/// The row of any API, for requests that were accepted.
-#[must_use]
-pub(crate) fn any_row(key: i16) -> Option<&'static Row> {
-    row(key).or_else(|| peer_row(key))
-}
-
-const fn row_of<A: Api>(owner: StateOwner, run: Run) -> Row {
-    Row {
+const fn entry<A: Api>(owner: StateOwner, run: Run, handler: Handler) -> Entry {
+    let row = Row {
         key: A::Request::KEY,
         served: A::SERVED,
         advertised: A::ADVERTISED,
@@ -346,45 +280,51 @@ const fn row_of<A: Api>(owner: StateOwner, run: Run) -> Row {
         owner,
         throttled_from: A::Request::THROTTLED_FROM,
         run,
-    }
+    };
+    Entry { row, handler }
 }
 
-const fn view<A: OnView>() -> Row {
-    row_of::<A>(StateOwner::View, Run::View(run_view::<A>))
+const fn view<A: OnView>() -> Entry {
+    entry::<A>(StateOwner::View, Run::View(run_view::<A>), Handler::None)
 }
 
-const fn controller<A: OnController>() -> Row {
+const fn controller<A: OnController>() -> Entry {
     let run = Run::Controller {
         fits: handler::fits_controller::<A>,
         local_reply: A::local_reply,
         command: run_command::<A>,
         response: run_response::<A>,
     };
-    row_of::<A>(StateOwner::Controller, run)
+    entry::<A>(StateOwner::Controller, run, Handler::None)
 }
 
-const fn groups<A: OnCoordinator>() -> Row {
-    row_of::<A>(StateOwner::Groups, Run::Groups(crate::runtime::Runtime::run::<A>))
+const fn groups<A: OnCoordinator>() -> Entry {
+    entry::<A>(StateOwner::Groups, Run::Owner(Owner::Groups), Handler::Groups(Runtime::run::<A>))
 }
 
-const fn transactions<A: OnCoordinator<TransactionMachine>>() -> Row {
-    row_of::<A>(StateOwner::Transactions, Run::Transactions(crate::runtime::Runtime::run::<A>))
+const fn transactions<A: OnCoordinator<TransactionMachine>>() -> Entry {
+    let handler = Handler::Transactions(Runtime::run::<A>);
+    entry::<A>(StateOwner::Transactions, Run::Owner(Owner::Transactions), handler)
 }
 
-const fn txn_markers<A: Api>(handle: crate::transactions::OwnHandler) -> Row {
-    row_of::<A>(StateOwner::Transactions, Run::TxnMarkers(handle))
+const fn txn_markers<A: Api>(handle: crate::transactions::OwnHandler) -> Entry {
+    entry::<A>(StateOwner::Transactions, Run::Owner(Owner::Transactions), Handler::TxnMarkers(handle))
 }
 
-const fn quorum<A: Api>(handle: crate::metadata::Handler) -> Row {
-    row_of::<A>(StateOwner::Quorum, Run::Metadata(handle))
+const fn schemas<A: OnCoordinator<crate::schemas::RegistryMachine>>() -> Entry {
+    entry::<A>(StateOwner::Schemas, Run::Owner(Owner::Schemas), Handler::Schemas(Runtime::run::<A>))
 }
 
-const fn one_way<A: Api>(to: Owner, owner: StateOwner) -> Row {
-    row_of::<A>(owner, Run::OneWay(to))
+const fn quorum<A: Api>(handle: crate::metadata::Handler) -> Entry {
+    entry::<A>(StateOwner::Quorum, Run::Metadata, Handler::Metadata(handle))
 }
 
-const fn reactor<A: Api>(handle: crate::reactor::Handler) -> Row {
-    row_of::<A>(StateOwner::Reactor, Run::Reactor(handle))
+const fn one_way<A: Api>(to: Owner, owner: StateOwner) -> Entry {
+    entry::<A>(owner, Run::OneWay(to), Handler::None)
+}
+
+const fn reactor<A: Api>(handle: crate::reactor::Handler) -> Entry {
+    entry::<A>(StateOwner::Reactor, Run::Reactor, Handler::Reactor(handle))
 }
 
 #[cfg(test)]

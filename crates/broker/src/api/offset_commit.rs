@@ -6,7 +6,7 @@
 
 use super::{Api, CoordinatorContext, Need, OnCoordinator, Operation, ResourceType, error_of};
 use crate::groups::ShardCommands;
-use crate::view::View;
+use crate::node::view::View;
 use coordinator::group::api::{commit_command, commit_response, downgrade_commit};
 use coordinator::group::{Command, CommitOffsets, Reply};
 use wire::ErrorCode;

@@ -2,7 +2,7 @@
 
 use super::{Api, CoordinatorContext, Need, OnCoordinator, Operation, ResourceType, error_of};
 use crate::groups::ShardCommands;
-use crate::view::View;
+use crate::node::view::View;
 use base::Uuid;
 use coordinator::group::api::{delete_offsets_command, delete_offsets_response};
 use coordinator::group::{Command, Reply};

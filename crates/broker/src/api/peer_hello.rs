@@ -2,9 +2,11 @@
 
 use super::access::Access;
 use super::{Api, Malformed, NODE, Need};
-use crate::authorizer::{CLUSTER_NAME, Operation, ResourceType};
-use crate::effects::{Effects, EncodedFrame, RawRequest};
-use crate::peer::{Address, Identity, tags};
+use crate::node::authorizer::{CLUSTER_NAME, Operation, ResourceType};
+use crate::node::effects::Effects;
+use crate::node::identity::{Address, Identity};
+use crate::node::request::{EncodedFrame, RawRequest};
+use crate::peer::tags;
 use crate::reactor::Reactor;
 use base::{BrokerId, Now, Uuid, hit, planted};
 use cluster::config::{INTER_BROKER_LEVEL, Route};
@@ -22,7 +24,7 @@ impl Api for PeerHello {
 /// The APIs that this node serves to other nodes, with their versions. Nodes of two releases use the older one's
 /// versions.
 pub(crate) fn api_versions_for_nodes() -> Vec<PeerApi> {
-    let range = |row: &super::Row| PeerApi {
+    let range = |row: &super::Entry| PeerApi {
         api_key: row.key as i16,
         min_version: *row.served.start(),
         max_version: *row.served.end(),

@@ -1,32 +1,13 @@
-//! PeerJoin (Ottla's own): a node with an empty directory requests to become a member. The leader of the quorum admits
-//! it as a member without a vote; other members return the leader's address.
+//! The handler of PeerJoin (Ottla's own). Its definition is in [`crate::protocol::peer_join`].
 
-use super::{Api, Malformed, NODE, Need};
-use crate::effects::{Effects, RawRequest};
+pub(super) use crate::protocol::peer_join::PeerJoin;
+
+use super::Malformed;
 use crate::metadata::Metadata;
-use crate::peer::Address;
-use base::{BrokerId, Now, Uuid};
-use bytes::Bytes;
-use wire::ErrorCode;
-use wire::peer_join::{PeerJoinRequest, PeerJoinResponse};
-
-pub(crate) struct PeerJoin;
-
-impl Api for PeerJoin {
-    type Request = PeerJoinRequest;
-    const NEEDS: &'static [Need] = NODE;
-}
-
-/// The result of a join request.
-#[derive(Clone, Debug)]
-pub(crate) enum Admission {
-    /// The node is a member of this cluster.
-    Member(Uuid),
-    /// Another node is the leader.
-    Elsewhere(BrokerId, Address),
-    /// Refused for now.
-    Refused(String),
-}
+use crate::node::effects::Effects;
+use crate::node::request::RawRequest;
+use base::{BrokerId, Now};
+use wire::peer_join::PeerJoinRequest;
 
 pub(super) fn handle(
     metadata: &mut Metadata,
@@ -37,23 +18,4 @@ pub(super) fn handle(
     let PeerJoinRequest { node_id, directory_id, .. } = super::decode::<PeerJoin>(&raw)?;
     metadata.admit(raw.without_body(), BrokerId(node_id), directory_id, fx);
     Ok(())
-}
-
-pub(crate) fn response(raw: &RawRequest, admission: Admission) -> Result<Bytes, Malformed> {
-    let refused =
-        |code: ErrorCode| PeerJoinResponse { error_code: code as i16, ..PeerJoinResponse::default() };
-    let response = match admission {
-        Admission::Member(cluster_id) => PeerJoinResponse { cluster_id, ..PeerJoinResponse::default() },
-        Admission::Elsewhere(node, Address { host, port, .. }) => PeerJoinResponse {
-            leader_id: node.0,
-            leader_host: host.into(),
-            leader_port: port,
-            ..refused(ErrorCode::NotController)
-        },
-        Admission::Refused(text) => PeerJoinResponse {
-            error_message: Some(text.into()),
-            ..refused(ErrorCode::CoordinatorNotAvailable)
-        },
-    };
-    super::encode::<PeerJoin>(raw, response)
 }

@@ -1,18 +1,13 @@
-//! PeerPoll (Ottla's own): a broker without a controller listener fetches its Raft messages. The response waits for some.
+//! The handler of PeerPoll (Ottla's own). Its definition is in [`crate::protocol::peer_poll`].
 
-use super::{Api, Malformed, NODE, Need};
-use crate::effects::{Effects, RawRequest};
+pub(super) use crate::protocol::peer_poll::PeerPoll;
+
+use super::Malformed;
 use crate::metadata::Metadata;
+use crate::node::effects::Effects;
+use crate::node::request::RawRequest;
 use base::Now;
-use bytes::Bytes;
-use wire::peer_poll::{PeerPollRequest, PeerPollResponse, PolledMessage};
-
-pub(crate) struct PeerPoll;
-
-impl Api for PeerPoll {
-    type Request = PeerPollRequest;
-    const NEEDS: &'static [Need] = NODE;
-}
+use wire::peer_poll::PeerPollRequest;
 
 pub(super) fn handle(
     metadata: &mut Metadata,
@@ -23,12 +18,4 @@ pub(super) fn handle(
     let PeerPollRequest { takes_links, .. } = super::decode::<PeerPoll>(&raw)?;
     metadata.hold_poll(now, raw.without_body(), takes_links, fx);
     Ok(())
-}
-
-pub(crate) fn response(raw: &RawRequest, messages: Vec<Bytes>) -> Result<Bytes, Malformed> {
-    let messages = messages.into_iter().map(|message| PolledMessage { message, ..PolledMessage::default() });
-    super::encode::<PeerPoll>(
-        raw,
-        PeerPollResponse { messages: messages.collect(), ..PeerPollResponse::default() },
-    )
 }

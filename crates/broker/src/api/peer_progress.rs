@@ -2,8 +2,9 @@
 //! no fields. There is no response.
 
 use super::{Api, Malformed, NODE, Need};
-use crate::effects::{Effects, EncodedFrame, RawRequest};
-use crate::job::Job;
+use crate::node::effects::Effects;
+use crate::node::job::Job;
+use crate::node::request::{EncodedFrame, RawRequest};
 use crate::reactor::Reactor;
 use base::{BrokerId, EndOffset, LeaderEpoch, Now, PartitionIndex, TopicId, hit};
 use cluster::partition::Incarnation;

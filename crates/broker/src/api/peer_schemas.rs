@@ -3,9 +3,9 @@
 //! The node that received it has checked the client's rights.
 
 use super::{Api, CoordinatorContext, NODE, Need, OnCoordinator};
+use crate::node::view::View;
 use crate::runtime::ShardCommands;
 use crate::schemas::{Command, RegistryMachine, from_peer};
-use crate::view::View;
 use base::PartitionIndex;
 use schema_registry::api::Response;
 use std::sync::Arc;

@@ -2,8 +2,9 @@
 //! the log.
 
 use super::{Api, Malformed, NODE, Need};
-use crate::effects::{Effects, RawRequest};
 use crate::metadata::Metadata;
+use crate::node::effects::Effects;
+use crate::node::request::RawRequest;
 use base::Now;
 use wire::ErrorCode;
 use wire::peer_snapshot::{PeerSnapshotRequest, PeerSnapshotResponse};

@@ -1,20 +1,14 @@
-//! RemoveRaftVoter (81): a member loses its vote and follows on (KIP-853).
+//! The handler of RemoveRaftVoter (81). Its definition is in [`crate::protocol::remove_raft_voter`].
 
-use super::{Api, Malformed, Need, Operation, ResourceType};
-use crate::effects::{Effects, RawRequest};
+pub(super) use crate::protocol::remove_raft_voter::RemoveRaftVoter;
+
+use super::Malformed;
 use crate::metadata::{Metadata, VoterChange};
+use crate::node::effects::Effects;
+use crate::node::request::RawRequest;
+use crate::protocol::remove_raft_voter::response;
 use base::{BrokerId, Now};
-use bytes::Bytes;
-use cluster::controller::Outcome;
 use wire::ErrorCode;
-use wire::remove_raft_voter::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
-
-pub(crate) struct RemoveRaftVoter;
-
-impl Api for RemoveRaftVoter {
-    type Request = RemoveRaftVoterRequest;
-    const NEEDS: &'static [Need] = &[Need::new(Operation::Alter, ResourceType::Cluster)];
-}
 
 pub(super) fn handle(
     metadata: &mut Metadata,
@@ -36,11 +30,4 @@ pub(super) fn handle(
     let change = VoterChange::Remove(BrokerId(request.voter_id), request.voter_directory_id);
     metadata.change_voters(now, raw, change, fx);
     Ok(())
-}
-
-pub(crate) fn response(raw: &RawRequest, outcome: &Outcome<()>) -> Result<Bytes, Malformed> {
-    let (error_code, error_message) = super::outcome(outcome);
-    let response =
-        RemoveRaftVoterResponse { error_code, error_message, ..RemoveRaftVoterResponse::default() };
-    super::encode::<RemoveRaftVoter>(raw, response)
 }

@@ -2,7 +2,7 @@
 
 use super::delegation::{admit, outcome};
 use super::{Api, Handled, Need, OnController, ResponseOf, ViewContext};
-use crate::effects::RawRequest;
+use crate::node::request::RawRequest;
 use base::Span;
 use cluster::controller::{Command, DelegationCommand, Outcome, Reply, TokenChange};
 use wire::ErrorCode;

@@ -3,7 +3,7 @@
 
 use super::{Api, CoordinatorContext, Need, OnCoordinator, Operation, ResourceType, error_of};
 use crate::groups::ShardCommands;
-use crate::view::View;
+use crate::node::view::View;
 use coordinator::group::api::{sync_command, sync_response};
 use coordinator::group::{Command, Reply};
 use wire::ErrorCode;

@@ -7,10 +7,11 @@ mod scram_keys;
 mod secrets;
 
 use super::*;
-use crate::caller::Caller;
-use crate::effects::ConnId;
+use crate::node::caller::Caller;
+use crate::node::request::ConnId;
 use crate::test_node::TestNode;
 use base::BrokerId;
+use core::ops::RangeInclusive;
 use std::fmt::Write as _;
 use std::path::Path;
 use wire::broker_heartbeat::BrokerHeartbeatRequest;
@@ -36,7 +37,7 @@ request names. Without one the response has an error code for the resource or fo
 /// The support matrix as the docs show it.
 fn support_matrix() -> String {
     let mut text = String::from(HEAD);
-    let mut rows: Vec<&Row> = TABLE.iter().collect();
+    let mut rows: Vec<&Entry> = TABLE.iter().collect();
     rows.sort_by_key(|row| row.key as i16);
     for row in rows {
         let range = |range: &RangeInclusive<i16>| format!("{}–{}", range.start(), range.end());
@@ -69,7 +70,7 @@ fn the_support_matrix_is_fresh() {
 
 #[test]
 fn every_api_is_in_the_table_once_with_its_versions() {
-    let all: Vec<&Row> = TABLE.iter().chain(PEER_TABLE).collect();
+    let all: Vec<&Entry> = TABLE.iter().chain(PEER_TABLE).collect();
     for (at, row) in all.iter().enumerate() {
         assert!(all[..at].iter().all(|other| other.key != row.key), "{} twice", row.key.name());
         assert!(row.advertised.contains(row.served.start()) && row.advertised.contains(row.served.end()));

@@ -9,14 +9,14 @@
 use super::access::Access;
 use super::offset_commit::{OffsetCommit, places};
 use super::{Api, CoordinatorContext, Malformed, Need, OnCoordinator, Operation, ResourceType};
-use crate::effects::RawRequest;
+use crate::groups::OffsetsTransaction;
 use crate::groups::ShardCommands;
-use crate::transactions::AddOrVerify;
-use crate::view::View;
+use crate::node::mail::AddOrVerify;
+use crate::node::request::RawRequest;
+use crate::node::view::View;
 use coordinator::Producer;
 use coordinator::group::api::commit_command;
 use coordinator::group::{Command, Reply};
-use coordinator::transaction::TransactionalId;
 use wire::ErrorCode;
 use wire::offset_commit::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetCommitResponse,
@@ -50,14 +50,6 @@ impl Api for TxnOffsetCommit {
             }
         }
     }
-}
-
-/// The transaction of a request, and the group's name.
-pub(crate) struct OffsetsTransaction {
-    pub(crate) id: TransactionalId,
-    pub(crate) producer: Producer,
-    pub(crate) group: String,
-    pub(crate) what: AddOrVerify,
 }
 
 /// The transaction to verify; `None` if the request is refused in any case.

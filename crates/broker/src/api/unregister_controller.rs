@@ -1,20 +1,13 @@
-//! UnregisterController (94): removes a controller that is not a voter any more and has ended (KIP-1312). Voters are
-//! refused. A member that is also registered as a broker stays a member.
+//! The handler of UnregisterController (94). Its definition is in [`crate::protocol::unregister_controller`].
 
-use super::{Api, Malformed, Need, Operation, ResourceType};
-use crate::effects::{Effects, RawRequest};
+pub(super) use crate::protocol::unregister_controller::UnregisterController;
+
+use super::Malformed;
 use crate::metadata::Metadata;
+use crate::node::effects::Effects;
+use crate::node::request::RawRequest;
+use crate::protocol::unregister_controller::response;
 use base::{BrokerId, Now};
-use bytes::Bytes;
-use cluster::controller::Outcome;
-use wire::unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse};
-
-pub(crate) struct UnregisterController;
-
-impl Api for UnregisterController {
-    type Request = UnregisterControllerRequest;
-    const NEEDS: &'static [Need] = &[Need::new(Operation::Alter, ResourceType::Cluster)];
-}
 
 pub(super) fn handle(
     metadata: &mut Metadata,
@@ -29,11 +22,4 @@ pub(super) fn handle(
     }
     metadata.forget_controller(now, raw, BrokerId(request.controller_id), fx);
     Ok(())
-}
-
-pub(crate) fn response(raw: &RawRequest, outcome: &Outcome<()>) -> Result<Bytes, Malformed> {
-    let (error_code, error_message) = super::outcome(outcome);
-    let response =
-        UnregisterControllerResponse { error_code, error_message, ..UnregisterControllerResponse::default() };
-    super::encode::<UnregisterController>(raw, response)
 }

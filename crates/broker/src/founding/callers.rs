@@ -2,8 +2,10 @@
 
 use crate::api;
 use crate::boot::Boot;
-use crate::effects::{ConnId, Effects, EncodedFrame, Input};
-use crate::peer::{NodeLogins, forming_from_wire, tags};
+use crate::node::effects::{Effects, Input};
+use crate::node::logins::NodeLogins;
+use crate::node::request::{ConnId, EncodedFrame};
+use crate::peer::{forming_from_wire, tags};
 use auth::sasl::scram::{Credential, ScramMechanism};
 use auth::sasl::{
     Bearer, Delegation, Kerberos as _, Login, Mechanism, NoKerberos, PasswordDigest, Refusal,

@@ -1,6 +1,6 @@
 //! The file in a directory that belongs to no cluster yet: its own id, and the charter that it has accepted.
 
-use crate::metadata::StoreError;
+use crate::node::raft_store::StoreError;
 use base::{BrokerId, Rng, Uuid};
 use bytes::{BufMut, BytesMut};
 use quorum::forming::{Charter, Founder};

@@ -4,19 +4,25 @@
 //! brokers get it in an envelope, as the controller gets forwarded requests. A request is sent at most once: its sender
 //! decides whether to repeat it.
 
-mod call;
 #[cfg(test)]
 pub(crate) mod tests;
 
-pub use call::{GatewayCall, GatewayError, GatewayMail, GatewayResponse, Target};
-
-use crate::api;
-use crate::effects::{Effects, EncodedFrame, Input, Mail, Owner};
-use crate::peer::{Identity, InFlight, LinkEvent, Links};
-use crate::view::View;
+use crate::node::effects::OwnerLoop;
+use crate::node::effects::{Effects, Input};
+use crate::node::identity::Identity;
+use crate::node::mail::GatewayCall;
+use crate::node::mail::GatewayError;
+use crate::node::mail::GatewayMail;
+use crate::node::mail::LocalRequest;
+use crate::node::mail::Mail;
+use crate::node::mail::ReactorMail;
+use crate::node::mail::Target;
+use crate::node::request::EncodedFrame;
+use crate::node::view::View;
+use crate::peer::{InFlight, LinkEvent, Links};
+use crate::protocol::Rows;
 use base::{BrokerId, Instant, Now, Rng, Span};
 use bytes::Bytes;
-pub(crate) use call::LocalRequest;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use wire::envelope::EnvelopeResponse;
@@ -40,9 +46,10 @@ struct Waiting {
 
 /// The owner of requests that HTTP clients send to brokers.
 #[derive(Debug)]
-pub struct Gateway {
+pub(crate) struct Gateway {
     /// Views are not mailed to this owner, so that it does nothing while there are no requests.
     latest_view: Arc<Mutex<Arc<View>>>,
+    rows: Rows,
     own: BrokerId,
     reactors: u16,
     links: Links<BrokerId>,
@@ -57,34 +64,13 @@ pub struct Gateway {
     last: u64,
 }
 
-impl Gateway {
-    pub(crate) fn new(
-        latest_view: Arc<Mutex<Arc<View>>>,
-        reactors: u16,
-        identity: Identity,
-        rng: Rng,
-    ) -> Self {
-        Self {
-            latest_view,
-            own: identity.node,
-            reactors,
-            links: Links::new(identity, rng),
-            used: BTreeMap::new(),
-            waiting: BTreeMap::new(),
-            deadlines: BTreeSet::new(),
-            unsent: BTreeSet::new(),
-            in_flight: InFlight::new(RESPONSE_TIMEOUT),
-            last: 0,
-        }
-    }
-
-    /// Handles an input.
-    pub fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
+impl OwnerLoop for Gateway {
+    fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
         match input {
-            Input::Mail(Mail::Gateway(GatewayMail::Call(call))) => self.add(call, now.mono, fx),
-            Input::Mail(Mail::Gateway(GatewayMail::Done { number, response })) => {
-                self.responded(number, response);
-            }
+            Input::Mail(Mail::Gateway(mail)) => match mail {
+                GatewayMail::Call(call) => self.add(call, now.mono, fx),
+                GatewayMail::Done { number, response } => self.responded(number, response),
+            },
             Input::LinkUp { link } => self.links.connected(now.mono, link, fx),
             Input::LinkFrame { link, frame } => {
                 let event = self.links.frame(now.mono, link, &frame, fx);
@@ -105,6 +91,30 @@ impl Gateway {
             self.link_event(now.mono, Some(event), fx);
         }
         self.expire(now.mono, fx);
+    }
+}
+
+impl Gateway {
+    pub(crate) fn new(
+        latest_view: Arc<Mutex<Arc<View>>>,
+        rows: Rows,
+        reactors: u16,
+        identity: Identity,
+        rng: Rng,
+    ) -> Self {
+        Self {
+            latest_view,
+            rows,
+            own: identity.node,
+            reactors,
+            links: Links::new(identity, rng),
+            used: BTreeMap::new(),
+            waiting: BTreeMap::new(),
+            deadlines: BTreeSet::new(),
+            unsent: BTreeSet::new(),
+            in_flight: InFlight::new(RESPONSE_TIMEOUT),
+            last: 0,
+        }
     }
 
     fn view(&self) -> Arc<View> {
@@ -142,14 +152,14 @@ impl Gateway {
     fn send_here(&mut self, number: u64, fx: &mut Effects) {
         let Some(waiting) = self.waiting.get_mut(&number) else { return };
         let call = &waiting.call;
-        let frame = api::row(call.key.code()).and_then(|row| call.encode(&row.served));
+        let frame = self.rows.client(call.key.code()).and_then(|row| call.encode(&row.served));
         let Some((version, frame)) = frame else {
             return self.finish(number, Err(GatewayError::Unsupported(self.own)));
         };
         waiting.version = version;
         let request = LocalRequest { number, caller: waiting.call.caller.clone(), frame };
         let reactor = u16::try_from(number % u64::from(self.reactors.max(1))).unwrap_or(0);
-        fx.send_mail(Owner::Reactor(reactor), Mail::Gateway(GatewayMail::Run(request)));
+        fx.send_to_reactor(reactor, ReactorMail::Run(request));
     }
 
     fn send_unsent(&mut self, to: BrokerId, now: Instant, fx: &mut Effects) {

@@ -1,8 +1,13 @@
 //! The gateway in whole clusters.
 
-use super::{GatewayCall, GatewayError, GatewayMail, Target};
-use crate::caller::{Caller, Principal};
-use crate::effects::{Input, Mail, Owner};
+use crate::node::caller::{Caller, Principal};
+use crate::node::effects::Input;
+use crate::node::mail::GatewayCall;
+use crate::node::mail::GatewayError;
+use crate::node::mail::GatewayMail;
+use crate::node::mail::Mail;
+use crate::node::mail::Target;
+use crate::node::owner::Owner;
 use crate::test_cluster::TestCluster;
 use base::{BrokerId, Span};
 use std::sync::{Arc, Mutex};

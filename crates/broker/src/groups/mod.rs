@@ -1,16 +1,21 @@
 //! The group coordinator of this node: the definition of its machine for the runtime, and the metrics of groups.
 
-mod census;
 mod txn_offsets;
 
-pub use census::{CensusCallback, CountedGroup, CountedOffset, GroupCensus};
+pub(crate) use txn_offsets::OffsetsTransaction;
 
-use crate::api::{self, Run};
-use crate::effects::{Effects, Input, Mail, Owner, RawRequest};
+use crate::node::effects::OwnerLoop;
+use crate::node::effects::{Effects, Input};
+use crate::node::mail::GroupCensus;
+use crate::node::mail::GroupsMail;
+use crate::node::mail::Mail;
+use crate::node::mail::OffsetsMarker;
+use crate::node::mail::TransactionsMail;
+use crate::node::owner::Owner;
+use crate::node::shared::{Counters, LoadTimes, Shared};
+use crate::node::view::View;
+use crate::protocol::Handlers;
 use crate::runtime::{self, Coordinator, Runtime, ToOwner};
-use crate::shared::{Counters, LoadTimes, Shared};
-use crate::transactions::OffsetsMarker;
-use crate::view::View;
 use base::{Now, Rng, Span, TopicId, hit};
 use bytes::Bytes;
 use cluster::OFFSETS_TOPIC;
@@ -23,6 +28,7 @@ use coordinator::group::{
 use coordinator::{Encoded, Producer, Token};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use txn_offsets::TransactionOf;
 use wire::record::EndTxnMarker;
 use wire::{ApiKey, DecodeError, EncodeError, ErrorCode};
 
@@ -36,40 +42,32 @@ const BATCH_OVERHEAD: u32 = 1_024;
 
 /// The owner of the group coordinator.
 #[derive(Debug)]
-pub struct Groups {
+pub(crate) struct Groups {
     runtime: Runtime<GroupMachine>,
+    transaction_of: TransactionOf,
     /// The ends of transactions that are not committed yet, by number: the ticket and the part of the request.
     ending: BTreeMap<u64, (u64, u32)>,
     last_ending: u64,
     commits: txn_offsets::PendingCommits,
 }
 
-impl Groups {
-    pub(crate) fn new(view: Arc<View>, shared: Arc<Shared>, rng: Rng) -> Self {
-        Self {
-            runtime: Runtime::new(view, shared, rng),
-            ending: BTreeMap::new(),
-            last_ending: 0,
-            commits: txn_offsets::PendingCommits::default(),
-        }
-    }
-
-    /// Handles an input.
-    pub fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
+impl OwnerLoop for Groups {
+    fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
         match input {
-            Input::Mail(Mail::CountGroups(callback)) => {
-                callback.call(self.census());
-                self.runtime.handle(now, Input::Tick, fx);
-            }
-            Input::Mail(Mail::EndTransaction(marker)) => self.end_transaction(marker, now, fx),
+            Input::Mail(Mail::Groups(mail)) => match mail {
+                GroupsMail::Count(callback) => {
+                    callback.call(self.census());
+                    self.runtime.handle(now, Input::Tick, fx);
+                }
+                GroupsMail::EndTransaction(marker) => self.end_transaction(marker, now, fx),
+            },
             Input::Mail(Mail::PartitionsAdded { ticket, codes }) => {
                 self.partition_added(ticket, &codes, now, fx);
             }
             Input::Mail(Mail::Request(raw)) if raw.head.api_key == ApiKey::TxnOffsetCommit as i16 => {
                 let token = raw.token;
                 if let Err(malformed) = self.commit_in_transaction(raw, now, fx) {
-                    let reason = format!("{malformed:?}");
-                    fx.send_mail(Owner::Reactor(token.reactor), Mail::Disconnect { token, reason });
+                    fx.disconnect(token, format!("{malformed:?}"));
                 }
             }
             Input::Mail(_)
@@ -87,7 +85,24 @@ impl Groups {
                 continue;
             };
             let code = outcome.map_or_else(marker_refusal, |_reply| ErrorCode::None);
-            fx.send_mail(Owner::Transactions, Mail::TransactionEnded { ticket, part, code });
+            fx.send(TransactionsMail::Ended { ticket, part, code });
+        }
+    }
+}
+
+impl Groups {
+    pub(crate) fn new(
+        view: Arc<View>,
+        shared: Arc<Shared>,
+        (handlers, transaction_of): (Handlers<Handler>, TransactionOf),
+        rng: Rng,
+    ) -> Self {
+        Self {
+            runtime: Runtime::new(view, shared, handlers, rng),
+            transaction_of,
+            ending: BTreeMap::new(),
+            last_ending: 0,
+            commits: txn_offsets::PendingCommits::default(),
         }
     }
 
@@ -134,11 +149,6 @@ impl Coordinator for GroupMachine {
             consumer: consumer_config(&config.consumer, view),
             ..GroupConfig::default()
         });
-    }
-
-    fn handler(raw: &RawRequest) -> Option<Handler> {
-        let Run::Groups(handler) = api::row(raw.head.api_key)?.run else { return None };
-        Some(handler)
     }
 
     fn load_times(counters: &Counters) -> &LoadTimes {

@@ -2,16 +2,34 @@
 //! verified, as with any other partition that the transaction writes to (KIP-890).
 
 use super::Groups;
-use crate::api::{Malformed, OffsetsTransaction, transaction_of};
-use crate::effects::{Checks, Effects, Input, Level, Mail, Owner, RawRequest};
-use crate::transactions::PartitionsToAdd;
+use crate::node::effects::{Effects, Input, Level};
+use crate::node::mail::AddOrVerify;
+use crate::node::mail::Mail;
+use crate::node::mail::PartitionsToAdd;
+use crate::node::mail::TransactionsMail;
+use crate::node::owner::Owner;
+use crate::node::request::{Checks, RawRequest};
+use crate::node::view::View;
+use crate::protocol::Malformed;
 use base::{Now, hit};
 use cluster::OFFSETS_TOPIC;
 use coordinator::Producer;
+use coordinator::transaction::TransactionalId;
 use replica::Replica;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wire::ErrorCode;
+
+/// The transaction of a request, and the group's name.
+pub(crate) struct OffsetsTransaction {
+    pub(crate) id: TransactionalId,
+    pub(crate) producer: Producer,
+    pub(crate) group: String,
+    pub(crate) what: AddOrVerify,
+}
+
+/// Finds the transaction of a request; `None` if the request is refused in any case.
+pub(crate) type TransactionOf = fn(&View, &RawRequest) -> Result<Option<OffsetsTransaction>, Malformed>;
 
 #[derive(Debug)]
 struct Pending {
@@ -37,7 +55,8 @@ impl Groups {
         fx: &mut Effects,
     ) -> Result<(), Malformed> {
         let view = self.runtime.view().clone();
-        let Some(OffsetsTransaction { id, producer, group, what }) = transaction_of(&view, &raw)? else {
+        let Some(OffsetsTransaction { id, producer, group, what }) = (self.transaction_of)(&view, &raw)?
+        else {
             self.runtime.handle(now, Input::Mail(Mail::Request(raw)), fx);
             return Ok(());
         };
@@ -56,7 +75,7 @@ impl Groups {
         let partitions = vec![(OFFSETS_TOPIC.into(), replica.index)];
         self.commits.pending.insert(ticket, Pending { raw, producer, replica });
         let to_add = PartitionsToAdd { from: Owner::Groups, ticket, id, producer, partitions, what };
-        fx.send_mail(Owner::Transactions, Mail::AddPartitions(to_add));
+        fx.send(TransactionsMail::AddPartitions(to_add));
         Ok(())
     }
 

@@ -1,8 +1,9 @@
 //! New members: the leader admits nodes as members without a vote.
 
 use super::{Metadata, VoterChange};
-use crate::api::{Admission, join_response};
-use crate::effects::{Effects, RawRequest};
+use crate::node::effects::Effects;
+use crate::node::request::RawRequest;
+use crate::protocol::peer_join::{Admission, response as join_response};
 use base::{BrokerId, Instant, Uuid, hit};
 use quorum::{MembershipRefused, RaftId};
 

@@ -1,11 +1,13 @@
 //! Periodic work of the metadata owner: it retries what failed on a full disk, takes snapshots, applies retention and
 //! maintains partitions.
 
-use super::{Metadata, StoreError};
-use crate::effects::{Effects, Level, Mail, Owner};
-use crate::job::Job;
-use crate::storage::{ApplyRetention, Retained};
-use crate::wall_clock::ClockState;
+use super::Metadata;
+use crate::node::effects::{Effects, Level};
+use crate::node::job::Job;
+use crate::node::job::{ApplyRetention, Retained};
+use crate::node::mail::ReplicationMail;
+use crate::node::raft_store::StoreError;
+use crate::node::wall_clock::ClockState;
 use base::{Instant, Now, Span, TopicId, hit};
 use quorum::SnapshotPoint;
 use std::sync::Arc;
@@ -130,7 +132,7 @@ impl Metadata {
             retained.moved.into_iter().filter(|replica| replica.followed().is_some()).collect();
         if !followed.is_empty() {
             // The replication owner reports the new log start offsets to the leaders.
-            fx.send_mail(Owner::Replication, Mail::ReplicaProgress(followed));
+            fx.send(ReplicationMail::Progress(followed));
         }
     }
 

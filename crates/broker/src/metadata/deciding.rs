@@ -1,11 +1,13 @@
 //! The active controller: it decides commands against the speculative image and appends the records to the metadata
 //! log.
 
+use super::Metadata;
 use super::forwarding::{Payload, Requester};
-use super::{Metadata, refuse};
-use crate::api::{self, Run, ViewContext};
-use crate::effects::{Effects, Level, Mail, RawRequest};
-use crate::view::Node;
+use crate::node::effects::{Effects, Level};
+use crate::node::mail::Mail;
+use crate::node::request::RawRequest;
+use crate::node::view::Node;
+use crate::protocol::{Run, ViewContext};
 use base::{BrokerId, Instant, Machine, Now, Rng, Span, hit};
 use bytes::Bytes;
 use cluster::controller::{self, Command, Controller, DelegationCommand, DelegationState, VolatileState};
@@ -226,9 +228,9 @@ impl Metadata {
     }
 
     fn respond_to_client(&self, now: Now, raw: &RawRequest, result: controller::Reply, fx: &mut Effects) {
-        let row = api::any_row(raw.head.api_key);
+        let row = self.rows.any(raw.head.api_key);
         let Some(Run::Controller { response, .. }) = row.map(|row| row.run) else {
-            return refuse(raw.token, "the controller answered something else".into(), fx);
+            return fx.disconnect(raw.token, "the controller answered something else".into());
         };
         let cx = ViewContext::new(&self.view, &self.shared, &raw.caller, now.mono);
         self.respond(raw, response(&cx, raw, result), fx);

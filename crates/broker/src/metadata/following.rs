@@ -1,8 +1,8 @@
 //! Applies committed entries of the metadata log to the image, and publishes the image as a new view.
 
 use super::{FULL_RETRY, Metadata};
-use crate::effects::{Effects, Level};
-use crate::job::Job;
+use crate::node::effects::{Effects, Level};
+use crate::node::job::Job;
 use base::{BrokerId, Now, hit, planted};
 use bytes::Bytes;
 use cluster::controller::OTTLA_VERSION;

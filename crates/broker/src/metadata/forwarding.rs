@@ -1,14 +1,20 @@
 //! Requests to the controller. They are decided here if this node is the controller; otherwise they are sent to the
 //! controller, or kept until there is one.
 
-use super::{Metadata, refuse};
-use crate::api::{
-    AllocateProducerIds, AlterPartition, AssignReplicasToDirs, BrokerHeartbeat, BrokerRegistration,
-    CreateTopics, ResponseOf, ToController, peer_row, refuse_envelope, refused,
-};
-use crate::effects::{Effects, EncodedFrame, Mail, Owner, RawRequest};
+use super::Metadata;
+use crate::node::effects::Effects;
+use crate::node::mail::ReactorMail;
+use crate::node::owner::Owner;
+use crate::node::request::{EncodedFrame, RawRequest};
 use crate::peer::Links;
-use crate::reactor::CONTROLLER_BYTES_MAX;
+use crate::protocol::allocate_producer_ids::AllocateProducerIds;
+use crate::protocol::alter_partition::AlterPartition;
+use crate::protocol::assign_replicas_to_dirs::AssignReplicasToDirs;
+use crate::protocol::broker_heartbeat::BrokerHeartbeat;
+use crate::protocol::broker_registration::BrokerRegistration;
+use crate::protocol::create_topics::CreateTopics;
+use crate::protocol::envelope::refuse as refuse_envelope;
+use crate::protocol::{CONTROLLER_BYTES_MAX, ResponseOf, ToController, refused};
 use base::{BrokerId, Instant, Now, Span, hit};
 use bytes::{BufMut, Bytes, BytesMut};
 use cluster::controller::{Command, Reply as ControllerReply};
@@ -197,9 +203,8 @@ impl Metadata {
         let opened = EnvelopeResponse::decode(body, version).ok();
         match opened {
             Some(EnvelopeResponse { error_code: 0, response_data: Some(data), .. }) => {
-                let token = raw.token;
-                let response = EncodedFrame::bytes(framed(&data));
-                fx.send_mail(Owner::Reactor(token.reactor), Mail::Response { token, response });
+                let (token, response) = (raw.token, EncodedFrame::bytes(framed(&data)));
+                fx.send_to_reactor(token.reactor, ReactorMail::Response { token, response });
             }
             Some(reply) if reply.error_code == ErrorCode::NotController.code() => {
                 let request = PendingRequest {
@@ -210,7 +215,7 @@ impl Metadata {
                 };
                 self.retry_later(now, request, fx);
             }
-            Some(_) | None => refuse(raw.token, "the controller could not read it".into(), fx),
+            Some(_) | None => fx.disconnect(raw.token, "the controller could not read it".into()),
         }
     }
 
@@ -227,7 +232,9 @@ impl Metadata {
             // The next controller issues these commands itself.
             Requester::Controller => {}
             // Another node's own request is not forwarded: that node finds the controller itself.
-            Requester::Client(raw) if peer_row(raw.head.api_key).is_some() => self.request(now, raw, fx),
+            Requester::Client(raw) if self.rows.peer(raw.head.api_key).is_some() => {
+                self.request(now, raw, fx)
+            }
             Requester::Client(_) | Requester::Owner { .. } | Requester::Registration | Requester::Repair => {
                 self.submit(now, requester, payload, fx);
             }
@@ -297,15 +304,10 @@ impl Metadata {
             Requester::Client(raw) => match &raw.envelope {
                 Some(envelope) => {
                     let refusal = refuse_envelope(envelope, ErrorCode::NotController);
-                    let token = raw.token;
-                    let mail = match refusal {
-                        Ok(bytes) => Mail::Response { token, response: EncodedFrame::bytes(bytes) },
-                        Err(error) => Mail::Disconnect { token, reason: format!("{error:?}") },
-                    };
-                    fx.send_mail(Owner::Reactor(token.reactor), mail);
+                    fx.respond(raw.token, refusal.map(EncodedFrame::bytes));
                 }
                 // A connection that is closed is retried by every client; the request had no effect.
-                None => refuse(raw.token, "there is no controller".into(), fx),
+                None => fx.disconnect(raw.token, "there is no controller".into()),
             },
             requester @ (Requester::Owner { .. }
             | Requester::Registration

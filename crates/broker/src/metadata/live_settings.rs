@@ -1,6 +1,6 @@
 //! The settings of this broker that change at run time and apply to all of its partitions.
 
-use crate::view::Node;
+use crate::node::view::Node;
 use cluster::Image;
 use cluster::config::{Durability, LogUpkeep, ThrottleRates};
 

@@ -4,13 +4,14 @@ use super::forwarding::Requester;
 use super::live_settings::LiveSettings;
 use super::partitions::{InTransit, Key, Leftover, Remaining, Target};
 use super::{FULL_RETRY, Metadata, partitions};
-use crate::effects::{Effects, Level, Mail};
-use crate::job::Job;
-use crate::storage::{
+use crate::node::effects::{Effects, Level};
+use crate::node::job::Job;
+use crate::node::job::{
     Discard, Discarded, FindLeftovers, Leftovers, OpenPartitions, OpenedPartitions, Wanted,
 };
-use crate::view::{Replicas, View, ViewChanges};
-use crate::wall_clock::WallClock;
+use crate::node::mail::Mail;
+use crate::node::view::{Replicas, View, ViewChanges};
+use crate::node::wall_clock::WallClock;
 use base::{Instant, Now, Span, TopicId, hit};
 use cluster::config::{ResourceKind, TopicConfig};
 use cluster::controller::{self, Reply};

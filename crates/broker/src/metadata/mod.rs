@@ -21,22 +21,26 @@ mod report;
 mod secrets;
 mod serving;
 mod snapshots;
-mod store;
 mod voters;
 mod warnings;
 
 pub(crate) use report::MemberReport;
-pub(crate) use store::METADATA_TOPIC;
-pub(crate) use store::{RaftStore, StoreError, Stored, become_founder, become_member, is_member};
 pub(crate) use voters::VoterChange;
 
-use crate::api::{self, Handled, Malformed, PeerQuorum, Run, ViewContext};
-use crate::departures::Departures;
-use crate::effects::{Effects, EncodedFrame, Input, Mail, Owner, RawRequest};
-use crate::job::JobDone;
-use crate::peer::Identity;
-use crate::shared::Shared;
-use crate::view::{Node, Replicas, View};
+use crate::node::departures::Departures;
+use crate::node::effects::OwnerLoop;
+use crate::node::effects::{Effects, Input};
+use crate::node::identity::Identity;
+use crate::node::job::JobDone;
+use crate::node::mail::Mail;
+use crate::node::mail::MetadataMail;
+use crate::node::owner::Owner;
+use crate::node::raft_store::{RaftStore, StoreError, Stored};
+use crate::node::request::{EncodedFrame, RawRequest};
+use crate::node::shared::Shared;
+use crate::node::view::{Node, Replicas, View};
+use crate::protocol::peer_quorum::PeerQuorum;
+use crate::protocol::{self, Handled, Handlers, Malformed, Rows, Run, ViewContext, envelope};
 use admission::Admissions;
 use base::{Instant, Now, Rng, Span};
 use bytes::Bytes;
@@ -62,6 +66,8 @@ const FULL_RETRY: Span = Span::from_millis(100);
 pub struct Metadata {
     node: Arc<Node>,
     shared: Arc<Shared>,
+    rows: Rows,
+    handlers: Handlers<Handler>,
     quorum: Quorum,
     store: Arc<RaftStore>,
     committed: Image,
@@ -100,6 +106,7 @@ pub struct Metadata {
 pub(crate) struct Start {
     pub(crate) node: Arc<Node>,
     pub(crate) shared: Arc<Shared>,
+    pub(crate) apis: (Rows, Handlers<Handler>),
     pub(crate) stored: Stored,
     pub(crate) image: Image,
     pub(crate) readers: Vec<Owner>,
@@ -110,7 +117,17 @@ pub(crate) struct Start {
 
 impl Metadata {
     pub(crate) fn new(start: Start, now: Now) -> Result<Self, quorum::QuorumError> {
-        let Start { node, shared, stored, image, readers, endpoints, identity, mut rng } = start;
+        let Start {
+            node,
+            shared,
+            apis: (rows, handlers),
+            stored,
+            image,
+            readers,
+            endpoints,
+            identity,
+            mut rng,
+        } = start;
         let quorum = Quorum::new(stored.start)?;
         let lifecycle = BrokerLifecycle::new(endpoints, &node, &mut rng);
         let peers = Peers::new(identity, &node.config.quorum, &image, rng.fork(1));
@@ -130,6 +147,8 @@ impl Metadata {
             controller: ControllerState::new(&node, rng),
             node,
             shared,
+            rows,
+            handlers,
             quorum,
             store: stored.store,
             committed: image,
@@ -174,14 +193,15 @@ impl Metadata {
     /// Handles an input.
     pub fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
         match input {
-            Input::Mail(mail) => self.mail(now, mail, fx),
+            Input::Mail(Mail::Request(raw)) => self.request(now, raw, fx),
+            Input::Mail(Mail::Metadata(mail)) => self.mail(now, mail, fx),
             Input::JobDone(done) => self.job_done(now, done, fx),
             Input::LinkUp { .. } | Input::LinkFrame { .. } | Input::LinkDown { .. } => {
                 self.link_input(now, &input, fx)
             }
             Input::Tick => {}
-            Input::Connected { .. } | Input::Frame { .. } | Input::Closed { .. } => {
-                fx.fatal = Some("the metadata owner was sent a connection".into());
+            Input::Mail(_) | Input::Connected { .. } | Input::Frame { .. } | Input::Closed { .. } => {
+                fx.fatal = Some("the metadata owner was sent another owner's input".into());
             }
         }
         self.run_due(now, fx);
@@ -214,73 +234,47 @@ impl Metadata {
         self.maintain_partitions(now, fx);
     }
 
-    fn mail(&mut self, now: Now, mail: Mail, fx: &mut Effects) {
+    fn mail(&mut self, now: Now, mail: MetadataMail, fx: &mut Effects) {
         match mail {
-            Mail::Request(raw) => self.request(now, raw, fx),
-            Mail::ControllerCommand { from, ticket, command } => {
+            MetadataMail::Command { from, ticket, command } => {
                 self.submit(now, Requester::Owner { from, ticket }, Payload::Command(command), fx);
             }
-            Mail::PeerHello(peer) => self.peer_hello(&peer, fx),
-            Mail::ControlledShutdown => self.start_shutdown(now),
+            MetadataMail::PeerHello(peer) => self.peer_hello(&peer, fx),
+            MetadataMail::ControlledShutdown => self.start_shutdown(now),
             // Maintenance runs after every input.
-            Mail::MaintenanceDue => {}
-            Mail::Reopen(replica) => self.reopen(&replica, now, fx),
-            Mail::Damaged(replica) => self.damaged(&replica, fx),
-            Mail::ControllerReply { .. }
-            | Mail::Response { .. }
-            | Mail::Disconnect { .. }
-            | Mail::View(_)
-            | Mail::CommitResult { .. }
-            | Mail::CountGroups(_)
-            | Mail::SchemaCall(_)
-            | Mail::Gateway(_)
-            | Mail::SchemaLookup(_)
-            | Mail::DeadLetters(_)
-            | Mail::DeadLettersWritten { .. }
-            | Mail::SchemasFound { .. }
-            | Mail::AddPartitions(_)
-            | Mail::PartitionsAdded { .. }
-            | Mail::EndTransaction(_)
-            | Mail::TransactionEnded { .. }
-            | Mail::ReplicaProgress(_)
-            | Mail::Readable { .. } => {
-                fx.fatal = Some("the metadata owner was sent another owner's mail".into())
-            }
+            MetadataMail::MaintenanceDue => {}
+            MetadataMail::Reopen(replica) => self.reopen(&replica, now, fx),
+            MetadataMail::Damaged(replica) => self.damaged(&replica, fx),
         }
     }
 
     fn request(&mut self, now: Now, raw: RawRequest, fx: &mut Effects) {
         let key = raw.head.api_key;
-        let (row, is_peers) = match api::row(key) {
+        let (row, is_peers) = match self.rows.client(key) {
             Some(row) => (Some(row), false),
-            None => (api::peer_row(key), true),
+            None => (self.rows.peer(key), true),
         };
         match row.map(|row| row.run) {
             Some(Run::Controller { response, .. }) if is_peers && !self.controller.is_active() => {
                 // The other node finds the controller itself.
                 let cx = ViewContext::new(&self.view, &self.shared, &raw.caller, now.mono);
-                let refused = response(&cx, &raw, api::refused(ErrorCode::NotController));
+                let refused = response(&cx, &raw, protocol::refused(ErrorCode::NotController));
                 self.respond(&raw, refused, fx);
             }
             Some(Run::Controller { .. }) => self.submit(now, Requester::Client(raw), Payload::Request, fx),
-            Some(Run::Metadata(handle)) => {
-                let token = raw.token;
-                if let Err(malformed) = handle(self, raw, now, fx) {
-                    refuse(token, format!("{malformed:?}"), fx);
-                }
-            }
+            Some(Run::Metadata) => self.run_handler(now, raw, fx),
             Some(Run::OneWay(_)) => self.one_way_request(&raw, fx),
-            Some(
-                Run::View(_)
-                | Run::Reactor(_)
-                | Run::Groups(_)
-                | Run::Transactions(_)
-                | Run::TxnMarkers(_)
-                | Run::Schemas(_),
-            )
-            | None => {
+            Some(Run::View(_) | Run::Reactor | Run::Owner(_)) | None => {
                 fx.fatal = Some("the metadata owner was sent a request for another owner".into());
             }
+        }
+    }
+
+    fn run_handler(&mut self, now: Now, raw: RawRequest, fx: &mut Effects) {
+        let handle = (self.handlers)(raw.head.api_key).expect("the table has the handlers of its rows");
+        let token = raw.token;
+        if let Err(malformed) = handle(self, raw, now, fx) {
+            fx.disconnect(token, format!("{malformed:?}"));
         }
     }
 
@@ -290,7 +284,7 @@ impl Metadata {
         if raw.head.api_key != wire::ApiKey::PeerQuorum.code() {
             return;
         }
-        let Ok(request) = api::decode::<PeerQuorum>(raw) else { return };
+        let Ok(request) = protocol::decode::<PeerQuorum>(raw) else { return };
         self.step_quorum(&request.message, fx);
     }
 
@@ -302,7 +296,7 @@ impl Metadata {
 
     /// Handles a client's request on the controller.
     fn carry_out(&mut self, now: Now, mut raw: RawRequest, fx: &mut Effects) {
-        let run = api::any_row(raw.head.api_key).map(|row| row.run);
+        let run = self.rows.any(raw.head.api_key).map(|row| row.run);
         let caller = raw.caller.clone();
         let cx = ViewContext::new(&self.view, &self.shared, &caller, now.mono);
         match run {
@@ -310,49 +304,28 @@ impl Metadata {
                 Ok(Handled::Command(command)) => self.decide(now, Requester::Client(raw), command, fx),
                 Ok(Handled::Response(bytes)) => self.respond(&raw, Ok(bytes), fx),
                 Ok(Handled::AwaitLeaders(_) | Handled::Forward(_)) => {
-                    refuse(raw.token, "the controller answers itself".into(), fx)
+                    fx.disconnect(raw.token, "the controller answers itself".into())
                 }
                 Err(malformed) => self.respond(&raw, Err(malformed), fx),
             },
-            Some(Run::Metadata(handle)) => {
-                let token = raw.token;
-                if let Err(malformed) = handle(self, raw, now, fx) {
-                    refuse(token, format!("{malformed:?}"), fx);
-                }
-            }
-            Some(
-                Run::View(_)
-                | Run::Reactor(_)
-                | Run::Groups(_)
-                | Run::Transactions(_)
-                | Run::TxnMarkers(_)
-                | Run::Schemas(_)
-                | Run::OneWay(_),
-            )
-            | None => {}
+            Some(Run::Metadata) => self.run_handler(now, raw, fx),
+            Some(Run::View(_) | Run::Reactor | Run::Owner(_) | Run::OneWay(_)) | None => {}
         }
     }
 
     /// Sends an encoded response, in an envelope if the request had one, or closes the connection if it could not be
     /// encoded.
     pub(crate) fn respond(&self, raw: &RawRequest, reply: Result<Bytes, Malformed>, fx: &mut Effects) {
-        let token = raw.token;
         let wrapped = reply.and_then(|bytes| match &raw.envelope {
-            Some(envelope) => api::wrap_in_envelope(envelope, &bytes),
+            Some(envelope) => envelope::wrap(envelope, &bytes),
             None => Ok(bytes),
         });
         // The connection of an envelope also carries the quorum's messages, so a client must not be able to close it.
         let wrapped = wrapped.or_else(|malformed| match &raw.envelope {
-            Some(envelope) => api::refuse_envelope(envelope, ErrorCode::InvalidRequest),
+            Some(envelope) => envelope::refuse(envelope, ErrorCode::InvalidRequest),
             None => Err(malformed),
         });
-        match wrapped {
-            Ok(bytes) => {
-                let mail = Mail::Response { token, response: EncodedFrame::bytes(bytes) };
-                fx.send_mail(Owner::Reactor(token.reactor), mail);
-            }
-            Err(malformed) => refuse(token, format!("{malformed:?}"), fx),
-        }
+        fx.respond(raw.token, wrapped.map(EncodedFrame::bytes));
     }
 
     /// Handles the result of a job.
@@ -377,9 +350,22 @@ impl Metadata {
     }
 }
 
-/// Closes the connection of a request that cannot be answered. Clients then try again.
-fn refuse(token: crate::effects::Token, reason: String, fx: &mut Effects) {
-    fx.send_mail(Owner::Reactor(token.reactor), Mail::Disconnect { token, reason });
+impl OwnerLoop for Metadata {
+    fn start(&mut self, now: Now, fx: &mut Effects) {
+        Self::start(self, now, fx);
+    }
+
+    fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
+        Self::handle(self, now, input, fx);
+    }
+
+    fn is_serving(&self) -> bool {
+        Self::is_serving(self)
+    }
+
+    fn has_shut_down(&self) -> bool {
+        Self::has_shut_down(self)
+    }
 }
 
 #[cfg(test)]

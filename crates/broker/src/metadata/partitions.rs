@@ -1,12 +1,12 @@
 //! Decides which partitions this node opens, closes and deletes, and their roles. The work on the disk is done by jobs
-//! of [`crate::storage`].
+//! of [`crate::node::job`].
 
-use super::METADATA_TOPIC;
-use crate::effects::{Effects, Level};
-use crate::job::Job;
-use crate::shared::Shared;
-use crate::storage::{Discard, Wanted};
-use crate::view::{Node, Replicas};
+use crate::node::effects::{Effects, Level};
+use crate::node::job::Job;
+use crate::node::job::{Discard, Wanted};
+use crate::node::raft_store::METADATA_TOPIC;
+use crate::node::shared::Shared;
+use crate::node::view::{Node, Replicas};
 use base::{BrokerId, EndOffset, Now, PartitionIndex, Span, TopicId, hit, planted};
 use cluster::config::{Durability, ResourceKind, TopicConfig};
 use cluster::{Delta, Image, PartitionState, Topic};

@@ -3,9 +3,10 @@
 use super::Metadata;
 use super::forwarding::{Payload, Requester};
 use super::polls::Polls;
-use crate::effects::{Effects, Input, LinkFailure};
-use crate::peer::{Address, Identity, KnownNodes, LinkEvent, Links, PeerIdentity};
-use crate::view::ViewChanges;
+use crate::node::effects::{Effects, Input, LinkFailure};
+use crate::node::identity::{Address, Identity};
+use crate::node::view::ViewChanges;
+use crate::peer::{KnownNodes, LinkEvent, Links, PeerIdentity};
 use base::{BrokerId, Instant, Now, Rng, Span, hit};
 use bytes::Bytes;
 use cluster::Image;

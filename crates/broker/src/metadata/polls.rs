@@ -5,9 +5,10 @@
 
 use super::Metadata;
 use super::peers::Side;
-use crate::api::poll_response;
-use crate::effects::{Effects, RawRequest};
+use crate::node::effects::Effects;
+use crate::node::request::RawRequest;
 use crate::peer::LinkEvent;
+use crate::protocol::peer_poll::response as poll_response;
 use base::{BrokerId, Instant, Now, Span};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};

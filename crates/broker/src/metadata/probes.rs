@@ -2,8 +2,9 @@
 
 use super::Metadata;
 use super::peers::Side;
-use crate::effects::Effects;
-use crate::peer::{Address, address_at_level};
+use crate::node::effects::Effects;
+use crate::node::identity::Address;
+use crate::node::routes::address_at_level;
 use base::BrokerId;
 use cluster::config::INTER_BROKER_LEVEL;
 use cluster::controller::OTTLA_VERSION;

@@ -1,8 +1,8 @@
 //! Why a node is not ready, and warnings about feature levels, the inter-broker listener and bootstrap servers.
 
 use super::Metadata;
-use crate::effects::{Effects, Level};
-use crate::peer::address_at_level;
+use crate::node::effects::{Effects, Level};
+use crate::node::routes::address_at_level;
 use cluster::config::INTER_BROKER_LEVEL;
 use cluster::controller::{FEATURES, OTTLA_VERSION};
 use std::sync::PoisonError;

@@ -5,9 +5,9 @@
 use super::forwarding::{Payload, Requester};
 use super::partitions::Remaining;
 use super::{FULL_RETRY, Metadata, partitions};
-use crate::effects::{Effects, Level};
-use crate::job::Job;
-use crate::view::{Replicas, ViewChanges};
+use crate::node::effects::{Effects, Level};
+use crate::node::job::Job;
+use crate::node::view::{Replicas, ViewChanges};
 use base::{BrokerId, Instant, Now, PartitionIndex, Span, TopicId, Uuid, hit};
 use cluster::Image;
 use cluster::controller::{Assignment, Command, Refusal, Reply};

@@ -3,8 +3,8 @@
 
 use super::Metadata;
 use super::forwarding::{Payload, Requester};
-use crate::effects::{Effects, Level};
-use crate::view::Node;
+use crate::node::effects::{Effects, Level};
+use crate::node::view::Node;
 use base::{BrokerId, Instant, Now, Rng, Span, Uuid, hit};
 use cluster::config::RegisteredSettings;
 use cluster::controller::{self, Command, Heartbeat, StartedBroker};

@@ -1,7 +1,8 @@
 //! Snapshots between nodes: a member that is too far behind for the log fetches the file in pieces.
 
-use super::{Metadata, StoreError};
-use crate::effects::{Effects, Level};
+use super::Metadata;
+use crate::node::effects::{Effects, Level};
+use crate::node::raft_store::StoreError;
 use base::{BrokerId, Instant, Now, Span, hit};
 use bytes::{Bytes, BytesMut};
 use quorum::{SnapshotOffer, SnapshotPoint};

@@ -1,4 +1,7 @@
-use crate::effects::{Input, Mail, Owner};
+use crate::node::effects::Input;
+use crate::node::mail::Mail;
+use crate::node::mail::MetadataMail;
+use crate::node::owner::Owner;
 use crate::test_cluster::TestCluster;
 use crate::test_node::TestNode;
 use base::{Span, TopicId};
@@ -342,7 +345,7 @@ fn a_controlled_shutdown_hands_over_leadership() {
     assert_eq!(create_with(&mut cluster, 1, "t", 3), 0);
     cluster.run(500);
     let first = cluster.controller().unwrap();
-    cluster.deliver(first, Owner::Metadata, Input::Mail(Mail::ControlledShutdown));
+    cluster.deliver(first, Owner::Metadata, Input::Mail(Mail::Metadata(MetadataMail::ControlledShutdown)));
     cluster.wait("left", |cluster| cluster.node(first).unwrap().metadata.has_shut_down());
     cluster.run(300);
     assert!(cluster.controller().is_some_and(|now| now != first), "{:#?}", cluster.log);
@@ -382,7 +385,11 @@ fn a_dedicated_controller_hands_over_the_quorum_before_it_ends() {
     cluster.all_serve();
     let mut left = Vec::new();
     while let Some(first) = cluster.controller().filter(|_| left.len() < 2) {
-        cluster.deliver(first, Owner::Metadata, Input::Mail(Mail::ControlledShutdown));
+        cluster.deliver(
+            first,
+            Owner::Metadata,
+            Input::Mail(Mail::Metadata(MetadataMail::ControlledShutdown)),
+        );
         cluster.wait("left", |cluster| cluster.node(first).unwrap().metadata.has_shut_down());
         cluster.kill(first, 100);
         left.push(first);

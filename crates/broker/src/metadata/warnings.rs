@@ -1,7 +1,7 @@
 //! Warns the operator of dynamic settings without effect, of brokers that disagree, and of unclean elections.
 
 use super::Metadata;
-use crate::effects::{Effects, Level};
+use crate::node::effects::{Effects, Level};
 use base::BrokerId;
 use cluster::config::{ResourceKind, why_ineffective};
 use cluster::{Delta, Image, Record, Resource};

@@ -1,6 +1,7 @@
 //! The known nodes: their addresses, and which members of the quorum they are.
 
-use super::{Address, Identity};
+use crate::node::identity::Address;
+use crate::node::identity::Identity;
 use base::{BrokerId, Uuid};
 use cluster::Image;
 use cluster::config::QuorumConfig;

@@ -7,15 +7,16 @@
 
 mod login;
 
-use super::{Address, NodeLogins, tags};
-use crate::effects::{Dial, Effects, Input, Level, LinkFailure, LinkId};
+use super::tags;
+use crate::node::effects::{Dial, Effects, Input, Level, LinkFailure, LinkId};
+use crate::node::identity::Address;
+use crate::node::identity::Identity;
 use auth::sasl::Client;
 use auth::sasl::scram::SaltedPassword;
 use base::{BrokerId, Instant, Rng, Span, Uuid, hit, planted};
 use bytes::Bytes;
 use core::ops::RangeInclusive;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use wire::frame::{decode_response_head, encode_request};
 use wire::peer_hello::{PeerApi, PeerHelloRequest, PeerHelloResponse};
 use wire::{ApiKey, Message, Reader, Request, Str};
@@ -31,21 +32,6 @@ const STABLE_AFTER: Span = Span::from_millis(500);
 const HELLO_TIMEOUT: Span = Span::from_secs(1);
 /// A refusal that repeats is logged once in so many attempts.
 const REFUSALS_PER_LINE: u32 = 60;
-
-/// How a node identifies itself to other nodes.
-#[derive(Clone, Debug)]
-pub struct Identity {
-    /// Zero if it belongs to no cluster yet.
-    pub(crate) cluster_id: Uuid,
-    pub(crate) node: BrokerId,
-    pub(crate) directory: Uuid,
-    /// The address for other nodes.
-    pub(crate) address: Address,
-    /// It has the role of a controller, so it can become a voter.
-    pub(crate) is_controller: bool,
-    /// The accounts of this node; `None` for another one.
-    pub(crate) logins: Option<Arc<NodeLogins>>,
-}
 
 /// The node at the other end of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

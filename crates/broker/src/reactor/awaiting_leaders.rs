@@ -1,7 +1,8 @@
 //! Metadata requests that wait for new leaders of partitions whose leader has failed.
 
 use super::Reactor;
-use crate::effects::{Effects, RawRequest, Token};
+use crate::node::effects::Effects;
+use crate::node::request::{RawRequest, Token};
 use base::{Instant, Now};
 use std::collections::BTreeSet;
 

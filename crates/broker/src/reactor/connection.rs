@@ -1,9 +1,9 @@
 //! Sends the responses of a connection in the order of its requests.
 
 use super::Receiver;
-use crate::caller::Caller;
-use crate::connected::Counted;
-use crate::effects::{EncodedFrame, RawRequest};
+use crate::node::caller::Caller;
+use crate::node::connected::Counted;
+use crate::node::request::{EncodedFrame, RawRequest};
 use crate::session::Session;
 use base::Instant;
 use std::collections::VecDeque;

@@ -4,12 +4,12 @@
 
 use super::Reactor;
 use super::reader::{Reader, ReaderKind, TopicChange};
+use super::reading::{FetchResult, read_partitions, response as fetch_response};
 use super::session::{BegunSession, FetchContext, Sessions};
-use crate::api::{
-    FetchResult, fetch_refusal, fetch_response, fetch_throttled, read_partitions, unreadable_bytes,
-};
-use crate::effects::{ConnId, Effects, Level, RawRequest};
-use crate::job::{ColdRange, Job, Prefetch};
+use crate::node::effects::{Effects, Level};
+use crate::node::job::{ColdRange, Job, Prefetch};
+use crate::node::request::{ConnId, RawRequest};
+use crate::protocol::fetch::{refusal as fetch_refusal, throttled as fetch_throttled, unreadable_bytes};
 use base::{Instant, Now, hit};
 use cluster::partition::Incarnation;
 use replica::{Isolation, Replica};

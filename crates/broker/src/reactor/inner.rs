@@ -4,10 +4,11 @@
 
 use super::Reactor;
 use super::connection::Connection;
-use crate::api;
-use crate::caller::Caller;
-use crate::effects::{ConnId, Effects, EncodedFrame, Mail, Owner, Token};
-use crate::gateway::{GatewayMail, LocalRequest};
+use crate::node::caller::Caller;
+use crate::node::effects::Effects;
+use crate::node::mail::{GatewayMail, LocalRequest};
+use crate::node::request::{ConnId, EncodedFrame, Token};
+use crate::protocol::envelope;
 use base::Now;
 use bytes::Bytes;
 use wire::{ErrorCode, RequestHead};
@@ -57,12 +58,12 @@ impl Reactor {
     ) {
         match receiver {
             Receiver::Gateway(number) => {
-                fx.send_mail(Owner::Gateway, Mail::Gateway(GatewayMail::Done { number, response }));
+                fx.send(GatewayMail::Done { number, response });
             }
             Receiver::Envelope(token, head) => {
                 let wrapped = match response {
-                    Some(response) => api::wrap_frame_in_envelope(&head, response),
-                    None => api::refuse_envelope(&head, ErrorCode::InvalidRequest).map(EncodedFrame::bytes),
+                    Some(response) => envelope::wrap_frame(&head, response),
+                    None => envelope::refuse(&head, ErrorCode::InvalidRequest).map(EncodedFrame::bytes),
                 };
                 match wrapped {
                     Ok(wrapped) => self.complete(token, wrapped, fx),

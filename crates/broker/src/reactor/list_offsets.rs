@@ -1,8 +1,11 @@
 //! ListOffsets requests that wait for a flush, so that they include the records that `acks=1` has acknowledged.
 
 use super::Reactor;
-use crate::api::answer_list_offsets;
-use crate::effects::{Effects, RawRequest};
+use crate::node::effects::Effects;
+use crate::node::job::{Job, Search};
+use crate::node::request::RawRequest;
+use crate::protocol::Malformed;
+use crate::protocol::list_offsets::{MAX_TIMESTAMP, respond};
 use base::{Instant, Now, Span};
 use std::collections::BTreeMap;
 use wire::list_offsets::ListOffsetsRequest;
@@ -30,6 +33,24 @@ impl DelayedListings {
 }
 
 impl Reactor {
+    /// Responds with the offsets that are readable now.
+    pub(crate) fn list_offsets(
+        &mut self,
+        raw: RawRequest,
+        request: ListOffsetsRequest,
+        fx: &mut Effects,
+    ) -> Result<(), Malformed> {
+        let parts = || request.topics.iter().flat_map(|topic| &topic.partitions);
+        if parts().any(|part| part.timestamp >= 0 || part.timestamp == MAX_TIMESTAMP) {
+            let view = self.view.clone();
+            fx.jobs.push(Job::Search(Box::new(Search { raw: raw.without_body(), view, request, respond })));
+            return Ok(());
+        }
+        let response = respond(&self.view, &raw, request)?;
+        self.complete(raw.token, response, fx);
+        Ok(())
+    }
+
     /// Keeps a request until `pending` partitions have reported a commit for its ticket.
     pub(crate) fn delay_listing(
         &mut self,
@@ -64,7 +85,7 @@ impl Reactor {
 
     fn answer_listing(&mut self, waiting: DelayedListing, fx: &mut Effects) {
         let conn = waiting.raw.token.conn;
-        if let Err(error) = answer_list_offsets(self, waiting.raw, waiting.request, fx) {
+        if let Err(error) = self.list_offsets(waiting.raw, waiting.request, fx) {
             self.refuse(conn, &format!("ListOffsets cannot be answered: {error:?}"), fx);
         }
     }

@@ -2,10 +2,11 @@
 
 use super::Reactor;
 use super::connection::Connection;
-use crate::api;
-use crate::caller::Caller;
-use crate::effects::{ConnId, Effects, EncodedFrame, Level, RawRequest, Token};
-use crate::failed_logins::Turn;
+use super::sasl;
+use crate::node::caller::Caller;
+use crate::node::effects::{Effects, Level};
+use crate::node::failed_logins::Turn;
+use crate::node::request::{ConnId, EncodedFrame, RawRequest, Token};
 use crate::session::{Directory, Handshake, Outcome, Session};
 use auth::sasl::Mechanism;
 use base::{Instant, Now};
@@ -208,7 +209,7 @@ impl Reactor {
         {
             match entry.remove() {
                 DelayedLogin::Request(raw) => {
-                    if let Err(malformed) = api::authenticate(self, &raw, now, fx) {
+                    if let Err(malformed) = sasl::authenticate(self, &raw, now, fx) {
                         self.refuse(
                             raw.token.conn,
                             &format!("the login cannot be answered: {malformed:?}"),

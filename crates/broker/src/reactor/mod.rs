@@ -1,6 +1,7 @@
 //! A reactor owns client connections. It answers requests from the view, appends to and reads partitions, and passes
 //! other requests on to their owners. One thread drives it; it never blocks.
 
+pub(crate) mod append;
 mod awaiting_leaders;
 mod connection;
 pub(crate) mod fetch;
@@ -9,6 +10,8 @@ mod list_offsets;
 mod login;
 pub(crate) mod produce;
 pub(crate) mod reader;
+mod reading;
+pub(crate) mod sasl;
 pub(crate) mod schema_checks;
 pub(crate) mod session;
 mod throttle;
@@ -19,17 +22,24 @@ pub use connection::IN_FLIGHT_MAX;
 pub(crate) use inner::Receiver;
 pub(crate) use login::DelayedLogin;
 
-use crate::api::{self, Handled, Malformed, Row, Run, ViewContext};
-use crate::audit;
-use crate::caller::{Caller, Software};
-use crate::effects::{Checks, ConnId, Effects, EncodedFrame, Input, Level, Mail, Owner, RawRequest, Token};
-use crate::gateway::GatewayMail;
-use crate::job::JobDone;
-use crate::latency::Latencies;
-use crate::peer::Identity;
+use crate::node::audit;
+use crate::node::caller::{Caller, Software};
+use crate::node::effects::{Effects, Input, Level};
+use crate::node::identity::Identity;
+use crate::node::job::JobDone;
+use crate::node::latency::Latencies;
+use crate::node::mail::Mail;
+use crate::node::mail::MetadataMail;
+use crate::node::mail::ReactorMail;
+use crate::node::owner::Owner;
+use crate::node::request::{Checks, ConnId, EncodedFrame, RawRequest, Token};
+use crate::node::shared::Shared;
+use crate::node::view::View;
+use crate::protocol::{
+    Access, CONTROLLER_BYTES_MAX, Handled, Handlers, Malformed, Row, Rows, Run, ViewContext, api_versions,
+    old_records,
+};
 use crate::session::Entry;
-use crate::shared::Shared;
-use crate::view::View;
 use base::{Instant, Now, hit};
 use bytes::Bytes;
 use cluster::controller::Command;
@@ -46,6 +56,8 @@ pub(crate) type Handler = fn(&mut Reactor, RawRequest, Now, &mut Effects) -> Res
 #[derive(Debug)]
 pub struct Reactor {
     id: u16,
+    rows: Rows,
+    handlers: Handlers<Handler>,
     pub(crate) view: Arc<View>,
     pub(crate) shared: Arc<Shared>,
     connections: BTreeMap<ConnId, Connection>,
@@ -82,17 +94,22 @@ struct Asking {
 
 /// The bound of `done`. The simulator does not note latencies.
 const DONE_MAX: usize = 4_096;
-/// The largest request of a client to the controller, which does nothing else while it reads one.
-pub(crate) const CONTROLLER_BYTES_MAX: usize = 4 << 20;
 /// The most requests before the end of a login, because their responses take memory. Kerberos needs seven.
 const LOGIN_REQUESTS_MAX: u64 = 16;
 
 impl Reactor {
-    pub(crate) fn new(id: u16, view: Arc<View>, shared: Arc<Shared>) -> Self {
+    pub(crate) fn new(
+        id: u16,
+        view: Arc<View>,
+        shared: Arc<Shared>,
+        (rows, handlers): (Rows, Handlers<Handler>),
+    ) -> Self {
         let sessions = session::Sessions::new(id, view.node.config.fetch.sessions_max);
         let latencies = shared.latencies_of_reactor();
         Self {
             id,
+            rows,
+            handlers,
             view,
             shared,
             connections: BTreeMap::new(),
@@ -150,7 +167,18 @@ impl Reactor {
                 self.verifying.closed(conn);
                 self.fetches_closed(conn);
             }
-            Input::Mail(mail) => self.mail(now, mail, fx),
+            Input::Mail(Mail::Reactor(mail)) => self.mail(now, mail, fx),
+            Input::Mail(Mail::View(view)) => self.new_view(now, view, fx),
+            Input::Mail(Mail::ControllerReply { ticket, reply }) => self.controlled(now, ticket, reply, fx),
+            Input::Mail(Mail::CommitResult { ticket, part, is_committed }) => {
+                self.produce_committed(ticket, part, is_committed, fx);
+                self.trim_committed(ticket, part, is_committed, fx);
+                self.listing_committed(ticket, fx);
+            }
+            Input::Mail(Mail::PartitionsAdded { ticket, codes }) => {
+                self.partitions_added(ticket, &codes, now, fx)
+            }
+            Input::Mail(_) => fx.fatal = Some("a reactor was sent a request for another owner".into()),
             Input::JobDone(done) => self.job_done(now, done, fx),
             Input::Tick => {}
             Input::LinkUp { .. } | Input::LinkFrame { .. } | Input::LinkDown { .. } => {
@@ -211,7 +239,7 @@ impl Reactor {
         let caller = connection.caller_as(head.client_id.as_ref());
         let (checks, body) = (Checks::default(), reader.rest());
         let raw = RawRequest { token, head, caller, envelope: None, checks, body };
-        let row = api::row(raw.head.api_key).or_else(|| self.peer_row(&raw));
+        let row = self.rows.client(raw.head.api_key).or_else(|| self.peer_row(&raw));
         let Some(row) = row else {
             let text = format!("API key {} is not served", raw.head.api_key);
             return self.refuse(conn, &text, fx);
@@ -227,11 +255,11 @@ impl Reactor {
     /// The row of an API for nodes only. The request has to come over a listener for nodes, from a node that has
     /// identified itself and is allowed to use it.
     fn peer_row(&self, raw: &RawRequest) -> Option<&'static Row> {
-        let row = api::peer_row(raw.head.api_key)?;
+        let row = self.rows.peer(raw.head.api_key)?;
         let (_, takes_quorum) = self.view.node.config.peers.accepted_on(&raw.caller.listener)?;
         let is_between_brokers =
             [ApiKey::Envelope, ApiKey::PeerProgress, ApiKey::PeerSchemas].contains(&row.key);
-        let access = api::Access::new(row.needs, &self.view, &raw.caller);
+        let access = Access::new(row.needs, &self.view, &raw.caller);
         let is_node = raw.caller.node.is_some() && access.cluster().is_ok();
         // A hello always has a response, so that the other node can log why it is refused.
         (row.key == ApiKey::PeerHello || (is_node && (takes_quorum || is_between_brokers))).then_some(row)
@@ -248,7 +276,7 @@ impl Reactor {
         if let Some(connection) = self.connections.get_mut(&conn) {
             connection.change_caller(|caller| caller.node = Some(identity.node));
             if takes_quorum {
-                fx.send_mail(Owner::Metadata, Mail::PeerHello(identity));
+                fx.send(MetadataMail::PeerHello(identity));
             }
         }
     }
@@ -261,7 +289,7 @@ impl Reactor {
     }
 
     fn unsupported_version(&mut self, row: &Row, raw: &RawRequest, fx: &mut Effects) {
-        if api::has_old_records(row, raw.head.version) {
+        if old_records::has_old_records(row, raw.head.version) {
             return self.refuse_old_records(row, raw, fx);
         }
         if row.key != ApiKey::ApiVersions {
@@ -270,8 +298,7 @@ impl Reactor {
         }
         hit!(api_versions_downgraded);
         let correlation_id = raw.head.correlation_id;
-        match wire::encode_response(ApiKey::ApiVersions, 0, correlation_id, &api::unsupported_api_versions())
-        {
+        match wire::encode_response(ApiKey::ApiVersions, 0, correlation_id, &api_versions::unsupported(row)) {
             Ok(encoded) => self.complete(raw.token, EncodedFrame::bytes(encoded.bytes), fx),
             Err(error) => self.refuse(raw.token.conn, &format!("{error:?}"), fx),
         }
@@ -279,10 +306,11 @@ impl Reactor {
 
     fn refuse_old_records(&mut self, row: &Row, raw: &RawRequest, fx: &mut Effects) {
         let (conn, version) = (raw.token.conn, raw.head.version);
-        let reason =
-            || format!("version {version} of {} is refused: {}", row.key.name(), api::OLD_RECORDS_REMEDY);
+        let reason = || {
+            format!("version {version} of {} is refused: {}", row.key.name(), old_records::OLD_RECORDS_REMEDY)
+        };
         self.begin_charge(&raw.caller);
-        let Ok(Some(response)) = api::refuse_old_records(row, raw) else {
+        let Ok(Some(response)) = old_records::refuse_old_records(row, raw) else {
             return self.refuse(conn, &reason(), fx);
         };
         if let Some(connection) = self.connections.get_mut(&conn)
@@ -311,20 +339,16 @@ impl Reactor {
                 let cx = ViewContext { controller_replied, received_at, ..cx };
                 handle(&cx, &raw).map(|handled| self.handled(raw, handled, controller_replied, fx))
             }
-            Run::Reactor(handle) => handle(self, raw, now, fx),
-            Run::Groups(_) => {
-                fx.send_mail(Owner::Groups, Mail::Request(raw));
+            Run::Reactor => {
+                let handle =
+                    (self.handlers)(raw.head.api_key).expect("the table has the handlers of its rows");
+                handle(self, raw, now, fx)
+            }
+            Run::Owner(owner) => {
+                fx.send_mail(owner, Mail::Request(raw));
                 Ok(())
             }
-            Run::Transactions(_) | Run::TxnMarkers(_) => {
-                fx.send_mail(Owner::Transactions, Mail::Request(raw));
-                Ok(())
-            }
-            Run::Schemas(_) => {
-                fx.send_mail(Owner::Schemas, Mail::Request(raw));
-                Ok(())
-            }
-            Run::Controller { .. } | Run::Metadata(_)
+            Run::Controller { .. } | Run::Metadata
                 if raw.body.len() > CONTROLLER_BYTES_MAX && raw.caller.node.is_none() =>
             {
                 return self.refuse(conn, "a request for the controller has more than 4 MiB: split it", fx);
@@ -347,7 +371,7 @@ impl Reactor {
                     Ok(())
                 }
             }
-            Run::Metadata(_) => {
+            Run::Metadata => {
                 fx.send_mail(Owner::Metadata, Mail::Request(raw));
                 Ok(())
             }
@@ -387,45 +411,21 @@ impl Reactor {
         let ticket = self.next_ticket;
         self.next_ticket += 1;
         self.asking.insert(ticket, asking);
-        fx.send_mail(Owner::Metadata, Mail::ControllerCommand { from: self.owner(), ticket, command });
+        fx.send(MetadataMail::Command { from: self.owner(), ticket, command });
     }
 
-    fn mail(&mut self, now: Now, mail: Mail, fx: &mut Effects) {
+    fn mail(&mut self, now: Now, mail: ReactorMail, fx: &mut Effects) {
         match mail {
-            Mail::Response { token, response } => self.complete(token, response, fx),
-            Mail::Disconnect { token, reason } => self.refuse(token.conn, &reason, fx),
-            Mail::View(view) => self.new_view(now, view, fx),
-            Mail::ControllerReply { ticket, reply } => self.controlled(now, ticket, reply, fx),
-            Mail::CommitResult { ticket, part, is_committed } => {
-                self.produce_committed(ticket, part, is_committed, fx);
-                self.trim_committed(ticket, part, is_committed, fx);
-                self.listing_committed(ticket, fx);
+            ReactorMail::Response { token, response } => self.complete(token, response, fx),
+            ReactorMail::Disconnect { token, reason } => self.refuse(token.conn, &reason, fx),
+            ReactorMail::Readable { ticket, part, bytes } => {
+                self.fetch_readable(now, ticket, (part, bytes), fx)
             }
-            Mail::PartitionsAdded { ticket, codes } => self.partitions_added(ticket, &codes, now, fx),
-            Mail::SchemasFound { ticket } => self.schemas_found(ticket, now, fx),
-            Mail::DeadLettersWritten { ticket, is_written } => {
+            ReactorMail::SchemasFound { ticket } => self.schemas_found(ticket, now, fx),
+            ReactorMail::DeadLettersWritten { ticket, is_written } => {
                 self.dead_letters_written(ticket, is_written, now, fx);
             }
-            Mail::Gateway(GatewayMail::Run(request)) => self.local_request(now, request, fx),
-            Mail::Readable { ticket, part, bytes } => self.fetch_readable(now, ticket, (part, bytes), fx),
-            Mail::Request(_)
-            | Mail::ControllerCommand { .. }
-            | Mail::PeerHello(_)
-            | Mail::ControlledShutdown
-            | Mail::CountGroups(_)
-            | Mail::SchemaCall(_)
-            | Mail::Gateway(_)
-            | Mail::SchemaLookup(_)
-            | Mail::DeadLetters(_)
-            | Mail::AddPartitions(_)
-            | Mail::EndTransaction(_)
-            | Mail::TransactionEnded { .. }
-            | Mail::ReplicaProgress(_)
-            | Mail::MaintenanceDue
-            | Mail::Reopen(_)
-            | Mail::Damaged(_) => {
-                fx.fatal = Some("a reactor was sent a request for another owner".into());
-            }
+            ReactorMail::Run(request) => self.local_request(now, request, fx),
         }
     }
 
@@ -450,14 +450,14 @@ impl Reactor {
     fn run_kept(&mut self, now: Now, token: Token, controller_replied: bool, fx: &mut Effects) {
         let Some(connection) = self.connections.get_mut(&token.conn) else { return };
         let Some(raw) = connection.take_kept(token.slot) else { return };
-        if let Some(row) = api::row(raw.head.api_key) {
+        if let Some(row) = self.rows.client(raw.head.api_key) {
             self.run(now, row, raw, controller_replied, fx);
         }
     }
 
     /// Handles a request that has waited for an earlier one of its connection.
     fn run_again(&mut self, now: Now, raw: RawRequest, fx: &mut Effects) {
-        if let Some(row) = api::row(raw.head.api_key) {
+        if let Some(row) = self.rows.client(raw.head.api_key) {
             self.run(now, row, raw, false, fx);
         }
     }
@@ -484,7 +484,7 @@ impl Reactor {
         }
         for (arrival, response) in ready {
             if self.done.len() < DONE_MAX
-                && let Some(row) = api::any_row(arrival.api_key)
+                && let Some(row) = self.rows.any(arrival.api_key)
             {
                 self.done.push((row.key, arrival.at));
             }

@@ -1,8 +1,9 @@
 //! Produce requests that wait until their records are committed.
 
 use super::Reactor;
-use crate::api::produce_response;
-use crate::effects::{Effects, Level, RawRequest};
+use crate::node::effects::{Effects, Level};
+use crate::node::request::RawRequest;
+use crate::protocol::produce::response as produce_response;
 use base::{Instant, Now, hit};
 use std::collections::{BTreeMap, BTreeSet};
 use wire::ErrorCode;

@@ -4,10 +4,14 @@
 //! request also waits until the records that are not accepted are stored there; the others are then appended.
 
 use super::Reactor;
-use crate::api::{Access, Produce};
-use crate::caller::Caller;
-use crate::effects::{Effects, Mail, Owner, RawRequest};
-use crate::schemas::{DeadLetter, DeadLetters, Problem, SchemaLookup, SchemaRef};
+use crate::node::caller::Caller;
+use crate::node::effects::Effects;
+use crate::node::known_schemas::{Problem, SchemaRef};
+use crate::node::mail::SchemasMail;
+use crate::node::mail::{DeadLetter, DeadLetters, SchemaLookup};
+use crate::node::request::RawRequest;
+use crate::protocol::Access;
+use crate::protocol::produce::Produce;
 use base::{Now, PartitionIndex};
 use bytes::Bytes;
 use cluster::Topic;
@@ -133,8 +137,8 @@ impl Reactor {
     ) {
         raw.checks.schemas.extend(&schemas);
         let ticket = self.verifying.wait_for_schemas(raw, SchemaVerdicts::default());
-        let lookup = SchemaLookup { from: self.owner(), ticket, schemas };
-        fx.send_mail(Owner::Schemas, Mail::SchemaLookup(lookup));
+        let lookup = SchemaLookup { from: self.id, ticket, schemas };
+        fx.send(SchemasMail::Lookup(lookup));
     }
 
     /// Returns the request, unless it has dead letters: then it continues once they are stored.
@@ -149,8 +153,8 @@ impl Reactor {
         }
         let topics = core::mem::take(&mut verdicts.dead_letters);
         let ticket = self.verifying.wait_for_schemas(raw, verdicts);
-        let letters = DeadLetters { from: self.owner(), ticket, topics };
-        fx.send_mail(Owner::Schemas, Mail::DeadLetters(letters));
+        let letters = DeadLetters { from: self.id, ticket, topics };
+        fx.send(SchemasMail::DeadLetters(letters));
         None
     }
 }

@@ -1,6 +1,6 @@
 //! Incremental fetch sessions (KIP-227): the client names its partitions once and then only what changes.
 
-use crate::caller::Caller;
+use crate::node::caller::Caller;
 use base::{Rng, hit};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -3,10 +3,12 @@
 
 use super::Reactor;
 use super::fetch::DelayedFetch;
-use crate::api::{self, StateOwner};
-use crate::caller::Caller;
-use crate::effects::{ConnId, Effects, EncodedFrame, RawRequest, Token};
-use crate::quotas::QuotaClient;
+use crate::node::caller::Caller;
+use crate::node::effects::Effects;
+use crate::node::quotas::QuotaClient;
+use crate::node::request::{ConnId, EncodedFrame, RawRequest, Token};
+use crate::protocol::StateOwner;
+use crate::protocol::throttle_time::{set_throttle_time, throttle_time};
 use base::{Instant, Now, Span};
 use cluster::QuotaKey;
 use std::collections::{BTreeMap, BTreeSet};
@@ -146,12 +148,12 @@ impl Reactor {
         };
         let Some(client) = QuotaClient::of(connection.caller()) else { return };
         let Some(arrival) = connection.arrival(token.slot) else { return };
-        let Some(row) = api::any_row(arrival.api_key) else { return };
+        let Some(row) = self.rows.any(arrival.api_key) else { return };
         let excess = self.shared.quotas.request_excess(quotas, client, self.now);
         let is_changed = row.owner == StateOwner::Controller;
-        let told = if is_changed { api::throttle_time(row, arrival.version, response) } else { Span::ZERO };
+        let told = if is_changed { throttle_time(row, arrival.version, response) } else { Span::ZERO };
         if excess > told {
-            api::set_throttle_time(row, arrival.version, response, excess);
+            set_throttle_time(row, arrival.version, response, excess);
         }
         self.mute(token.conn, QuotaKey::RequestPercentage, excess);
         self.mute(token.conn, QuotaKey::ControllerMutationRate, told);

@@ -1,9 +1,12 @@
 //! DeleteRecords requests that wait until the in-sync replicas have deleted the records.
 
 use super::Reactor;
-use crate::api::{delete_records_response, delete_records_timeout};
-use crate::effects::{Effects, Level, RawRequest};
-use crate::job::Trimmed;
+use crate::node::effects::{Effects, Level};
+use crate::node::job::Trimmed;
+use crate::node::request::RawRequest;
+use crate::protocol::delete_records::{
+    response as delete_records_response, timeout as delete_records_timeout,
+};
 use base::{EndOffset, Instant, Now, hit};
 use std::collections::{BTreeMap, BTreeSet};
 use wire::ErrorCode;

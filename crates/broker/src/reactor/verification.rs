@@ -5,10 +5,12 @@
 //! Later Produce requests of the same connection wait behind them, so that a producer's batches stay in order.
 
 use super::Reactor;
+use super::append::{resume as resume_produce, resume_after_dead_letters as continue_produce};
 use super::schema_checks::SchemaVerdicts;
-use crate::api::{continue_produce, resume_produce};
-use crate::effects::{ConnId, Effects, Mail, Owner, RawRequest};
-use crate::transactions::{AddOrVerify, PartitionsToAdd};
+use crate::node::effects::Effects;
+use crate::node::mail::TransactionsMail;
+use crate::node::mail::{AddOrVerify, PartitionsToAdd};
+use crate::node::request::{ConnId, RawRequest};
 use base::{Now, PartitionIndex, TopicId};
 use coordinator::Producer;
 use coordinator::transaction::TransactionalId;
@@ -101,7 +103,7 @@ impl Reactor {
             .waiting
             .insert(conn, Waiting { ticket, raw, partitions, verdicts, later: VecDeque::new() });
         let to_add = PartitionsToAdd { from: self.owner(), ticket, id, producer, partitions: names, what };
-        fx.send_mail(Owner::Transactions, Mail::AddPartitions(to_add));
+        fx.send(TransactionsMail::AddPartitions(to_add));
     }
 
     /// The schemas of a request were looked up: it is handled again.

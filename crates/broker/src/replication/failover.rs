@@ -1,6 +1,9 @@
 //! Whole clusters: what was acknowledged survives its leader.
 
-use crate::effects::{Input, Mail, Owner};
+use crate::node::effects::Input;
+use crate::node::mail::Mail;
+use crate::node::mail::MetadataMail;
+use crate::node::owner::Owner;
 use crate::test_cluster::TestCluster;
 use bytes::Bytes;
 use seglog::disk::{Disk as _, OpenMode};
@@ -387,7 +390,11 @@ fn a_reopened_partition_follows_its_leader() {
     assert_eq!(produce(&mut cluster, first, "v0"), (0, 0));
     let other = first % 3 + 1;
     let replica = cluster.node(other).unwrap().metadata.view().replicas.values().next().unwrap().clone();
-    cluster.deliver(other, Owner::Metadata, Input::Mail(Mail::Reopen(replica.clone())));
+    cluster.deliver(
+        other,
+        Owner::Metadata,
+        Input::Mail(Mail::Metadata(MetadataMail::Reopen(replica.clone()))),
+    );
     assert_eq!(produce(&mut cluster, first, "v1"), (0, 1));
     cluster.run(3_000);
     let anew = cluster.node(other).unwrap().metadata.view().replicas.values().next().unwrap().clone();

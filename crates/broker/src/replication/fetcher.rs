@@ -4,9 +4,9 @@
 //! with the error at once, and delay the other partitions.
 
 use super::Key;
-use crate::effects::{Effects, Level};
-use crate::job::Job;
-use crate::shared::Shared;
+use crate::node::effects::{Effects, Level};
+use crate::node::job::Job;
+use crate::node::shared::Shared;
 use base::{BrokerId, EndOffset, Instant, LeaderEpoch, Now, PartitionIndex, Span, TopicId, Uuid, hit};
 use bytes::Bytes;
 use cluster::config::ReplicationConfig;

@@ -5,8 +5,10 @@
 //! (A8). A request without a reply is therefore repeated and never dropped.
 
 use super::Key;
-use crate::effects::{Effects, Level, Mail, Owner};
-use crate::view::View;
+use crate::node::effects::{Effects, Level};
+use crate::node::mail::MetadataMail;
+use crate::node::owner::Owner;
+use crate::node::view::View;
 use base::{BrokerId, Instant, Span, TopicId, hit, planted};
 use cluster::PartitionState;
 use cluster::controller::{Command, PartitionChange, Reply};
@@ -143,7 +145,7 @@ impl IsrChanges {
             Some(InFlightBatch { ticket: self.tickets, until: now + RESPONSE_TIMEOUT, changes: named });
         let command = Command::AlterPartitions { broker: id, epoch: own.epoch, changes };
         let from = Owner::Replication;
-        fx.send_mail(Owner::Metadata, Mail::ControllerCommand { from, ticket: self.tickets, command });
+        fx.send(MetadataMail::Command { from, ticket: self.tickets, command });
     }
 
     fn retry_later(&mut self, now: Instant) {

@@ -4,7 +4,7 @@
 //! There is a [`fetcher::Fetcher`] for each node that leads partitions of this node. It has one link for fetches, and
 //! one to report flushed offsets, so that a fetch that waits does not delay reports. Idle partitions cost nothing:
 //! their leader responds when they have records, and this owner checks them when they have made progress
-//! ([`Mail::ReplicaProgress`]). The positions of this node's own followers are noted where their fetches are handled;
+//! ([`ReplicationMail::Progress`]). The positions of this node's own followers are noted where their fetches are handled;
 //! changes of the in-sync replicas are decided here ([`isr_changes`]).
 
 #[cfg(test)]
@@ -13,15 +13,17 @@ mod fetcher;
 mod isr_changes;
 #[cfg(test)]
 mod tests;
-mod throttle;
 
-pub use throttle::{SharedThrottle, Throttles};
-
-use crate::effects::{Effects, Input, Level, LinkFailure, Mail, Owner};
-use crate::job::JobDone;
-use crate::peer::{Identity, LinkEvent, Links};
-use crate::shared::Shared;
-use crate::view::View;
+use crate::node::effects::OwnerLoop;
+use crate::node::effects::{Effects, Input, Level, LinkFailure};
+use crate::node::identity::Identity;
+use crate::node::job::JobDone;
+use crate::node::mail::Mail;
+use crate::node::mail::MetadataMail;
+use crate::node::mail::ReplicationMail;
+use crate::node::shared::Shared;
+use crate::node::view::View;
+use crate::peer::{LinkEvent, Links};
 use base::{BrokerId, EndOffset, LeaderEpoch, Now, PartitionIndex, Rng, TopicId, hit};
 use cluster::config::{ResourceKind, Throttled};
 use cluster::partition::Incarnation;
@@ -50,7 +52,7 @@ enum Channel {
 
 /// Follows the leaders of the partitions that this node holds and does not lead.
 #[derive(Debug)]
-pub struct Replication {
+pub(crate) struct Replication {
     view: Arc<View>,
     shared: Arc<Shared>,
     links: Links<Channel>,
@@ -65,24 +67,19 @@ pub struct Replication {
     own: Option<Incarnation>,
 }
 
-impl Replication {
-    pub(crate) fn new(view: Arc<View>, shared: Arc<Shared>, identity: Identity, rng: Rng) -> Self {
-        Self {
-            links: Links::new(identity, rng),
-            view,
-            shared,
-            fetchers: BTreeMap::new(),
-            followed: BTreeMap::new(),
-            reports: BTreeMap::new(),
-            isr_changes: IsrChanges::default(),
-            own: None,
-        }
-    }
-
-    /// Handles an input.
-    pub fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
+impl OwnerLoop for Replication {
+    fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
         match input {
-            Input::Mail(mail) => self.mail(now, mail, fx),
+            Input::Mail(Mail::View(view)) => self.new_view(now, view, fx),
+            Input::Mail(Mail::Replication(ReplicationMail::Progress(replicas))) => {
+                replicas.into_iter().for_each(|replica| self.replica_progressed(replica))
+            }
+            Input::Mail(Mail::ControllerReply { ticket, reply }) => {
+                self.isr_changes.handle_reply(now.mono, ticket, reply, fx)
+            }
+            Input::Mail(_) => {
+                fx.fatal = Some("the replication owner was sent another owner's mail".into());
+            }
             Input::JobDone(JobDone::Truncated { replica, outcome }) => {
                 self.truncated(replica, outcome.err(), fx)
             }
@@ -106,40 +103,19 @@ impl Replication {
         }
         self.run_due(now, fx);
     }
+}
 
-    fn mail(&mut self, now: Now, mail: Mail, fx: &mut Effects) {
-        match mail {
-            Mail::View(view) => self.new_view(now, view, fx),
-            Mail::ReplicaProgress(replicas) => {
-                replicas.into_iter().for_each(|replica| self.replica_progressed(replica))
-            }
-            Mail::ControllerReply { ticket, reply } => {
-                self.isr_changes.handle_reply(now.mono, ticket, reply, fx)
-            }
-            Mail::Request(_)
-            | Mail::ControllerCommand { .. }
-            | Mail::Response { .. }
-            | Mail::Disconnect { .. }
-            | Mail::CommitResult { .. }
-            | Mail::Readable { .. }
-            | Mail::PeerHello(_)
-            | Mail::ControlledShutdown
-            | Mail::CountGroups(_)
-            | Mail::SchemaCall(_)
-            | Mail::Gateway(_)
-            | Mail::SchemaLookup(_)
-            | Mail::DeadLetters(_)
-            | Mail::DeadLettersWritten { .. }
-            | Mail::SchemasFound { .. }
-            | Mail::AddPartitions(_)
-            | Mail::PartitionsAdded { .. }
-            | Mail::EndTransaction(_)
-            | Mail::TransactionEnded { .. }
-            | Mail::MaintenanceDue
-            | Mail::Reopen(_)
-            | Mail::Damaged(_) => {
-                fx.fatal = Some("the replication owner was sent another owner's mail".into());
-            }
+impl Replication {
+    pub(crate) fn new(view: Arc<View>, shared: Arc<Shared>, identity: Identity, rng: Rng) -> Self {
+        Self {
+            links: Links::new(identity, rng),
+            view,
+            shared,
+            fetchers: BTreeMap::new(),
+            followed: BTreeMap::new(),
+            reports: BTreeMap::new(),
+            isr_changes: IsrChanges::default(),
+            own: None,
         }
     }
 
@@ -380,7 +356,7 @@ impl Replication {
             );
             fx.log(Level::Warn, text);
             self.shared.end_if_fenced(fx);
-            fx.send_mail(Owner::Metadata, Mail::Reopen(replica));
+            fx.send(MetadataMail::Reopen(replica));
         }
         let fetcher = self.followed.get(&key).and_then(|leader| self.fetchers.get_mut(leader));
         if let Some(fetcher) = fetcher {

@@ -1,9 +1,8 @@
 //! The definition of a coordinator for the runtime.
 
-use super::Handler;
-use crate::effects::{Owner, RawRequest};
-use crate::shared::{Counters, LoadTimes, Shared};
-use crate::view::View;
+use crate::node::owner::Owner;
+use crate::node::shared::{Counters, LoadTimes, Shared};
+use crate::node::view::View;
 use base::{Machine, Span, Timestamp, TopicId};
 use bytes::Bytes;
 use cluster::config::NodeConfig;
@@ -53,9 +52,6 @@ pub(crate) trait Coordinator:
 
     /// Gives the machine what it needs for the next command.
     fn provide(_soft: &mut Self::Soft, _shared: &Shared) {}
-
-    /// The handler of a request, if the request is one for this coordinator.
-    fn handler(raw: &RawRequest) -> Option<Handler<Self>>;
 
     /// Where the time that loads take is counted.
     fn load_times(counters: &Counters) -> &LoadTimes;

@@ -4,43 +4,18 @@
 //! written counts. The shard waits until it is committed.
 
 use super::{Coordinator, StoredRecord};
-use base::{EndOffset, PartitionIndex, Timestamp};
+use crate::node::job::{Load, Loaded};
+use base::{PartitionIndex, Timestamp};
 use bytes::Bytes;
 use coordinator::Producer;
-use core::any::Any;
 use replica::scan::{ScanError, each_batch_of};
 use replica::{Replica, codec_of};
 use std::sync::Arc;
 use wire::record::{Batch, Compression, EndTxnMarker, Records};
 
-/// A shard to load. The job does not depend on the type of the coordinator.
-#[derive(Debug)]
-pub struct Load {
-    replica: Arc<Replica>,
-    /// The partition of the coordinator's topic.
-    pub(crate) shard: PartitionIndex,
-    /// Distinguishes this load from earlier ones of the shard.
-    pub(crate) number: u64,
-    read: fn(&Replica) -> Result<Loaded, ScanError>,
-}
-
-/// The state that a log describes.
-#[derive(Debug)]
-pub struct Loaded {
-    /// The `Hard` of the machine.
-    state: Box<dyn Any + Send>,
-    /// The end of what was read.
-    pub(super) end: EndOffset,
-}
-
 impl Load {
     pub(super) fn new<C: Coordinator>(replica: Arc<Replica>, shard: PartitionIndex, number: u64) -> Self {
         Self { replica, shard, number, read: read::<C> }
-    }
-
-    /// Reads the whole partition. Waits for the device.
-    pub(crate) fn run(&self) -> Result<Loaded, ScanError> {
-        (self.read)(&self.replica)
     }
 }
 

@@ -15,20 +15,23 @@
 
 mod append;
 mod definition;
+mod handler;
 mod load;
 mod requests;
 mod shard;
 
 pub(crate) use definition::{Coordinator, StoredRecord};
-pub(crate) use load::{Load, Loaded};
+pub(crate) use handler::{CoordinatorContext, OnCoordinator};
 pub(crate) use requests::ShardCommands;
 
-use crate::api::{CoordinatorContext, Malformed, OnCoordinator, decode};
-use crate::effects::{Effects, Input, Level, Mail, Owner, RawRequest};
-use crate::job::JobDone;
-use crate::shared::Shared;
-use crate::view::View;
-use crate::wall_clock::{ClockState, WallClock};
+use crate::node::effects::{Effects, Input, Level};
+use crate::node::job::JobDone;
+use crate::node::mail::Mail;
+use crate::node::request::RawRequest;
+use crate::node::shared::Shared;
+use crate::node::view::View;
+use crate::node::wall_clock::{ClockState, WallClock};
+use crate::protocol::{Handlers, Malformed, decode};
 use base::{Instant, LeaderEpoch, Now, PartitionIndex, Rng, Span, hit};
 use coordinator::Token;
 use replica::Replica;
@@ -63,6 +66,7 @@ pub(crate) struct ToOwner<C: Coordinator> {
 pub(crate) struct Runtime<C: Coordinator> {
     view: Arc<View>,
     shared: Arc<Shared>,
+    handlers: Handlers<Handler<C>>,
     rng: Rng,
     shards: BTreeMap<PartitionIndex, Shard<C>>,
     requests: Requests<C>,
@@ -75,10 +79,16 @@ pub(crate) struct Runtime<C: Coordinator> {
 }
 
 impl<C: Coordinator> Runtime<C> {
-    pub(crate) const fn new(view: Arc<View>, shared: Arc<Shared>, rng: Rng) -> Self {
+    pub(crate) const fn new(
+        view: Arc<View>,
+        shared: Arc<Shared>,
+        handlers: Handlers<Handler<C>>,
+        rng: Rng,
+    ) -> Self {
         Self {
             view,
             shared,
+            handlers,
             rng,
             shards: BTreeMap::new(),
             requests: Requests::new(),
@@ -149,7 +159,14 @@ impl<C: Coordinator> Runtime<C> {
     /// Takes an input of the owner.
     pub(crate) fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
         match input {
-            Input::Mail(mail) => self.mail(now, mail, fx),
+            Input::Mail(Mail::Request(raw)) => self.request(now, raw, fx),
+            Input::Mail(Mail::View(view)) => self.new_view(now, view, fx),
+            Input::Mail(Mail::CommitResult { ticket, part, is_committed }) => {
+                self.committed(now, ticket, part, is_committed, fx)
+            }
+            Input::Mail(_) => {
+                fx.fatal = Some(format!("the coordinator of {} was sent another owner's mail", C::TOPIC));
+            }
             Input::JobDone(done) => self.job_done(now, done, fx),
             Input::Tick => {}
             Input::Connected { .. }
@@ -165,51 +182,16 @@ impl<C: Coordinator> Runtime<C> {
         self.wake_shards(now, fx);
     }
 
-    fn mail(&mut self, now: Now, mail: Mail, fx: &mut Effects) {
-        match mail {
-            Mail::Request(raw) => self.request(now, raw, fx),
-            Mail::View(view) => self.new_view(now, view, fx),
-            Mail::CommitResult { ticket, part, is_committed } => {
-                self.committed(now, ticket, part, is_committed, fx)
-            }
-            Mail::ControllerCommand { .. }
-            | Mail::ControllerReply { .. }
-            | Mail::CountGroups(_)
-            | Mail::SchemaCall(_)
-            | Mail::Gateway(_)
-            | Mail::SchemaLookup(_)
-            | Mail::DeadLetters(_)
-            | Mail::DeadLettersWritten { .. }
-            | Mail::SchemasFound { .. }
-            | Mail::AddPartitions(_)
-            | Mail::PartitionsAdded { .. }
-            | Mail::EndTransaction(_)
-            | Mail::TransactionEnded { .. }
-            | Mail::PeerHello(_)
-            | Mail::ControlledShutdown
-            | Mail::Response { .. }
-            | Mail::Disconnect { .. }
-            | Mail::Readable { .. }
-            | Mail::ReplicaProgress(_)
-            | Mail::MaintenanceDue
-            | Mail::Reopen(_)
-            | Mail::Damaged(_) => {
-                fx.fatal = Some(format!("the coordinator of {} was sent another owner's mail", C::TOPIC));
-            }
-        }
-    }
-
     // --- requests ---
 
     fn request(&mut self, now: Now, raw: RawRequest, fx: &mut Effects) {
         let token = raw.token;
-        let Some(handle) = C::handler(&raw) else {
+        let Some(handle) = (self.handlers)(raw.head.api_key) else {
             fx.fatal = Some(format!("the coordinator of {} was sent a request for another owner", C::TOPIC));
             return;
         };
         if let Err(malformed) = handle(self, raw, now, fx) {
-            let reason = format!("{malformed:?}");
-            fx.send_mail(Owner::Reactor(token.reactor), Mail::Disconnect { token, reason });
+            fx.disconnect(token, format!("{malformed:?}"));
         }
     }
 

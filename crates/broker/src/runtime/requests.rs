@@ -1,10 +1,12 @@
 //! Requests that wait for the replies of one shard or of several, to become one response.
 
 use super::Coordinator;
-use crate::api::{Malformed, OnCoordinator, ResponseOf, encode};
-use crate::audit;
-use crate::effects::{Effects, EncodedFrame, Mail, Owner, RawRequest};
-use crate::view::View;
+use super::OnCoordinator;
+use crate::node::audit;
+use crate::node::effects::Effects;
+use crate::node::request::{EncodedFrame, RawRequest};
+use crate::node::view::View;
+use crate::protocol::{Malformed, ResponseOf, encode};
 use base::PartitionIndex;
 use bytes::Bytes;
 use coordinator::Token;
@@ -165,11 +167,6 @@ impl<C: Coordinator> Requests<C> {
 
 impl<C: Coordinator> Request<C> {
     fn finish(self, fx: &mut Effects) {
-        let token = self.raw.token;
-        let mail = match self.response.finish(&self.raw) {
-            Ok(bytes) => Mail::Response { token, response: EncodedFrame::bytes(bytes) },
-            Err(malformed) => Mail::Disconnect { token, reason: format!("{malformed:?}") },
-        };
-        fx.send_mail(Owner::Reactor(token.reactor), mail);
+        fx.respond(self.raw.token, self.response.finish(&self.raw).map(EncodedFrame::bytes));
     }
 }

@@ -7,11 +7,12 @@
 
 use super::Coordinator;
 use super::append::{Appended, append, client_error};
-use super::load::{Load, Loaded};
-use crate::effects::{Effects, Level, Owner};
-use crate::job::Job;
-use crate::shared::Shared;
-use crate::view::View;
+use crate::node::effects::{Effects, Level};
+use crate::node::job::Job;
+use crate::node::job::{Load, Loaded};
+use crate::node::owner::Owner;
+use crate::node::shared::Shared;
+use crate::node::view::View;
 use base::{EndOffset, Instant, LeaderEpoch, Machine, Now, PartitionIndex, Span, hit, planted};
 use coordinator::Token;
 use replica::Replica;

@@ -1,13 +1,15 @@
 //! Records that a topic does not accept, on their way to the topic `dlq.TOPIC`. Their headers say why, as those of Kafka's
 //! dead-letter queues do (KIP-1191).
 
-use crate::effects::{Effects, Owner};
-use crate::shared::Shared;
-use crate::view::View;
+use crate::node::effects::Effects;
+use crate::node::mail::DeadLetter;
+use crate::node::mail::DeadLetters;
+use crate::node::owner::Owner;
+use crate::node::shared::Shared;
+use crate::node::view::View;
 use base::{Instant, Now, PartitionIndex, TopicId};
 use bytes::Bytes;
 use replica::Replica;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use wire::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use wire::record::{BatchBuilder, BatchMeta, CheckedBatches, RecordFields, RecordHeader};
@@ -18,35 +20,28 @@ const PREFIX: &str = "dlq.";
 /// Tickets from here on belong to batches of dead letters, those below to the registry.
 const FIRST_TICKET: u64 = 1 << 62;
 
-/// A record that is not accepted.
-#[derive(Clone, Debug)]
-pub(crate) struct DeadLetter {
-    /// Its partition in the topic that it was sent to.
-    pub(crate) partition: i32,
-    pub(crate) timestamp: i64,
-    pub(crate) key: Option<Bytes>,
-    pub(crate) value: Option<Bytes>,
-    pub(crate) headers: Vec<(Bytes, Option<Bytes>)>,
-    /// Why it is not accepted.
-    pub(crate) reason: String,
-}
-
-/// Records to keep before the rest of a request is handled.
-#[derive(Clone, Debug)]
-pub struct DeadLetters {
-    /// The reactor, which receives [`crate::Mail::DeadLettersWritten`].
-    pub(crate) from: Owner,
-    /// Its number for the request.
-    pub(crate) ticket: u64,
-    /// By the topic that they were sent to.
-    pub(crate) topics: BTreeMap<String, Vec<DeadLetter>>,
+impl DeadLetter {
+    fn add_to(&self, batch: &mut BatchBuilder, topic: &str) {
+        let partition = self.partition.to_string();
+        let own = self.headers.iter().map(|(key, value)| RecordHeader { key, value: value.as_deref() });
+        let reasons = [
+            ("__dlq.errors.topic", topic),
+            ("__dlq.errors.partition", &partition),
+            ("__dlq.errors.message", &self.reason),
+        ];
+        let reasons =
+            reasons.map(|(key, value)| RecordHeader { key: key.as_bytes(), value: Some(value.as_bytes()) });
+        let headers: Vec<RecordHeader<'_>> = own.chain(reasons).collect();
+        let (key, value) = (self.key.as_deref(), self.value.as_deref());
+        batch.push(&RecordFields { timestamp: self.timestamp, key, value, headers: &headers });
+    }
 }
 
 /// What is waiting for a batch to be committed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Asker {
     /// The reactor, and its number for the request.
-    Request(Owner, u64),
+    Request(u16, u64),
     /// Nothing: the batch has records of the audit log.
     Audit {
         /// How many.
@@ -72,23 +67,6 @@ pub(super) enum Written {
     Pending,
     /// It has to be tried again.
     No,
-}
-
-impl DeadLetter {
-    fn add_to(&self, batch: &mut BatchBuilder, topic: &str) {
-        let partition = self.partition.to_string();
-        let own = self.headers.iter().map(|(key, value)| RecordHeader { key, value: value.as_deref() });
-        let reasons = [
-            ("__dlq.errors.topic", topic),
-            ("__dlq.errors.partition", &partition),
-            ("__dlq.errors.message", &self.reason),
-        ];
-        let reasons =
-            reasons.map(|(key, value)| RecordHeader { key: key.as_bytes(), value: Some(value.as_bytes()) });
-        let headers: Vec<RecordHeader<'_>> = own.chain(reasons).collect();
-        let (key, value) = (self.key.as_deref(), self.value.as_deref());
-        batch.push(&RecordFields { timestamp: self.timestamp, key, value, headers: &headers });
-    }
 }
 
 /// One batch for each topic.

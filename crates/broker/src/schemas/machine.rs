@@ -1,9 +1,9 @@
 //! The schema registry as a coordinator: its log is the only partition of `_schemas`.
 
-use crate::effects::{Owner, RawRequest};
-use crate::runtime::{Coordinator, Handler, StoredRecord};
-use crate::shared::{Counters, LoadTimes};
-use crate::view::View;
+use crate::node::owner::Owner;
+use crate::node::shared::{Counters, LoadTimes};
+use crate::node::view::View;
+use crate::runtime::{Coordinator, StoredRecord};
 use base::{Decision, Machine, Now};
 use bytes::Bytes;
 use cluster::SCHEMAS_TOPIC;
@@ -108,10 +108,6 @@ impl Coordinator for RegistryMachine {
                  run `ottla config set --topic {SCHEMAS_TOPIC} cleanup.policy=compact`"
             )
         });
-    }
-
-    fn handler(raw: &RawRequest) -> Option<Handler<Self>> {
-        crate::api::schemas_handler(raw.head.api_key)
     }
 
     fn load_times(counters: &Counters) -> &LoadTimes {

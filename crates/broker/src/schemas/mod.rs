@@ -5,30 +5,36 @@
 
 mod audit_topic;
 mod dead_letters;
-mod known;
 mod machine;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use dead_letters::DeadLetter;
-pub use dead_letters::DeadLetters;
-pub(crate) use known::KnownSchemas;
-pub(crate) use known::{Problem, SchemaRef};
 pub(crate) use machine::{Command, RegistryMachine};
 
-use crate::effects::{Effects, Input, Mail, Owner};
-use crate::job::JobDone;
-use crate::peer::{Identity, InFlight, LinkEvent, Links};
+use crate::node::effects::OwnerLoop;
+use crate::node::effects::{Effects, Input};
+use crate::node::identity::Identity;
+use crate::node::job::JobDone;
+use crate::node::known_schemas::SchemaRef;
+use crate::node::mail::Mail;
+use crate::node::mail::MetadataMail;
+use crate::node::mail::ReactorMail;
+use crate::node::mail::SchemaCall;
+use crate::node::mail::SchemaCallback;
+use crate::node::mail::SchemaLookup;
+use crate::node::mail::SchemasMail;
+use crate::node::owner::Owner;
+use crate::node::shared::Shared;
+use crate::node::view::View;
+use crate::peer::{InFlight, LinkEvent, Links};
+use crate::protocol::Handlers;
 use crate::runtime::{Runtime, ToOwner};
-use crate::shared::Shared;
-use crate::view::View;
 use base::{BrokerId, Instant, Now, PartitionIndex, Rng, Span, hit};
 use cluster::SCHEMAS_TOPIC;
 use cluster::controller::Command as ControllerCommand;
 use dead_letters::{Asker, Written};
 use schema_registry::api::{Failure, Method, Request, Response};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::sync::Arc;
 use wire::peer_schemas::{PeerSchemasRequest, PeerSchemasResponse};
 use wire::produce::ProduceResponse;
@@ -45,41 +51,6 @@ const RESPONSE_TIMEOUT: Span = Span::from_secs(5);
 const RETRY_AFTER: Span = Span::from_millis(20);
 /// The only partition of the topic.
 const SHARD: PartitionIndex = PartitionIndex(0);
-
-/// A request to the schema registry.
-#[derive(Debug)]
-pub struct SchemaCall {
-    /// The request.
-    pub request: Arc<Request>,
-    /// Receives the response.
-    pub callback: SchemaCallback,
-}
-
-/// Receives a response of the schema registry.
-pub struct SchemaCallback(Box<dyn FnOnce(Response) + Send>);
-
-impl SchemaCallback {
-    /// `callback` runs on the thread of the schemas owner, and must not block it.
-    pub fn new(callback: impl FnOnce(Response) + Send + 'static) -> Self {
-        Self(Box::new(callback))
-    }
-}
-
-impl fmt::Debug for SchemaCallback {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("SchemaCallback")
-    }
-}
-
-/// Schemas that a reactor needs to check records.
-#[derive(Clone, Debug)]
-pub struct SchemaLookup {
-    /// The reactor, which receives [`Mail::SchemasFound`].
-    pub(crate) from: Owner,
-    /// Its number for the request.
-    pub(crate) ticket: u64,
-    pub(crate) schemas: BTreeSet<SchemaRef>,
-}
 
 /// A request that has no response yet.
 #[derive(Debug)]
@@ -110,14 +81,14 @@ enum Sent {
 /// A look-up that is not complete.
 #[derive(Debug)]
 struct Lookup {
-    from: Owner,
+    from: u16,
     ticket: u64,
     missing: usize,
 }
 
 /// The owner of the schema registry.
 #[derive(Debug)]
-pub struct Schemas {
+pub(crate) struct Schemas {
     runtime: Runtime<RegistryMachine>,
     shared: Arc<Shared>,
     view: Arc<View>,
@@ -140,39 +111,10 @@ pub struct Schemas {
     audit_due: Instant,
 }
 
-impl Schemas {
-    pub(crate) fn new(view: Arc<View>, shared: Arc<Shared>, identity: Identity, rng: Rng) -> Self {
-        Self {
-            links: Links::new(identity, rng.fork(1)),
-            runtime: Runtime::new(view.clone(), shared.clone(), rng),
-            shared,
-            view,
-            is_used: false,
-            waiting: BTreeMap::new(),
-            last: 0,
-            lookups: BTreeMap::new(),
-            resting: BTreeSet::new(),
-            in_flight: InFlight::new(RESPONSE_TIMEOUT),
-            letters: BTreeMap::new(),
-            creating: BTreeSet::new(),
-            audit_due: Instant::ZERO,
-        }
-    }
-
-    /// Handles an input.
-    pub fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
+impl OwnerLoop for Schemas {
+    fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
         match input {
-            Input::Mail(Mail::SchemaCall(SchemaCall { request, callback })) => {
-                self.add(request, Sender::Http(callback), now);
-            }
-            Input::Mail(Mail::SchemaLookup(lookup)) => self.look_up(lookup, now),
-            Input::Mail(Mail::DeadLetters(letters)) => {
-                for batch in dead_letters::batches(&letters, now.mono + TIMEOUT) {
-                    self.last += 1;
-                    self.letters.insert(self.last, batch);
-                    self.resting.insert((now.mono, self.last));
-                }
-            }
+            Input::Mail(Mail::Schemas(mail)) => self.mail(mail, now),
             Input::Mail(Mail::CommitResult { ticket, is_committed, .. })
                 if let Some(number) = dead_letters::number_of(ticket) =>
             {
@@ -212,6 +154,48 @@ impl Schemas {
             self.link_event(now, Some(event), fx);
         }
         self.run_due(now, fx);
+    }
+}
+
+impl Schemas {
+    pub(crate) fn new(
+        view: Arc<View>,
+        shared: Arc<Shared>,
+        handlers: Handlers<Handler>,
+        identity: Identity,
+        rng: Rng,
+    ) -> Self {
+        Self {
+            links: Links::new(identity, rng.fork(1)),
+            runtime: Runtime::new(view.clone(), shared.clone(), handlers, rng),
+            shared,
+            view,
+            is_used: false,
+            waiting: BTreeMap::new(),
+            last: 0,
+            lookups: BTreeMap::new(),
+            resting: BTreeSet::new(),
+            in_flight: InFlight::new(RESPONSE_TIMEOUT),
+            letters: BTreeMap::new(),
+            creating: BTreeSet::new(),
+            audit_due: Instant::ZERO,
+        }
+    }
+
+    fn mail(&mut self, mail: SchemasMail, now: Now) {
+        match mail {
+            SchemasMail::Call(SchemaCall { request, callback }) => {
+                self.add(request, Sender::Http(callback), now)
+            }
+            SchemasMail::Lookup(lookup) => self.look_up(lookup, now),
+            SchemasMail::DeadLetters(letters) => {
+                for batch in dead_letters::batches(&letters, now.mono + TIMEOUT) {
+                    self.last += 1;
+                    self.letters.insert(self.last, batch);
+                    self.resting.insert((now.mono, self.last));
+                }
+            }
+        }
     }
 
     /// Loads the topic, if this node leads it.
@@ -321,7 +305,7 @@ impl Schemas {
         }
         let topics = vec![self.view.auto_created(name)];
         let command = ControllerCommand::CreateTopics { topics, validate_only: false };
-        fx.send_mail(Owner::Metadata, Mail::ControllerCommand { from: Owner::Schemas, ticket: 0, command });
+        fx.send(MetadataMail::Command { from: Owner::Schemas, ticket: 0, command });
     }
 
     fn answer(&mut self, number: u64, response: Response, now: Now, fx: &mut Effects) {
@@ -336,7 +320,7 @@ impl Schemas {
         if open.missing == 0
             && let Some(Lookup { from, ticket, .. }) = self.lookups.remove(&lookup)
         {
-            fx.send_mail(from, Mail::SchemasFound { ticket });
+            fx.send_to_reactor(from, ReactorMail::SchemasFound { ticket });
         }
     }
 
@@ -404,7 +388,7 @@ impl Schemas {
         self.letters.retain(|_, other| other.asker != asker);
         match asker {
             Asker::Request(from, ticket) => {
-                fx.send_mail(from, Mail::DeadLettersWritten { ticket, is_written });
+                fx.send_to_reactor(from, ReactorMail::DeadLettersWritten { ticket, is_written });
             }
             Asker::Audit { records } if !is_written => self.lose_audit_records(records),
             Asker::Audit { .. } => {}

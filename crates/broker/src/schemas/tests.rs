@@ -1,7 +1,11 @@
 //! The schema registry in whole clusters.
 
-use super::{SchemaCall, SchemaCallback};
-use crate::effects::{Input, Mail, Owner};
+use crate::node::effects::Input;
+use crate::node::mail::Mail;
+use crate::node::mail::SchemaCall;
+use crate::node::mail::SchemaCallback;
+use crate::node::mail::SchemasMail;
+use crate::node::owner::Owner;
 use crate::test_cluster::TestCluster;
 use cluster::{AUDIT_TOPIC, SCHEMAS_TOPIC};
 use schema_registry::api::{Method, Request, Response};
@@ -22,7 +26,7 @@ fn send(cluster: &mut TestCluster, node: usize, method: Method, path: &str, body
     let request = Request { method, path: path.into(), query: String::new(), body: body.into() };
     let callback = SchemaCallback::new(move |response| *own.lock().unwrap() = Some(response));
     let call = SchemaCall { request: Arc::new(request), callback };
-    cluster.deliver(node, Owner::Schemas, Input::Mail(Mail::SchemaCall(call)));
+    cluster.deliver(node, Owner::Schemas, Input::Mail(Mail::Schemas(SchemasMail::Call(call))));
     slot
 }
 

@@ -1,6 +1,7 @@
 //! Schema validation.
 
 use super::{Case, Trial, case, check};
+use crate::node::mail::SchemasMail;
 use crate::{Input, Mail, Owner, SchemaCall, SchemaCallback};
 use schema_registry::api::{Method, Request};
 use std::sync::Arc;
@@ -42,7 +43,7 @@ fn accepts(trial: &Trial, topic: &str, subject: &str, bytes: &[u8]) -> bool {
     site.deliver(
         1,
         Owner::Schemas,
-        Input::Mail(Mail::SchemaCall(SchemaCall { request: Arc::new(request), callback })),
+        Input::Mail(Mail::Schemas(SchemasMail::Call(SchemaCall { request: Arc::new(request), callback }))),
     );
     site.run(2_000);
     site.write_aged(0, bytes, Some(bytes)) == 0

@@ -1,10 +1,9 @@
 //! The definition of the transaction coordinator for the runtime.
 
-use crate::api;
-use crate::effects::{Owner, RawRequest};
-use crate::runtime::{Coordinator, Handler};
-use crate::shared::{Counters, LoadTimes, Shared};
-use crate::view::View;
+use crate::node::owner::Owner;
+use crate::node::shared::{Counters, LoadTimes, Shared};
+use crate::node::view::View;
+use crate::runtime::Coordinator;
 use base::Span;
 use bytes::Bytes;
 use cluster::TRANSACTIONS_TOPIC;
@@ -39,10 +38,6 @@ impl Coordinator for TransactionMachine {
 
     fn provide(soft: &mut Volatile, shared: &Shared) {
         soft.provide_producer_id(|| shared.producer_ids.next());
-    }
-
-    fn handler(raw: &RawRequest) -> Option<Handler<Self>> {
-        api::transaction_handler(raw.head.api_key)
     }
 
     fn load_times(counters: &Counters) -> &LoadTimes {

@@ -5,7 +5,10 @@
 //! offsets of the transaction.
 
 use super::Context;
-use crate::effects::{Mail, Owner, RawRequest};
+use crate::node::mail::GroupsMail;
+use crate::node::mail::OffsetsMarker;
+use crate::node::owner::Owner;
+use crate::node::request::RawRequest;
 use base::PartitionIndex;
 use cluster::OFFSETS_TOPIC;
 use coordinator::Producer;
@@ -23,16 +26,6 @@ const FIRST_TICKET: u64 = 1 << 63;
 /// True for the ticket of a marker.
 pub(super) const fn is_ticket(ticket: u64) -> bool {
     ticket >= FIRST_TICKET
-}
-
-/// A marker for a partition of `__consumer_offsets`, for the group coordinator.
-#[derive(Clone, Copy, Debug)]
-pub struct OffsetsMarker {
-    pub(crate) ticket: u64,
-    pub(crate) part: u32,
-    pub(crate) shard: PartitionIndex,
-    pub(crate) producer: Producer,
-    pub(crate) marker: EndTxnMarker,
 }
 
 /// A request whose markers are all committed or refused.
@@ -152,7 +145,7 @@ fn write(
     let end = EndTxnMarker { end, coordinator_epoch: marker.coordinator_epoch };
     if topic == OFFSETS_TOPIC {
         let marker = OffsetsMarker { ticket, part, shard: index, producer, marker: end };
-        cx.fx.send_mail(Owner::Groups, Mail::EndTransaction(marker));
+        cx.fx.send(GroupsMail::EndTransaction(marker));
         return Ok(false);
     }
     let waiter = Owner::Transactions.waiter(ticket, part);

@@ -13,17 +13,20 @@ mod marker_sender;
 mod marker_writer;
 mod verification;
 
-pub use marker_writer::OffsetsMarker;
-pub(crate) use verification::AddOrVerify;
-pub use verification::PartitionsToAdd;
-
-use crate::api::{self, Malformed, Run};
-use crate::effects::{Effects, Input, Level, Mail, Owner, RawRequest};
-use crate::job::JobDone;
-use crate::peer::{Identity, LinkEvent, Links};
+use crate::node::effects::OwnerLoop;
+use crate::node::effects::{Effects, Input, Level};
+use crate::node::identity::Identity;
+use crate::node::job::JobDone;
+use crate::node::mail::Mail;
+use crate::node::mail::MetadataMail;
+use crate::node::mail::TransactionsMail;
+use crate::node::owner::Owner;
+use crate::node::request::RawRequest;
+use crate::node::shared::Shared;
+use crate::node::view::View;
+use crate::peer::{LinkEvent, Links};
+use crate::protocol::{Handlers, Malformed, write_txn_markers};
 use crate::runtime::{self, Runtime, ToOwner};
-use crate::shared::Shared;
-use crate::view::View;
 use base::{BrokerId, Now, Rng, hit};
 use cluster::controller::{Command as ControllerCommand, Reply as ControllerReply};
 use coordinator::transaction::{Command, Reply, TransactionMachine};
@@ -60,8 +63,9 @@ impl Context<'_> {
 
 /// The owner of the transaction coordinators.
 #[derive(Debug)]
-pub struct Transactions {
+pub(crate) struct Transactions {
     runtime: Runtime<TransactionMachine>,
+    own_handlers: Handlers<OwnHandler>,
     shared: Arc<Shared>,
     links: Links<BrokerId>,
     verifications: Verifications,
@@ -71,23 +75,29 @@ pub struct Transactions {
     awaits_producer_ids: bool,
 }
 
-impl Transactions {
-    pub(crate) fn new(view: Arc<View>, shared: Arc<Shared>, identity: Identity, rng: Rng) -> Self {
-        Self {
-            links: Links::new(identity, rng.fork(1)),
-            runtime: Runtime::new(view, shared.clone(), rng),
-            shared,
-            verifications: Verifications::default(),
-            markers: MarkerSender::default(),
-            writer: MarkerWriter::default(),
-            awaits_producer_ids: false,
-        }
-    }
-
-    /// Handles an input.
-    pub fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
+impl OwnerLoop for Transactions {
+    fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
         match input {
-            Input::Mail(mail) => self.mail(now, mail, fx),
+            Input::Mail(Mail::Request(raw)) => self.request(now, raw, fx),
+            Input::Mail(Mail::View(view)) => {
+                self.runtime.handle(now, Input::Mail(Mail::View(view)), fx);
+                self.markers.new_view(&self.runtime, now.mono);
+                self.forget_brokers(now, fx);
+            }
+            Input::Mail(Mail::Transactions(mail)) => self.mail(now, mail, fx),
+            Input::Mail(Mail::CommitResult { ticket, part, is_committed })
+                if marker_writer::is_ticket(ticket) =>
+            {
+                let finished = self.writer.safe(ticket, part, is_committed);
+                self.finished(finished, now, fx);
+            }
+            Input::Mail(Mail::ControllerReply { reply, .. }) => {
+                self.awaits_producer_ids = false;
+                if let ControllerReply::ProducerIds { first, count } = reply {
+                    self.shared.producer_ids.refill(first, count);
+                }
+            }
+            input @ Input::Mail(_) => self.runtime.handle(now, input, fx),
             Input::LinkUp { link } => self.links.connected(now.mono, link, fx),
             Input::LinkFrame { link, frame } => {
                 let event = self.links.frame(now.mono, link, &frame, fx);
@@ -111,61 +121,45 @@ impl Transactions {
         }
         self.run_due(now, fx);
     }
+}
 
-    fn mail(&mut self, now: Now, mail: Mail, fx: &mut Effects) {
+impl Transactions {
+    pub(crate) fn new(
+        view: Arc<View>,
+        shared: Arc<Shared>,
+        (handlers, own_handlers): (Handlers<Handler>, Handlers<OwnHandler>),
+        identity: Identity,
+        rng: Rng,
+    ) -> Self {
+        Self {
+            links: Links::new(identity, rng.fork(1)),
+            runtime: Runtime::new(view, shared.clone(), handlers, rng),
+            own_handlers,
+            shared,
+            verifications: Verifications::default(),
+            markers: MarkerSender::default(),
+            writer: MarkerWriter::default(),
+            awaits_producer_ids: false,
+        }
+    }
+
+    fn mail(&mut self, now: Now, mail: TransactionsMail, fx: &mut Effects) {
         match mail {
-            Mail::Request(raw) => self.request(now, raw, fx),
-            Mail::View(view) => {
-                self.runtime.handle(now, Input::Mail(Mail::View(view)), fx);
-                self.markers.new_view(&self.runtime, now.mono);
-                self.forget_brokers(now, fx);
-            }
-            Mail::AddPartitions(to_add) => self.verifications.add(to_add, now.mono),
-            Mail::CommitResult { ticket, part, is_committed } if marker_writer::is_ticket(ticket) => {
-                let finished = self.writer.safe(ticket, part, is_committed);
-                self.finished(finished, now, fx);
-            }
-            Mail::TransactionEnded { ticket, part, code } => {
+            TransactionsMail::AddPartitions(to_add) => self.verifications.add(to_add, now.mono),
+            TransactionsMail::Ended { ticket, part, code } => {
                 let finished = self.writer.decided(ticket, part, code);
                 self.finished(finished, now, fx);
             }
-            Mail::ControllerReply { reply, .. } => {
-                self.awaits_producer_ids = false;
-                if let ControllerReply::ProducerIds { first, count } = reply {
-                    self.shared.producer_ids.refill(first, count);
-                }
-            }
-            Mail::CommitResult { .. }
-            | Mail::ControllerCommand { .. }
-            | Mail::CountGroups(_)
-            | Mail::SchemaCall(_)
-            | Mail::Gateway(_)
-            | Mail::SchemaLookup(_)
-            | Mail::DeadLetters(_)
-            | Mail::DeadLettersWritten { .. }
-            | Mail::SchemasFound { .. }
-            | Mail::EndTransaction(_)
-            | Mail::PartitionsAdded { .. }
-            | Mail::PeerHello(_)
-            | Mail::ControlledShutdown
-            | Mail::Response { .. }
-            | Mail::Disconnect { .. }
-            | Mail::Readable { .. }
-            | Mail::ReplicaProgress(_)
-            | Mail::MaintenanceDue
-            | Mail::Reopen(_)
-            | Mail::Damaged(_) => self.runtime.handle(now, Input::Mail(mail), fx),
         }
     }
 
     fn request(&mut self, now: Now, raw: RawRequest, fx: &mut Effects) {
-        let Some(Run::TxnMarkers(handle)) = api::any_row(raw.head.api_key).map(|row| row.run) else {
+        let Some(handle) = (self.own_handlers)(raw.head.api_key) else {
             return self.runtime.handle(now, Input::Mail(Mail::Request(raw)), fx);
         };
         let token = raw.token;
         if let Err(malformed) = handle(self, raw, now, fx) {
-            let reason = format!("{malformed:?}");
-            fx.send_mail(Owner::Reactor(token.reactor), Mail::Disconnect { token, reason });
+            fx.disconnect(token, format!("{malformed:?}"));
         }
     }
 
@@ -213,7 +207,7 @@ impl Transactions {
     fn finished(&mut self, finished: Option<Finished>, now: Now, fx: &mut Effects) {
         let Some(Finished { raw, number, response }) = finished else { return };
         match raw {
-            Some(raw) => api::respond_to_markers(self.view(), &raw, response, fx),
+            Some(raw) => write_txn_markers::respond(self.view(), &raw, response, fx),
             None => self.markers.answered_here(number, &response, now.mono),
         }
     }
@@ -295,10 +289,7 @@ impl Transactions {
         }
         self.awaits_producer_ids = true;
         let command = ControllerCommand::AllocateProducerIds { broker: self.view().node.config.node_id };
-        fx.send_mail(
-            Owner::Metadata,
-            Mail::ControllerCommand { from: Owner::Transactions, ticket: 0, command },
-        );
+        fx.send(MetadataMail::Command { from: Owner::Transactions, ticket: 0, command });
     }
 }
 

@@ -5,15 +5,17 @@
 //! Without this, a delayed write could open a transaction that has no end.
 
 use super::{Context, UNAVAILABLE};
-use crate::effects::{Mail, Owner};
+use crate::node::mail::AddOrVerify;
+use crate::node::mail::Mail;
+use crate::node::mail::PartitionsToAdd;
 use crate::peer::InFlight;
 use crate::runtime::Runtime;
 use base::{BrokerId, Instant, PartitionIndex, Span, hit, planted};
+use coordinator::Token;
 use coordinator::group::TopicName;
 use coordinator::transaction::{
     AddPartitions, Command, Reply, TransactionMachine, TransactionVersion, TransactionalId,
 };
-use coordinator::{Producer, Token};
 use std::collections::{BTreeMap, BTreeSet};
 use wire::ErrorCode;
 use wire::add_partitions_to_txn::{
@@ -23,28 +25,6 @@ use wire::add_partitions_to_txn::{
 
 /// How long another node may take to respond.
 const TIMEOUT: Span = Span::from_secs(5);
-
-/// The request to the coordinator.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum AddOrVerify {
-    /// Add the partitions to the transaction.
-    Add,
-    /// Check that the client has added them.
-    Verify,
-}
-
-/// Partitions of a transaction that an owner wants to write to.
-#[derive(Clone, Debug)]
-pub struct PartitionsToAdd {
-    /// The owner that receives [`Mail::PartitionsAdded`].
-    pub(crate) from: Owner,
-    /// Its number for the request.
-    pub(crate) ticket: u64,
-    pub(crate) id: TransactionalId,
-    pub(crate) producer: Producer,
-    pub(crate) partitions: Vec<(TopicName, PartitionIndex)>,
-    pub(crate) what: AddOrVerify,
-}
 
 #[derive(Debug)]
 struct Check {

@@ -18,7 +18,8 @@ use self::console::ConsoleService;
 use crate::clock::Clock;
 use crate::router::Router;
 use crate::tls_files::ListenerTls;
-use broker::{CLUSTER_NAME, CensusCallback, GroupCensus, Mail, Operation, Owner, ResourceType, Shared, View};
+use broker::GroupsMail;
+use broker::{CLUSTER_NAME, CensusCallback, GroupCensus, Operation, ResourceType, Shared, View};
 use connections::{Answer, HttpClient, Refused, Service, plain, typed};
 use hyper::body::Incoming;
 use hyper::{Method, Request, StatusCode};
@@ -105,7 +106,7 @@ impl State {
         let (sender, receiver) = oneshot::channel();
         // Sending fails only after the timeout.
         let callback = CensusCallback::new(move |census| drop(sender.send(census)));
-        self.router.mail(Owner::Groups, Mail::CountGroups(callback));
+        self.router.send(GroupsMail::Count(callback));
         tokio::time::timeout(GROUPS_TIMEOUT, receiver).await.ok()?.ok()
     }
 }

@@ -3,8 +3,9 @@
 use super::connections::{Answer, HttpClient, Refused, Service, body, plain, typed};
 use super::{HttpState, State};
 use base::{Instant, Span};
+use broker::SchemasMail;
 use broker::audit::Change;
-use broker::{CLUSTER_NAME, Caller, Mail, Operation, Owner, ResourceType, SchemaCall, SchemaCallback};
+use broker::{CLUSTER_NAME, Caller, Operation, ResourceType, SchemaCall, SchemaCallback};
 use bytes::Bytes;
 use hyper::body::Incoming;
 use hyper::{HeaderMap, Request, StatusCode, header};
@@ -139,7 +140,7 @@ async fn call(node: &State, request: api::Request) -> Response {
     let (sender, receiver) = oneshot::channel();
     // Sending fails only if the client has gone.
     let callback = SchemaCallback::new(move |response| drop(sender.send(response)));
-    node.router.mail(Owner::Schemas, Mail::SchemaCall(SchemaCall { request: Arc::new(request), callback }));
+    node.router.send(SchemasMail::Call(SchemaCall { request: Arc::new(request), callback }));
     receiver.await.unwrap_or_else(|_| Failure::unavailable(50004, "The node is about to end").into())
 }
 

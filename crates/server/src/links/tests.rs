@@ -28,16 +28,8 @@ impl TestLinks {
     fn open_with(tls: Option<Arc<ListenerTls>>) -> Self {
         let (wanted, wishes) = unbounded_channel();
         let (metadata, events) = channel();
-        let other = || Mailbox::Thread(channel().0);
-        let owners = Owners {
-            reactors: Vec::new(),
-            metadata: Mailbox::Thread(metadata),
-            groups: other(),
-            replication: other(),
-            transactions: other(),
-            schemas: other(),
-            gateway: other(),
-        };
+        let others = Arc::new([(Owner::Metadata, Mailbox::Thread(metadata))].into());
+        let owners = Owners { reactors: Vec::new(), others };
         let (end, _nobody) = unbounded_channel();
         let tls = tls.map(|tls| (Route::Own, security::LinkTls::Listener(tls))).into_iter().collect();
         crate::thread::start("links", end, move || {

@@ -243,17 +243,7 @@ impl Machines {
                 founding.handle(now, input, &mut fx);
                 is_founded = founding.is_done();
             }
-            NodeState::Up(booted) => match owner {
-                Owner::Reactor(_) => booted.reactors[0].handle(now, input, &mut fx),
-                Owner::Metadata => booted.metadata.handle(now, input, &mut fx),
-                Owner::Groups => booted.groups.handle(now, input, &mut fx),
-                Owner::Replication => booted.replication.handle(now, input, &mut fx),
-                Owner::Transactions => {
-                    booted.transactions.handle(now, input, &mut fx);
-                }
-                Owner::Schemas => booted.schemas.handle(now, input, &mut fx),
-                Owner::Gateway => booted.gateway.handle(now, input, &mut fx),
-            },
+            NodeState::Up(booted) => booted.handle(owner, now, input, &mut fx),
         }
         machine.busy += cost::spent() - before;
         self.carry_out(node, owner, fx);

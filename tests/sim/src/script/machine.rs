@@ -104,20 +104,7 @@ impl Machine {
     fn handle(&mut self, owner: Owner, input: Input) -> Result<(), String> {
         let now = wall(self.now);
         let mut effects = Effects::default();
-        match owner {
-            Owner::Reactor(id) => {
-                let reactor = self.booted.reactors.get_mut(usize::from(id)).ok_or("no such reactor")?;
-                reactor.handle(now, input, &mut effects);
-            }
-            Owner::Metadata => self.booted.metadata.handle(now, input, &mut effects),
-            Owner::Groups => self.booted.groups.handle(now, input, &mut effects),
-            Owner::Replication => self.booted.replication.handle(now, input, &mut effects),
-            Owner::Transactions => {
-                self.booted.transactions.handle(now, input, &mut effects);
-            }
-            Owner::Schemas => self.booted.schemas.handle(now, input, &mut effects),
-            Owner::Gateway => self.booted.gateway.handle(now, input, &mut effects),
-        }
+        self.booted.handle(owner, now, input, &mut effects);
         self.carry_out(owner, effects)
     }
 

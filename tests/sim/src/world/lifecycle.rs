@@ -4,6 +4,7 @@ use super::faults::SparedFiles;
 use super::queue::{Event, OwnerId};
 use super::{Instant, SLOW, Span, World};
 use crate::node::{Process, StartOutcome};
+use broker::MetadataMail;
 use broker::{Mail, Owner};
 
 /// How long a node that shuts down waits for its partitions to get other leaders.
@@ -145,7 +146,7 @@ impl World {
         }
         let owner_id = self.owner_id(index, Owner::Metadata);
         if self.nodes[index].is_serving() {
-            self.deliver(owner_id, Mail::ControlledShutdown, Span::ZERO);
+            self.deliver(owner_id, Mail::Metadata(MetadataMail::ControlledShutdown), Span::ZERO);
             self.at(LOOKS_EVERY, Event::Leave(owner_id, self.now + LEAVES_WITHIN));
         }
     }

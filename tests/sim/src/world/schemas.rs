@@ -3,6 +3,7 @@
 use super::queue::Event;
 use super::{Span, World};
 use base::Rng;
+use broker::SchemasMail;
 use broker::{Input, Mail, Owner, SchemaCall, SchemaCallback};
 use schema_registry::api::{Method, Request, Response};
 use std::collections::BTreeMap;
@@ -81,7 +82,7 @@ impl World {
             responses.lock().unwrap_or_else(PoisonError::into_inner).push((schema, response));
         });
         let call = SchemaCall { request: Arc::new(request), callback };
-        self.give(self.owner_id(node, Owner::Schemas), Input::Mail(Mail::SchemaCall(call)))
+        self.give(self.owner_id(node, Owner::Schemas), Input::Mail(Mail::Schemas(SchemasMail::Call(call))))
     }
 
     /// Registers all known schemas again: each must have the id that it had.

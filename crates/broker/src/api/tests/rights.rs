@@ -6,8 +6,9 @@ mod tokens;
 mod users;
 
 use super::*;
-use crate::authorizer::{Action, Authorizer};
-use crate::caller::Principal;
+use crate::node::authorizer::{Action, Authorizer};
+use crate::node::caller::Principal;
+use crate::protocol::Right;
 use cluster::Image;
 use core::iter::once;
 use requests::{CASES, Case, joining, offset_commit};

@@ -3,7 +3,7 @@
 use super::{
     begin_join, commit, commit_codes, commit_request, committed, fetch_request, heartbeat, join, join_request,
 };
-use crate::effects::Owner;
+use crate::node::owner::Owner;
 use crate::test_node::{Hold, TestNode};
 use cluster::OFFSETS_TOPIC;
 use wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};

@@ -3,11 +3,13 @@
 
 mod network;
 
-use crate::departures::Departures;
-use crate::peer::{Address, Identity};
+use crate::node::departures::Departures;
+use crate::node::effects::OwnerLoop as _;
+use crate::node::identity::{Address, Identity};
+use crate::node::mail::MetadataMail;
+use crate::node::shared::Shared;
+use crate::node::view::{Node as NodeSettings, Replicas, View, ViewChanges};
 use crate::replication::Replication;
-use crate::shared::Shared;
-use crate::view::{Node as NodeSettings, Replicas, View, ViewChanges};
 use crate::{ConnId, Effects, Fragment, Input, Job, LinkId, Mail, Owner, Reactor};
 use base::{BrokerId, LeaderEpoch, Machine as _, Now, PartitionIndex, Rng, Span, TopicId, Uuid};
 use bytes::Bytes;
@@ -129,7 +131,7 @@ impl World {
             directory,
             authorizer,
             secret,
-            audit: Arc::new(crate::audit::NoAudit),
+            audit: Arc::new(crate::node::audit::NoAudit),
             tokens: Arc::new(auth::sasl::NoTokens),
             kerberos: Arc::new(auth::sasl::NoKerberos),
             check_stores: crate::NO_STORES,
@@ -156,7 +158,12 @@ impl World {
         Broker {
             disk,
             settings,
-            reactor: Reactor::new(0, view.clone(), shared.clone()),
+            reactor: Reactor::new(
+                0,
+                view.clone(),
+                shared.clone(),
+                (crate::api::ROWS, crate::api::reactor_handler),
+            ),
             replication: Replication::new(view.clone(), shared.clone(), identity, Rng::new(at as u64)),
             shared,
             view,
@@ -432,7 +439,7 @@ impl World {
         broker.log.extend(fx.log.into_iter().map(|channel| channel.text));
         for (to, mail) in fx.mail {
             match (to, mail) {
-                (Owner::Metadata, Mail::ControllerCommand { from, ticket, command }) => {
+                (Owner::Metadata, Mail::Metadata(MetadataMail::Command { from, ticket, command })) => {
                     let reply = self.control(command);
                     let mail = Mail::ControllerReply { ticket, reply };
                     self.brokers[at].queue.push_back((from, Input::Mail(mail)));
@@ -486,15 +493,13 @@ impl World {
                 continue;
             }
             let (mut fx, now) = (Effects::default(), self.now);
-            match owner {
-                Owner::Reactor(_) => self.brokers[at].reactor.handle(now, input, &mut fx),
-                Owner::Replication => self.brokers[at].replication.handle(now, input, &mut fx),
+            if let Owner::Reactor(_) = owner {
+                self.brokers[at].reactor.handle(now, input, &mut fx);
+            } else if owner == Owner::Replication {
+                self.brokers[at].replication.handle(now, input, &mut fx);
+            } else if let Input::JobDone(done) = input {
                 // Jobs that the making of a view began.
-                Owner::Metadata | Owner::Groups | Owner::Transactions | Owner::Schemas | Owner::Gateway => {
-                    if let Input::JobDone(done) = input {
-                        self.brokers[at].shared.job_done(now, done, &mut fx);
-                    }
-                }
+                self.brokers[at].shared.job_done(now, done, &mut fx);
             }
             self.carry_out(at, owner, fx);
         }

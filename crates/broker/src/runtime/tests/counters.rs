@@ -4,11 +4,12 @@
 //! because it has a field for everything: the name of a topic is that of a counter, its partition is what to add, and the
 //! partition in the response is the new total.
 
-use crate::api::{Api, CoordinatorContext, Need, OnCoordinator};
-use crate::effects::{Owner, RawRequest};
-use crate::runtime::{Coordinator, Handler, Runtime, ShardCommands};
-use crate::shared::{self, LoadTimes};
-use crate::view::View;
+use crate::node::owner::Owner;
+use crate::node::shared::{self, LoadTimes};
+use crate::node::view::View;
+use crate::protocol::{Api, Need};
+use crate::runtime::{Coordinator, ShardCommands};
+use crate::runtime::{CoordinatorContext, OnCoordinator};
 use base::{Decision, Machine, Now};
 use bytes::Bytes;
 use cluster::config::NodeConfig;
@@ -70,10 +71,6 @@ impl Coordinator for Counters {
 
     fn configure(_soft: &mut (), _view: &View, _batch_bytes_max: u32) {}
 
-    fn handler(_asked: &RawRequest) -> Option<Handler<Self>> {
-        Some(Runtime::run::<Add>)
-    }
-
     fn load_times(counters: &shared::Counters) -> &LoadTimes {
         &counters.group_loads
     }
@@ -101,7 +98,7 @@ impl Coordinator for Counters {
     }
 }
 
-struct Add;
+pub(super) struct Add;
 
 impl Api for Add {
     type Request = OffsetDeleteRequest;

@@ -2,8 +2,11 @@
 
 mod counters;
 
-use crate::effects::{Effects, Input, Mail, Owner};
-use crate::job::Job;
+use crate::node::effects::{Effects, Input};
+use crate::node::job::Job;
+use crate::node::mail::Mail;
+use crate::node::mail::MetadataMail;
+use crate::node::owner::Owner;
 use crate::runtime::Runtime;
 use crate::test_cluster::TestCluster;
 use base::plant::{Bug, arm};
@@ -68,7 +71,12 @@ impl World {
     fn host(&mut self, id: usize, holds_loads: bool) {
         let node = self.cluster.node(id).unwrap();
         let view = node.metadata.view().clone();
-        let runtime = Runtime::new(view.clone(), node.shared.clone(), Rng::new(id as u64));
+        let runtime = Runtime::new(
+            view.clone(),
+            node.shared.clone(),
+            |_| Some(Runtime::run::<counters::Add>),
+            Rng::new(id as u64),
+        );
         let host = Rc::new(RefCell::new(Host { runtime, holds_loads, held: Vec::new() }));
         self.hosts.insert(id, host.clone());
         let substitute = move |now, input, fx: &mut Effects| host.borrow_mut().handle(now, input, fx);
@@ -140,7 +148,11 @@ fn the_next_leader_continues_and_the_previous_one_refuses() {
     let mut world = World::new(3);
     let first = world.coordinator("a");
     assert_eq!(world.add(first, &[("a", 5)])["a"], Ok(5));
-    world.cluster.deliver(first, Owner::Metadata, Input::Mail(Mail::ControlledShutdown));
+    world.cluster.deliver(
+        first,
+        Owner::Metadata,
+        Input::Mail(Mail::Metadata(MetadataMail::ControlledShutdown)),
+    );
     world.cluster.wait("left", |cluster| cluster.node(first).unwrap().metadata.has_shut_down());
     world.cluster.run(500);
     let second = world.coordinator("a");

@@ -1,0 +1,109 @@
+//! Whether a client may do something: the one trait that decides, and who implements it.
+
+use crate::node::caller::Caller;
+use cluster::Image;
+use cluster::acl::{Policy, Subject};
+use cluster::config::NodeConfig;
+use core::fmt::Debug;
+use std::sync::Arc;
+
+pub use cluster::acl::{Action, CLUSTER_NAME, Operation, ResourceType};
+
+/// Decides what clients may do. All checks of a node use its one authorizer.
+///
+/// It is called for every topic of every produce and fetch request, so it must not block and should not allocate.
+pub trait Authorizer: Debug + Send + Sync {
+    /// Sets `allowed[i]` if the caller may do `actions[i]`. Both have the same length, and `allowed` comes in as false
+    /// throughout. `image` is the metadata to decide by.
+    fn authorize(&self, image: &Image, caller: &Caller, actions: &[Action<'_>], allowed: &mut [bool]);
+}
+
+/// Allows everything to everyone, as Kafka does without an authorizer.
+#[derive(Clone, Copy, Debug)]
+pub struct AllowAll;
+
+impl Authorizer for AllowAll {
+    fn authorize(&self, _: &Image, _: &Caller, _: &[Action<'_>], allowed: &mut [bool]) {
+        allowed.fill(true);
+    }
+}
+
+/// Decides by the rules in the metadata, as Kafka's `StandardAuthorizer` does.
+#[derive(Clone, Debug)]
+pub struct StandardAuthorizer {
+    /// What the rules leave open.
+    pub policy: Policy,
+}
+
+impl Authorizer for StandardAuthorizer {
+    fn authorize(&self, image: &Image, caller: &Caller, actions: &[Action<'_>], allowed: &mut [bool]) {
+        // A connection is a node's only after the principal was found to have the right of nodes. Nodes act on behalf of
+        // clients, and name them then.
+        if caller.node.is_some() {
+            return allowed.fill(true);
+        }
+        let principal = &caller.principal;
+        let subject = Subject {
+            kind: &principal.kind,
+            name: &principal.name,
+            host: caller.host,
+            groups: principal.groups(),
+        };
+        for (action, allowed) in actions.iter().zip(allowed) {
+            *allowed = self.policy.allows(&image.acls, &subject, action);
+        }
+    }
+}
+
+/// The authorizer that the settings of a node choose.
+pub(crate) fn chosen(config: &NodeConfig) -> Arc<dyn Authorizer> {
+    match &config.authorizer {
+        Some(policy) => Arc::new(StandardAuthorizer { policy: policy.clone() }),
+        None => Arc::new(AllowAll),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::boot::check_forming;
+    use base::{BrokerId, Uuid};
+    use cluster::config::{Layers, Overrides};
+
+    const CLASS: (&str, &str) =
+        ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
+
+    fn config(settings: &[(&str, &str)]) -> NodeConfig {
+        let none = Overrides::new();
+        let fixed = settings.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect();
+        NodeConfig::resolve(&Layers { broker: &none, cluster: &none, fixed: &fixed }).unwrap()
+    }
+
+    #[test]
+    fn a_cluster_in_which_nobody_could_do_anything_is_not_formed() {
+        let refused = check_forming(&config(&[CLASS])).unwrap_err().to_string();
+        assert!(refused.contains("set super.users=User:NAME, or allow.everyone.if.no.acl.found=true"));
+        for way_in in [("super.users", "User:a"), ("allow.everyone.if.no.acl.found", "true")] {
+            assert!(check_forming(&config(&[CLASS, way_in])).is_ok());
+        }
+        assert!(check_forming(&config(&[])).is_ok());
+    }
+
+    #[test]
+    fn a_node_may_do_what_its_principal_may_not() {
+        let authorizer = chosen(&config(&[CLASS]));
+        let image = Image::new(Uuid([1; 16]));
+        let action = Action {
+            operation: Operation::ClusterAction,
+            resource: ResourceType::Cluster,
+            name: Some(CLUSTER_NAME),
+        };
+        let client = Caller::new([10, 0, 0, 1].into(), "PLAINTEXT".into());
+        let node = Caller { node: Some(BrokerId(2)), ..client.clone() };
+        for (caller, expected) in [(client, false), (node, true)] {
+            let mut allowed = [false];
+            authorizer.authorize(&image, &caller, &[action], &mut allowed);
+            assert_eq!(allowed, [expected]);
+        }
+    }
+}

@@ -1,0 +1,331 @@
+//! Work that waits for the disk. An owner starts a job, another thread runs it, and its result is an input of the
+//! owner.
+
+mod discard;
+mod leftovers;
+mod load;
+mod open;
+mod retention;
+
+pub(crate) use discard::{Discard, Discarded};
+pub(crate) use leftovers::{FindLeftovers, Leftovers};
+pub(crate) use load::{Load, Loaded};
+pub(crate) use open::{OpenPartitions, OpenedPartitions, Wanted};
+pub(crate) use retention::{ApplyRetention, Retained};
+
+use super::effects::Effects;
+use super::raft_store::{RaftStore, StoreError};
+use super::request::{EncodedFrame, Malformed, RawRequest};
+use super::shared::Shared;
+use super::view::View;
+use base::{EndOffset, LeaderEpoch, Now, PartitionIndex, planted};
+use cluster::Image;
+use quorum::{Persist, SnapshotPoint};
+use replica::scan::ScanError;
+use replica::{Replica, Truncation};
+use seglog::LookUp;
+use seglog::dir::RemoveDirJob;
+use seglog::disk::{DiskError, DiskFile};
+use std::sync::Arc;
+use wire::ErrorCode;
+use wire::list_offsets::ListOffsetsRequest;
+
+/// The log start offsets to advance for one DeleteRecords request.
+#[derive(Debug)]
+pub struct Trim {
+    pub(crate) raw: RawRequest,
+    /// Per partition of the request.
+    pub(crate) trims: Vec<TrimPart>,
+}
+
+/// A replica and its new log start offset (`None`: the high watermark), or the error for the partition.
+pub(crate) type TrimPart = Result<(Arc<Replica>, Option<EndOffset>), ErrorCode>;
+
+/// A replica and its durable log start offset, or the error for the partition.
+pub(crate) type Trimmed = Result<(Arc<Replica>, EndOffset), ErrorCode>;
+
+/// A ListOffsets request with a search by timestamp.
+#[derive(Debug)]
+pub struct Search {
+    pub(crate) raw: RawRequest,
+    pub(crate) view: Arc<View>,
+    pub(crate) request: ListOffsetsRequest,
+    /// Searches and encodes the response; waits for the disk.
+    pub(crate) respond: fn(&View, &RawRequest, ListOffsetsRequest) -> Result<EncodedFrame, Malformed>,
+}
+
+/// A range of a file that may not be in the page cache: position and length.
+pub(crate) type ColdRange = (Arc<dyn DiskFile>, u64, u64);
+
+/// Records to read into the page cache before a fetch response is sent.
+#[derive(Debug)]
+pub struct Prefetch {
+    /// Whose.
+    pub(crate) reader: u64,
+    /// The number of the response.
+    pub(crate) number: u64,
+    pub(crate) ranges: Vec<ColdRange>,
+    /// Offsets to look up in partitions.
+    pub(crate) look_ups: Vec<(Arc<Replica>, LookUp)>,
+}
+
+/// The size of one read.
+const PREFETCH_BYTES: usize = 256 << 10;
+
+impl Prefetch {
+    /// Reads everything once. Read errors are found again, and handled, when the response is sent.
+    fn run(self) -> JobDone {
+        for (replica, look_up) in self.look_ups {
+            replica.run_look_up(look_up);
+        }
+        for (file, at, length) in &self.ranges {
+            // The device starts on all ranges before the first one is waited for.
+            file.read_ahead(*at, *length);
+        }
+        let mut scratch = vec![0; PREFETCH_BYTES];
+        for (file, at, length) in &self.ranges {
+            let mut done = 0;
+            while done < *length {
+                let take =
+                    usize::try_from(*length - done).map_or(PREFETCH_BYTES, |left| left.min(PREFETCH_BYTES));
+                match file.read_at(&mut scratch[..take], at + done) {
+                    Ok(read) if read > 0 => done += read as u64,
+                    Ok(_) | Err(_) => break,
+                }
+            }
+        }
+        JobDone::Prefetched { reader: self.reader, number: self.number }
+    }
+}
+
+/// Work that does not run on the owner's thread.
+#[derive(Debug)]
+pub enum Job {
+    /// Work on partitions.
+    Partition(replica::Job),
+    /// Write Raft state to the disk.
+    PersistRaft {
+        /// Where.
+        store: Arc<RaftStore>,
+        /// What.
+        persist: Persist,
+    },
+    /// Write a snapshot of the metadata.
+    SnapshotMetadata {
+        /// Where.
+        store: Arc<RaftStore>,
+        /// What.
+        image: Arc<Image>,
+        /// As of when.
+        point: SnapshotPoint,
+    },
+    /// Load the shard of a coordinator from its log.
+    LoadShard(Load),
+    /// Advance the log start offsets of partitions.
+    Trim(Trim),
+    /// Read records into the page cache.
+    Prefetch(Prefetch),
+    /// Search logs by timestamp.
+    Search(Box<Search>),
+    /// Truncate a follower's log where it differs from its leader's.
+    Truncate {
+        /// The partition.
+        replica: Arc<Replica>,
+        /// The leader epoch of the response that has shown the difference.
+        epoch: LeaderEpoch,
+        /// What to remove.
+        truncation: Truncation,
+        /// When the job was started.
+        now: Now,
+    },
+    /// Open partitions.
+    Open(Box<OpenPartitions>),
+    /// Free the directory name of a partition.
+    Discard(Discard),
+    /// Remove the directory of a deleted partition.
+    Remove(RemoveDirJob),
+    /// Find directories that no open partition uses.
+    FindLeftovers(FindLeftovers),
+    /// Delete segments by age and size.
+    ApplyRetention(ApplyRetention),
+}
+
+/// A group of threads for one kind of job. Jobs do not wait for those of other lanes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lane {
+    /// Flushes, for which producers wait.
+    Flush,
+    /// Writes of the metadata log, for which the quorum waits.
+    Metadata,
+    /// Work that requests and new partitions wait for.
+    Requests,
+    /// Work that nothing waits for.
+    Background,
+}
+
+/// The result of a job.
+#[derive(Debug)]
+pub enum JobDone {
+    /// Of [`Job::Partition`].
+    Partition(replica::JobDone),
+    /// Of [`Job::PersistRaft`].
+    RaftPersisted {
+        /// Which write.
+        number: u64,
+        /// Whether it is durable.
+        outcome: Result<(), StoreError>,
+        /// The write itself if the disk was full, to be repeated.
+        again: Option<Box<Persist>>,
+    },
+    /// Of [`Job::SnapshotMetadata`].
+    Snapshotted {
+        /// Where the log may begin from now on.
+        outcome: Result<Box<SnapshotPoint>, StoreError>,
+    },
+    /// Of [`Job::LoadShard`].
+    ShardLoaded {
+        /// The partition of the coordinator's topic.
+        shard: PartitionIndex,
+        /// Which load of it.
+        number: u64,
+        /// The state that the log describes.
+        outcome: Result<Loaded, ScanError>,
+    },
+    /// Of [`Job::Trim`].
+    Trimmed {
+        /// The request.
+        raw: RawRequest,
+        /// Per partition of the request: its beginning.
+        outcomes: Vec<Trimmed>,
+    },
+    /// Of [`Job::Prefetch`].
+    Prefetched {
+        /// The reader.
+        reader: u64,
+        /// The number of the response.
+        number: u64,
+    },
+    /// Of [`Job::Search`].
+    Searched {
+        /// The request.
+        raw: RawRequest,
+        /// Its reply.
+        response: Result<EncodedFrame, Malformed>,
+    },
+    /// Of [`Job::Truncate`].
+    Truncated {
+        /// The partition.
+        replica: Arc<Replica>,
+        /// Whether its log can be used.
+        outcome: Result<(), seglog::OpenLogError>,
+    },
+    /// Of [`Job::Open`].
+    PartitionsOpened(OpenedPartitions),
+    /// Of [`Job::Discard`].
+    Discarded(Discarded),
+    /// Of [`Job::Remove`].
+    Removed {
+        /// The job, which can be run again.
+        removal: RemoveDirJob,
+        /// Whether the files are gone.
+        outcome: Result<(), DiskError>,
+    },
+    /// Of [`Job::FindLeftovers`].
+    LeftoversFound(Result<Leftovers, DiskError>),
+    /// Of [`Job::ApplyRetention`].
+    Retained(Retained),
+}
+
+impl Job {
+    /// The lane that runs it.
+    #[must_use]
+    pub const fn lane(&self) -> Lane {
+        match self {
+            Self::Partition(replica::Job::Flush) => Lane::Flush,
+            Self::PersistRaft { .. } => Lane::Metadata,
+            Self::LoadShard(_)
+            | Self::Trim(_)
+            | Self::Prefetch(_)
+            | Self::Search(_)
+            | Self::Truncate { .. }
+            | Self::Partition(replica::Job::Verify { .. })
+            | Self::Open(_)
+            | Self::Discard(_) => Lane::Requests,
+            Self::SnapshotMetadata { .. }
+            | Self::Remove(_)
+            | Self::FindLeftovers(_)
+            | Self::ApplyRetention(_)
+            | Self::Partition(
+                replica::Job::Delete { .. } | replica::Job::Checkpoint { .. } | replica::Job::Compact { .. },
+            ) => Lane::Background,
+        }
+    }
+
+    /// Runs the job; waits for the device.
+    #[must_use]
+    pub fn run(self, shared: &Shared) -> JobDone {
+        match self {
+            Self::Partition(job) => JobDone::Partition(shared.data_dir.run(job)),
+            Self::PersistRaft { store, persist } => {
+                let outcome = store.persist(&persist);
+                let full = outcome.as_ref().is_err_and(StoreError::is_retriable);
+                let number = persist.number;
+                JobDone::RaftPersisted { number, outcome, again: full.then(|| Box::new(persist)) }
+            }
+            Self::SnapshotMetadata { store, image, point } => {
+                JobDone::Snapshotted { outcome: store.snapshot(&image, point).map(Box::new) }
+            }
+            Self::LoadShard(load) => {
+                JobDone::ShardLoaded { shard: load.shard, number: load.number, outcome: load.run() }
+            }
+            Self::Trim(Trim { raw, trims }) => {
+                let is_link = raw.caller.is_copier(raw.head.client_id.as_deref());
+                let trim = |trim: &TrimPart| {
+                    let (replica, to) = trim.as_ref().map_err(|code| *code)?;
+                    if is_link { replica.trim_copy(*to) } else { replica.trim(*to) }.map_err(ErrorCode::from)
+                };
+                let outcomes =
+                    trims.iter().map(|part| Ok((part.as_ref().map_err(|c| *c)?.0.clone(), trim(part)?)));
+                JobDone::Trimmed { raw, outcomes: outcomes.collect() }
+            }
+            Self::Prefetch(prefetch) => prefetch.run(),
+            Self::Search(search) => {
+                let Search { raw, view, request, respond } = *search;
+                JobDone::Searched { response: respond(&view, &raw, request), raw }
+            }
+            Self::Truncate { replica, epoch, truncation, now } => {
+                let outcome = replica.truncate(epoch, truncation, now);
+                JobDone::Truncated { replica, outcome }
+            }
+            Self::Open(partitions) => JobDone::PartitionsOpened(partitions.run(shared.data_dir.log_dir())),
+            Self::Discard(discard) => JobDone::Discarded(discard.run(shared.data_dir.log_dir())),
+            Self::Remove(removal) => JobDone::Removed { outcome: removal.run(), removal },
+            Self::FindLeftovers(find) => JobDone::LeftoversFound(find.run(shared.data_dir.log_dir())),
+            Self::ApplyRetention(retention) => JobDone::Retained(retention.run()),
+        }
+    }
+}
+
+/// Handles the result of a job that any owner can start.
+pub(crate) fn finish(shared: &Shared, now: Now, done: JobDone, fx: &mut Effects) {
+    match done {
+        JobDone::Partition(done) => fx.with_replica(|fx| shared.data_dir.finish(done, now, fx)),
+        JobDone::Searched { raw, response } => fx.respond(raw.token, response),
+        JobDone::Prefetched { .. }
+        | JobDone::Trimmed { .. }
+        | JobDone::Truncated { .. }
+        | JobDone::RaftPersisted { .. }
+        | JobDone::Snapshotted { .. }
+        | JobDone::PartitionsOpened(_)
+        | JobDone::Discarded(_)
+        | JobDone::Removed { .. }
+        | JobDone::LeftoversFound(_)
+        | JobDone::Retained(_)
+        | JobDone::ShardLoaded { .. } => {
+            fx.fatal = Some("a job ended at another owner than began it".into());
+        }
+    }
+    if !planted!(B1) {
+        shared.end_if_fenced(fx);
+    }
+}

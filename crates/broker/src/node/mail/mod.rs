@@ -1,0 +1,218 @@
+//! Messages between owners. Each owner has a type for those that only it receives.
+
+mod gateway;
+mod groups;
+mod schemas;
+mod transactions;
+
+pub(crate) use gateway::LocalRequest;
+pub use gateway::{GatewayCall, GatewayError, GatewayResponse, Target};
+pub use groups::{CensusCallback, CountedGroup, CountedOffset, GroupCensus};
+pub(crate) use schemas::DeadLetter;
+pub(crate) use schemas::SchemaLookup;
+pub use schemas::{DeadLetters, SchemaCall, SchemaCallback};
+pub(crate) use transactions::AddOrVerify;
+pub use transactions::{OffsetsMarker, PartitionsToAdd};
+
+use super::identity::Identity;
+use super::owner::Owner;
+use super::request::{EncodedFrame, RawRequest, Token};
+use super::view::View;
+use cluster::controller::{Command, Reply};
+use replica::Replica;
+use std::sync::Arc;
+use wire::ErrorCode;
+
+/// A message between owners. Bounded by the requests in flight and the partitions that exist.
+#[derive(Debug)]
+pub enum Mail {
+    /// A request for the receiver to handle.
+    Request(RawRequest),
+    /// The metadata or the set of local partitions changed.
+    View(Arc<View>),
+    /// The reply to [`MetadataMail::Command`].
+    ControllerReply {
+        /// The number that the sender gave to the request.
+        ticket: u64,
+        /// The controller's reply.
+        reply: Reply,
+    },
+    /// The records that a waiter waits for are committed, or never will be.
+    CommitResult {
+        /// The number that the waiter gave to the partition.
+        ticket: u64,
+        /// Which of its partitions.
+        part: u32,
+        /// False if this node lost the leadership of the partition, or its disk.
+        is_committed: bool,
+    },
+    /// The reply to [`TransactionsMail::AddPartitions`].
+    PartitionsAdded {
+        /// The number that the sender gave to the request.
+        ticket: u64,
+        /// The result for each partition.
+        codes: Vec<ErrorCode>,
+    },
+    /// For a reactor.
+    Reactor(ReactorMail),
+    /// For the metadata owner.
+    Metadata(MetadataMail),
+    /// For the groups owner.
+    Groups(GroupsMail),
+    /// For the replication owner.
+    Replication(ReplicationMail),
+    /// For the transactions owner.
+    Transactions(TransactionsMail),
+    /// For the schemas owner.
+    Schemas(SchemasMail),
+    /// For the gateway.
+    Gateway(GatewayMail),
+}
+
+/// A message whose type names its receiver, so that it cannot be misdirected.
+pub trait Addressed {
+    /// The receiver, and the message as mail.
+    fn addressed(self) -> (Owner, Mail);
+}
+
+macro_rules! addressed {
+    ($($mail:ident => $owner:ident,)*) => {$(
+        impl Addressed for $mail {
+            fn addressed(self) -> (Owner, Mail) {
+                (Owner::$owner, Mail::$owner(self))
+            }
+        }
+    )*};
+}
+
+addressed! {
+    MetadataMail => Metadata,
+    GroupsMail => Groups,
+    ReplicationMail => Replication,
+    TransactionsMail => Transactions,
+    SchemasMail => Schemas,
+    GatewayMail => Gateway,
+}
+
+/// A message for a reactor.
+#[derive(Debug)]
+pub enum ReactorMail {
+    /// The encoded response to a waiting request.
+    Response {
+        /// The request.
+        token: Token,
+        /// The frame.
+        response: EncodedFrame,
+    },
+    /// The request cannot be answered: its connection is closed.
+    Disconnect {
+        /// The request.
+        token: Token,
+        /// For the log.
+        reason: String,
+    },
+    /// A partition has new records for a reader that waits.
+    Readable {
+        /// The reader's number.
+        ticket: u64,
+        /// Which of its partitions.
+        part: u32,
+        /// About how many bytes.
+        bytes: u64,
+    },
+    /// The reply to [`SchemasMail::Lookup`]. The schemas are in [`crate::Shared`].
+    SchemasFound {
+        /// The number that the sender gave to the request.
+        ticket: u64,
+    },
+    /// The reply to [`SchemasMail::DeadLetters`].
+    DeadLettersWritten {
+        /// The number that the sender gave to the request.
+        ticket: u64,
+        /// Whether all of them are committed.
+        is_written: bool,
+    },
+    /// A request of the gateway that this node handles.
+    Run(LocalRequest),
+}
+
+/// A message for the metadata owner.
+#[derive(Debug)]
+pub enum MetadataMail {
+    /// A command for the controller. The reply is [`Mail::ControllerReply`].
+    Command {
+        /// The owner that receives the reply.
+        from: Owner,
+        /// The sender's number for the command.
+        ticket: u64,
+        /// The command.
+        command: Command,
+    },
+    /// Another node has identified itself on a connection that it opened.
+    PeerHello(Identity),
+    /// The process is about to end: other nodes take over leadership first.
+    ControlledShutdown,
+    /// A partition has a new deadline for maintenance.
+    MaintenanceDue,
+    /// A partition's log has to be closed and opened again.
+    Reopen(Arc<Replica>),
+    /// A reader found a damaged batch.
+    Damaged(Arc<Replica>),
+}
+
+/// A message for the groups owner.
+#[derive(Debug)]
+pub enum GroupsMail {
+    /// A marker for a partition of `__consumer_offsets`.
+    EndTransaction(OffsetsMarker),
+    /// Asks for the metrics of groups.
+    Count(CensusCallback),
+}
+
+/// A message for the replication owner.
+#[derive(Debug)]
+pub enum ReplicationMail {
+    /// Followers that have flushed, and leaders whose in-sync replicas may have to change.
+    Progress(Vec<Arc<Replica>>),
+}
+
+/// A message for the transactions owner.
+#[derive(Debug)]
+pub enum TransactionsMail {
+    /// Partitions to add to a transaction before records are written to them.
+    AddPartitions(PartitionsToAdd),
+    /// The reply to [`GroupsMail::EndTransaction`].
+    Ended {
+        /// The number that the sender gave to the request.
+        ticket: u64,
+        /// Which of its partitions.
+        part: u32,
+        /// The result.
+        code: ErrorCode,
+    },
+}
+
+/// A message for the schemas owner.
+#[derive(Debug)]
+pub enum SchemasMail {
+    /// A request to the schema registry.
+    Call(SchemaCall),
+    /// Schemas that a reactor needs to check records.
+    Lookup(SchemaLookup),
+    /// Records that a topic does not accept, to be stored.
+    DeadLetters(DeadLetters),
+}
+
+/// A message for the gateway.
+#[derive(Debug)]
+pub enum GatewayMail {
+    /// A request of an HTTP client.
+    Call(GatewayCall),
+    /// The response to [`ReactorMail::Run`].
+    Done {
+        /// The gateway's number for the request.
+        number: u64,
+        /// `None` if the request cannot be read.
+        response: Option<EncodedFrame>,
+    },
+}

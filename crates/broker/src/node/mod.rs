@@ -1,0 +1,31 @@
+//! The lowest layer: what all owners share, and the types of their inputs and outputs. It imports no other layer.
+
+pub mod audit;
+pub(crate) mod authorizer;
+pub(crate) mod caller;
+pub(crate) mod census;
+pub(crate) mod connected;
+pub(crate) mod departures;
+pub(crate) mod effects;
+pub(crate) mod failed_logins;
+pub(crate) mod identity;
+pub(crate) mod job;
+pub(crate) mod key_stores;
+pub(crate) mod known_schemas;
+pub mod latency;
+pub mod loggers;
+pub(crate) mod logins;
+pub(crate) mod mail;
+pub(crate) mod mirrors;
+pub(crate) mod owner;
+pub(crate) mod quotas;
+pub(crate) mod raft_store;
+pub(crate) mod recent_log;
+pub(crate) mod request;
+pub(crate) mod routes;
+pub(crate) mod shared;
+pub(crate) mod telemetry;
+pub(crate) mod throttles;
+pub(crate) mod token_credentials;
+pub(crate) mod view;
+pub(crate) mod wall_clock;

@@ -1,0 +1,257 @@
+//! What the owners of a node share besides partitions: the disk, the flusher, counters, producer ids.
+
+use crate::node::connected::Connected;
+use crate::node::effects::Effects;
+use crate::node::failed_logins::FailedLogins;
+use crate::node::job::JobDone;
+use crate::node::known_schemas::KnownSchemas;
+use crate::node::latency::Latencies;
+use crate::node::loggers::Loggers;
+use crate::node::mirrors::MirrorLinks;
+use crate::node::quotas::QuotaUse;
+use crate::node::telemetry::Telemetry;
+use crate::node::throttles::Throttles;
+use crate::node::token_credentials::TokenCredentials;
+use base::{Now, ProducerId, Rng, Span};
+use cluster::config::QuotaConfig;
+use replica::{Appended, DataDir, Replica};
+use seglog::disk::Disk;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use wire::ApiKey;
+
+/// Shared by all owners of one node.
+#[derive(Debug)]
+pub struct Shared {
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) data_dir: DataDir,
+    pub(crate) producer_ids: ProducerIds,
+    /// The levels of its log lines.
+    pub loggers: Loggers,
+    latencies: Mutex<Vec<Arc<Latencies>>>,
+    /// How fast throttled replicas are copied.
+    pub throttles: Throttles,
+    /// What clients have used of their quotas.
+    pub quotas: QuotaUse,
+    /// The credentials of delegation tokens.
+    pub(crate) token_credentials: TokenCredentials,
+    /// The clients that are connected.
+    pub connected: Connected,
+    /// The clients whose logins have failed.
+    pub failed_logins: FailedLogins,
+    /// What the node has done so far.
+    pub counters: Counters,
+    /// Schemas that records have named lately.
+    pub(crate) schemas: KnownSchemas,
+    /// How far partitions are copied from other clusters.
+    pub mirrors: MirrorLinks,
+    /// The metrics that clients have pushed.
+    pub telemetry: Telemetry,
+    /// What the node waits for, until it serves.
+    pub waits_for: Mutex<String>,
+}
+
+impl Shared {
+    /// Going on with a directory that has failed a flush would acknowledge what is not there (B1).
+    pub(crate) fn end_if_fenced(&self, fx: &mut Effects) {
+        if let Some(cause) = self.data_dir.log_dir().fenced() {
+            fx.fatal = Some(format!("the data directory is fenced: {cause}"));
+        }
+    }
+
+    /// True after a failed flush.
+    #[must_use]
+    pub fn is_fenced(&self) -> bool {
+        self.data_dir.log_dir().fenced().is_some()
+    }
+
+    pub(crate) fn new(disk: Arc<dyn Disk>, data_dir: DataDir, quotas: &QuotaConfig, rng: Rng) -> Self {
+        Self {
+            disk,
+            data_dir,
+            producer_ids: ProducerIds::default(),
+            loggers: Loggers::default(),
+            latencies: Mutex::default(),
+            throttles: Throttles::default(),
+            quotas: QuotaUse::new(quotas),
+            token_credentials: TokenCredentials::default(),
+            connected: Connected::default(),
+            failed_logins: FailedLogins::default(),
+            counters: Counters::default(),
+            schemas: KnownSchemas::default(),
+            mirrors: MirrorLinks::default(),
+            telemetry: Telemetry::new(rng),
+            waits_for: Mutex::default(),
+        }
+    }
+
+    /// The free bytes of the file system with the data directory, and all of its bytes.
+    #[must_use]
+    pub fn disk_space(&self) -> Option<(u64, u64)> {
+        self.disk.space().ok().map(|space| (space.free, space.total))
+    }
+
+    /// True if the data directory was closed properly by the last process.
+    #[must_use]
+    pub fn was_clean(&self) -> bool {
+        self.data_dir.log_dir().was_clean()
+    }
+
+    /// How long requests took, by reactor.
+    #[must_use]
+    pub fn latencies(&self) -> Vec<Arc<Latencies>> {
+        self.latencies.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Adds the histograms of a new reactor.
+    pub(crate) fn latencies_of_reactor(&self) -> Arc<Latencies> {
+        let latencies = Arc::<Latencies>::default();
+        self.latencies.lock().unwrap_or_else(PoisonError::into_inner).push(latencies.clone());
+        latencies
+    }
+
+    /// Handles the result of a job that any owner can start.
+    pub(crate) fn job_done(&self, now: Now, done: JobDone, fx: &mut Effects) {
+        crate::node::job::finish(self, now, done, fx);
+    }
+
+    /// Does what follows an append, once the partition's lock is free.
+    pub(crate) fn appended(
+        &self,
+        replica: &Arc<Replica>,
+        appended: &mut Appended,
+        now: Now,
+        fx: &mut Effects,
+    ) {
+        self.counters.produced(appended.bytes, appended.records);
+        fx.with_replica(|fx| self.data_dir.appended(replica, appended, now, fx));
+    }
+}
+
+/// A block of producer ids that the controller handed to this node.
+#[derive(Debug, Default)]
+pub(crate) struct ProducerIds {
+    block: Mutex<(i64, i64)>,
+}
+
+impl ProducerIds {
+    /// The next id, until the block is used up.
+    pub(crate) fn next(&self) -> Option<ProducerId> {
+        let mut block = self.block.lock().unwrap_or_else(PoisonError::into_inner);
+        let (next, end) = *block;
+        (next < end).then(|| {
+            block.0 += 1;
+            ProducerId(next)
+        })
+    }
+
+    /// True if the block is used up.
+    pub(crate) fn is_empty(&self) -> bool {
+        let (next, end) = *self.block.lock().unwrap_or_else(PoisonError::into_inner);
+        next >= end
+    }
+
+    /// Takes a new block. What was left of the old one is never used: ids may have gaps.
+    pub(crate) fn refill(&self, first: ProducerId, count: i64) {
+        *self.block.lock().unwrap_or_else(PoisonError::into_inner) = (first.0, first.0 + count);
+    }
+}
+
+/// Counts for the metrics page; they are only ever added to.
+#[derive(Debug)]
+pub struct Counters {
+    requests: [AtomicU64; API_KEYS],
+    /// Bytes of records appended.
+    pub bytes_in: AtomicU64,
+    /// Records appended.
+    pub messages_in: AtomicU64,
+    /// Bytes of records handed to consumers.
+    pub bytes_out: AtomicU64,
+    /// Produce requests in which a partition failed.
+    pub failed_produces: AtomicU64,
+    /// Fetch requests in which a partition failed.
+    pub failed_fetches: AtomicU64,
+    /// Logins that had to wait, or were not checked, because earlier ones have failed.
+    pub delayed_logins: AtomicU64,
+    /// Loads of the group coordinator's partitions.
+    pub group_loads: LoadTimes,
+    /// Loads of the transaction coordinator's partitions.
+    pub transaction_loads: LoadTimes,
+    /// Loads of the schema registry.
+    pub schema_loads: LoadTimes,
+    controller: AtomicBool,
+}
+
+/// How long a coordinator took to load its partitions, since the start.
+#[derive(Debug, Default)]
+pub struct LoadTimes {
+    /// Partitions loaded.
+    pub count: AtomicU64,
+    /// Milliseconds for all of them.
+    pub millis: AtomicU64,
+    /// Milliseconds for the slowest.
+    pub millis_max: AtomicU64,
+}
+
+impl LoadTimes {
+    /// Counts a partition that was loaded.
+    pub(crate) fn add(&self, took: Span) {
+        self.count.fetch_add(1, Ordering::Relaxed);
+        self.millis.fetch_add(took.as_millis(), Ordering::Relaxed);
+        self.millis_max.fetch_max(took.as_millis(), Ordering::Relaxed);
+    }
+}
+
+/// API keys are small and dense.
+const API_KEYS: usize = 96;
+
+impl Default for Counters {
+    fn default() -> Self {
+        Self {
+            requests: [const { AtomicU64::new(0) }; API_KEYS],
+            bytes_in: AtomicU64::new(0),
+            messages_in: AtomicU64::new(0),
+            bytes_out: AtomicU64::new(0),
+            failed_produces: AtomicU64::new(0),
+            failed_fetches: AtomicU64::new(0),
+            delayed_logins: AtomicU64::new(0),
+            group_loads: LoadTimes::default(),
+            transaction_loads: LoadTimes::default(),
+            schema_loads: LoadTimes::default(),
+            controller: AtomicBool::new(false),
+        }
+    }
+}
+
+impl Counters {
+    /// Counts a request.
+    pub(crate) fn request(&self, key: ApiKey) {
+        if let Some(count) = usize::try_from(key.code()).ok().and_then(|key| self.requests.get(key)) {
+            count.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    /// Counts an append.
+    pub(crate) fn produced(&self, bytes: u64, records: u64) {
+        self.bytes_in.fetch_add(bytes, Ordering::Relaxed);
+        self.messages_in.fetch_add(records, Ordering::Relaxed);
+    }
+
+    /// Notes whether this node leads the metadata quorum.
+    pub(crate) fn set_controller(&self, leads: bool) {
+        self.controller.store(leads, Ordering::Relaxed);
+    }
+
+    /// True while this node is the active controller.
+    #[must_use]
+    pub fn is_controller(&self) -> bool {
+        self.controller.load(Ordering::Relaxed)
+    }
+
+    /// The number of requests of an API.
+    #[must_use]
+    pub fn requests(&self, key: ApiKey) -> u64 {
+        let count = usize::try_from(key.code()).ok().and_then(|key| self.requests.get(key));
+        count.map_or(0, |count| count.load(Ordering::Relaxed))
+    }
+}

@@ -1,0 +1,235 @@
+//! The state that all owners share: the node, the metadata, the local partitions. A view is immutable and replaced as a
+//! whole.
+
+use crate::node::audit::AuditLog;
+use crate::node::authorizer::Authorizer;
+use crate::node::departures::Departures;
+use crate::node::identity::Address;
+use crate::node::key_stores::CheckStores;
+use crate::node::logins::NodeLogins;
+use crate::node::routes::address_at_level;
+use auth::sasl::{Kerberos, Tokens};
+use auth::{Encryption, NodeSecret};
+use base::{BrokerId, LeaderEpoch, PartitionIndex, Span, TopicId, Uuid};
+use cluster::config::{ConfigError, ConnectionLimits, Layers, NodeConfig, Overrides, SEGMENT_BYTES_MIN};
+use cluster::controller::{NewTopic, OTTLA_VERSION, TRANSACTION_VERSION};
+use cluster::{AUDIT_TOPIC, Image, OFFSETS_TOPIC, PartitionState, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, Topic};
+use coordinator::transaction::TransactionVersion;
+use replica::Replica;
+use rpds::RedBlackTreeMapSync;
+use std::sync::Arc;
+
+/// The part that does not change while the process runs.
+#[derive(Clone, Debug)]
+pub struct Node {
+    /// The node's settings.
+    pub config: NodeConfig,
+    /// The settings of its file, environment and command line, by key.
+    pub fixed: Overrides,
+    /// The cluster's id for clients. Nodes go by the id in the metadata, which is never chosen by a setting.
+    pub cluster_id: String,
+    /// The data directory's id.
+    pub directory_id: Uuid,
+    /// The data directory's path.
+    pub directory: String,
+    /// Decides what clients may do.
+    pub authorizer: Arc<dyn Authorizer>,
+    /// What the nonces of logins are derived from.
+    pub secret: NodeSecret,
+    /// The accounts by which nodes log in to each other.
+    pub logins: Arc<NodeLogins>,
+    /// Receives what was refused to clients and what they have changed.
+    pub audit: Arc<dyn AuditLog>,
+    /// Checks the tokens by which clients log in.
+    pub tokens: Arc<dyn Tokens>,
+    /// Checks the Kerberos tickets by which clients log in.
+    pub kerberos: Arc<dyn Kerberos>,
+    /// Tries the key stores that are set at run time.
+    pub check_stores: CheckStores,
+    /// Encrypts the secrets in the metadata.
+    pub encryption: Arc<dyn Encryption>,
+}
+
+/// The replicas on this node.
+pub type Replicas = RedBlackTreeMapSync<(TopicId, PartitionIndex), Arc<Replica>>;
+
+/// A consistent snapshot of the metadata and the local replicas.
+#[derive(Clone, Debug)]
+pub struct View {
+    /// This node.
+    pub node: Arc<Node>,
+    /// The metadata.
+    pub image: Arc<Image>,
+    /// The replicas on this node.
+    pub replicas: Replicas,
+    /// Nodes that have failed lately.
+    pub(crate) departures: Departures,
+    /// The changes since the view before this one, so that owners do not have to compare the two.
+    pub(crate) changes: Arc<ViewChanges>,
+}
+
+/// The changes between two views.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ViewChanges {
+    /// Partitions that have changed, or whose replica was opened or closed here. Those of a topic are adjacent.
+    pub(crate) partitions: Vec<(TopicId, PartitionIndex)>,
+    /// Deleted topics, with their names.
+    pub(crate) removed: Vec<(TopicId, Arc<str>)>,
+    /// The registration of a broker changed.
+    pub(crate) brokers_changed: bool,
+}
+
+/// A broker as clients see it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BrokerEndpoint<'a> {
+    pub(crate) id: BrokerId,
+    pub(crate) host: &'a str,
+    pub(crate) port: u16,
+    pub(crate) rack: Option<&'a str>,
+    pub(crate) fenced: bool,
+}
+
+impl View {
+    /// All registered brokers that clients of a listener can reach.
+    pub(crate) fn brokers<'a>(&'a self, listener: &'a str) -> impl Iterator<Item = BrokerEndpoint<'a>> {
+        self.image.brokers().filter_map(move |broker| {
+            let endpoint = broker.endpoint(listener)?;
+            Some(BrokerEndpoint {
+                id: broker.id,
+                host: &endpoint.host,
+                port: endpoint.port,
+                rack: broker.rack.as_deref(),
+                fenced: broker.fenced,
+            })
+        })
+    }
+
+    /// A broker that serves, as clients of a listener see it.
+    pub(crate) fn endpoint_of<'a>(&'a self, id: BrokerId, listener: &'a str) -> Option<BrokerEndpoint<'a>> {
+        self.live_brokers(listener).find(|broker| broker.id == id)
+    }
+
+    /// The brokers of them that serve.
+    pub(crate) fn live_brokers<'a>(&'a self, listener: &'a str) -> impl Iterator<Item = BrokerEndpoint<'a>> {
+        self.brokers(listener).filter(|broker| !broker.fenced)
+    }
+
+    /// The broker that clients get as the controller. It can be any, because brokers forward requests to the
+    /// controller. This one saves a hop.
+    pub(crate) fn any_live_broker(&self, listener: &str) -> Option<BrokerId> {
+        let own = self.node.config.node_id;
+        let mut all = self.live_brokers(listener).map(|broker| broker.id);
+        let first = all.next();
+        if first == Some(own) { first } else { all.find(|id| *id == own).or(first) }
+    }
+
+    /// The address of a broker for other nodes.
+    pub(crate) fn peer_address(&self, id: BrokerId) -> Option<Address> {
+        address_at_level(&self.node.config, self.image.broker(id)?, self.image.feature_level(OTTLA_VERSION))
+    }
+
+    /// Calls `use_layers` with the settings that apply to this node.
+    pub(crate) fn with_layers<T>(&self, use_layers: impl FnOnce(&Layers<'_>) -> T) -> T {
+        self.image.with_layers(self.node.config.node_id, &self.node.fixed, use_layers)
+    }
+
+    /// The current limits for connections.
+    ///
+    /// # Errors
+    /// Never for settings that were checked when they were made.
+    pub fn connection_limits(&self) -> Result<ConnectionLimits, ConfigError> {
+        self.with_layers(ConnectionLimits::resolve)
+    }
+
+    /// The partition of `__consumer_offsets` that keeps `group`, once the topic exists.
+    pub(crate) fn group_partition(&self, group: &str) -> Option<(PartitionIndex, &PartitionState)> {
+        self.shard_of(OFFSETS_TOPIC, group)
+    }
+
+    /// The partition of `__transaction_state` that keeps a transactional id, once the topic exists.
+    pub(crate) fn transaction_partition(&self, id: &str) -> Option<(PartitionIndex, &PartitionState)> {
+        self.shard_of(TRANSACTIONS_TOPIC, id)
+    }
+
+    fn shard_of(&self, topic: &str, key: &str) -> Option<(PartitionIndex, &PartitionState)> {
+        let topic = self.image.topic(topic)?;
+        let count = u32::try_from(topic.partitions.len()).ok()?;
+        let index = coordinator::shard_of(key, count);
+        Some((index, topic.partition(index)?))
+    }
+
+    /// The finalized level of `transaction.version`. Without one there are no transactions, because other nodes may run
+    /// an older version, and this one may return to it.
+    pub(crate) fn transaction_version(&self) -> TransactionVersion {
+        TransactionVersion::from_level(self.image.feature_level(TRANSACTION_VERSION))
+    }
+
+    /// The settings of a topic that is created automatically.
+    pub(crate) fn auto_created(&self, name: &str) -> NewTopic {
+        let set = |key: &str, value: String| (key.to_owned(), Some(value));
+        let (partitions, configs) = match name {
+            OFFSETS_TOPIC => {
+                let config = &self.node.config.group_coordinator;
+                let configs = vec![
+                    set("cleanup.policy", "compact".into()),
+                    set("compression.type", "producer".into()),
+                    set(
+                        "segment.bytes",
+                        config.offsets_topic_segment_bytes.max(SEGMENT_BYTES_MIN).to_string(),
+                    ),
+                ];
+                (config.offsets_topic_partitions, configs)
+            }
+            TRANSACTIONS_TOPIC => {
+                let config = &self.node.config.transaction_coordinator;
+                let configs = vec![
+                    set("cleanup.policy", "compact".into()),
+                    set("compression.type", "uncompressed".into()),
+                    set("min.insync.replicas", config.topic_min_isr.to_string()),
+                    set("segment.bytes", config.topic_segment_bytes.max(SEGMENT_BYTES_MIN).to_string()),
+                    set("unclean.leader.election.enable", "false".into()),
+                ];
+                (config.topic_partitions, configs)
+            }
+            SCHEMAS_TOPIC => (1, vec![set("cleanup.policy", "compact".into())]),
+            AUDIT_TOPIC => {
+                let retention = Span::from_secs(30 * 24 * 3_600);
+                let configs = vec![
+                    set("cleanup.policy", "delete".into()),
+                    set("retention.ms", retention.as_millis().to_string()),
+                ];
+                (1, configs)
+            }
+            _ => (self.with_layers(|layers| layers.explicit_partitions()).unwrap_or(-1), Vec::new()),
+        };
+        NewTopic {
+            name: name.to_owned(),
+            partitions,
+            replication_factor: -1,
+            assignments: Vec::new(),
+            configs,
+        }
+    }
+
+    /// The local replica of a partition.
+    pub(crate) fn replica(&self, topic: TopicId, index: PartitionIndex) -> Option<&Arc<Replica>> {
+        self.replicas.get(&(topic, index))
+    }
+
+    /// The leader of a partition. A local replica may have a newer one than this view.
+    pub(crate) fn leader_of(
+        &self,
+        topic: &Topic,
+        index: PartitionIndex,
+    ) -> Option<(Option<BrokerId>, LeaderEpoch)> {
+        let state = topic.partition(index)?;
+        let followed = self.replica(topic.id, index).and_then(|replica| replica.followed());
+        let newer = followed.filter(|(_, epoch)| *epoch > state.leader_epoch);
+        Some(newer.map_or((state.leader, state.leader_epoch), |(leader, epoch)| (Some(leader), epoch)))
+    }
+
+    /// The topic that a request names by id where it can, else by name.
+    pub(crate) fn topic_of(&self, name: &str, id: Uuid) -> Option<&Arc<Topic>> {
+        if id.is_zero() { self.image.topic(name) } else { self.image.topic_by_id(TopicId(id)) }
+    }
+}

@@ -1,0 +1,277 @@
+//! Appends the records of a Produce request, once its schemas and its transaction are verified.
+
+use super::Reactor;
+use super::produce::{DelayedProduce, Part};
+use super::schema_checks::SchemaVerdicts;
+use super::verification::{Unverified, UnverifiedPartition, VerificationResults};
+use crate::node::effects::Effects;
+use crate::node::mail::AddOrVerify;
+use crate::node::request::{EncodedFrame, RawRequest};
+use crate::protocol::Access;
+use crate::protocol::produce::{ADDS_PARTITIONS, Produce, accepted, failed, refusal_of, refused};
+use crate::protocol::{Malformed, decode, throttle_millis};
+use base::{Now, PartitionIndex, Span};
+use bytes::Bytes;
+use cluster::{AUDIT_TOPIC, Topic};
+use coordinator::Producer;
+use replica::{Acks, ProduceParams, Verification};
+use std::sync::Arc;
+use wire::produce::{
+    PartitionProduceData, PartitionProduceResponse, ProduceRequest, ProduceResponse, TopicProduceData,
+    TopicProduceResponse,
+};
+use wire::record::BatchHeader;
+use wire::{ErrorCode, Records};
+
+/// Continues a request whose dead letters are stored. If they could not be, the client has to send it again.
+pub(super) fn resume_after_dead_letters(
+    reactor: &mut Reactor,
+    raw: RawRequest,
+    (verdicts, is_written): (SchemaVerdicts, bool),
+    now: Now,
+    fx: &mut Effects,
+) -> Result<(), Malformed> {
+    let request = decode::<Produce>(&raw)?;
+    if is_written {
+        return verify(reactor, raw, request, verdicts, now, fx);
+    }
+    append_records(reactor, raw, request, (Some(Err(ErrorCode::RequestTimedOut)), verdicts), now, fx)
+}
+
+/// Has the transaction verified if there is one, and appends the records.
+pub(crate) fn verify(
+    reactor: &mut Reactor,
+    raw: RawRequest,
+    request: ProduceRequest,
+    verdicts: SchemaVerdicts,
+    now: Now,
+    fx: &mut Effects,
+) -> Result<(), Malformed> {
+    match transaction(reactor, &raw, &request) {
+        Ok(None) => append_records(reactor, raw, request, (None, verdicts), now, fx),
+        Ok(Some(first)) => {
+            reactor.verify_transaction(raw, Unverified { verdicts, ..first }, fx);
+            Ok(())
+        }
+        Err(code) => append_records(reactor, raw, request, (Some(Err(code)), verdicts), now, fx),
+    }
+}
+
+/// The partitions that the transaction coordinator has to verify first: those without earlier records of the
+/// transaction.
+fn transaction(
+    reactor: &Reactor,
+    raw: &RawRequest,
+    request: &ProduceRequest,
+) -> Result<Option<Unverified>, ErrorCode> {
+    let access = Access::of::<Produce>(&reactor.view, &raw.caller);
+    if let Some(id) = &request.transactional_id {
+        access.transactional_id(id)?;
+    }
+    let mut producer = None;
+    let mut partitions = Vec::new();
+    for data in &request.topic_data {
+        let topic = access.find_topic(&data.name, data.topic_id);
+        for part in &data.partition_data {
+            let Some(Records::Bytes(records)) = &part.records else { continue };
+            // Invalid batches are refused later, with their partition.
+            let Ok(header) = BatchHeader::decode(records) else { continue };
+            if !header.attributes.is_transactional() {
+                continue;
+            }
+            let own = Producer::new(header.producer_id, header.producer_epoch);
+            if request.transactional_id.is_none() {
+                return Err(ErrorCode::TransactionalIdAuthorizationFailed);
+            }
+            if *producer.get_or_insert(own) != own {
+                return Err(ErrorCode::InvalidProducerIdMapping);
+            }
+            let Ok(topic) = topic else { continue };
+            let replica = reactor.view.replica(topic.id, PartitionIndex(part.index));
+            if let Some(guard) = replica
+                .and_then(|replica| replica.start_verification(own.id, own.epoch, header.base_sequence))
+            {
+                partitions.push(UnverifiedPartition {
+                    topic: topic.id,
+                    name: topic.name.clone(),
+                    index: part.index,
+                    guard,
+                });
+            }
+        }
+    }
+    let Some((producer, id)) = producer.zip(request.transactional_id.as_ref()) else { return Ok(None) };
+    if partitions.is_empty() {
+        return Ok(None);
+    }
+    // For newer clients the broker adds the partition.
+    let what = if raw.head.version >= ADDS_PARTITIONS { AddOrVerify::Add } else { AddOrVerify::Verify };
+    let verdicts = SchemaVerdicts::default();
+    Ok(Some(Unverified { id: id.as_str().into(), producer, what, partitions, verdicts }))
+}
+
+/// Continues a request whose transaction has been verified.
+pub(super) fn resume(
+    reactor: &mut Reactor,
+    raw: RawRequest,
+    (replies, verdicts): (&VerificationResults, SchemaVerdicts),
+    now: Now,
+    fx: &mut Effects,
+) -> Result<(), Malformed> {
+    let request = decode::<Produce>(&raw)?;
+    append_records(reactor, raw, request, (Some(Ok(replies)), verdicts), now, fx)
+}
+
+/// Appends the records of a request. `answered` is the result of the verification, or the error for the whole request;
+/// `verdicts` is that of the checks against schemas.
+fn append_records(
+    reactor: &mut Reactor,
+    raw: RawRequest,
+    request: ProduceRequest,
+    (answered, verdicts): (Option<Result<&VerificationResults, ErrorCode>>, SchemaVerdicts),
+    now: Now,
+    fx: &mut Effects,
+) -> Result<(), Malformed> {
+    let acks = match request.acks {
+        0 => Ok(Acks::None),
+        1 => Ok(Acks::Leader),
+        -1 => Ok(Acks::All),
+        _ => Err(ErrorCode::InvalidRequiredAcks),
+    };
+    let timeout = Span::from_wire_millis(i64::from(request.timeout_ms));
+    let ticket = reactor.produces.next_ticket();
+    let view = reactor.view.clone();
+    let access = Access::of::<Produce>(&view, &raw.caller);
+    let refused = answered.and_then(Result::err).or(acks.err());
+    let replies = answered.and_then(Result::ok);
+    let version = raw.head.version;
+    let throttle_time_ms = throttle_millis(reactor.throttle_produce(&raw));
+    let is_node = raw.caller.node.is_some();
+    let parts = Vec::new();
+    let mut turn =
+        Execution { reactor, now, ticket, parts, refused, replies, verdicts, version, is_node, fx };
+    let acks_or_none = acks.unwrap_or(Acks::None);
+    let topics = request.topic_data.into_iter().enumerate();
+    let responses = topics.map(|(at, topic)| turn.topic(&access, at, topic, acks_or_none)).collect();
+    let parts = turn.parts;
+    let response = ProduceResponse { responses, throttle_time_ms, ..ProduceResponse::default() };
+    if acks == Ok(Acks::None) {
+        return without_ack(reactor, &raw, &response, fx);
+    }
+    // The records have been appended: the response needs only the header.
+    let raw = raw.without_body();
+    let waiting = DelayedProduce { raw, response, parts, deadline: now.mono + timeout };
+    reactor.delay_produce(ticket, waiting, fx);
+    Ok(())
+}
+
+/// With acks=0 there is no response; after an error the connection is closed, as in Kafka.
+fn without_ack(
+    reactor: &mut Reactor,
+    raw: &RawRequest,
+    response: &ProduceResponse,
+    fx: &mut Effects,
+) -> Result<(), Malformed> {
+    let failed = |part: &PartitionProduceResponse| part.error_code != 0;
+    if response.responses.iter().flat_map(|topic| &topic.partition_responses).any(failed) {
+        fx.close.push(raw.token.conn);
+        return Ok(());
+    }
+    reactor.complete(raw.token, EncodedFrame::default(), fx);
+    Ok(())
+}
+
+/// The state while one request is handled.
+struct Execution<'a> {
+    reactor: &'a mut Reactor,
+    now: Now,
+    ticket: u64,
+    /// The partitions that the response waits for.
+    parts: Vec<Part>,
+    refused: Option<ErrorCode>,
+    /// The result of the verification.
+    replies: Option<&'a VerificationResults>,
+    /// The result of the checks against schemas.
+    verdicts: SchemaVerdicts,
+    version: i16,
+    /// Whether another node has sent the request.
+    is_node: bool,
+    fx: &'a mut Effects,
+}
+
+impl Execution<'_> {
+    fn topic(
+        &mut self,
+        access: &Access<'_>,
+        at: usize,
+        data: TopicProduceData,
+        acks: Acks,
+    ) -> TopicProduceResponse {
+        let topic = access.find_topic(&data.name, data.topic_id);
+        let parts = data.partition_data.into_iter().enumerate();
+        let partition_responses = parts.map(|(nth, part)| match topic {
+            Ok(topic) => self.partition(topic, (at, nth), part, acks),
+            Err(code) => refused(part.index, code),
+        });
+        let partition_responses = partition_responses.collect();
+        TopicProduceResponse {
+            // A waiting response must not keep the request's records in memory.
+            name: data.name.detached(),
+            topic_id: data.topic_id,
+            partition_responses,
+            ..TopicProduceResponse::default()
+        }
+    }
+
+    fn partition(
+        &mut self,
+        topic: &Arc<Topic>,
+        place: (usize, usize),
+        data: PartitionProduceData,
+        acks: Acks,
+    ) -> PartitionProduceResponse {
+        let index = data.index;
+        let reply = self.replies.and_then(|replies| replies.get(&(topic.id, index)));
+        let refused_by_coordinator = reply.and_then(|(_, code)| refusal_of(*code, self.version));
+        let refusal =
+            self.refused.or_else(|| check_partition(topic, index, self.is_node)).or(refused_by_coordinator);
+        if let Some(code) = refusal {
+            return refused(index, code);
+        }
+        if let Some(error) = self.verdicts.refused.remove(&place) {
+            return failed(index, error);
+        }
+        let Some(replica) = self.reactor.view.replica(topic.id, PartitionIndex(index)).cloned() else {
+            return refused(index, ErrorCode::NotLeaderOrFollower);
+        };
+        let records = match data.records {
+            Some(Records::Bytes(bytes)) => bytes,
+            Some(Records::Elsewhere { .. }) | None => Bytes::new(),
+        };
+        let part = u32::try_from(self.parts.len()).unwrap_or(u32::MAX);
+        let waiter = self.reactor.owner().waiter(self.ticket, part);
+        let dropped = self.verdicts.dropped.remove(&place).unwrap_or_default();
+        let params = ProduceParams {
+            dropped: &dropped,
+            acks,
+            verification: reply.map_or(Verification::Nothing, |(guard, _)| Verification::Guard(*guard)),
+            is_strict: self.version >= ADDS_PARTITIONS && reply.is_some(),
+        };
+        match replica.produce(&records, params, self.now, waiter, &mut self.reactor.decompressor) {
+            Ok(mut produced) => {
+                self.reactor.shared.appended(&replica, &mut produced, self.now, self.fx);
+                self.parts.push(Part { topic: place.0, partition: place.1, waits: produced.waits });
+                accepted(index, &produced)
+            }
+            Err(error) => failed(index, error),
+        }
+    }
+}
+
+fn check_partition(topic: &Topic, index: i32, is_node: bool) -> Option<ErrorCode> {
+    // Only coordinators write to internal topics, and all nodes to the audit topic.
+    if topic.is_internal() && !(is_node && *topic.name == *AUDIT_TOPIC) {
+        return Some(ErrorCode::InvalidTopicException);
+    }
+    topic.partition(PartitionIndex(index)).is_none().then_some(ErrorCode::UnknownTopicOrPartition)
+}
