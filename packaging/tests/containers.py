@@ -224,6 +224,8 @@ def the_image_runs_server_for_the_variables_of_kafka():
         ({**KAFKA, "KAFKA_LOG_DIRS": kafkas}, kafkas, ""),
         (KAFKA, kafkas, ""),
         (KAFKA, "/data", ""),
+        (KAFKA, "/tmp/kafka-logs", ""),
+        (KAFKA, "/bitnami/kafka/data", ""),
         ({name.replace("KAFKA_", "KAFKA_CFG_"): KAFKA[name] for name in KAFKA if "HEAP" not in name}, "/bitnami", "/kafka/data"),
         ({"KAFKA_NUM_PARTITIONS": "3"}, "/data", ""),
     ]):

@@ -14,10 +14,13 @@ const SWITCH: &str = "OTTLA_CONTAINER";
 /// The image's own volume.
 const VOLUME: &str = "/data";
 /// Where Compose files for Kafka's images mount a volume, and the data directory in it.
-const KAFKA_VOLUMES: [(&str, &str); 3] = [
+const KAFKA_VOLUMES: [(&str, &str); 6] = [
     ("/var/lib/kafka/data", "/var/lib/kafka/data"),
+    ("/bitnami/kafka/data", "/bitnami/kafka/data"),
     ("/bitnami/kafka", "/bitnami/kafka/data"),
     ("/bitnami", "/bitnami/kafka/data"),
+    ("/tmp/kafka-logs", "/tmp/kafka-logs"),
+    ("/tmp/kraft-combined-logs", "/tmp/kraft-combined-logs"),
 ];
 const LISTEN: &str = "0.0.0.0:9092";
 /// The host at which published ports are, for clients on the container's machine.
@@ -48,7 +51,9 @@ impl Container {
         let mounts = std::fs::read("/proc/self/mounts").unwrap_or_default();
         let mounts = String::from_utf8_lossy(&mounts);
         let is_mounted = |path| mounts.lines().any(|line| line.split(' ').nth(1) == Some(path));
-        let mounted = KAFKA_VOLUMES.into_iter().find(|(path, _)| is_mounted(*path));
+        // A node stays in the image's volume once it is there.
+        let has_node = std::path::Path::new(VOLUME).join("meta.properties").exists();
+        let mounted = KAFKA_VOLUMES.into_iter().find(|(path, _)| is_mounted(*path) && !has_node);
         Self {
             variables: variables.collect(),
             has_earlier_node: server::is_from_earlier_release(VOLUME.as_ref()),

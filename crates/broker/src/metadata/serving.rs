@@ -66,7 +66,8 @@ impl BrokerLifecycle {
             peer_listener: peer_listener.or_else(first).unwrap_or_default(),
             endpoints,
             settings: RegisteredSettings::of(&node.fixed)
-                .with_replication_listener(node.config.peers.replication_listener()),
+                .with_replication_listener(node.config.peers.replication_listener())
+                .with_authenticated_clients(node.config.listeners.authenticates_clients()),
             incarnation: rng.uuid(),
             phase: Phase::Starting(Instant::ZERO),
             next_heartbeat: Instant::ZERO,

@@ -26,6 +26,12 @@ const NAMESPACES: &str = r"
     mount --bind hosts /etc/hosts
 ";
 
+const HTTP_STATUS: &str = r#"import http.client, sys
+host, path = sys.argv[1].split("/", 1)
+connection = http.client.HTTPConnection(host)
+connection.request("GET", "/" + path)
+print(connection.getresponse().status)"#;
+
 /// One deployment of `shapes.txt`, as a script.
 #[derive(Default)]
 struct Shape {
@@ -47,6 +53,10 @@ impl Shape {
                 ["client", address, replicas] => shape.add_client(address, replicas, body, home),
                 ["logs"] => body.lines().filter(|line| !line.is_empty()).for_each(|line| {
                     writeln!(shape.check, "grep -qF '{line}' *.log").unwrap();
+                }),
+                ["http"] => body.lines().filter_map(|line| line.split_once(' ')).for_each(|(status, url)| {
+                    let get = format!("python3 -c '{HTTP_STATUS}' {url}");
+                    writeln!(shape.check, "[ \"$({get})\" = {status} ]").unwrap();
                 }),
                 _ => panic!("unknown section {head}"),
             }

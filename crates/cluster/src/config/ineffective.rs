@@ -108,6 +108,7 @@ fn wrong_listener(name: &str, key: &ConfigKey, node: &NodeConfig) -> Option<Stri
     } else if node.listeners.protocol(&upper).is_none()
         && upper != HTTP_LISTENER
         && upper != node.peers.controller.listener
+        && upper != node.peers.broker.listener
     {
         Some(format!("this node has no listener {upper}"))
     } else {
@@ -120,7 +121,9 @@ fn wrong_role(name: &str, value: &str, node: &NodeConfig) -> Option<String> {
         return Some("it belongs in the controllers' files, and this node is only a broker".into());
     }
     let is_veto = name == "unclean.leader.election.enable" && value == "false";
-    (!node.roles.broker && is_of_brokers(name) && !is_veto)
+    let is_route =
+        name == "inter.broker.listener.name" && value.eq_ignore_ascii_case(&node.peers.broker.listener);
+    (!node.roles.broker && is_of_brokers(name) && !is_veto && !is_route)
         .then(|| "it belongs in the brokers' files, and this node is only a controller".into())
 }
 

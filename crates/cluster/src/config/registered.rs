@@ -10,6 +10,8 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use wire::{Reader, UnknownTags, Writer};
 
+/// Not a setting: its presence says that all client listeners of the broker authenticate.
+const AUTHENTICATES_KEY: &str = "ottla.clients.authenticated";
 const FLUSH_KEY: &str = "log.flush.interval.messages";
 const INTER_BROKER_KEY: &str = "inter.broker.listener.name";
 const MIN_ISR_KEY: &str = "min.insync.replicas";
@@ -61,6 +63,19 @@ impl RegisteredSettings {
     pub fn with_replication_listener(mut self, name: Option<&str>) -> Self {
         Arc::make_mut(&mut self.0).extend(name.map(|name| (INTER_BROKER_KEY.into(), name.into())));
         self
+    }
+
+    /// Adds whether all client listeners of the broker authenticate.
+    #[must_use]
+    pub fn with_authenticated_clients(mut self, is_so: bool) -> Self {
+        Arc::make_mut(&mut self.0).extend(is_so.then(|| (AUTHENTICATES_KEY.into(), "true".into())));
+        self
+    }
+
+    /// True if all client listeners of the broker authenticate.
+    #[must_use]
+    pub fn authenticates_clients(&self) -> bool {
+        self.0.contains_key(AUTHENTICATES_KEY)
     }
 
     /// The listener over which the broker replicates, if its settings name one.

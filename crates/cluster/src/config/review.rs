@@ -69,6 +69,7 @@ pub fn review(given: &Overrides, is_upgraded: bool) -> Review {
         review.warnings.extend(file_warnings(&review.settings, config));
         review.warnings.extend(unreachable_default(&review.settings, config));
         review.warnings.extend(anonymous_nodes(config));
+        review.warnings.extend(default_id(&review.settings, config));
         match config.unused_inter_broker(get) {
             Some((text, true)) if config.quorum.has_peers() => refusals.push(text),
             unused => review.warnings.extend(unused.map(|(text, _)| text)),
@@ -191,6 +192,17 @@ fn anonymous_nodes(config: &NodeConfig) -> Option<String> {
         format!(
             "Nodes are User:ANONYMOUS on the listener {listener}, and the authorizer denies them ClusterAction, so a new cluster does not \
              form. Secure that listener by SASL or client certificates, or add User:ANONYMOUS to super.users if no client is anonymous"
+        )
+    })
+}
+
+/// Kafka has no default. Start scripts often compute the id, so all nodes lack it without them.
+fn default_id(fixed: &Overrides, config: &NodeConfig) -> Option<String> {
+    let is_set = ["node.id", "broker.id"].iter().any(|key| fixed.contains_key(*key));
+    (!is_set && config.quorum.has_peers()).then(|| {
+        format!(
+            "node.id is not set, so this is node {}. No cluster forms unless each node has its own id",
+            config.node_id
         )
     })
 }

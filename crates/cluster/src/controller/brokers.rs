@@ -114,7 +114,9 @@ fn check_feature(image: &Image, soft: &VolatileState, update: &FeatureUpdate) ->
     match image.feature_level(name) {
         current if *level < current => refuse(format!("It is {current} and cannot be lowered.")),
         current if name == OTTLA_VERSION && current < INTER_BROKER_LEVEL && *level >= INTER_BROKER_LEVEL => {
-            let why = image.brokers().find_map(|broker| unverified(soft, broker));
+            // A broker that is down comes first, because the others cannot authenticate to it either.
+            let fenced = image.brokers().filter(|broker| broker.fenced);
+            let why = fenced.chain(image.brokers()).find_map(|broker| unverified(soft, broker));
             why.filter(|_| !base::planted!(E13)).map_or(Ok(()), refuse)
         }
         _ => Ok(()),
@@ -126,7 +128,7 @@ fn unverified(soft: &VolatileState, broker: &Registration) -> Option<String> {
     let id = broker.id;
     let Some(unverified) = soft.unverified.get(&id).filter(|_| !broker.fenced) else {
         return Some(format!(
-            "Broker {id} has not confirmed that it supports this level: it is down, has just started, or runs an earlier release."
+            "Broker {id} has not confirmed that it supports this level: it is down, has just started, or runs an earlier release. Start it on this release, or remove it from the cluster."
         ));
     };
     let other = unverified.first()?;

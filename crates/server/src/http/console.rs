@@ -3,7 +3,7 @@
 use super::connections::{Answer, HttpClient, HttpSocket, Payload, Refused, body, plain, typed};
 use super::console_login::{Login, Logins, cookie, token};
 use super::console_ticket::{EndedTickets, Ticket};
-use super::login::caller;
+use super::login::{caller, guards_brokers};
 use super::schemas::SchemaService;
 use super::{HttpState, Phase, State};
 use crate::{gateway, settings};
@@ -245,6 +245,10 @@ impl ConsoleService {
             _ => {}
         }
         let caller = self.caller((node, client), &head.headers).await?;
+        // Brokers can register after the console was made.
+        if guards_brokers(&node.view()) && console.check_user(&caller, Method::Get).is_ok() {
+            node.check_login(&caller)?;
+        }
         let mut answer = self.data_for(console, node, caller, (&head, method, path), &body).await?;
         // The login may have ended in the meantime.
         let renewed =
@@ -374,16 +378,16 @@ async fn look_at_other(servers: &str, client_config: &str) -> Result<(String, us
 /// Who may use the console on a listener. `None` if it is off there.
 pub(super) fn access(view: &View, is_local: bool) -> Option<Access> {
     let config = &view.node.config;
-    let needs_login = !config.sasl.listeners.is_empty();
+    let has_sasl = !config.sasl.listeners.is_empty();
     let is_read_only = match config.http.console {
         Some(ConsoleMode::Off) => return None,
         Some(ConsoleMode::ReadOnly) => true,
         Some(ConsoleMode::On) => false,
-        None if is_local || needs_login => false,
+        None if is_local || has_sasl => false,
         None => return None,
     };
     let has_schemas = !config.http.schema_registry.is_empty();
-    Some(Access { is_read_only, needs_login, has_schemas })
+    Some(Access { is_read_only, needs_login: has_sasl || guards_brokers(view), has_schemas })
 }
 
 fn origin(headers: &HeaderMap) -> Origin<'_> {

@@ -10,6 +10,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use broker::{Action, Caller, Operation, Principal, ResourceType, Turn, View};
 use cluster::config::HTTP_LISTENER;
+use cluster::config::RegisteredSettings;
 use hyper::{HeaderMap, StatusCode, header};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -173,11 +174,10 @@ impl State {
 
     /// Without an authorizer, only the login keeps strangers out. So HTTP demands one if all listeners for clients do.
     pub(super) fn check_login(&self, caller: &Caller) -> Result<(), Refused> {
-        let config = &self.view().node.config;
-        if caller.principal == Principal::ANONYMOUS
-            && config.authorizer.is_none()
-            && config.listeners.authenticates_clients()
-        {
+        let view = self.view();
+        let config = &view.node.config;
+        let is_needed = config.authorizer.is_none() && config.listeners.authenticates_clients();
+        if caller.principal == Principal::ANONYMOUS && (is_needed || guards_brokers(&view)) {
             return Err(login_needed("A login is needed.\n"));
         }
         Ok(())
@@ -217,6 +217,16 @@ impl State {
             Box::new(plain(StatusCode::FORBIDDEN, text))
         })
     }
+}
+
+/// True on a dedicated controller whose HTTP clients would otherwise bypass the authentication of all brokers.
+pub(super) fn guards_brokers(view: &View) -> bool {
+    let config = &view.node.config;
+    let mut settings = view.image.brokers().map(|broker| broker.settings.as_ref()).peekable();
+    !config.roles.broker
+        && config.authorizer.is_none()
+        && settings.peek().is_some()
+        && settings.all(|settings| settings.is_some_and(RegisteredSettings::authenticates_clients))
 }
 
 /// The credential of a SCRAM user.

@@ -84,7 +84,16 @@ impl Script<'_> {
         // These only configure the image's own command-line tools.
         let _unused = (self.take("client.listener.name"), self.take("client.sasl.mechanism"));
         let has_accounts = !clients.is_empty() || broker.is_some() || controller.is_some();
-        if listeners.is_empty() || !has_accounts || mounted(self.config_dirs, "kafka_jaas.conf").is_some() {
+        if listeners.is_empty() || mounted(self.config_dirs, "kafka_jaas.conf").is_some() {
+            return;
+        }
+        if !has_accounts {
+            let keys = || self.variables.settings.keys().chain(self.file.keys());
+            if !keys().any(|key| key.ends_with("sasl.jaas.config")) {
+                let text = "Bitnami's default accounts are not created, because their password is public. Set KAFKA_CLIENT_USERS and \
+                            KAFKA_CLIENT_PASSWORDS, and for SASL between nodes KAFKA_INTER_BROKER_PASSWORD or KAFKA_CONTROLLER_PASSWORD";
+                self.warnings.push(text.to_owned());
+            }
             return;
         }
         self.set("sasl.enabled.mechanisms", Some(MECHANISMS.to_owned()));

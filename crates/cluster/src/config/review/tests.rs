@@ -1,7 +1,7 @@
 use super::*;
 use crate::config::{Route, SecurityProtocol, jaas_settings};
 
-const THREE: &str = "listeners=INSIDE://:9092,CONTROLLER://:9093 controller.quorum.voters=1@a:9093,2@b:9093,3@c:9093 \
+const THREE: &str = "node.id=1 listeners=INSIDE://:9092,CONTROLLER://:9093 controller.quorum.voters=1@a:9093,2@b:9093,3@c:9093 \
     inter.broker.listener.name=INSIDE";
 const SASL: &str = "listener.security.protocol.map=INSIDE:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT sasl.enabled.mechanisms=SCRAM-SHA-256";
 
@@ -156,4 +156,21 @@ fn nodes_that_the_authorizer_would_deny_get_a_warning() {
         found.warnings.iter().any(|text| text.contains("a new cluster does not form"))
     };
     assert_eq!([warns("User:admin"), warns("User:ANONYMOUS")], [true, false]);
+}
+
+#[test]
+fn a_member_of_a_cluster_without_an_id_gets_a_warning() {
+    assert_each(&review(&settings(THREE), false).warnings, &[]);
+    assert_each(&review(&settings(&THREE.replace("node.id=1", "")), false).warnings, &["node.id is not set"]);
+}
+
+#[test]
+fn the_inter_broker_settings_of_a_dedicated_controller_count_unless_they_need_tls() {
+    let file = "node.id=1 process.roles=controller listeners=CONTROLLER://:9093 inter.broker.listener.name=INSIDE \
+        listener.security.protocol.map=CONTROLLER:PLAINTEXT,INSIDE:";
+    assert_each(&review(&settings(&format!("{file}PLAINTEXT")), false).warnings, &[]);
+    assert_each(
+        &review(&settings(&format!("{file}SSL")), false).warnings,
+        &["inter.broker.listener.name has no effect"],
+    );
 }
