@@ -19,6 +19,7 @@ use crate::node::view::{Node, View};
 use crate::reactor::Reactor;
 use crate::replication::Replication;
 use crate::schemas::Schemas;
+use crate::storage::Storage;
 use crate::transactions::Transactions;
 use auth::sasl::{Kerberos, Tokens};
 use auth::{Encryption, NodeSecret};
@@ -82,6 +83,12 @@ pub struct Booted {
 }
 
 impl Booted {
+    /// The latest view.
+    #[must_use]
+    pub fn view(&self) -> Arc<View> {
+        self.latest_view.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
     /// Passes an input to its owner. For shells that drive all owners from one thread.
     pub fn handle(&mut self, owner: Owner, now: Now, input: Input, fx: &mut Effects) {
         if let Owner::Reactor(id) = owner {
@@ -245,27 +252,27 @@ fn start(
     let shared = Arc::new(Shared::new(boot.disk, DataDir::new(dir), &node.config.quotas, rng.fork(7)));
     shared.throttles.measure(&node.config.replication);
     let image = stored.image.clone();
-    // The gateway reads the latest view when it needs one.
-    let is_reader = |owner: &Owner| ![Owner::Metadata, Owner::Gateway].contains(owner);
-    let readers = (0..boot.reactors).map(Owner::Reactor).chain(Owner::others().filter(is_reader));
     let start = Start {
         node,
         shared: shared.clone(),
         apis: (api::ROWS, api::metadata_handler),
         stored,
         image,
-        readers: readers.collect(),
         endpoints: boot.endpoints,
         identity: identity.clone(),
         rng: rng.fork(1),
     };
-    let metadata = Metadata::new(start, now).map_err(BootError::Quorum)?;
-    let (view, latest_view) = (metadata.view(), metadata.latest_view());
+    let metadata = Metadata::new(start).map_err(BootError::Quorum)?;
+    let view = metadata.view();
+    let mut others = followers_of(view, &shared, &identity, &rng);
+    let readers = (0..boot.reactors).map(Owner::Reactor).chain(others.keys().copied()).collect();
+    let storage = Storage::new(view.clone(), shared.clone(), readers, now);
+    let latest_view = storage.latest_view();
     let reactor = |id| Reactor::new(id, view.clone(), shared.clone(), (api::ROWS, api::reactor_handler));
     let reactors = (0..boot.reactors).map(reactor).collect();
     let gateway = Gateway::new(latest_view.clone(), api::ROWS, boot.reactors, identity.clone(), rng.fork(6));
-    let mut others = followers_of(view, &shared, &identity, &rng);
     others.insert(Owner::Gateway, Box::new(gateway));
+    others.insert(Owner::Storage, Box::new(storage));
     Ok(Booted { shared, reactors, metadata, others, latest_view })
 }
 

@@ -21,6 +21,7 @@ mod schemas;
 mod session;
 #[cfg(test)]
 mod settings_tests;
+mod storage;
 #[cfg(test)]
 mod test_cluster;
 #[cfg(test)]

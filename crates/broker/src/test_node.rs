@@ -210,6 +210,7 @@ impl TestNode {
     pub(crate) fn pass(&mut self, step: Span) {
         self.now = Now { mono: self.now.mono + step, wall: self.now.wall.plus(step) };
         self.queue.push_back((Owner::Metadata, Input::Tick));
+        self.queue.push_back((Owner::Storage, Input::Tick));
         self.queue.push_back((Owner::Groups, Input::Tick));
         self.queue.push_back((Owner::Reactor(0), Input::Tick));
         self.rest();
@@ -326,7 +327,7 @@ impl TestNode {
 
     /// A partition of the offsets topic.
     pub(crate) fn shard(&self, group: &str) -> Arc<replica::Replica> {
-        let view = self.booted.metadata.view();
+        let view = self.booted.view();
         let (index, _) = view.group_partition(group).unwrap();
         let topic = view.image.topic(cluster::OFFSETS_TOPIC).unwrap().id;
         view.replica(topic, index).unwrap().clone()

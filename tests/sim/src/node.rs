@@ -63,6 +63,8 @@ pub(crate) struct SimNode {
     pub(crate) wall_ahead: Span,
     /// Until then its process does nothing.
     pub(crate) paused_until: Instant,
+    /// When the storage owner gets the last mail that it was sent.
+    pub(crate) storage_busy_until: Instant,
     /// The machine is off: connections are not even refused.
     pub(crate) is_off: bool,
     /// A disk error was injected: the node may end itself, or refuse to start, until it is over.
@@ -119,6 +121,7 @@ impl SimNode {
             slow_until: Instant::ZERO,
             wall_ahead: Span::ZERO,
             paused_until: Instant::ZERO,
+            storage_busy_until: Instant::ZERO,
             is_off: false,
             disk_faulted: false,
             is_starved: false,

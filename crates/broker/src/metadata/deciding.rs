@@ -119,7 +119,7 @@ impl Metadata {
         // A client's request is forwarded unchanged; others are repeated by their command.
         let payload = match &requester {
             Requester::Client(_) => Payload::Request,
-            Requester::Owner { .. } | Requester::Registration | Requester::Repair | Requester::Controller => {
+            Requester::Owner { .. } | Requester::Registration | Requester::Controller => {
                 Payload::Command(command.clone())
             }
         };
@@ -174,19 +174,6 @@ impl Metadata {
         }
     }
 
-    pub(super) fn deliver_replies(
-        &mut self,
-        now: Now,
-        replies: Vec<(controller::Token, controller::Reply)>,
-        fx: &mut Effects,
-    ) {
-        for (token, result) in replies {
-            if let Some((requester, _)) = self.controller.requesters.remove(&token) {
-                self.deliver(now, requester, result, fx);
-            }
-        }
-    }
-
     /// Passes a reply of the controller to the origin of the request.
     pub(super) fn deliver(
         &mut self,
@@ -201,7 +188,6 @@ impl Metadata {
                 fx.send_mail(from, Mail::ControllerReply { ticket, reply: result })
             }
             Requester::Registration => self.registration_reply(now, &result, fx),
-            Requester::Repair => self.damage_reported(now, &result, fx),
             Requester::Controller => {
                 self.own_command_done(now, &result, fx);
             }

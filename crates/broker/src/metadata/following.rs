@@ -1,8 +1,9 @@
-//! Applies committed entries of the metadata log to the image, and publishes the image as a new view.
+//! Applies committed entries of the metadata log to the image, and hands it to the storage owner.
 
 use super::{FULL_RETRY, Metadata};
 use crate::node::effects::{Effects, Level};
 use crate::node::job::Job;
+use crate::node::mail::Change;
 use base::{BrokerId, Now, hit, planted};
 use bytes::Bytes;
 use cluster::controller::OTTLA_VERSION;
@@ -129,7 +130,8 @@ impl Metadata {
             self.become_controller(now, fx);
         }
         self.warn_of_changed_settings(&delta, fx);
-        self.apply_delta(&delta, now, fx);
+        self.note_departures(&delta.brokers, now, fx);
+        self.hand_over(Change::Metadata(delta.clone()), fx);
         if membership_changed {
             self.settle_admissions(fx);
             self.warn_if_grown(fx);
@@ -142,7 +144,7 @@ impl Metadata {
             self.update_links(fx);
             self.brokers_changed(&delta.brokers, now, fx);
         }
-        self.reply_when_open(now, replies, fx);
+        self.deliver_replies(now, replies, fx);
     }
 
     /// A snapshot has taken the place of everything up to it.

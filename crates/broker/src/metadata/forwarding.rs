@@ -36,8 +36,6 @@ pub(super) enum Requester {
     Owner { from: Owner, ticket: u64 },
     /// This broker's registration and heartbeats.
     Registration,
-    /// This owner's reports of damaged replicas.
-    Repair,
     /// The controller itself: expired broker sessions and the balance of replicas.
     Controller,
 }
@@ -115,10 +113,7 @@ impl Metadata {
                 (requester, Payload::Command(command)) => self.decide(now, requester, command, fx),
                 (Requester::Client(raw), Payload::Request) => self.carry_out(now, raw, fx),
                 (
-                    Requester::Owner { .. }
-                    | Requester::Registration
-                    | Requester::Repair
-                    | Requester::Controller,
+                    Requester::Owner { .. } | Requester::Registration | Requester::Controller,
                     Payload::Request,
                 ) => {}
             };
@@ -148,10 +143,9 @@ impl Metadata {
             (_, Payload::Command(command)) => {
                 send_command(links, node, command, fx).map(|(number, read)| (number, Some(read)))
             }
-            (
-                Requester::Owner { .. } | Requester::Registration | Requester::Repair | Requester::Controller,
-                Payload::Request,
-            ) => None,
+            (Requester::Owner { .. } | Requester::Registration | Requester::Controller, Payload::Request) => {
+                None
+            }
         };
         match sent {
             Some((number, read)) => {
@@ -185,10 +179,7 @@ impl Metadata {
                 Some(reply) => self.deliver(now, requester, reply, fx),
                 None => self.fail(now, PendingRequest { requester, ..request }, fx),
             },
-            (
-                None,
-                Requester::Owner { .. } | Requester::Registration | Requester::Repair | Requester::Controller,
-            ) => {}
+            (None, Requester::Owner { .. } | Requester::Registration | Requester::Controller) => {}
         }
     }
 
@@ -235,7 +226,7 @@ impl Metadata {
             Requester::Client(raw) if self.rows.peer(raw.head.api_key).is_some() => {
                 self.request(now, raw, fx)
             }
-            Requester::Client(_) | Requester::Owner { .. } | Requester::Registration | Requester::Repair => {
+            Requester::Client(_) | Requester::Owner { .. } | Requester::Registration => {
                 self.submit(now, requester, payload, fx);
             }
         }
@@ -309,10 +300,7 @@ impl Metadata {
                 // A connection that is closed is retried by every client; the request had no effect.
                 None => fx.disconnect(raw.token, "there is no controller".into()),
             },
-            requester @ (Requester::Owner { .. }
-            | Requester::Registration
-            | Requester::Repair
-            | Requester::Controller) => {
+            requester @ (Requester::Owner { .. } | Requester::Registration | Requester::Controller) => {
                 self.deliver(now, requester, refused(ErrorCode::NotController), fx);
             }
         }

@@ -1,22 +1,18 @@
 //! The metadata owner: the member of the metadata quorum, the controller if this node is it, and the metadata image.
 //!
-//! Requests are decided, and the decisions are entries of the Raft log. A committed entry is applied to the image. All
-//! owners receive the new view *before* the client gets its response, so that a client can use a topic as soon as it
-//! knows that it exists. If another node is the controller, requests are forwarded.
+//! Requests are decided, and the decisions are entries of the Raft log. A committed entry is applied to the image, which the
+//! storage owner publishes. If another node is the controller, requests are forwarded.
 
 mod admission;
 mod background;
 mod deciding;
 mod following;
 mod forwarding;
-mod live_settings;
-mod local;
-mod partitions;
+mod handover;
 mod peers;
 mod polls;
 mod probes;
 mod readiness;
-mod repair;
 mod report;
 mod secrets;
 mod serving;
@@ -34,7 +30,7 @@ use crate::node::identity::Identity;
 use crate::node::job::JobDone;
 use crate::node::mail::Mail;
 use crate::node::mail::MetadataMail;
-use crate::node::owner::Owner;
+use crate::node::mail::{Change, everything};
 use crate::node::raft_store::{RaftStore, StoreError, Stored};
 use crate::node::request::{EncodedFrame, RawRequest};
 use crate::node::shared::Shared;
@@ -47,13 +43,12 @@ use bytes::Bytes;
 use cluster::{Endpoint, Image, Record};
 use deciding::ControllerState;
 use forwarding::{Forwarding, Payload, Requester};
-use local::Local;
+use handover::Handover;
 use peers::Peers;
 use quorum::{Persist, Quorum};
-use repair::Damage;
 use serving::BrokerLifecycle;
 use snapshots::Fetching;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use wire::ErrorCode;
 
 /// Handles an API of the metadata owner.
@@ -82,20 +77,14 @@ pub struct Metadata {
     admissions: Admissions,
     /// A snapshot that is being fetched from another node.
     fetching: Option<Fetching>,
+    /// The committed metadata, without replicas.
     view: Arc<View>,
-    /// The same, for code outside of the owners.
-    latest_view: Arc<Mutex<Arc<View>>>,
-    /// Owners that receive every new view.
-    readers: Vec<Owner>,
+    handover: Handover,
     snapshotting: bool,
     /// A member needs a newer snapshot than the latest one.
     snapshot_wanted: bool,
     /// A write that waits for room on the disk, and when it is tried again.
     full: Option<(Instant, Persist)>,
-    /// The partitions here.
-    local: Local,
-    /// Partitions whose files are damaged.
-    damage: Damage,
     /// The warnings that are not repeated.
     warned: readiness::Warned,
     /// The records so far of a decision that spans entries.
@@ -109,25 +98,15 @@ pub(crate) struct Start {
     pub(crate) apis: (Rows, Handlers<Handler>),
     pub(crate) stored: Stored,
     pub(crate) image: Image,
-    pub(crate) readers: Vec<Owner>,
     pub(crate) endpoints: Vec<Endpoint>,
     pub(crate) identity: Identity,
     pub(crate) rng: Rng,
 }
 
 impl Metadata {
-    pub(crate) fn new(start: Start, now: Now) -> Result<Self, quorum::QuorumError> {
-        let Start {
-            node,
-            shared,
-            apis: (rows, handlers),
-            stored,
-            image,
-            readers,
-            endpoints,
-            identity,
-            mut rng,
-        } = start;
+    pub(crate) fn new(start: Start) -> Result<Self, quorum::QuorumError> {
+        let Start { node, shared, apis: (rows, handlers), stored, image, endpoints, identity, mut rng } =
+            start;
         let quorum = Quorum::new(stored.start)?;
         let lifecycle = BrokerLifecycle::new(endpoints, &node, &mut rng);
         let peers = Peers::new(identity, &node.config.quorum, &image, rng.fork(1));
@@ -138,11 +117,6 @@ impl Metadata {
             departures: Departures::default(),
             changes: Arc::default(),
         });
-        let local = Local::new(
-            now,
-            node.config.log.retention_check_interval,
-            live_settings::LiveSettings::of(&node, &image),
-        );
         Ok(Self {
             controller: ControllerState::new(&node, rng),
             node,
@@ -158,33 +132,25 @@ impl Metadata {
             lifecycle,
             admissions: Admissions::default(),
             fetching: None,
-            latest_view: Arc::new(Mutex::new(view.clone())),
             view,
-            readers,
+            handover: Handover::default(),
             snapshotting: false,
             snapshot_wanted: false,
             full: None,
-            local,
-            damage: Damage::default(),
             warned: readiness::Warned::default(),
             open: None,
         })
     }
 
-    /// The latest view.
+    /// The committed metadata as a view. It has no replicas.
     #[must_use]
     pub fn view(&self) -> &Arc<View> {
         &self.view
     }
 
-    /// Where the latest view can always be found.
-    pub(crate) fn latest_view(&self) -> Arc<Mutex<Arc<View>>> {
-        self.latest_view.clone()
-    }
-
-    /// Opens the partitions of the snapshot and starts the Raft member.
+    /// Has the partitions of the snapshot opened, and starts the Raft member.
     pub fn start(&mut self, now: Now, fx: &mut Effects) {
-        self.apply_delta(&partitions::everything(&self.committed), now, fx);
+        self.hand_over(Change::Metadata(everything(&self.committed)), fx);
         self.update_links(fx);
         self.update_probes(fx);
         self.run_due(now, fx);
@@ -220,7 +186,6 @@ impl Metadata {
         self.balance_when_due(now, fx);
         self.advance_registration(now, fx);
         self.hand_over_quorum(now, fx);
-        self.report_damage(now, fx);
         self.ask_for_a_vote(now, fx);
         self.send_waiting(now, fx);
         self.expire_fetch(now, fx);
@@ -228,10 +193,6 @@ impl Metadata {
         self.serve_polls(now, fx);
         self.note_readiness();
         self.retry_when_due(now, fx);
-        self.open_when_due(now, fx);
-        self.run_postponed(now, fx);
-        self.apply_retention(now, fx);
-        self.maintain_partitions(now, fx);
     }
 
     fn mail(&mut self, now: Now, mail: MetadataMail, fx: &mut Effects) {
@@ -241,10 +202,7 @@ impl Metadata {
             }
             MetadataMail::PeerHello(peer) => self.peer_hello(&peer, fx),
             MetadataMail::ControlledShutdown => self.start_shutdown(now),
-            // Maintenance runs after every input.
-            MetadataMail::MaintenanceDue => {}
-            MetadataMail::Reopen(replica) => self.reopen(&replica, now, fx),
-            MetadataMail::Damaged(replica) => self.damaged(&replica, fx),
+            MetadataMail::Storage(progress) => self.storage_progressed(now, progress, fx),
         }
     }
 
@@ -335,12 +293,12 @@ impl Metadata {
                 self.persisted(now, number, outcome, again, fx)
             }
             JobDone::Snapshotted { outcome } => self.snapshotted(outcome, fx),
-            JobDone::Removed { removal, outcome } => self.removed(removal, outcome, now, fx),
-            JobDone::PartitionsOpened(opened) => self.opened(opened, now, fx),
-            JobDone::Discarded(discarded) => self.discarded(discarded, now, fx),
-            JobDone::LeftoversFound(found) => self.leftovers_found(found, now, fx),
-            JobDone::Retained(retained) => self.retained(retained, fx),
             other @ (JobDone::Partition(_)
+            | JobDone::Removed { .. }
+            | JobDone::PartitionsOpened(_)
+            | JobDone::Discarded(_)
+            | JobDone::LeftoversFound(_)
+            | JobDone::Retained(_)
             | JobDone::ShardLoaded { .. }
             | JobDone::Truncated { .. }
             | JobDone::Trimmed { .. }

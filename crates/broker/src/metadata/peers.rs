@@ -5,7 +5,7 @@ use super::forwarding::{Payload, Requester};
 use super::polls::Polls;
 use crate::node::effects::{Effects, Input, LinkFailure};
 use crate::node::identity::{Address, Identity};
-use crate::node::view::ViewChanges;
+use crate::node::mail::Change;
 use crate::peer::{KnownNodes, LinkEvent, Links, PeerIdentity};
 use base::{BrokerId, Instant, Now, Rng, Span, hit};
 use bytes::Bytes;
@@ -229,7 +229,7 @@ impl Metadata {
                 if node == to || KnownNodes::is_placeholder(to) =>
             {
                 if self.departures.reconnected(node) {
-                    self.publish(self.view.replicas.clone(), ViewChanges::default(), fx);
+                    self.hand_over(Change::Departures, fx);
                 }
                 if KnownNodes::is_placeholder(to) {
                     hit!(bootstrap_server_identified);
@@ -266,7 +266,7 @@ impl Metadata {
     fn link_lost(&mut self, now: Now, to: BrokerId, fx: &mut Effects) {
         if self.committed.serves(to) {
             self.departures.disconnected(to, now.mono);
-            self.publish(self.view.replicas.clone(), ViewChanges::default(), fx);
+            self.hand_over(Change::Departures, fx);
         }
         self.link_gone(now, to, fx);
     }

@@ -39,7 +39,7 @@ impl Metadata {
                     down.join(", ")
                 )
             }
-        } else if self.local.is_opening() {
+        } else if self.handover.is_opening() {
             "its partitions to be opened".to_owned()
         } else if self.lifecycle.epoch().is_none() {
             "the controller to register it".to_owned()

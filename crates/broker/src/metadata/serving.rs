@@ -4,6 +4,7 @@
 use super::Metadata;
 use super::forwarding::{Payload, Requester};
 use crate::node::effects::{Effects, Level};
+use crate::node::mail::Change;
 use crate::node::view::Node;
 use base::{BrokerId, Instant, Now, Rng, Span, Uuid, hit};
 use cluster::config::RegisteredSettings;
@@ -153,12 +154,12 @@ impl Metadata {
                 if self.node.config.roles.broker {
                     self.send_registration(now, fx);
                 } else {
-                    self.start_serving(now, 0, fx);
+                    self.start_serving(0, fx);
                 }
             }
             Phase::Starting(from) if from > now.mono => fx.wake(from),
-            Phase::Registered(epoch) if self.is_unfenced(epoch) && !self.local.is_opening() => {
-                self.start_serving(now, epoch, fx);
+            Phase::Registered(epoch) if self.is_unfenced(epoch) && !self.handover.is_opening() => {
+                self.start_serving(epoch, fx);
             }
             Phase::Starting(_) | Phase::Registering | Phase::Registered(_) | Phase::Serving(_) => {}
         }
@@ -195,9 +196,9 @@ impl Metadata {
         own.is_some_and(|broker| broker.epoch == epoch && !broker.fenced)
     }
 
-    fn start_serving(&mut self, now: Now, epoch: i64, fx: &mut Effects) {
+    fn start_serving(&mut self, epoch: i64, fx: &mut Effects) {
         self.lifecycle.phase = Phase::Serving(epoch);
-        self.clean_up(now, fx);
+        self.hand_over(Change::Serving, fx);
         fx.log(Level::Info, format!("Node {} serves", self.node.config.node_id));
         self.warn_of_all_settings(fx);
         self.warn_of_upgrade(fx);
@@ -205,7 +206,7 @@ impl Metadata {
         self.warn_if_grown(fx);
         let policy = self.node.config.authorizer.as_ref();
         if policy.is_some_and(|policy| policy.locks_everybody_out(&self.committed.acls)) {
-            let text = "There are no ACLs and no super users, so that nobody may do anything: set super.users=User:NAME and restart the nodes";
+            let text = "There are no ACLs and no super users, so that every request is denied: set super.users=User:NAME and restart the nodes";
             fx.log(Level::Warn, text.to_owned());
         }
     }
@@ -224,7 +225,7 @@ impl Metadata {
         let is_fenced =
             matches!(self.lifecycle.phase, Phase::Registered(_)) && self.lifecycle.shutdown == Shutdown::No;
         // A broker that is unfenced gets partitions to lead: they have to be open.
-        let is_opening = matches!(self.lifecycle.phase, Phase::Registered(_)) && self.local.is_opening();
+        let is_opening = matches!(self.lifecycle.phase, Phase::Registered(_)) && self.handover.is_opening();
         let replayed = if is_opening { 0 } else { self.committed.index };
         let caught_up = i64::try_from(replayed).is_ok_and(|index| index >= epoch);
         if now.mono < self.lifecycle.next_heartbeat && !(is_fenced && caught_up) {

@@ -370,7 +370,7 @@ fn a_controller_works_while_it_opens_many_partitions() {
     cluster.run(2_000);
     assert_eq!(cluster.controller(), Some(controller), "the others hear from it");
     assert_eq!(create(&mut cluster, controller % 3 + 1, "another"), 0, "it decides");
-    let open = |cluster: &TestCluster, id| cluster.node(id).unwrap().metadata.view().replicas.size();
+    let open = |cluster: &TestCluster, id| cluster.node(id).unwrap().view().replicas.size();
     cluster.wait("all are open", |cluster| (1..=3).map(|id| open(cluster, id)).sum::<usize>() == 1_002);
     assert_eq!(cluster.await_response::<CreateTopicsRequest>(controller, 7, conn).topics[0].error_code, 0);
     cluster.run(500);

@@ -94,7 +94,7 @@ impl Metadata {
         let votes = membership.voters.contains(&member);
         match change {
             VoterChange::Add(..) if votes => {
-                refuse(ErrorCode::DuplicateVoter, format!("Node {node} has a vote already."))
+                refuse(ErrorCode::DuplicateVoter, format!("Node {node} is already a voter."))
             }
             VoterChange::Add(..) if !is_known || !membership.learners.contains(&member) => refuse(
                 ErrorCode::InvalidRequest,
@@ -131,7 +131,7 @@ impl Metadata {
         let learner = learner.and_then(|learner| self.peers.nodes.member(*learner));
         let change = VoterChange::Forget(node, learner.map_or(Uuid::ZERO, |(_, directory)| directory));
         let outcome = if membership.voters.iter().any(|voter| is_it(&voter)) {
-            refuse(ErrorCode::InvalidRequest, format!("Controller {node} has a vote: take it first."))
+            refuse(ErrorCode::InvalidRequest, format!("Controller {node} is a voter: remove it first."))
         } else if learner.is_none() {
             let text = format!("Controller ID {node} is not currently registered.");
             refuse(ErrorCode::ControllerIdNotRegistered, text)

@@ -5,9 +5,10 @@
 //! carries out the effects; the simulator is another shell.
 
 use super::job::{Job, JobDone};
-use super::mail::{Addressed, Mail, MetadataMail, ReactorMail, ReplicationMail};
+use super::mail::{Addressed, Mail, ReactorMail, ReplicationMail};
 use super::owner::Owner;
 use super::request::{ConnId, EncodedFrame, Token};
+use crate::node::mail::StorageMail;
 use base::{Instant, Now};
 use bytes::Bytes;
 use replica::{Event, Notice, Waiter};
@@ -222,7 +223,7 @@ fn mail_for(event: Event) -> Option<(Owner, Mail)> {
             (Owner::of_number(recipient)?, mail)
         }
         Event::Progress(replicas) => ReplicationMail::Progress(replicas).addressed(),
-        Event::Damaged(replica) => MetadataMail::Damaged(replica).addressed(),
-        Event::NewDeadline => MetadataMail::MaintenanceDue.addressed(),
+        Event::Damaged(replica) => StorageMail::Damaged(replica).addressed(),
+        Event::NewDeadline => StorageMail::MaintenanceDue.addressed(),
     })
 }

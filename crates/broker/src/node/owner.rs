@@ -20,6 +20,8 @@ pub enum Owner {
     Schemas,
     /// Owns the requests of HTTP clients to brokers.
     Gateway,
+    /// Owns the partitions' files: opening, retention, compaction and repair. It publishes the views.
+    Storage,
 }
 
 impl Owner {
@@ -31,6 +33,7 @@ impl Owner {
         (Self::Transactions, "transactions", TRANSACTIONS),
         (Self::Schemas, "schemas", SCHEMAS),
         (Self::Gateway, "gateway", NETWORK),
+        (Self::Storage, "storage", METADATA),
     ];
     /// The number of the first of them.
     const AFTER_REACTORS: u32 = u16::MAX as u32 + 1;

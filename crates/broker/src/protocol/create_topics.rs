@@ -25,7 +25,7 @@ impl Api for CreateTopics {
         Need::new(Operation::DescribeConfigs, ResourceType::Topic)
             .denial(Denial::Filtered)
             .only("to see the configs"),
-        Need::new(Operation::Alter, ResourceType::Cluster).only("for copies over a link"),
+        Need::new(Operation::Alter, ResourceType::Cluster).only("for mirror topics"),
     ];
     const STRICT_QUOTA_FROM: i16 = 6;
 }

@@ -5,7 +5,7 @@ use super::reader::{CachedPartition, LogOffsets, Reader};
 use super::session::FetchContext;
 use crate::node::effects::Effects;
 use crate::node::job::ColdRange;
-use crate::node::mail::MetadataMail;
+use crate::node::mail::StorageMail;
 use crate::node::request::{EncodedFrame, Fragment};
 use crate::node::view::{BrokerEndpoint, View};
 use crate::protocol::fetch::Fetch;
@@ -172,7 +172,7 @@ fn read_replica(
     let read = read.map_err(|ReadError { code }| {
         let mut data = error(&place.wanted, code);
         if code == ErrorCode::CorruptMessage {
-            fx.send(MetadataMail::Damaged(replica.clone()));
+            fx.send(StorageMail::Damaged(replica.clone()));
         }
         if follower.is_some() && code == ErrorCode::OffsetOutOfRange {
             // Where a follower may start over.

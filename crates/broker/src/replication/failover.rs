@@ -2,7 +2,7 @@
 
 use crate::node::effects::Input;
 use crate::node::mail::Mail;
-use crate::node::mail::MetadataMail;
+use crate::node::mail::StorageMail;
 use crate::node::owner::Owner;
 use crate::test_cluster::TestCluster;
 use bytes::Bytes;
@@ -389,15 +389,11 @@ fn a_reopened_partition_follows_its_leader() {
     let first = leader(&mut cluster, 1);
     assert_eq!(produce(&mut cluster, first, "v0"), (0, 0));
     let other = first % 3 + 1;
-    let replica = cluster.node(other).unwrap().metadata.view().replicas.values().next().unwrap().clone();
-    cluster.deliver(
-        other,
-        Owner::Metadata,
-        Input::Mail(Mail::Metadata(MetadataMail::Reopen(replica.clone()))),
-    );
+    let replica = cluster.node(other).unwrap().view().replicas.values().next().unwrap().clone();
+    cluster.deliver(other, Owner::Storage, Input::Mail(Mail::Storage(StorageMail::Reopen(replica.clone()))));
     assert_eq!(produce(&mut cluster, first, "v1"), (0, 1));
     cluster.run(3_000);
-    let anew = cluster.node(other).unwrap().metadata.view().replicas.values().next().unwrap().clone();
+    let anew = cluster.node(other).unwrap().view().replicas.values().next().unwrap().clone();
     assert!(!Arc::ptr_eq(&replica, &anew));
     assert_eq!(produce(&mut cluster, first, "v2"), (0, 2));
     assert_eq!(partition(&mut cluster, first).0.isr_nodes.len(), 3, "{:#?}", cluster.log);

@@ -19,8 +19,8 @@ use crate::node::effects::{Effects, Input, Level, LinkFailure};
 use crate::node::identity::Identity;
 use crate::node::job::JobDone;
 use crate::node::mail::Mail;
-use crate::node::mail::MetadataMail;
 use crate::node::mail::ReplicationMail;
+use crate::node::mail::StorageMail;
 use crate::node::shared::Shared;
 use crate::node::view::View;
 use crate::peer::{LinkEvent, Links};
@@ -356,7 +356,7 @@ impl Replication {
             );
             fx.log(Level::Warn, text);
             self.shared.end_if_fenced(fx);
-            fx.send(MetadataMail::Reopen(replica));
+            fx.send(StorageMail::Reopen(replica));
         }
         let fetcher = self.followed.get(&key).and_then(|leader| self.fetchers.get_mut(leader));
         if let Some(fetcher) = fetcher {

@@ -49,7 +49,7 @@ fn new_broker_stays_empty(trial: &Trial) -> bool {
     site.look_up("wide");
     site.join("");
     site.run(5_000);
-    site.node(2).unwrap().metadata.view().replicas.is_empty()
+    site.node(2).unwrap().view().replicas.is_empty()
 }
 
 fn with_quota(trial: &Trial, key: &str, value: f64) -> Site {

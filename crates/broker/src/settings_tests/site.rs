@@ -79,7 +79,7 @@ impl Site {
 
     /// The replica of `t` on a node.
     pub(super) fn replica(&self, id: usize) -> ReplicaSnapshot {
-        let view = self.node(id).unwrap().metadata.view();
+        let view = self.node(id).unwrap().view();
         view.replica(view.image.topic("t").unwrap().id, PartitionIndex(0)).unwrap().snapshot().unwrap()
     }
 

@@ -30,6 +30,14 @@ impl World {
         if self.now < self.nodes[node].slow_until { delay * self.schedule.between(5, 60) } else { delay }
     }
 
+    /// The storage owner is sometimes busy, so that it lags behind the metadata owner.
+    fn storage_delay(&mut self, node: usize, least: Span) -> Span {
+        let busy = if self.schedule.chance(1, 8) { self.job_micros(node, 3_000) } else { least };
+        let due = &mut self.nodes[node].storage_busy_until;
+        *due = (*due).max(self.now + busy.max(least));
+        due.since(self.now)
+    }
+
     /// Gives an input to an owner, now or when its process resumes.
     pub(super) fn give(&mut self, owner_id: OwnerId, input: Input) -> Result<(), String> {
         if self.is_paused(owner_id) {
@@ -88,6 +96,7 @@ impl World {
         for (to, mail) in effects.mail {
             // Mail between two owners keeps its order.
             let delay = if to == owner_id.owner { Span::ZERO } else { Span::from_micros(5) };
+            let delay = if to == Owner::Storage { self.storage_delay(owner_id.node, delay) } else { delay };
             self.deliver(OwnerId { owner: to, ..owner_id }, mail, delay);
         }
         for (conn, reply) in effects.responses {

@@ -78,7 +78,7 @@ impl World {
             let broker = image.broker(id_of(*index)).filter(|broker| !broker.fenced);
             let own = broker.filter(|broker| booted.metadata.broker_epoch() == Some(broker.epoch));
             own.is_some_and(|own| {
-                i64::try_from(booted.metadata.view().image.index).is_ok_and(|index| index < own.epoch)
+                i64::try_from(booted.view().image.index).is_ok_and(|index| index < own.epoch)
             })
         };
         match all.find(is_blind) {
@@ -97,13 +97,13 @@ impl World {
     ) -> Result<(), String> {
         let standing = |node: &SimNode| {
             let booted = node.booted()?;
-            let replica = booted.metadata.view().replicas.get(&(topic.id, index))?;
+            let replica = booted.view().replicas.get(&(topic.id, index))?.clone();
             let standing = replica.snapshot().filter(|standing| standing.epoch.is_some())?;
             let committed = standing.high_watermark;
             let epoch = |end: EndOffset| {
                 (standing.start < end).then(|| replica.epoch_at(EndOffset(end.0 - 1))).flatten()
             };
-            Some((node.index, standing, (committed, epoch(committed)), replica.clone()))
+            Some((node.index, standing, (committed, epoch(committed)), replica))
         };
         let all: Vec<_> = self.nodes.iter().filter_map(standing).collect();
         let Some(committed) =

@@ -18,6 +18,9 @@ const CYCLE_MAX: usize = 5;
 /// A module or an item, from the crate's root.
 type Name = Vec<String>;
 
+/// The modules that each module imports.
+type Graph = BTreeMap<Name, BTreeSet<Name>>;
+
 /// What a file names.
 #[derive(Default)]
 struct Imports {
@@ -65,8 +68,7 @@ fn layer(module: &str) -> usize {
     listed.or_else(|| LAYERS.iter().position(|layer| layer.is_empty())).unwrap_or_default()
 }
 
-/// The modules that each module imports.
-fn graph(files: &BTreeMap<Name, String>) -> BTreeMap<Name, BTreeSet<Name>> {
+fn graph(files: &BTreeMap<Name, String>) -> Graph {
     let is_test = |module: &Name| {
         (0..module.len()).any(|at| {
             let declared = |visibility| format!("#[cfg(test)]\n{visibility}mod {};", module[at]);
@@ -106,7 +108,11 @@ fn parse(module: &Name, text: &str) -> Imports {
     let mut imports = Imports::default();
     let starts_word =
         |at: usize| !code[..at].ends_with(|before: char| before.is_alphanumeric() || "_:".contains(before));
-    for (at, _) in code.match_indices("use ").filter(|(at, _)| starts_word(*at)) {
+    let starts_statement = |at: usize| {
+        let before = code[..at].rsplit('\n').next().unwrap_or_default().trim();
+        ["", "pub", "pub(crate)", "pub(super)"].contains(&before)
+    };
+    for (at, _) in code.match_indices("use ").filter(|(at, _)| starts_statement(*at)) {
         for leaf in leaves(code[at + "use ".len()..].split(';').next().unwrap_or_default()) {
             let (path, alias) =
                 leaf.split_once(" as ").map_or((&*leaf, None), |(path, alias)| (path, Some(alias)));
@@ -160,21 +166,20 @@ fn absolute(module: &Name, path: &str) -> Name {
     name
 }
 
-fn largest_cycle(graph: &BTreeMap<Name, BTreeSet<Name>>) -> Vec<&Name> {
-    let reachable = |start| {
-        let (mut seen, mut open) = (BTreeSet::new(), vec![start]);
-        while let Some(from) = open.pop() {
-            let targets = graph.get(from).into_iter().flatten().filter(|to: &&Name| !from.starts_with(to));
-            open.extend(targets.filter(|to| seen.insert(*to)));
-        }
-        seen
-    };
-    let reach: BTreeMap<&Name, BTreeSet<&Name>> =
-        graph.keys().map(|module: &Name| (module, reachable(module))).collect();
-    let cycle_of = |module| {
-        reach[module].iter().copied().filter(|other| reach[other].contains(module)).collect::<Vec<_>>()
-    };
-    graph.keys().map(cycle_of).max_by_key(Vec::len).unwrap_or_default()
+fn largest_cycle(graph: &Graph) -> Vec<&Name> {
+    let reach: BTreeMap<_, _> = graph.keys().map(|module| (module, reachable(graph, module))).collect();
+    let cycles = reach.iter().map(|(module, reached)| {
+        reached.iter().copied().filter(|other| reach[other].contains(module)).collect::<Vec<_>>()
+    });
+    cycles.max_by_key(Vec::len).unwrap_or_default()
+}
+
+fn reachable<'a>(graph: &'a Graph, start: &'a Name) -> BTreeSet<&'a Name> {
+    let (mut seen, mut open) = (BTreeSet::new(), vec![start]);
+    while let Some(from) = open.pop() {
+        open.extend(graph[from].iter().filter(|to| !from.starts_with(to) && seen.insert(*to)));
+    }
+    seen
 }
 
 #[cfg(test)]
@@ -199,7 +204,7 @@ mod tests {
             ("fn f() { crate::api::row(1) }", 1),
             ("use crate::TABLE;", 1),
             ("use super::groups::Groups;", 1),
-            ("use crate::api::View; use wire::api::Row;", 0),
+            ("use crate::api::View;\nuse wire::api::Row;\nconst A: &str = \"use {x}}\";", 0),
             ("// crate::api::row\n#[cfg(test)]\nmod tests { use crate::api; }", 0),
         ] {
             assert_eq!(of(&[&others[..], &[("reactor", text)]].concat()).len(), count, "{text}");

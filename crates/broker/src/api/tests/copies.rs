@@ -115,7 +115,7 @@ impl World {
 
     fn state(&self) -> cluster::PartitionState {
         let node = (1..).find_map(|id| self.cluster.node(id)).unwrap();
-        let view = node.metadata.view();
+        let view = node.view();
         view.image.topic("t").unwrap().partitions[0].as_ref().clone()
     }
 
@@ -126,12 +126,12 @@ impl World {
     /// The end of the log on each node.
     fn ends(&self, count: usize) -> Vec<EndOffset> {
         let key = (TopicId(self.topic), PartitionIndex(0));
-        let end = |id| self.cluster.node(id).unwrap().metadata.view().replicas.get(&key).unwrap().extent().1;
+        let end = |id| self.cluster.node(id).unwrap().view().replicas.get(&key).unwrap().extent().1;
         (1..=count).map(end).collect()
     }
 
     fn final_end(&self) -> Option<EndOffset> {
-        let view = self.cluster.node(1).unwrap().metadata.view();
+        let view = self.cluster.node(1).unwrap().view();
         view.replicas.get(&(TopicId(self.topic), PartitionIndex(0))).unwrap().final_end()
     }
 

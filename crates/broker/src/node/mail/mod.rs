@@ -3,6 +3,7 @@
 mod gateway;
 mod groups;
 mod schemas;
+mod storage;
 mod transactions;
 
 pub(crate) use gateway::LocalRequest;
@@ -11,6 +12,7 @@ pub use groups::{CensusCallback, CountedGroup, CountedOffset, GroupCensus};
 pub(crate) use schemas::DeadLetter;
 pub(crate) use schemas::SchemaLookup;
 pub use schemas::{DeadLetters, SchemaCall, SchemaCallback};
+pub(crate) use storage::{Change, StorageProgress, Update, everything};
 pub(crate) use transactions::AddOrVerify;
 pub use transactions::{OffsetsMarker, PartitionsToAdd};
 
@@ -67,6 +69,8 @@ pub enum Mail {
     Schemas(SchemasMail),
     /// For the gateway.
     Gateway(GatewayMail),
+    /// For the storage owner.
+    Storage(StorageMail),
 }
 
 /// A message whose type names its receiver, so that it cannot be misdirected.
@@ -92,6 +96,7 @@ addressed! {
     TransactionsMail => Transactions,
     SchemasMail => Schemas,
     GatewayMail => Gateway,
+    StorageMail => Storage,
 }
 
 /// A message for a reactor.
@@ -152,6 +157,15 @@ pub enum MetadataMail {
     PeerHello(Identity),
     /// The process is about to end: other nodes take over leadership first.
     ControlledShutdown,
+    /// The reply to [`StorageMail::Update`].
+    Storage(StorageProgress),
+}
+
+/// A message for the storage owner.
+#[derive(Debug)]
+pub enum StorageMail {
+    /// The metadata have changed.
+    Update(Box<Update>),
     /// A partition has a new deadline for maintenance.
     MaintenanceDue,
     /// A partition's log has to be closed and opened again.

@@ -70,7 +70,7 @@ impl World {
     /// Lets a node that runs coordinate counters in place of groups.
     fn host(&mut self, id: usize, holds_loads: bool) {
         let node = self.cluster.node(id).unwrap();
-        let view = node.metadata.view().clone();
+        let view = node.view();
         let runtime = Runtime::new(
             view.clone(),
             node.shared.clone(),

@@ -19,11 +19,6 @@ use std::sync::Arc;
 /// A partition by identity.
 pub(super) type Key = (TopicId, PartitionIndex);
 
-/// A delta with all topics, for a start from a snapshot.
-pub(super) fn everything(image: &Image) -> Delta {
-    Delta { topics: image.topics().map(|topic| topic.id).collect(), ..Delta::default() }
-}
-
 /// Partitions whose directories are being opened or deleted.
 #[derive(Debug, Default)]
 pub(super) struct InTransit {

@@ -1,26 +1,25 @@
 //! The partitions of this node. Jobs open and close them as the metadata require; then the other owners get a new view.
 
-use super::forwarding::Requester;
 use super::live_settings::LiveSettings;
 use super::partitions::{InTransit, Key, Leftover, Remaining, Target};
-use super::{FULL_RETRY, Metadata, partitions};
+use super::{FULL_RETRY, Storage, partitions};
 use crate::node::effects::{Effects, Level};
 use crate::node::job::Job;
 use crate::node::job::{
     Discard, Discarded, FindLeftovers, Leftovers, OpenPartitions, OpenedPartitions, Wanted,
 };
 use crate::node::mail::Mail;
+use crate::node::mail::everything;
 use crate::node::view::{Replicas, View, ViewChanges};
 use crate::node::wall_clock::WallClock;
 use base::{Instant, Now, Span, TopicId, hit};
 use cluster::config::{ResourceKind, TopicConfig};
-use cluster::controller::{self, Reply};
 use cluster::{Delta, Image};
 use seglog::PartitionName;
 use seglog::dir::RemoveDirJob;
 use seglog::disk::DiskError;
 use std::cell::RefCell;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError};
 
 /// Partitions that one job opens and makes durable together. Several jobs run side by side.
@@ -34,9 +33,6 @@ pub(super) struct Local {
     /// Jobs that open partitions, by number.
     jobs: BTreeSet<u64>,
     last_job: u64,
-    /// Replies that wait for the jobs up to a number: when a client learns that a topic was created, it can use it at
-    /// once.
-    held: VecDeque<(u64, Requester, Reply)>,
     /// Topics with partitions that are not open yet, and when that is tried next.
     pub(super) unopened: Option<(Instant, Vec<TopicId>)>,
     /// Jobs that lacked disk space, memory or open files, and when they are run again.
@@ -66,7 +62,6 @@ impl Local {
             transit: InTransit::default(),
             jobs: BTreeSet::new(),
             last_job: 0,
-            held: VecDeque::new(),
             unopened: None,
             postponed: None,
             removed: BTreeSet::new(),
@@ -81,13 +76,13 @@ impl Local {
         }
     }
 
-    /// True while partitions are being opened.
-    pub(super) fn is_opening(&self) -> bool {
-        !self.jobs.is_empty()
+    /// The numbers of the first job that still opens partitions, and of the last one that was started.
+    pub(super) fn opening_jobs(&self) -> (Option<u64>, u64) {
+        (self.jobs.first().copied(), self.last_job)
     }
 }
 
-impl Metadata {
+impl Storage {
     /// Opens and closes partitions as the metadata require, and publishes a view. Of the topics in the delta, only
     /// partitions that have changed since the last call are looked at.
     pub(super) fn apply_delta(&mut self, delta: &Delta, now: Now, fx: &mut Effects) {
@@ -103,13 +98,13 @@ impl Metadata {
         Target {
             node: &self.node,
             shared: &self.shared,
-            image: &self.committed,
+            image: &self.image,
             before,
             opens_missing,
             producer_expiration: self.local.settings.upkeep.producer_id_expiration,
             latest_config: &self.local.latest_config,
             damaged: self.damage.partitions(),
-            is_current: self.lifecycle.is_serving() || self.controller.is_active(),
+            is_current: self.is_current,
             has_roles: self.local.has_roles,
         }
     }
@@ -119,7 +114,7 @@ impl Metadata {
         let is_altered = delta.configs.iter().any(|resource| resource.kind == ResourceKind::Broker);
         let before = self.local.settings;
         if is_altered || !delta.brokers.is_empty() {
-            self.local.settings = LiveSettings::of(&self.node, &self.committed);
+            self.local.settings = LiveSettings::of(&self.node, &self.image);
         }
         if is_altered || self.local.applied.is_none() {
             self.shared.throttles.set(self.local.settings.throttle_rates);
@@ -131,13 +126,12 @@ impl Metadata {
         let configures_all = self.update_settings(delta);
         let applied = self.local.applied.take();
         let mut before = applied.as_ref();
-        self.note_departures(&delta.brokers, now, fx);
         let mut replicas = self.view.replicas.clone();
         let all;
         let mut delta = delta;
-        if !self.local.has_roles && self.lifecycle.is_known_to(&self.committed, self.node.config.node_id) {
+        if !self.local.has_roles && self.is_registered {
             self.local.has_roles = true;
-            all = Delta { topics: partitions::everything(&self.committed).topics, ..delta.clone() };
+            all = Delta { topics: everything(&self.image).topics, ..delta.clone() };
             (delta, before) = (&all, None);
         }
         // A partition that could not be opened is not among the replicas: its directory makes way when it is in one.
@@ -148,10 +142,10 @@ impl Metadata {
         let remaining = partitions::apply(&target, delta, &mut replicas, &mut transit, (now, fx));
         target.configure(delta, configures_all, &replicas, (now, fx));
         self.local.transit = transit;
-        self.local.applied = Some(self.committed.clone());
+        self.local.applied = Some(self.image.clone());
         // These messages have to come after the view that names the new leader.
         let new_mail = fx.mail.split_off(sent);
-        self.damage.found(&remaining, &replicas, &self.committed, self.node.config.node_id);
+        self.damage.found(&remaining, &replicas, &self.image, self.node.config.node_id);
         let touched = self.start_jobs(remaining, now, fx);
         let changes = ViewChanges {
             partitions: touched,
@@ -173,7 +167,6 @@ impl Metadata {
     }
 
     fn start_opening(&mut self, wanted: Vec<Wanted>, now: Now, fx: &mut Effects) {
-        let is_current = self.lifecycle.is_serving() || self.controller.is_active();
         for partitions in wanted.chunks(OPENED_TOGETHER) {
             self.local.last_job += 1;
             self.local.jobs.insert(self.local.last_job);
@@ -181,7 +174,7 @@ impl Metadata {
                 number: self.local.last_job,
                 partitions: partitions.to_vec(),
                 removed: self.local.removed.clone(),
-                current: is_current.then(|| self.committed.clone()),
+                current: self.is_current.then(|| self.image.clone()),
                 now,
             })));
         }
@@ -216,12 +209,11 @@ impl Metadata {
         self.local.transit = transit;
         let new_mail = fx.mail.split_off(sent);
         self.log_waiting(remaining.reason.take(), fx);
-        self.damage.found(&remaining, &replicas, &self.committed, self.node.config.node_id);
+        self.damage.found(&remaining, &replicas, &self.image, self.node.config.node_id);
         let mut touched = self.start_jobs(remaining, now, fx);
         touched.sort_unstable();
         self.publish(replicas, ViewChanges { partitions: touched, ..ViewChanges::default() }, fx);
         fx.mail.extend(new_mail);
-        self.deliver_held(now, fx);
         self.open_blocked(now, fx);
     }
 
@@ -243,39 +235,12 @@ impl Metadata {
         self.local.has_logged_waiting = reason.is_some();
     }
 
-    /// Sends the replies to changes of the metadata, or holds them until the new partitions are open.
-    pub(super) fn reply_when_open(
-        &mut self,
-        now: Now,
-        replies: Vec<(controller::Token, Reply)>,
-        fx: &mut Effects,
-    ) {
-        for (token, response) in replies {
-            let Some((requester, _)) = self.controller.requesters.remove(&token) else { continue };
-            let makes_partitions = matches!(response, Reply::Created(_) | Reply::Changed(_));
-            if makes_partitions && self.local.is_opening() {
-                hit!(answer_waits_for_partitions);
-                self.local.held.push_back((self.local.last_job, requester, response));
-            } else {
-                self.deliver(now, requester, response, fx);
-            }
-        }
-    }
-
-    fn deliver_held(&mut self, now: Now, fx: &mut Effects) {
-        let first = self.local.jobs.first().copied().unwrap_or(u64::MAX);
-        while self.local.held.front().is_some_and(|(last, _, _)| *last < first) {
-            let Some((_, requester, response)) = self.local.held.pop_front() else { return };
-            self.deliver(now, requester, response, fx);
-        }
-    }
-
     /// The name of a directory is free, or could not be freed.
     pub(super) fn discarded(&mut self, discarded: Discarded, now: Now, fx: &mut Effects) {
         let Discarded { discard, outcome } = discarded;
         match outcome {
             Ok(Some(removal)) => fx.jobs.push(Job::Remove(removal)),
-            Ok(None) => self.removal_ended(fx),
+            Ok(None) => self.local.removals -= 1,
             Err(error) if error.is_retriable() => {
                 hit!(discard_tried_again);
                 return self.postpone(Job::Discard(discard), now, fx);
@@ -298,18 +263,13 @@ impl Metadata {
         fx: &mut Effects,
     ) {
         match outcome {
-            Ok(()) => self.removal_ended(fx),
+            Ok(()) => self.local.removals -= 1,
             Err(error) if error.is_retriable() => self.postpone(Job::Remove(removal), now, fx),
             Err(error) => {
                 let text = format!("Files of a deleted partition are left for the next start: {error}");
                 fx.log(Level::Error, text);
             }
         }
-    }
-
-    fn removal_ended(&mut self, fx: &mut Effects) {
-        self.local.removals -= 1;
-        self.snapshot_if_due(fx);
     }
 
     /// Runs a job again later: it lacked something that there may be more of by then.
@@ -346,7 +306,7 @@ impl Metadata {
         let mut replicas = self.view.replicas.clone();
         let own = self.node.config.node_id;
         let transit = &mut self.local.transit;
-        let moved = partitions::close_moved(own, &self.committed, &mut replicas, transit, fx);
+        let moved = partitions::close_moved(own, &self.image, &mut replicas, transit, fx);
         if !moved.touched.is_empty() {
             let partitions = self.start_jobs(moved, now, fx);
             self.publish(replicas, ViewChanges { partitions, ..ViewChanges::default() }, fx);
@@ -357,7 +317,7 @@ impl Metadata {
     }
 
     fn find_leftovers(&self) -> Job {
-        Job::FindLeftovers(FindLeftovers { open: self.view.replicas.clone(), image: self.committed.clone() })
+        Job::FindLeftovers(FindLeftovers { open: self.view.replicas.clone(), image: self.image.clone() })
     }
 
     /// Directories were found that no partition had open.
@@ -379,7 +339,7 @@ impl Metadata {
         self.local.removals -= 1;
         self.remove_files(removals, fx);
         let removed = core::mem::take(&mut self.local.removed);
-        let known = (self.node.config.node_id, &self.committed);
+        let known = (self.node.config.node_id, &self.image);
         let mut discards = Vec::new();
         for (name, topic) in directories.into_iter().filter(|(name, _)| !self.is_in_use(name)) {
             match Leftover::of(&name, topic, known, &removed) {
@@ -400,7 +360,7 @@ impl Metadata {
 
     /// True if a directory was opened or is being deleted since it was listed.
     fn is_in_use(&self, name: &PartitionName) -> bool {
-        let topic = self.committed.topic(name.topic());
+        let topic = self.image.topic(name.topic());
         let is_open =
             topic.is_some_and(|topic| self.view.replicas.contains_key(&(topic.id, name.partition())));
         is_open || self.local.transit.names.contains(name)
@@ -410,7 +370,7 @@ impl Metadata {
     pub(super) fn publish(&mut self, replicas: Replicas, changes: ViewChanges, fx: &mut Effects) {
         self.view = Arc::new(View {
             node: self.node.clone(),
-            image: Arc::new(self.committed.clone()),
+            image: Arc::new(self.image.clone()),
             replicas,
             departures: self.departures.clone(),
             changes: Arc::new(changes),

@@ -2,11 +2,12 @@
 //! node does not count as one that has the committed records. The replica is then copied again from others that have
 //! them. If there are none, the files stay as they are, and the operator decides.
 
-use super::forwarding::{Payload, Requester};
 use super::partitions::Remaining;
-use super::{FULL_RETRY, Metadata, partitions};
+use super::{FULL_RETRY, Storage, partitions};
 use crate::node::effects::{Effects, Level};
 use crate::node::job::Job;
+use crate::node::mail::MetadataMail;
+use crate::node::owner::Owner;
 use crate::node::view::{Replicas, ViewChanges};
 use base::{BrokerId, Instant, Now, PartitionIndex, Span, TopicId, Uuid, hit};
 use cluster::Image;
@@ -62,11 +63,11 @@ impl Damage {
     }
 }
 
-impl Metadata {
+impl Storage {
     /// A batch of an open partition is damaged.
     pub(super) fn damaged(&mut self, replica: &Arc<Replica>, fx: &mut Effects) {
         let key = (replica.topic, replica.index);
-        if self.is_current(replica) && self.damage.open.insert(key) {
+        if self.is_open(replica) && self.damage.open.insert(key) {
             hit!(damage_found_by_a_reader);
             fx.log(Level::Error, format!("A batch of {}-{} is damaged", replica.name, replica.index));
             self.damage.add(key);
@@ -75,7 +76,7 @@ impl Metadata {
 
     /// Closes a partition whose log cannot be used any more, and opens it again a little later.
     pub(super) fn reopen(&mut self, replica: &Arc<Replica>, now: Now, fx: &mut Effects) {
-        if !self.is_current(replica) {
+        if !self.is_open(replica) {
             return;
         }
         hit!(partition_reopened);
@@ -91,7 +92,7 @@ impl Metadata {
         self.open_later(&[replica.topic], now.mono + FULL_RETRY);
     }
 
-    fn is_current(&self, replica: &Arc<Replica>) -> bool {
+    fn is_open(&self, replica: &Arc<Replica>) -> bool {
         let known = self.view.replicas.get(&(replica.topic, replica.index));
         known.is_some_and(|known| Arc::ptr_eq(known, replica))
     }
@@ -99,7 +100,8 @@ impl Metadata {
     /// Reports damaged partitions to the controller.
     pub(super) fn report_damage(&mut self, now: Now, fx: &mut Effects) {
         let is_idle = self.damage.reported.is_empty() && !self.damage.partitions.is_empty();
-        let Some(epoch) = self.lifecycle.epoch().filter(|_| is_idle && self.local.has_roles) else { return };
+        let own = self.image.broker(self.node.config.node_id).filter(|_| is_idle && self.local.has_roles);
+        let Some(epoch) = own.map(|own| own.epoch) else { return };
         if now.mono < self.damage.from {
             return fx.wake(self.damage.from);
         }
@@ -112,7 +114,7 @@ impl Metadata {
             epoch,
             assignments: self.damage.reported.iter().map(lost).collect(),
         };
-        self.submit(now, Requester::Repair, Payload::Command(command), fx);
+        fx.send(MetadataMail::Command { from: Owner::Storage, ticket: 0, command });
     }
 
     /// The controller has processed the report. Its decisions arrive as metadata.
@@ -124,7 +126,7 @@ impl Metadata {
             let Err(refusal) = outcome else { continue };
             if self.damage.unrecoverable.insert(key) {
                 hit!(damage_without_another_copy);
-                let name = self.committed.topic_by_id(key.0).map_or("a deleted topic", |topic| &topic.name);
+                let name = self.image.topic_by_id(key.0).map_or("a deleted topic", |topic| &topic.name);
                 fx.log(
                     Level::Error,
                     format!("{name}-{} is damaged and not replaced: {}", key.1, why(refusal)),

@@ -1,0 +1,176 @@
+//! The storage owner: opens, closes and deletes the partitions of this node as the metadata require, applies retention, schedules
+//! compaction, and has damaged replicas replaced. The work on the disk is done by jobs.
+//!
+//! It publishes every view, so that the metadata and the replicas in a view always agree, and partitions have their roles before
+//! any other owner learns of them. The metadata owner sends it updates, and is told how far they are applied.
+
+mod background;
+mod live_settings;
+mod local;
+mod partitions;
+mod repair;
+
+use crate::node::departures::Departures;
+use crate::node::effects::{Effects, Input, OwnerLoop};
+use crate::node::job::JobDone;
+use crate::node::mail::{Change, Mail, MetadataMail, StorageMail, StorageProgress, Update};
+use crate::node::owner::Owner;
+use crate::node::shared::Shared;
+use crate::node::view::{Node, View, ViewChanges};
+use base::{Now, Span};
+use cluster::Image;
+use live_settings::LiveSettings;
+use local::Local;
+use repair::Damage;
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex};
+
+/// How long work waits before it is tried again on a full disk.
+const FULL_RETRY: Span = Span::from_millis(100);
+
+/// The owner of the partitions' files.
+#[derive(Debug)]
+pub(crate) struct Storage {
+    node: Arc<Node>,
+    shared: Arc<Shared>,
+    /// The metadata of the last update, and what came with them.
+    image: Image,
+    departures: Departures,
+    is_current: bool,
+    is_registered: bool,
+    is_serving: bool,
+    view: Arc<View>,
+    /// The same, for code outside of the owners.
+    latest_view: Arc<Mutex<Arc<View>>>,
+    /// Owners that receive every new view.
+    readers: Vec<Owner>,
+    local: Local,
+    /// Partitions whose files are damaged.
+    damage: Damage,
+    /// Updates whose partitions are being opened, each with the last job that it waits for.
+    opening: VecDeque<(u64, u64)>,
+    /// What the metadata owner was told last.
+    reported: StorageProgress,
+    /// The number of the last update.
+    published: u64,
+}
+
+impl OwnerLoop for Storage {
+    fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
+        match input {
+            Input::Mail(Mail::Storage(mail)) => self.mail(now, mail, fx),
+            Input::Mail(Mail::ControllerReply { reply, .. }) => self.damage_reported(now, &reply, fx),
+            Input::JobDone(done) => self.job_done(now, done, fx),
+            Input::Tick => {}
+            Input::Mail(_)
+            | Input::Connected { .. }
+            | Input::Frame { .. }
+            | Input::Closed { .. }
+            | Input::LinkUp { .. }
+            | Input::LinkFrame { .. }
+            | Input::LinkDown { .. } => {
+                fx.fatal = Some("the storage owner was sent another owner's input".into())
+            }
+        }
+        self.report_damage(now, fx);
+        self.open_when_due(now, fx);
+        self.run_postponed(now, fx);
+        self.apply_retention(now, fx);
+        self.maintain_partitions(now, fx);
+        self.report_progress(fx);
+    }
+}
+
+impl Storage {
+    /// `view` has no replicas yet.
+    pub(crate) fn new(view: Arc<View>, shared: Arc<Shared>, readers: Vec<Owner>, now: Now) -> Self {
+        let (node, image) = (view.node.clone(), Image::clone(&view.image));
+        Self {
+            local: Local::new(now, node.config.log.retention_check_interval, LiveSettings::of(&node, &image)),
+            node,
+            shared,
+            image,
+            departures: Departures::default(),
+            is_current: false,
+            is_registered: false,
+            is_serving: false,
+            latest_view: Arc::new(Mutex::new(view.clone())),
+            view,
+            readers,
+            damage: Damage::default(),
+            opening: VecDeque::new(),
+            reported: StorageProgress::default(),
+            published: 0,
+        }
+    }
+
+    /// Where the latest view can always be found.
+    pub(crate) fn latest_view(&self) -> Arc<Mutex<Arc<View>>> {
+        self.latest_view.clone()
+    }
+
+    fn mail(&mut self, now: Now, mail: StorageMail, fx: &mut Effects) {
+        match mail {
+            StorageMail::Update(update) => self.update(*update, now, fx),
+            // Maintenance runs after every input.
+            StorageMail::MaintenanceDue => {}
+            StorageMail::Reopen(replica) => self.reopen(&replica, now, fx),
+            StorageMail::Damaged(replica) => self.damaged(&replica, fx),
+        }
+    }
+
+    fn update(&mut self, update: Update, now: Now, fx: &mut Effects) {
+        let Update { number, image, departures, change, is_current, is_registered } = update;
+        assert_eq!(number, self.published + 1, "updates keep their order");
+        (self.image, self.departures, self.published) = (image, departures, number);
+        (self.is_current, self.is_registered) = (is_current, is_registered);
+        match change {
+            Change::Metadata(delta) => self.apply_delta(&delta, now, fx),
+            Change::Departures => self.publish(self.view.replicas.clone(), ViewChanges::default(), fx),
+            Change::Serving => {
+                self.is_serving = true;
+                self.clean_up(now, fx);
+            }
+        }
+        self.opening.push_back((number, self.local.opening_jobs().1));
+    }
+
+    fn job_done(&mut self, now: Now, done: JobDone, fx: &mut Effects) {
+        match done {
+            JobDone::Removed { removal, outcome } => self.removed(removal, outcome, now, fx),
+            JobDone::PartitionsOpened(opened) => self.opened(opened, now, fx),
+            JobDone::Discarded(discarded) => self.discarded(discarded, now, fx),
+            JobDone::LeftoversFound(found) => self.leftovers_found(found, now, fx),
+            JobDone::Retained(retained) => self.retained(retained, fx),
+            other @ (JobDone::Partition(_)
+            | JobDone::RaftPersisted { .. }
+            | JobDone::Snapshotted { .. }
+            | JobDone::ShardLoaded { .. }
+            | JobDone::Truncated { .. }
+            | JobDone::Trimmed { .. }
+            | JobDone::Prefetched { .. }
+            | JobDone::Searched { .. }) => self.shared.job_done(now, other, fx),
+        }
+    }
+
+    fn report_progress(&mut self, fx: &mut Effects) {
+        let (running, _) = self.local.opening_jobs();
+        let mut opened = self.reported.opened;
+        while let Some((number, _)) =
+            self.opening.pop_front_if(|(_, last)| running.is_none_or(|first| *last < first))
+        {
+            opened = number;
+        }
+        // Once all partitions are open, later deletions remove their directories at once.
+        let has_all_open = self.is_serving && self.local.unopened.is_none() && running.is_none();
+        let progress = StorageProgress {
+            published: self.published,
+            opened,
+            is_opening: running.is_some(),
+            keeps_deletions: self.local.removals > 0 || (!self.local.removed.is_empty() && !has_all_open),
+        };
+        if core::mem::replace(&mut self.reported, progress) != progress {
+            fx.send(MetadataMail::Storage(progress));
+        }
+    }
+}
