@@ -18,7 +18,7 @@ const METRICS_KEY: &str = "metrics";
 pub(super) const KEYS: &[ConfigKey] = &[
     row(INTERVAL_KEY, Kind::Int, Some("300000"), Valid::Range { low: 100, high: 3_600_000 }, Update::Dynamic, None, Effect::Used("How often clients push these metrics. Of several intervals for a client, the shortest applies, and at most five minutes.")),
     row(MATCH_KEY, Kind::List, Some(""), Valid::Any, Update::Dynamic, None, Effect::Used("The clients that push these metrics, as ATTRIBUTE=PATTERN,…, or all clients if it is empty. Attributes are client_id, client_instance_id, client_software_name, client_software_version, client_source_address and client_source_port.")),
-    row(METRICS_KEY, Kind::List, Some(""), Valid::Any, Update::Dynamic, None, Effect::Used("What the names of the metrics begin with. * stands for all metrics.")),
+    row(METRICS_KEY, Kind::List, Some(""), Valid::Any, Update::Dynamic, None, Effect::Used("Prefixes of the metric names; * for all metrics.")),
 ];
 
 /// The settings of a resource for client metrics.

@@ -10,7 +10,7 @@ pub(super) const GROUP_KEYS: &[ConfigKey] = &[
     row("consumer.session.timeout.ms", Kind::Int, Some("45000"), Valid::Any, Update::Dynamic, Some("group.consumer.session.timeout.ms"), Effect::Used("A member that sends no heartbeat for this time is removed.")),
     row("errors.deadletterqueue.copy.record.enable", Kind::Boolean, Some("false"), Valid::Any, Update::Dynamic, None, Effect::None),
     row("errors.deadletterqueue.topic.name", Kind::String, Some(""), Valid::Any, Update::Dynamic, None, Effect::None),
-    row("ottla.offset.reset.live", Kind::Boolean, Some("false"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether offsets can be set while the group has members. They give up the partitions, and get them again with the new offsets.")),
+    row("ottla.offset.reset.live", Kind::Boolean, Some("false"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether offsets can be reset while the group has members. Their partitions are revoked, and assigned again with the new offsets.")),
     row("share.assignment.interval.ms", Kind::Int, Some("1000"), Valid::Any, Update::Dynamic, None, Effect::None),
     row("share.auto.offset.reset", Kind::String, Some("latest"), Valid::Any, Update::Dynamic, None, Effect::None),
     row("share.delivery.count.limit", Kind::Int, Some("5"), Valid::Any, Update::Dynamic, None, Effect::None),

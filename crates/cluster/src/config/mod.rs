@@ -92,17 +92,17 @@ pub(crate) fn is_balanced(layers: &Layers<'_>) -> bool {
 
 /// Where our default is not Kafka's: the key, Kafka's default, and why.
 pub const OWN_DEFAULTS: &[(&str, &str, &str)] = &[
-    ("controller.listener.names", "none", "A node needs no file."),
-    ("listeners", "PLAINTEXT://:9092", "A node that nobody has configured is there for its own machine."),
-    ("max.connections", "2147483647", "Who is refused knows why; who meets an exhausted machine does not."),
+    ("controller.listener.names", "none", "A node starts without a config file."),
+    ("listeners", "PLAINTEXT://:9092", "An unconfigured node accepts only local connections."),
+    ("max.connections", "2147483647", "Rejects connections before the machine runs out of resources."),
     (
         "max.connections.per.ip",
         "2147483647",
-        "One client cannot take the place of all; loopback is not counted.",
+        "One host cannot use up all connections; loopback is not counted.",
     ),
-    ("node.id", "none", "A node needs no file."),
-    ("process.roles", "none", "A node needs no file."),
-    ("queued.max.request.bytes", "-1", "Memory has an end, whatever clients send."),
+    ("node.id", "none", "A node starts without a config file."),
+    ("process.roles", "none", "A node starts without a config file."),
+    ("queued.max.request.bytes", "-1", "Bounds the memory for requests."),
 ];
 
 /// What kind of thing a config belongs to; the numbers are those of the wire.

@@ -43,7 +43,7 @@ pub(super) const OWN_KEYS: &[ConfigKey] = &[
         Update::Dynamic,
         None,
         Effect::Used(
-            "Whether replicas and preferred leaders move by themselves to brokers that have fewer; set it for the cluster.",
+            "Whether replicas and preferred leaders are reassigned automatically to brokers that have fewer; set it cluster-wide.",
         ),
     ),
     row(
@@ -93,7 +93,9 @@ pub(super) const OWN_KEYS: &[ConfigKey] = &[
         Valid::AtLeast(0),
         Update::ReadOnly,
         None,
-        Effect::Used("How many groups and committed offsets /metrics lists one by one; 0 for none."),
+        Effect::Used(
+            "The maximum number of groups and committed offsets with their own series in /metrics; 0 for none.",
+        ),
     ),
     row(
         "ottla.nodes.tls.optional",
@@ -114,7 +116,7 @@ pub(super) const OWN_KEYS: &[ConfigKey] = &[
         Update::ReadOnly,
         None,
         Effect::Used(
-            "A file with the keys that encrypt secrets in the metadata, such as passwords of links. The same on each node; `ottla secure key` makes it.",
+            "A file with the keys that encrypt secrets in the metadata, such as passwords of links. The same on each node; `ottla secure key` creates it.",
         ),
     ),
     row(

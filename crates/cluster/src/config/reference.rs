@@ -22,13 +22,14 @@ fn reference() -> String {
 }
 
 fn table(keys: impl Iterator<Item = &'static ConfigKey>) -> String {
-    let mut text = String::from("| key | type | default | changes | what it does |\n|---|---|---|---|---|");
+    let mut text =
+        String::from("| key | type | default | update mode | description |\n|---|---|---|---|---|");
     for key in keys.filter(|key| matches!(key.effect, Effect::Used(_))) {
         let default = key.default.map_or("—".into(), |value| format!("`{value}`"));
         let update = match key.update {
-            Update::ReadOnly => "at restart",
-            Update::PerBroker => "per broker",
-            Update::Dynamic => "at once",
+            Update::ReadOnly => "read-only",
+            Update::PerBroker => "per-broker",
+            Update::Dynamic => "dynamic",
         };
         let (name, kind, what) = (key.name, key.kind_name().to_ascii_lowercase(), key.documentation());
         text += &format!("\n| `{name}` | {kind} | {default} | {update} | {what} |");

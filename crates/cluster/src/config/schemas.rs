@@ -84,12 +84,12 @@ const STRATEGIES: Valid = Valid::OneOf(&[
 #[rustfmt::skip] // one row per key reads as the table it is
 pub(super) const KEYS: &[ConfigKey] = &[
     row(KEY_IDS, Kind::Boolean, Some("false"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether keys need a schema that is registered under the topic's subject for keys.")),
-    row(KEY_NAMES, Kind::String, BY_TOPIC, STRATEGIES, Update::Dynamic, None, Effect::Used("How the subject of a key is named.")),
+    row(KEY_NAMES, Kind::String, BY_TOPIC, STRATEGIES, Update::Dynamic, None, Effect::Used("The subject name strategy for keys.")),
     row(VALUE_IDS, Kind::Boolean, Some("false"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether values need a schema that is registered under the topic's subject for values.")),
-    row(VALUE_NAMES, Kind::String, BY_TOPIC, STRATEGIES, Update::Dynamic, None, Effect::Used("How the subject of a value is named.")),
-    row(KEY_OWN, Kind::String, Some("none"), Valid::OneOf(&["none", "id", "payload"]), Update::Dynamic, None, Effect::Used("How keys are checked: id is the same as confluent.key.schema.validation, payload also checks that the key fits its schema.")),
-    row(DEAD_LETTERS, Kind::Boolean, Some("false"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether records that are not accepted go to the topic dlq.TOPIC. Otherwise their batch is refused.")),
-    row(VALUE_OWN, Kind::String, Some("none"), Valid::OneOf(&["none", "id", "payload"]), Update::Dynamic, None, Effect::Used("How values are checked: id is the same as confluent.value.schema.validation, payload also checks that the value fits its schema.")),
+    row(VALUE_NAMES, Kind::String, BY_TOPIC, STRATEGIES, Update::Dynamic, None, Effect::Used("The subject name strategy for values.")),
+    row(KEY_OWN, Kind::String, Some("none"), Valid::OneOf(&["none", "id", "payload"]), Update::Dynamic, None, Effect::Used("How keys are checked: id is the same as confluent.key.schema.validation, payload also validates the key against its schema.")),
+    row(DEAD_LETTERS, Kind::Boolean, Some("false"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether invalid records go to the dead letter queue dlq.TOPIC. Otherwise their batch is rejected.")),
+    row(VALUE_OWN, Kind::String, Some("none"), Valid::OneOf(&["none", "id", "payload"]), Update::Dynamic, None, Effect::Used("How values are checked: id is the same as confluent.value.schema.validation, payload also validates the value against its schema.")),
 ];
 
 #[cfg(test)]

@@ -32,8 +32,8 @@ impl FetchConfig {
 /// The keys, sorted by name.
 #[rustfmt::skip] // one row per key reads as the table it is
 pub(super) const KEYS: &[ConfigKey] = &[
-    row("fetch.max.bytes", Kind::Int, Some("57671680"), Valid::AtLeast(1024), Update::ReadOnly, None, Effect::Used("The most that one fetch returns.")),
+    row("fetch.max.bytes", Kind::Int, Some("57671680"), Valid::AtLeast(1024), Update::ReadOnly, None, Effect::Used("The maximum size of a fetch response.")),
     row("fetch.purgatory.purge.interval.requests", Kind::Int, Some("1000"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("max.incremental.fetch.session.cache.slots", Kind::Int, Some("1000"), Valid::AtLeast(0), Update::ReadOnly, None, Effect::Used("How many incremental fetch sessions each network thread keeps. A node has one such thread per core.")),
-    row("replica.selector.class", Kind::String, None, Valid::OneOf(&[LEADER_SELECTOR, RACK_AWARE_SELECTOR]), Update::ReadOnly, None, Effect::Used("Which replica consumers read from (KIP-392): the leader, or with `org.apache.kafka.common.replica.RackAwareReplicaSelector` one in sync in the rack that they name in `client.rack`.")),
+    row("replica.selector.class", Kind::String, None, Valid::OneOf(&[LEADER_SELECTOR, RACK_AWARE_SELECTOR]), Update::ReadOnly, None, Effect::Used("Follower fetching (KIP-392): with `org.apache.kafka.common.replica.RackAwareReplicaSelector`, consumers read from an in-sync replica in their `client.rack`. By default they read from the leader.")),
 ];

@@ -81,9 +81,9 @@ const SCHEMA_REGISTRY: &str = "ottla.schema.registry.listeners";
 /// The keys, sorted by name.
 #[rustfmt::skip] // one row per key reads as the table it is
 pub(in crate::config) const KEYS: &[ConfigKey] = &[
-    row(CONSOLE, Kind::String, None, Valid::OneOf(&["on", "read-only", "off"]), Update::ReadOnly, None, Effect::Used("Whether the console is served on the HTTP listeners. Without it, the console is on where only this machine can connect, or where clients have to log in.")),
+    row(CONSOLE, Kind::String, None, Valid::OneOf(&["on", "read-only", "off"]), Update::ReadOnly, None, Effect::Used("Whether the console is served on the HTTP listeners. Without it, the console is on where only this machine can connect, or where clients must authenticate.")),
     row(LISTENERS, Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::Used("Where health and metrics are served, as http://HOST:PORT or https://HOST:PORT. TLS uses the settings of listener.name.http.ssl.…, or ssl.… without them.")),
-    row(SCHEMA_REGISTRY, Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::Used("Where the schema registry is served, in the same form. Without it, this node serves none.")),
+    row(SCHEMA_REGISTRY, Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::Used("Where the schema registry is served, as http://HOST:PORT or https://HOST:PORT. If unset, this node serves no registry.")),
 ];
 
 #[cfg(test)]

@@ -315,11 +315,11 @@ fn joined(listeners: &[Listener]) -> String {
 /// The keys, sorted by name.
 #[rustfmt::skip] // one row per key reads as the table it is
 pub(super) const KEYS: &[ConfigKey] = &[
-    row("advertised.listeners", Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::Used("The addresses that brokers publish to clients, as NAME://HOST:PORT. An empty host defaults to the hostname.")),
-    row("controller.listener.names", Kind::List, Some("CONTROLLER"), Valid::Any, Update::ReadOnly, None, Effect::Used("Which listeners controllers use.")),
+    row("advertised.listeners", Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::Used("The addresses that are advertised to clients, as NAME://HOST:PORT. An empty host defaults to the hostname.")),
+    row("controller.listener.names", Kind::List, Some("CONTROLLER"), Valid::Any, Update::ReadOnly, None, Effect::Used("The names of the listeners that controllers use.")),
     row("early.start.listeners", Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::None),
     row("inter.broker.listener.name", Kind::String, None, Valid::Any, Update::ReadOnly, None, Effect::Used("The listener over which brokers replicate. Without it, they use the controller listener, if they have one.")),
     row("listener.security.protocol.map", Kind::String, Some("SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT"), Valid::Any, Update::ReadOnly, None, Effect::Used("The security protocol of each listener: PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL.")),
     row("listeners", Kind::List, Some("PLAINTEXT://127.0.0.1:9092"), Valid::Any, Update::ReadOnly, None, Effect::Used("Where to accept connections, as NAME://HOST:PORT, separated by commas. An empty host is all IPv4 and IPv6 addresses.")),
-    row("security.inter.broker.protocol", Kind::String, Some("PLAINTEXT"), Valid::Any, Update::ReadOnly, None, Effect::Used("If it is set, the same as inter.broker.listener.name with this name.")),
+    row("security.inter.broker.protocol", Kind::String, Some("PLAINTEXT"), Valid::Any, Update::ReadOnly, None, Effect::Used("If set, selects the listener with this name as inter.broker.listener.name.")),
 ];

@@ -11,5 +11,5 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("metrics.num.samples", Kind::Int, Some("2"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("metrics.recording.level", Kind::String, Some("INFO"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("metrics.sample.window.ms", Kind::Long, Some("30000"), Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("telemetry.max.bytes", Kind::Int, Some("1048576"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("The most bytes of metrics that a client may push at once, compressed and decompressed.")),
+    row("telemetry.max.bytes", Kind::Int, Some("1048576"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("The maximum size of one push of client metrics, compressed and decompressed.")),
 ];

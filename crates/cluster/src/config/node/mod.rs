@@ -268,8 +268,8 @@ pub(super) const TABLES: [&[ConfigKey]; 15] = [
 const KEYS: &[ConfigKey] = &[
     row("background.threads", Kind::Int, Some("10"), Valid::Any, Update::Dynamic, None, Effect::None),
     row("broker.id", Kind::Int, Some("-1"), Valid::Any, Update::ReadOnly, None, Effect::Used("The older name of node.id.")),
-    row("broker.rack", Kind::String, None, Valid::Any, Update::ReadOnly, None, Effect::Used("Where this node stands; told to clients and used for placement.")),
+    row("broker.rack", Kind::String, None, Valid::Any, Update::ReadOnly, None, Effect::Used("The rack of this broker; advertised to clients and used for rack-aware replica placement.")),
     row("config.providers", Kind::List, Some(""), Valid::Any, Update::ReadOnly, None, Effect::Used("Names for ${NAME:PATH:KEY} in the node's file, each with config.providers.NAME.class: Kafka's FileConfigProvider, DirectoryConfigProvider or EnvVarConfigProvider.")),
-    row("node.id", Kind::Int, Some("1"), Valid::AtLeast(0), Update::ReadOnly, None, Effect::Used("This node's number in the cluster; zero is legal.")),
-    row("process.roles", Kind::List, Some("broker,controller"), Valid::Any, Update::ReadOnly, None, Effect::Used("What this node does: broker, controller or both.")),
+    row("node.id", Kind::Int, Some("1"), Valid::AtLeast(0), Update::ReadOnly, None, Effect::Used("The id of this node; 0 is valid.")),
+    row("process.roles", Kind::List, Some("broker,controller"), Valid::Any, Update::ReadOnly, None, Effect::Used("The roles of this node: broker, controller or both.")),
 ];

@@ -124,7 +124,7 @@ fn parse_voter(text: &str) -> Option<Voter> {
 #[rustfmt::skip] // one row per key reads as the table it is
 pub(super) const KEYS: &[ConfigKey] = &[
     row("controller.quorum.append.linger.ms", Kind::Int, Some("25"), Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("controller.quorum.auto.join.enable", Kind::Boolean, Some("false"), Valid::Any, Update::ReadOnly, None, Effect::Used("Whether a controller that has no vote asks for one by itself, for instance after its disk was replaced (KIP-853).")),
+    row("controller.quorum.auto.join.enable", Kind::Boolean, Some("false"), Valid::Any, Update::ReadOnly, None, Effect::Used("Whether an observer controller adds itself as a voter, for example after its disk was replaced (KIP-853).")),
     row("controller.quorum.bootstrap.servers", Kind::List, Some(""), Valid::Any, Update::ReadOnly, None, Effect::Used("Addresses, as HOST:PORT, of nodes whose cluster this node joins when its directory is empty; one is enough. Controllers that are all in this list form a new cluster.")),
     row("controller.quorum.election.backoff.max.ms", Kind::Int, Some("1000"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("controller.quorum.election.timeout.ms", Kind::Int, Some("1000"), Valid::Any, Update::ReadOnly, None, Effect::None),

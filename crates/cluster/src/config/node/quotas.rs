@@ -33,16 +33,16 @@ impl QuotaConfig {
 #[rustfmt::skip] // one row per key reads as the table it is
 pub(super) const KEYS: &[ConfigKey] = &[
     row("client.quota.callback.class", Kind::Class, None, Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("controller.quota.window.num", Kind::Int, Some("11"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("For how many windows of `controller_mutation_rate` changes can be made at once.")),
-    row("controller.quota.window.size.seconds", Kind::Int, Some("1"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("The length of such a window.")),
-    row("quota.window.num", Kind::Int, Some("11"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("Over how many windows the rates of clients with quotas are measured.")),
-    row("quota.window.size.seconds", Kind::Int, Some("1"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("The length of such a window.")),
+    row("controller.quota.window.num", Kind::Int, Some("11"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("The number of sample windows for `controller_mutation_rate`, which sets the allowed burst.")),
+    row("controller.quota.window.size.seconds", Kind::Int, Some("1"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("The length of a sample window for `controller_mutation_rate`.")),
+    row("quota.window.num", Kind::Int, Some("11"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("The number of sample windows for client quotas.")),
+    row("quota.window.size.seconds", Kind::Int, Some("1"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("The length of a sample window for client quotas.")),
 ];
 
 /// The keys of rates. DescribeConfigs lists them only where they are set, as Kafka does.
 #[rustfmt::skip] // one row per key reads as the table it is
 pub(in crate::config) const RATE_KEYS: &[ConfigKey] = &[
-    row(FOLLOWER_RATE_KEY, Kind::Long, Some("9223372036854775807"), Valid::AtLeast(0), Update::Dynamic, None, Effect::Used("The most bytes a second that the node fetches of replicas in `follower.replication.throttled.replicas` while they are out of sync (KIP-73).")),
-    row(LEADER_RATE_KEY, Kind::Long, Some("9223372036854775807"), Valid::AtLeast(0), Update::Dynamic, None, Effect::Used("The most bytes a second that the node hands to replicas out of sync of what is in `leader.replication.throttled.replicas` (KIP-73).")),
+    row(FOLLOWER_RATE_KEY, Kind::Long, Some("9223372036854775807"), Valid::AtLeast(0), Update::Dynamic, None, Effect::Used("The replication throttle, in bytes per second, for out-of-sync followers in `follower.replication.throttled.replicas` (KIP-73).")),
+    row(LEADER_RATE_KEY, Kind::Long, Some("9223372036854775807"), Valid::AtLeast(0), Update::Dynamic, None, Effect::Used("The replication throttle, in bytes per second, for leaders in `leader.replication.throttled.replicas` that serve out-of-sync followers (KIP-73).")),
     row("replica.alter.log.dirs.io.max.bytes.per.second", Kind::Long, Some("9223372036854775807"), Valid::AtLeast(0), Update::Dynamic, None, Effect::None),
 ];

@@ -47,10 +47,10 @@ impl TransactionCoordinatorConfig {
 /// The keys, sorted by name.
 #[rustfmt::skip] // one row per key reads as the table it is
 pub(super) const KEYS: &[ConfigKey] = &[
-    row("add.partitions.to.txn.retry.backoff.max.ms", Kind::Int, Some("100"), Valid::AtLeast(0), Update::ReadOnly, None, Effect::Used("For how long a write waits for the end of the producer's last transaction.")),
-    row("add.partitions.to.txn.retry.backoff.ms", Kind::Int, Some("20"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("The pause before a write looks again whether the producer's last transaction has ended.")),
+    row("add.partitions.to.txn.retry.backoff.max.ms", Kind::Int, Some("100"), Valid::AtLeast(0), Update::ReadOnly, None, Effect::Used("How long a write waits for the producer's previous transaction to complete.")),
+    row("add.partitions.to.txn.retry.backoff.ms", Kind::Int, Some("20"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("The backoff before a write checks again whether the producer's previous transaction has completed.")),
     row("transaction.abort.timed.out.transaction.cleanup.interval.ms", Kind::Int, Some("10000"), Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("transaction.max.timeout.ms", Kind::Int, Some("900000"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("The longest transaction timeout that a producer may ask for.")),
+    row("transaction.max.timeout.ms", Kind::Int, Some("900000"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("The maximum transaction timeout that a producer may request.")),
     row("transaction.partition.verification.enable", Kind::Boolean, Some("true"), Valid::Any, Update::Dynamic, None, Effect::None),
     row("transaction.remove.expired.transaction.cleanup.interval.ms", Kind::Int, Some("3600000"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("How often expired transactional ids are removed.")),
     row("transaction.state.log.load.buffer.size", Kind::Int, Some("5242880"), Valid::Any, Update::ReadOnly, None, Effect::None),
