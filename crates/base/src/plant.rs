@@ -15,7 +15,7 @@ pub enum Takes {
 /// Says once of each bug what it is.
 macro_rules! bugs {
     ($($rule:ident $takes:ident $what:literal,)*) => {
-        /// Bugs that can be planted; the names are the rule ids of the reliability catalogue.
+        /// Bugs that can be planted; the names are the rule ids in `docs/planted.md`.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[non_exhaustive]
         pub enum Bug {
@@ -80,12 +80,12 @@ bugs! {
     C4 Cluster "Begin a transaction before the last one has all of its markers.",
     C7 Node "Keep in memory what a coordinator could not write to its log.",
     C9 Node "Let a transaction begin before it is in the log of its coordinator.",
-    C10 Node "Show records of an open transaction to readers of committed ones.",
+    C10 Node "Show records of an open transaction to read_committed consumers.",
     C11 Node "Forget the producer window on restart.",
     C12 Node "Skip the duplicate check.",
     C13 Node "Leave the transaction of a fenced producer open.",
-    C16 Cluster "Treat a partition that the coordinator does not know yet as deleted. Ours, beyond the catalogue.",
-    C17 Cluster "Answer that a repeated batch is a duplicate before it is committed. Ours, beyond the catalogue.",
+    C16 Cluster "Treat a partition that the coordinator does not know yet as deleted.",
+    C17 Cluster "Report a retried batch as a duplicate before it is committed.",
     D1 Node "Acknowledge a commit before its record is durable.",
     D2 Node "Expire offsets of a group that is in use.",
     D3 Node "Let live state and replay disagree.",
@@ -99,20 +99,20 @@ bugs! {
     E7 Cluster "Treat a node with an empty disk as the one that had another disk.",
     E8 Cluster "Unfence a broker that does not have its own registration yet.",
     E9 Cluster "Accept requests of an earlier broker epoch.",
-    E10 Cluster "Lose an applied membership in a crash. Ours, beyond the catalogue: the crate leaves it to its user.",
-    E11 Cluster "Recreate a damaged replica while it counts as complete. Ours, beyond the catalogue.",
+    E10 Cluster "Lose an applied membership in a crash. The `raft` crate leaves this to its caller.",
+    E11 Cluster "Recreate a damaged replica while it counts as complete.",
     E12 Cluster "Accept a node of another cluster that has the same CLUSTER_ID.",
     E13 Cluster "Move replication to the inter-broker listener before all brokers have authenticated there.",
     E14 Cluster "Register a broker whose release is below the finalized level.",
-    F1 Node "Let clients write to a topic that is copied from another cluster. Ours, beyond the catalogue.",
-    F2 Node "Copy on without comparing the last record here with the other cluster's. Ours, beyond the catalogue.",
-    F3 Node "Keep the states of the other cluster's producers after a promotion. Ours, beyond the catalogue.",
-    F4 Cluster "Cut a log again after records were copied behind the cut. Ours, beyond the catalogue.",
-    F5 Cluster "Mirror only the settings that are set on the source topic, and never remove one. Ours, beyond the catalogue.",
-    F6 Cluster "Move mirrored group offsets only forward. Ours, beyond the catalogue.",
-    F7 Cluster "Truncate a compacted partition in a failback instead of copying it again. Ours, beyond the catalogue.",
-    F8 Cluster "Promote a mirror topic without copying the group offsets once more. Ours, beyond the catalogue.",
-    F9 Cluster "Ignore the log start offset of a mirror topic's source. Ours, beyond the catalogue.",
+    F1 Node "Let clients write to a mirror topic.",
+    F2 Node "Resume mirroring without comparing the last local record with the source cluster's.",
+    F3 Node "Keep the source cluster's producer state after a promotion.",
+    F4 Cluster "Truncate a log again after records were mirrored past the truncation point.",
+    F5 Cluster "Mirror only the settings that are set on the source topic, and never remove one.",
+    F6 Cluster "Move mirrored group offsets only forward.",
+    F7 Cluster "Truncate a compacted partition in a failback instead of copying it again.",
+    F8 Cluster "Promote a mirror topic without copying the group offsets once more.",
+    F9 Cluster "Ignore the log start offset of a mirror topic's source.",
 }
 
 #[cfg(feature = "sim")]

@@ -20,16 +20,16 @@ use wire::peer_progress::PeerProgressRequest;
 use wire::{ApiKey, ErrorCode, RequestHead};
 
 const HEAD: &str = "\
-# Which APIs are served
+# Supported APIs
 
 Generated from the API table (`UPDATE=1 cargo test -p ottla-broker support_matrix`); Kafka 4.4's keys and
-ranges, and the [older versions](clients.md#old-clients) of Kafka 3.9. \"Told\" is what ApiVersions says where it differs from what is served.
+ranges, and the [older versions](clients.md#old-clients) of Kafka 3.9. \"Advertised\" is the range in ApiVersions, where it differs.
 
-The last column lists the rights that a client needs, in Kafka's words: each of them on every resource of its type that the
+The last column lists the ACL permissions that a client needs: each of them on every resource of its type that the
 request names. Without one the response has an error code for the resource or for the whole request. Where the table says
 *filters*, the response leaves the resource out instead.
 
-| key | API | served | told | whose state | rights |
+| key | API | versions | advertised | owner | permissions |
 |---:|---|---|---|---|---|
 ";
 

@@ -1,4 +1,4 @@
-//! The page of planted bugs: every rule of the catalogue's chapters on replication and on metadata, with what catches the bug
+//! The page of planted bugs: every rule against data loss, with what catches the bug
 //! that breaks it, or why there is none.
 
 use super::{CaughtBy, nodes_for};
@@ -9,39 +9,40 @@ pub(super) const PAGE_AT: &str = "docs/planted.md";
 
 const HEAD: &str = "# Planted bugs
 
-Generated from `tests/sim/planted.txt` (`ottla-sim --record-bugs N`). Each rule that avoids a loss of data is broken on purpose, at run
-time, in the simulator's build only, and something must notice: a whole node or cluster that runs from the recorded seed, which
-finds nothing without the bug, or a test where no seed is known. The lane `sim` replays all of it, and is red when a bug goes
-unnoticed. Chapter A is about replication and leadership, B about storage, C about producers and transactions, D about groups,
-E about the controller and metadata, F about copies of other clusters' topics.
+Generated from `tests/sim/planted.txt` (`ottla-sim --record-bugs N`). Each rule that prevents data loss is broken on purpose, at
+run time and only in the simulator's build, and a test must detect it. That test is a simulation with a recorded seed, which passes
+without the bug, or a named test where no seed is known. The `sim` lane replays all of them and fails if a bug goes undetected.
 
-| rule | the bug | noticed by |
+This page defines the rule ids that the code cites. The letter is the area: A replication and leadership, B storage, C producers and
+transactions, D consumer groups, E controller and metadata, F mirroring. The numbers are not consecutive.
+
+| rule | planted bug | detected by |
 |---|---|---|
 ";
 
 const REST: &str = "
-Rules of the chapters A and E without a planted bug:
+Rules in A and E without a planted bug:
 
 | rule | why |
 |---|---|
 ";
 
-/// How many rules the chapters A and E of the catalogue have.
+/// How many rules the groups A and E have at least.
 const CHAPTERS: [(char, u32); 2] = [('A', 21), ('E', 9)];
 
 /// Rules that nothing can be planted for, and why.
 const NOT_PLANTED: &[(&str, &str)] = &[
     (
         "A16",
-        "The election timer is the `raft` crate's. That nobody asks for votes for ever is looked at: every seed must come to rest.",
+        "Elections must terminate. The election timer belongs to the `raft` crate; every simulation must reach a stable state.",
     ),
     (
         "A17",
-        "How many have an entry is counted by the `raft` crate, which sorts anew each time. `crates/quorum/tests/members` compares what counts as committed with the disks.",
+        "An entry is committed only on a majority. The `raft` crate computes this; `crates/quorum/tests/members` compares the commit index with the disks.",
     ),
     (
         "A19",
-        "What `acks=1` has acknowledged may be lost when leaders move, also on purpose (docs/promises.md): a promise that is not made. With `acks=all` nothing is, which rolling restarts look at.",
+        "Records acknowledged with `acks=1` may be lost in any leader change, so there is no [guarantee](promises.md) to break. Rolling restart tests check that `acks=all` loses nothing.",
     ),
     ("A21", "Nothing below `server` starts a thread; a panic in any of its threads ends the process."),
     ("E4", "`decide` gets the state that it reads as an argument and has no other (`cluster` is `no_std`)."),

@@ -7,11 +7,11 @@ use std::path::PathBuf;
 /// Lines of one difference that the page shows; a script has all of them.
 const LINES_MAX: usize = 14;
 
-const HEAD: &str = "# Where we answer differently from Apache Kafka
+const HEAD: &str = "## Protocol differences by API
 
-Generated from the scripts in `crates/broker/tests/scripts` (`UPDATE=1 cargo test -p ottla-sim deviations`), which are played
-against Apache Kafka 4.4.0 as well: a difference that is no more turns the lane red. Lines with `ottla|` are ours, lines
-with `kafka|` Kafka's, the others are common. The scripts in `old_versions` are played against Kafka 3.9.1 instead. What else is different on purpose stands at the end.
+This page is generated from `crates/broker/tests/scripts` (`UPDATE=1 cargo test -p ottla-sim deviations`). The scripts also run
+against Apache Kafka 4.4.0 (those in `old_versions` against 3.9.1), and fail if a listed difference disappears. Each entry shows a
+request, the reason, and the lines in which Ottla's response (`ottla|`) differs from Kafka's (`kafka|`).
 ";
 
 /// Where the page lies.
@@ -21,7 +21,7 @@ pub(super) fn path() -> PathBuf {
 
 /// The whole page.
 pub(super) fn page() -> Result<String, String> {
-    let mut text = HEAD.to_owned();
+    let mut text = format!("{}\n{HEAD}", read(&folder().join("summary.md"))?);
     let mut last_api = String::new();
     for path in scripts(&[folder()])? {
         let shown = path.strip_prefix(folder()).unwrap_or(&path).display().to_string();
@@ -29,7 +29,7 @@ pub(super) fn page() -> Result<String, String> {
         let script = Script::parse(&read(&path)?).map_err(|error| format!("{shown}: {error}"))?;
         for block in script.blocks.iter().filter(|block| block.is_different()) {
             if api != last_api {
-                text.push_str(&format!("\n## {api}\n"));
+                text.push_str(&format!("\n### {api}\n"));
                 last_api.clone_from(&api);
             }
             text.push_str(&section(block, &shown));
