@@ -122,7 +122,7 @@ const INVENTED = [
       await page.fill('dialog input[name=name]', 'west');
       await page.fill('dialog input[name=from]', 'west-1:9092');
       await page.click('dialog .do');
-      await page.waitForSelector('text=The other cluster answers');
+      await page.waitForSelector('text=The source cluster responds');
     },
   ],
   ['mirror-take-over', 'lost', '/ui/mirrors?at=east&over=failover'],

@@ -196,7 +196,7 @@ await step('records are saved as a file, and written to another topic from it', 
     await page.goto(`${site}/ui/topics/${again}?import=1`);
     const choose = (buffer) => page.setInputFiles('dialog input[type=file]', { name: `records.${format}`, mimeType: 'text/plain', buffer });
     await choose(Buffer.from(`${text}"wrong`));
-    await says('1 line is wrong', 'dialog');
+    await says('1 line is invalid', 'dialog');
     await choose(Buffer.from(text));
     for (const keep of ['Same partitions', 'Same timestamps']) await page.getByLabel(keep).check();
     await says(`${RECORDS + 3} records can be written`, 'dialog');
@@ -231,7 +231,8 @@ await step('a group that has read everything is there', async () => {
   await check('groups');
   await press('ArrowDown', 'Enter');
   await says(group, 'h1');
-  await says('It has read everything');
+  await says('It has no lag');
+  for (const label of ['Lag', 'Time lag', 'Committed offset', 'Log end offset']) await says(label);
   await check('group');
 });
 
@@ -276,7 +277,7 @@ await step('a new version of a schema is tried, and a record is written with the
   await says('street', 'dialog .changes');
   await check('try');
   await page.goto(`${site}/ui/topics/${name}/messages?produce=1`);
-  await says('has to fit version 2', 'dialog');
+  await says('must be valid for version 2', 'dialog');
   await page.fill('dialog textarea[name=value]', '{"n":9007199254740993,"city":"Graz"}');
   await page.locator('dialog .do').click();
   await page.getByRole('button', { name: 'Show', exact: true }).click();
@@ -310,12 +311,12 @@ await step('a topic of another cluster is copied, and clients can write to the c
   for (const [field, text] of Object.entries({ name: link, from: other, topics: copy }))
     await page.fill(`dialog input[name=${field}]`, text);
   await page.locator('dialog .do').click();
-  await says('The other cluster answers');
+  await says('The source cluster responds');
   await page.locator('dialog .do').click();
   await page.waitForSelector(`a.row[href$="/${copy}"]`);
   await check('mirrors');
   await page.goto(`${site}/ui/mirrors?at=${link}&over=promote`);
-  await says('Nothing is missing', 'dialog');
+  await says('There is no lag', 'dialog');
   await ready();
   await page.locator('dialog .do').click();
   await says('Clients can write to 1 topic now');
@@ -388,8 +389,8 @@ await step('a broker is drained, and gets replicas again', async () => {
   await page.locator('dialog .do').click();
   await says('Nothing is on it any more');
   await check();
-  await page.getByRole('button', { name: 'Give it replicas again' }).click();
-  await says('To take it out of the cluster, move its replicas to the others first');
+  await page.getByRole('button', { name: 'Cancel the drain' }).click();
+  await says('To take it out of the cluster, reassign its replicas to the others first');
 });
 
 await step('the topic is deleted', async () => {

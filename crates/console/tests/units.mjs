@@ -5,6 +5,7 @@ import { test } from 'node:test';
 import { consume, produce } from '../assets/js/command.js';
 import { bytes, duration, isNested, parseJson, parseSpan, parseTime, shell, visible, writeJson } from '../assets/js/format.js';
 import { pieces } from '../assets/js/pieces.js';
+import { fitRange } from '../assets/js/range.js';
 import { diff, distance, fold, linesOf } from '../assets/js/lines.js';
 
 test('figures have a unit that keeps them short', () => {
@@ -17,6 +18,21 @@ test('figures have a unit that keeps them short', () => {
     '3.3 TB',
   ]);
   assert.deepEqual([0, 0.2, 7, 99, 100, 7200, 604800].map(duration), ['0 s', '200 ms', '7.0 s', '99 s', '2 min', '2 h', '7 d']);
+});
+
+test('charts fit the time range that has data', () => {
+  const response = (...all) => ({ from: 0, to: 400, series: all.map((values, name) => ({ name, values })) });
+  // The earliest series decides. A zero is a sample, and later gaps stay.
+  assert.deepEqual(fitRange(response([null, null, null, 5, 6], [null, null, 0, null, 1])), {
+    ...response([null, 5, 6], [0, null, 1]),
+    from: 200,
+  });
+  // A single sample still has a range, and a series without samples does not widen it.
+  assert.deepEqual(fitRange(response([null, null, null, null, 7], Array(5).fill(null))), {
+    ...response([null, 7], [null, null]),
+    from: 300,
+  });
+  for (const same of [response([1, 2, 3, 4, 5]), response(Array(5).fill(null)), response()]) assert.deepEqual(fitRange(same), same);
 });
 
 test('people type times in several ways', () => {
@@ -133,7 +149,7 @@ test('a file is read in pieces that end where a record does', async () => {
 });
 
 test('a file that cannot be read in pieces is refused', async () => {
-  await assert.rejects(cut(['a\nb\n', new Uint8Array([0xff])], false), /no text in UTF-8, after line/);
+  await assert.rejects(cut(['a\nb\n', new Uint8Array([0xff])], false), /not valid UTF-8, after line/);
   await assert.rejects(cut(['key,value\na,"', 'x\n'.repeat(2e6)], true), /line 2 is longer than 2 MB, or a quote is not closed/);
 });
 

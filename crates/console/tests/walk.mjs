@@ -30,7 +30,7 @@ try {
     await page.waitForFunction(() => document.querySelectorAll('a.row').length === 1);
     await press('ArrowDown', 'Enter');
     await heading('fraud-scoring');
-    await says('2 partitions stand still');
+    await says('2 partitions are stalled');
   });
 
   await step('its worst partition leads to the record that is read next', async () => {
@@ -38,7 +38,7 @@ try {
     await press('j', 'Enter');
     await heading('payments.authorized');
     await page.waitForSelector('aside.side .json');
-    await says('stands before it');
+    await says('stalled before it');
   });
 
   await step('j and k walk through the records with the record open', async () => {

@@ -16,8 +16,10 @@ function line(values, width, height, top) {
       }
       const x = ((i / Math.max(1, values.length - 1)) * width).toFixed(1);
       const part = `${pen}${x} ${(height - (Math.min(v, top) / top) * height).toFixed(1)}`;
+      // A sample without neighbours would be invisible, so it gets a short dash.
+      const alone = pen === 'M' && (values[i + 1] ?? null) === null;
       pen = 'L';
-      return part;
+      return alone ? `${part}h${(i === 0 ? width : -width) / 50}` : part;
     })
     .join('');
 }
@@ -54,7 +56,7 @@ export function Strip({ strip }) {
           const part = marks.slice(Math.floor((i * marks.length) / MARKS), Math.floor(((i + 1) * marks.length) / MARKS));
           return { heat: Math.max(...part.map((m) => m.heat)), warn: part.some((m) => m.warn), bad: part.some((m) => m.bad) };
         });
-  const label = [plural(marks.length, 'partition'), lacks && `${lacks} without a replica`, refuses && `${refuses} refuse writes`];
+  const label = [plural(marks.length, 'partition'), lacks && `${lacks} under-replicated`, refuses && `${refuses} reject writes`];
   // One element for each colour, because a list has thousands of marks.
   const shapes = {};
   const add = (colour, i, y, height) => {
@@ -102,7 +104,7 @@ export function LagBar({ s, expires, kind = '' }) {
     width=${LAG_WIDTH}
     height="12"
     role="img"
-    aria-label=${`${duration(s)} behind${lost ? `; unread records are deleted at ${duration(lost)}` : ''}`}
+    aria-label=${`Lag ${duration(s)}${lost ? `; unread records are deleted at ${duration(lost)}` : ''}`}
   >
     ${LAG_TICKS.map(([t]) => html`<line class="tick" x1=${lagX(t) + 0.5} x2=${lagX(t) + 0.5} y1="0" y2="12" />`)}
     <rect class="fill" x="0" y="4" width=${Math.max(1.5, lagX(s))} height="4" />
@@ -143,7 +145,7 @@ const roundUp = (v) => {
 /** A figure at a rule is round: no decimals. */
 const round = (text) => text.replace(/\.0(?=\D)/, '');
 const ROUND_TIMES = [1, 5, 10, 30, 60, 300, 600, 1200, 1800, 3600, 7200, 21600, 86400];
-const STEPS = [1, 5, 10, 20, 30, 60, 180, 360, 720, 1440, 2880, 10080, 43200];
+const STEPS = [0.25, 0.5, 1, 2, 5, 10, 20, 30, 60, 180, 360, 720, 1440, 2880, 10080, 43200];
 const stepOf = (from, to, n) => (STEPS.find((m) => (to - from) / (m * MINUTE) <= n) ?? STEPS.at(-1)) * MINUTE;
 
 /** The moment that the pointer is at, for all charts of a page. */
@@ -161,7 +163,7 @@ export function Clocks({ from, to, times, children }) {
       .map(
         (t) =>
           html`<span key=${t} style=${{ left: `${at(t)}%` }}
-            >${to - from > 30 * HOUR ? shortDay(t) : clock(t).slice(0, 5)}</span
+            >${to - from > 30 * HOUR ? shortDay(t) : clock(t).slice(0, step < MINUTE ? 8 : 5)}</span
           >`,
       )}
     ${children}

@@ -3,6 +3,7 @@
 import { signal } from '../vendor/signals.js';
 import { useEffect, useMemo, useRef, useState } from '../vendor/hooks.js';
 import { parseJson } from './format.js';
+import { fitRange } from './range.js';
 
 /** Why a request failed, as the server says it. `status` is 0 if no broker answered. */
 export class Refused extends Error {
@@ -10,7 +11,7 @@ export class Refused extends Error {
   says = '';
   /** @param {number} status @param {{name?: string, code?: number, says?: string, do?: string, plan?: object, login?: boolean}} error */
   constructor(status, error) {
-    super(error.says ?? `The broker answered with status ${status}`);
+    super(error.says ?? `The broker responded with status ${status}`);
     Object.assign(this, error, { status, name: error.name ?? 'Refused', says: this.message });
   }
 }
@@ -40,7 +41,7 @@ export async function ask(path, { method = 'GET', body, signal: end } = {}) {
     answer = await fetch(`/ui/api/${path}`, { method, headers, body: body && JSON.stringify(body), signal: end });
   } catch (e) {
     if (end?.aborted) throw e;
-    throw new Refused(0, { name: 'UNREACHABLE', says: 'The broker does not answer' });
+    throw new Refused(0, { name: 'UNREACHABLE', says: 'The broker does not respond' });
   }
   const now = answer.headers.get('Ottla-Version');
   if (now) {
@@ -52,7 +53,7 @@ export async function ask(path, { method = 'GET', body, signal: end } = {}) {
   try {
     said = text ? (path.includes('/records/') ? parseJson(text) : JSON.parse(text)) : null;
   } catch {
-    throw new Refused(answer.status, { says: `The answer to ${path} is not JSON` });
+    throw new Refused(answer.status, { says: `The response to ${path} is not JSON` });
   }
   // By the broker's clock, which may differ from the browser's.
   if (said?.at) said.age = Date.parse(answer.headers.get('Date')) - said.at;
@@ -243,7 +244,7 @@ export function stream(path, handlers) {
 }
 async function read(path, handlers, signal) {
   const answer = await fetch(`/ui/api/${path}`, { headers: { Accept: 'text/event-stream' }, signal }).catch((e) => {
-    throw signal.aborted ? e : new Refused(0, { says: 'The broker does not answer' });
+    throw signal.aborted ? e : new Refused(0, { says: 'The broker does not respond' });
   });
   if (!answer.ok) {
     const said = await answer.json().catch(() => null);
@@ -274,5 +275,5 @@ export function useSeries(of, name, points = 40) {
   const asked =
     has('series') && of.length > 0 ? `series?of=${of.map(encodeURIComponent).join(',')}&name=${name}&points=${points}` : null;
   const { data } = useData(asked, 10000);
-  return useMemo(() => new Map((data?.series ?? []).map((s) => [`${s.of} ${s.name}`, s.values])), [data]);
+  return useMemo(() => new Map((data ? fitRange(data).series : []).map((s) => [`${s.of} ${s.name}`, s.values])), [data]);
 }

@@ -32,9 +32,9 @@ export function Drain({ broker: b, done }) {
           </p>
           <${Command} text=${held === 0 ? `ottla cluster remove ${b.id}` : `ottla cluster drain ${b.id} --cancel`} small />
           <p class="actions">
-            ${held > 0 && b.moving === 0 && begin}<${Act} may=${may} onClick=${cancel}>${b.moving > 0 ? 'Cancel' : 'Give it replicas again'}<//>
+            ${held > 0 && b.moving === 0 && begin}<${Act} may=${may} onClick=${cancel}>${b.moving > 0 ? 'Cancel' : 'Cancel the drain'}<//>
           </p>`
-      : html`<p>To take it out of the cluster, move its replicas to the others first:</p>
+      : html`<p>To take it out of the cluster, reassign its replicas to the others first:</p>
           <${Command} text=${`ottla cluster drain ${b.id}`} small />
           <p class="actions">${begin}</p>`
   }

@@ -159,7 +159,7 @@ const Foot = () =>
   html`<footer id="foot">
     ${commandLine.value ? html`<${Command} text=${commandLine.value} />` : html`<span class="command"></span>`}
     <span class="served">
-      ${outdated.value && html`<a class="warn" href=${location.href} target="_self">The brokers were updated: load this page anew</a>`}
+      ${outdated.value && html`<a class="warn" href=${location.href} target="_self">The brokers were updated: reload this page</a>`}
       ${me.value?.broker !== undefined && html`<span>broker ${me.value.broker}, version ${me.value.version}</span>`}<${Clock} />
     </span>
   </footer>`;
@@ -214,8 +214,8 @@ function Page() {
 }
 const Unloaded = () =>
   html`<h1>This page could not be loaded</h1>
-    <${Blank} title="The broker did not answer, or it was updated since the console was opened."
-      ><p><button onClick=${() => location.reload()}>Load anew</button></p><//
+    <${Blank} title="The broker did not respond, or it was updated since the console was opened."
+      ><p><button onClick=${() => location.reload()}>Reload</button></p><//
     >`;
 
 // ---- login -----------------------------------------------------------------------------------------------------------------

@@ -100,7 +100,7 @@ export function Import({ name }) {
       ${
         state.wrong.length > 0 &&
         html`<${Table}
-          label="Wrong lines"
+          label="Invalid lines"
           main=${false}
           rows=${state.wrong}
           id=${(r) => String(r.line)}
@@ -121,7 +121,7 @@ export function Import({ name }) {
   <//>`;
 }
 
-/** What has happened so far. Wrong lines stop an import before it has begun; other failures may come later. */
+/** What has happened so far. Invalid lines stop an import before it has begun; other failures may come later. */
 function Says({ doing, records, lines, error, total }) {
   const n = plural(records, 'record');
   const are = (of) => (of === 1 ? 'is' : 'are');
@@ -130,6 +130,6 @@ function Says({ doing, records, lines, error, total }) {
   if (doing === 'check done') return html`<b>${records > 0 ? `${n} can be written.` : 'The file has no records.'}</b>`;
   if (doing === 'check failed' && error) return 'Nothing is written.';
   if (doing === 'check failed')
-    return html`<b class="warn">${plural(lines, 'line')} ${are(lines)} wrong. </b>Nothing is written until ${lines === 1 ? 'it is' : 'they are'} right.`;
+    return html`<b class="warn">${plural(lines, 'line')} ${are(lines)} invalid. </b>Nothing is written until ${lines === 1 ? 'it is' : 'they are'} corrected.`;
   return html`<b class="warn">${n} ${are(records)} written, the others are not. </b>${lines > 0 && `${plural(lines, 'line')} ${are(lines)} refused.`}`;
 }

@@ -11,7 +11,7 @@ import { Table } from './table.js';
 export async function pause(name, paused, done) {
   try {
     await ask(`links/${encodeURIComponent(name)}`, { method: 'POST', body: { paused } });
-    say(`Link ${name} ${paused ? 'is paused' : 'copies again'}`, ['Undo', () => pause(name, !paused, done)]);
+    say(`Link ${name} ${paused ? 'is paused' : 'is resumed'}`, ['Undo', () => pause(name, !paused, done)]);
   } catch (error) {
     say(error.says);
   }
@@ -20,10 +20,10 @@ export async function pause(name, paused, done) {
 
 const FIELDS = [
   ['name', 'Name of the link', 'east'],
-  ['from', 'Brokers of the other cluster', 'kafka-1:9092,kafka-2:9092'],
-  ['topics', 'Topics to copy', 'all, or patterns: orders,pay.*'],
-  ['prefix', 'What precedes the names of the copies', 'nothing'],
-  ['client_config', 'File with the settings of a client', 'none'],
+  ['from', 'Bootstrap servers of the source cluster', 'kafka-1:9092,kafka-2:9092'],
+  ['topics', 'Topics to mirror', 'all, or patterns: orders,pay.*'],
+  ['prefix', 'Prefix for mirror topics', 'nothing'],
+  ['client_config', 'File with Kafka client settings', 'none'],
 ];
 
 /** The other cluster is tried first. Any change of the form needs another trial. */
@@ -43,7 +43,7 @@ export function CreateLink({ done }) {
     if (!(await plan.apply())) return undefined;
     settle({ create: null, at: form.name });
     done();
-    say(`Link ${form.name} copies from now on`);
+    say(`Link ${form.name} is created`);
     return undefined;
   };
   const whole = form.name && form.from;
@@ -74,12 +74,12 @@ export function CreateLink({ done }) {
       )}
     </form>
     <div role="status">
-      ${ready && html`<p class="sum"><b>The other cluster answers. </b>It is ${plan.plan.cluster} and has ${plural(plan.plan.topics, 'topic')}.</p>`}
+      ${ready && html`<p class="sum"><b>The source cluster responds. </b>It is ${plan.plan.cluster} and has ${plural(plan.plan.topics, 'topic')}.</p>`}
     </div>
     ${tried && html`<${Refusal} ...${plan} />`}
     <${Command} text=${command.filter(Boolean).join('')} small />
     <p class="actions">
-      <button class="do" form="link" disabled=${!whole || (tried && plan.busy)}>${ready ? `Create link ${form.name}` : 'Try the connection'}</button>
+      <button class="do" form="link" disabled=${!whole || (tried && plan.busy)}>${ready ? `Create link ${form.name}` : 'Test the connection'}</button>
     </p>
   <//>`;
 }
@@ -100,8 +100,8 @@ export function DeleteLink({ name, done }) {
       <p>
         ${
           topics > 0
-            ? `Its ${plural(topics, 'topic')} ${topics === 1 ? 'stays' : 'stay'} as ${topics === 1 ? 'it is' : 'they are'}. Clients cannot write there until this cluster takes over.`
-            : 'No topic is copied over it.'
+            ? `Its ${plural(topics, 'topic')} ${topics === 1 ? 'stays' : 'stay'} as ${topics === 1 ? 'it is' : 'they are'}. Clients cannot write there until a promotion or failover.`
+            : 'It has no mirror topics.'
         }
       </p>
     </form>
@@ -112,7 +112,7 @@ export function DeleteLink({ name, done }) {
 }
 const NOTHING = {};
 
-const WAYS = { promote: 'Producers are stopped', failover: 'The other cluster is lost' };
+const WAYS = { promote: 'Producers are stopped', failover: 'The source cluster is lost' };
 
 /** Clients write here from now on: after the last record is copied, or without what is missing. @param {{of: any, done: any}} props */
 export function TakeOver({ of, done }) {
@@ -129,7 +129,7 @@ export function TakeOver({ of, done }) {
     done();
     const outcome =
       answer.left > 0
-        ? `${plural(answer.left, 'topic')} will become ordinary ones as soon as all partitions have leaders`
+        ? `${plural(answer.left, 'topic')} will become writable as soon as all partitions have leaders`
         : `Clients can write to ${plural(answer.topics, 'topic')} now`;
     const unseen = (answer.warnings ?? []).filter((text) => !plan.plan?.warnings?.includes(text));
     say([outcome, ...unseen].join('. '));
@@ -140,9 +140,10 @@ export function TakeOver({ of, done }) {
     const timer = gap && setTimeout(() => again(look + 1), 2000);
     return () => clearTimeout(timer);
   }, [p]);
+  const verb = failover ? 'Fail over' : 'Promote';
   const what = of.link ? `--link ${shell(of.link)}` : shell(of.topics[0]);
   const command = `ottla mirror ${failover ? 'failover' : 'promote'} ${what}${failover ? '' : ' --producers-stopped'}`;
-  return html`<${Dialog} title=${`Take over ${of.link ? `the topics of ${of.link}` : of.topics[0]}`} wide onclose=${close}>
+  return html`<${Dialog} title=${`${verb} ${of.link ? `the topics of ${of.link}` : of.topics[0]}`} wide onclose=${close}>
     <${Choice} name="Why" options=${WAYS} value=${way} onpick=${(over) => settle({ over })} />
     <form id="over" class="dry" onSubmit=${act}>
       ${
@@ -151,33 +152,33 @@ export function TakeOver({ of, done }) {
             ${
               gap
                 ? html`<b class="warn"
-                      >${p.missing > 0 ? `${plural(p.missing, 'record')} ${p.missing === 1 ? 'is' : 'are'} not copied` : ''}${p.missing > 0 && p.unknown > 0 ? ', and ' : ''}${p.unknown > 0 ? `${plural(p.unknown, 'partition')} may lack records` : ''}. </b
-                    >${failover ? 'They are lost for the clients of this cluster.' : 'Wait until nothing is missing.'}`
-                : html`<b>Nothing is missing. </b>`
+                      >${p.missing > 0 ? `${plural(p.missing, 'record')} ${p.missing === 1 ? 'is' : 'are'} not mirrored` : ''}${p.missing > 0 && p.unknown > 0 ? ', and ' : ''}${p.unknown > 0 ? `${plural(p.unknown, 'partition')} may lack records` : ''}. </b
+                    >${failover ? 'They are lost for the clients of this cluster.' : 'Wait until the lag is zero.'}`
+                : html`<b>There is no lag. </b>`
             }
-            ${' '}Clients can write to ${plural(p.topics, 'topic')} then, and nothing more is copied there.
+            ${' '}Clients can write to ${plural(p.topics, 'topic')} then, and mirroring ends.
           </p>
           ${p.warnings?.map((text) => html`<p class="warn" key=${text}>${text}</p>`)}
           <${Table}
-            label="What is missing"
+            label="Lag by partition"
             main=${false}
             rows=${p.rows}
             id=${(r) => `${r.topic} ${r.partition}`}
             columns=${[
               { label: 'Topic', cell: (r) => r.topic },
               { label: 'Partition', align: 'r', cell: (r) => r.partition },
-              { label: 'End here', align: 'r', from: 'mid', cell: (r) => html`<${Count} n=${r.end} />` },
-              { label: 'End there', align: 'r', from: 'mid', cell: (r) => html`<${Count} n=${r.source_end} />` },
-              { label: 'Missing', align: 'r', cell: (r) => html`<${Count} n=${r.missing} warn=${r.missing > 0} />` },
+              { label: 'Log end offset', align: 'r', from: 'mid', cell: (r) => html`<${Count} n=${r.end} />` },
+              { label: 'Source log end offset', align: 'r', from: 'mid', cell: (r) => html`<${Count} n=${r.source_end} />` },
+              { label: 'Lag', align: 'r', cell: (r) => html`<${Count} n=${r.missing} warn=${r.missing > 0} />` },
             ]}
           />
-          ${p.partitions > p.rows.length && html`<p class="soft">The ${count(p.rows.length)} that lack most, of ${plural(p.partitions, 'partition')}.</p>`}`
+          ${p.partitions > p.rows.length && html`<p class="soft">The ${count(p.rows.length)} with the highest lag, of ${plural(p.partitions, 'partition')}.</p>`}`
       }
     </form>
     <${Refusal} ...${plan} />
     <${Command} text=${command} small />
     <p class="actions">
-      <button class="do" form="over" disabled=${plan.busy || (plan.error && !plan.changed) || (gap && !failover)}>Take over ${p ? plural(p.topics, 'topic') : ''}</button>
+      <button class="do" form="over" disabled=${plan.busy || (plan.error && !plan.changed) || (gap && !failover)}>${verb} ${p ? plural(p.topics, 'topic') : ''}</button>
     </p>
   <//>`;
 }

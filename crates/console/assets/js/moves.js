@@ -39,9 +39,9 @@ export function Moves({ name, done }) {
       </p>
       <${Command} text=${`ottla topic move ${shell(name)} --cancel`} small />`
   }
-    ${throttled && rows.length === 0 && html`<p class="lead">Copies of this topic are still throttled. <code>ottla cluster unthrottle</code> ends this.</p>`}
+    ${throttled && rows.length === 0 && html`<p class="lead">Replication of this topic is still throttled. <code>ottla cluster unthrottle</code> ends this.</p>`}
     <p class="actions">
-      <${Act} may=${may.alter} why=${why} onClick=${() => settle({ move: 1 })}>Move replicas …<//>
+      <${Act} may=${may.alter} why=${why} onClick=${() => settle({ move: 1 })}>Reassign replicas …<//>
       ${rows.length > 0 && html`<${Act} may=${may.alter} why=${why} onClick=${cancel}>Cancel<//>`}
     </p>
     ${here.value.query.has('move') && html`<${Ask} name=${name} done=${again} />`}`;
@@ -76,7 +76,7 @@ function Ask({ name, done }) {
     some.length > 0 && `--partitions ${shell(some.join(','))}`,
     rate > 0 && `--throttle ${rate}`,
   ];
-  return html`<${Dialog} title=${`Move replicas of ${name}`} wide onclose=${close}>
+  return html`<${Dialog} title=${`Reassign replicas of ${name}`} wide onclose=${close}>
     <form class="form dry" id="move" onSubmit=${act}>
       <fieldset class="ticks">
         <legend>To these brokers</legend>
@@ -91,7 +91,7 @@ function Ask({ name, done }) {
       </fieldset>
       <label>Partitions<input name="partitions" class="mono" placeholder="all, or 0,3,7" autocomplete="off" onInput=${type} /></label>
       <label
-        >Copy at most<input name="throttle" class="mono" inputmode="decimal" placeholder="no limit" autocomplete="off" onInput=${type} /><small
+        >Throttle<input name="throttle" class="mono" inputmode="decimal" placeholder="no limit" autocomplete="off" onInput=${type} /><small
           >Megabytes per second, from and to each broker.</small
         ></label
       >
@@ -104,14 +104,14 @@ function Ask({ name, done }) {
           ${
             rows.length > 0 &&
             html`<${Table}
-              label="Moves"
+              label="Reassignments"
               main=${false}
               rows=${rows}
               id=${(r) => String(r.partition)}
               columns=${[
                 { label: 'Partition', cell: (r) => r.partition },
-                { label: 'Now on', cell: (r) => r.now.join(' ') },
-                { label: 'Then on', cell: (r) => r.then.map((id) => (r.now.includes(id) ? `${id} ` : html`<b>${id}</b> `)) },
+                { label: 'Current replicas', cell: (r) => r.now.join(' ') },
+                { label: 'Target replicas', cell: (r) => r.then.map((id) => (r.now.includes(id) ? `${id} ` : html`<b>${id}</b> `)) },
               ]}
             />`
           }`
@@ -120,7 +120,7 @@ function Ask({ name, done }) {
     ${to.length > 0 && html`<${Refusal} ...${plan} />`}
     <${Command} text=${command.filter(Boolean).join(' ')} small />
     <p class="actions">
-      <button class="do" form="move" disabled=${rows.length === 0 || plan.busy || (plan.error && !plan.changed)}>Move ${plural(rows.length, 'partition')}</button>
+      <button class="do" form="move" disabled=${rows.length === 0 || plan.busy || (plan.error && !plan.changed)}>Reassign ${plural(rows.length, 'partition')}</button>
     </p>
   <//>`;
 }

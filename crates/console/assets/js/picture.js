@@ -312,7 +312,7 @@ function aboutBroker(c, state, i) {
     }
   return [
     `Broker ${b.id}`,
-    `leads ${count(state.led[i].length)}, follows ${count(state.followed[i].length)}; ${refuse ? `if it stopped now, ${plural(refuse, 'partition')} would refuse writes` : 'safe to stop'}`,
+    `leads ${count(state.led[i].length)}, follows ${count(state.followed[i].length)}; ${refuse ? `if it stopped now, ${plural(refuse, 'partition')} would reject writes` : 'safe to stop'}`,
   ];
 }
 /** @returns {[string, string]} */
@@ -394,7 +394,7 @@ export function Picture({ cluster: c, lit, onread }) {
     if (found.p === undefined) go(to(['brokers'], { at: c.brokers[found.broker].id }));
     else go(to(['topics', c.topics[c.topicOf[found.p]], 'partitions'], { p: found.p - c.first[c.topicOf[found.p]] }));
   };
-  const label = `${plural(c.total, 'partition')} on ${plural(c.brokers.length, 'broker')}; ${count(state.lacks)} lack a replica, ${count(state.refuses)} refuse writes. The page Brokers says the same.`;
+  const label = `${plural(c.total, 'partition')} on ${plural(c.brokers.length, 'broker')}; ${count(state.lacks)} under-replicated, ${count(state.refuses)} reject writes. The page Brokers says the same.`;
   return html`<div class="cluster" ref=${box}>
     <div class="stage">
       <canvas ref=${base} role="img" aria-label=${label}></canvas

@@ -63,7 +63,7 @@ export async function* pieces(file, table) {
         const text = decoder.decode(next.value, { stream: !done });
         rest += cr ? text.replaceAll('\r', '\n') : text;
       } catch {
-        throw new Unreadable(`The file is no text in ${encoding.toUpperCase()}, after line ${line + lines(rest)}. Save it as UTF-8`);
+        throw new Unreadable(`The file is not valid ${encoding.toUpperCase()}, after line ${line + lines(rest)}. Save it as UTF-8`);
       }
       if (rest.length < PIECE && !done) continue;
       while (table && rest && PREAMBLE.test(head)) {

@@ -96,7 +96,7 @@ function Editor({ name, from, latest }) {
       <${Choice} name="Value" options=${{ text: 'Text', json: 'JSON', tombstone: 'Tombstone' }} value=${kind} onpick=${choose} />
       ${kind !== 'tombstone' && html`<label>Value<textarea name="value" class="mono" rows="10" spellcheck=${false} onInput=${type} value=${form.value}></textarea>${wrong && html`<small class="bad" role="alert">${wrong}</small>`}</label>`}
       ${kind === 'json' && has('topics/schemas') && html`<label>Schema<input name="schema" class="mono" value=${form.schema} spellcheck=${false} placeholder=${`none, or ${name}-value`} onInput=${type} /></label>`}
-      ${kind === 'json' && latest?.subject === form.schema && html`<details><summary>The value has to fit version ${latest.version}</summary><${SchemaText} of=${latest} /></details>`}
+      ${kind === 'json' && latest?.subject === form.schema && html`<details><summary>The value must be valid for version ${latest.version}</summary><${SchemaText} of=${latest} /></details>`}
       <label
         >Headers<textarea
           name="headers"

@@ -24,7 +24,7 @@ export function Producers({ name }) {
       hanging > 0 &&
       html`<p class="lead">
           <b>${plural(hanging, 'transaction')} will not end by ${hanging === 1 ? 'itself' : 'themselves'}. </b>Consumers with${' '}
-          <code>isolation.level=read_committed</code> stand still there.
+          <code>isolation.level=read_committed</code> are blocked there.
         </p>
         <p class="actions"><${Act} may=${may.abort} why="You lack Alter on the cluster" onClick=${() => settle({ abort: 1 })}>Abort ${hanging === 1 ? 'it' : 'them'} …<//></p>`
     }
@@ -38,7 +38,7 @@ export function Producers({ name }) {
         { label: 'Producer', cell: (p) => `${p.producer}, epoch ${p.epoch}` },
         { label: 'Partition', align: 'r', cell: (p) => p.partition },
         { label: 'Last sequence', align: 'r', from: 'mid', cell: (p) => html`<${Count} n=${p.sequence} />` },
-        { label: 'Wrote last', from: 'mid', cell: (p) => html`<${Time} t=${p.at} />` },
+        { label: 'Last write', from: 'mid', cell: (p) => html`<${Time} t=${p.at} />` },
         { label: 'Transaction', cell: transaction },
         { label: 'Transactional id', from: 'mid', cell: (p) => p.id ?? html`<span class="soft">–</span>` },
       ]}

@@ -153,7 +153,7 @@ function Readers({ name, p, o }) {
     html`<div>
       <dt>Not yet</dt>
       <dd>
-        ${data.next.map((g) => html`<div class=${stands(g) ? 'warn' : null}>${link(g.group)}${stands(g) ? ` stands before it for ${duration((Date.now() - g.since) / 1000)}` : ' reads it next'}</div>`)}
+        ${data.next.map((g) => html`<div class=${stands(g) ? 'warn' : null}>${link(g.group)}${stands(g) ? ` stalled before it for ${duration((Date.now() - g.since) / 1000)}` : ' reads it next'}</div>`)}
         ${data.before.slice(0, 8).map((g) => html`<div>${link(g.group)} has ${plural(g.records, 'record')} to read before it</div>`)}
       </dd>
     </div>`

@@ -79,7 +79,7 @@ function Verdict({ error, is_compatible: fits, messages = [] }) {
   if (fits) return html`<p class="sum"><b>It is compatible. </b>The registry would accept it.</p>`;
   // The registry's messages are those of Confluent's: the sentences stand between fields for programs.
   const sentences = messages.map((text) => /description:\s*["'](.*?)["'](?:, additionalInfo|}$)/s.exec(text)?.[1]).filter(Boolean);
-  return html`<p class="sum"><b class="warn">It is not compatible. </b>The registry would refuse it.</p>
+  return html`<p class="sum"><b class="warn">It is not compatible. </b>The registry would reject it.</p>
     <ul class="changes">
       ${(sentences.length > 0 ? sentences : messages).map((text) => html`<li>${text}</li>`)}
     </ul>`;

@@ -38,13 +38,13 @@ export function TopicHead({ topic }) {
           of=${[
             t.in !== null && t.in !== undefined && ['written', rate(t.in)],
             t.bytes !== null && t.bytes !== undefined && ['size', bytes(t.bytes)],
-            ['kept', t.compacted ? 'newest of each key' : t.kept_ms === null ? 'for ever' : duration(t.kept_ms / 1000)],
+            ['retention', t.compacted ? 'compacted' : t.kept_ms === null ? 'unlimited' : duration(t.kept_ms / 1000)],
             [
               'replicas',
               lacks ? `${t.replication}, one missing in ${plural(lacks, 'partition')}` : t.replication,
               lacks > 0 && 'warn',
             ],
-            refuses > 0 && ['refuses writes in', plural(refuses, 'partition'), 'bad'],
+            refuses > 0 && ['rejects writes in', plural(refuses, 'partition'), 'bad'],
           ]}
         />`
       }

@@ -6,10 +6,10 @@ import { duration } from './format.js';
  * @returns {[string, string]} its class and its words */
 export function trend(g) {
   if (g.trend === 'stands')
-    return ['warn', g.stands ? `stands still in ${g.stands} ${g.stands === 1 ? 'partition' : 'partitions'}` : 'stands still'];
-  if (g.trend === 'behind') return ['warn', 'falls further behind'];
-  if (g.trend === 'catches_up') return ['', g.done_s ? `catches up, done in ${duration(g.done_s)}` : 'catches up'];
+    return ['warn', g.stands ? `stalled in ${g.stands} ${g.stands === 1 ? 'partition' : 'partitions'}` : 'stalled'];
+  if (g.trend === 'behind') return ['warn', 'falling behind'];
+  if (g.trend === 'catches_up') return ['', g.done_s ? `catching up, done in ${duration(g.done_s)}` : 'catching up'];
   if (g.members === 0) return ['soft', 'no members'];
-  return ['soft', g.trend === 'steady' ? 'steady' : g.trend === 'keeps_up' ? 'keeps up' : '–'];
+  return ['soft', g.trend === 'steady' ? 'steady' : g.trend === 'keeps_up' ? 'keeping up' : '–'];
 }
 export const needsSomebody = (g) => g.trend === 'stands' || g.trend === 'behind';

@@ -81,12 +81,12 @@ export function Notices({ from }) {
   if (error && error.status !== 401 && (data || retry)) {
     const wait = Math.max(0, Math.round((retry - Date.now()) / 1000));
     return html`<p class="banner" role="status">
-      <b>${error.says}. </b>${data && `The figures are ${duration(Math.max(1, Math.round((Date.now() - at) / 1000)))} old. `}
+      <b>${error.says}. </b>${data && `The metrics are ${duration(Math.max(1, Math.round((Date.now() - at) / 1000)))} old. `}
       ${retry > 0 && html`${wait > 0 ? `Next attempt in ${wait} s. ` : 'Trying again. '}<button class="text" onClick=${again}>Try now</button>`}
     </p>`;
   }
   if (isOld(data) && missing.length === 0)
-    return html`<p class="soft" role="status">The figures are ${duration(data.age / 1000)} old. New ones are being requested.</p>`;
+    return html`<p class="soft" role="status">The metrics are ${duration(data.age / 1000)} old. New ones are being requested.</p>`;
   return missing.length > 0
     ? html`<p class="banner" role="status">
         <b>${missing.length === 1 ? `Broker ${missing[0]} does` : `Brokers ${missing.join(', ')} do`} not answer. </b>The figures
@@ -299,7 +299,7 @@ export const Refusal = ({ error, changed }) =>
         </p>`
       : null;
 
-const whyNot = (why = 'You lack the right to do this') => (me.value?.read_only ? 'The console of this broker is read only' : why);
+const whyNot = (why = 'You lack the permission to do this') => (me.value?.read_only ? 'The console of this broker is read only' : why);
 /** A button for a change, which says why it cannot be used. */
 export const Act = ({ may = true, why, onClick, children, class: more }) =>
   html`<button class=${more} disabled=${!may} title=${may ? null : whyNot(why)} onClick=${onClick}>

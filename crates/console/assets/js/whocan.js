@@ -53,7 +53,7 @@ export function WhoCan() {
 }
 
 function Users({ said }) {
-  if (!said.data) return said.error ? html`<${Problem} error=${said.error} what="The answer" />` : html`<${Waiting} rows=${2} />`;
+  if (!said.data) return said.error ? html`<${Problem} error=${said.error} what="The result" />` : html`<${Waiting} rows=${2} />`;
   if (!said.data.enabled) return html`<p>Everybody, because no authorizer is configured.</p>`;
   if (said.data.rows.length === 0) return html`<${Blank} title="No ACL allows or denies this" text="Only super users can do it." />`;
   return html`<${Notices} from=${said} />

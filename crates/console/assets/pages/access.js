@@ -41,7 +41,7 @@ export default function Access() {
     </div>
     <${Notices} from=${said} />
     ${said.error && !said.data && html`<${Problem} error=${said.error} what="The list of ACLs" />`}
-    ${said.data?.enabled === false && html`<p class="banner"><b>No authorizer is configured. </b>Every client may do everything, whatever the ACLs say.</p>`}
+    ${said.data?.enabled === false && html`<p class="banner"><b>No authorizer is configured. </b>Every client has all permissions, regardless of ACLs.</p>`}
     ${
       !said.data
         ? !said.error && html`<${Waiting} />`
@@ -57,7 +57,7 @@ export default function Access() {
               rows=${rows}
               columns=${[
                 { label: 'User', cell: (a) => a.principal.replace(/^User:/, '').replace(/^\*$/, 'everybody') },
-                { label: 'May', cell: deed },
+                { label: 'Permission', cell: deed },
                 { label: 'Resource', cell: resource },
                 { label: 'From', from: 'mid', cell: (a) => (a.host === '*' ? html`<span class="soft">anywhere</span>` : a.host) },
               ]}
@@ -93,7 +93,7 @@ function Users({ words, acls }) {
         href=${(user) => to(['access'], { q: user.name })}
         columns=${[
           { label: 'User', cell: (user) => user.name },
-          { label: 'Logs in with', cell: (user) => user.mechanisms.join(', ') },
+          { label: 'SASL mechanism', cell: (user) => user.mechanisms.join(', ') },
           { label: 'Own ACLs', align: 'r', cell: (user) => count(own.get(`User:${user.name}`)?.length ?? 0) },
         ]}
       />`

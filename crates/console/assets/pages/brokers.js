@@ -13,7 +13,7 @@ const gone = (b) => b.state === 'gone';
 const list = (ids) => (ids.length > 6 ? `${ids.length} of them` : ids.join(', ').replace(/, (?=[^,]*$)/, ' and '));
 const unless = (cell) => (b) => (gone(b) ? html`<${None} />` : cell(b));
 
-/** Which brokers may be stopped without a partition that refuses writes. */
+/** Which brokers may be stopped without a partition that rejects writes. */
 function Safe({ rows }) {
   const lost = rows.filter(gone);
   const up = rows.filter((b) => !gone(b));
@@ -37,7 +37,7 @@ function Safe({ rows }) {
         ? `Without ${lost.length === 1 ? 'broker' : 'brokers'} ${list(lost.map((b) => b.id))}, some partitions have no replica to spare.`
         : safe.length === rows.length
           ? 'Every partition has a replica to spare.'
-          : 'Some partitions would refuse writes without the others.';
+          : 'Some partitions would reject writes without the others.';
   return html`<p class="lead"><b>${first}</b>${then}</p>`;
 }
 
@@ -46,7 +46,7 @@ const state = (b) =>
     ? html`<span class="warn">gone${b.gone_since && ` for ${duration((Date.now() - b.gone_since) / 1000)}`}</span>`
     : b.controller
       ? 'controller'
-      : `${b.cordoned ? 'cordoned' : b.state}${b.votes ? ', votes' : ''}`;
+      : `${b.cordoned ? 'cordoned' : b.state}${b.votes ? ', voter' : ''}`;
 
 const columns = (rows, shapes) => {
   const some = (field) => rows.some((b) => b[field] !== null && b[field] !== undefined);
@@ -78,7 +78,7 @@ const columns = (rows, shapes) => {
         gone(b) || b.stop_refuses === null || b.stop_refuses === undefined
           ? html`<${None} />`
           : b.stop_refuses
-            ? html`no<span class="soft from-mid">, ${count(b.stop_refuses)} would refuse writes</span>`
+            ? html`no<span class="soft from-mid">, ${count(b.stop_refuses)} would reject writes</span>`
             : html`<b>yes</b>`,
     },
   ];
@@ -141,17 +141,17 @@ function One({ broker: b, done }) {
     ${
       gone(b)
         ? html`<p>
-              It does not answer${b.gone_since && html` since <${Time} t=${b.gone_since} />`}. When its process starts again, it
-              copies what it has missed and then leads partitions again. If it will not come back, move its replicas to the
+              It has not responded${b.gone_since && html` since <${Time} t=${b.gone_since} />`}. When its process starts again, it
+              copies what it has missed and then leads partitions again. If it will not come back, reassign its replicas to the
               others, then take it out of the cluster:
             </p>
             <${Command} text=${`ottla cluster drain ${b.id} --wait && ottla cluster remove ${b.id}`} small />`
         : html`<p>
-              ${b.stop_refuses ? `If it stopped now, ${plural(b.stop_refuses, 'partition')} would refuse writes.` : 'It may be stopped for a restart or an update.'}
+              ${b.stop_refuses ? `If it stopped now, ${plural(b.stop_refuses, 'partition')} would reject writes.` : 'It may be stopped for a restart or an update.'}
             </p>
             <${Drain} broker=${b} done=${done} />`
     }
-    ${has('topics') && html`<p class="actions"><a class="button" href=${to(['topics'], { only: 'replica-missing' })}>Topics with a replica missing</a></p>`}
+    ${has('topics') && html`<p class="actions"><a class="button" href=${to(['topics'], { only: 'replica-missing' })}>Under-replicated topics</a></p>`}
   </section>`;
 }
 

@@ -4,6 +4,7 @@ import { useState } from '../vendor/hooks.js';
 import { go, here, settle, to, withQuery } from '../js/address.js';
 import { ask, has, me, useData } from '../js/data.js';
 import { DAY, HOUR, clock, count, duration, moment, parseTime, plural, shell } from '../js/format.js';
+import { fitRange } from '../js/range.js';
 import {
   Act,
   Blank,
@@ -56,7 +57,8 @@ export default function Group() {
         <h1>${name}</h1>
         <${Facts}
           of=${[
-            ['behind', g.lag_s === null || g.lag_s === undefined ? '–' : duration(g.lag_s), needsSomebody(g) && 'warn'],
+            ['lag', typeof g.lag === 'number' ? plural(g.lag, 'record') : '–', needsSomebody(g) && 'warn'],
+            ['time lag', g.lag_s === null || g.lag_s === undefined ? '–' : duration(g.lag_s), needsSomebody(g) && 'warn'],
             ['members', members.length],
             ['type', g.type],
             g.coordinator !== undefined && [
@@ -106,11 +108,11 @@ export default function Group() {
 
 const partitionColumns = (may) => [
   { label: 'Partition', width: 260, cell: (p) => `${p.topic} ${p.partition}` },
-  { label: 'Behind', width: 80, align: 'r', cell: (p) => html`<${Span} s=${p.lag_s} />` },
+  { label: 'Time lag', width: 80, align: 'r', cell: (p) => html`<${Span} s=${p.lag_s} />` },
   { ...lagColumn, cell: (p) => html`<${LagBar} s=${p.lag_s} expires=${p.expires_s} kind=${stands(p) ? 'warn' : ''} />` },
-  { label: 'Records', width: 100, align: 'r', cell: (p) => html`<${Count} n=${p.lag} />` },
-  { label: 'Reads next', width: 120, align: 'r', from: 'mid', cell: (p) => html`<${Count} n=${p.committed} />` },
-  { label: 'Written next', width: 120, align: 'r', from: 'wide', cell: (p) => html`<${Count} n=${p.end} />` },
+  { label: 'Lag', width: 100, align: 'r', cell: (p) => html`<${Count} n=${p.lag} />` },
+  { label: 'Committed offset', width: 140, align: 'r', from: 'mid', cell: (p) => html`<${Count} n=${p.committed} />` },
+  { label: 'Log end offset', width: 128, align: 'r', from: 'wide', cell: (p) => html`<${Count} n=${p.end} />` },
   {
     label: 'Member',
     width: 240,
@@ -133,24 +135,25 @@ const partitionColumns = (may) => [
 function Verdict({ g, stuck, rows }) {
   if (stuck.length > 0)
     return html`<b
-        >${stuck.length === 1 ? '1 partition stands' : `${count(stuck.length)} partitions stand`} still while records arrive. </b
-      >${rows.length > stuck.length ? `The other ${count(rows.length - stuck.length)} move. ` : ''}Perhaps the consumer cannot
+        >${stuck.length === 1 ? '1 partition is' : `${count(stuck.length)} partitions are`} stalled while records arrive. </b
+      >${rows.length > stuck.length ? `The other ${count(rows.length - stuck.length)} make progress. ` : ''}Perhaps the consumer cannot
       process the record that comes next.`;
   const words = trend(g)[1];
   if (g.members === 0)
     return html`<b>The group has no members. </b
-      >${g.lag > 0 ? `${plural(g.lag, 'record')} wait for it.` : 'It has read everything.'}`;
-  return html`<b>${words === '–' ? 'It reads. ' : words === 'steady' ? 'Its lag is steady. ' : `It ${words}. `}</b
-    >${g.lag_s > 0 ? `The next record to read is ${duration(g.lag_s)} old.` : g.lag > 0 ? `It has ${plural(g.lag, 'record')} to read.` : 'It has read everything.'}`;
+      >${g.lag > 0 ? `Its lag is ${plural(g.lag, 'record')}.` : 'It has no lag.'}`;
+  return html`<b>${words === '–' ? 'It is consuming. ' : words === 'steady' ? 'Its lag is steady. ' : `It is ${words}. `}</b
+    >${g.lag_s > 0 ? `The next record to read is ${duration(g.lag_s)} old.` : g.lag > 0 ? `Its lag is ${plural(g.lag, 'record')}.` : 'It has no lag.'}`;
 }
 
 function Lag({ name, warn }) {
-  const { data } = useData(`series?of=${encodeURIComponent(`group:${name}`)}&name=lag&points=180`, 10000);
+  const { data: hour } = useData(`series?of=${encodeURIComponent(`group:${name}`)}&name=lag&points=180`, 10000);
+  const data = hour && fitRange(hour);
   const values = data?.series[0]?.values;
   if (!values) return html`<div class="chart empty soft">${data && 'The chart of the last hour begins with the next sample.'}</div>`;
   const until = data.to ?? Date.now();
   return html`<${TimeChart}
-    label="Behind, in time"
+    label="Time lag"
     lines=${[{ values, kind: warn ? 'warn' : '' }]}
     from=${data.from ?? until - HOUR}
     to=${until}
@@ -237,7 +240,7 @@ function Reset({ name, path, rows: all, done }) {
   const of = topic ? ` ${shell(topic)}${p === null ? '' : `:${shell(p)}`}` : '';
   return html`<${Dialog} title=${`Reset offsets of ${name}`} wide onclose=${close}>
     <div class="bar">
-      <${Choice} name="Way" options=${WAYS} value=${way} onpick=${(w) => settle({ reset: w })} />
+      <${Choice} name="Reset strategy" options=${WAYS} value=${way} onpick=${(w) => settle({ reset: w })} />
       ${
         way === 'time' &&
         html`<input
@@ -275,8 +278,8 @@ function Reset({ name, path, rows: all, done }) {
         id=${(r) => `${r.topic} ${r.partition}`}
         columns=${[
           { label: 'Partition', cell: (r) => (topics.length > 1 ? `${r.topic} ${r.partition}` : r.partition) },
-          { label: 'Reads next', align: 'r', from: 'mid', cell: (r) => html`<${Count} n=${r.now} />` },
-          { label: 'Would read next', align: 'r', cell: (r) => count(r.then) },
+          { label: 'Committed offset', align: 'r', from: 'mid', cell: (r) => html`<${Count} n=${r.now} />` },
+          { label: 'New offset', align: 'r', cell: (r) => count(r.then) },
           {
             label: 'Written at',
             from: 'mid',

@@ -13,8 +13,8 @@ import { needsSomebody, trend } from '../js/trend.js';
 
 const ONLY = [
   ['', 'All'],
-  ['behind', 'Fall behind', 'warn'],
-  ['stands', 'Stand still', 'warn'],
+  ['behind', 'Growing lag', 'warn'],
+  ['stands', 'Stalled', 'warn'],
   ['empty', 'No members'],
 ];
 
@@ -22,7 +22,7 @@ const columns = (shapes) => [
   { name: 'name', label: 'Group', sort: 'asc', cell: (g) => g.name },
   {
     name: 'lag_s',
-    label: 'Behind',
+    label: 'Time lag',
     width: 80,
     align: 'r',
     sort: 'desc',
@@ -39,7 +39,7 @@ const columns = (shapes) => [
   { label: 'Now', width: 196, from: 'mid', cell: (g) => html`<span class=${trend(g)[0]}>${trend(g)[1]}</span>` },
   {
     name: 'lag',
-    label: 'Records',
+    label: 'Lag',
     width: 100,
     align: 'r',
     sort: 'desc',
@@ -56,7 +56,7 @@ const columns = (shapes) => [
     cell: (g) => (g.members ? count(g.members) : html`<span class="soft">–</span>`),
   },
   {
-    label: 'Reads',
+    label: 'Topics',
     width: 220,
     from: 'wide',
     cell: (g) =>
@@ -99,7 +99,7 @@ export default function Groups() {
     ${
       list.data && list.shown === 0
         ? q || only
-          ? html`<${Blank} title=${q ? `No group matches “${q}”${only ? ' among these' : ''}` : 'No group is like this'}
+          ? html`<${Blank} title=${q ? `No group matches “${q}”${only ? ' among these' : ''}` : 'No group matches this filter'}
               >${q && html`<${Near} base="groups" q=${q} />`}
               <p><button onClick=${() => settle({ q: null, only: null })}>Show all groups</button></p><//
             >`

@@ -37,7 +37,7 @@ export default function Logs() {
       <${Pick} label="Broker" name="broker" value=${broker} options=${{ '': 'All brokers', ...(broker && { [broker]: `Broker ${broker}` }), ...names }} />
     </div>
     <${Notices} from=${said} />
-    ${older.length > 0 && html`<p class="banner" role="status">Broker ${older.join(', ')} ${older.length === 1 ? 'has' : 'have'} an older version, which does not give its log.</p>`}
+    ${older.length > 0 && html`<p class="banner" role="status">Broker ${older.join(', ')} ${older.length === 1 ? 'has' : 'have'} an older version, which does not serve its log.</p>`}
     ${said.error && !said.data && html`<${Problem} error=${said.error} what="The log" />`}
     ${
       said.data

@@ -249,7 +249,7 @@ function Search({ q }) {
 
 /** What a search could not look at is said, because the record may be there. */
 const Lacks = ({ missing, unreadable }) =>
-  html`${missing.length > 0 && html` <span class="warn">Broker ${missing.join(', ')} did not answer, its partitions are not included.</span>`}${
+  html`${missing.length > 0 && html` <span class="warn">Broker ${missing.join(', ')} did not respond, its partitions are not included.</span>`}${
     unreadable > 0 && html` <span class="warn">${plural(unreadable, 'record')} could not be read: too large or damaged.</span>`
   }`;
 

@@ -24,13 +24,13 @@ import { CreateLink, DeleteLink, TakeOver, pause } from '../js/mirror.js';
 import { Table } from '../js/table.js';
 
 const WORDS = {
-  copies: 'copies',
+  copies: 'mirroring',
   connecting: 'connecting',
   paused: 'paused',
-  failed: 'stands still',
-  partly: 'copies some',
+  failed: 'stalled',
+  partly: 'partly mirroring',
   throttled: 'throttled by the source',
-  promoting: 'becomes an ordinary topic',
+  promoting: 'being promoted',
   no_link: 'its link is deleted',
 };
 const wrong = (x) => ['failed', 'partly', 'no_link'].includes(x.state);
@@ -43,15 +43,15 @@ function Lead({ links }) {
   const bad = links.filter(wrong);
   const first =
     bad.length > 0
-      ? `${bad.map((link) => link.name).join(', ')} ${bad.length === 1 ? 'does' : 'do'} not copy everything. `
+      ? `${bad.map((link) => link.name).join(', ')} ${bad.length === 1 ? 'does' : 'do'} not mirror everything. `
       : missing > 0
-        ? `${plural(missing, 'record')} ${missing === 1 ? 'is' : 'are'} not copied yet. `
+        ? `${plural(missing, 'record')} ${missing === 1 ? 'is' : 'are'} not mirrored yet. `
         : links.some((link) => link.state !== 'copies' || link.missing === null)
-          ? 'Not every link copies now. '
-          : 'Every record is copied. ';
+          ? 'Not every link is mirroring. '
+          : 'There is no lag. ';
   return html`<p class="lead">
-    <b>${first}</b>${behind > 0 && html`The copies are up to ${duration(behind)} behind. `}Clients can read the copies, and write to
-    them after this cluster has taken over.
+    <b>${first}</b>${behind > 0 && html`The time lag is up to ${duration(behind)}. `}Clients can read mirror topics, and write to
+    them after a promotion or failover.
   </p>`;
 }
 
@@ -84,16 +84,16 @@ export default function Mirrors() {
                 columns=${[
                   { label: 'Link', cell: (link) => link.name },
                   { label: 'State', cell: state },
-                  { label: 'From cluster', from: 'mid', cell: (link) => link.cluster ?? html`<span class="soft">–</span>` },
+                  { label: 'Source cluster', from: 'mid', cell: (link) => link.cluster ?? html`<span class="soft">–</span>` },
                   { label: 'Topics', align: 'r', from: 'mid', cell: (link) => html`<${Count} n=${link.topics} />` },
-                  { label: 'Missing records', align: 'r', cell: (link) => html`<${Count} n=${link.missing} />` },
-                  { label: 'Behind', align: 'r', from: 'mid', cell: (link) => html`<${Span} s=${link.behind_s} />` },
+                  { label: 'Lag', align: 'r', cell: (link) => html`<${Count} n=${link.missing} />` },
+                  { label: 'Time lag', align: 'r', from: 'mid', cell: (link) => html`<${Span} s=${link.behind_s} />` },
                 ]}
               />
               ${one && html`<${One} key=${one.name} link=${one} may=${may} done=${said.again} />`}`
           : html`<${Blank}
               title="No link to another cluster"
-              text="A link copies topics with their offsets, from Ottla or from Apache Kafka, so that this cluster can take over."
+              text="A link mirrors topics with their offsets, from Ottla or from Apache Kafka, for migration or failover."
               ><${Command} text="ottla mirror link create east --from kafka-1:9092" small
             /><//>`
         : !said.error && html`<${Waiting} />`
@@ -117,11 +117,11 @@ function One({ link, may, done }) {
       link.problem_count > 0 &&
       !paused &&
       html`<${Table}
-        label="What is not copied"
+        label="What is not mirrored"
         main=${false}
         rows=${link.problems}
         columns=${[
-          { label: 'Not copied', cell: ([what]) => what },
+          { label: 'Not mirrored', cell: ([what]) => what },
           { label: 'Reason', wrap: true, cell: ([, why]) => why },
         ]}
       />
@@ -130,7 +130,7 @@ function One({ link, may, done }) {
     <${Command} text=${`ottla mirror link ${paused ? 'resume' : 'pause'} ${name}`} small />
     <p class="actions">
       <${Act} may=${may} onClick=${() => pause(link.name, !paused, done)}>${paused ? 'Resume' : 'Pause'}<//>
-      ${link.topics > 0 && html`<${Act} may=${may} onClick=${() => settle({ over: 'promote', topic: null })}>Take over …<//>`}
+      ${link.topics > 0 && html`<${Act} may=${may} onClick=${() => settle({ over: 'promote', topic: null })}>Promote or fail over …<//>`}
       <${Act} may=${may} onClick=${() => settle({ delete: 1 })}>Delete link …<//>
     </p>
     ${query.has('delete') && html`<${DeleteLink} name=${link.name} done=${done} />`}
@@ -139,8 +139,8 @@ function One({ link, may, done }) {
 
 const ONLY = [
   ['', 'All'],
-  ['behind', 'Behind'],
-  ['failed', 'Not copied', 'warn'],
+  ['behind', 'Lagging'],
+  ['failed', 'Not mirrored', 'warn'],
 ];
 
 /** The copied topics, those that need help first. */
@@ -153,23 +153,23 @@ function Topics({ link, may }) {
   const topic = query.get('topic');
   const over = query.get('over') && (topic ? { topics: [topic] } : link && { link });
   const dialog = over && html`<${TakeOver} key=${topic ?? link} of=${over} done=${list.again} />`;
-  if (!list.data) return list.error ? html`<${Problem} error=${list.error} what="The list of copies" />` : html`<${Waiting} />`;
+  if (!list.data) return list.error ? html`<${Problem} error=${list.error} what="The list of mirror topics" />` : html`<${Waiting} />`;
   if (list.data.total === 0) return dialog || null;
   const counts = list.data.only;
-  return html`<section class="about" aria-label="Copied topics">
+  return html`<section class="about" aria-label="Mirror topics">
     <div class="head">
-      <h2>Copied topics</h2>
-      <${Filter} label="Filter copied topics by name" />
+      <h2>Mirror topics</h2>
+      <${Filter} label="Filter mirror topics by name" />
       <span class="soft" role="status">${list.shown === list.total ? plural(list.total, 'topic') : `${count(list.shown)} of ${plural(list.total, 'topic')}`}</span>
     </div>
     <${Only} label="Only some topics" options=${ONLY.filter(([w]) => !w || w === only || counts[w]).map(([w, name, mark]) => [w, name, w ? counts[w] : undefined, mark])} />
     ${
       list.shown === 0
-        ? html`<${Blank} title="No copied topic is like this"
-            ><p><button onClick=${() => settle({ q: null, only: null })}>Show all copies</button></p><//
+        ? html`<${Blank} title="No mirror topic matches this filter"
+            ><p><button onClick=${() => settle({ q: null, only: null })}>Show all mirror topics</button></p><//
           >`
         : html`<${Table}
-            label="Copied topics"
+            label="Mirror topics"
             rows=${list.rows}
             id=${(t) => t.name}
             href=${(t) => to(['topics', t.name])}
@@ -179,14 +179,14 @@ function Topics({ link, may }) {
             columns=${[
               { name: 'name', label: 'Topic', sort: 'asc', cell: (t) => t.name },
               { label: 'Link', from: 'mid', cell: (t) => t.link },
-              { name: 'missing', label: 'Missing records', sort: 'desc', align: 'r', cell: (t) => html`<${Count} n=${t.missing} />` },
-              { name: 'behind', label: 'Behind', sort: 'desc', align: 'r', from: 'mid', cell: (t) => html`<${Span} s=${t.behind_s} />` },
+              { name: 'missing', label: 'Lag', sort: 'desc', align: 'r', cell: (t) => html`<${Count} n=${t.missing} />` },
+              { name: 'behind', label: 'Time lag', sort: 'desc', align: 'r', from: 'mid', cell: (t) => html`<${Span} s=${t.behind_s} />` },
               { label: 'State', from: 'mid', wrap: true, cell: (t) => html`${state(t)}${t.why && t.state !== 'paused' && html`<span class="soft">: ${t.why}</span>`}` },
               {
                 label: '',
-                says: 'Take over',
+                says: 'Promote',
                 align: 'r',
-                cell: (t) => html`<${Act} class="text" may=${may} onClick=${() => settle({ over: 'promote', topic: t.name })}><span class="unseen">${t.name}: </span>Take over<//>`,
+                cell: (t) => html`<${Act} class="text" may=${may} onClick=${() => settle({ over: 'promote', topic: t.name })}><span class="unseen">${t.name}: </span>Promote<//>`,
               },
             ]}
           />`

@@ -4,6 +4,7 @@ import { useEffect, useMemo, useState } from '../vendor/hooks.js';
 import { to } from '../js/address.js';
 import { has, health, useData, useSeries } from '../js/data.js';
 import { HOUR, clock, duration, plural, rate } from '../js/format.js';
+import { fitRange } from '../js/range.js';
 import { Blank, Bytes, Command, Notices, Span, Time, Waiting, html, usePage } from '../js/ui.js';
 import { Sparkline, TimeChart, pointed } from '../js/charts.js';
 import { Picture, asItWas, useCluster } from '../js/picture.js';
@@ -28,7 +29,7 @@ const Legend = ({ refuses }) =>
     <span>Partitions, idle ${['l0', 'l1', 'l2', 'l3', 'l4'].map((c) => html`<i class=${c}></i>`)} busy</span>
     <span>Replicas <i class="c1 dash"></i> in sync</span>
     <span><i class="warn dash"></i> out of sync</span>
-    ${refuses && html`<span><i class="bad"></i> refuses writes</span>`}
+    ${refuses && html`<span><i class="bad"></i> rejects writes</span>`}
   </span>`;
 
 export default function Overview() {
@@ -85,7 +86,8 @@ const First = () =>
   <//>`;
 
 function Charts({ marks }) {
-  const { data } = useData('series?of=cluster&name=in,out,p99,lag&points=120', 5000);
+  const { data: hour } = useData('series?of=cluster&name=in,out,p99,lag&points=120', 5000);
+  const data = useMemo(() => hour && fitRange(hour), [hour]);
   const until = data?.to ?? Date.now();
   const from = data?.from ?? until - HOUR;
   const chart = (name, label, format, time) => {
@@ -105,7 +107,7 @@ function Charts({ marks }) {
     );
   };
   return html`<section class="charts" aria-label="The last hour">
-    ${chart('in', 'Written', rate)}${chart('out', 'Read', rate)}${chart('p99', 'Produce p99', (ms) => `${ms.toFixed(ms < 10 ? 1 : 0)} ms`)}${chart('lag', 'Furthest group behind', (s) => (s === 0 ? '0' : duration(s)), true)}
+    ${chart('in', 'Bytes in', rate)}${chart('out', 'Bytes out', rate)}${chart('p99', 'Produce p99', (ms) => `${ms.toFixed(ms < 10 ? 1 : 0)} ms`)}${chart('lag', 'Max lag of active groups', (s) => (s === 0 ? '0' : duration(s)), true)}
   </section>`;
 }
 
@@ -147,13 +149,13 @@ function Behind({ light }) {
   if (!data || data.total === 0) return null;
   return rows.length === 0
     ? html`<div>
-        <p class="soft listed">Groups that fall behind</p>
+        <p class="soft listed">Lagging groups</p>
         <p class="soft">
-          None of ${plural(data.total, 'group')} stands still or falls further behind.
+          None of ${plural(data.total, 'group')} is stalled or has growing lag.
         </p>
       </div>`
     : html`<${Table}
-        label="Groups that fall behind"
+        label="Lagging groups"
         main=${false}
         rows=${rows}
         id=${(g) => g.name}
@@ -161,13 +163,13 @@ function Behind({ light }) {
         mark=${(g) => (g.trend === 'stands' ? 'warn' : null)}
         onpoint=${(g) => light(g && g.topics)}
         columns=${[
-          { label: 'Groups that fall behind', cell: (g) => g.name },
+          { label: 'Lagging groups', cell: (g) => g.name },
           has('series') && {
             label: '',
             says: 'Last hour',
             cell: (g) => html`<${Sparkline} values=${shapes.get(`group:${g.name} lag`)} label="Lag in the last hour" />`,
           },
-          { label: 'Behind', align: 'r', cell: (g) => html`<${Span} s=${g.lag_s} />` },
+          { label: 'Time lag', align: 'r', cell: (g) => html`<${Span} s=${g.lag_s} />` },
         ]}
       />`;
 }
@@ -177,7 +179,7 @@ function says(c) {
   if (c.broker) return [`Broker ${c.broker}`, c.gone ? 'is gone' : 'is back'];
   if (c.leader?.length)
     return [plural(c.leader.length, 'partition'), c.leader.length === 1 ? 'has another leader' : 'have another leader'];
-  return [plural(c.isr?.length ?? 0, 'partition'), 'with other replicas in sync'];
+  return [plural(c.isr?.length ?? 0, 'partition'), 'with a changed ISR'];
 }
 const Happened = ({ changes }) =>
   html`<${Table}

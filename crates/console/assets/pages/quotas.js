@@ -32,12 +32,12 @@ export default function Quotas() {
         ? !said.error && html`<${Waiting} />`
         : rows.length === 0
           ? html`<${Blank}
-              title="No client is limited"
-              text="A quota limits how much a user, a client id or an address may write, read or ask."
+              title="No quotas yet"
+              text="A quota limits how much a user, a client id or an address may produce, consume or request."
               ><${Command} text="ottla quota set --user alice --produce 10M" small
             /><//>`
           : html`<p class="lead">
-                Each broker applies the limits by itself: a client that writes to three brokers can write three times as much.
+                Each broker enforces quotas separately: a client that writes to three brokers can write three times as much.
               </p>
               <${Table}
                 label="Quotas"
@@ -46,7 +46,7 @@ export default function Quotas() {
                   { label: 'For', cell: whom },
                   { label: 'Write/s', align: 'r', cell: (q) => html`<${Bytes} n=${q.produce} />` },
                   { label: 'Read/s', align: 'r', cell: (q) => html`<${Bytes} n=${q.consume} />` },
-                  { label: 'Time of a thread', align: 'r', from: 'mid', cell: figure('requests', '%') },
+                  { label: 'Request time', align: 'r', from: 'mid', cell: figure('requests', '%') },
                   { label: 'Partitions/s', align: 'r', from: 'mid', cell: figure('changes', '') },
                   { label: 'Connections/s', align: 'r', from: 'mid', cell: figure('connections', '') },
                 ]}

@@ -68,7 +68,7 @@ function Partitions({ name }) {
               ? html`<span class="bad">none</span>`
               : html`<a href=${to(['brokers'], { at: p.leader })}>${p.leader}</a>`,
         },
-        { label: 'In sync', cell: (p) => inSync(p) },
+        { label: 'In-sync replicas', cell: (p) => inSync(p) },
         { label: 'Written/s', align: 'r', cell: (p) => html`<${Bytes} n=${p.in} />` },
         {
           label: '',
@@ -76,8 +76,8 @@ function Partitions({ name }) {
           from: 'mid',
           cell: (p) => html`<${Share} part=${most ? (p.in ?? 0) / most : 0} width=${120} />`,
         },
-        { label: 'First offset', align: 'r', from: 'mid', cell: (p) => html`<${Count} n=${p.from} />` },
-        { label: 'Next offset', align: 'r', from: 'mid', cell: (p) => html`<${Count} n=${p.to} />` },
+        { label: 'Log start offset', align: 'r', from: 'mid', cell: (p) => html`<${Count} n=${p.from} />` },
+        { label: 'Log end offset', align: 'r', from: 'mid', cell: (p) => html`<${Count} n=${p.to} />` },
         { label: 'Size', align: 'r', from: 'wide', cell: (p) => html`<${Bytes} n=${p.bytes} />` },
       ]}
     />`;
@@ -106,13 +106,13 @@ function Groups({ name }) {
       mark=${(g) => (needsSomebody(g) ? 'warn' : null)}
       columns=${[
         { label: 'Group', cell: (g) => g.name },
-        { label: 'Behind', width: 80, align: 'r', cell: (g) => html`<${Span} s=${g.lag_s} />` },
+        { label: 'Time lag', width: 80, align: 'r', cell: (g) => html`<${Span} s=${g.lag_s} />` },
         {
           ...lagColumn,
           cell: (g) => html`<${LagBar} s=${g.lag_s} expires=${g.expires_s} kind=${needsSomebody(g) ? 'warn' : ''} />`,
         },
         { label: 'Now', width: 230, from: 'mid', cell: (g) => html`<span class=${trend(g)[0]}>${trend(g)[1]}</span>` },
-        { label: 'Records', width: 110, align: 'r', from: 'mid', cell: (g) => html`<${Count} n=${g.lag} />` },
+        { label: 'Lag', width: 110, align: 'r', from: 'mid', cell: (g) => html`<${Count} n=${g.lag} />` },
         { label: 'Members', width: 90, align: 'r', cell: (g) => html`<${Count} n=${g.members} />` },
       ]}
     />`;
@@ -159,8 +159,8 @@ function Configs({ name, topic }) {
           label: 'Value',
           cell: (c) => html`<code class=${c.source === 'topic' ? 'set' : 'soft'}>${c.secret ? 'hidden' : c.value || '–'}</code>`,
         },
-        { label: 'Means', from: 'mid', wrap: true, cell: means },
-        { label: 'From', from: 'mid', cell: (c) => html`<span class=${c.source === 'topic' ? null : 'soft'}>${c.source}</span>` },
+        { label: 'Meaning', from: 'mid', wrap: true, cell: means },
+        { label: 'Source', from: 'mid', cell: (c) => html`<span class=${c.source === 'topic' ? null : 'soft'}>${c.source}</span>` },
         {
           label: '',
           says: 'Change',

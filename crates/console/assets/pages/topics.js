@@ -31,8 +31,8 @@ import { Table } from '../js/table.js';
 
 const ONLY = [
   ['', 'All'],
-  ['replica-missing', 'Replica missing', 'warn'],
-  ['refuses-writes', 'Refuse writes', 'warn'],
+  ['replica-missing', 'Under-replicated', 'warn'],
+  ['refuses-writes', 'Rejecting writes', 'warn'],
   ['not-read', 'Not read'],
   ['idle', 'Not written now'],
   ['compacted', 'Compacted'],
@@ -78,7 +78,7 @@ const columns = (shapes) => [
   },
   {
     name: 'kept_ms',
-    label: 'Kept',
+    label: 'Retention',
     width: 92,
     align: 'r',
     sort: 'desc',
@@ -101,7 +101,7 @@ const columns = (shapes) => [
   },
   {
     name: 'lag_s',
-    label: 'Behind',
+    label: 'Time lag',
     width: 80,
     align: 'r',
     sort: 'desc',
@@ -162,7 +162,7 @@ export default function Topics() {
     ${
       empty
         ? q || only
-          ? html`<${Blank} title=${q ? `No topic matches “${q}”${only ? ' among these' : ''}` : 'No topic is like this'}>
+          ? html`<${Blank} title=${q ? `No topic matches “${q}”${only ? ' among these' : ''}` : 'No topic matches this filter'}>
               ${q && html`<${Near} base="topics" q=${q} />`}
               <p><button onClick=${() => settle({ q: null, only: null })}>Show all topics</button></p>
             <//>`
@@ -238,7 +238,7 @@ function Create({ brokers }) {
       <label
         >Partitions<input name="partitions" type="number" value=${form.partitions} min="1" max="10000" required />
         <small
-          >At most so many members of a group read at once. More can be added later; keys then move to other partitions.</small
+          >The maximum number of active consumers in a group. More can be added later; keys then move to other partitions.</small
         ></label
       >
       <label
@@ -250,7 +250,7 @@ function Create({ brokers }) {
       ${
         !form.compact &&
         html`<label
-          >Kept for<input name="keep" value=${form.keep} required />
+          >Retention<input name="keep" value=${form.keep} required />
           <small
             >${kept === null ? 'Such as 7 d, 12 h or 30 min.' : `retention.ms. At ${rate(1e6)}, ${duration(kept / 1000)} are ${bytes(kept * 1000)} on each replica.`}</small
           ></label

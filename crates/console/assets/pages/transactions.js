@@ -31,7 +31,7 @@ export default function Transactions() {
           hanging.length > 0
             ? html`<b
                   >${plural(hanging.length, 'transaction')} will not end by ${hanging.length === 1 ? 'itself' : 'themselves'}. </b
-                >Consumers with <code>isolation.level=read_committed</code> stand still
+                >Consumers with <code>isolation.level=read_committed</code> are blocked
                 there${holds.size > 0 ? `: ${[...holds].join(', ')}` : ''}. To end ${hanging.length === 1 ? 'it' : 'one'}:${' '}
                 <code>ottla txn abort --hanging TOPIC</code>`
             : html`<b>None of them holds up readers for longer than its timeout.</b>`
