@@ -14,17 +14,17 @@ use std::net::IpAddr;
 /// `ottla acl …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Acl {
-    /// Allow a user something, or forbid it.
+    /// Add ACLs that allow or deny operations.
     Add(Add),
     /// List ACLs.
     List(List),
     /// Remove ACLs.
     Remove(Remove),
-    /// Make the ACLs of the cluster those of a file.
+    /// Replace the cluster's ACLs with those in a file.
     Apply(apply::Apply),
-    /// Show whether a user may do something, and which ACL decides.
+    /// Check a user's permission for an operation, and show the ACL that decides.
     Explain(Explain),
-    /// Show what the ACLs say about an operation on a resource, user by user.
+    /// List the principals that are allowed or denied an operation on a resource.
     WhoCan(WhoCan),
 }
 
@@ -49,21 +49,21 @@ struct Of {
 /// `ottla acl add`
 #[derive(Debug, Args)]
 pub(crate) struct Add {
-    /// The user, such as `alice`; `*` for everybody. Another principal is written with its type: `Group:ops`.
+    /// The user, such as `alice`; `*` for all users. Other principals need their type: `Group:ops`.
     #[arg(long, value_parser = principal)]
     user: String,
-    /// What the user may do, such as `read` or `describe-configs`; `all` for everything.
+    /// The operations, such as `read`, `describe-configs` or `all`.
     #[arg(long, required = true, value_delimiter = ',', value_parser = operation)]
     operation: Vec<Operation>,
     #[command(flatten)]
     of: Of,
-    /// For every resource whose name begins with the given one.
+    /// Match the resource name as a prefix (pattern type PREFIXED).
     #[arg(long)]
     prefix: bool,
     /// Only from this address or network, such as `10.0.0.0/8`.
     #[arg(long, default_value = "*")]
     host: String,
-    /// Forbid it, whatever other ACLs allow.
+    /// Deny instead of allow. A deny ACL overrides all allow ACLs.
     #[arg(long)]
     deny: bool,
     #[command(flatten)]
@@ -73,7 +73,7 @@ pub(crate) struct Add {
 /// `ottla acl list`
 #[derive(Debug, Args)]
 pub(crate) struct List {
-    /// Only those of this user.
+    /// Only ACLs for this user.
     #[arg(long, value_parser = principal)]
     user: Option<String>,
     #[command(flatten)]
@@ -87,15 +87,15 @@ pub(crate) struct List {
 /// `ottla acl remove`
 #[derive(Debug, Args)]
 pub(crate) struct Remove {
-    /// Those of this user.
+    /// Only ACLs for this user.
     #[arg(long, value_parser = principal)]
     user: Option<String>,
-    /// Those about this operation.
+    /// Only ACLs for this operation.
     #[arg(long, value_parser = operation)]
     operation: Option<Operation>,
     #[command(flatten)]
     of: Of,
-    /// Those that were added with --prefix.
+    /// Match ACLs that were added with --prefix.
     #[arg(long)]
     prefix: bool,
     #[command(flatten)]
@@ -108,7 +108,7 @@ pub(crate) struct Explain {
     /// The user.
     #[arg(long, value_parser = principal)]
     user: String,
-    /// What the user wants to do.
+    /// The operation to check.
     #[arg(long, value_parser = operation)]
     operation: Operation,
     #[command(flatten)]
@@ -116,7 +116,7 @@ pub(crate) struct Explain {
     /// The address of the client. Without it, only ACLs for all hosts count.
     #[arg(long)]
     host: Option<IpAddr>,
-    /// The groups that the user's token names.
+    /// The groups in the user's OAuth token.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     token_groups: Vec<String>,
     #[command(flatten)]
@@ -175,7 +175,8 @@ impl Of {
     }
 
     fn required(&self) -> Done<(ResourceType, &str)> {
-        let missing = || Failure::usage("on what? Give --topic, --group, --transactional-id or --cluster");
+        let missing =
+            || Failure::usage("missing resource: use --topic, --group, --transactional-id or --cluster");
         self.named().ok_or_else(missing)
     }
 }
@@ -200,7 +201,7 @@ impl Add {
         let before = admin.describe_acls(&own).await?;
         admin.create_acls(&wanted).await?;
         wanted.iter().try_for_each(|acl| {
-            let done = if before.contains(acl) { "was there already" } else { "added" };
+            let done = if before.contains(acl) { "already exists" } else { "added" };
             say(&format!("{done}: {}", to_rule(acl)))
         })
     }
@@ -279,7 +280,7 @@ impl Remove {
         };
         let removed = self.connect.admin()?.delete_acls(&filter).await?;
         if removed.is_empty() {
-            return Err(Failure::not_found("there is no such ACL; `ottla acl list` shows those there are"));
+            return Err(Failure::not_found("no ACL matches; `ottla acl list` lists the ACLs"));
         }
         removed.iter().try_for_each(|acl| say(&format!("removed: {}", to_rule(acl))))
     }
@@ -310,7 +311,7 @@ impl Explain {
         };
         say(&format!("{}: {why}", if is_allowed { "allowed" } else { "denied" }))?;
         if !is_allowed {
-            note("Super users may do everything: super.users in the files of the nodes names them.");
+            note("Super users have all permissions; see super.users in the nodes' config files.");
         }
         Ok(())
     }
@@ -344,7 +345,7 @@ impl WhoCan {
 }
 
 const UNGUARDED: &str =
-    "allowed: the nodes have no authorizer.class.name, so that everybody may do everything";
+    "allowed: the nodes have no authorizer.class.name, so every client has all permissions";
 
 /// All ACLs of a resource, and the members of all roles. `None` if the cluster has no authorizer.
 async fn rules_about(

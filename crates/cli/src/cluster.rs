@@ -23,17 +23,17 @@ const DISKS_MAX: Duration = Duration::from_secs(3);
 /// `ottla cluster …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Cluster {
-    /// Show the nodes, who leads them, and which partitions lack something.
+    /// Show the nodes, the controller quorum, and offline or under-replicated partitions.
     Info(Info),
     /// Show the latest log lines of the brokers.
     Logs(Logs),
-    /// Give a node a vote: it may lead the cluster.
+    /// Add a voter to the controller quorum.
     Add(Add),
-    /// Move everything away from a node.
+    /// Reassign all replicas of a broker to other brokers.
     Drain(Drain),
-    /// Take a drained node out of the cluster: its vote now, the rest once its process has ended.
+    /// Decommission a drained node: remove it as a voter now, and unregister it once it has stopped.
     Remove(Remove),
-    /// Let copies go as fast as they can again.
+    /// Remove replication throttles.
     Unthrottle(Unthrottle),
     /// Show the feature levels, or finalize them after all nodes run a new release.
     Upgrade(Upgrade),
@@ -202,11 +202,11 @@ impl Node<'_> {
         let learner = find(&quorum.observers).map(|at| &quorum.observers[at]);
         match (voter, learner) {
             (Some(voter), Some(learner)) if learner.log_end > voter.log_end => {
-                Some(("learner, old disk votes", learner))
+                Some(("observer, old disk is a voter", learner))
             }
             (Some(voter), _) if quorum.leader == Some(self.id) => Some(("leader", voter)),
             (Some(voter), _) => Some(("voter", voter)),
-            (None, learner) => Some(("learner", learner?)),
+            (None, learner) => Some(("observer", learner?)),
         }
     }
 
@@ -356,7 +356,7 @@ mod tests {
         );
         assert_eq!(words[1], ["controller:", "node", "9,", "epoch", "4"]);
         assert_eq!(words[3], ["1", "h1:9092", "serving", "voter", "30", "1", "3", "2", "5"]);
-        assert_eq!(words[4], ["2", "h2:9092", "serving", "learner", "-", "1", "3", "1", "-"]);
+        assert_eq!(words[4], ["2", "h2:9092", "serving", "observer", "-", "1", "3", "1", "-"]);
         assert_eq!(words[5], ["3", "h3:9092", "fenced", "-", "-", "0", "3", "2", "-"]);
         assert_eq!(words[6], ["9", "-", "no", "broker", "leader", "0", "0", "0", "0", "-"]);
         assert_eq!(words[9], ["t", "1", "2", "1,2,3", "2"]);
@@ -369,7 +369,7 @@ mod tests {
         let quorum = picture.quorum.as_mut().unwrap();
         quorum.observers.push(member(1, Some(100)));
         let row = picture.nodes()[0].row();
-        assert_eq!(row[4..6], ["learner, old disk votes", "0"]);
+        assert_eq!(row[4..6], ["observer, old disk is a voter", "0"]);
     }
 
     #[test]

@@ -11,7 +11,7 @@ use std::path::PathBuf;
 /// `ottla config …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Config {
-    /// Check the settings of a node as its start would: file, environment variables and key stores.
+    /// Validate a node's configuration without starting it: file, environment variables and key stores.
     Check {
         /// The config file.
         #[arg(env = "OTTLA_CONFIG")]
@@ -22,7 +22,7 @@ pub(crate) enum Config {
     },
     /// Show the configs of a topic, a broker or all brokers.
     Get(Get),
-    /// Change configs at run time.
+    /// Change dynamic configs.
     Set(Set),
 }
 
@@ -36,7 +36,7 @@ struct Of {
     /// A broker by its id.
     #[arg(long, value_name = "ID")]
     broker: Option<i32>,
-    /// The defaults of all brokers.
+    /// The cluster-wide defaults for brokers.
     #[arg(long)]
     brokers: bool,
     /// The log levels of a broker, by its id: keys are loggers.
@@ -66,10 +66,10 @@ pub(crate) struct Get {
 /// `ottla config set`
 #[derive(Debug, Args)]
 pub(crate) struct Set {
-    /// What to set.
+    /// The configs to set.
     #[arg(value_name = "KEY=VALUE", value_parser = key_value)]
     changes: Vec<(String, String)>,
-    /// A key to return to its default. May be repeated.
+    /// A key to reset to its default. May be repeated.
     #[arg(short, long, value_name = "KEY")]
     delete: Vec<String>,
     #[command(flatten)]
@@ -124,9 +124,7 @@ impl Get {
         let wanted = (!keys.is_empty()).then_some(keys.as_slice());
         let mut configs = self.connect.admin()?.describe_configs(&self.of.resource(), wanted).await?;
         if let Some(missing) = keys.iter().find(|key| !configs.iter().any(|config| config.name == **key)) {
-            return Err(Failure::not_found(format!(
-                "there is no config {missing}; --all shows those there are"
-            )));
+            return Err(Failure::not_found(format!("there is no config {missing}; --all lists all configs")));
         }
         configs.retain(|config| self.all || wanted.is_some() || is_set(config));
         configs.sort_by(|a, b| a.name.cmp(&b.name));

@@ -22,7 +22,7 @@ const DEFAULT_ADDRESS: &str = "127.0.0.1:9092";
 /// How to reach the cluster.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Connect {
-    /// Brokers to begin with, as HOST:PORT, separated by commas. Default: those of --command-config or the profile, else
+    /// Bootstrap servers, as HOST:PORT, separated by commas. Default: those of --command-config or the profile, else
     /// 127.0.0.1:9092.
     #[arg(short, long, env = "OTTLA_BOOTSTRAP_SERVER", value_name = "HOST:PORT")]
     bootstrap_server: Option<String>,
@@ -166,7 +166,7 @@ impl From<CallError> for Failure {
     fn from(error: CallError) -> Self {
         match &error {
             CallError::Unreachable { address, reason } if is_unanswered(reason) => Self::unhealthy(format!(
-                "{error}: is `ottla dev` running there? Choose another address than {address} with -b."
+                "{error}: is `ottla dev` running there? Use -b for an address other than {address}."
             )),
             CallError::Unreachable { .. } => Self::unhealthy(error.to_string()),
             CallError::TimedOut { .. } | CallError::Disconnected { .. } => {
@@ -219,22 +219,22 @@ impl From<AdminError> for Failure {
 /// What to do about a code.
 fn hint(code: ErrorCode) -> Option<&'static str> {
     let hints = [
-        (ErrorCode::UnknownTopicOrPartition, "`ottla topic list` shows the topics there are"),
-        (ErrorCode::GroupIdNotFound, "`ottla group list` shows the groups there are"),
+        (ErrorCode::UnknownTopicOrPartition, "`ottla topic list` lists the topics"),
+        (ErrorCode::GroupIdNotFound, "`ottla group list` lists the groups"),
         (
             ErrorCode::SecurityDisabled,
-            "set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer in the files of the nodes",
+            "set authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer in the nodes' config files",
         ),
         (
             ErrorCode::DelegationTokenAuthDisabled,
-            "set delegation.token.secret.key in the files of the nodes, to the same value",
+            "set delegation.token.secret.key in the nodes' config files, to the same value",
         ),
         (
             ErrorCode::DelegationTokenRequestNotAllowed,
-            "log in with a password or a certificate (--command-config)",
+            "authenticate with a password or a certificate (--command-config)",
         ),
         (ErrorCode::NonEmptyGroup, "stop its members first"),
-        (ErrorCode::TopicAlreadyExists, "--if-not-exists takes that for success"),
+        (ErrorCode::TopicAlreadyExists, "use --if-not-exists to ignore this"),
         (ErrorCode::InvalidReplicationFactor, "`ottla cluster info` shows how many brokers there are"),
     ];
     hints.iter().find(|(known, _)| *known == code).map(|(_, hint)| *hint)

@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IsTerminal as _, Write};
 use std::time::Duration;
 
-/// Print the records of topics.
+/// Consume records from topics and print them.
 #[derive(Debug, Args)]
 pub(crate) struct Consume {
     /// The topics.
@@ -25,34 +25,34 @@ pub(crate) struct Consume {
     /// Only these partitions, separated by commas.
     #[arg(short, long, value_delimiter = ',', value_name = "N")]
     partitions: Vec<i32>,
-    /// Where to begin: beginning, end, an offset, -N for the last N of each partition, or @TIME: milliseconds since
-    /// 1970, 2026-12-20T10:00+01:00 (UTC without a zone), or @-90m for so long ago.
+    /// The start offset: beginning, end, an offset, -N for the last N of each partition, or @TIME: milliseconds since
+    /// 1970, 2026-12-20T10:00+01:00 (UTC without a zone), or @-90m for 90 minutes ago.
     #[arg(short, long, default_value = "beginning", allow_hyphen_values = true, value_name = "WHERE")]
     offset: Place,
-    /// Where to stop: an offset (not included), end for what is there now, or @TIME.
+    /// Where to stop: an offset (exclusive), end for the current log end offset, or @TIME.
     #[arg(long, allow_hyphen_values = true, value_name = "WHERE")]
     to: Option<Place>,
-    /// Exit at the end of what is there now: the same as --to end.
+    /// Exit at the current log end offset: the same as --to end.
     #[arg(short, long, conflicts_with = "to")]
     exit: bool,
-    /// Read as a member of this group: from where it left off, sharing the partitions with its other members.
-    /// Then --offset says only where a group without committed offsets begins.
+    /// Join this consumer group, and resume from its committed offsets.
+    /// --offset then applies only where there is no committed offset, like auto.offset.reset.
     #[arg(short = 'G', long, value_name = "NAME", conflicts_with_all = ["partitions", "to"])]
     group: Option<String>,
-    /// How a group's partitions are shared: range, roundrobin, sticky, cooperative-sticky.
+    /// The partition assignment strategy: range, roundrobin, sticky, cooperative-sticky.
     #[arg(long, value_delimiter = ',', value_parser = assignor, default_value = "range,cooperative-sticky")]
     assignor: Vec<Assignor>,
-    /// A name that stays: the member may come back within its session and finds its partitions (KIP-345).
+    /// The group.instance.id for static membership (KIP-345): a restart within the session timeout keeps the partitions.
     #[arg(long, value_name = "NAME", requires = "group")]
     instance_id: Option<String>,
     /// Exit after this many records.
     #[arg(short = 'n', long, value_name = "N")]
     count: Option<u64>,
-    /// What to print of each record: %t topic, %p partition, %o offset, %k key, %v value, %h headers, %T
+    /// The output format of a record: %t topic, %p partition, %o offset, %k key, %v value, %h headers, %T
     /// timestamp.
     #[arg(short, long, default_value = "%v\\n", value_name = "FORMAT")]
     format: Format,
-    /// Skip what open and aborted transactions wrote.
+    /// Skip records of open and aborted transactions (isolation.level=read_committed).
     #[arg(long)]
     read_committed: bool,
     /// Show values and keys that have a schema as JSON. The schemas come from the registry.
@@ -113,7 +113,7 @@ impl Consume {
         // What was printed is committed, whatever ended the printing.
         let left = tokio::time::timeout(Duration::from_secs(10), consumer.leave()).await;
         printed?;
-        left.map_err(|_| Failure::unhealthy("the group's coordinator does not answer"))
+        left.map_err(|_| Failure::unhealthy("the group coordinator does not respond"))
     }
 
     /// Prints as a member of a group; with --exit until all partitions that are ours are at their ends.
@@ -346,9 +346,11 @@ fn heed(event: ConsumerEvent) -> Done {
         ConsumerEvent::Assigned(partitions) => tell("reading", &partitions),
         ConsumerEvent::Revoked(partitions) => tell("giving up", &partitions),
         ConsumerEvent::Lost(partitions) => tell("lost", &partitions),
-        ConsumerEvent::Refused(code) => {
-            Err(Failure::failed(format!("the group refuses us: {} ({})", code.message(), code.name())))
-        }
+        ConsumerEvent::Refused(code) => Err(Failure::failed(format!(
+            "the group coordinator rejected the consumer: {} ({})",
+            code.message(),
+            code.name()
+        ))),
         ConsumerEvent::Committed { outcome: Ok(()), .. } => Ok(()),
         ConsumerEvent::Committed { outcome: Err(code), .. } => {
             note(&format!("offsets were not committed: {}", code.name()));

@@ -55,8 +55,9 @@ impl std::str::FromStr for Format {
                 '%' => match chars.next() {
                     Some('%') => literal.push(b'%'),
                     Some(letter) => {
-                        let field = Field::from_letter(letter)
-                            .ok_or_else(|| format!("%{letter} is none of %t %p %o %k %v %h %T %%"))?;
+                        let field = Field::from_letter(letter).ok_or_else(|| {
+                            format!("invalid placeholder %{letter}: expected one of %t %p %o %k %v %h %T %%")
+                        })?;
                         flush(&mut literal, &mut parts);
                         parts.push(Part::Field(field));
                     }
@@ -90,7 +91,7 @@ fn escape(letter: Option<char>) -> Result<u8, String> {
         Some('r') => Ok(b'\r'),
         Some('0') => Ok(0),
         Some('\\') => Ok(b'\\'),
-        Some(other) => Err(format!("\\{other} is none of \\n \\t \\r \\0 \\\\")),
+        Some(other) => Err(format!("invalid escape \\{other}: expected one of \\n \\t \\r \\0 \\\\")),
         None => Err("a lone \\ at the end".to_owned()),
     }
 }
@@ -197,7 +198,7 @@ fn find(haystack: &[u8], needle: &[u8]) -> Option<usize> {
 
 fn set(field: Field, bytes: Bytes, record: &mut ProducerRecord) -> Result<(), String> {
     let text = || std::str::from_utf8(&bytes).map_err(|_| "not UTF-8".to_owned());
-    let number = |what: &str| text()?.parse::<i64>().map_err(|_| format!("{bytes:?} is no {what}"));
+    let number = |what: &str| text()?.parse::<i64>().map_err(|_| format!("invalid {what} {bytes:?}"));
     match field {
         Field::Topic => record.topic = text()?.into(),
         Field::Partition => {

@@ -15,9 +15,9 @@ pub(crate) enum Group {
     List(List),
     /// Show members, committed offsets and lag of a group.
     Describe(Describe),
-    /// Let a group without members continue elsewhere.
+    /// Reset a group's offsets.
     Reset(reset::Reset),
-    /// Delete groups that have no members, with their offsets.
+    /// Delete empty groups and their committed offsets.
     Delete(Delete),
 }
 
@@ -47,7 +47,7 @@ pub(crate) struct Delete {
     /// The groups.
     #[arg(required = true)]
     names: Vec<String>,
-    /// Take it for success if a group does not exist.
+    /// Do not fail if the group does not exist.
     #[arg(long)]
     if_exists: bool,
     #[command(flatten)]
@@ -156,7 +156,7 @@ fn text(group: &GroupDescription, lines: &[Line]) -> String {
         let (committed, end, lag) = (number(line.committed), number(line.end), number(line.lag()));
         vec![line.topic.clone(), line.partition.to_string(), committed, end, lag, member]
     };
-    let columns = ["topic", "partition", "committed", "end", "lag", "member"];
+    let columns = ["topic", "partition", "committed offset", "log end offset", "lag", "member"];
     let partitions = table(&columns, lines.iter().map(row));
     let protocol = if protocol.is_empty() { "-" } else { protocol };
     let count = members.len();

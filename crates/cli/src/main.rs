@@ -12,6 +12,7 @@ mod connect;
 mod consume;
 mod container;
 mod entropy;
+mod examples;
 mod format;
 mod group;
 mod manual;
@@ -46,10 +47,10 @@ use std::sync::LazyLock;
 struct Cli {
     #[command(subcommand)]
     command: Command,
-    /// What to log: a level (error, warn, info, debug, trace), also by logger: info,ottla.network=debug.
+    /// The log level (error, warn, info, debug, trace), optionally per logger: info,ottla.network=debug.
     #[arg(long, global = true, env = "OTTLA_LOG", default_value = "info")]
     log: Levels,
-    /// The form of log lines.
+    /// The log format.
     #[arg(long, global = true, value_enum, default_value_t = serve::LogForm::Text)]
     log_format: serve::LogForm,
 }
@@ -62,62 +63,62 @@ static VERSION: LazyLock<String> = LazyLock::new(|| {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run a platform on this machine for development: no config file, no format step.
+    /// Run a local broker or cluster for development, without a config file or a format step.
     Dev(serve::Dev),
-    /// Run a node by its config file (Kafka's server.properties syntax) or by variables.
+    /// Run a node from a config file (Kafka's server.properties syntax) or environment variables.
     Server(serve::Server),
     /// Create, list, describe, alter and delete topics.
     #[command(subcommand)]
     Topic(topic::Topic),
     /// Produce records from standard input or files.
     Produce(produce::Produce),
-    /// Print the records of topics.
+    /// Consume records from topics and print them.
     Consume(consume::Consume),
-    /// Send dead letters to their topic again.
+    /// Resend records from a dead letter queue to their original topic.
     Redrive(redrive::Redrive),
-    /// List, describe and delete consumer groups.
+    /// Manage consumer groups: show lag, reset offsets, delete.
     #[command(subcommand)]
     Group(group::Group),
-    /// List and describe transactions; abort those that hang.
+    /// List and describe transactions, and abort hanging ones.
     #[command(subcommand)]
     Txn(txn::Txn),
-    /// Look at configuration and change it.
+    /// Show, change and validate configs.
     #[command(subcommand)]
     Config(config::Config),
-    /// Say who may do what: access control lists.
+    /// Manage permissions with access control lists (ACLs).
     #[command(subcommand)]
     Acl(acl::Acl),
-    /// Give rights to several users at once: named sets of ACLs.
+    /// Manage roles: named sets of permissions for users and groups.
     #[command(subcommand)]
     Role(role::Role),
-    /// List, create and delete users that log in by SCRAM.
+    /// List, create and delete SCRAM users.
     #[command(subcommand)]
     User(user::User),
-    /// Register schemas of records, and look at them.
+    /// Manage schemas in the schema registry.
     #[command(subcommand)]
     Schema(schema::Schema),
-    /// Create, list, renew and expire tokens by which clients log in without a user's password.
+    /// Create, list, renew and expire delegation tokens.
     #[command(subcommand)]
     Token(token::Token),
-    /// Limit how much clients may send, read and change.
+    /// Manage client quotas.
     #[command(subcommand)]
     Quota(quota::Quota),
-    /// Copy topics from other Kafka clusters, and take over from them.
+    /// Mirror topics from other Kafka clusters, with failover and failback.
     #[command(subcommand)]
     Mirror(mirror::Mirror),
-    /// Make certificates and settings for secure connections, and check a connection.
+    /// Set up TLS, SASL and ACLs, and diagnose a connection.
     #[command(subcommand)]
     Secure(secure::Secure),
-    /// Keep the address and the login of a cluster under a name.
+    /// Manage connection profiles: bootstrap servers and credentials by name.
     #[command(subcommand)]
     Profile(profile::Profile),
-    /// Measure a cluster under load.
+    /// Benchmark a cluster's throughput and latency.
     #[command(subcommand)]
     Perf(perf::Perf),
-    /// Look at the cluster.
+    /// Inspect and manage the cluster.
     #[command(subcommand)]
     Cluster(cluster::Cluster),
-    /// Print the script by which a shell completes commands and options.
+    /// Print a shell completion script.
     Completions(manual::Completions),
     /// Write a man page for each command.
     Manual(manual::Manual),
@@ -125,7 +126,11 @@ enum Command {
 
 /// Exit codes: 0 done, 1 failed, 2 wrong usage, 3 not found, 4 timeout or unhealthy.
 fn main() -> ExitCode {
-    match Cli::parse_from(container::arguments(Cli::command)).run() {
+    let arguments = container::arguments(Cli::command);
+    // Clap returns the help as an error. Only then are the examples needed, so they cost a node's start nothing.
+    let cli = Cli::try_parse_from(&arguments)
+        .unwrap_or_else(|error| command().try_get_matches_from(&arguments).err().unwrap_or(error).exit());
+    match cli.run() {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => {
             if !failure.is_silent() {
@@ -134,6 +139,11 @@ fn main() -> ExitCode {
             ExitCode::from(failure.exit)
         }
     }
+}
+
+/// The command line with its examples.
+fn command() -> clap::Command {
+    examples::add(Cli::command())
 }
 
 impl Cli {
@@ -162,8 +172,8 @@ impl Cli {
             Command::Profile(profile) => profile.run(),
             Command::Perf(perf) => perf.run(),
             Command::Cluster(cluster) => cluster.run(),
-            Command::Completions(completions) => completions.run(Self::command()),
-            Command::Manual(manual) => manual.run(Self::command()),
+            Command::Completions(completions) => completions.run(command()),
+            Command::Manual(manual) => manual.run(command()),
         }
     }
 }

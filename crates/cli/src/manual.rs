@@ -16,7 +16,7 @@ pub(crate) struct Completions {
 /// `ottla manual`.
 #[derive(Debug, Args)]
 pub(crate) struct Manual {
-    /// Where the pages are written, for instance ~/.local/share/man/man1; created if need be.
+    /// Where the pages are written, for instance ~/.local/share/man/man1; created if missing.
     directory: PathBuf,
 }
 
@@ -50,7 +50,7 @@ mod tests {
     fn every_command_has_a_page() {
         let home = tempfile::tempdir().unwrap();
         let directory = home.path().join("man1");
-        Manual { directory: directory.clone() }.run(crate::Cli::command()).unwrap();
+        Manual { directory: directory.clone() }.run(crate::command()).unwrap();
         for command in crate::Cli::command().get_subcommands() {
             assert!(directory.join(format!("ottla-{}.1", command.get_name())).exists());
         }

@@ -14,18 +14,18 @@ use clap::Subcommand;
 /// `ottla mirror …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Mirror {
-    /// Connect this cluster to others, and look at the connections.
+    /// Manage links to source clusters.
     #[command(subcommand)]
     Link(link::Link),
-    /// List the topics that are copied, and how far they are behind.
+    /// List mirror topics and their lag.
     List(list::List),
-    /// Make copies ordinary topics after their producers have stopped: waits until nothing is missing.
+    /// Make mirror topics writable in a planned cutover: waits until their lag is zero.
     Promote(promote::Promote),
-    /// Make copies ordinary topics at once, because the other cluster has failed.
+    /// Fail over: make mirror topics writable immediately, after the source cluster has failed.
     Failover(promote::Failover),
-    /// Copy topics from the cluster that has taken over, without copying again what both clusters have.
+    /// Reverse the mirroring after a failover, without copying records that both clusters have.
     Failback(failback::Failback),
-    /// Compare copies with the topics in the other cluster, record for record.
+    /// Compare mirror topics with their source topics, record by record.
     Verify(verify::Verify),
 }
 

@@ -9,10 +9,10 @@ use std::io::Write as _;
 /// The form of the output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Output {
-    /// For people.
+    /// A human-readable table.
     #[default]
     Table,
-    /// For scripts; keys do not change.
+    /// JSON with stable keys, for scripts.
     Json,
 }
 

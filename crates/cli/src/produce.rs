@@ -28,16 +28,16 @@ pub(crate) struct Produce {
     /// Make one record of each whole file, byte for byte.
     #[arg(long, requires = "files")]
     whole: bool,
-    /// What a line looks like: %k key, %v value, %p partition, %t topic, %T timestamp, %h headers.
+    /// The format of an input line: %k key, %v value, %p partition, %t topic, %T timestamp, %h headers.
     #[arg(short, long, value_name = "FORMAT", conflicts_with = "key_delimiter")]
     format: Option<Format>,
-    /// What separates key and value: the same as the format %kDELIMITER%v, but lines without it have no key.
+    /// The key separator: the same as the format %kDELIMITER%v, but lines without it have no key.
     #[arg(short = 'K', long, value_name = "TEXT")]
     key_delimiter: Option<String>,
     /// Read whole records: JSON lines of `ottla consume --output json` or `kcat -J`, or CSV with a header.
     #[arg(long, value_enum, conflicts_with_all = ["format", "key_delimiter", "whole"])]
     input: Option<InputArg>,
-    /// What whole records keep besides key, value and headers.
+    /// The fields to preserve from --input, besides key, value and headers.
     #[arg(long, value_enum, value_delimiter = ',', requires = "input")]
     keep: Vec<KeepArg>,
     /// The key of every record.
@@ -46,16 +46,16 @@ pub(crate) struct Produce {
     /// A header of every record. May be repeated.
     #[arg(short = 'H', long, value_name = "KEY=VALUE", value_parser = header)]
     header: Vec<Header>,
-    /// Make tombstones of empty values.
+    /// Send empty values as tombstones (null).
     #[arg(short = 'Z', long)]
     tombstone: bool,
     /// The partition of every record.
     #[arg(short, long)]
     partition: Option<i32>,
-    /// How batches are compressed: none, gzip, snappy, lz4, zstd.
+    /// The compression codec: none, gzip, snappy, lz4, zstd.
     #[arg(short = 'z', long, default_value = "none", value_parser = codec)]
     compression: Codec,
-    /// Whose acknowledgement counts.
+    /// The acknowledgements that a write requires.
     #[arg(long, value_enum, default_value_t = AcksArg::All)]
     acks: AcksArg,
     /// How long a batch waits for more records. A bare number is milliseconds.
@@ -77,13 +77,13 @@ pub(crate) struct Produce {
 /// `--acks`
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum AcksArg {
-    /// Nobody's.
+    /// Do not wait for an acknowledgement.
     #[value(name = "0")]
     None,
-    /// The leader's.
+    /// Wait for the leader.
     #[value(name = "1")]
     Leader,
-    /// That of all replicas in sync.
+    /// Wait for all in-sync replicas.
     All,
 }
 
@@ -108,7 +108,9 @@ impl Produce {
     pub(crate) fn run(self) -> Done {
         let has_topic = self.format.as_ref().is_some_and(Format::has_topic);
         if self.topic.is_none() && !has_topic {
-            return Err(Failure::usage("which topic? give it first, or %t in --format"));
+            return Err(Failure::usage(
+                "missing topic: pass it as the first argument, or use %t in --format",
+            ));
         }
         if self.whole && (self.format.is_some() || self.key_delimiter.is_some()) {
             note("warning: --format and -K have no effect with --whole; --key sets the key");

@@ -57,10 +57,10 @@ pub(crate) enum Profile {
 pub(crate) struct Set {
     /// The profile.
     name: String,
-    /// Settings of a Kafka client, such as security.protocol=SSL or schema.registry.url=URL.
+    /// Kafka client settings, such as security.protocol=SSL or schema.registry.url=URL.
     #[arg(value_name = "KEY=VALUE", value_parser = key_value)]
     settings: Vec<(String, String)>,
-    /// Brokers to begin with, separated by commas.
+    /// Bootstrap servers, separated by commas.
     #[arg(short, long, value_name = "HOST:PORT")]
     bootstrap_server: Option<String>,
     /// Copy the settings of this file, such as admin.properties of `ottla secure init`.
@@ -77,7 +77,7 @@ pub(crate) struct Set {
 /// Where a command has the settings of its client from.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ClientConfig {
-    /// A file with the settings of a Kafka client: security.protocol, ssl.…, sasl.…, schema.registry.url.
+    /// A file with Kafka client settings: security.protocol, ssl.…, sasl.…, schema.registry.url.
     #[arg(long, env = "OTTLA_COMMAND_CONFIG", value_name = "FILE")]
     command_config: Option<PathBuf>,
     /// The profile with these settings. Default: the current one (`ottla profile use`).
@@ -133,7 +133,7 @@ impl Set {
         let resolved = resolve(set.clone())?;
         let brokers = resolved
             .get(BROKERS)
-            .ok_or_else(|| Failure::usage("a profile needs brokers: add -b HOST:PORT"))?;
+            .ok_or_else(|| Failure::usage("a profile needs bootstrap servers: add -b HOST:PORT"))?;
         parse_addresses(brokers).map_err(|error| Failure::usage(format!("{BROKERS}: {error}")))?;
         Security::from_settings(&resolved).map_err(|error| Failure::usage(error.0))?;
         replace(&file, &settings::to_properties(&set))?;

@@ -10,21 +10,14 @@ use cluster::quota::{CLIENT_ID, IP, USER};
 /// `ottla quota …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Quota {
-    /// List the limits of clients.
+    /// List client quotas.
     List(List),
-    /// Limit clients.
-    #[command(after_help = "Examples:
-  ottla quota set --user alice --produce 10M --consume 20M
-  ottla quota set --user '*' --requests 50          # every user without a limit of its own
-  ottla quota set --user alice --client-id batch --produce 1M
-  ottla quota set --ip '*' --connections 20
-
-Each broker applies the limits by itself: a client that writes to three brokers can write three times as much.")]
+    /// Set client quotas.
+    #[command(
+        after_help = "Each broker enforces quotas separately: a client that writes to three brokers can write three times as much."
+    )]
     Set(Set),
-    /// Remove the limits of clients.
-    #[command(after_help = "Examples:
-  ottla quota remove --user alice                   # all of them
-  ottla quota remove --user alice produce consume")]
+    /// Remove client quotas.
     Remove(Remove),
 }
 
@@ -32,13 +25,13 @@ Each broker applies the limits by itself: a client that writes to three brokers 
 #[derive(Debug, Args)]
 #[group(required = true, multiple = true)]
 struct Of {
-    /// A user; `*` for each user without a limit of its own.
+    /// A user; `*` for the default user quota.
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
-    /// A client id; `*` for each one without a limit of its own.
+    /// A client id; `*` for the default client quota.
     #[arg(long, value_name = "ID")]
     client_id: Option<String>,
-    /// An address; `*` for each one without a limit of its own.
+    /// An IP address; `*` for the default IP quota.
     #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["user", "client_id"])]
     ip: Option<String>,
 }
@@ -89,7 +82,7 @@ pub(crate) struct Set {
 /// `ottla quota remove`
 #[derive(Debug, Args)]
 pub(crate) struct Remove {
-    /// Which limits; all of them if none is named.
+    /// The quotas to remove; all by default.
     #[arg(value_enum)]
     limits: Vec<Limit>,
     #[command(flatten)]
@@ -176,7 +169,7 @@ impl Set {
             .map(|(limit, value)| (limit.key().name(), *value))
             .collect();
         if set.is_empty() {
-            return Err(Failure::usage("name a limit, such as --produce 10M"));
+            return Err(Failure::usage("specify a quota, such as --produce 10M"));
         }
         self.connect.admin()?.alter_client_quota(&self.of.entity(), &set).await?;
         say("set")
@@ -188,14 +181,14 @@ impl Remove {
         let (admin, entity) = (self.connect.admin()?, self.of.entity());
         let quotas = admin.client_quotas().await?;
         let Some(quota) = quotas.into_iter().find(|quota| quota.entity == entity) else {
-            return Err(Failure::not_found("there is no such limit; `ottla quota list` shows all"));
+            return Err(Failure::not_found("there is no such quota; `ottla quota list` shows all"));
         };
         let is_named = |key: &&String| {
             self.limits.is_empty() || self.limits.iter().any(|limit| limit.key().name() == **key)
         };
         let removed: Vec<_> = quota.limits.keys().filter(is_named).map(|key| (key.as_str(), None)).collect();
         if removed.is_empty() {
-            return Err(Failure::not_found("there is no such limit; `ottla quota list` shows all"));
+            return Err(Failure::not_found("there is no such quota; `ottla quota list` shows all"));
         }
         admin.alter_client_quota(&entity, &removed).await?;
         say("removed")

@@ -9,7 +9,7 @@ use client::{Admin, ConsumerRecord, GroupOffset, Header, Producer, ProducerRecor
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Send dead letters to their topic again.
+/// Resend records from a dead letter queue to their original topic.
 ///
 /// Reads the topic dlq.TOPIC from where the last redrive ended to its present end. Records that are still not accepted
 /// return there.
@@ -17,7 +17,7 @@ use std::time::Duration;
 pub(crate) struct Redrive {
     /// The topic that the records were first sent to.
     topic: String,
-    /// Only show the records and why they were not accepted.
+    /// Only show the records and why they were rejected.
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -95,7 +95,7 @@ impl Redrive {
         admin.describe_topics(&[topic]).await?;
         Err(Failure::not_found(format!(
             "{topic} has no dead letters: the topic {from} does not exist. The broker creates it when {topic} has \
-             ottla.schema.dead.letters.enable=true and a record does not fit its schema"
+             ottla.schema.dead.letters.enable=true and a record fails schema validation"
         )))
     }
 

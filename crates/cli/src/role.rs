@@ -14,15 +14,15 @@ use wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 /// `ottla role …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Role {
-    /// Create a role. `ottla acl add --user Role:NAME …` says what its members may do.
+    /// Create a role. `ottla acl add --user Role:NAME …` adds its permissions.
     Create(Create),
     /// List the roles.
     List(List),
     /// Show the members and the ACLs of a role.
     Describe(Describe),
-    /// Give a role to users and groups.
+    /// Grant a role to users and groups.
     Grant(Members),
-    /// Take a role away from users and groups.
+    /// Revoke a role from users and groups.
     Revoke(Members),
     /// Delete a role with its ACLs.
     Delete(Delete),
@@ -33,7 +33,7 @@ pub(crate) enum Role {
 pub(crate) struct Create {
     /// The name of the role.
     name: String,
-    /// What it is for.
+    /// A description of the role.
     #[arg(long, value_name = "TEXT", default_value = "")]
     description: String,
     #[command(flatten)]
@@ -65,7 +65,7 @@ pub(crate) struct Describe {
 pub(crate) struct Members {
     /// The name of the role.
     name: String,
-    /// Users such as `alice`, and groups that tokens name, such as `Group:analysts`.
+    /// Users such as `alice`, and groups from OAuth tokens, such as `Group:analysts`.
     #[arg(required = true, value_parser = principal)]
     members: Vec<String>,
     #[command(flatten)]
@@ -154,12 +154,12 @@ impl Create {
     async fn run(self) -> Done {
         let (admin, name) = (self.connect.admin()?, &self.name);
         if existing(&admin).await?.contains_key(name) {
-            return Err(Failure::failed(format!("there is a role {name} already")));
+            return Err(Failure::failed(format!("role {name} already exists")));
         }
         let change = (ROLE_DESCRIPTION.to_owned(), AlterOp::Set(self.description));
         admin.alter_configs(&resource(name), &[change]).await?;
         say(&format!(
-            "created role {name}; `ottla acl add --user Role:{name} …` says what it allows, `ottla role grant {name} USER` gives it to a user"
+            "created role {name}; `ottla acl add --user Role:{name} …` adds permissions, `ottla role grant {name} USER` grants it to a user"
         ))
     }
 }

@@ -20,13 +20,13 @@ use tls::{Authority, SecretKeys};
 /// `ottla secure …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Secure {
-    /// Make a certificate authority, a certificate for the nodes, an administrator, and files for clients.
+    /// Create a CA, a node certificate, an admin user and client config files.
     Init(Init),
-    /// Make a certificate for a new node or a client, or to replace one that expires.
+    /// Issue or renew a certificate for a node or a client.
     Certificate(certificate::Certificate),
-    /// Make a key for secrets in the metadata, or add one to the file.
+    /// Create an encryption key for secrets in the metadata, or add one to the file.
     Key(Key),
-    /// Connect step by step, and say which step fails.
+    /// Diagnose a connection: network, TLS, authentication and permissions.
     Check(check::Check),
     /// Show the next step from a plaintext cluster to a secure one.
     Upgrade(upgrade::Upgrade),
@@ -79,7 +79,7 @@ impl Init {
              server.properties  settings to add to the file of every node\n  \
              node.pem           the private key and the certificate of the nodes\n  \
              secrets.key        the key for secrets in the metadata, for the nodes\n  \
-             ca.pem, ca.key     the certificate authority; keep ca.key elsewhere\n  \
+             ca.pem, ca.key     the CA; keep ca.key elsewhere\n  \
              admin.properties   for Kafka's tools (--command-config) and `ottla`\n  \
              admin.conf         for kcat (-F) and other clients with librdkafka\n\n\
              Next:\n  \
@@ -174,7 +174,7 @@ impl Files {
         };
         let host = hosts.first().map_or("localhost", String::as_str);
         let listeners = format!(
-            "# Clients log in on CLIENTS; nodes reach each other on NODES, by certificate.\n\
+            "# Clients authenticate on CLIENTS; nodes reach each other on NODES, by certificate.\n\
              listeners=CLIENTS://0.0.0.0:9092,NODES://{host}:9093\n\
              advertised.listeners=CLIENTS://{host}:9092\n\
              listener.security.protocol.map=CLIENTS:SASL_SSL,NODES:SSL\n\

@@ -19,10 +19,10 @@ const DEV_LISTEN: &str = "127.0.0.1:9092";
 
 type Done = Result<(), Box<dyn Error>>;
 
-/// The form of log lines.
+/// The log format.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum LogForm {
-    /// For people.
+    /// Human-readable text.
     Text,
     /// One JSON object per line.
     Json,
@@ -40,23 +40,23 @@ impl From<LogForm> for LogFormat {
 /// `ottla dev`.
 #[derive(Debug, Args)]
 pub(crate) struct Dev {
-    /// Where data is kept; created if need be [default: ./ottla-data, with --brokers ./ottla-cluster]
+    /// The data directory; created if missing [default: ./ottla-data, with --brokers ./ottla-cluster]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
-    /// How many nodes: 1, 3 or 5. More than one are processes of their own, on ports that follow --listen.
+    /// The number of nodes: 1, 3 or 5. In a cluster, each is a separate process, on the ports after that of --listen.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = node_count)]
     brokers: u16,
-    /// Encrypt connections, and let clients log in. Certificates, an administrator and files for clients are made at the
+    /// Require TLS and authentication. Certificates, an admin user and client config files are created at the
     /// first start, beside the data directory.
     #[arg(long, conflicts_with = "brokers")]
     secure: bool,
-    /// With --brokers: leave a node that has died as it is.
+    /// With --brokers: do not restart a node that exits.
     #[arg(long)]
     no_restart: bool,
     /// Where Kafka clients connect; port 0 lets the system choose [default: 127.0.0.1:9092]
     #[arg(long, value_name = "HOST:PORT")]
     listen: Option<String>,
-    /// What clients are told to connect to, if it differs.
+    /// The address that is advertised to clients, if it differs from --listen.
     #[arg(long, value_name = "HOST:PORT")]
     advertise: Option<String>,
     /// Where health and metrics are served; port 0 lets the system choose.
@@ -88,14 +88,14 @@ pub(crate) struct Server {
     /// How long requests in flight may take after a signal. A bare number is seconds.
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = input::seconds)]
     shutdown_timeout: Duration,
-    /// End when this process ends, which must be the one that started us.
+    /// Exit when this parent process exits.
     #[arg(long, value_name = "PID", hide = true)]
     ends_with: Option<u32>,
 }
 
 fn node_count(text: &str) -> Result<u16, String> {
     let count = text.parse().ok().filter(|count| matches!(count, 1 | 3 | 5));
-    count.ok_or_else(|| "expected 1, 3 or 5: a majority of the nodes must be there to decide".to_owned())
+    count.ok_or_else(|| "expected 1, 3 or 5: the controller quorum needs a majority of the nodes".to_owned())
 }
 
 impl Dev {
@@ -205,7 +205,7 @@ pub(crate) fn check(file: Option<PathBuf>, sets: &[String]) -> Done {
     }
     outcome?;
     match warnings.len() {
-        0 => say(&format!("{name}: every key is known and every value fits")),
+        0 => say(&format!("{name}: all keys are known and all values are valid")),
         count => say(&format!("{name}: a node can start with these settings; warnings: {count}")),
     }
     Ok(())
@@ -278,7 +278,7 @@ fn announce_secure(announced: &Announced) {
     announce(announced);
     let (broker, directory) = (&announced.kafka, secure_directory(&announced.directory));
     say(&format!(
-        "\nOttla serves Kafka clients on {broker}, over TLS and after a login; data is in {}.\nTry it:\n  \
+        "\nOttla serves Kafka clients on {broker}, with TLS and authentication; data is in {}.\nTry it:\n  \
          echo hello | kcat -F {directory}/admin.conf -b {broker} -P -t greetings\n  \
          export OTTLA_COMMAND_CONFIG={directory}/admin.properties\n  \
          ottla secure check -b {broker}\n  \

@@ -10,26 +10,26 @@ use std::time::{Duration, SystemTime};
 /// `ottla token …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Token {
-    /// Create a token. Clients log in by SCRAM with its id as their name and its HMAC as their password.
+    /// Create a delegation token. Clients authenticate with SCRAM, using its id as the user name and its HMAC as the password.
     Create(Create),
     /// List tokens.
     List(List),
-    /// Let a token be valid for longer.
+    /// Renew a token.
     Renew(Change),
-    /// Let a token expire, at once or after a time.
+    /// Expire a token, immediately or after a delay.
     Expire(Change),
 }
 
 /// `ottla token create`
 #[derive(Debug, Args)]
 pub(crate) struct Create {
-    /// The user that clients with the token are, if not the one that creates it.
+    /// The token's owner. Default: the user that creates it.
     #[arg(long, value_name = "USER")]
     owner: Option<String>,
     /// Another user that may renew the token.
     #[arg(long, value_name = "USER")]
     renewer: Vec<String>,
-    /// For how long the token can be renewed, such as 12h, if not for as long as the brokers allow.
+    /// The maximum lifetime, such as 12h. Default: the brokers' delegation.token.max.lifetime.ms.
     #[arg(long, value_name = "TIME", value_parser = input::duration)]
     lifetime: Option<Duration>,
     #[arg(long, value_enum, default_value_t)]
@@ -52,7 +52,7 @@ pub(crate) struct List {
 pub(crate) struct Change {
     /// The HMAC of the token.
     hmac: String,
-    /// After what time the token expires, such as 12h.
+    /// The time until the token expires, such as 12h.
     #[arg(long = "in", value_name = "TIME", value_parser = input::duration)]
     period: Option<Duration>,
     #[command(flatten)]

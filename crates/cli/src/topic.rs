@@ -18,11 +18,11 @@ pub(crate) enum Topic {
     Create(Create),
     /// List topics.
     List(List),
-    /// Show topics with their partitions and configs.
+    /// Show the configs of topics, and the leader, ISR and offsets of their partitions.
     Describe(Describe),
-    /// Change configs, or raise the number of partitions.
+    /// Change a topic's configs (such as retention), partition count or replication factor.
     Alter(Alter),
-    /// Move replicas to other brokers.
+    /// Reassign a topic's replicas to other brokers.
     Move(relocate::Relocate),
     /// Delete topics and all their records.
     Delete(Delete),
@@ -31,19 +31,19 @@ pub(crate) enum Topic {
 /// `ottla topic create`
 #[derive(Debug, Args)]
 pub(crate) struct Create {
-    /// The names.
+    /// The topics.
     #[arg(required = true)]
     names: Vec<String>,
-    /// How many partitions; the cluster's default if not given.
+    /// The number of partitions. Default: the cluster's num.partitions.
     #[arg(short, long, value_name = "N")]
     partitions: Option<i32>,
-    /// How many replicas of each; the cluster's default if not given.
+    /// The replication factor. Default: the cluster's default.replication.factor.
     #[arg(short, long, value_name = "N")]
     replication_factor: Option<i16>,
-    /// A config of the topic. May be repeated.
+    /// A topic config, such as retention.ms=86400000. May be repeated.
     #[arg(short, long, value_name = "KEY=VALUE", value_parser = key_value)]
     config: Vec<(String, String)>,
-    /// Take it for success if a topic exists.
+    /// Do not fail if the topic exists.
     #[arg(long)]
     if_not_exists: bool,
     #[arg(long, value_enum, default_value_t)]
@@ -55,7 +55,7 @@ pub(crate) struct Create {
 /// `ottla topic list`
 #[derive(Debug, Args)]
 pub(crate) struct List {
-    /// Show Kafka's own topics too.
+    /// Include internal topics.
     #[arg(long)]
     internal: bool,
     #[arg(long, value_enum, default_value_t)]
@@ -67,7 +67,7 @@ pub(crate) struct List {
 /// `ottla topic describe`
 #[derive(Debug, Args)]
 pub(crate) struct Describe {
-    /// The names.
+    /// The topics.
     #[arg(required = true)]
     names: Vec<String>,
     #[arg(long, value_enum, default_value_t)]
@@ -79,24 +79,24 @@ pub(crate) struct Describe {
 /// `ottla topic alter`
 #[derive(Debug, Args)]
 pub(crate) struct Alter {
-    /// The name.
+    /// The topic.
     name: String,
-    /// How many partitions there should be; only more is possible.
+    /// The new number of partitions; it can only increase.
     #[arg(short, long, value_name = "N")]
     partitions: Option<i32>,
-    /// How many replicas each partition should have.
+    /// The new replication factor.
     #[arg(short, long, value_name = "N")]
     replication_factor: Option<u16>,
-    /// Wait until the replicas have moved.
+    /// Wait until the reassignment is complete.
     #[arg(long)]
     wait: bool,
-    /// Limit replication from and to each broker to this many bytes per second, such as 10M.
+    /// Throttle replication from and to each broker to this many bytes per second, such as 10M.
     #[arg(long, value_name = "BYTES", value_parser = input::rate)]
     throttle: Option<u64>,
     /// A config to set. May be repeated.
     #[arg(short, long, value_name = "KEY=VALUE", value_parser = key_value)]
     config: Vec<(String, String)>,
-    /// A config to return to its default. May be repeated.
+    /// A config to reset to its default. May be repeated.
     #[arg(long, value_name = "KEY")]
     delete_config: Vec<String>,
     #[command(flatten)]
@@ -106,10 +106,10 @@ pub(crate) struct Alter {
 /// `ottla topic delete`
 #[derive(Debug, Args)]
 pub(crate) struct Delete {
-    /// The names.
+    /// The topics.
     #[arg(required = true)]
     names: Vec<String>,
-    /// Take it for success if a topic does not exist.
+    /// Do not fail if the topic does not exist.
     #[arg(long)]
     if_exists: bool,
     #[command(flatten)]
@@ -248,7 +248,8 @@ impl<'a> Described<'a> {
             vec![p.index.to_string(), leader, list(&p.replicas), list(&p.isr), ends.0, ends.1]
         };
         let rows = topic.partitions.iter().zip(&self.ends).map(row);
-        let partitions = table(&["partition", "leader", "replicas", "isr", "first", "next"], rows);
+        let partitions =
+            table(&["partition", "leader", "replicas", "isr", "log start offset", "log end offset"], rows);
         format!("{}  id {}\nconfigs: {configs}\n{partitions}", topic.name, topic.id)
     }
 
@@ -302,7 +303,7 @@ impl Alter {
 
     async fn move_replicas(&self, admin: &Admin, factor: usize) -> Done {
         if factor == 0 {
-            return Err(Failure::usage("--replication-factor 0: a topic without replicas holds nothing"));
+            return Err(Failure::usage("--replication-factor 0: the minimum is 1"));
         }
         let (cluster, topics) = (admin.describe_cluster().await?, admin.describe_all_topics().await?);
         let topic = topics.iter().find(|topic| topic.name == self.name);

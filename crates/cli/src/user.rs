@@ -14,7 +14,7 @@ pub(crate) enum User {
     List(List),
     /// Create a user, or change its password, which is read from the terminal or from standard input.
     Set(Set),
-    /// Delete users. Their connections stay open until they have to log in again.
+    /// Delete users. Their connections stay open until they must re-authenticate.
     Delete(Delete),
 }
 
@@ -35,7 +35,7 @@ pub(crate) struct Set {
     /// SCRAM-SHA-512 or SCRAM-SHA-256.
     #[arg(long, value_parser = mechanism, default_value = "SCRAM-SHA-512")]
     mechanism: ScramMechanism,
-    /// Make a password and print it.
+    /// Generate a password and print it.
     #[arg(long)]
     generate: bool,
     #[command(flatten)]
@@ -97,7 +97,7 @@ impl Set {
         };
         let admin = self.connect.admin()?;
         admin.set_scram_user(&self.name, self.mechanism, &Secret::from(password.as_str())).await?;
-        note(&format!("{} can log in by {}", self.name, self.mechanism.name()));
+        note(&format!("{} can authenticate with {}", self.name, self.mechanism.name()));
         if self.generate { say(&password) } else { Ok(()) }
     }
 }

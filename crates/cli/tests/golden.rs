@@ -192,7 +192,7 @@ fn a_token_logs_in_until_it_is_removed() {
     let token = ["--command-config", &token];
     node.say(&[&["topic", "list"], &token[..]].concat());
     let (code, words) = node.fail(&[&["token", "create"], &token[..]].concat());
-    assert!(code == 1 && words.contains("log in with a password"), "{words}");
+    assert!(code == 1 && words.contains("authenticate with a password"), "{words}");
     node.say(&[&["token", "renew", hmac, "--in", "1h"], &alice[..]].concat());
     assert_eq!(node.say(&[&["token", "list"], &alice[..]].concat()).lines().count(), 2);
     node.say(&[&["token", "expire", hmac], &alice[..]].concat());
@@ -260,7 +260,7 @@ fn the_way_to_a_secure_cluster_begins_with_certificates() {
     let init = Command::new(OTTLA).args(["secure", "init", files, "--host", "127.0.0.1"]).output().unwrap();
     assert!(init.status.success(), "{}", String::from_utf8_lossy(&init.stderr));
     let (code, words) = node.fail(&["secure", "upgrade", files]);
-    assert!(code == 1 && words.contains("no listener for nodes alone"), "{words}");
+    assert!(code == 1 && words.contains("no separate controller listener"), "{words}");
 }
 
 #[test]
@@ -297,4 +297,13 @@ fn a_profile_logs_in_to_its_own_cluster_only() {
     run("profile delete prod", 0);
     assert_eq!(run("profile list --output json", 0), "[]\n");
     run(&format!("topic list -b {}", other.address), 0);
+}
+
+#[test]
+fn the_help_shows_examples() {
+    for flag in ["-h", "--help"] {
+        let output = Command::new(OTTLA).args(["topic", "create", flag]).output().unwrap();
+        let help = String::from_utf8(output.stdout).unwrap();
+        assert!(output.status.success() && help.contains("Example:\n  ottla topic create orders"), "{help}");
+    }
 }

@@ -12,12 +12,12 @@ use std::path::{Path, PathBuf};
 /// `ottla acl apply`
 #[derive(Debug, Args)]
 pub(crate) struct Apply {
-    /// All ACLs that the cluster shall have, as `ottla acl list --output json` prints them.
+    /// A file with all desired ACLs, as `ottla acl list --output json` prints them.
     file: PathBuf,
     /// Only show what would change.
     #[arg(long)]
     dry_run: bool,
-    /// Leave ACLs that are not in the file.
+    /// Keep ACLs that are not in the file.
     #[arg(long)]
     keep: bool,
     #[command(flatten)]
@@ -83,7 +83,7 @@ fn flaw(acl: &Acl) -> Option<&'static str> {
     {
         Some("the type of a principal is case-sensitive")
     } else {
-        (acl.host != "*" && address.parse::<IpAddr>().is_err()).then_some("the host is no IP address")
+        (acl.host != "*" && address.parse::<IpAddr>().is_err()).then_some("the host is not an IP address")
     }
 }
 
@@ -109,13 +109,13 @@ fn acl_of(value: &Value) -> Result<Acl, String> {
     const KEYS: [&str; 7] = ["principal", "permission", "operation", "resource", "name", "pattern", "host"];
     let object = value.as_object().ok_or("expected an object")?;
     if let Some(key) = object.keys().find(|key| !KEYS.contains(&key.as_str())) {
-        return Err(format!("{key} is unknown; there are {}", KEYS.join(", ")));
+        return Err(format!("unknown key {key}; expected {}", KEYS.join(", ")));
     }
     let text = |key: &str| object.get(key).and_then(Value::as_str).ok_or_else(|| format!("{key} is missing"));
     let word = |key: &str, default| if object.contains_key(key) { text(key) } else { Ok(default) };
     let principal = text("principal")?;
     if !principal.contains(':') {
-        return Err(format!("{principal} is no principal: write User:{principal}"));
+        return Err(format!("invalid principal {principal}: write User:{principal}"));
     }
     if text("name")?.is_empty() {
         return Err("name is empty: write * for all resources".to_owned());
@@ -132,7 +132,7 @@ fn acl_of(value: &Value) -> Result<Acl, String> {
 }
 
 fn parsed<T: std::str::FromStr>(key: &str, text: &str) -> Result<T, String> {
-    text.parse().map_err(|_| format!("{text} is no {key}"))
+    text.parse().map_err(|_| format!("invalid {key} {text}"))
 }
 
 #[cfg(test)]
@@ -171,9 +171,9 @@ mod tests {
     fn mistakes_are_named() {
         let error = |acl: &str| parse(&format!("[{acl}]")).unwrap_err();
         assert_eq!(error("{}"), "ACL 1 of the file: principal is missing");
-        assert!(error(r#"{"principal": "a"}"#).ends_with("a is no principal: write User:a"));
-        assert!(error(r#"{"user": "a"}"#).contains("user is unknown; there are principal"));
+        assert!(error(r#"{"principal": "a"}"#).ends_with("invalid principal a: write User:a"));
+        assert!(error(r#"{"user": "a"}"#).contains("unknown key user; expected principal"));
         let full = r#"{"principal": "User:a", "operation": "eat", "resource": "topic", "name": "t"}"#;
-        assert!(error(full).ends_with("eat is no operation"));
+        assert!(error(full).ends_with("invalid operation eat"));
     }
 }

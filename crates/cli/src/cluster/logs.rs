@@ -14,16 +14,16 @@ const ANSWER_MAX: Duration = Duration::from_secs(3);
 /// `ottla cluster logs`
 #[derive(Debug, Args)]
 pub(crate) struct Logs {
-    /// Only lines that are at least so important: error, warn, info, debug or trace.
+    /// The minimum log level: error, warn, info, debug or trace.
     #[arg(long, value_name = "LEVEL")]
     level: Option<String>,
-    /// Only those of this broker.
+    /// Only the log of this broker.
     #[arg(long, value_name = "ID")]
     broker: Option<i32>,
-    /// Only lines with this text, in any case, or of a logger with this name.
+    /// Only lines that contain this text (case-insensitive) or come from a logger with this name.
     #[arg(long = "match", value_name = "TEXT")]
     text: Option<String>,
-    /// How many lines to show at most.
+    /// The maximum number of lines.
     #[arg(short = 'n', long, default_value_t = 500, value_name = "COUNT")]
     lines: usize,
     #[arg(long, value_enum, default_value_t)]
@@ -51,7 +51,10 @@ impl Logs {
             };
             let asked = admin.call(Target::Broker(broker.id), 0..=0, request);
             let Ok(Ok(response)) = tokio::time::timeout(ANSWER_MAX, asked).await else {
-                note(&format!("broker {} does not answer, or its version does not give its log", broker.id));
+                note(&format!(
+                    "broker {} does not respond, or its version does not serve its log",
+                    broker.id
+                ));
                 continue;
             };
             let code = ErrorCode::from_code(response.error_code);

@@ -15,16 +15,16 @@ const NO_ROLLBACK: &str = "nodes cannot go back to a release that does not suppo
 /// `ottla cluster upgrade`
 #[derive(Debug, Args)]
 pub(crate) struct Upgrade {
-    /// Raise all features to the highest level that the nodes support. This ends the possibility of a rollback.
+    /// Raise all features to the highest level that the nodes support. A rollback is not possible afterwards.
     #[arg(long, group = "change")]
     finalize: bool,
     /// Raise only this feature, such as ottla.version=4. May be repeated. Levels cannot be lowered.
     #[arg(long, group = "change", value_name = "NAME=LEVEL", value_parser = level)]
     feature: Vec<(String, i16)>,
-    /// Let the controller check the levels, and change nothing.
+    /// Validate the levels without changing them.
     #[arg(long, requires = "change")]
     dry_run: bool,
-    /// Nodes that cannot be asked and that you have upgraded, separated by commas: controllers that are no brokers, or stopped
+    /// Upgraded nodes whose release cannot be queried, separated by commas: dedicated controllers or stopped
     /// nodes.
     #[arg(long, value_delimiter = ',', value_name = "ID")]
     without: Vec<i32>,
@@ -208,7 +208,7 @@ impl Levels {
         }
         let ids = list(&Vec::from_iter(self.unknown.iter().copied()));
         Err(Failure::unhealthy(format!(
-            "the release of these nodes is not known: {ids}. They are stopped, are no brokers, or lack this listener. Nothing was \
+            "the release of these nodes is not known: {ids}. They are stopped, are dedicated controllers, or lack this listener. Nothing was \
              changed. If you have upgraded them, repeat this command with --without {ids}"
         )))
     }

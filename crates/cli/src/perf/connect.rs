@@ -11,7 +11,7 @@ use std::time::Duration;
 /// `ottla perf connect`
 #[derive(Debug, Args)]
 pub(crate) struct Logins {
-    /// Clients that connect at the same time, each again and again.
+    /// The number of concurrent clients, each of which reconnects in a loop.
     #[arg(short, long, default_value_t = 4)]
     clients: usize,
     /// How long to measure, such as 30s or 5m. A bare number is seconds.

@@ -24,13 +24,13 @@ pub(crate) struct Consume {
     topic: String,
     #[command(flatten)]
     load: Load,
-    /// Stop after so many records; the run then ends early.
+    /// Stop after this number of records.
     #[arg(short = 'n', long)]
     records: Option<u64>,
-    /// Begin at the end instead of the beginning: read what comes.
+    /// Start at the log end offset and read only new records.
     #[arg(long)]
     tail: bool,
-    /// Begin again at the beginning when the end is reached.
+    /// Restart from the beginning at the end of the log.
     #[arg(long, conflicts_with = "tail")]
     repeat: bool,
     #[command(flatten)]
@@ -40,16 +40,16 @@ pub(crate) struct Consume {
 /// How fetching goes.
 #[derive(Clone, Copy, Debug, Args)]
 pub(super) struct FetchArgs {
-    /// The most bytes of an answer.
+    /// The maximum size of a fetch response (fetch.max.bytes).
     #[arg(long, default_value_t = 50 << 20)]
     fetch_bytes: i32,
-    /// The most bytes of one partition in an answer.
+    /// The maximum bytes per partition in a response (max.partition.fetch.bytes).
     #[arg(long, default_value_t = 1 << 20)]
     partition_bytes: i32,
-    /// How many milliseconds an answer may wait for records.
+    /// The maximum wait of a fetch, in milliseconds (fetch.max.wait.ms).
     #[arg(long, default_value_t = 500)]
     fetch_wait: i32,
-    /// For how many bytes it waits.
+    /// The minimum bytes that a fetch waits for (fetch.min.bytes).
     #[arg(long, default_value_t = 1)]
     fetch_bytes_min: i32,
 }

@@ -24,13 +24,13 @@ pub(crate) struct E2e {
     topic: String,
     #[command(flatten)]
     load: Load,
-    /// Records per second in all.
+    /// Total records per second.
     #[arg(long, default_value_t = 1_000)]
     rate: u64,
-    /// Bytes of a record's value; the first eight are its time stamp.
+    /// Bytes of a record's value; the first eight are its timestamp.
     #[arg(long, default_value_t = 100, value_parser = super::record_bytes)]
     record_bytes: usize,
-    /// Whose acknowledgement counts.
+    /// The acknowledgements that a write requires.
     #[arg(long, value_enum, default_value_t = AcksArg::All)]
     acks: AcksArg,
     /// Requests in flight on each connection.

@@ -22,13 +22,13 @@ use clap::Subcommand;
 /// `ottla perf …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Perf {
-    /// Measure producing.
+    /// Measure producer throughput and latency.
     Produce(produce::Produce),
-    /// Measure consuming.
+    /// Measure consumer throughput.
     Consume(consume::Consume),
-    /// Measure the time from the intended send of a record to its arrival at a consumer.
+    /// Measure end-to-end latency, from the scheduled send of a record to its arrival at a consumer.
     E2e(e2e::E2e),
-    /// Measure how many clients can connect and log in.
+    /// Measure how many clients can connect and authenticate per second.
     Connect(connect::Logins),
 }
 

@@ -53,7 +53,7 @@ impl Plan {
                 Failure::unhealthy(format!("{topic}-{} has no leader at the moment", partition.index))
             })?;
             let broker = cluster.brokers.iter().find(|broker| broker.id == id);
-            let broker = broker.ok_or_else(|| Failure::unhealthy(format!("broker {id} is not there")))?;
+            let broker = broker.ok_or_else(|| Failure::unhealthy(format!("broker {id} is not available")))?;
             let fresh = || Leader {
                 address: broker.address.clone(),
                 security: security.clone(),

@@ -26,7 +26,7 @@ pub(crate) struct Produce {
     topic: String,
     #[command(flatten)]
     load: Load,
-    /// Records per second in all; 0 sends as fast as answers come.
+    /// Total records per second; 0 for no limit.
     #[arg(long, default_value_t = 0)]
     rate: u64,
     /// Records per batch; each request carries one batch.
@@ -38,10 +38,10 @@ pub(crate) struct Produce {
     /// none, gzip, snappy, lz4 or zstd.
     #[arg(short = 'z', long, default_value = "none", value_parser = codec)]
     compression: Codec,
-    /// Whose acknowledgement counts.
+    /// The acknowledgements that a write requires.
     #[arg(long, value_enum, default_value_t = AcksArg::All)]
     acks: AcksArg,
-    /// Send with producer id and sequences.
+    /// Use an idempotent producer.
     #[arg(long)]
     idempotent: bool,
     /// Requests in flight on each connection.
@@ -52,7 +52,7 @@ pub(crate) struct Produce {
 /// What all loads have in common.
 #[derive(Clone, Debug, Args)]
 pub(super) struct Load {
-    /// Create the topic with so many partitions if it is not there.
+    /// Create the topic with this number of partitions if it does not exist.
     #[arg(short, long, value_name = "N")]
     pub(super) partitions: Option<i32>,
     /// How long to measure, such as 30s or 5m. A bare number is seconds.
@@ -335,7 +335,7 @@ fn read_answers(
         let frame = match read_frame(&mut reader, Vec::new()) {
             Ok(frame) => frame,
             Err(error) => {
-                tally.complain(format!("no answer: {error}"));
+                tally.complain(format!("no response: {error}"));
                 break;
             }
         };

@@ -48,7 +48,7 @@ impl Socket {
         let theirs = self.versions.get(&api.code());
         theirs
             .map(|theirs| ours.min(*theirs))
-            .ok_or_else(|| Failure::failed(format!("the broker lacks {api}")))
+            .ok_or_else(|| Failure::failed(format!("the broker does not support {api}")))
     }
 
     /// One request and its answer.
@@ -113,7 +113,7 @@ pub(super) fn read_frame(stream: &mut impl Read, mut buffer: Vec<u8>) -> io::Res
     stream.read_exact(&mut size)?;
     let size = usize::try_from(i32::from_be_bytes(size)).unwrap_or(usize::MAX);
     if size > ANSWER_BYTES_MAX {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, "the answer is too large"));
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "the response is too large"));
     }
     // Only what has never been used is cleared; a buffer that comes back costs nothing.
     buffer.resize(size, 0);

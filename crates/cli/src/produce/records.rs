@@ -16,7 +16,7 @@ pub(super) enum InputArg {
     /// JSON lines.
     #[value(alias = "jsonl", alias = "ndjson")]
     Json,
-    /// A table with the names of its columns in the first line.
+    /// CSV with a header line.
     Csv,
 }
 
@@ -32,9 +32,9 @@ impl From<InputArg> for FileFormat {
 /// `--keep`
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum KeepArg {
-    /// Each record goes to the partition that it was in.
+    /// Preserve each record's partition.
     Partitions,
-    /// Each record has the time that it had.
+    /// Preserve each record's timestamp.
     Timestamps,
 }
 

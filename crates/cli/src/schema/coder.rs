@@ -53,7 +53,7 @@ impl Schemas {
         }
         let latest = self.registry.get(&format!("/subjects/{}/versions/latest", escaped(wanted)))?;
         let id = latest.get("id").and_then(Value::as_i64).and_then(|id| i32::try_from(id).ok());
-        let id = id.ok_or_else(|| Failure::failed("the registry's answer has no id"))?;
+        let id = id.ok_or_else(|| Failure::failed("the registry's response has no id"))?;
         Ok(Encoder { id, schema: self.parse(&latest)? })
     }
 

@@ -10,7 +10,7 @@ use schema_registry::{avro, json};
 use serde_json::Value;
 use std::time::Duration;
 
-/// Propose a schema for the JSON records of a topic.
+/// Infer a schema from the JSON records of a topic.
 #[derive(Debug, Args)]
 pub(crate) struct Infer {
     /// The topic.
@@ -18,7 +18,7 @@ pub(crate) struct Infer {
     /// The format of the schema: avro or json.
     #[arg(long = "type", value_enum, default_value = "avro")]
     format: Format,
-    /// How many records to look at, the latest ones first.
+    /// The number of records to sample, newest first.
     #[arg(short = 'n', long, value_name = "N", default_value_t = 1_000)]
     count: usize,
     #[command(flatten)]
@@ -34,7 +34,7 @@ impl Infer {
         }
         let (values, others) = block_on(self.read())?;
         if others > 0 {
-            note(&format!("{others} records are no JSON"));
+            note(&format!("{others} records are not JSON"));
         }
         if values.is_empty() {
             return Err(Failure::not_found(format!("{} has no records with JSON", self.topic)));

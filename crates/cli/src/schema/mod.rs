@@ -24,17 +24,10 @@ pub(crate) enum Schema {
     /// List subjects with their latest versions.
     List(List),
     /// Print a schema.
-    #[command(after_help = "Examples:
-  ottla schema get orders-value           # the latest version
-  ottla schema get orders-value 2
-  ottla schema get --id 7")]
     Get(Get),
     /// Register a schema, and print its id.
-    #[command(after_help = "Examples:
-  ottla schema register orders-value order.avsc
-  ottla schema register orders-value order.proto --reference address.proto=address:1")]
     Register(Register),
-    /// Tell whether a schema could be registered, and why not.
+    /// Check a schema's compatibility without registering it.
     Check(Register),
     /// Show what has changed between two versions.
     Diff(Diff),
@@ -42,15 +35,15 @@ pub(crate) enum Schema {
     Delete(Delete),
     /// Show the compatibility level of a subject or of the whole registry, or set it.
     Config(Config),
-    /// Show whether a subject or the whole registry can be changed, or set it.
+    /// Show or set the mode of a subject or of the whole registry.
     Mode(Mode),
-    /// Propose a schema for the JSON records of a topic.
+    /// Infer a schema from the JSON records of a topic.
     Infer(infer::Infer),
 }
 
 #[derive(Debug, Args)]
 pub(crate) struct List {
-    /// Only subjects that begin with this.
+    /// Only subjects with this prefix.
     #[arg(default_value = "")]
     prefix: String,
     /// Include soft-deleted ones.
@@ -103,7 +96,7 @@ pub(crate) struct Register {
     /// A schema that this one refers to, as NAME=SUBJECT:VERSION. May be repeated.
     #[arg(long, value_name = "NAME=SUBJECT:VERSION", value_parser = reference)]
     reference: Vec<Value>,
-    /// Sort what has no order, so that more texts count as the same schema.
+    /// Normalize the schema, so that equivalent texts get the same id.
     #[arg(long)]
     normalize: bool,
     #[command(flatten)]
@@ -135,7 +128,7 @@ pub(crate) struct Delete {
     /// Only this version.
     #[arg(id = "number", value_name = "VERSION")]
     version: Option<String>,
-    /// Delete for good what was deleted before. Records with these schemas cannot be read any more.
+    /// Permanently delete a soft-deleted subject or version. Records with these schemas cannot be read any more.
     #[arg(long)]
     permanent: bool,
     #[command(flatten)]

@@ -125,13 +125,13 @@ impl Registry {
         let mut response = response.map_err(|error| {
             let text = tls::explained(&error);
             let remedy = if text.contains("UnknownIssuer") {
-                "; name the registry's certificate authority by schema.registry.ssl.truststore.location in --command-config"
+                "; set the registry's CA with schema.registry.ssl.truststore.location in --command-config"
             } else if text.contains("CertificateRequired") {
-                "; name the client's certificate by schema.registry.ssl.keystore.location in --command-config"
+                "; set the client certificate with schema.registry.ssl.keystore.location in --command-config"
             } else if text.contains("certificate") {
                 ""
             } else {
-                ": is the schema registry there? Choose another with --registry"
+                ": is the schema registry running? Choose another with --registry"
             };
             Failure::unhealthy(format!("{url}: {text}{remedy}"))
         })?;
@@ -147,7 +147,7 @@ impl Registry {
         Err(match status {
             404 => Failure::not_found(message),
             401 | 403 => Failure::failed(format!(
-                "{}: log in with --registry http://USER:PASSWORD@HOST:PORT",
+                "{}: authenticate with --registry http://USER:PASSWORD@HOST:PORT",
                 message.trim()
             )),
             _ => Failure::failed(message),

@@ -77,7 +77,7 @@ impl Check {
             return Ok(());
         }
         Err(Failure::failed(format!(
-            "the client lacks rights. An administrator finds the reason with `ottla acl explain`, and grants them with{commands}"
+            "the client lacks permissions. An administrator finds the reason with `ottla acl explain`, and grants them with{commands}"
         )))
     }
 }

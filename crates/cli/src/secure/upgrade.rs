@@ -15,7 +15,7 @@ use std::path::PathBuf;
 pub(crate) struct Upgrade {
     /// The directory that `ottla secure init` has made, or will make.
     directory: PathBuf,
-    /// Nodes that are controllers alone, separated by commas. Their settings cannot be read.
+    /// Dedicated controllers, separated by commas. Their settings cannot be read.
     #[arg(long, value_delimiter = ',', value_name = "ID")]
     without: Vec<i32>,
     #[command(flatten)]
@@ -76,7 +76,7 @@ impl Upgrade {
         let id = node.id;
         let lines = node.opened_lines(all, made).ok_or_else(|| {
             Failure::failed(format!(
-                "Node {id} has no listener for nodes alone. Add one to listeners, for instance CONTROLLER://{}:9093, name it \
+                "Node {id} has no separate controller listener. Add one to listeners, for instance CONTROLLER://{}:9093, name it \
                  in controller.listener.names, and restart the nodes one after the other",
                 node.host
             ))
@@ -109,7 +109,7 @@ impl Upgrade {
         let admin = self.directory.join("admin.properties");
         format!(
             "These connect without TLS:\n\n{rows}\n\
-             Next: let the clients connect to the listener with TLS, each with a user and its rights. Users: {users}.\n\n  \
+             Next: let the clients connect to the listener with TLS, each with a user and its permissions. Users: {users}.\n\n  \
              export OTTLA_COMMAND_CONFIG={}\n  \
              ottla user set NAME -b HOST:PORT\n  \
              ottla acl add --user NAME --operation read,write --topic TOPIC -b HOST:PORT\n\n\
@@ -176,7 +176,7 @@ fn hidden_nodes(hidden: &[i32]) -> Failure {
     let ids = list(hidden);
     Failure::failed(format!(
         "The cluster does not show the settings of these nodes: {ids}. If they are brokers, connect to a listener that all \
-         nodes have: the plaintext one, until all have one with TLS. If they are controllers alone, give them the same \
+         nodes have: the plaintext one, until all have one with TLS. If they are dedicated controllers, give them the same \
          settings for the listener between nodes, and repeat this command with --without {ids}"
     ))
 }

@@ -12,19 +12,19 @@ use client::{Admin, OngoingReassignment, Reassignment};
 pub(crate) struct Relocate {
     /// The topic.
     name: String,
-    /// The brokers that shall have its replicas. Replicas that are on one of them stay.
+    /// The target brokers. Replicas that are already on one of them stay.
     #[arg(long, value_name = "IDS", value_delimiter = ',', required_unless_present = "cancel")]
     to: Vec<i32>,
     /// Only these partitions.
     #[arg(long, value_name = "NUMBERS", value_delimiter = ',')]
     partitions: Vec<i32>,
-    /// Wait until the replicas have moved.
+    /// Wait until the reassignment is complete.
     #[arg(long)]
     wait: bool,
-    /// Limit replication from and to each broker to this many bytes per second, such as 10M.
+    /// Throttle replication from and to each broker to this many bytes per second, such as 10M.
     #[arg(long, value_name = "BYTES", value_parser = input::rate)]
     throttle: Option<u64>,
-    /// End moves that are under way: the replicas from before stay.
+    /// Cancel reassignments in progress, and keep the original replicas.
     #[arg(long, conflicts_with_all = ["to", "throttle", "wait"])]
     cancel: bool,
     #[command(flatten)]

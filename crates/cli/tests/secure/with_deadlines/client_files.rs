@@ -232,7 +232,7 @@ fn a_registry_is_reached_with_the_stores_of_the_client_file() {
     assert!(!list(TRUST, "HTTPS_PROXY").0, "nothing listens at the proxy");
     let (_, text) = list(&format!("{TRUST}\nschema.registry.ssl.ca.location=ca.pem"), "HTTP_PROXY");
     assert!(
-        text.contains("by schema.registry.ssl.truststore.location") && !text.contains("there?"),
+        text.contains("with schema.registry.ssl.truststore.location") && !text.contains("running?"),
         "{text}"
     );
 }

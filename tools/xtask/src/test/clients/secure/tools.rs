@@ -20,7 +20,7 @@ pub(super) fn run(admin: &Admin<'_>) -> Result<(), String> {
         "--alter --entity-type users --entity-name bob --add-config",
         "SCRAM-SHA-512=[password=sesame]",
     )?;
-    fails(admin.may_write(admin.files, BOB), "lacks rights")?;
+    fails(admin.may_write(admin.files, BOB), "lacks permissions")?;
     admin.tool(ACLS, "--add --producer --topic orders --allow-principal", "User:bob")?;
     admin.may_write(admin.files, BOB)?;
     delegate(admin)?;
