@@ -21,6 +21,7 @@ pub use record::{Endpoint, Record, Registration, Resource};
 pub use scram::{Copying, ScramUsers};
 pub mod controller;
 pub mod partition;
+pub mod placement;
 pub mod record_codec;
 
 pub use partition::{Leader, PartitionState, Progress};

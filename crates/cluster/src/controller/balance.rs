@@ -8,6 +8,7 @@ use super::settings::Settings;
 use super::{Reply, VolatileState};
 use crate::image::{Image, Topic};
 use crate::partition::PartitionState;
+use crate::placement::{Location, place, rack_count};
 use crate::record::Record;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -235,12 +236,10 @@ impl<'a> Plan<'a> {
             self.is_more = true;
             return None;
         }
-        let mut to = state.replicas.clone();
-        while to.len() < target {
-            let next = self.next_beside(&to)?;
-            self.replicas.add(next);
-            to.push(next);
-        }
+        let candidates = self.replicas.by_count.iter().map(|(_, id)| Location::of(self.image, *id));
+        let placed = place(self.locations(&state.replicas), target, candidates);
+        let mut to: Vec<BrokerId> = placed.iter().map(|replica| replica.id).collect();
+        to[state.replicas.len()..].iter().for_each(|id| self.replicas.add(*id));
         self.moving += 1;
         self.prefer_broker_with_fewest_leaders(&mut to);
         Some(to)
@@ -260,21 +259,8 @@ impl<'a> Plan<'a> {
         self.preferred.add(first);
     }
 
-    fn next_beside(&self, to: &[BrokerId]) -> Option<BrokerId> {
-        let racks = self.racks(to);
-        let candidates = self.replicas.all().filter(|(id, _)| !to.contains(id));
-        let key = |(id, count): &(BrokerId, usize)| {
-            (self.rack(*id).is_some_and(|rack| racks.contains(rack)), *count, *id)
-        };
-        candidates.min_by_key(key).map(|(id, _)| id)
-    }
-
-    fn rack(&self, id: BrokerId) -> Option<&'a str> {
-        self.image.broker(id).and_then(|broker| broker.rack.as_deref())
-    }
-
-    fn racks(&self, ids: &[BrokerId]) -> BTreeSet<&'a str> {
-        ids.iter().filter_map(|id| self.rack(*id)).collect()
+    fn locations(&self, ids: &[BrokerId]) -> Vec<Location<'a>> {
+        ids.iter().map(|id| Location::of(self.image, *id)).collect()
     }
 }
 
@@ -322,19 +308,20 @@ impl Plan<'_> {
 
     /// The best broker for a replica of `from`.
     fn better_broker(&self, from: BrokerId, state: &PartitionState, here: &TopicCounts) -> Option<BrokerId> {
-        let others: Vec<_> = state.replicas.iter().copied().filter(|id| *id != from).collect();
-        let racks = self.racks(&others);
-        let is_new = |id: BrokerId| self.rack(id).is_some_and(|rack| !racks.contains(rack));
-        let must_be_new = is_new(from);
         let (most, most_here) = (self.replicas.of(from), here.replicas.of(from));
         let fits = |id: &BrokerId, count: usize| {
             most > count + self.replicas.tolerance
                 && here.replicas.of(*id) < most_here
                 && !state.replicas.contains(id)
-                && (is_new(*id) || !must_be_new)
         };
-        let candidates = self.replicas.all().filter(|(id, count)| fits(id, *count));
-        candidates.min_by_key(|(id, count)| (here.replicas.of(*id), *count, *id)).map(|(id, _)| id)
+        let mut candidates: Vec<_> = self.replicas.all().filter(|(id, count)| fits(id, *count)).collect();
+        candidates.sort_unstable_by_key(|(id, count)| (here.replicas.of(*id), *count, *id));
+        let before = self.locations(&state.replicas);
+        let others = before.iter().copied().filter(|replica| replica.id != from).collect();
+        let after =
+            place(others, before.len(), candidates.iter().map(|(id, _)| Location::of(self.image, *id)));
+        let added = after.get(before.len() - 1)?;
+        (rack_count(&after) >= rack_count(&before)).then_some(added.id)
     }
 
     /// Makes another replica the preferred one, if that improves the balance of preferred leaders, in the topic, too.

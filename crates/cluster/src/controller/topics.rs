@@ -5,6 +5,7 @@ use super::settings::Settings;
 use super::{Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, Reply, VolatileState, configs};
 use crate::image::{Image, Topic};
 use crate::partition::PartitionState;
+use crate::placement::{self, Location};
 use crate::record::Record;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -259,8 +260,7 @@ pub(super) fn check_assignment(image: &Image, replicas: &[BrokerId], width: usiz
 /// Chooses replicas round robin over the available brokers, starting after the last choice. With each round the
 /// followers are one broker further on, so that after a failure the leaders of one broker move to many others.
 struct Placement<'a> {
-    image: &'a Image,
-    brokers: Vec<BrokerId>,
+    brokers: Vec<Location<'a>>,
     next: usize,
 }
 
@@ -276,7 +276,8 @@ fn by_turns_of_racks(image: &Image) -> Vec<BrokerId> {
 
 impl<'a> Placement<'a> {
     fn new(image: &'a Image) -> Self {
-        Self { image, brokers: by_turns_of_racks(image), next: image.topic_count() }
+        let brokers = by_turns_of_racks(image).into_iter().map(|id| Location::of(image, id)).collect();
+        Self { brokers, next: image.topic_count() }
     }
 
     fn place(&mut self, count: i32, factor: Factor, target: i16) -> Outcome<Vec<Vec<BrokerId>>> {
@@ -300,21 +301,9 @@ impl<'a> Placement<'a> {
         let count = self.brokers.len();
         let (round, start) = (self.next / count, self.next % count);
         self.next += 1;
-        let mut chosen = vec![self.brokers[start]];
         let other = |k: usize| self.brokers[(start + 1 + (round + k) % (count - 1)) % count];
-        while chosen.len() < width {
-            let mut rest = (0..count - 1).map(other).filter(|id| !chosen.contains(id)).peekable();
-            let first = rest.peek().copied();
-            // A rack that has none yet comes first.
-            let next = rest.find(|id| !self.is_in_rack_of(*id, &chosen)).or(first);
-            chosen.extend(next);
-        }
-        chosen
-    }
-
-    fn is_in_rack_of(&self, id: BrokerId, others: &[BrokerId]) -> bool {
-        let rack = |id: BrokerId| self.image.broker(id).and_then(|broker| broker.rack.as_deref());
-        rack(id).is_some_and(|own| others.iter().any(|other| rack(*other) == Some(own)))
+        let chosen = placement::place(vec![self.brokers[start]], width, (0..count - 1).map(other));
+        chosen.iter().map(|replica| replica.id).collect()
     }
 }
 
