@@ -5,10 +5,10 @@ mod apply;
 use crate::connect::{Connect, Done, Failure, block_on};
 use crate::output::{Json, Output, note, say, show, table};
 use crate::role::role_members;
+use admin::permissions::{Decided, NO_HOST, RoleMember, acl_set, acls_of, to_rule, who_can};
 use clap::{Args, Subcommand};
-use client::{AclFilter, Admin, AdminError, ErrorCode, Operation, PatternType, Permission, ResourceType};
-use cluster::acl::{Acl as Rule, AclSet, CLUSTER_NAME, Policy, Reason, Subject, Verdict};
-use server::{Decided, NO_HOST, RoleMember, acl_set, who_can};
+use client::{AclFilter, Admin, Operation, PatternType, Permission, ResourceType};
+use cluster::acl::{AclSet, CLUSTER_NAME, Policy, Reason, Subject, Verdict};
 use std::net::IpAddr;
 
 /// `ottla acl …`
@@ -351,30 +351,7 @@ async fn rules_about(
     admin: &Admin,
     (resource, name): (ResourceType, &str),
 ) -> Done<Option<(AclSet, Vec<RoleMember>)>> {
-    let filter = AclFilter {
-        resource: Some(resource),
-        name: Some(name.to_owned()),
-        matches: true,
-        ..AclFilter::default()
-    };
-    match admin.describe_acls(&filter).await {
-        Ok(acls) => {
-            let members = role_members(admin).await?;
-            Ok(Some((acl_set(acls.iter().map(to_rule), &members), members)))
-        }
-        Err(AdminError::Refused { code: ErrorCode::SecurityDisabled, .. }) => Ok(None),
-        Err(error) => Err(error.into()),
-    }
-}
-
-pub(crate) fn to_rule(acl: &client::Acl) -> Rule {
-    Rule {
-        resource: acl.resource,
-        name: acl.name.as_str().into(),
-        pattern: acl.pattern,
-        principal: acl.principal.as_str().into(),
-        host: acl.host.as_str().into(),
-        operation: acl.operation,
-        permission: acl.permission,
-    }
+    let Some(acls) = acls_of(admin, resource, name).await? else { return Ok(None) };
+    let members = role_members(admin).await?;
+    Ok(Some((acl_set(acls, &members), members)))
 }

@@ -1,13 +1,11 @@
 //! `ottla cluster add|drain|remove`: who belongs to the cluster, and what it holds.
 
 use crate::connect::{Connect, Done, Failure, block_on};
-use crate::moves::{Brokers, Manner, carry_out, drain};
+use crate::moves;
 use crate::output::{list, note, say, table};
+use admin::reassignment::{Layout, Move, Plan, PlanError, cancel_drain, set_cordon};
 use clap::Args;
-use client::{
-    Admin, AdminError, AlterOp, BrokerDescription, ConfigResource, ErrorCode, QuorumDescription,
-    QuorumMember, Reassignment,
-};
+use client::{Admin, AdminError, AlterOp, ConfigResource, ErrorCode, QuorumDescription, QuorumMember};
 use cluster::config::{CORDON_KEY, REMOVAL_KEY};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -21,11 +19,12 @@ const AGAIN_AFTER: Duration = Duration::from_millis(300);
 
 /// `ottla cluster add`
 #[derive(Debug, Args)]
+#[command(after_help = "Example:\n  ottla cluster add --voter 4")]
 pub(crate) struct Add {
-    /// The node, which has joined the cluster and follows without a vote.
+    /// The node to add as a voter. It must have joined the cluster as an observer.
     #[arg(long, value_name = "ID")]
     voter: i32,
-    /// Only say what would be done.
+    /// Show the plan and change nothing.
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -34,19 +33,20 @@ pub(crate) struct Add {
 
 /// `ottla cluster drain`
 #[derive(Debug, Args)]
+#[command(after_help = "Example:\n  ottla cluster drain 4 --throttle 50M --wait")]
 pub(crate) struct Drain {
-    /// The node.
+    /// The id of the broker.
     id: i32,
-    /// Wait until nothing is left there.
+    /// Wait until the broker has no replicas.
     #[arg(long)]
     wait: bool,
     /// Limit replication from and to each broker to this many bytes per second, such as 10M.
     #[arg(long, value_name = "BYTES", value_parser = input::rate)]
     throttle: Option<u64>,
-    /// End this: what has not moved stays there, and the node gets new replicas again.
+    /// Cancel the reassignments in progress, and let the broker take new replicas again.
     #[arg(long, conflicts_with_all = ["wait", "throttle", "dry_run"])]
     cancel: bool,
-    /// Only say what would be done.
+    /// Show the plan and change nothing.
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -55,13 +55,14 @@ pub(crate) struct Drain {
 
 /// `ottla cluster remove`
 #[derive(Debug, Args)]
+#[command(after_help = "Example:\n  ottla cluster remove 4 --wait")]
 pub(crate) struct Remove {
-    /// The node, which has been drained.
+    /// The id of the node. Drain it first.
     id: i32,
     /// Wait until the node may be stopped, if it is still being drained.
     #[arg(long)]
     wait: bool,
-    /// Only say what would be done.
+    /// Show the plan and change nothing.
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -82,7 +83,7 @@ impl Add {
         let learner = newest(&quorum.observers, id);
         let learner = learner.filter(|learner| old.is_none_or(|old| learner.log_end > old.log_end));
         if old.is_some() && learner.is_none() {
-            return say(&format!("node {id} has a vote already"));
+            return say(&format!("node {id} is a voter already"));
         }
         let member = learner.ok_or_else(|| {
             Failure::not_found(format!(
@@ -91,14 +92,14 @@ impl Add {
         })?;
         let after = quorum.voters.len() + usize::from(old.is_none());
         if self.dry_run {
-            return say(&format!("node {id} would get a vote: {after} voters"));
+            return say(&format!("node {id} would become a voter: {after} voters"));
         }
         if let Some(old) = old {
             patiently(&self.connect, || admin.remove_voter(id, old.directory)).await?;
-            note(&format!("the disk that node {id} had before has no vote any more"));
+            note(&format!("removed the voter for the previous disk of node {id}"));
         }
         patiently(&self.connect, || admin.add_voter(id, member.directory)).await?;
-        say(&format!("node {id} has a vote: {after} voters"))
+        say(&format!("node {id} is a voter: {after} voters"))
     }
 }
 
@@ -134,75 +135,33 @@ impl Drain {
         if self.cancel {
             return self.cancel(&admin).await;
         }
-        let (cluster, topics) = (admin.describe_cluster().await?, admin.describe_all_topics().await?);
-        if !cluster.brokers.iter().any(|broker| broker.id == self.id) {
-            return Err(Failure::not_found(format!("there is no broker {}", self.id)));
-        }
-        let usable = usable(&admin, &cluster.brokers, Some(self.id)).await?;
-        if usable.is_empty() {
-            return Err(Failure::failed("there is no other broker that could take what is here"));
-        }
-        let moves = drain(self.id, &topics, &mut Brokers::new(usable, &topics));
+        let layout = Layout::describe(&admin).await?;
+        let plan = Plan::drain(&layout, self.id)?;
         if self.dry_run {
-            return say(&shown(&moves));
+            return say(&shown(&plan.moves));
         }
-        if cluster.brokers.iter().any(|broker| broker.id == self.id && !broker.is_fenced) {
-            // One that does not serve gets none anyway.
-            let cordon = [(CORDON_KEY.to_owned(), AlterOp::Set("*".to_owned()))];
-            admin.alter_configs(&ConfigResource::Broker(self.id), &cordon).await?;
+        // A fenced broker gets no new replicas anyway.
+        if layout.serves(self.id) {
+            set_cordon(&admin, self.id, true).await?;
             note(&format!("node {} gets no new replicas any more ({CORDON_KEY})", self.id));
         }
-        carry_out(&admin, &moves, &topics, Manner { waits: self.wait, throttle: self.throttle }).await?;
+        moves::apply(&admin, &plan, self.wait, self.throttle).await?;
         let state = if self.wait { "holds nothing any more" } else { "is being drained" };
         say(&format!("node {} {state}", self.id))
     }
 
     async fn cancel(&self, admin: &Admin) -> Done {
         let id = self.id;
-        let brokers = admin.describe_cluster().await?.brokers;
-        let broker = brokers.iter().find(|broker| broker.id == id);
-        let broker = broker.ok_or_else(|| Failure::not_found(format!("there is no broker {id}")))?;
-        if !broker.is_fenced {
-            let cordon = [(CORDON_KEY.to_owned(), AlterOp::Delete)];
-            admin.alter_configs(&ConfigResource::Broker(id), &cordon).await?;
+        if !admin.describe_cluster().await?.brokers.iter().any(|broker| broker.id == id) {
+            return Err(PlanError::UnknownBroker(id).into());
         }
-        let moving = admin.list_reassignments().await?;
-        let moving = moving.into_iter().filter(|moving| moving.removing.contains(&id));
-        let back = |moving: client::OngoingReassignment| Reassignment {
-            topic: moving.topic,
-            partition: moving.partition,
-            replicas: None,
-        };
-        let stopped: Vec<Reassignment> = moving.map(back).collect();
-        if !stopped.is_empty() {
-            admin.reassign(&stopped).await?;
-        }
-        say(&format!("{} partitions stay on node {id}, which gets new replicas again", stopped.len()))
+        let count = cancel_drain(admin, id).await?;
+        say(&format!("{count} partitions stay on node {id}, which gets new replicas again"))
     }
 }
 
-/// Brokers that serve and take new replicas.
-pub(crate) async fn usable(
-    admin: &Admin,
-    brokers: &[BrokerDescription],
-    beside: Option<i32>,
-) -> Done<Vec<i32>> {
-    let mut usable = Vec::new();
-    for broker in brokers.iter().filter(|broker| !broker.is_fenced && Some(broker.id) != beside) {
-        let configs = admin.describe_configs(&ConfigResource::Broker(broker.id), Some(&[CORDON_KEY])).await?;
-        let is_cordoned = configs.iter().any(|config| {
-            config.name == CORDON_KEY && config.value.as_ref().is_some_and(|value| !value.is_empty())
-        });
-        if !is_cordoned {
-            usable.push(broker.id);
-        }
-    }
-    Ok(usable)
-}
-
-fn shown(moves: &[Reassignment]) -> String {
-    let ids = |m: &Reassignment| list(m.replicas.as_deref().unwrap_or_default());
-    let row = |m: &Reassignment| vec![m.topic.clone(), m.partition.to_string(), ids(m)];
+fn shown(moves: &[Move]) -> String {
+    let row = |one: &Move| vec![one.topic.to_string(), one.partition.to_string(), list(&one.then)];
     table(&["topic", "partition", "would go to"], moves.iter().map(row))
 }
 
@@ -218,13 +177,13 @@ impl Remove {
         self.until_drained(&admin).await?;
         let voter = quorum.voters.iter().find(|voter| voter.id == id);
         if self.dry_run {
-            let vote = if voter.is_some() { "lose its vote and " } else { "" };
+            let vote = if voter.is_some() { "stop being a voter and " } else { "" };
             return say(&format!("node {id} would {vote}be removed"));
         }
         if let Some(voter) = voter {
             self.check_quorum(&quorum)?;
             patiently(&self.connect, || admin.remove_voter(id, voter.directory)).await?;
-            note(&format!("node {id} has no vote any more"));
+            note(&format!("node {id} is no longer a voter"));
         }
         if admin.describe_cluster().await?.brokers.iter().any(|broker| broker.id == id && !broker.is_fenced) {
             return self.mark(&admin).await;
@@ -299,6 +258,6 @@ impl Remove {
         if quorum.voters.len() > 1 {
             return Ok(());
         }
-        Err(Failure::failed(format!("node {} is the last one with a vote: give another one first", self.id)))
+        Err(Failure::failed(format!("node {} is the last voter: add another one first", self.id)))
     }
 }

@@ -1,13 +1,13 @@
 //! `ottla role …`: roles are principals `Role:NAME` in ACLs. Their members are in the metadata, as settings of the role.
 
-use crate::acl::{principal, to_rule};
+use crate::acl::principal;
 use crate::connect::{Connect, Done, Failure, block_on};
 use crate::output::{Json, Output, say, show, table};
+use admin::permissions::{RoleMember, to_rule};
 use clap::{Args, Subcommand};
 use client::core::Target;
 use client::{AclFilter, Admin, AdminError, AlterOp, ConfigResource, ErrorCode};
 use cluster::config::{ROLE_DESCRIPTION, ROLE_MEMBER, ResourceKind};
-use server::RoleMember;
 use std::collections::BTreeMap;
 use wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResource};
 

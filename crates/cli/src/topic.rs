@@ -4,9 +4,9 @@ mod relocate;
 
 use crate::config::warn_of_ineffective;
 use crate::connect::{Connect, Done, Failure, block_on};
-use crate::members::usable;
-use crate::moves::{Brokers, Manner, carry_out, to_factor};
+use crate::moves;
 use crate::output::{Json, Output, list, note, say, show, table};
+use admin::reassignment::{Layout, Plan};
 use clap::{Args, Subcommand};
 use client::{Admin, AlterOp, ConfigResource, CreatedTopic, ErrorCode, NewTopic, TopicDescription};
 use cluster::config::ResourceKind;
@@ -304,12 +304,8 @@ impl Alter {
         if factor == 0 {
             return Err(Failure::usage("--replication-factor 0: a topic without replicas holds nothing"));
         }
-        let (cluster, topics) = (admin.describe_cluster().await?, admin.describe_all_topics().await?);
-        let topic = topics.iter().find(|topic| topic.name == self.name);
-        let topic = topic.ok_or_else(|| Failure::not_found(format!("there is no topic {}", self.name)))?;
-        let usable = usable(admin, &cluster.brokers, None).await?;
-        let moves = to_factor(factor, topic, &mut Brokers::new(usable, &topics))?;
-        carry_out(admin, &moves, &topics, Manner { waits: self.wait, throttle: self.throttle }).await
+        let plan = Plan::replication_factor(&Layout::describe(admin).await?, &self.name, factor)?;
+        moves::apply(admin, &plan, self.wait, self.throttle).await
     }
 }
 

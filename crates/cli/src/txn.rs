@@ -4,27 +4,28 @@ mod producers;
 
 use crate::connect::{Connect, Done, block_on};
 use crate::output::{Json, Output, note, say, show, table};
+use admin::transactions::Plan;
 use clap::{Args, Subcommand};
 use client::{OpenTransaction, TransactionDescription, TransactionListing};
 
 /// `ottla txn …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Txn {
-    /// List transactional ids, or the transactions that hang.
+    /// List transactional ids, or hanging transactions.
     List(List),
     /// Show the latest transaction of a transactional id.
     Describe(Describe),
-    /// Show what the partitions of a topic remember of their producers.
+    /// Show the active producers of each partition of a topic.
     Producers(producers::Producers),
-    /// Abort the open transaction of a producer, or those that hang.
+    /// Abort the open transaction of a producer, or hanging transactions.
     Abort(Abort),
 }
 
 /// `ottla txn list`
 #[derive(Debug, Args)]
+#[command(after_help = "Example:\n  ottla txn list --hanging")]
 pub(crate) struct List {
-    /// Only transactions that partitions hold open although no coordinator will end them: consumers that read committed
-    /// records stand still there.
+    /// List only hanging transactions: no coordinator will end them, and they block read_committed consumers.
     #[arg(long)]
     hanging: bool,
     #[arg(long, value_enum, default_value_t)]
@@ -35,6 +36,7 @@ pub(crate) struct List {
 
 /// `ottla txn describe`
 #[derive(Debug, Args)]
+#[command(after_help = "Example:\n  ottla txn describe payments-1")]
 pub(crate) struct Describe {
     /// The transactional id.
     id: String,
@@ -46,8 +48,9 @@ pub(crate) struct Describe {
 
 /// `ottla txn abort`
 #[derive(Debug, Args)]
+#[command(after_help = "Example:\n  ottla txn abort --hanging orders")]
 pub(crate) struct Abort {
-    /// The transactional id. Its producer cannot write any more and has to start again.
+    /// The transactional id. Its producer is fenced and has to restart.
     #[arg(required_unless_present = "hanging", conflicts_with = "hanging")]
     id: Option<String>,
     /// Abort the hanging transactions of this topic instead; `ottla txn list --hanging` shows them.
@@ -72,7 +75,7 @@ impl List {
     async fn run(self) -> Done {
         let admin = self.connect.admin()?;
         if self.hanging {
-            let hanging = admin.hanging_transactions(None).await?;
+            let Plan { hanging } = Plan::find(&admin, None).await?;
             return show(
                 self.output,
                 || hanging_text(&hanging),
@@ -164,17 +167,18 @@ impl Abort {
             admin.fence_producer(id).await?;
             return say(&format!("{id} has no open transaction any more; its producer has to start again"));
         }
-        let hanging = admin.hanging_transactions(self.hanging.as_deref()).await?;
-        if hanging.is_empty() {
+        let plan = Plan::find(&admin, self.hanging.as_deref()).await?;
+        if plan.hanging.is_empty() {
             note("there is no hanging transaction");
         }
-        for one in &hanging {
-            admin.abort_hanging(one).await?;
-            let OpenTransaction { topic, partition, producer_id, first_offset, .. } = one;
-            say(&format!(
-                "aborted producer {producer_id} in {topic}-{partition}, from offset {first_offset} on"
-            ))?;
-        }
-        Ok(())
+        let mut printed = Ok(());
+        let print =
+            |OpenTransaction { topic, partition, producer_id, first_offset, .. }: &OpenTransaction| {
+                printed = say(&format!(
+                    "aborted producer {producer_id} in {topic}-{partition}, from offset {first_offset} on"
+                ));
+            };
+        plan.apply(&admin, print).await?;
+        printed
     }
 }

@@ -1,10 +1,10 @@
 //! Brokers: what each carries, and which may be stopped.
 
-use crate::drain;
 use crate::facts::Facts;
 use crate::node::Cluster;
 use crate::problem::Problem;
 use crate::session::Session;
+use admin::reassignment::is_cordoned;
 use base::BrokerId;
 use broker::Target;
 use cluster::{Image, Registration};
@@ -57,7 +57,7 @@ pub(crate) async fn list<C: Cluster>(session: &Session<C>) -> Result<Value, Prob
             "leads": share.leads,
             "follows": share.follows,
             "out_of_sync": share.out_of_sync,
-            "cordoned": drain::is_cordoned(&image, broker.id),
+            "cordoned": is_cordoned(&image, broker.id),
             "moving": share.moving,
             "in": if_it_serves(json!(load.written.get(&broker.id))),
             "disk": load.disks.get(&broker.id),

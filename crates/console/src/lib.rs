@@ -47,7 +47,6 @@ pub use events::Events;
 pub use files::{FileFormat, FileHeader, FileRecord, RecordFile, Remarks};
 pub use node::Cluster;
 pub use trust::{MARKER, Origin};
-pub use who_can::{Decided, NO_HOST, RoleMember, acl_set, who_can};
 
 use addresses::Place;
 use base::{Instant, Span};

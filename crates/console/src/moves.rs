@@ -3,33 +3,63 @@
 //! All partitions of a plan begin at once, as with Kafka's own tool. So nothing but the metadata says what is under way, and
 //! every node shows it and can end it. Only a throttle is removed by the node that has set it.
 
-use crate::drain::Move;
 use crate::load::Load;
 use crate::node::Cluster;
-use crate::plan;
+use crate::plan::{self, Body};
 use crate::problem::Problem;
 use crate::session::{Missing, Session};
+use admin::reassignment::{self, Layout, Move, Options, Plan};
+use admin::throttle::Throttle;
 use base::{BrokerId, Span};
 use broker::{CLUSTER_NAME, Operation, ResourceType};
-use cluster::config::{
-    FOLLOWER_RATE_KEY, FOLLOWER_THROTTLED_KEY, LEADER_RATE_KEY, LEADER_THROTTLED_KEY, ResourceKind,
-};
+use cluster::config::{FOLLOWER_THROTTLED_KEY, ResourceKind};
 use cluster::{Image, PartitionState, Topic};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::num::NonZeroU64;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use wire::describe_log_dirs::{DescribableLogDirTopic, DescribeLogDirsRequest};
 
 /// How often it is looked up whether a throttle is still needed.
 const LOOK_EVERY: Span = Span::from_secs(1);
 
-/// The replicas that a partition has when its move is over.
-fn settled(state: &PartitionState) -> Vec<BrokerId> {
-    state.replicas.iter().filter(|id| !state.removing.contains(id)).copied().collect()
+#[derive(Clone, Debug, Deserialize, Serialize)]
+struct Request {
+    #[serde(default)]
+    to: BTreeSet<i32>,
+    partitions: Option<BTreeSet<i32>>,
+    /// Bytes per second.
+    throttle: Option<NonZeroU64>,
 }
 
-fn is_moving(state: &PartitionState) -> bool {
-    !state.adding.is_empty() || !state.removing.is_empty()
+#[derive(Clone, Debug, Deserialize, Serialize)]
+struct Row {
+    partition: i32,
+    now: Vec<i32>,
+    then: Vec<i32>,
+}
+
+/// What the user has confirmed.
+#[derive(Deserialize, Serialize)]
+struct Planned {
+    /// The topic's id.
+    topic: String,
+    rows: Vec<Row>,
+    request: Request,
+}
+
+#[derive(Serialize)]
+struct Shown {
+    plan: String,
+    rows: Vec<Row>,
+    bytes: i64,
+}
+
+#[derive(Serialize)]
+struct Changed {
+    partitions: usize,
 }
 
 fn ids(brokers: &[BrokerId]) -> Vec<i32> {
@@ -43,7 +73,7 @@ pub(crate) async fn list<C: Cluster>(session: &Session<C>, name: &str) -> Result
     let moving: Vec<(i32, &PartitionState)> = (0..)
         .zip(&topic.partitions)
         .map(|(index, state)| (index, &**state))
-        .filter(|(_, state)| is_moving(state))
+        .filter(|(_, state)| state.is_moving())
         .collect();
     let mut missing = Missing::new();
     let copied = session.copied(&topic, &moving, &mut missing).await;
@@ -55,7 +85,7 @@ pub(crate) async fn list<C: Cluster>(session: &Session<C>, name: &str) -> Result
         json!({
             "partition": partition,
             "now": ids(&state.replicas.iter().filter(|id| !state.adding.contains(id)).copied().collect::<Vec<_>>()),
-            "then": ids(&settled(state)),
+            "then": ids(&state.target_replicas()),
             "bytes": size.map(|size| size.saturating_mul(i64::try_from(state.adding.len()).unwrap_or(1))),
             "copied": size.map(|size| own.map(|copied| (*copied).min(size)).sum::<i64>()),
         })
@@ -78,149 +108,61 @@ pub(crate) async fn begin<C: Cluster>(
     let image = session.cluster.image();
     let topic = session.topic(&image, name)?;
     session.require(Operation::Alter, ResourceType::Cluster, CLUSTER_NAME)?;
-    let Some(planned) = body["plan"].as_str().map(plan::read).transpose()? else {
-        let plan = make_plan(&image, &topic, &*session.load().await, body)?;
-        return if body["dry_run"] == true { Ok(plan) } else { Err(Problem::plan_changed(plan)) };
+    let body = Body::<Request>::parse(body)?;
+    let Some(Planned { topic: id, rows, request }) = body.planned()? else {
+        return body.show(&make_plan(&image, &topic, &*session.load().await, &body.request)?);
     };
-    let rows = planned["rows"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let is_same = |row: &Value| {
-        let index = row["partition"].as_u64().and_then(|index| usize::try_from(index).ok());
-        let state = index.and_then(|index| topic.partitions.get(index));
-        state.is_some_and(|state| json!(ids(&settled(state))) == row["now"])
+    let moves = rows.into_iter().map(|Row { partition, now, then }| (partition, now, then));
+    let Some(plan) = Plan::confirm(&Layout::of(&image), name, moves).filter(|_| id == topic.id.to_string())
+    else {
+        return body.show(&make_plan(&image, &topic, &*session.load().await, &request)?);
     };
-    if planned["topic"] != topic.id.to_string() || !rows.iter().all(is_same) {
-        let plan = make_plan(&image, &topic, &*session.load().await, &planned["request"])?;
-        return Err(Problem::plan_changed(plan));
-    }
-    let moves: Vec<Move> = rows.iter().filter_map(|row| planned_move(&topic, row)).collect();
-    let throttle = planned["request"]["throttle"].as_i64();
-    let brokers = if throttle.is_some() { involved(&image, &topic, &moves) } else { Vec::new() };
-    if let Some(rate) = throttle {
-        session.throttle(name, &brokers, Some(&rate.to_string())).await?;
-    }
-    session.reassign_all(&moves).await?;
+    let options = Options { batch: usize::MAX, throttle: request.throttle.map(NonZeroU64::get), wait: false };
+    let throttle = plan.apply(&session.admin(), options, |_| ControlFlow::Continue(())).await?;
     let is_seen = |image: &Image| {
-        let now = image.topic(name).map(|topic| topic.partitions.clone()).unwrap_or_default();
-        moves.iter().all(|one| {
-            let state = usize::try_from(one.partition).ok().and_then(|index| now.get(index));
-            state.is_none_or(|state| Some(settled(state)) == one.replicas)
-        })
+        plan.moves.iter().all(|one| one.target_in(image).is_none_or(|target| target == one.then))
     };
     session.wait_until(is_seen).await;
-    if throttle.is_some() {
-        let (working, name) = (session.clone(), name.to_owned());
-        session.cluster.spawn(async move { working.unthrottle_later(&name, &brokers).await });
+    if let Some(throttle) = throttle {
+        let working = session.clone();
+        session.cluster.spawn(async move { working.unthrottle_later(&throttle).await });
     }
-    Ok(json!({ "partitions": moves.len() }))
+    Ok(plan::json(&Changed { partitions: plan.moves.len() }))
 }
 
 /// `DELETE topics/T/moves`: replicas that are not complete are deleted, and those from before stay.
 pub(crate) async fn cancel<C: Cluster>(session: &Session<C>, name: &str) -> Result<Value, Problem> {
-    let topic = session.topic(&session.cluster.image(), name)?;
-    let moving = (0..).zip(&topic.partitions).filter(|(_, state)| is_moving(state));
-    let moves: Vec<Move> =
-        moving.map(|(partition, _)| Move { topic: topic.name.clone(), partition, replicas: None }).collect();
-    if !moves.is_empty() {
-        // A partition that has arrived in the meantime stays where it is.
-        session.reassign(&moves).await?;
-        let is_over = |image: &Image| {
-            image.topic(name).is_none_or(|topic| !topic.partitions.iter().any(|state| is_moving(state)))
-        };
-        session.wait_until(is_over).await;
-    }
-    Ok(json!({ "partitions": moves.len() }))
+    session.topic(&session.cluster.image(), name)?;
+    let partitions = reassignment::cancel_topic(&session.admin(), name, None).await?;
+    let is_over = |image: &Image| image.topic(name).is_none_or(|topic| !is_moving(topic));
+    session.wait_until(is_over).await;
+    Ok(plan::json(&Changed { partitions }))
+}
+
+/// The bytes that a plan has to copy.
+pub(crate) fn bytes(image: &Image, load: &Load, plan: &Plan) -> i64 {
+    let copied = |one: &Move| {
+        let size = load.partition(image.topic(&one.topic)?.id, usize::try_from(one.partition).ok()?).bytes?;
+        Some(size.saturating_mul(i64::try_from(one.added().count()).ok()?))
+    };
+    plan.moves.iter().filter_map(copied).sum()
+}
+
+fn is_moving(topic: &Topic) -> bool {
+    topic.partitions.iter().any(|state| state.is_moving())
 }
 
 /// What a request would move where.
-fn make_plan(image: &Image, topic: &Topic, load: &Load, request: &Value) -> Result<Value, Problem> {
-    let numbers = |key: &str| -> Option<BTreeSet<i32>> {
-        let items = request[key].as_array()?.iter();
-        items.map(|item| item.as_i64().and_then(|item| i32::try_from(item).ok())).collect()
-    };
-    let to = numbers("to").filter(|to| !to.is_empty());
-    let to = to.ok_or_else(|| Problem::invalid("to: expected the ids of the brokers"))?;
-    let partitions = numbers("partitions");
-    if partitions.is_none() && !request["partitions"].is_null() {
-        return Err(Problem::invalid("partitions: expected numbers"));
+fn make_plan(image: &Image, topic: &Topic, load: &Load, request: &Request) -> Result<Shown, Problem> {
+    if request.to.is_empty() {
+        return Err(Problem::invalid("to: expected the ids of the brokers"));
     }
-    let throttle = &request["throttle"];
-    if !throttle.is_null() && throttle.as_i64().is_none_or(|rate| rate < 1) {
-        return Err(Problem::invalid("throttle: expected bytes per second"));
-    }
-    let moves = places(image, topic, &to, partitions.as_ref())?;
-    let (mut bytes, mut rows) = (0, Vec::new());
-    for (partition, now, then) in &moves {
-        let index = usize::try_from(*partition).unwrap_or(usize::MAX);
-        let new = i64::try_from(then.iter().filter(|id| !now.contains(id)).count()).unwrap_or(1);
-        bytes += load.partition(topic.id, index).bytes.unwrap_or(0).saturating_mul(new);
-        rows.push(json!({ "partition": partition, "now": ids(now), "then": ids(then) }));
-    }
-    let kept = json!({ "to": to, "partitions": partitions, "throttle": throttle });
-    let text = plan::write(&json!({ "topic": topic.id.to_string(), "rows": rows, "request": kept }));
-    Ok(json!({ "plan": text, "rows": rows, "bytes": bytes }))
-}
-
-/// A partition, its replicas now, and those that it gets.
-type Place = (i32, Vec<BrokerId>, Vec<BrokerId>);
-
-/// Replicas that are on chosen brokers stay. Each other one goes to the chosen broker with the fewest replicas.
-fn places(
-    image: &Image,
-    topic: &Topic,
-    to: &BTreeSet<i32>,
-    partitions: Option<&BTreeSet<i32>>,
-) -> Result<Vec<Place>, Problem> {
-    let usable = |id: &i32| image.broker(BrokerId(*id)).is_some_and(|broker| image.takes_replicas(broker));
-    if let Some(id) = to.iter().find(|id| !usable(id)) {
-        return Err(Problem::invalid(format!("Broker {id} takes no replicas")).advice("ottla cluster info"));
-    }
-    let mut counts: BTreeMap<BrokerId, usize> = to.iter().map(|id| (BrokerId(*id), 0)).collect();
-    let all = image.topics().flat_map(|topic| &topic.partitions).flat_map(|state| &state.replicas);
-    for id in all {
-        if let Some(count) = counts.get_mut(id) {
-            *count += 1;
-        }
-    }
-    let mut moves = Vec::new();
-    for (index, state) in (0..).zip(&topic.partitions) {
-        if partitions.is_some_and(|partitions| !partitions.contains(&index)) {
-            continue;
-        }
-        let now = settled(state);
-        let mut then = now.clone();
-        for place in 0..then.len() {
-            if counts.contains_key(&then[place]) {
-                continue;
-            }
-            let free = counts.iter_mut().filter(|(id, _)| !then.contains(id));
-            let (id, count) = free.min_by_key(|(id, count)| (**count, **id)).ok_or_else(|| {
-                let says = format!("Partition {index} has {} replicas, and needs as many brokers", now.len());
-                Problem::invalid(says)
-            })?;
-            *count += 1;
-            then[place] = *id;
-        }
-        if now != then {
-            moves.push((index, now, then));
-        }
-    }
-    Ok(moves)
-}
-
-fn planned_move(topic: &Topic, row: &Value) -> Option<Move> {
-    let partition = i32::try_from(row["partition"].as_i64()?).ok()?;
-    let broker = |id: &Value| i32::try_from(id.as_i64()?).ok().map(BrokerId);
-    let replicas: Option<Vec<BrokerId>> = row["then"].as_array()?.iter().map(broker).collect();
-    Some(Move { topic: topic.name.clone(), partition, replicas: Some(replicas?) })
-}
-
-/// The brokers that copy from or to, without those that do not serve.
-fn involved(image: &Image, topic: &Topic, moves: &[Move]) -> Vec<BrokerId> {
-    let now = moves.iter().filter_map(|one| topic.partitions.get(usize::try_from(one.partition).ok()?));
-    let now = now.flat_map(|state| state.replicas.iter().copied());
-    let then = moves.iter().flat_map(|one| one.replicas.iter().flatten().copied());
-    let all: BTreeSet<BrokerId> = now.chain(then).collect();
-    all.into_iter().filter(|id| image.serves(*id)).collect()
+    let plan = Plan::to_brokers(&Layout::of(image), &topic.name, request.partitions.as_ref(), &request.to)?;
+    let bytes = bytes(image, load, &plan);
+    let row = |Move { partition, now, then, .. }| Row { partition, now, then };
+    let rows = plan.moves.into_iter().map(row).collect();
+    let planned = Planned { topic: topic.id.to_string(), rows, request: request.clone() };
+    Ok(Shown { plan: plan::write(&planned), rows: planned.rows, bytes })
 }
 
 impl<C: Cluster> Session<C> {
@@ -253,27 +195,13 @@ impl<C: Cluster> Session<C> {
         copied
     }
 
-    /// Limits what brokers copy of a topic in a second, or ends that.
-    async fn throttle(&self, topic: &str, brokers: &[BrokerId], rate: Option<&str>) -> Result<(), Problem> {
-        let all = rate.map(|_| "*");
-        let lists = [(LEADER_THROTTLED_KEY, all), (FOLLOWER_THROTTLED_KEY, all)];
-        self.set((ResourceKind::Topic, topic), &lists).await?;
-        for id in brokers {
-            let rates = [(LEADER_RATE_KEY, rate), (FOLLOWER_RATE_KEY, rate)];
-            self.set((ResourceKind::Broker, &id.to_string()), &rates).await?;
-        }
-        Ok(())
-    }
-
     /// Ends a throttle when nothing moves any more: other moves may use the same brokers.
-    async fn unthrottle_later(&self, topic: &str, brokers: &[BrokerId]) {
-        let moves =
-            |image: &Image| image.topics().flat_map(|topic| &topic.partitions).any(|state| is_moving(state));
-        while moves(&self.cluster.image()) {
+    async fn unthrottle_later(&self, throttle: &Throttle) {
+        while self.cluster.image().topics().any(|topic| is_moving(topic)) {
             self.cluster.sleep(LOOK_EVERY).await;
         }
         // If this fails, the page still says that the topic is throttled, and names the command that ends it.
-        drop(self.throttle(topic, brokers, None).await);
+        drop(throttle.remove(&self.admin()).await);
     }
 }
 
@@ -285,7 +213,6 @@ mod tests {
     use base::PartitionIndex;
     use cluster::{Record, Registration};
     use wire::alter_partition_reassignments::AlterPartitionReassignmentsRequest;
-    use wire::incremental_alter_configs::IncrementalAlterConfigsRequest;
 
     /// Four brokers. Both partitions of `orders` are on brokers 1 and 2.
     fn fake() -> Fake {
@@ -295,7 +222,7 @@ mod tests {
             [3, 4].map(|id| Record::RegisterBroker(Registration { id: BrokerId(id), ..first.clone() }));
         fake.replay(&more);
         fake.prepare::<AlterPartitionReassignmentsRequest>(&Default::default());
-        fake.prepare::<IncrementalAlterConfigsRequest>(&Default::default());
+        fake.accept_configs();
         fake
     }
 
@@ -315,6 +242,9 @@ mod tests {
         assert!(
             sent[0].contains("throttled.replicas") && sent.last().unwrap().contains("config_operation: 1")
         );
+        let is_listed =
+            |replicas| sent[0].contains(&format!("config_operation: 2, value: Some({replicas:?})"));
+        assert!(is_listed("0:1,0:2,1:2,1:1") && is_listed("0:3,1:4"), "only the moved replicas: {}", sent[0]);
         assert_eq!(sent.iter().filter(|sent| sent.contains("ReassignablePartition")).count(), 1);
         assert_eq!(ask(&console, Post, "topics/orders/moves", &json!({ "to": [3, 4] })).0, 409, "no plan");
     }

@@ -1,23 +1,21 @@
 //! The cluster as the console needs it. The server implements it by the node's gateway, tests by a table of responses.
 
+use admin::GatewayFailure;
 use base::{BrokerId, Now, Span};
-use broker::{Caller, GatewayError, Operation, ResourceType, Target};
+use broker::{Caller, Operation, ResourceType};
+use client::Transport;
 use cluster::Image;
 use cluster::config::TopicConfig;
 use std::future::Future;
 use std::sync::Arc;
-use wire::Request;
 
 /// The cluster, through one of its nodes.
 pub trait Cluster: Clone + Send + Sync + 'static {
-    /// Sends a Kafka request as `caller`, and waits for at most `timeout`.
-    fn call<R: Request + Send + 'static>(
-        &self,
-        caller: &Arc<Caller>,
-        target: Target,
-        request: R,
-        timeout: Span,
-    ) -> impl Future<Output = Result<R::Response, GatewayError>> + Send;
+    /// Carries Kafka requests to the brokers.
+    type Gateway: Transport<Error = GatewayFailure> + 'static;
+
+    /// Sends Kafka requests as `caller`.
+    fn gateway(&self, caller: &Arc<Caller>) -> Self::Gateway;
 
     /// What the schema registry returns at a path, as JSON; or why it returns nothing.
     fn registry(

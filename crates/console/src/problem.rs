@@ -1,6 +1,9 @@
 //! Why a request of a page fails: what, why, and what to do.
 
+use admin::offset_reset::ResetError;
+use admin::reassignment::PlanError;
 use broker::{Caller, GatewayError, Operation, ResourceType};
+use client::{AdminError, CallError};
 use serde_json::{Value, json};
 use wire::ErrorCode;
 
@@ -131,6 +134,65 @@ impl From<GatewayError> for Problem {
         };
         Self::new(503, name, error.to_string())
     }
+}
+
+impl From<AdminError> for Problem {
+    fn from(error: AdminError) -> Self {
+        let error = match error {
+            AdminError::Refused { code, message, .. } => return Self::kafka(code, message.as_deref()),
+            AdminError::Call(error) => error,
+        };
+        let name = match error {
+            CallError::Unreachable { .. }
+            | CallError::Disconnected { .. }
+            | CallError::TimedOut { .. }
+            | CallError::UnknownBroker { .. } => "BROKER_NOT_AVAILABLE",
+            CallError::UnsupportedVersion { .. } => "UNSUPPORTED_VERSION",
+            CallError::Encode(_) | CallError::Decode(_) => "UNKNOWN_SERVER_ERROR",
+        };
+        Self::new(503, name, sentence(&error))
+    }
+}
+
+impl From<PlanError> for Problem {
+    fn from(error: PlanError) -> Self {
+        let says = sentence(&error);
+        match error {
+            PlanError::UnknownTopic(_) => Self::kafka(ErrorCode::UnknownTopicOrPartition, Some(&says)),
+            PlanError::UnknownBroker(_) | PlanError::UnusableBroker(_) | PlanError::NoOtherBroker(_) => {
+                Self::invalid(says).advice("ottla cluster info")
+            }
+            PlanError::TooFewBrokers(_) | PlanError::OutOfSync(..) => Self::invalid(says),
+        }
+    }
+}
+
+impl From<ResetError> for Problem {
+    fn from(error: ResetError) -> Self {
+        let says = sentence(&error);
+        match error {
+            ResetError::UnknownPartition(_) | ResetError::NotCommitted(_) => Self::invalid(error.to_string()),
+            ResetError::HasMembers(_) | ResetError::OpaqueAssignor => {
+                Self::kafka(ErrorCode::UnknownMemberId, Some(&says)).advice("Stop the members first")
+            }
+            ResetError::LiveUnsupported => {
+                Self::kafka(ErrorCode::InvalidConfig, Some(&says)).advice("Stop the members first")
+            }
+            ResetError::OpenTransaction => {
+                Self::kafka(ErrorCode::UnstableOffsetCommit, Some(&says)).advice("Try again")
+            }
+            ResetError::Request(error) => error.into(),
+        }
+    }
+}
+
+/// An error with a capital first letter.
+fn sentence(error: &dyn std::error::Error) -> String {
+    let mut text = error.to_string();
+    if let Some(first) = text.get_mut(..1) {
+        first.make_ascii_uppercase();
+    }
+    text
 }
 
 /// `DescribeConfigs` as the command line spells it.

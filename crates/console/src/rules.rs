@@ -61,7 +61,7 @@ pub(crate) async fn transactions<C: Cluster>(session: &Session<C>) -> Result<Val
 }
 
 /// The ACLs that a type, a name and a type of pattern select. `None` if the cluster has no authorizer.
-pub(crate) async fn describe_acls<C: Cluster>(
+async fn describe_acls<C: Cluster>(
     session: &Session<C>,
     (kind, name, pattern): (i8, Option<&str>, i8),
 ) -> Result<Option<DescribeAclsResponse>, Problem> {

@@ -15,6 +15,7 @@ use crate::tasks;
 use crate::written::WrittenAt;
 use base::{BrokerId, Instant, Span};
 use broker::{Caller, GatewayError, Operation, ResourceType, Target};
+use client::{Admin, Transport as _};
 use cluster::{Image, Topic};
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -90,8 +91,34 @@ pub(crate) struct Session<C> {
 pub(crate) type Missing = BTreeSet<i32>;
 
 impl<C: Cluster> Session<C> {
+    /// An admin client with the user's permissions, for changes.
+    pub(crate) fn admin(&self) -> Admin<C::Gateway> {
+        Admin::over(self.cluster.gateway(&self.caller), CHANGE_TIMEOUT)
+    }
+
+    /// The same with the shorter timeout of a page.
+    pub(crate) fn reader(&self) -> Admin<C::Gateway> {
+        Admin::over(self.cluster.gateway(&self.caller), READ_TIMEOUT)
+    }
+
+    async fn send<R: Request + Send + Sync + 'static>(
+        &self,
+        target: Target,
+        request: R,
+        timeout: Span,
+    ) -> Result<R::Response, GatewayError> {
+        let gateway = self.cluster.gateway(&self.caller);
+        let broker = match target {
+            Target::Own => None,
+            Target::Broker(id) => Some(id.0),
+            Target::Group(group) => gateway.group_coordinator(&group),
+        };
+        let target = broker.map_or(client::core::Target::Any, client::core::Target::Broker);
+        gateway.call(target, request, timeout).await.map_err(|failure| failure.error)
+    }
+
     /// Sends a request that changes nothing.
-    pub(crate) async fn read<R: Request + Send + 'static>(
+    pub(crate) async fn read<R: Request + Send + Sync + 'static>(
         &self,
         target: Target,
         request: R,
@@ -100,7 +127,7 @@ impl<C: Cluster> Session<C> {
     }
 
     /// The same for a request that may take longer.
-    pub(crate) async fn read_within<R: Request + Send + 'static>(
+    pub(crate) async fn read_within<R: Request + Send + Sync + 'static>(
         &self,
         timeout: Span,
         target: Target,
@@ -111,7 +138,7 @@ impl<C: Cluster> Session<C> {
         {
             return Err(GatewayError::Unavailable(*id));
         }
-        let answered = self.cluster.call(&self.caller, target, request, timeout).await;
+        let answered = self.send(target, request, timeout).await;
         if let Err(GatewayError::Unavailable(id)) = &answered {
             let now = self.cluster.now().mono;
             self.shared.silent.lock().unwrap_or_else(PoisonError::into_inner).insert(*id, now);
@@ -128,12 +155,12 @@ impl<C: Cluster> Session<C> {
     }
 
     /// Sends a request that changes something.
-    pub(crate) async fn change<R: Request + Send + 'static>(
+    pub(crate) async fn change<R: Request + Send + Sync + 'static>(
         &self,
         target: Target,
         request: R,
     ) -> Result<R::Response, Problem> {
-        let response = self.cluster.call(&self.caller, target, request, CHANGE_TIMEOUT).await;
+        let response = self.send(target, request, CHANGE_TIMEOUT).await;
         // The next page shows the change.
         self.shared.mirrors.outdate(&self.user());
         Ok(response?)
@@ -148,7 +175,7 @@ impl<C: Cluster> Session<C> {
     }
 
     /// Sends a request to each of several brokers at once. Those without an answer are added to `missing`.
-    pub(crate) async fn read_all<R: Request + Send + 'static>(
+    pub(crate) async fn read_all<R: Request + Send + Sync + 'static>(
         &self,
         requests: Vec<(BrokerId, R)>,
         missing: &mut Missing,

@@ -1,14 +1,17 @@
 //! The console before a cluster in memory: two brokers, one topic with records, one group.
 
+mod gateway;
 mod history;
+mod reset;
 
 use crate::node::Cluster;
 use crate::tasks::run;
 use crate::{Access, Console, Method, Request, Response};
 use base::{BrokerId, Instant, LeaderEpoch, Now, PartitionIndex, Span, Timestamp, TopicId, Uuid};
-use broker::{Caller, GatewayError, Operation, Principal, ResourceType, Target};
+use broker::{Caller, Operation, Principal, ResourceType};
 use cluster::config::{Layers, Overrides, TopicConfig};
 use cluster::{Delta, Image, PartitionState, Record, Registration};
+use gateway::FakeGateway;
 use serde_json::{Value, json};
 use std::any::{Any, TypeId};
 use std::collections::HashMap;
@@ -44,6 +47,8 @@ struct State {
     prepared: HashMap<TypeId, bytes::Bytes>,
     /// The requests that got them.
     sent: Vec<String>,
+    /// The user and the API of all requests.
+    callers: Vec<(String, wire::ApiKey)>,
     /// What happens once a request with this text is sent.
     reactions: Vec<Reaction>,
     /// The metadata, if a reaction has changed it.
@@ -60,23 +65,10 @@ pub(crate) struct Fake {
 }
 
 impl Cluster for Fake {
-    fn call<R: wire::Request + Send + 'static>(
-        &self,
-        _caller: &Arc<Caller>,
-        target: Target,
-        request: R,
-        _timeout: Span,
-    ) -> impl Future<Output = Result<R::Response, GatewayError>> + Send {
-        let to = if let Target::Broker(id) = target { id } else { BrokerId(1) };
-        let is_silent = to == BrokerId(2) && self.state.lock().unwrap().is_silent;
-        let response =
-            if is_silent { None } else { self.prepared(&request).or_else(|| self.respond(to, &request)) };
-        async move {
-            // The responses have types that this function does not know, so they come encoded.
-            let response = response.ok_or(GatewayError::Unavailable(to))?;
-            let decoded = wire::Message::decode(&mut wire::Reader::new(response), *R::VERSIONS.end());
-            decoded.map_err(|_| GatewayError::Malformed(to))
-        }
+    type Gateway = FakeGateway;
+
+    fn gateway(&self, caller: &Arc<Caller>) -> FakeGateway {
+        FakeGateway { fake: self.clone(), caller: caller.clone() }
     }
 
     fn registry(

@@ -8,8 +8,10 @@ mod users;
 use crate::link::Link;
 use crate::node::{Node, TIMEOUT, is_in_charge};
 use crate::plan;
+use broker::View;
 use broker::loggers::MIRRORS;
-use broker::{Target, View};
+use client::Transport as _;
+use client::core::Target;
 use client::{Acl, AclFilter, AdminError, ClientQuota, ErrorCode, PatternType, ResourceType};
 use cluster::config::MIRROR_SOURCE_KEY;
 use std::collections::BTreeMap;
@@ -114,7 +116,8 @@ fn copied_topics(view: &View, link: &str) -> BTreeMap<String, String> {
 async fn create_acls<N: Node>(node: &N, acls: &[&Acl]) -> Result<(), String> {
     let creations = acls.iter().map(|acl| AclCreation::from(*acl)).collect();
     let request = CreateAclsRequest { creations, ..CreateAclsRequest::default() };
-    let response = node.call(Target::Own, request, TIMEOUT).await.map_err(|error| error.to_string())?;
+    let response =
+        node.gateway().call(Target::Any, request, TIMEOUT).await.map_err(|error| error.to_string())?;
     let codes = response.results.iter().map(|result| ErrorCode::from_code(result.error_code));
     // A cluster without an authorizer has no use for them.
     let mut failed = codes.filter(|code| !code.is_none() && *code != ErrorCode::SecurityDisabled);
@@ -146,7 +149,7 @@ async fn copy_quotas<N: Node>(link: &Link<N>, last: &mut Vec<ClientQuota>) -> Re
     }
     if !entries.is_empty() {
         let request = AlterClientQuotasRequest { entries, ..AlterClientQuotasRequest::default() };
-        let response = link.node.call(Target::Own, request, TIMEOUT).await;
+        let response = link.node.gateway().call(Target::Any, request, TIMEOUT).await;
         let response = response.map_err(|error| error.to_string())?;
         if let Some(failed) = response.entries.iter().find(|entry| entry.error_code != 0) {
             return Err(failed.error_message.as_ref().map(ToString::to_string).unwrap_or_default());

@@ -8,7 +8,8 @@ use crate::link::Link;
 use crate::node::{Node, TIMEOUT, records_history};
 use crate::{offsets, promotion};
 use base::PartitionIndex;
-use broker::Target;
+use client::Transport as _;
+use client::core::Target;
 use client::{OffsetSpec, TopicDescription};
 use cluster::config::{MIRROR_ADOPTING_KEY, MIRROR_LINK_KEY, MIRROR_STATE_KEY, MIRROR_STOPPED, Overrides};
 use cluster::{SCHEMAS_TOPIC, Topic};
@@ -69,7 +70,8 @@ pub(crate) async fn finish<N: Node>(link: &Link<N>, here: &Topic, settings: Chan
     for leader in here.partitions.iter().filter_map(|state| state.leader).collect::<BTreeSet<_>>() {
         let response = link
             .node
-            .call(Target::Broker(leader), DescribeMirrorLinksRequest::default(), TIMEOUT)
+            .gateway()
+            .call(Target::Broker(leader.0), DescribeMirrorLinksRequest::default(), TIMEOUT)
             .await
             .ok()?;
         let stopped = response.stopped.into_iter().filter(|part| part.topic.as_str() == &*here.name);

@@ -5,6 +5,7 @@ mod follow;
 pub(crate) use follow::{Retention, Rules};
 
 use crate::node::{Node, TIMEOUT};
+use client::Transport as _;
 use client::core::Target;
 use client::{Admin, CallError, ErrorCode};
 use cluster::config::{Overrides, ResourceKind, Source};
@@ -16,12 +17,12 @@ use wire::incremental_alter_configs::{
 };
 
 /// Topics in one request.
-pub(crate) const TOPICS_MAX: usize = 200;
+pub const TOPICS_MAX: usize = 200;
 
 /// Keys with their new values. `None` removes a key.
 pub(crate) type Changes = Vec<(String, Option<String>)>;
 /// The topics whose change was rejected, with the error code and the reason.
-pub(crate) type Rejected = BTreeMap<String, (ErrorCode, String)>;
+pub type Rejected = BTreeMap<String, (ErrorCode, String)>;
 
 /// The settings of a topic.
 #[derive(Clone, Debug, Default)]
@@ -78,7 +79,9 @@ fn read(result: &DescribeConfigsResult) -> Result<Configs, ErrorCode> {
     Ok(configs)
 }
 
-pub(crate) fn altered(topic: &str, changes: Changes) -> AlterConfigsResource {
+/// The part of a request that changes one topic.
+#[must_use]
+pub fn altered(topic: &str, changes: Changes) -> AlterConfigsResource {
     let config = |(key, value): (String, Option<String>)| AlterableConfig {
         name: key.into(),
         config_operation: if value.is_some() { SET } else { DELETE },
@@ -93,7 +96,9 @@ pub(crate) fn altered(topic: &str, changes: Changes) -> AlterConfigsResource {
     }
 }
 
-pub(crate) fn rejected(response: IncrementalAlterConfigsResponse) -> Rejected {
+/// The topics that a response rejects.
+#[must_use]
+pub fn rejected(response: IncrementalAlterConfigsResponse) -> Rejected {
     let failed = response.responses.into_iter().filter(|result| result.error_code != 0);
     failed
         .map(|result| {
@@ -113,7 +118,7 @@ pub(crate) async fn alter_each<N: Node>(
         return Ok(Rejected::new());
     }
     let request = IncrementalAlterConfigsRequest { resources, ..IncrementalAlterConfigsRequest::default() };
-    node.call(broker::Target::Own, request, TIMEOUT).await.map(rejected).map_err(|error| error.to_string())
+    node.gateway().call(Target::Any, request, TIMEOUT).await.map(rejected).map_err(|error| error.to_string())
 }
 
 /// Changes one topic of this cluster.

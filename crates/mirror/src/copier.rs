@@ -8,7 +8,8 @@ mod markers;
 mod pause;
 mod quota;
 
-pub(crate) use log_start::{PLACEHOLDER_PRODUCER, deleted_here};
+pub use log_start::PLACEHOLDER_PRODUCER;
+pub(crate) use log_start::deleted_here;
 
 use crate::link::{Link, SILENT};
 use crate::node::{Node, TIMEOUT};
@@ -16,10 +17,10 @@ use crate::plan::Parts;
 use crate::source;
 use base::{EndOffset, Instant, PartitionIndex, Span, Uuid};
 use broker::LinkNote;
-use broker::Target as Own;
 use broker::loggers::MIRRORS;
 use bytes::Bytes;
 use client::CallError;
+use client::Transport as _;
 use client::core::Target;
 use client::core::consumer::session::{Asked, Session};
 use client::{Admin, ErrorCode, TopicPartition};
@@ -355,7 +356,7 @@ impl<N: Node> Copier<N> {
         let timeout_ms = i32::try_from(TIMEOUT.as_millis()).unwrap_or(i32::MAX);
         let request =
             ProduceRequest { acks: -1, timeout_ms, topic_data: topics, ..ProduceRequest::default() };
-        let response = self.link.node.call(Own::Own, request, TIMEOUT + TIMEOUT).await;
+        let response = self.link.node.gateway().call(Target::Any, request, TIMEOUT + TIMEOUT).await;
         let response = response.map_err(|error| error.to_string())?;
         for topic in response.responses {
             for result in topic.partition_responses {

@@ -5,11 +5,13 @@
 //! refuses offsets for groups that have members here.
 
 use crate::link::Link;
-use crate::node::{Node, TIMEOUT, is_in_charge};
+use crate::node::{Node, TIMEOUT, coordinator, is_in_charge};
 use crate::offsets::{self, Offsets};
 use base::{TopicId, planted};
 use broker::loggers::MIRRORS;
-use broker::{LinkNote, MIRRORED_OFFSET_EPOCH, Target, View};
+use broker::{LinkNote, MIRRORED_OFFSET_EPOCH, View};
+use client::Transport as _;
+use client::core::Target;
 use client::{Admin, AdminError, ErrorCode, GroupListing, GroupOffset, OffsetSpec};
 use cluster::config::{MIRROR_LINK_KEY, Mirroring, ResourceKind};
 use cluster::{OFFSETS_TOPIC, Topic};
@@ -127,7 +129,7 @@ pub(crate) async fn list_all(admin: &Admin) -> Result<Vec<GroupListing>, AdminEr
 async fn create_offsets_topic<N: Node>(node: &N) -> Result<(), String> {
     let request =
         FindCoordinatorRequest { coordinator_keys: vec!["".into()], ..FindCoordinatorRequest::default() };
-    node.call(Target::Own, request, TIMEOUT).await.map(drop).map_err(|error| error.to_string())
+    node.gateway().call(Target::Any, request, TIMEOUT).await.map(drop).map_err(|error| error.to_string())
 }
 
 /// One pass over the groups.
@@ -263,7 +265,7 @@ async fn commit<N: Node>(
         topics: topics.into_iter().filter_map(topic).collect(),
         ..OffsetCommitRequest::default()
     };
-    let response = node.call(Target::Group(group.to_owned()), request, TIMEOUT).await;
+    let response = node.gateway().call(coordinator(node, group), request, TIMEOUT).await;
     let response = response.map_err(|error| error.to_string())?;
     is_accepted(&response).map_err(|code| code.to_string())
 }
@@ -275,7 +277,7 @@ async fn offsets_here<N: Node>(node: &N, group: &str) -> Result<BTreeMap<Key, Co
         ..OffsetFetchRequestGroup::default()
     }];
     let request = OffsetFetchRequest { groups, ..OffsetFetchRequest::default() };
-    let response = node.call(Target::Group(group.to_owned()), request, TIMEOUT).await;
+    let response = node.gateway().call(coordinator(node, group), request, TIMEOUT).await;
     let response = response.map_err(|error| error.to_string())?;
     let Some(found) = response.groups.into_iter().next() else { return Ok(BTreeMap::new()) };
     let code = ErrorCode::from_code(found.error_code);

@@ -1,26 +1,23 @@
 //! The node as this crate needs it. The server implements it by the node's gateway.
 
 use base::{Instant, Span};
-use broker::{GatewayError, MirrorLinks, Target, View};
-use client::ClusterSettings;
+use broker::{MirrorLinks, View};
+use client::core::Target;
+use client::{ClusterSettings, Transport};
 use cluster::config::{MIRROR_HISTORY_LEVEL, Overrides};
 use cluster::controller::OTTLA_VERSION;
-use std::future::Future;
 use std::sync::Arc;
-use wire::Request;
 
 /// How long the own cluster may take to answer.
 pub(crate) const TIMEOUT: Span = Span::from_secs(30);
 
 /// A node of the cluster that records are copied to.
 pub trait Node: Clone + Send + Sync + 'static {
-    /// Sends a Kafka request with the rights of the node, and waits for at most `timeout`.
-    fn call<R: Request + Send + 'static>(
-        &self,
-        target: Target,
-        request: R,
-        timeout: Span,
-    ) -> impl Future<Output = Result<R::Response, GatewayError>> + Send;
+    /// Carries requests to the node's own cluster.
+    type Gateway: Transport;
+
+    /// Sends Kafka requests with the permissions of the node.
+    fn gateway(&self) -> &Self::Gateway;
 
     /// The settings in a file of this machine, in the syntax of Java's properties.
     ///
@@ -47,6 +44,11 @@ pub trait Node: Clone + Send + Sync + 'static {
 
     /// Where the state of the links is kept for others.
     fn links(&self) -> &MirrorLinks;
+}
+
+/// The coordinator of a group in the node's own cluster.
+pub(crate) fn coordinator(node: &impl Node, group: &str) -> Target {
+    node.gateway().group_coordinator(group).map_or(Target::Any, Target::Broker)
 }
 
 /// Whether this node does what is done once for the cluster. Two nodes may for a moment; all of it can be done twice.

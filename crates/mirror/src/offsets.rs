@@ -3,7 +3,7 @@
 //! Partitions without a leader or with an error are absent from the results.
 
 use crate::node::{Node, TIMEOUT};
-use base::BrokerId;
+use client::Transport as _;
 use client::{Admin, OffsetSpec, TopicDescription};
 use cluster::Topic;
 use std::collections::BTreeMap;
@@ -19,7 +19,9 @@ pub(crate) async fn here<N: Node>(node: &N, topics: &[&Topic], spec: OffsetSpec)
     });
     let mut found = Offsets::new();
     for (leader, request) in requests(parts, spec) {
-        if let Ok(response) = node.call(broker::Target::Broker(BrokerId(leader)), request, TIMEOUT).await {
+        if let Ok(response) =
+            node.gateway().call(client::core::Target::Broker(leader), request, TIMEOUT).await
+        {
             collect(&response, &mut found);
         }
     }

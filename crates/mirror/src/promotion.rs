@@ -8,9 +8,11 @@ use crate::configs::{self, Changes, alter};
 use crate::link::Link;
 use crate::node::{Node, TIMEOUT, records_history};
 use base::Uuid;
+use broker::View;
 use broker::loggers::MIRRORS;
-use broker::{Target, View};
 use client::ErrorCode;
+use client::Transport as _;
+use client::core::Target;
 use cluster::Topic;
 use cluster::config::{
     MIRROR_ADOPTING_KEY, MIRROR_CUTS_KEY, MIRROR_FOLLOWS_START_KEY, MIRROR_LINK_KEY, MIRROR_ORIGINS_KEY,
@@ -48,8 +50,7 @@ pub(crate) async fn ends_there<N>(
     here: &Topic,
 ) -> Result<Option<Vec<i64>>, String> {
     let described =
-        configs::describe(&link.source, client::core::Target::Any, &[topic], Some(&[MIRROR_PROMOTED_KEY]))
-            .await;
+        configs::describe(&link.source, Target::Any, &[topic], Some(&[MIRROR_PROMOTED_KEY])).await;
     let theirs = described.map_err(|error| error.to_string())?.remove(topic).and_then(Result::ok);
     Ok(theirs.and_then(|theirs| ends(&theirs.explicit, here.id.0)))
 }
@@ -90,7 +91,7 @@ async fn promote<N: Node>(node: &N, view: &View, topic: &Topic) -> Result<(), St
             topic_data: vec![topic_data],
             ..ProduceRequest::default()
         };
-        let response = node.call(Target::Broker(leader), request, TIMEOUT).await;
+        let response = node.gateway().call(Target::Broker(leader.0), request, TIMEOUT).await;
         let response = response.map_err(|error| error.to_string())?;
         for part in response.responses.into_iter().flat_map(|topic| topic.partition_responses) {
             let code = ErrorCode::from_code(part.error_code);

@@ -7,7 +7,9 @@ use crate::node::{Node, TIMEOUT, is_in_charge, records_history};
 use crate::offsets::{self, Offsets};
 use crate::origins::{Origins, SourceLinks, source_links};
 use broker::loggers::MIRRORS;
-use broker::{LinkNote, Target, View};
+use broker::{LinkNote, View};
+use client::Transport as _;
+use client::core::Target;
 use client::{ErrorCode, OffsetSpec, TopicDescription};
 use cluster::config::{
     MIRROR_ADOPTING_KEY, MIRROR_FOLLOWS_START_KEY, MIRROR_LINK_KEY, MIRROR_NOT_A_COPY, MIRROR_ORIGINS_KEY,
@@ -142,7 +144,7 @@ impl<N: Node> Pass<'_, N> {
     async fn sync(&mut self, topics: &[&TopicDescription]) -> Result<(), String> {
         let link = self.link;
         let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
-        let described = configs::describe(&link.source, client::core::Target::Any, &names, None).await;
+        let described = configs::describe(&link.source, Target::Any, &names, None).await;
         let mut described = described.map_err(|error| error.to_string())?;
         link.responded_at.set(link.node.now());
         self.view = link.node.view();
@@ -312,7 +314,8 @@ async fn create<N: Node>(
     }
     let timeout_ms = i32::try_from(TIMEOUT.as_millis()).unwrap_or(i32::MAX);
     let request = CreateTopicsRequest { topics, timeout_ms, ..CreateTopicsRequest::default() };
-    let response = link.node.call(Target::Own, request, TIMEOUT).await.map_err(|error| error.to_string())?;
+    let response =
+        link.node.gateway().call(Target::Any, request, TIMEOUT).await.map_err(|error| error.to_string())?;
     for topic in response.topics {
         let code = ErrorCode::from_code(topic.error_code);
         if code == ErrorCode::None {
@@ -344,7 +347,8 @@ async fn grow<N: Node>(
         timeout_ms: i32::try_from(TIMEOUT.as_millis()).unwrap_or(i32::MAX),
         ..CreatePartitionsRequest::default()
     };
-    let response = link.node.call(Target::Own, request, TIMEOUT).await.map_err(|error| error.to_string())?;
+    let response =
+        link.node.gateway().call(Target::Any, request, TIMEOUT).await.map_err(|error| error.to_string())?;
     for failed in response.results.into_iter().filter(|result| result.error_code != 0) {
         let reason = failed.error_message.map(|text| text.to_string()).unwrap_or_default();
         conflicts.insert(failed.name.to_string(), format!("its new partitions cannot be created: {reason}"));

@@ -34,7 +34,7 @@ mod transport;
 mod unauthenticated;
 
 pub use broker::loggers::Levels;
-pub use console::{Decided, FileFormat, FileRecord, NO_HOST, RecordFile, RoleMember, acl_set, who_can};
+pub use console::{FileFormat, FileRecord, RecordFile};
 pub use data_dir::{check_data_dir, is_from_earlier_release};
 pub use logging::{LogFormat, Logging, start as start_logging};
 pub use run::{Announced, Options, ServerError, run};

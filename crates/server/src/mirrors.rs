@@ -4,32 +4,26 @@ use crate::clock::Clock;
 use crate::gateway;
 use crate::router::{End, Router};
 use crate::{settings, thread};
-use base::{BrokerId, Instant, Span};
-use broker::{Caller, GatewayError, MirrorLinks, Target, View};
+use base::Instant;
+use broker::{Caller, MirrorLinks, View};
 use cluster::config::{MIRROR_CLIENT_KEY, Overrides, link_secret_place};
-use std::future::Future;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::mpsc::UnboundedSender;
 
 /// The node as the thread sees it.
 #[derive(Clone)]
 struct Node {
-    id: BrokerId,
-    caller: Arc<Caller>,
-    router: Router,
+    gateway: admin::Gateway,
     shared: Arc<broker::Shared>,
     view: Arc<Mutex<Arc<View>>>,
     clock: Clock,
 }
 
 impl mirror::Node for Node {
-    fn call<R: wire::Request + Send + 'static>(
-        &self,
-        target: Target,
-        request: R,
-        timeout: Span,
-    ) -> impl Future<Output = Result<R::Response, GatewayError>> + Send {
-        gateway::call(&self.router, self.id, &self.caller, (target, request, timeout))
+    type Gateway = admin::Gateway;
+
+    fn gateway(&self) -> &admin::Gateway {
+        &self.gateway
     }
 
     fn read_settings(&self, file: &str) -> Result<Overrides, String> {
@@ -64,7 +58,8 @@ pub(crate) fn start(
     end: UnboundedSender<End>,
 ) -> std::io::Result<()> {
     let id = view.lock().unwrap_or_else(PoisonError::into_inner).node.config.node_id;
-    let node = Node { id, caller: Arc::new(Caller::of_copier(id)), router, shared, view, clock };
+    let gateway = gateway::transport(router, view.clone(), Arc::new(Caller::of_copier(id)));
+    let node = Node { gateway, shared, view, clock };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     thread::start("mirrors", end, move || {
         tokio::task::LocalSet::new().block_on(&runtime, mirror::run(node));

@@ -1,9 +1,15 @@
 //! What a failover loses or may lose, as far as the target cluster can tell without the source.
 
-use super::{Status, TargetCluster};
-use crate::copier::PLACEHOLDER_PRODUCER;
+use super::TargetCluster;
+use base::Span;
+use client::Transport as _;
+use client::core::Target;
+use mirror::admin::{PLACEHOLDER_PRODUCER, Status};
 use std::collections::{BTreeMap, BTreeSet};
 use wire::describe_producers::{DescribeProducersRequest, TopicRequest};
+
+/// How long a leader may take to respond, so that a dead one does not hold up a failover.
+const TIMEOUT: Span = Span::from_secs(5);
 
 /// The partitions that a transactional producer of the source has written to.
 #[derive(Default)]
@@ -13,7 +19,7 @@ struct Written {
 }
 
 /// Missing records, unknown lags and transactions that may be torn, a sentence each.
-pub async fn failover_risks(
+pub(super) async fn failover_risks(
     cluster: &impl TargetCluster,
     status: &Status,
     topics: &BTreeSet<String>,
@@ -23,7 +29,9 @@ pub async fn failover_risks(
     let mut producers: BTreeMap<i64, Written> = BTreeMap::new();
     let mut checked: BTreeMap<String, usize> = BTreeMap::new();
     for (leader, request) in requests(status, topics) {
-        for topic in cluster.producers(leader, request).await.unwrap_or_default().topics {
+        let response =
+            cluster.admin().transport().send(Target::Broker(leader), 0..=0, request, TIMEOUT).await;
+        for topic in response.unwrap_or_default().topics {
             for part in topic.partitions.iter().filter(|part| part.error_code == 0) {
                 *checked.entry(topic.name.to_string()).or_default() += 1;
                 let name = format!("{}-{}", topic.name, part.partition_index);

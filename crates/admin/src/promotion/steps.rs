@@ -1,18 +1,21 @@
-//! Makes copies ordinary topics, to which clients can write.
+//! The steps of a promotion and of a failover, and the rollback of a promotion.
 
-use super::{MirrorError, Outcome, Status, TargetCluster};
-use crate::configs::{self, Rejected, TOPICS_MAX, altered};
-use client::ErrorCode;
+use super::TargetCluster;
+use base::{Instant, Span};
+use client::core::Target;
+use client::{ErrorCode, Transport as _};
 use cluster::config::{
     MIRROR_PROMOTING, MIRROR_PROMOTING_PLANNED, MIRROR_RESUMING_SOURCE, MIRROR_SOURCE_STOPPED,
     MIRROR_STATE_KEY, MIRROR_STOPPING_SOURCE, Mirroring,
 };
+use mirror::admin::{self, MirrorError, Outcome, Rejected, Status, TOPICS_MAX, altered};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use wire::incremental_alter_configs::IncrementalAlterConfigsRequest;
 
 /// The least time that a rollback gets, however short the promotion's timeout is.
 const ROLLBACK_MIN: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Span = Span::from_millis(500);
 
 type Topics = BTreeSet<String>;
 /// What is not done, by topic.
@@ -209,7 +212,7 @@ async fn wait(
     if topics.is_empty() {
         return Ok(Status::default());
     }
-    let until = cluster.after(patience);
+    let until = after(cluster, patience);
     let mut left = Reasons::new();
     loop {
         match cluster.status().await {
@@ -230,10 +233,10 @@ async fn wait(
             }
             Err(_) => {}
         }
-        if cluster.after(Duration::ZERO) > until {
+        if after(cluster, Duration::ZERO) > until {
             return Err(left);
         }
-        cluster.pause().await;
+        cluster.admin().transport().sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -244,25 +247,30 @@ async fn set_state(
     state: Option<&str>,
     patience: Duration,
 ) -> Rejected {
-    let until = cluster.after(patience);
+    let until = after(cluster, patience);
     let change = vec![(MIRROR_STATE_KEY.to_owned(), state.map(str::to_owned))];
     let (mut open, mut rejected) = (Vec::from_iter(topics.clone()), Rejected::new());
     loop {
         for some in open.chunks(TOPICS_MAX) {
             let resources = some.iter().map(|topic| altered(topic, change.clone())).collect();
-            match cluster.alter(IncrementalAlterConfigsRequest { resources, ..Default::default() }).await {
-                Ok(response) => rejected.extend(configs::rejected(response)),
+            let request = IncrementalAlterConfigsRequest { resources, ..Default::default() };
+            match cluster.admin().call(Target::Any, 0..=1, request).await {
+                Ok(response) => rejected.extend(admin::rejected(response)),
                 Err(error) => rejected.extend(
                     some.iter().map(|topic| (topic.clone(), (ErrorCode::RequestTimedOut, error.to_string()))),
                 ),
             }
         }
-        if cluster.after(Duration::ZERO) > until || !rejected.values().any(|(code, _)| code.is_retriable()) {
+        if after(cluster, Duration::ZERO) > until || !rejected.values().any(|(code, _)| code.is_retriable()) {
             return rejected;
         }
         open = rejected.extract_if(.., |_, (code, _)| code.is_retriable()).map(|(topic, _)| topic).collect();
-        cluster.pause().await;
+        cluster.admin().transport().sleep(POLL_INTERVAL).await;
     }
+}
+
+fn after(cluster: &impl TargetCluster, span: Duration) -> Instant {
+    cluster.admin().transport().now() + u64::try_from(span.as_nanos()).map_or(Span::MAX, Span::from_nanos)
 }
 
 fn reasons(rejected: Rejected) -> Reasons {

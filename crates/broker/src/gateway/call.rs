@@ -102,6 +102,14 @@ impl GatewayCall {
         }
     }
 
+    /// Restricts the versions in which the request may be sent.
+    #[must_use]
+    pub fn in_versions(self, versions: RangeInclusive<i16>) -> Self {
+        let (first, last) =
+            (*versions.start().max(self.versions.start()), *versions.end().min(self.versions.end()));
+        Self { versions: first..=last, ..self }
+    }
+
     /// Encodes the request, with its header, in the newest version that is served.
     pub(super) fn encode(&self, served: &RangeInclusive<i16>) -> Option<(i16, Bytes)> {
         let version = *self.versions.end().min(served.end());

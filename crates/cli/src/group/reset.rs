@@ -4,48 +4,43 @@ use crate::clock::now;
 use crate::connect::{Connect, Done, Failure};
 use crate::output::{Json, Output, note, show, table};
 use crate::place::Place;
-use base::EndOffset;
+use admin::offset_reset::{self, Change, Members, Partition, Plan, Position, ResetError, Scope};
+use base::Timestamp;
 use clap::{ArgGroup, Args};
-use client::{Admin, AdminError, AlterOp, ConfigResource, ConfigSource, ErrorCode, GroupOffset, OffsetSpec};
 use server::RecordFile;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
-
-/// The setting of a group that allows `--live`.
-const LIVE: &str = "ottla.offset.reset.live";
-const LIVE_TRIES: usize = 50;
-const LIVE_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
 /// `ottla group reset`
 #[derive(Debug, Args)]
 #[command(
     group = ArgGroup::new("where").required(true).args(["to", "to_committed", "shift_by", "from_file"]),
-    after_help = "The old offsets are saved in a file first; `ottla group reset GROUP --from-file FILE` brings them back."
+    after_help = "The old offsets are saved in a file first; `ottla group reset GROUP --from-file FILE` restores them.\n\n\
+                  Example:\n  ottla group reset billing orders --to @-90m --dry-run"
 )]
 pub(crate) struct Reset {
     /// The group. It must have no members, unless --live is given.
     name: String,
     /// The topics, or TOPIC:0,1 for some partitions of one. Without any: all partitions that have a committed offset.
     topics: Vec<Selection>,
-    /// The new position: beginning, end, an offset, -N for the last N of each partition, or @TIME: milliseconds since
-    /// 1970, 2026-12-20T10:00+01:00 (UTC without a zone), or @-90m for so long ago.
+    /// The new offset: beginning, end, an offset, -N for the last N of each partition, or @TIME: milliseconds since
+    /// 1970, 2026-12-20T10:00+01:00 (UTC without a zone), or @-90m for 90 minutes ago.
     #[arg(long, allow_hyphen_values = true, value_name = "WHERE")]
     to: Option<Place>,
     /// Set the committed offsets again, for instance so that they do not expire.
     #[arg(long)]
     to_committed: bool,
-    /// So many records forward, or back if negative.
+    /// Shift the committed offsets by N, which may be negative.
     #[arg(long, allow_hyphen_values = true, value_name = "N")]
     shift_by: Option<i64>,
-    /// The positions in a file of lines TOPIC,PARTITION,OFFSET, which Kafka's tool also writes and reads.
+    /// The offsets in a file of lines TOPIC,PARTITION,OFFSET, which Kafka's tool also writes and reads.
     #[arg(long, value_name = "FILE", conflicts_with = "topics")]
     from_file: Option<PathBuf>,
-    /// Also if the group has members. They give up the partitions, get them again, and continue at the new offsets.
+    /// Reset even if the group has members. They rebalance and continue at the new offsets.
     #[arg(long)]
     live: bool,
-    /// Only show what would change.
+    /// Show the new offsets and change nothing.
     #[arg(short = 'n', long)]
     dry_run: bool,
     /// Where to save the old offsets. Default: a new file GROUP-TIME.csv in the current directory.
@@ -77,246 +72,86 @@ impl std::str::FromStr for Selection {
     }
 }
 
-type Partition = (String, i32);
-
-/// A partition's committed offset, and the new one. `None` stands for no committed offset.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Change {
-    partition: Partition,
-    old: Option<i64>,
-    new: Option<i64>,
-}
-
 impl Reset {
     pub(super) async fn run(self) -> Done {
         let admin = self.connect.admin()?;
-        let committed = self.committed(&admin).await?;
-        let wanted = match &self.from_file {
-            Some(file) => {
-                parse(&input::text::read(file).map_err(|error| unreadable(file, &error))?, &self.name)
-                    .map_err(|line| Failure::usage(format!("{}: {line}", file.display())))?
-            }
-            None => self.wanted(&admin, &committed).await?,
-        };
-        let changes = within_logs(&admin, &committed, wanted).await?;
-        if changes.is_empty() {
+        let (scope, position) = self.request()?;
+        let failure = |error| self.failure(error);
+        if !self.dry_run && !self.live {
+            offset_reset::require_no_members(&admin, &self.name).await.map_err(failure)?;
+        }
+        let plan = Plan::new(&admin, &self.name, &scope, &position).await.map_err(failure)?;
+        if plan.changes.is_empty() {
             return Err(Failure::not_found(format!(
                 "{} has no committed offsets: name the topics that it should read",
                 self.name
             )));
         }
-        if !self.dry_run {
-            self.carry_out(&admin, &committed, &changes).await?;
+        for change in plan.changes.iter().filter(|change| change.is_clamped) {
+            let ((topic, index), (start, end)) = (&change.partition, change.log.unwrap_or_default());
+            note(&format!("{topic}-{index} has offsets {start} to {end}"));
         }
-        show(self.output, || text(&changes), || changes.iter().map(json).collect())?;
+        if !self.dry_run {
+            let file = self.save(&plan.changes)?;
+            let members = if self.live { Members::Rebalance } else { Members::Reject };
+            plan.apply(&admin, members).await.map_err(failure)?;
+            note(&format!("undo: ottla group reset {} --from-file {}", self.name, file.display()));
+        }
+        show(self.output, || text(&plan.changes), || plan.changes.iter().map(json).collect())?;
         if self.dry_run {
             note("nothing was changed (--dry-run)");
         }
         Ok(())
     }
 
-    /// Refuses groups with members, which would commit over what is set here, unless they are made to give up the partitions.
-    async fn committed(&self, admin: &Admin) -> Done<BTreeMap<Partition, GroupOffset>> {
-        match admin.describe_group(&self.name).await {
-            Ok(group) if !group.members.is_empty() && !self.dry_run && !self.live => {
-                return Err(has_members(&self.name, group.members.len()));
-            }
-            Ok(_) => {}
-            Err(error) if error.is_not_found() => {}
-            Err(error) => return Err(error.into()),
+    fn request(&self) -> Done<(Scope, Position)> {
+        if let Some(file) = &self.from_file {
+            let offsets =
+                parse(&input::text::read(file).map_err(|error| unreadable(file, &error))?, &self.name)
+                    .map_err(|line| Failure::usage(format!("{}: {line}", file.display())))?;
+            return Ok((Scope::Partitions(offsets.keys().cloned().collect()), Position::Offsets(offsets)));
         }
-        let offsets = admin.stable_group_offsets(&self.name).await.map_err(|error| {
-            if error.code() != ErrorCode::UnstableOffsetCommit {
-                return error.into();
-            }
-            Failure::failed(format!(
-                "an open transaction is about to commit offsets of {}: try again when it has ended (`ottla txn list`)",
-                self.name
-            ))
-        })?;
-        Ok(offsets.into_iter().map(|offset| ((offset.topic.clone(), offset.partition), offset)).collect())
+        let topics: Vec<_> =
+            self.topics.iter().map(|one| (one.topic.clone(), one.partitions.clone())).collect();
+        let scope = if topics.is_empty() { Scope::Committed } else { Scope::Topics(topics) };
+        let position = match self.to {
+            Some(Place::Beginning) => Position::Earliest,
+            Some(Place::End) => Position::BeforeEnd(0),
+            Some(Place::Last(count)) => Position::BeforeEnd(count),
+            Some(Place::At(offset)) => Position::Offset(offset),
+            Some(Place::Time(time)) => Position::Time(Timestamp(time)),
+            None => Position::Shift(self.shift_by.unwrap_or(0)),
+        };
+        Ok((scope, position))
     }
 
-    /// The partitions that were asked for, with their new positions.
-    async fn wanted(
-        &self,
-        admin: &Admin,
-        committed: &BTreeMap<Partition, GroupOffset>,
-    ) -> Done<BTreeMap<Partition, Option<i64>>> {
-        let mut wanted = BTreeMap::new();
-        for (topic, partitions) in self.partitions(admin, committed).await? {
-            let found = match self.to {
-                Some(place) => place.offsets(admin, &topic, &partitions).await?,
-                None => BTreeMap::new(),
-            };
-            for partition in partitions {
-                let key = (topic.clone(), partition);
-                let old = committed.get(&key).map(|offset| offset.offset.0);
-                let new = match (self.to, old) {
-                    (Some(_), _) => found.get(&partition).copied(),
-                    (None, Some(old)) => Some(old.saturating_add(self.shift_by.unwrap_or(0))),
-                    (None, None) => {
-                        let missing = format!("{topic}-{partition} has no committed offset: use --to");
-                        return Err(Failure::usage(missing));
-                    }
-                };
-                wanted.insert(key, new);
-            }
-        }
-        Ok(wanted)
-    }
-
-    async fn partitions(
-        &self,
-        admin: &Admin,
-        committed: &BTreeMap<Partition, GroupOffset>,
-    ) -> Done<BTreeMap<String, Vec<i32>>> {
-        let mut all: BTreeMap<String, Vec<i32>> = BTreeMap::new();
-        if self.topics.is_empty() {
-            for (topic, partition) in committed.keys() {
-                all.entry(topic.clone()).or_default().push(*partition);
-            }
-        }
-        for Selection { topic, partitions } in &self.topics {
-            let described = admin.describe_topics(&[topic]).await?;
-            let known: Vec<i32> = described.iter().flat_map(|t| &t.partitions).map(|p| p.index).collect();
-            let partitions = partitions.as_ref().unwrap_or(&known);
-            if let Some(missing) = partitions.iter().find(|index| !known.contains(index)) {
-                return Err(Failure::not_found(format!("{topic} has no partition {missing}")));
-            }
-            all.entry(topic.clone()).or_default().extend(partitions);
-        }
-        Ok(all)
-    }
-
-    async fn carry_out(
-        &self,
-        admin: &Admin,
-        committed: &BTreeMap<Partition, GroupOffset>,
-        changes: &[Change],
-    ) -> Done {
+    /// Writes the old offsets to the undo file.
+    fn save(&self, changes: &[Change]) -> Done<PathBuf> {
         let file = self.undo_file.clone().unwrap_or_else(|| undo_file(&self.name));
         let old = changes.iter().map(|change| (change.partition.clone(), change.old)).collect();
         std::fs::write(&file, lines(&old)).map_err(|error| {
             Failure::failed(format!("{}: {error}; choose another --undo-file", file.display()))
         })?;
-        let offset = |change: &Change| {
-            let metadata = committed.get(&change.partition).map(|offset| offset.metadata.clone());
-            let (topic, partition) = change.partition.clone();
-            let offset = EndOffset(change.new?);
-            Some(GroupOffset { topic, partition, offset, metadata: metadata.unwrap_or_default() })
-        };
-        let set: Vec<_> = changes.iter().filter_map(offset).collect();
-        let deleted = changes.iter().filter(|change| change.new.is_none() && change.old.is_some());
-        let deleted: Vec<_> = deleted.map(|change| change.partition.clone()).collect();
-        if !set.is_empty() {
-            self.set(admin, &set).await?;
-        }
-        if !deleted.is_empty() {
-            admin.delete_group_offsets(&self.name, &deleted).await.map_err(|error| self.refused(error))?;
-        }
-        note(&format!("undo: ottla group reset {} --from-file {}", self.name, file.display()));
-        Ok(())
+        Ok(file)
     }
 
-    async fn set(&self, admin: &Admin, offsets: &[GroupOffset]) -> Done {
-        if !self.live {
-            let outcome = admin.set_group_offsets(&self.name, offsets).await;
-            return outcome.map_err(|error| self.refused(error));
-        }
-        let group = ConfigResource::Group(self.name.clone());
-        let known = admin.describe_configs(&group, Some(&[LIVE])).await?;
-        let before = known.into_iter().find(|config| config.source == ConfigSource::Group);
-        let allow = AlterOp::Set("true".to_owned());
-        admin.alter_configs(&group, &[(LIVE.to_owned(), allow)]).await.map_err(unsupported)?;
-        let outcome = self.set_live(admin, offsets).await;
-        let restore = before.and_then(|config| config.value).map_or(AlterOp::Delete, AlterOp::Set);
-        admin.alter_configs(&group, &[(LIVE.to_owned(), restore)]).await?;
-        outcome
-    }
-
-    /// The coordinator may learn of the group's setting a moment later.
-    async fn set_live(&self, admin: &Admin, offsets: &[GroupOffset]) -> Done {
-        for _ in 0..LIVE_TRIES {
-            match admin.set_group_offsets(&self.name, offsets).await {
-                Ok(()) => return Ok(()),
-                Err(error) if error.code() == ErrorCode::UnknownMemberId => {}
-                Err(error) if error.code() == ErrorCode::UnstableOffsetCommit => {
-                    return Err(Failure::failed(format!(
-                        "a member of {} has an open transaction with offsets: try again",
-                        self.name
-                    )));
-                }
-                Err(error) => return Err(error.into()),
+    fn failure(&self, error: ResetError) -> Failure {
+        let advice = match error {
+            ResetError::Request(error) => return error.into(),
+            ResetError::UnknownPartition(_) => return Failure::not_found(error.to_string()),
+            ResetError::NotCommitted(_) => return Failure::usage(format!("{error}: use --to")),
+            ResetError::HasMembers(_) => {
+                "stop them first, let them continue at the new offsets with --live, or look with --dry-run"
             }
-            tokio::time::sleep(LIVE_AGAIN_AFTER).await;
-        }
-        Err(Failure::failed(format!(
-            "{} cannot be reset while it has members: its assignor, such as that of Kafka Streams, adds data to assignments. \
-             Stop the members first",
-            self.name
-        )))
-    }
-
-    fn refused(&self, error: AdminError) -> Failure {
-        // A member has joined since the group was described.
-        if error.code() == ErrorCode::UnknownMemberId { has_members(&self.name, 1) } else { error.into() }
-    }
-}
-
-fn has_members(group: &str, count: usize) -> Failure {
-    let members = if count == 1 { "a member".to_owned() } else { format!("{count} members") };
-    Failure::failed(format!(
-        "{group} has {members}: stop them first, let them continue at the new offsets with --live, or look with --dry-run"
-    ))
-}
-
-/// Apache Kafka and earlier versions of Ottla do not know the setting.
-fn unsupported(error: AdminError) -> Failure {
-    if error.code() == ErrorCode::InvalidConfig {
-        Failure::failed(
-            "this cluster cannot set offsets while the group has members, because it runs Apache Kafka or an earlier version \
-             of Ottla: stop the members first",
-        )
-    } else {
-        error.into()
+            ResetError::OpenTransaction => "try again when it has ended (`ottla txn list`)",
+            ResetError::OpaqueAssignor | ResetError::LiveUnsupported => "stop the members first",
+        };
+        Failure::failed(format!("{}: {error}; {advice}", self.name))
     }
 }
 
 fn unreadable(file: &Path, error: &std::io::Error) -> Failure {
     Failure::usage(format!("{} cannot be read: {error}", file.display()))
-}
-
-/// Moves positions outside of a log to its nearest end, as Kafka's tool does.
-async fn within_logs(
-    admin: &Admin,
-    committed: &BTreeMap<Partition, GroupOffset>,
-    wanted: BTreeMap<Partition, Option<i64>>,
-) -> Done<Vec<Change>> {
-    let mut topics: BTreeMap<String, Vec<(i32, Option<i64>)>> = BTreeMap::new();
-    for ((topic, partition), new) in wanted {
-        topics.entry(topic).or_default().push((partition, new));
-    }
-    let mut changes = Vec::new();
-    for (topic, partitions) in topics {
-        let indexes: Vec<i32> = partitions.iter().map(|(index, _)| *index).collect();
-        let starts = admin.list_offsets(&topic, Some(&indexes), OffsetSpec::Earliest).await?;
-        let ends = admin.list_offsets(&topic, Some(&indexes), OffsetSpec::Latest).await?;
-        let of = |found: &[client::OffsetAt], index: i32| {
-            found.iter().find(|at| at.partition == index).and_then(|at| at.offset).map(|offset| offset.0)
-        };
-        for (index, new) in partitions {
-            let (start, end) = (of(&starts, index).unwrap_or(0), of(&ends, index).unwrap_or(i64::MAX));
-            let within = new.map(|new| new.clamp(start, end.max(start)));
-            if within != new {
-                note(&format!("{topic}-{index} has offsets {start} to {end}"));
-            }
-            let partition = (topic.clone(), index);
-            let old = committed.get(&partition).map(|offset| offset.offset.0);
-            changes.push(Change { partition, old, new: within });
-        }
-    }
-    Ok(changes)
 }
 
 /// A name that no earlier reset has used.

@@ -7,16 +7,17 @@ use mirror::admin::{self, Compared, Found, Step};
 
 /// `ottla mirror failback`
 #[derive(Debug, Args)]
+#[command(after_help = "Example:\n  ottla mirror failback --link west --dry-run")]
 pub(crate) struct Failback {
-    /// The topics. Default: all that both clusters have and that are no copies.
+    /// The topics. Default: all that both clusters have and that are not mirror topics.
     topics: Vec<String>,
-    /// The link to the cluster that has the records from now on.
+    /// The link to the cluster that clients have failed over to.
     #[arg(long, value_name = "NAME")]
     link: String,
-    /// Only show how many records only this cluster has.
+    /// Show the number of diverged records, which only this cluster has, and change nothing.
     #[arg(long)]
     dry_run: bool,
-    /// Delete the records that only this cluster has, instead of writing them to TOPIC.diverged.
+    /// Delete the diverged records instead of writing them to TOPIC.diverged.
     #[arg(long)]
     discard: bool,
     #[command(flatten)]

@@ -19,31 +19,39 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// `ottla mirror link …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Link {
-    /// Copy topics from another cluster from now on.
+    /// Create a link, which mirrors topics from a source cluster.
+    #[command(after_help = "Example:\n  ottla mirror link create east --from east-1:9092 --topics orders")]
     Create(Create),
-    /// Check from this machine that the other cluster can be reached.
+    /// Test the connection from this machine to a source cluster.
+    #[command(after_help = "Example:\n  ottla mirror link test --from east-1:9092")]
     Test(Source),
     /// List the links.
+    #[command(after_help = "Example:\n  ottla mirror link list")]
     List(List),
-    /// Show the settings of a link, and what is not copied.
+    /// Show the settings of a link, and what it fails to mirror.
+    #[command(after_help = "Example:\n  ottla mirror link describe east")]
     Describe(Named),
     /// Change settings of a link.
+    #[command(after_help = "Example:\n  ottla mirror link set east topics.exclude=scratch")]
     Set(Set),
-    /// Suspend copying.
+    /// Pause mirroring.
+    #[command(after_help = "Example:\n  ottla mirror link pause east")]
     Pause(Change),
-    /// Continue copying.
+    /// Resume mirroring.
+    #[command(after_help = "Example:\n  ottla mirror link resume east")]
     Resume(Change),
     /// Remove a link. Its topics stay as they are: promote them, or delete them.
+    #[command(after_help = "Example:\n  ottla mirror link delete east")]
     Delete(Change),
 }
 
 /// The other cluster.
 #[derive(Debug, Args)]
 pub(crate) struct Source {
-    /// Brokers of the other cluster, separated by commas.
+    /// Bootstrap servers of the source cluster, separated by commas.
     #[arg(long, value_name = "HOST:PORT")]
     pub(super) from: String,
-    /// A file with the settings of a Kafka client for the other cluster. The link stores them encrypted.
+    /// A file with Kafka client settings for the source cluster. The link stores them encrypted.
     #[arg(long, value_name = "FILE")]
     pub(super) client_config: Option<PathBuf>,
 }
@@ -55,13 +63,13 @@ pub(crate) struct Create {
     name: String,
     #[command(flatten)]
     source: Source,
-    /// Patterns of the topics to copy, separated by commas. Default: all.
+    /// Patterns of the topics to mirror, separated by commas. Default: all.
     #[arg(long, value_name = "PATTERNS")]
     topics: Option<String>,
-    /// Patterns of topics not to copy.
+    /// Patterns of topics not to mirror.
     #[arg(long, value_name = "PATTERNS")]
     exclude: Option<String>,
-    /// What precedes the names of the copies, so that several clusters can be collected in one.
+    /// A prefix for the names of the mirror topics, to aggregate several source clusters.
     #[arg(long)]
     prefix: Option<String>,
     /// Other settings; `ottla mirror link describe` shows all.
@@ -108,7 +116,7 @@ pub(crate) struct Set {
     /// The settings. An empty value restores the default.
     #[arg(required_unless_present = "client_config", value_name = "KEY=VALUE")]
     settings: Vec<String>,
-    /// A file with new settings of a Kafka client for the other cluster, for instance after a change of the password.
+    /// A file with new Kafka client settings for the source cluster, for instance after a change of the password.
     #[arg(long, value_name = "FILE")]
     client_config: Option<PathBuf>,
     #[command(flatten)]

@@ -4,15 +4,16 @@ use super::list::partition_table;
 use super::selection::Selection;
 use crate::connect::{Connect, Done};
 use crate::output::{note, say};
+use admin::promotion::{Mode, Plan, SourceProducers};
 use clap::Args;
-use mirror::admin::{self, SourceProducers, Status};
+use mirror::admin::Status;
 
 /// What both commands take.
 #[derive(Debug, Args)]
 pub(crate) struct Chosen {
     #[command(flatten)]
     selection: Selection,
-    /// Only show what is not copied yet.
+    /// Show the lag of each partition and change nothing.
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -21,17 +22,19 @@ pub(crate) struct Chosen {
 
 /// `ottla mirror promote`
 #[derive(Debug, Args)]
+#[command(after_help = "Example:\n  ottla mirror promote --link east")]
 pub(crate) struct Promote {
     #[command(flatten)]
     chosen: Chosen,
-    /// The producers of the other cluster are stopped. Needed if it is not Ottla, which stops the topics itself. Records that
-    /// they write from now on are not copied.
+    /// Confirm that the producers of the source cluster are stopped; records that they write from now on are not mirrored.
+    /// Required unless the source cluster is Ottla, which stops writes to the topics itself.
     #[arg(long)]
     producers_stopped: bool,
 }
 
 /// `ottla mirror failover`
 #[derive(Debug, Args)]
+#[command(after_help = "Example:\n  ottla mirror failover --link east --dry-run")]
 pub(crate) struct Failover {
     #[command(flatten)]
     chosen: Chosen,
@@ -48,8 +51,9 @@ impl Promote {
         }
         let producers =
             if self.producers_stopped { SourceProducers::Stopped } else { SourceProducers::ToBeStopped };
-        let promoted = admin::promote(&admin, &topics, (producers, connect.patience()), report).await;
-        let covered = selection.check_covered(&admin, &topics).await;
+        let plan = Plan::new(&admin, &status, topics, Mode::Planned(producers)).await;
+        let promoted = plan.apply(&admin, connect.patience(), report).await;
+        let covered = selection.check_covered(&admin, &plan.topics).await;
         promoted?;
         covered
     }
@@ -61,13 +65,14 @@ impl Failover {
         let admin = connect.admin()?;
         let (topics, status) = selection.resolve(&admin).await?;
         selection.name_left_out(&status, &topics);
-        for risk in admin::failover_risks(&admin, &status, &topics).await {
-            note(&risk);
+        let plan = Plan::new(&admin, &status, topics, Mode::Failover).await;
+        for risk in &plan.risks {
+            note(risk);
         }
         if dry_run {
             return show_plan(&status);
         }
-        Ok(admin::fail_over(&admin, &topics, connect.patience(), report).await?)
+        Ok(plan.apply(&admin, connect.patience(), report).await?)
     }
 }
 

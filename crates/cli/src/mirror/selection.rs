@@ -40,11 +40,10 @@ impl Selection {
     /// Names the link's topics that are not among `covered`. Returns how many of them should have been.
     pub(super) fn name_left_out(&self, status: &Status, covered: &BTreeSet<String>) -> usize {
         let Some(link) = &self.link else { return 0 };
-        let left_out = status.left_out(link, covered);
-        for (topic, why) in left_out.iter().chain(&status.omitted(link)) {
-            note(&format!("{topic} is left out: {why}"));
+        for line in admin::promotion::left_out(status, link, covered) {
+            note(&line);
         }
-        left_out.len()
+        status.left_out(link, covered).len()
     }
 
     /// Fails if the link has topics by now that are not among `covered`.

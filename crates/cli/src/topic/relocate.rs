@@ -1,11 +1,11 @@
 //! `ottla topic move`
 
-use crate::connect::{Connect, Done, Failure};
-use crate::members::usable;
-use crate::moves::{Brokers, Manner, carry_out, to_brokers};
+use crate::connect::{Connect, Done};
+use crate::moves;
 use crate::output::say;
+use admin::reassignment::{Layout, Plan, cancel_topic};
 use clap::Args;
-use client::{Admin, OngoingReassignment, Reassignment};
+use std::collections::BTreeSet;
 
 /// `ottla topic move`
 #[derive(Debug, Args)]
@@ -34,36 +34,15 @@ pub(crate) struct Relocate {
 impl Relocate {
     pub(super) async fn run(self) -> Done {
         let admin = self.connect.admin()?;
+        let partitions = Some(BTreeSet::from_iter(self.partitions)).filter(|some| !some.is_empty());
         if self.cancel {
-            return self.cancel(&admin).await;
+            let count = cancel_topic(&admin, &self.name, partitions.as_ref()).await?;
+            return say(&format!("cancelled the reassignment of {count} partitions of {}", self.name));
         }
-        let (cluster, topics) = (admin.describe_cluster().await?, admin.describe_all_topics().await?);
-        let topic = topics.iter().find(|topic| topic.name == self.name);
-        let topic = topic.ok_or_else(|| Failure::not_found(format!("there is no topic {}", self.name)))?;
-        let usable = usable(&admin, &cluster.brokers, None).await?;
-        if let Some(id) = self.to.iter().find(|id| !usable.contains(id)) {
-            return Err(Failure::failed(format!("broker {id} takes no replicas; see `ottla cluster info`")));
-        }
-        let is_meant = |partition: i32| self.partitions.is_empty() || self.partitions.contains(&partition);
-        let moves = to_brokers(topic, is_meant, &mut Brokers::new(self.to.iter().copied(), &topics))?;
-        carry_out(&admin, &moves, &topics, Manner { waits: self.wait, throttle: self.throttle }).await?;
-        say(&format!("{} partitions of {} move", moves.len(), self.name))
-    }
-
-    async fn cancel(&self, admin: &Admin) -> Done {
-        let is_meant = |one: &OngoingReassignment| {
-            one.topic == self.name && (self.partitions.is_empty() || self.partitions.contains(&one.partition))
-        };
-        let moving = admin.list_reassignments().await?.into_iter().filter(is_meant);
-        let back = |one: OngoingReassignment| Reassignment {
-            topic: one.topic,
-            partition: one.partition,
-            replicas: None,
-        };
-        let moves: Vec<Reassignment> = moving.map(back).collect();
-        if !moves.is_empty() {
-            admin.reassign(&moves).await?;
-        }
-        say(&format!("{} partitions of {} stay where they were", moves.len(), self.name))
+        let layout = Layout::describe(&admin).await?;
+        let plan = Plan::to_brokers(&layout, &self.name, partitions.as_ref(), &BTreeSet::from_iter(self.to))?;
+        moves::apply(&admin, &plan, self.wait, self.throttle).await?;
+        let state = if self.wait { "are reassigned" } else { "are being reassigned" };
+        say(&format!("{} partitions of {} {state}", plan.moves.len(), self.name))
     }
 }

@@ -15,11 +15,12 @@ mod security;
 mod tokens;
 
 pub use admin::{
-    Acl, AclFilter, Admin, AdminError, AlterOp, BrokerDescription, ClientQuota, ClusterDescription,
-    ConfigEntry, ConfigResource, ConfigSource, CreatedTopic, DelegationToken, Features, GroupDescription,
-    GroupListing, GroupMember, GroupOffset, LogDir, LogDirPartition, NewTopic, OffsetAt, OffsetSpec,
-    OngoingReassignment, OpenTransaction, QuorumDescription, QuorumMember, QuotaEntity, Reassignment,
-    ScramUser, TopicDescription, TopicListing, TransactionDescription, TransactionListing,
+    Acl, AclFilter, ActiveProducer, Admin, AdminError, AlterOp, BrokerDescription, ClientQuota,
+    ClusterDescription, ConfigEntry, ConfigResource, ConfigSource, CreatedTopic, DelegationToken, Features,
+    GroupDescription, GroupListing, GroupMember, GroupOffset, LogDir, LogDirPartition, NewTopic, OffsetAt,
+    OffsetSpec, OngoingReassignment, OpenTransaction, ProducerListing, QuorumDescription, QuorumMember,
+    QuotaEntity, Reassignment, ScramUser, Sockets, TopicDescription, TopicListing, TransactionDescription,
+    TransactionListing, Transport,
 };
 pub use consumer::{Consumer, Polled};
 pub use dial::{Dial, Dialled, Stream};

@@ -2,7 +2,7 @@
 
 use crate::Method::{Delete, Post};
 use crate::tests::{Fake, OPEN, ask, get};
-use cluster::config::ResourceKind;
+use cluster::config::{MIRROR_RESUMING_SOURCE, MIRROR_STOPPING_SOURCE, ResourceKind};
 use cluster::{Record, Resource};
 use serde_json::{Value, json};
 use wire::describe_mirror_links::{
@@ -138,4 +138,23 @@ fn copies_are_promoted_without_loss_or_by_a_fail_over() {
     let console = Fake::new().console(OPEN);
     let ordinary = json!({ "dry_run": true, "topics": ["orders"] });
     assert_eq!(ask(&console, Post, "mirrors/promote", &ordinary).0, 400);
+}
+
+#[test]
+fn a_promotion_can_stop_the_source_topics_and_resumes_them_if_it_fails() {
+    let promote = |fake: &Fake| {
+        let console = fake.console(OPEN);
+        let wanted = json!({ "dry_run": true, "link": "east", "stop_source": true });
+        let (_, plan) = ask(&console, Post, "mirrors/promote", &wanted);
+        let (status, _) = ask(&console, Post, "mirrors/promote", &json!({ "plan": plan["plan"] }));
+        let sent = fake.sent().concat();
+        (
+            status,
+            [MIRROR_STOPPING_SOURCE, MIRROR_RESUMING_SOURCE, "promoting"].map(|state| sent.contains(state)),
+        )
+    };
+    let catching_up = fake(7, None);
+    catching_up.after(MIRROR_STOPPING_SOURCE, |fake| report(fake, 0, None, true));
+    assert_eq!(promote(&catching_up), (200, [true, false, true]));
+    assert_eq!(promote(&fake(7, None)), (503, [true, true, false]));
 }

@@ -1,113 +1,72 @@
 //! The producers of a topic: what its partitions remember of them, and transactions that no coordinator will end.
 
 use crate::node::Cluster;
-use crate::plan;
+use crate::plan::{self, Body, Empty};
 use crate::problem::Problem;
 use crate::session::{Missing, Session};
-use base::BrokerId;
-use broker::{CLUSTER_NAME, Caller, Operation, ResourceType, Target};
-use cluster::Topic;
-use serde_json::{Value, json};
+use admin::transactions::Plan;
+use broker::{CLUSTER_NAME, Caller, Operation, ResourceType};
+use client::{ActiveProducer, OpenTransaction, ProducerListing};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
-use wire::Str;
-use wire::describe_producers::{DescribeProducersRequest, ProducerState, TopicRequest};
-use wire::list_transactions::ListTransactionsRequest;
-use wire::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
 
 /// How many producers a page shows: those with open transactions, then those that wrote last.
 const ROWS_MAX: usize = 1_000;
-/// The states of transactions that their coordinators will end.
-const OPEN: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
 
-/// A producer of a partition.
-#[derive(Clone, Debug, PartialEq)]
-struct Producer {
-    partition: i32,
-    state: ProducerState,
-}
-
-impl Producer {
-    const fn is_open(&self) -> bool {
-        self.state.current_txn_start_offset >= 0
-    }
-
-    /// What identifies its open transaction.
-    fn transaction(&self) -> Value {
-        let ProducerState { producer_id, producer_epoch, current_txn_start_offset, .. } = self.state;
-        json!([self.partition, producer_id, producer_epoch, current_txn_start_offset])
-    }
-}
-
-/// The producers of a topic and the open transactions of all coordinators.
-struct Found {
-    producers: Vec<Producer>,
-    /// Transactional ids by producer. `None` if a coordinator has not responded.
-    known: Option<HashMap<i64, String>>,
+#[derive(Serialize)]
+struct Producers {
+    total: usize,
+    hanging: usize,
+    rows: Vec<Row>,
+    may: May,
     missing: Missing,
 }
 
-impl Found {
-    /// Whether a producer has a transaction that no coordinator knows. It is none as long as a coordinator is silent.
-    fn hangs(&self, producer: &Producer) -> bool {
-        let is_unknown = |known: &HashMap<_, _>| !known.contains_key(&producer.state.producer_id);
-        producer.is_open() && self.known.as_ref().is_some_and(is_unknown)
-    }
+#[derive(Serialize)]
+struct Row {
+    partition: i32,
+    producer: i64,
+    epoch: i32,
+    sequence: Option<i32>,
+    at: Option<i64>,
+    open_from: Option<i64>,
+    /// The transactional id, if the user may describe it.
+    id: Option<String>,
+    hanging: bool,
 }
 
-/// The partitions of a topic by their leaders.
-fn by_leader(topic: &Topic, is_wanted: impl Fn(i32) -> bool) -> BTreeMap<BrokerId, Vec<i32>> {
-    let mut leaders: BTreeMap<BrokerId, Vec<i32>> = BTreeMap::new();
-    for (index, state) in (0..).zip(&topic.partitions).filter(|(index, _)| is_wanted(*index)) {
-        if let Some(leader) = state.leader {
-            leaders.entry(leader).or_default().push(index);
-        }
-    }
-    leaders
+#[derive(Serialize)]
+struct May {
+    abort: bool,
+}
+
+/// What the user has confirmed.
+#[derive(Debug, PartialEq, Eq, Deserialize, Serialize)]
+struct Planned {
+    /// The topic's id.
+    topic: String,
+    /// The partition, the producer id, the epoch and the first offset.
+    hanging: Vec<(i32, i64, i16, i64)>,
+}
+
+#[derive(Serialize)]
+struct Shown {
+    plan: String,
+    transactions: usize,
+}
+
+#[derive(Serialize)]
+struct Aborted {
+    transactions: usize,
 }
 
 impl<C: Cluster> Session<C> {
-    async fn producers(&self, topic: &Topic, missing: &mut Missing) -> Vec<Producer> {
-        let request = |(leader, partition_indexes)| {
-            let name = (&*topic.name).into();
-            let topics = vec![TopicRequest { name, partition_indexes, ..Default::default() }];
-            (leader, DescribeProducersRequest { topics, ..Default::default() })
-        };
-        let requests = by_leader(topic, |_| true).into_iter().map(request).collect();
-        let responses = self.read_all(requests, missing).await;
-        let parts = responses.into_iter().flat_map(|(_, response)| response.topics);
-        let parts = parts.flat_map(|topic| topic.partitions).filter(|part| part.error_code == 0);
-        let of_part = |part: wire::describe_producers::PartitionResponse| {
-            let partition = part.partition_index;
-            part.active_producers.into_iter().map(move |state| Producer { partition, state })
-        };
-        parts.flat_map(of_part).collect()
-    }
-
-    async fn find_producers(&self, topic: &Topic) -> Found {
-        let mut missing = Missing::new();
-        let mut producers = self.producers(topic, &mut missing).await;
-        if !producers.iter().any(Producer::is_open) {
-            return Found { producers, known: None, missing };
-        }
+    async fn list_producers(&self, topic: &str) -> Result<ProducerListing, Problem> {
         // Users see only some transactional ids, and a transaction that they do not see does not hang.
-        let caller = Arc::new(Caller::of_node(self.cluster.node()));
-        let node = Self { caller, ..self.clone() };
-        let request = || ListTransactionsRequest {
-            state_filters: OPEN.map(Str::from_static).to_vec(),
-            ..Default::default()
-        };
-        let image = self.cluster.image();
-        let (all, mut silent) = (image.brokers().filter(|broker| !broker.fenced), Missing::new());
-        let listed = node.read_all(all.map(|broker| (broker.id, request())).collect(), &mut silent).await;
-        let is_whole = silent.is_empty() && listed.iter().all(|(_, listed)| listed.error_code == 0);
-        let states = listed.into_iter().flat_map(|(_, listed)| listed.transaction_states);
-        let known = states.map(|state| (state.producer_id, state.transactional_id.to_string())).collect();
-        // A transaction that its coordinator has just ended is not open any more.
-        producers = self.producers(topic, &mut missing).await;
-        missing.append(&mut silent);
-        Found { producers, known: is_whole.then_some(known), missing }
+        let node = Self { caller: Arc::new(Caller::of_node(self.cluster.node())), ..self.clone() };
+        Ok(self.reader().list_producers(Some(topic), &node.reader()).await?)
     }
 
     fn may_abort(&self) -> bool {
@@ -118,36 +77,29 @@ impl<C: Cluster> Session<C> {
 
 /// `GET topics/T/producers`.
 pub(crate) async fn producers<C: Cluster>(session: &Session<C>, name: &str) -> Result<Value, Problem> {
-    let topic = session.topic(&session.cluster.image(), name)?;
+    session.topic(&session.cluster.image(), name)?;
     session.require(Operation::Read, ResourceType::Topic, name)?;
-    let found = session.find_producers(&topic).await;
-    let mut shown: Vec<(bool, &Producer)> =
-        found.producers.iter().map(|producer| (found.hangs(producer), producer)).collect();
-    shown.sort_by_key(|(hangs, producer)| {
-        (Reverse(*hangs), Reverse(producer.is_open()), Reverse(producer.state.last_timestamp))
-    });
-    let row = |(hangs, producer): &(bool, &Producer)| {
-        let (state, some) = (&producer.state, |value: i64| Some(value).filter(|value| *value >= 0));
-        let id = found.known.as_ref().and_then(|known| known.get(&state.producer_id));
-        let id = id.filter(|id| session.may(Operation::Describe, ResourceType::TransactionalId, id));
-        json!({
-            "partition": producer.partition,
-            "producer": state.producer_id,
-            "epoch": state.producer_epoch,
-            "sequence": some(state.last_sequence.into()),
-            "at": some(state.last_timestamp),
-            "open_from": some(state.current_txn_start_offset),
-            "id": id,
-            "hanging": hangs,
-        })
+    let listing = session.list_producers(name).await?;
+    let row = |producer: &ActiveProducer| Row {
+        partition: producer.partition,
+        producer: producer.producer_id,
+        epoch: producer.epoch,
+        sequence: producer.last_sequence,
+        at: producer.last_write.map(|at| at.0),
+        open_from: producer.open_from.map(|offset| offset.0),
+        id: producer
+            .transactional_id
+            .clone()
+            .filter(|id| session.may(Operation::Describe, ResourceType::TransactionalId, id)),
+        hanging: producer.hanging().is_some(),
     };
-    Ok(json!({
-        "total": shown.len(),
-        "hanging": shown.iter().filter(|(hangs, _)| *hangs).count(),
-        "rows": shown.iter().take(ROWS_MAX).map(row).collect::<Vec<_>>(),
-        "may": { "abort": !session.is_read_only && session.may_abort() },
-        "missing": found.missing,
-    }))
+    let mut rows: Vec<Row> = listing.producers.iter().map(row).collect();
+    rows.sort_by_key(|row| Reverse((row.hanging, row.open_from.is_some(), row.at)));
+    let (total, hanging) = (rows.len(), rows.iter().filter(|row| row.hanging).count());
+    rows.truncate(ROWS_MAX);
+    let may = May { abort: !session.is_read_only && session.may_abort() };
+    let missing = listing.failures.iter().map(|(broker, _)| *broker).collect();
+    Ok(plan::json(&Producers { total, hanging, rows, may, missing }))
 }
 
 /// `POST topics/T/producers/abort`: ends the transactions that hang, as `ottla txn abort --hanging T` does.
@@ -160,43 +112,17 @@ pub(crate) async fn abort<C: Cluster>(
     if !session.may_abort() {
         return Err(Problem::denied(&session.caller, Operation::Alter, ResourceType::Cluster, CLUSTER_NAME));
     }
-    let found = session.find_producers(&topic).await;
-    let hanging: Vec<&Producer> =
-        found.producers.iter().filter(|producer| found.hangs(producer)).take(ROWS_MAX).collect();
-    let transactions: Vec<Value> = hanging.iter().map(|producer| producer.transaction()).collect();
-    let seen = json!({ "topic": topic.id.to_string(), "hanging": transactions });
-    if body["plan"].as_str().map(plan::read).transpose()? != Some(seen.clone()) {
-        let plan = json!({ "plan": plan::write(&seen), "transactions": hanging.len() });
-        return if body["dry_run"] == true { Ok(plan) } else { Err(Problem::plan_changed(plan)) };
+    let body = Body::<Empty>::parse(body)?;
+    let mut plan = Plan::of(&session.list_producers(name).await?);
+    plan.hanging.truncate(ROWS_MAX);
+    let identity = |one: &OpenTransaction| (one.partition, one.producer_id, one.epoch, one.first_offset.0);
+    let seen = Planned { topic: topic.id.to_string(), hanging: plan.hanging.iter().map(identity).collect() };
+    let transactions = plan.hanging.len();
+    if body.planned()?.as_ref() != Some(&seen) {
+        return body.show(&Shown { plan: plan::write(&seen), transactions });
     }
-    for (leader, partitions) in by_leader(&topic, |index| hanging.iter().any(|one| one.partition == index)) {
-        let own = hanging.iter().filter(|producer| partitions.contains(&producer.partition));
-        let markers = own.map(|producer| marker(&topic, producer)).collect();
-        let request = WriteTxnMarkersRequest { markers, ..Default::default() };
-        let response = session.change(Target::Broker(leader), request).await?;
-        let topics = response.markers.iter().flat_map(|marker| &marker.topics);
-        for result in topics.flat_map(|topic| &topic.partitions) {
-            Problem::check(result.error_code, None)?;
-        }
-    }
-    Ok(json!({ "transactions": hanging.len() }))
-}
-
-/// What its coordinator would write to abort the transaction.
-fn marker(topic: &Topic, Producer { partition, state }: &Producer) -> WritableTxnMarker {
-    let topic = WritableTxnMarkerTopic {
-        name: (&*topic.name).into(),
-        partition_indexes: vec![*partition],
-        ..Default::default()
-    };
-    WritableTxnMarker {
-        producer_id: state.producer_id,
-        producer_epoch: i16::try_from(state.producer_epoch).unwrap_or(-1),
-        transaction_result: false,
-        topics: vec![topic],
-        coordinator_epoch: state.coordinator_epoch.max(0),
-        ..Default::default()
-    }
+    plan.apply(&session.admin(), |_| {}).await?;
+    Ok(plan::json(&Aborted { transactions }))
 }
 
 #[cfg(test)]
@@ -204,25 +130,20 @@ mod tests {
     use super::*;
     use crate::Method::Post;
     use crate::tests::{Fake, OPEN as ACCESS, ask, get};
-    use wire::describe_producers::{DescribeProducersResponse, PartitionResponse, TopicResponse};
-    use wire::list_transactions::{ListTransactionsResponse, TransactionState};
+    use serde_json::json;
+    use wire::describe_producers::{
+        DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState, TopicResponse,
+    };
+    use wire::list_transactions::{ListTransactionsRequest, ListTransactionsResponse, TransactionState};
+    use wire::write_txn_markers::{
+        WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
+        WriteTxnMarkersRequest, WriteTxnMarkersResponse,
+    };
 
     /// Producer 7 has an open transaction in partition 0 of `orders`, and producer 8 has none.
     fn fake(coordinator_knows: i64) -> Fake {
         let fake = Fake::new();
-        let producer = |producer_id, from| ProducerState {
-            producer_id,
-            last_timestamp: 5,
-            current_txn_start_offset: from,
-            ..Default::default()
-        };
-        let part = PartitionResponse {
-            active_producers: vec![producer(8, -1), producer(7, 40)],
-            ..Default::default()
-        };
-        let topic = TopicResponse { name: "orders".into(), partitions: vec![part], ..Default::default() };
-        let response = DescribeProducersResponse { topics: vec![topic], ..Default::default() };
-        fake.prepare::<DescribeProducersRequest>(&response);
+        report(&fake, -1);
         let state = TransactionState {
             transactional_id: "ledger".into(),
             producer_id: coordinator_knows,
@@ -230,8 +151,55 @@ mod tests {
         };
         let response = ListTransactionsResponse { transaction_states: vec![state], ..Default::default() };
         fake.prepare::<ListTransactionsRequest>(&response);
-        fake.prepare::<WriteTxnMarkersRequest>(&Default::default());
+        let partitions = vec![WritableTxnMarkerPartitionResult::default()];
+        let topics = vec![WritableTxnMarkerTopicResult { partitions, ..Default::default() }];
+        let markers = vec![WritableTxnMarkerResult { topics, ..Default::default() }];
+        fake.prepare::<WriteTxnMarkersRequest>(&WriteTxnMarkersResponse { markers, ..Default::default() });
         fake
+    }
+
+    fn report(fake: &Fake, first_offset_of_8: i64) {
+        let producer = |producer_id, from| ProducerState {
+            producer_id,
+            last_timestamp: 5,
+            current_txn_start_offset: from,
+            ..Default::default()
+        };
+        let part = PartitionResponse {
+            active_producers: vec![producer(8, first_offset_of_8), producer(7, 40)],
+            ..Default::default()
+        };
+        let topic = TopicResponse { name: "orders".into(), partitions: vec![part], ..Default::default() };
+        let response = DescribeProducersResponse { topics: vec![topic], ..Default::default() };
+        fake.prepare::<DescribeProducersRequest>(&response);
+    }
+
+    #[test]
+    fn a_transaction_that_begins_after_the_coordinators_are_listed_does_not_hang() {
+        let fake = fake(7);
+        fake.after("ListTransactionsRequest", |fake| report(fake, 41));
+        let list = get(&fake.console(ACCESS), "topics/orders/producers");
+        assert_eq!((&list["rows"][1]["open_from"], &list["hanging"]), (&json!(41), &json!(0)), "{list}");
+    }
+
+    #[test]
+    fn nothing_hangs_while_a_coordinator_does_not_respond() {
+        let fake = fake(9);
+        fake.silence_broker_2();
+        let list = get(&fake.console(ACCESS), "topics/orders/producers");
+        assert_eq!((&list["total"], &list["hanging"], &list["missing"]), (&json!(2), &json!(0), &json!([2])));
+    }
+
+    #[test]
+    fn only_the_coordinators_are_listed_with_the_permissions_of_the_node() {
+        let fake = fake(9);
+        let console = fake.console(ACCESS);
+        let (_, plan) = ask(&console, Post, "topics/orders/producers/abort", &json!({ "dry_run": true }));
+        assert_eq!(
+            ask(&console, Post, "topics/orders/producers/abort", &json!({ "plan": plan["plan"] })).0,
+            200
+        );
+        assert_eq!(fake.sent_by_others_than("jana"), [wire::ApiKey::ListTransactions]);
     }
 
     #[test]
@@ -260,7 +228,7 @@ mod tests {
         let hanging = fake(9);
         let wanted = json!({ "dry_run": true });
         let (_, plan) = ask(&hanging.console(ACCESS), Post, "topics/orders/producers/abort", &wanted);
-        assert_eq!(plan["transactions"], 2, "both brokers of the fake report it");
+        assert_eq!(plan["transactions"], 1, "both brokers of the fake report it, and it counts once");
         assert_eq!(aborted(&fake(7), &plan), (409, 0), "a coordinator ends it by now");
         assert_eq!(aborted(&hanging, &plan), (200, 1));
     }

@@ -3,9 +3,10 @@
 use crate::link::Link;
 use crate::node::{Node, TIMEOUT};
 use auth::sasl::scram::{Credential, ScramMechanism};
-use broker::{Target, View};
+use broker::View;
 use client::ErrorCode;
-use client::core::{CallError, Target as SourceTarget};
+use client::Transport as _;
+use client::core::{CallError, Target};
 use cluster::controller::OTHER_PASSWORD;
 use cluster::{Copying, ScramUsers};
 use std::collections::BTreeMap;
@@ -39,7 +40,7 @@ pub(super) async fn copy<N: Node>(link: &Link<N>, view: &View) -> Result<NotCopi
             users: users.to_vec(),
             ..CopyScramUsersRequest::default()
         };
-        let response = link.node.call(Target::Own, request, TIMEOUT).await;
+        let response = link.node.gateway().call(Target::Any, request, TIMEOUT).await;
         for result in response.map_err(|error| error.to_string())?.results {
             let code = ErrorCode::from_code(result.error_code);
             if !code.is_none() {
@@ -53,7 +54,7 @@ pub(super) async fn copy<N: Node>(link: &Link<N>, view: &View) -> Result<NotCopi
 
 /// The users of the other cluster.
 async fn theirs<N: Node>(link: &Link<N>) -> Result<BTreeMap<String, Credentials>, String> {
-    let response = link.source.call(SourceTarget::Any, 0..=0, DescribeScramKeysRequest::default()).await;
+    let response = link.source.call(Target::Any, 0..=0, DescribeScramKeysRequest::default()).await;
     let response = response.map_err(|error| {
         let is_other = matches!(error, CallError::UnsupportedVersion { .. });
         if is_other { NOT_OTTLA.to_owned() } else { error.to_string() }

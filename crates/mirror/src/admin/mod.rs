@@ -1,19 +1,17 @@
 //! What operators do with links and mirror topics, as a client of the cluster. The command line, the console and the
-//! simulation of two clusters use it.
+//! simulation of two clusters use it. Promotion is in the crate `admin`.
 
 mod failback;
-mod promote;
-mod risks;
 mod state;
 mod target;
 mod verify;
 
+pub use crate::configs::{Rejected, TOPICS_MAX, altered, rejected};
+pub use crate::copier::PLACEHOLDER_PRODUCER;
 pub use broker::CopyState;
 pub use failback::{Failback, Found, Step};
-pub use promote::{SourceProducers, fail_over, promote};
-pub use risks::failover_risks;
 pub use state::{Compared, LinkState, MirrorTopic, Status, Totals};
-pub use target::{TargetCluster, is_copy, link, links, status};
+pub use target::{is_copy, link, links, status};
 pub use verify::{Verified, Verifier};
 
 use client::{AdminError, CallError, ProduceError, SendError};

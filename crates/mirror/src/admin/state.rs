@@ -347,12 +347,14 @@ impl LinkState {
         self.notes(LinkNote::Throttled).next().is_some()
     }
 
-    pub(super) fn source_ends(&self, topic: &str) -> impl Iterator<Item = (&(String, i32), &i64)> {
+    /// The log end offsets of a topic that is stopped in the source cluster.
+    pub fn source_ends(&self, topic: &str) -> impl Iterator<Item = (&(String, i32), &i64)> {
         self.source_ends.range((topic.to_owned(), 0)..=(topic.to_owned(), i32::MAX))
     }
 
     /// Whether a copy has all records up to the end of the topic in the other cluster.
-    pub(super) fn is_complete(&self, topic: &str) -> bool {
+    #[must_use]
+    pub fn is_complete(&self, topic: &str) -> bool {
         let mut ends = self.source_ends(topic).peekable();
         let has_all = |(key, end): (&(String, i32), &i64)| {
             self.partitions.get(key).is_some_and(|part| part.end >= *end && part.error.is_none())

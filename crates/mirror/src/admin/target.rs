@@ -1,77 +1,16 @@
-//! How the operations reach the target cluster: the command line by an admin client, the console by its node.
+//! Reads the links and the mirror topics of the target cluster.
 
-use super::{LOOK_EVERY, LinkState, MirrorError, MirrorTopic, Outcome, Status};
+use super::{LinkState, MirrorError, MirrorTopic, Outcome, Status};
 use crate::configs;
 use client::core::Target;
 use client::{Admin, AdminError, ConfigResource, ConfigSource, ErrorCode};
 use cluster::config::{MIRROR_LINK_KEY, Overrides, ResourceKind};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::time::Instant;
 use wire::describe_mirror_links::DescribeMirrorLinksRequest;
-use wire::describe_producers::{DescribeProducersRequest, DescribeProducersResponse};
-use wire::incremental_alter_configs::{IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse};
 
 /// How long a broker may take to report, so that a dead one does not hold up a failover.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// The cluster that has the mirror topics.
-pub trait TargetCluster {
-    /// A point in time.
-    type Time: PartialOrd + Copy;
-
-    /// The current state, never a cached one.
-    fn status(&self) -> impl Future<Output = Outcome<Status>>;
-    /// Sends a change to the controller.
-    fn alter(
-        &self,
-        request: IncrementalAlterConfigsRequest,
-    ) -> impl Future<Output = Outcome<IncrementalAlterConfigsResponse>>;
-    /// Asks a leader for its producers. `None` without a response.
-    fn producers(
-        &self,
-        leader: i32,
-        request: DescribeProducersRequest,
-    ) -> impl Future<Output = Option<DescribeProducersResponse>>;
-    /// Waits between two looks at the state.
-    fn pause(&self) -> impl Future<Output = ()>;
-    /// The time at which `span` will have passed.
-    fn after(&self, span: Duration) -> Self::Time;
-}
-
-impl TargetCluster for Admin {
-    type Time = Instant;
-
-    async fn status(&self) -> Outcome<Status> {
-        status(self).await
-    }
-
-    async fn alter(
-        &self,
-        request: IncrementalAlterConfigsRequest,
-    ) -> Outcome<IncrementalAlterConfigsResponse> {
-        Ok(self.call(Target::Any, 0..=1, request).await?)
-    }
-
-    async fn producers(
-        &self,
-        leader: i32,
-        request: DescribeProducersRequest,
-    ) -> Option<DescribeProducersResponse> {
-        tokio::time::timeout(REPORT_TIMEOUT, self.call(Target::Broker(leader), 0..=0, request))
-            .await
-            .ok()?
-            .ok()
-    }
-
-    async fn pause(&self) {
-        tokio::time::sleep(LOOK_EVERY).await;
-    }
-
-    fn after(&self, span: Duration) -> Instant {
-        Instant::now() + span
-    }
-}
 
 /// The links and the mirror topics.
 ///

@@ -6,8 +6,9 @@ use crate::configs::{alter_each, altered};
 use crate::node::{Node, TIMEOUT};
 use crate::{offsets, source};
 use base::{Span, Timestamp, planted};
-use broker::Target;
 use broker::loggers::MIRRORS;
+use client::Transport as _;
+use client::core::Target;
 use client::{ErrorCode, OffsetSpec, TopicPartition};
 use cluster::config::{MIRROR_SKIPPED_KEY, MIRROR_TRIMMED_KEY, ResourceKind, items};
 use std::collections::BTreeMap;
@@ -15,7 +16,7 @@ use wire::config_operation::{APPEND, SUBTRACT};
 use wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 
 /// The producer of placeholder batches. No cluster assigns this id.
-pub(crate) const PLACEHOLDER_PRODUCER: i64 = i64::MAX;
+pub const PLACEHOLDER_PRODUCER: i64 = i64::MAX;
 /// How often a source without log start offsets in its fetch responses is asked for them.
 const ASK_EVERY: Span = Span::from_secs(5);
 /// How many skipped ranges a topic records.
@@ -67,7 +68,13 @@ impl<N: Node> Copier<N> {
             timeout_ms: 0,
             ..Default::default()
         };
-        self.link.node.call(Target::Own, request, TIMEOUT).await.map(drop).map_err(|error| error.to_string())
+        self.link
+            .node
+            .gateway()
+            .call(Target::Any, request, TIMEOUT)
+            .await
+            .map(drop)
+            .map_err(|error| error.to_string())
     }
 
     async fn ask_for_starts(&mut self) {

@@ -1,19 +1,18 @@
 //! Two simulated clusters, the processes that copy between them, and one time for all.
 
 use crate::network::{Network, lock};
+use admin::Gateway;
 use base::{Instant, Span};
-use broker::{Caller, GatewayCall, GatewayError, MirrorLinks, Target, View};
+use broker::{Caller, GatewayCall, MirrorLinks, View};
 use client::core::parse_addresses;
 use client::{ClusterSettings, Security};
 use cluster::config::Overrides;
 use sim::{Cluster, Process};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
 /// The nodes of each cluster, as their clients know them.
@@ -40,11 +39,8 @@ pub(crate) struct Sites {
 /// A node as the crate sees it.
 #[derive(Clone)]
 struct Node {
-    cluster: usize,
-    number: usize,
     process: Process,
-    caller: Arc<Caller>,
-    calls: Arc<Mutex<Vec<Call>>>,
+    gateway: Gateway,
     /// How the other cluster is reached.
     other: ClusterSettings,
     seeds: Arc<AtomicU64>,
@@ -52,21 +48,10 @@ struct Node {
 }
 
 impl mirror::Node for Node {
-    fn call<R: wire::Request + Send + 'static>(
-        &self,
-        target: Target,
-        request: R,
-        timeout: Span,
-    ) -> impl Future<Output = Result<R::Response, GatewayError>> + Send {
-        let (sender, receiver) = oneshot::channel();
-        let own = self.view().node.config.node_id;
-        let callback = move |response| drop(sender.send(response));
-        let call = GatewayCall::new(target, self.caller.clone(), request, timeout, callback);
-        lock(&self.calls).push((self.cluster, (self.number, self.process.incarnation), call));
-        async move {
-            let response = receiver.await.map_err(|_| GatewayError::Unavailable(own))??;
-            response.decode::<R>().ok_or(GatewayError::Malformed(own))
-        }
+    type Gateway = Gateway;
+
+    fn gateway(&self) -> &Gateway {
+        &self.gateway
     }
 
     fn read_settings(&self, file: &str) -> Result<Overrides, String> {
@@ -192,12 +177,11 @@ impl Sites {
 
     fn node(&self, cluster: usize, number: usize, process: Process) -> Node {
         let id = lock(&process.view).node.config.node_id;
+        let (calls, incarnation) = (self.calls.clone(), process.incarnation);
+        let submit = move |call| lock(&calls).push((cluster, (number, incarnation), call));
         Node {
-            cluster,
-            number,
+            gateway: Gateway::new(Arc::new(Caller::of_copier(id)), process.view.clone(), submit),
             process,
-            caller: Arc::new(Caller::of_copier(id)),
-            calls: self.calls.clone(),
             other: self.settings(1 - cluster, true),
             seeds: self.seeds.clone(),
             started: self.started,

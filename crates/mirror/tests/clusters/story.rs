@@ -7,12 +7,13 @@ use crate::clients::{
 use crate::sites::{SERVERS, Sites};
 use crate::transactions::transact;
 use crate::upkeep::{ARCHIVE, TABLE, TABLE_SETTINGS, Upkeep};
+use admin::promotion::{SourceProducers, fail_over, promote};
 use base::Rng;
 use client::{
     Admin, AlterOp, ConfigResource, Consumer, ConsumerSettings, NewTopic, Producer, ProducerSettings,
 };
 use cluster::config::{MIRROR_STATE_KEY, Mirroring, ResourceKind};
-use mirror::admin::{Failback, MirrorError, SourceProducers, Verifier, fail_over, promote, status};
+use mirror::admin::{Failback, MirrorError, Verifier, status};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::task::JoinHandle;

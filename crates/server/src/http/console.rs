@@ -10,7 +10,7 @@ use crate::{gateway, settings};
 use auth::Secret;
 use auth::sasl::PasswordDigest;
 use base::{BrokerId, Now, Span};
-use broker::{Action, Caller, GatewayError, Operation, Principal, ResourceType, Target, View};
+use broker::{Action, Caller, Operation, Principal, ResourceType, View};
 use client::core::{ClusterSettings, parse_addresses};
 use client::{Admin, Security};
 use cluster::config::{ConsoleMode, Overrides, TopicConfig};
@@ -65,14 +65,10 @@ struct ConsoleNode {
 }
 
 impl Cluster for ConsoleNode {
-    fn call<R: wire::Request + Send + 'static>(
-        &self,
-        caller: &Arc<Caller>,
-        target: Target,
-        request: R,
-        timeout: Span,
-    ) -> impl Future<Output = Result<R::Response, GatewayError>> + Send {
-        gateway::call(&self.state.router, self.node(), caller, (target, request, timeout))
+    type Gateway = admin::Gateway;
+
+    fn gateway(&self, caller: &Arc<Caller>) -> admin::Gateway {
+        gateway::transport(self.state.router.clone(), self.state.view.clone(), caller.clone())
     }
 
     async fn registry(&self, caller: &Arc<Caller>, path: String) -> Result<String, String> {

@@ -1,6 +1,6 @@
 //! Access control lists: what they say, new ones, and their end.
 
-use super::{Admin, AdminError};
+use super::{Admin, AdminError, Transport};
 use crate::core::Target;
 use crate::core::error::code_of;
 use wire::acl::{ANY, MATCH, Operation, PatternType, Permission, ResourceType};
@@ -80,7 +80,7 @@ impl AclFilter {
     }
 }
 
-impl Admin {
+impl<T: Transport> Admin<T> {
     /// The rules that a filter selects.
     ///
     /// # Errors

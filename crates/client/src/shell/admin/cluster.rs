@@ -1,10 +1,8 @@
 //! The cluster, its brokers and their disks.
 
-use super::{Admin, AdminError};
+use super::{Admin, AdminError, Transport};
 use crate::core::error::code_of;
 use crate::core::{Address, CallError, Target};
-use std::time::Duration;
-use wire::ApiKey;
 use wire::describe_cluster::DescribeClusterRequest;
 use wire::describe_log_dirs::{DescribeLogDirsRequest, DescribeLogDirsResult};
 
@@ -58,7 +56,7 @@ pub struct LogDirPartition {
     pub bytes: i64,
 }
 
-impl Admin {
+impl<T: Transport> Admin<T> {
     /// The cluster and its brokers, those among them that do not serve at present.
     ///
     /// # Errors
@@ -136,9 +134,15 @@ impl Admin {
         self.brokers().await.map(drop)
     }
 
-    /// The ids of all brokers; afterwards the client can call each.
-    pub(super) async fn brokers(&self) -> Result<Vec<i32>, AdminError> {
-        self.driver.act(|core, _, _| core.request_refresh());
+    /// The ids of the unfenced brokers; afterwards [`Admin::call`] can reach each.
+    ///
+    /// # Errors
+    /// When no broker responds.
+    pub async fn brokers(&self) -> Result<Vec<i32>, AdminError> {
+        if let Some(brokers) = self.transport.brokers() {
+            return Ok(brokers);
+        }
+        self.transport.refresh();
         let (metadata, _) = self.metadata(Some(&[])).await?;
         self.wait_for_metadata().await?;
         Ok(metadata.brokers.keys().copied().collect())
@@ -146,20 +150,7 @@ impl Admin {
 
     /// Until the client has metadata of its own, or knows why not.
     pub(super) async fn wait_for_metadata(&self) -> Result<(), AdminError> {
-        self.driver.act(|core, _, _| {
-            if core.metadata().brokers.is_empty() {
-                core.request_refresh();
-            }
-        });
-        let known = self.driver.wait(|core, _, _| {
-            if !core.metadata().brokers.is_empty() {
-                return Some(Ok(()));
-            }
-            core.metadata_error().cloned().map(Err)
-        });
-        let timeout = Duration::from_nanos(self.settings.request_timeout.as_nanos());
-        let known = tokio::time::timeout(timeout, known).await;
-        known.unwrap_or(Err(CallError::TimedOut { api: ApiKey::Metadata })).map_err(AdminError::Call)
+        Ok(self.transport.ready(self.settings.request_timeout).await?)
     }
 }
 

@@ -1,6 +1,6 @@
 //! Configs of topics, brokers, groups.
 
-use super::{Admin, AdminError};
+use super::{Admin, AdminError, Transport};
 use crate::core::Target;
 use crate::core::error::code_of;
 use wire::config_operation;
@@ -136,7 +136,7 @@ impl ConfigSource {
     }
 }
 
-impl Admin {
+impl<T: Transport> Admin<T> {
     /// The names of all resources of a kind that have configs, such as client metrics, or one of [`ConfigResource::Other`].
     ///
     /// # Errors

@@ -1,6 +1,6 @@
 //! Delegation tokens: clients log in by them instead of a user's password.
 
-use super::{Admin, AdminError};
+use super::{Admin, AdminError, Transport};
 use crate::core::Target;
 use crate::core::error::code_of;
 use auth::Secret;
@@ -34,7 +34,7 @@ pub struct DelegationToken {
 /// What errors are about.
 const SUBJECT: &str = "delegation token";
 
-impl Admin {
+impl<T: Transport> Admin<T> {
     /// Creates a token for a user, or for the one that has logged in here. Users are named without their type.
     ///
     /// # Errors

@@ -1,6 +1,6 @@
 //! Feature levels (KIP-584): what the release of a broker supports, and what the cluster has finalized.
 
-use super::{Admin, AdminError};
+use super::{Admin, AdminError, Transport};
 use crate::core::Target;
 use crate::core::error::code_of;
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ pub struct Features {
     pub epoch: i64,
 }
 
-impl Admin {
+impl<T: Transport> Admin<T> {
     /// The feature levels of a broker.
     ///
     /// # Errors

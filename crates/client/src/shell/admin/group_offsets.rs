@@ -2,7 +2,7 @@
 
 use super::groups::GROUP;
 use super::retry::Failed;
-use super::{Admin, AdminError};
+use super::{Admin, AdminError, Transport};
 use crate::core::Target;
 use base::EndOffset;
 use std::collections::BTreeMap;
@@ -23,7 +23,7 @@ pub struct GroupOffset {
     pub metadata: String,
 }
 
-impl Admin {
+impl<T: Transport> Admin<T> {
     /// The offsets that a group has committed, in order of partition.
     ///
     /// # Errors
@@ -48,7 +48,7 @@ impl Admin {
             ..OffsetFetchRequest::default()
         };
         let least = if require_stable { 7 } else { 2 };
-        let attempt = async || {
+        let attempt = || async {
             let coordinator = self.coordinator(GROUP, id).await?;
             let response = self.call(Target::Broker(coordinator), least..=7, request.clone()).await?;
             AdminError::check(response.error_code, id, None).map_err(Failed::answered)?;
@@ -102,7 +102,7 @@ impl Admin {
             ..OffsetCommitRequest::default()
         };
         // The same offsets set twice are the same offsets.
-        let attempt = async || {
+        let attempt = || async {
             let coordinator = self.coordinator(GROUP, id).await?;
             let response = self.call(Target::Broker(coordinator), 2..=9, request.clone()).await?;
             for topic in &response.topics {
@@ -134,7 +134,7 @@ impl Admin {
             |(name, partitions): (&str, Vec<_>)| OffsetDeleteRequestTopic { name: name.into(), partitions };
         let topics = topics.into_iter().map(topic).collect();
         let request = OffsetDeleteRequest { group_id: id.into(), topics };
-        let attempt = async || {
+        let attempt = || async {
             let coordinator = self.coordinator(GROUP, id).await?;
             let response = self.call(Target::Broker(coordinator), 0..=0, request.clone()).await?;
             AdminError::check(response.error_code, id, None).map_err(Failed::answered)?;

@@ -1,7 +1,7 @@
 //! Consumer groups, seen from outside.
 
 use super::retry::Failed;
-use super::{Admin, AdminError};
+use super::{Admin, AdminError, Transport};
 use crate::core::error::code_of;
 use crate::core::{Address, Target};
 use bytes::Bytes;
@@ -59,7 +59,7 @@ pub struct GroupMember {
     pub partitions: Vec<(String, i32)>,
 }
 
-impl Admin {
+impl<T: Transport> Admin<T> {
     /// All groups of all brokers, in order of id.
     ///
     /// # Errors
@@ -98,7 +98,7 @@ impl Admin {
     /// Brokers before 4.0 describe a group that does not exist as `Dead`.
     async fn describe_classic_group(&self, id: &str) -> Result<GroupDescription, AdminError> {
         let request = DescribeGroupsRequest { groups: vec![id.into()], ..DescribeGroupsRequest::default() };
-        let attempt = async || {
+        let attempt = || async {
             let coordinator = self.coordinator(GROUP, id).await?;
             let response = self.call(Target::Broker(coordinator), 0..=6, request.clone()).await?;
             let group = response.groups.into_iter().next().ok_or_else(|| AdminError::silent(id))?;
@@ -126,7 +126,7 @@ impl Admin {
             group_ids: vec![id.into()],
             ..ConsumerGroupDescribeRequest::default()
         };
-        let attempt = async || {
+        let attempt = || async {
             let coordinator = self.coordinator(GROUP, id).await?;
             let response = self.call(Target::Broker(coordinator), 0..=1, request.clone()).await?;
             let group = response.groups.into_iter().next().ok_or_else(|| AdminError::silent(id))?;
@@ -143,7 +143,7 @@ impl Admin {
     /// `NON_EMPTY_GROUP`, `GROUP_ID_NOT_FOUND`.
     pub async fn delete_group(&self, id: &str) -> Result<(), AdminError> {
         let request = DeleteGroupsRequest { groups_names: vec![id.into()], ..DeleteGroupsRequest::default() };
-        let attempt = async || {
+        let attempt = || async {
             let coordinator = self.coordinator(GROUP, id).await?;
             // Whether a lost request was carried out is for the caller to find out.
             let answer = self.call(Target::Broker(coordinator), 0..=3, request.clone()).await;
@@ -156,6 +156,13 @@ impl Admin {
 
     /// The coordinator of a group or of a transactional id; afterwards the client can call it.
     pub(super) async fn coordinator(&self, key_type: i8, key: &str) -> Result<i32, AdminError> {
+        let known = match key_type {
+            GROUP => self.transport.group_coordinator(key),
+            _ => self.transport.transaction_coordinator(key),
+        };
+        if let Some(coordinator) = known {
+            return Ok(coordinator);
+        }
         self.wait_for_metadata().await?;
         let request =
             FindCoordinatorRequest { key: key.into(), key_type, ..FindCoordinatorRequest::default() };
@@ -163,7 +170,7 @@ impl Admin {
         AdminError::check(response.error_code, key, response.error_message.as_ref())?;
         if let Ok(port) = u16::try_from(response.port) {
             let address = Address { host: response.host.to_string(), port };
-            self.driver.act(|core, _, _| core.learn_broker(response.node_id, address));
+            self.transport.learn_broker(response.node_id, address);
         }
         Ok(response.node_id)
     }

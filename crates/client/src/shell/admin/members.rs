@@ -1,6 +1,6 @@
 //! Who has a vote in the cluster, and which brokers it knows.
 
-use super::{Admin, AdminError};
+use super::{Admin, AdminError, Transport};
 use crate::core::Target;
 use base::Uuid;
 use wire::add_raft_voter::AddRaftVoterRequest;
@@ -8,7 +8,7 @@ use wire::remove_raft_voter::RemoveRaftVoterRequest;
 use wire::unregister_broker::UnregisterBrokerRequest;
 use wire::unregister_controller::UnregisterControllerRequest;
 
-impl Admin {
+impl<T: Transport> Admin<T> {
     /// Gives a member a vote (KIP-853): `directory` is its data directory's id, as the quorum's description tells it.
     ///
     /// # Errors

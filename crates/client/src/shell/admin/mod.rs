@@ -10,6 +10,7 @@ mod group_offsets;
 mod groups;
 mod members;
 mod offsets;
+mod producers;
 mod quorum;
 mod quotas;
 mod reassignments;
@@ -17,6 +18,7 @@ mod retry;
 mod rights;
 mod topics;
 mod transactions;
+mod transport;
 mod users;
 
 pub use acls::{Acl, AclFilter};
@@ -28,36 +30,19 @@ pub use features::Features;
 pub use group_offsets::GroupOffset;
 pub use groups::{GroupDescription, GroupListing, GroupMember};
 pub use offsets::{OffsetAt, OffsetSpec};
+pub use producers::{ActiveProducer, ProducerListing};
 pub use quorum::{QuorumDescription, QuorumMember};
 pub use quotas::{ClientQuota, QuotaEntity};
 pub use reassignments::{OngoingReassignment, Reassignment};
 pub use topics::{CreatedTopic, NewTopic, TopicDescription, TopicListing};
 pub use transactions::{OpenTransaction, TransactionDescription, TransactionListing};
+pub use transport::{Sockets, Transport};
 pub use users::ScramUser;
 
-use super::clock::seed;
-use super::driver::{Driven, Driver};
-use crate::core::{Answer, CallError, CallId, Cluster, ClusterSettings, Target};
-use std::collections::HashMap;
+use crate::core::{CallError, ClusterSettings, Target};
+use base::Span;
 use std::ops::RangeInclusive;
-use std::time::Duration;
-use tokio::sync::oneshot;
-use tokio::time::Instant;
 use wire::{ErrorCode, Request};
-
-type Outcome = Result<Answer, CallError>;
-
-impl Driven for Cluster {
-    type Waiters = HashMap<CallId, oneshot::Sender<Outcome>>;
-
-    fn settle(&mut self, waiters: &mut Self::Waiters) {
-        while let Some(done) = self.poll_completion() {
-            if let Some(waiter) = waiters.remove(&done.call) {
-                let _unwanted = waiter.send(done.outcome);
-            }
-        }
-    }
-}
 
 /// Looks at a cluster and changes it.
 ///
@@ -73,8 +58,8 @@ impl Driven for Cluster {
 /// # Ok(())
 /// # }
 /// ```
-pub struct Admin {
-    driver: Driver<Cluster>,
+pub struct Admin<T = Sockets> {
+    transport: T,
     settings: ClusterSettings,
 }
 
@@ -85,10 +70,20 @@ impl Admin {
     /// Outside a tokio runtime.
     #[must_use]
     pub fn new(settings: ClusterSettings) -> Self {
-        // Looking at a topic must not create it.
-        let settings = ClusterSettings { allow_auto_create: false, ..settings };
-        let core = Cluster::new(settings.clone(), seed(&settings));
-        Self { driver: Driver::spawn(core, settings.security.clone()), settings }
+        Self { transport: Sockets::new(&settings), settings }
+    }
+}
+
+impl<T: Transport> Admin<T> {
+    /// An admin on another transport than its own connections.
+    #[must_use]
+    pub fn over(transport: T, request_timeout: Span) -> Self {
+        Self { transport, settings: ClusterSettings { request_timeout, ..ClusterSettings::new(Vec::new()) } }
+    }
+
+    /// The transport, which also has the clock for waiting between requests.
+    pub const fn transport(&self) -> &T {
+        &self.transport
     }
 
     /// One call, not repeated: any request of the protocol to any broker.
@@ -101,13 +96,10 @@ impl Admin {
         versions: RangeInclusive<i16>,
         request: R,
     ) -> Result<R::Response, CallError> {
-        let (sender, receiver) = oneshot::channel();
-        let timeout = self.settings.request_timeout;
-        self.driver.act(|core, waiters, now| {
-            waiters.insert(core.call(now, target, versions, request, timeout), sender);
-        });
-        let answer = receiver.await.unwrap_or(Err(CallError::TimedOut { api: R::KEY }))?;
-        answer.decode::<R>()
+        self.transport
+            .send(target, versions, request, self.settings.request_timeout)
+            .await
+            .map_err(Into::into)
     }
 
     /// Calls until the answer is final: repeats what is lost on the way, and what the broker refuses only for
@@ -120,7 +112,7 @@ impl Admin {
         verdict: impl Fn(&R::Response) -> ErrorCode,
     ) -> Result<R::Response, CallError> {
         // A second attempt has to be possible after a broker has not answered at all.
-        let until = Instant::now() + 2 * Duration::from_nanos(self.settings.request_timeout.as_nanos());
+        let until = self.transport.now() + self.settings.request_timeout * 2;
         let mut attempts = 0;
         loop {
             attempts += 1;
@@ -131,12 +123,12 @@ impl Admin {
                 Err(CallError::Unreachable { .. }) => !self.settings.fail_fast,
                 Err(error) => error.is_retriable(),
             };
-            let pause = Duration::from_nanos(self.settings.retry_pause(attempts).as_nanos());
-            if !again || Instant::now() + pause > until {
+            let pause = self.settings.retry_pause(attempts);
+            if !again || self.transport.now() + pause > until {
                 return outcome;
             }
-            self.driver.act(|core, _, _| core.request_refresh());
-            tokio::time::sleep(pause).await;
+            self.transport.refresh();
+            self.transport.sleep(pause).await;
         }
     }
 

@@ -1,10 +1,11 @@
 //! Offsets of logs: looking them up, deleting records before them.
 
 use super::retry::Failed;
-use super::{Admin, AdminError};
+use super::{Admin, AdminError, Transport};
 use crate::core::{CallError, Target};
 use base::{EndOffset, Timestamp};
 use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
 use wire::ErrorCode;
 use wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use wire::list_offsets::{
@@ -49,7 +50,7 @@ pub struct OffsetAt {
     pub timestamp: Timestamp,
 }
 
-impl Admin {
+impl<T: Transport> Admin<T> {
     /// Looks up one offset in each of some partitions of a topic, or in all; in order of partition.
     ///
     /// # Errors
@@ -60,9 +61,11 @@ impl Admin {
         partitions: Option<&[i32]>,
         spec: OffsetSpec,
     ) -> Result<Vec<OffsetAt>, AdminError> {
-        let mut found = Vec::new();
-        let mut missing = partitions.map(<[i32]>::to_vec);
-        let attempt = async || {
+        // What the attempts have found, and the partitions that are left for the next one.
+        let state = Mutex::new((Vec::new(), partitions.map(<[i32]>::to_vec)));
+        let lock = || state.lock().unwrap_or_else(PoisonError::into_inner);
+        let attempt = || async {
+            let missing = lock().1.clone();
             let mut failed = None;
             let mut left = Vec::new();
             for (leader, partitions) in self.leaders(topic, missing.as_deref()).await? {
@@ -79,7 +82,7 @@ impl Admin {
                 for answer in answers.topics.iter().flat_map(|topic| &topic.partitions) {
                     let subject = format!("{topic}-{}", answer.partition_index);
                     match AdminError::check(answer.error_code, &subject, None).map_err(Failed::answered) {
-                        Ok(()) => found.push(offset_at(answer)),
+                        Ok(()) => lock().0.push(offset_at(answer)),
                         Err(Failed::ForNow(error)) => {
                             left.push(answer.partition_index);
                             failed = Some(Failed::ForNow(error));
@@ -88,10 +91,11 @@ impl Admin {
                     }
                 }
             }
-            missing = Some(left);
+            lock().1 = Some(left);
             failed.map_or(Ok(()), Err)
         };
         self.repeat(attempt).await?;
+        let mut found = std::mem::take(&mut lock().0);
         found.sort_by_key(|offset| offset.partition);
         Ok(found)
     }
@@ -148,7 +152,7 @@ impl Admin {
             ..DeleteRecordsRequest::default()
         };
         // Deleted twice is deleted once.
-        let attempt = async || {
+        let attempt = || async {
             let leaders = self.leaders(topic, Some(&[partition])).await?;
             let leader = *leaders.keys().next().ok_or_else(|| AdminError::silent(&subject))?;
             let response = self.call(Target::Broker(leader), 0..=2, request.clone()).await?;

@@ -1,6 +1,6 @@
 //! The controllers: who leads them, and how far each has the metadata log.
 
-use super::{Admin, AdminError};
+use super::{Admin, AdminError, Transport};
 use crate::core::Target;
 use crate::core::error::code_of;
 use base::Uuid;
@@ -50,7 +50,7 @@ impl QuorumDescription {
     }
 }
 
-impl Admin {
+impl<T: Transport> Admin<T> {
     /// The controllers.
     ///
     /// # Errors

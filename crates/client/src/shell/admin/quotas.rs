@@ -1,6 +1,6 @@
 //! Limits for users, client ids and addresses.
 
-use super::{Admin, AdminError};
+use super::{Admin, AdminError, Transport};
 use crate::core::Target;
 use crate::core::error::code_of;
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ pub struct ClientQuota {
     pub limits: BTreeMap<String, f64>,
 }
 
-impl Admin {
+impl<T: Transport> Admin<T> {
     /// All limits for clients, in order of the entities.
     ///
     /// # Errors

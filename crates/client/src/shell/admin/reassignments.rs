@@ -1,6 +1,6 @@
 //! Replicas that move from broker to broker (KIP-455).
 
-use super::{Admin, AdminError};
+use super::{Admin, AdminError, Transport};
 use crate::core::Target;
 use crate::core::error::code_of;
 use wire::alter_partition_reassignments::{
@@ -32,7 +32,7 @@ pub struct OngoingReassignment {
     pub removing: Vec<i32>,
 }
 
-impl Admin {
+impl<T: Transport> Admin<T> {
     /// Begins moves, or takes them back.
     ///
     /// # Errors

@@ -1,10 +1,8 @@
 //! What goes to a partition's leader or a group's coordinator: repeated with a look-up before each attempt, for it may be
 //! another by then. Kafka's admin client does the same until its time is over.
 
-use super::{Admin, AdminError};
+use super::{Admin, AdminError, Transport};
 use crate::core::CallError;
-use std::time::Duration;
-use tokio::time::Instant;
 use wire::ErrorCode;
 
 /// Why an attempt failed.
@@ -43,13 +41,14 @@ impl From<CallError> for Failed {
     }
 }
 
-impl Admin {
+impl<T: Transport> Admin<T> {
     /// Attempts something until it succeeds, fails for good, or a request's time is over.
-    pub(super) async fn repeat<T>(
+    pub(super) async fn repeat<V, F: Future<Output = Result<V, Failed>>>(
         &self,
-        mut attempt: impl AsyncFnMut() -> Result<T, Failed>,
-    ) -> Result<T, AdminError> {
-        let until = Instant::now() + Duration::from_nanos(self.settings.request_timeout.as_nanos());
+        // The future of an async closure cannot be shown to be `Send`.
+        attempt: impl Fn() -> F,
+    ) -> Result<V, AdminError> {
+        let until = self.transport.now() + self.settings.request_timeout;
         let mut failures = 0;
         loop {
             let error = match attempt().await {
@@ -58,12 +57,12 @@ impl Admin {
                 Err(Failed::ForNow(error)) => error,
             };
             failures += 1;
-            let pause = Duration::from_nanos(self.settings.retry_pause(failures).as_nanos());
-            if Instant::now() + pause > until {
+            let pause = self.settings.retry_pause(failures);
+            if self.transport.now() + pause > until {
                 return Err(error);
             }
-            self.driver.act(|core, _, _| core.request_refresh());
-            tokio::time::sleep(pause).await;
+            self.transport.refresh();
+            self.transport.sleep(pause).await;
         }
     }
 }

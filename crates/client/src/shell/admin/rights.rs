@@ -2,7 +2,7 @@
 
 use super::groups::GROUP;
 use super::retry::Failed;
-use super::{Admin, AdminError};
+use super::{Admin, AdminError, Transport};
 use crate::core::Target;
 use wire::ErrorCode;
 use wire::acl::Operation;
@@ -10,7 +10,7 @@ use wire::describe_cluster::DescribeClusterRequest;
 use wire::describe_groups::DescribeGroupsRequest;
 use wire::metadata::{MetadataRequest, MetadataRequestTopic};
 
-impl Admin {
+impl<T: Transport> Admin<T> {
     /// The operations on the cluster that this client may do.
     ///
     /// # Errors
@@ -51,7 +51,7 @@ impl Admin {
             include_authorized_operations: true,
             ..Default::default()
         };
-        let attempt = async || {
+        let attempt = || async {
             let coordinator = self.coordinator(GROUP, id).await?;
             // From version 6 on, an unknown group is an error.
             let group = self.call(Target::Broker(coordinator), 3..=5, request.clone()).await?.groups.pop();

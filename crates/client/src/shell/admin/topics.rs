@@ -1,6 +1,6 @@
 //! Topics.
 
-use super::{Admin, AdminError};
+use super::{Admin, AdminError, Transport};
 use crate::core::Target;
 use crate::core::error::code_of;
 use crate::core::metadata::{Metadata, PartitionMetadata};
@@ -73,7 +73,7 @@ pub struct TopicDescription {
     pub partitions: Vec<PartitionMetadata>,
 }
 
-impl Admin {
+impl<T: Transport> Admin<T> {
     /// Creates a topic.
     ///
     /// # Errors

@@ -1,23 +1,18 @@
 //! Transactions: as their coordinators know them, and as partitions hold them open.
 
 use super::retry::Failed;
-use super::{Admin, AdminError};
+use super::{ActiveProducer, Admin, AdminError, Transport};
 use crate::core::Target;
 use crate::core::error::code_of;
 use base::{EndOffset, Timestamp};
-use std::collections::{BTreeMap, BTreeSet};
-use wire::Str;
-use wire::describe_producers::{DescribeProducersRequest, ProducerState, TopicRequest};
 use wire::describe_transactions::DescribeTransactionsRequest;
 use wire::init_producer_id::InitProducerIdRequest;
 use wire::list_transactions::ListTransactionsRequest;
 use wire::write_txn_markers::{WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest};
 
-type PartitionsByLeader = BTreeMap<i32, BTreeMap<Str, Vec<i32>>>;
-
 /// The key type of transactional ids for FindCoordinator.
 const TRANSACTIONAL_ID: i8 = 1;
-/// What FindCoordinator and DescribeProducers write where there is no epoch or offset.
+/// What requests and responses have where there is no producer id or time.
 const NONE: i64 = -1;
 
 /// A transactional id in a list.
@@ -31,13 +26,6 @@ pub struct TransactionListing {
     pub producer_id: i64,
     /// The broker that coordinates it.
     pub coordinator: i32,
-}
-
-impl TransactionListing {
-    /// True while the coordinator has a transaction to bring to its end.
-    fn is_open(&self) -> bool {
-        matches!(self.state.as_str(), "Ongoing" | "PrepareCommit" | "PrepareAbort" | "PrepareEpochFence")
-    }
 }
 
 /// The latest transaction of a transactional id.
@@ -71,10 +59,10 @@ pub struct OpenTransaction {
     /// The producer's epoch.
     pub epoch: i16,
     /// The epoch of the last coordinator that wrote a marker for this producer.
-    coordinator_epoch: i32,
+    pub(super) coordinator_epoch: i32,
 }
 
-impl Admin {
+impl<T: Transport> Admin<T> {
     /// The transactional ids of all coordinators, in order.
     ///
     /// # Errors
@@ -106,7 +94,7 @@ impl Admin {
             transactional_ids: vec![id.into()],
             ..DescribeTransactionsRequest::default()
         };
-        let attempt = async || {
+        let attempt = || async {
             let coordinator = self.coordinator(TRANSACTIONAL_ID, id).await?;
             let response = self.call(Target::Broker(coordinator), 0..=0, request.clone()).await?;
             let state = response.transaction_states.into_iter().next();
@@ -147,7 +135,7 @@ impl Admin {
             producer_epoch: -1,
             ..InitProducerIdRequest::default()
         };
-        let attempt = async || {
+        let attempt = || async {
             let coordinator = self.coordinator(TRANSACTIONAL_ID, id).await?;
             let response = self.call(Target::Broker(coordinator), 2..=5, request.clone()).await?;
             AdminError::check(response.error_code, id, None).map_err(Failed::answered)
@@ -164,72 +152,17 @@ impl Admin {
         &self,
         topic: Option<&str>,
     ) -> Result<Vec<OpenTransaction>, AdminError> {
-        let before = self.open_transactions(topic).await?;
-        if before.is_empty() {
-            return Ok(before);
-        }
-        let all = self.list_transactions().await?;
-        let known: BTreeSet<i64> =
-            all.iter().filter(|one| one.is_open()).map(|one| one.producer_id).collect();
-        // A transaction that its coordinator has just ended is not open any more.
-        let after = self.open_transactions(topic).await?;
-        let is_hanging = |one: &OpenTransaction| !known.contains(&one.producer_id) && after.contains(one);
-        Ok(before.into_iter().filter(is_hanging).collect())
-    }
-
-    async fn open_transactions(&self, topic: Option<&str>) -> Result<Vec<OpenTransaction>, AdminError> {
-        self.wait_for_metadata().await?;
-        let attempt = async || {
-            let mut open = Vec::new();
-            for (leader, topics) in self.partitions_by_leader(topic).await? {
-                for (name, partitions) in topics {
-                    open.extend(self.open_transactions_of(leader, &name, partitions).await?);
-                }
+        let attempt = || async {
+            let listing = self.list_producers(topic, self).await?;
+            match listing.failures.into_iter().next() {
+                Some((_, AdminError::Call(error))) => Err(error.into()),
+                Some((_, error)) => Err(Failed::answered(error)),
+                None => Ok(listing.producers.iter().filter_map(ActiveProducer::hanging).collect()),
             }
-            open.sort();
-            Ok(open)
         };
-        self.repeat(attempt).await
-    }
-
-    /// The partitions that each broker leads, by topic.
-    async fn partitions_by_leader(&self, topic: Option<&str>) -> Result<PartitionsByLeader, AdminError> {
-        let (metadata, _) = self.metadata(topic.as_ref().map(std::slice::from_ref)).await?;
-        let mut leaders = PartitionsByLeader::new();
-        for (name, described) in metadata.topics {
-            if topic.is_some() {
-                AdminError::check(described.error.code(), &name, None)?;
-            }
-            for partition in described.partitions {
-                let Some(leader) = partition.leader else { continue };
-                leaders.entry(leader).or_default().entry(name.clone()).or_default().push(partition.index);
-            }
-        }
-        Ok(leaders)
-    }
-
-    async fn open_transactions_of(
-        &self,
-        leader: i32,
-        topic: &Str,
-        partition_indexes: Vec<i32>,
-    ) -> Result<Vec<OpenTransaction>, Failed> {
-        let asked = TopicRequest { name: topic.clone(), partition_indexes, ..TopicRequest::default() };
-        let request = DescribeProducersRequest { topics: vec![asked], ..DescribeProducersRequest::default() };
-        let response = self.call(Target::Broker(leader), 0..=0, request).await?;
-        let mut open = Vec::new();
-        for partition in response.topics.iter().flat_map(|topic| &topic.partitions) {
-            let index = partition.partition_index;
-            AdminError::check(
-                partition.error_code,
-                &format!("{topic}-{index}"),
-                partition.error_message.as_ref(),
-            )
-            .map_err(Failed::answered)?;
-            let producers = partition.active_producers.iter();
-            open.extend(producers.filter_map(|producer| open_transaction(topic, index, producer)));
-        }
-        Ok(open)
+        let mut hanging: Vec<OpenTransaction> = self.repeat(attempt).await?;
+        hanging.sort();
+        Ok(hanging)
     }
 
     /// Writes the marker that its coordinator has not written: the transaction counts as aborted on this partition.
@@ -252,7 +185,7 @@ impl Admin {
             ..WritableTxnMarker::default()
         };
         let request = WriteTxnMarkersRequest { markers: vec![marker], ..WriteTxnMarkersRequest::default() };
-        let attempt = async || {
+        let attempt = || async {
             let leaders = self.leaders(topic, Some(&[*partition])).await?;
             let leader = *leaders.keys().next().ok_or_else(|| AdminError::silent(&subject))?;
             let response = self.call(Target::Broker(leader), 1..=1, request.clone()).await?;
@@ -263,16 +196,4 @@ impl Admin {
         };
         self.repeat(attempt).await
     }
-}
-
-fn open_transaction(topic: &str, partition: i32, producer: &ProducerState) -> Option<OpenTransaction> {
-    (producer.current_txn_start_offset != NONE).then(|| OpenTransaction {
-        topic: topic.to_owned(),
-        partition,
-        first_offset: EndOffset(producer.current_txn_start_offset),
-        last_write: Timestamp(producer.last_timestamp),
-        producer_id: producer.producer_id,
-        epoch: i16::try_from(producer.producer_epoch).unwrap_or(-1),
-        coordinator_epoch: producer.coordinator_epoch,
-    })
 }

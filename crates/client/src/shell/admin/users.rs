@@ -1,6 +1,6 @@
 //! Users that log in by SCRAM.
 
-use super::{Admin, AdminError};
+use super::{Admin, AdminError, Transport};
 use crate::core::Target;
 use crate::core::error::code_of;
 use auth::Secret;
@@ -25,7 +25,7 @@ pub struct ScramUser {
     pub iterations: i32,
 }
 
-impl Admin {
+impl<T: Transport> Admin<T> {
     /// The users that can log in by SCRAM, in order of their names.
     ///
     /// # Errors

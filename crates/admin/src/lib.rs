@@ -1,0 +1,16 @@
+//! Admin operations that take more than one request. The command line and the console parse and print around them.
+//!
+//! An operation is a plan, which changes nothing and can be shown, and its `apply`. Both send their requests through a
+//! [`client::Admin`]: over sockets for the command line, over the node's [`Gateway`] for the console. Either way the
+//! brokers check the permissions of the user; nothing here does.
+#![forbid(unsafe_code)]
+
+mod gateway;
+pub mod offset_reset;
+pub mod permissions;
+pub mod promotion;
+pub mod reassignment;
+pub mod throttle;
+pub mod transactions;
+
+pub use gateway::{Gateway, GatewayFailure};

@@ -1,0 +1,336 @@
+//! Resets the committed offsets of a group. The metadata that was committed with an offset stays.
+
+use base::{EndOffset, Span, Timestamp};
+use client::{
+    Admin, AdminError, AlterOp, ConfigResource, ConfigSource, ErrorCode, GroupOffset, OffsetSpec, Transport,
+};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+/// The group config that allows a reset while the group has members.
+const LIVE_KEY: &str = "ottla.offset.reset.live";
+const LIVE_TRIES: usize = 50;
+const LIVE_BACKOFF: Span = Span::from_millis(100);
+
+/// A topic and the number of a partition.
+pub type Partition = (String, i32);
+
+/// The partitions to reset.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// All that have a committed offset.
+    Committed,
+    /// Those of these that have a committed offset.
+    CommittedAmong(BTreeSet<Partition>),
+    /// Topics, each with some of its partitions or all.
+    Topics(Vec<(String, Option<Vec<i32>>)>),
+    /// Exactly these.
+    Partitions(BTreeSet<Partition>),
+}
+
+/// The new offset of each partition. One outside of the log becomes the log start offset or the log end offset.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Position {
+    /// The log start offset.
+    Earliest,
+    /// This many records before the log end offset.
+    BeforeEnd(i64),
+    /// This offset.
+    Offset(i64),
+    /// The first record with this or a later timestamp, or else the log end offset.
+    Time(Timestamp),
+    /// The committed offset plus this number.
+    Shift(i64),
+    /// An offset for each partition; `None` deletes the committed offset. Other partitions keep theirs.
+    Offsets(BTreeMap<Partition, Option<i64>>),
+}
+
+/// What a reset does if the group has members, which would overwrite the new offsets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Members {
+    /// It fails.
+    Reject,
+    /// The members give up their partitions, get them again, and continue at the new offsets.
+    Rebalance,
+}
+
+/// The new offsets of a group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Plan {
+    group: String,
+    /// In order of topic and partition.
+    pub changes: Vec<Change>,
+}
+
+/// The reset of one partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Change {
+    /// The partition.
+    pub partition: Partition,
+    /// The committed offset, if there is one.
+    pub old: Option<i64>,
+    /// The new one; `None` deletes it.
+    pub new: Option<i64>,
+    /// The log start offset and the log end offset. `None` in a confirmed plan.
+    pub log: Option<(i64, i64)>,
+    /// Whether the requested offset is outside of the log.
+    pub is_clamped: bool,
+    metadata: String,
+}
+
+/// Why a reset is not planned or not applied.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ResetError {
+    /// A named partition does not exist.
+    UnknownPartition(Partition),
+    /// A partition has no committed offset to shift.
+    NotCommitted(Partition),
+    /// The group has this many members.
+    HasMembers(usize),
+    /// An open transaction is about to commit offsets of the group.
+    OpenTransaction,
+    /// The assignor of the members adds its own data to assignments, so the coordinator cannot rebalance them.
+    OpaqueAssignor,
+    /// The cluster has no reset for groups with members.
+    LiveUnsupported,
+    /// A request has failed.
+    Request(AdminError),
+}
+
+type Committed = BTreeMap<Partition, GroupOffset>;
+
+impl Plan {
+    /// Looks up the committed offsets and computes the new ones.
+    ///
+    /// # Errors
+    /// If a partition does not exist or has no offset to shift, or a transaction is about to commit offsets.
+    pub async fn new<T: Transport>(
+        admin: &Admin<T>,
+        group: &str,
+        scope: &Scope,
+        position: &Position,
+    ) -> Result<Self, ResetError> {
+        let committed = committed(admin, group).await?;
+        let mut topics: BTreeMap<String, Vec<i32>> = BTreeMap::new();
+        for (topic, index) in partitions(admin, scope, &committed).await? {
+            topics.entry(topic).or_default().push(index);
+        }
+        let mut changes = Vec::new();
+        for (topic, indexes) in topics {
+            let starts = offsets(admin, &topic, &indexes, OffsetSpec::Earliest).await?;
+            let ends = offsets(admin, &topic, &indexes, OffsetSpec::Latest).await?;
+            let mut at_time = BTreeMap::new();
+            if let Position::Time(time) = position {
+                // Negative timestamps have other meanings in ListOffsets.
+                at_time = offsets(admin, &topic, &indexes, OffsetSpec::At(Timestamp(time.0.max(0)))).await?;
+            }
+            for index in indexes {
+                let start = starts.get(&index).copied().unwrap_or(0);
+                let end = ends.get(&index).copied().unwrap_or(start).max(start);
+                let change = Change::new((topic.clone(), index), None, &committed);
+                let wanted = position.offset(&change, (start, end), at_time.get(&index).copied())?;
+                let new = wanted.map(|offset| offset.clamp(start, end));
+                changes.push(Change { new, log: Some((start, end)), is_clamped: new != wanted, ..change });
+            }
+        }
+        Ok(Self { group: group.to_owned(), changes })
+    }
+
+    /// A plan that was shown earlier, from the partition, the old offset and the new offset of each change. `None` if the
+    /// group has committed other offsets since.
+    ///
+    /// # Errors
+    /// If the committed offsets cannot be read.
+    pub async fn confirm<T: Transport>(
+        admin: &Admin<T>,
+        group: &str,
+        changes: Vec<(Partition, Option<i64>, Option<i64>)>,
+    ) -> Result<Option<Self>, ResetError> {
+        let committed = committed(admin, group).await?;
+        let confirmed = changes.into_iter().map(|(partition, old, new)| {
+            Some(Change::new(partition, new, &committed)).filter(|change| change.old == old)
+        });
+        Ok(confirmed.collect::<Option<_>>().map(|changes| Self { group: group.to_owned(), changes }))
+    }
+
+    /// Commits the new offsets, and deletes those that the plan deletes.
+    ///
+    /// # Errors
+    /// If the group has members that cannot or must not be rebalanced, or a request fails.
+    pub async fn apply<T: Transport>(&self, admin: &Admin<T>, members: Members) -> Result<(), ResetError> {
+        let set: Vec<GroupOffset> = self.changes.iter().filter_map(Change::new_offset).collect();
+        let deleted = self.changes.iter().filter(|change| change.new.is_none() && change.old.is_some());
+        let deleted: Vec<Partition> = deleted.map(|change| change.partition.clone()).collect();
+        if !set.is_empty() {
+            match admin.set_group_offsets(&self.group, &set).await.map_err(ResetError::from) {
+                Err(ResetError::HasMembers(_)) if members == Members::Rebalance => {
+                    self.set_live(admin, &set).await?
+                }
+                outcome => outcome?,
+            }
+        }
+        if !deleted.is_empty() {
+            admin.delete_group_offsets(&self.group, &deleted).await?;
+        }
+        Ok(())
+    }
+
+    /// Allows the reset in the group's config, and restores the config afterwards.
+    async fn set_live<T: Transport>(
+        &self,
+        admin: &Admin<T>,
+        offsets: &[GroupOffset],
+    ) -> Result<(), ResetError> {
+        let group = ConfigResource::Group(self.group.clone());
+        let configs = admin.describe_configs(&group, Some(&[LIVE_KEY])).await?;
+        let before = configs.into_iter().find(|config| config.source == ConfigSource::Group);
+        match admin.alter_configs(&group, &[(LIVE_KEY.to_owned(), AlterOp::Set("true".to_owned()))]).await {
+            Err(error) if error.code() == ErrorCode::InvalidConfig => {
+                return Err(ResetError::LiveUnsupported);
+            }
+            outcome => outcome?,
+        }
+        let outcome = self.set_when_allowed(admin, offsets).await;
+        let restore = before.and_then(|config| config.value).map_or(AlterOp::Delete, AlterOp::Set);
+        admin.alter_configs(&group, &[(LIVE_KEY.to_owned(), restore)]).await?;
+        outcome
+    }
+
+    /// The coordinator may get the group's config a moment later.
+    async fn set_when_allowed<T: Transport>(
+        &self,
+        admin: &Admin<T>,
+        offsets: &[GroupOffset],
+    ) -> Result<(), ResetError> {
+        for _ in 0..LIVE_TRIES {
+            match admin.set_group_offsets(&self.group, offsets).await.map_err(ResetError::from) {
+                Err(ResetError::HasMembers(_)) => admin.transport().sleep(LIVE_BACKOFF).await,
+                outcome => return outcome,
+            }
+        }
+        Err(ResetError::OpaqueAssignor)
+    }
+}
+
+/// Checks before a reset with [`Members::Reject`] that it can succeed. A group that does not exist has no members.
+///
+/// # Errors
+/// If the group has members, or a request fails.
+pub async fn require_no_members<T: Transport>(admin: &Admin<T>, group: &str) -> Result<(), ResetError> {
+    match admin.describe_group(group).await {
+        Ok(group) if !group.members.is_empty() => Err(ResetError::HasMembers(group.members.len())),
+        Err(error) if !error.is_not_found() => Err(error.into()),
+        Ok(_) | Err(_) => Ok(()),
+    }
+}
+
+impl Position {
+    fn offset(
+        &self,
+        change: &Change,
+        (start, end): (i64, i64),
+        at_time: Option<i64>,
+    ) -> Result<Option<i64>, ResetError> {
+        Ok(match self {
+            Self::Earliest => Some(start),
+            Self::BeforeEnd(count) => Some(end.saturating_sub(*count).max(start)),
+            Self::Offset(offset) => Some(*offset),
+            Self::Time(_) => Some(at_time.unwrap_or(end)),
+            Self::Shift(count) => {
+                let old = change.old.ok_or_else(|| ResetError::NotCommitted(change.partition.clone()))?;
+                Some(old.saturating_add(*count))
+            }
+            Self::Offsets(offsets) => offsets.get(&change.partition).copied().unwrap_or(change.old),
+        })
+    }
+}
+
+impl Change {
+    fn new(partition: Partition, new: Option<i64>, committed: &Committed) -> Self {
+        let old = committed.get(&partition);
+        let metadata = old.map(|old| old.metadata.clone()).unwrap_or_default();
+        Self { partition, old: old.map(|old| old.offset.0), new, log: None, is_clamped: false, metadata }
+    }
+
+    fn new_offset(&self) -> Option<GroupOffset> {
+        let (topic, partition) = self.partition.clone();
+        Some(GroupOffset { topic, partition, offset: EndOffset(self.new?), metadata: self.metadata.clone() })
+    }
+}
+
+impl From<AdminError> for ResetError {
+    fn from(error: AdminError) -> Self {
+        if error.code() == ErrorCode::UnknownMemberId {
+            // The response to a commit from outside does not say how many there are.
+            Self::HasMembers(1)
+        } else if error.code() == ErrorCode::UnstableOffsetCommit {
+            Self::OpenTransaction
+        } else {
+            Self::Request(error)
+        }
+    }
+}
+
+impl fmt::Display for ResetError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::UnknownPartition((topic, index)) => write!(f, "{topic} has no partition {index}"),
+            Self::NotCommitted((topic, index)) => write!(f, "{topic}-{index} has no committed offset"),
+            Self::HasMembers(1) => f.write_str("the group has a member"),
+            Self::HasMembers(count) => write!(f, "the group has {count} members"),
+            Self::OpenTransaction => f.write_str("an open transaction is about to commit offsets of the group"),
+            Self::OpaqueAssignor => f.write_str(
+                "the group cannot be reset while it has members: its assignor, such as that of Kafka Streams, adds data to assignments",
+            ),
+            Self::LiveUnsupported => f.write_str(
+                "this cluster cannot set offsets while the group has members, because it runs Apache Kafka or an earlier version of Ottla",
+            ),
+            Self::Request(error) => error.fmt(f),
+        }
+    }
+}
+
+impl std::error::Error for ResetError {}
+
+async fn committed<T: Transport>(admin: &Admin<T>, group: &str) -> Result<Committed, ResetError> {
+    let offsets = admin.stable_group_offsets(group).await?;
+    Ok(offsets.into_iter().map(|offset| ((offset.topic.clone(), offset.partition), offset)).collect())
+}
+
+async fn partitions<T: Transport>(
+    admin: &Admin<T>,
+    scope: &Scope,
+    committed: &Committed,
+) -> Result<BTreeSet<Partition>, ResetError> {
+    let topics = match scope {
+        Scope::Committed => return Ok(committed.keys().cloned().collect()),
+        Scope::CommittedAmong(some) => {
+            return Ok(committed.keys().filter(|one| some.contains(one)).cloned().collect());
+        }
+        Scope::Partitions(all) => return Ok(all.clone()),
+        Scope::Topics(topics) => topics,
+    };
+    let mut all = BTreeSet::new();
+    for (topic, some) in topics {
+        let described = admin.describe_topics(&[topic]).await?;
+        let known: Vec<i32> =
+            described.iter().flat_map(|topic| &topic.partitions).map(|one| one.index).collect();
+        for index in some.as_ref().unwrap_or(&known) {
+            if !known.contains(index) {
+                return Err(ResetError::UnknownPartition((topic.clone(), *index)));
+            }
+            all.insert((topic.clone(), *index));
+        }
+    }
+    Ok(all)
+}
+
+async fn offsets<T: Transport>(
+    admin: &Admin<T>,
+    topic: &str,
+    indexes: &[i32],
+    spec: OffsetSpec,
+) -> Result<BTreeMap<i32, i64>, AdminError> {
+    let found = admin.list_offsets(topic, Some(indexes), spec).await?;
+    Ok(found.iter().filter_map(|at| Some((at.partition, at.offset?.0))).collect())
+}

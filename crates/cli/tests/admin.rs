@@ -1,0 +1,252 @@
+//! Admin operations on real nodes, through the command line and through the console.
+
+#![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
+
+mod dev;
+
+use base::EndOffset;
+use base64::Engine as _;
+use client::core::parse_addresses;
+use client::{Admin, ClusterSettings, GroupOffset};
+use serde_json::{Value, json};
+use std::io::{Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+const OTTLA: &str = env!("CARGO_BIN_EXE_ottla");
+
+/// Nodes that end with the test.
+struct Nodes {
+    processes: Vec<Child>,
+    kafka: String,
+    http: String,
+    data: tempfile::TempDir,
+}
+
+impl Nodes {
+    fn one(settings: &[&str]) -> Self {
+        let (process, data, [kafka, http]) =
+            dev::start(&[&["offsets.topic.num.partitions=1"], settings].concat());
+        Self { processes: vec![process], kafka, http, data }
+    }
+
+    /// A broker for each rack, from id 1 on. The first one is the controller.
+    fn in_racks(racks: &[&str]) -> Self {
+        let held: Vec<_> =
+            racks.iter().map(|_| [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap())).collect();
+        let addresses: Vec<_> =
+            held.into_iter().map(|all| all.map(|one| one.local_addr().unwrap().to_string())).collect();
+        let [kafka, controller, http] = addresses[0].clone();
+        let mut nodes = Self { processes: Vec::new(), kafka, http, data: tempfile::tempdir().unwrap() };
+        for (id, (rack, [kafka, peers, http])) in (1..).zip(racks.iter().zip(&addresses)) {
+            let directory = nodes.data.path().join(format!("node-{id}"));
+            let settings = [
+                format!("node.id={id}"),
+                format!("broker.rack={rack}"),
+                "process.roles=broker,controller".to_owned(),
+                format!("controller.quorum.voters=1@{controller}"),
+                format!("listeners=PLAINTEXT://{kafka},CONTROLLER://{peers}"),
+                "controller.listener.names=CONTROLLER".to_owned(),
+                format!("ottla.http.listeners=http://{http}"),
+                "ottla.balancer.enable=false".to_owned(),
+                format!("log.dirs={}", directory.display()),
+            ];
+            let mut command = Command::new(OTTLA);
+            command.arg("serve").args(settings.iter().flat_map(|setting| ["--set", setting]));
+            nodes.processes.push(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+        }
+        let serving = || nodes.run("cluster info --output json", "").1.matches("\"fenced\":false").count();
+        eventually("all brokers serve", || serving() == racks.len());
+        nodes
+    }
+
+    /// Whether a command succeeds, and its output: only the standard output if it does.
+    fn run(&self, command: &str, input: &str) -> (bool, String) {
+        let mut child = Command::new(OTTLA)
+            .args(command.split(' '))
+            .args(["-b", &self.kafka, "--timeout", "90"])
+            .current_dir(self.data.path())
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
+        let output = child.wait_with_output().unwrap();
+        let printed = if output.status.success() { output.stdout } else { output.stderr };
+        (output.status.success(), String::from_utf8(printed).unwrap())
+    }
+
+    #[track_caller]
+    fn say(&self, command: &str) -> String {
+        let (has_succeeded, output) = self.run(command, "");
+        assert!(has_succeeded, "{command}: {output}");
+        output
+    }
+
+    /// Sends a change to the console, with `USER:PASSWORD` unless that is empty.
+    fn post(&self, credentials: &str, path: &str, body: &Value) -> (u16, Value) {
+        let encoded = base64::prelude::BASE64_STANDARD.encode(credentials);
+        let user = if credentials.is_empty() {
+            String::new()
+        } else {
+            format!("Authorization: Basic {encoded}\r\n")
+        };
+        let (host, body) = (&self.http, body.to_string());
+        let head = format!(
+            "Host: {host}\r\n{user}Ottla-Console: 1\r\nConnection: close\r\nContent-Length: {}",
+            body.len()
+        );
+        let mut socket = TcpStream::connect(host).unwrap();
+        socket.write_all(format!("POST /ui/api/{path} HTTP/1.1\r\n{head}\r\n\r\n{body}").as_bytes()).unwrap();
+        let mut response = String::new();
+        socket.read_to_string(&mut response).unwrap();
+        let (head, body) = response.split_once("\r\n\r\n").unwrap();
+        (head.split(' ').nth(1).unwrap().parse().unwrap(), serde_json::from_str(body).unwrap())
+    }
+
+    /// Plans a change in the console as soon as it shows what the change is about, and applies the plan.
+    fn plan_and_apply(&self, credentials: &str, path: &str, mut request: Value) -> (u16, Value) {
+        request["dry_run"] = true.into();
+        let mut plan = Value::Null;
+        eventually(path, || {
+            plan = self.post(credentials, path, &request).1["plan"].take();
+            plan.is_string()
+        });
+        self.post(credentials, path, &json!({ "plan": plan }))
+    }
+
+    fn admin<T>(&self, work: impl AsyncFnOnce(&Admin) -> T) -> T {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.block_on(async {
+            work(&Admin::new(ClusterSettings::new(parse_addresses(&self.kafka).unwrap()))).await
+        })
+    }
+
+    fn replicas(&self, topic: &str) -> Vec<Vec<i32>> {
+        let mut described =
+            self.admin(async |admin| admin.describe_topics(&[topic]).await).unwrap_or_default();
+        described.drain(..).flat_map(|topic| topic.partitions).map(|partition| partition.replicas).collect()
+    }
+
+    /// Waits until each of 12 partitions has two replicas, none on `drained`. One has to be in each rack then.
+    #[track_caller]
+    fn check_racks(&self, topic: &str, drained: &[i32]) {
+        let is_done =
+            |replicas: &Vec<i32>| replicas.len() == 2 && replicas.iter().all(|id| !drained.contains(id));
+        let mut all = Vec::new();
+        eventually(topic, || {
+            all = self.replicas(topic);
+            all.len() == 12 && all.iter().all(is_done)
+        });
+        assert_eq!(
+            all.iter().filter(|replicas| (replicas[0] <= 2) == (replicas[1] <= 2)).count(),
+            0,
+            "{all:?}"
+        );
+    }
+}
+
+impl Drop for Nodes {
+    fn drop(&mut self) {
+        for process in &mut self.processes {
+            let _gone = process.kill();
+            let _gone = process.wait();
+        }
+    }
+}
+
+#[track_caller]
+#[expect(clippy::disallowed_methods, reason = "real nodes take real time")]
+fn eventually(what: &str, mut is_so: impl FnMut() -> bool) {
+    for _ in 0..600 {
+        if is_so() {
+            return;
+        }
+        std::thread::sleep(Duration::from_millis(200));
+    }
+    panic!("timed out: {what}");
+}
+
+#[test]
+fn reassignments_keep_a_replica_in_each_rack() {
+    let nodes = Nodes::in_racks(&["a", "a", "b", "b"]);
+    nodes.say("topic create drained -p 12 -r 2");
+    nodes.say("topic create raised -p 12 -r 1");
+    eventually("the topics exist", || nodes.replicas("raised").len() == 12);
+    nodes.say("topic alter raised -r 2 --wait");
+    nodes.check_racks("raised", &[]);
+    nodes.say("cluster drain 4 --throttle 10M --wait");
+    nodes.check_racks("drained", &[4]);
+    assert_eq!(nodes.plan_and_apply("", "brokers/2/drain", json!({})), (200, json!({})));
+    nodes.check_racks("drained", &[2, 4]);
+    nodes.check_racks("raised", &[2, 4]);
+
+    nodes.say("cluster drain 4 --cancel");
+    let request = json!({ "to": [1, 4], "throttle": 10_000_000 });
+    assert_eq!(nodes.plan_and_apply("", "topics/drained/moves", request), (200, json!({ "partitions": 12 })));
+    nodes.check_racks("drained", &[2, 3]);
+    eventually("the console removes its throttle", || {
+        !nodes.say("topic describe drained").contains("throttled")
+    });
+}
+
+#[test]
+fn an_offset_reset_keeps_the_commit_metadata() {
+    let node = Nodes::one(&[]);
+    node.say("topic create orders -p 1");
+    assert!(node.run("produce orders", "a\nb\nc\n").0);
+    let at = |offset| {
+        let (topic, metadata) = ("orders".to_owned(), "checkpoint".to_owned());
+        vec![GroupOffset { topic, partition: 0, offset: EndOffset(offset), metadata }]
+    };
+    let committed = || node.admin(async |admin| admin.group_offsets("billing").await.unwrap());
+    node.admin(async |admin| admin.set_group_offsets("billing", &at(3)).await.unwrap());
+    node.say("group reset billing --shift-by -1 --undo-file undo.csv");
+    assert_eq!(committed(), at(2));
+    assert_eq!(node.plan_and_apply("", "groups/billing/reset", json!({ "to": { "earliest": true } })).0, 200);
+    assert_eq!(committed(), at(0));
+    node.say("group reset billing --from-file undo.csv");
+    assert_eq!(committed(), at(3));
+}
+
+#[test]
+fn the_console_resets_offsets_with_the_permissions_of_its_user() {
+    let node = Nodes::one(&[
+        "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT",
+        "sasl.enabled.mechanisms=PLAIN",
+        "listener.name.plaintext.plain.sasl.jaas.config=Plain required user_admin=one user_jana=two;",
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "super.users=User:admin",
+    ]);
+    let settings =
+        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=admin\nsasl.password=one\n";
+    std::fs::write(node.data.path().join("admin"), settings).unwrap();
+    let as_admin = |command: &str| node.say(&format!("{command} --command-config admin"));
+    as_admin("topic create orders -p 1");
+    as_admin("group reset billing orders --to end");
+    as_admin("acl add --user jana --operation read --topic orders");
+    as_admin("acl add --user jana --operation describe --group billing");
+    let reset =
+        || node.plan_and_apply("jana:two", "groups/billing/reset", json!({ "to": { "latest": true } }));
+    let (status, body) = reset();
+    assert_eq!((status, &body["error"]["name"]), (403, &json!("GROUP_AUTHORIZATION_FAILED")), "{body}");
+    as_admin("acl add --user jana --operation read --group billing");
+    assert_eq!(reset(), (200, json!({ "done": true })));
+}
+
+#[test]
+fn a_promotion_in_the_console_stops_the_source_topic() {
+    let (east, west) = (Nodes::one(&[]), Nodes::one(&[]));
+    east.say("topic create orders -p 1");
+    assert!(east.run("produce orders", "a\nb\n").0);
+    west.say(&format!("mirror link create east --from {}", east.kafka));
+    let request = json!({ "link": "east", "stop_source": true });
+    eventually("the topic is mirrored", || west.run("consume orders -e", "") == (true, "a\nb\n".to_owned()));
+    let (status, body) = west.plan_and_apply("", "mirrors/promote", request);
+    assert_eq!((status, &body["topics"]), (200, &json!(1)), "{body}");
+    assert!(!east.run("produce orders", "lost\n").0, "the source accepts no more records");
+    eventually("clients can write to the topic", || west.run("produce orders", "c\n").0);
+    assert_eq!(west.say("consume orders -e"), "a\nb\nc\n");
+}
