@@ -71,9 +71,14 @@ impl Transport for Gateway {
         timeout: Span,
     ) -> Result<R::Response, GatewayFailure> {
         let to = match target {
-            // Every broker forwards requests for the controller.
-            Target::Any | Target::Controller => self.view().node.config.node_id,
-            Target::Broker(id) | Target::Coordinator(id) => BrokerId(id),
+            // Another broker does not forward a request that was forwarded to it. The configs of all brokers are in the
+            // metadata, so this broker forwards their changes to the controller.
+            Target::Broker(id) | Target::Coordinator(id) if R::KEY != ApiKey::IncrementalAlterConfigs => {
+                BrokerId(id)
+            }
+            Target::Any | Target::Controller | Target::Broker(_) | Target::Coordinator(_) => {
+                self.view().node.config.node_id
+            }
         };
         let (sender, receiver) = oneshot::channel();
         // Sending fails only if the future was dropped.

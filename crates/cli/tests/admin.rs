@@ -53,7 +53,7 @@ impl Nodes {
                 format!("log.dirs={}", directory.display()),
             ];
             let mut command = Command::new(OTTLA);
-            command.arg("serve").args(settings.iter().flat_map(|setting| ["--set", setting]));
+            command.arg("server").args(settings.iter().flat_map(|setting| ["--set", setting]));
             nodes.processes.push(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
         }
         let serving = || nodes.run("cluster info --output json", "").1.matches("\"fenced\":false").count();
