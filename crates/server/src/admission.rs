@@ -105,7 +105,7 @@ impl Admission {
             false => (self.room.min(limits.max) / 2).max(1),
         };
         let unauthenticated = open.unauthenticated(is_for_nodes).add(ip, max as usize, Instant::now());
-        let unauthenticated = Some(unauthenticated.ok_or("too many clients have not logged in yet")?);
+        let unauthenticated = Some(unauthenticated.ok_or("too many clients have not authenticated yet")?);
         let of_ip = open.per_ip.entry(ip).or_default();
         *of_ip += 1;
         open.all += 1;

@@ -85,7 +85,7 @@ impl Issuer {
             Err(error) => issuer.report(&error),
         }
         if config.keys_url.starts_with("http:") {
-            tracing::warn!(target: NETWORK, listener, url = config.keys_url, "the keys of the issuer are fetched without TLS: an attacker who changes the response can log in as any user");
+            tracing::warn!(target: NETWORK, listener, url = config.keys_url, "the keys of the identity provider are fetched without TLS: an attacker who changes the response can authenticate as any user");
         }
         Ok(issuer)
     }
@@ -97,7 +97,7 @@ impl Issuer {
 
     fn report(&self, error: &str) {
         let listener = &self.listener;
-        tracing::error!(target: NETWORK, listener, error, "the keys of the issuer cannot be fetched: the old ones stay, if there are any");
+        tracing::error!(target: NETWORK, listener, error, "the keys of the identity provider cannot be fetched: the old ones stay, if there are any");
     }
 
     fn check(&self, token: &str, now: Timestamp) -> Result<Bearer, Refusal> {

@@ -326,7 +326,7 @@ async fn serve<C: Core>(
                 idle_timeout.note_activity(!inbox.is_empty());
             }
             () = login_timeout(login_until), if has_to_log_in => {
-                return Err(io::Error::new(io::ErrorKind::TimedOut, "the client does not log in"));
+                return Err(io::Error::new(io::ErrorKind::TimedOut, "the client does not authenticate"));
             }
             () = admitted.replaced() => return Err(replaced()),
             over = idle_timeout.wait() => {
@@ -343,7 +343,7 @@ async fn serve<C: Core>(
 fn replaced() -> io::Error {
     io::Error::new(
         io::ErrorKind::TimedOut,
-        "replaced by a new connection, because the client has not logged in",
+        "replaced by a new connection, because the client has not authenticated",
     )
 }
 

@@ -170,7 +170,9 @@ impl KnownSchemas {
         if check.reads_records
             && let Err(error) = found.parsed.validate(&data)
         {
-            return Err(Problem::Invalid(format!("The {part} does not fit the schema {schema}: {error}")));
+            return Err(Problem::Invalid(format!(
+                "The {part} is not valid for the schema {schema}: {error}"
+            )));
         }
         Ok(())
     }

@@ -148,7 +148,7 @@ impl Reactor {
         let outcome = session.authenticate(message, &directory);
         let refusal = directory.refusal.take();
         if let Some(reason) = &refusal {
-            fx.log(Level::Info, format!("Login of {} failed: {reason}", connection.caller()));
+            fx.log(Level::Info, format!("Authentication of {} failed: {reason}", connection.caller()));
         }
         if let Some(user) = user {
             let client = (connection.caller().host, user.as_str());
@@ -165,8 +165,10 @@ impl Reactor {
             }
             Outcome::Failed(_) if refusal.is_some() => {}
             Outcome::Failed(reason) => {
-                let reason = reason.as_deref().unwrap_or("it is not that of the first login");
-                fx.log(Level::Info, format!("Login of {} failed: {reason}", connection.caller()));
+                let reason = reason
+                    .as_deref()
+                    .unwrap_or("the principal differs from that of the first authentication");
+                fx.log(Level::Info, format!("Authentication of {} failed: {reason}", connection.caller()));
             }
             Outcome::Continue(_) | Outcome::Unexpected => {}
         }
@@ -212,7 +214,7 @@ impl Reactor {
                     if let Err(malformed) = sasl::authenticate(self, &raw, now, fx) {
                         self.refuse(
                             raw.token.conn,
-                            &format!("the login cannot be answered: {malformed:?}"),
+                            &format!("the authentication cannot be answered: {malformed:?}"),
                             fx,
                         );
                     }

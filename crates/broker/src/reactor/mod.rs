@@ -216,7 +216,7 @@ impl Reactor {
             match session.admit(&frame, &self.view, now.mono) {
                 // A login is answered at once, unless it has to wait.
                 Entry::Request | Entry::Bare if !session.is_open() && connection.in_flight() > 0 => {
-                    return self.refuse(conn, "the client does not wait for the response to its login", fx);
+                    return self.refuse(conn, "the client does not wait for its authentication response", fx);
                 }
                 Entry::Request => {}
                 Entry::Bare => return self.bare_message(now, conn, &frame, fx),
@@ -234,7 +234,7 @@ impl Reactor {
         if token.slot >= LOGIN_REQUESTS_MAX
             && connection.session.as_ref().is_some_and(|session| !session.is_open())
         {
-            return self.refuse(conn, "the client sends too many requests before its login", fx);
+            return self.refuse(conn, "the client sends too many requests before it authenticates", fx);
         }
         let caller = connection.caller_as(head.client_id.as_ref());
         let (checks, body) = (Checks::default(), reader.rest());

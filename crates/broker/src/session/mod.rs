@@ -193,16 +193,16 @@ impl Session {
         match &self.phase {
             Phase::Failed => Entry::Dropped,
             Phase::Handshake | Phase::Login { .. } if is_too_large => {
-                Entry::Closed("a request before the login is larger than sasl.server.max.receive.size")
+                Entry::Closed("a request before authentication is larger than sasl.server.max.receive.size")
             }
             Phase::Login { is_bare: true, .. } => Entry::Bare,
             Phase::Login { .. } if is(ApiKey::SaslAuthenticate) || is(ApiKey::SaslHandshake) => {
                 Entry::Request
             }
-            Phase::Login { .. } => Entry::Closed("the client does not finish its login"),
+            Phase::Login { .. } => Entry::Closed("the client does not finish its authentication"),
             Phase::Handshake if is(ApiKey::ApiVersions) || is(ApiKey::SaslHandshake) => Entry::Request,
             Phase::Handshake => {
-                Entry::Closed("the listener demands a login (SASL), and the client sends none")
+                Entry::Closed("the listener requires SASL, and the client does not authenticate")
             }
             Phase::Open if is(ApiKey::SaslHandshake) => Entry::Request,
             Phase::Open => self.end(&view.image.delegation_tokens, now).map_or(Entry::Request, Entry::Closed),
@@ -214,7 +214,7 @@ impl Session {
         let identity = self.identity.as_ref()?;
         if identity.expires.is_some_and(|expires| expires < now) {
             return Some(
-                "the client has not logged in again in time (connections.max.reauth.ms, or its token has expired)",
+                "the client has not re-authenticated in time (connections.max.reauth.ms, or its token has expired)",
             );
         }
         let is_gone = identity.token_id.as_ref().is_some_and(|id| tokens.get(id).is_none());

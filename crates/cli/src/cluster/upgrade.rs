@@ -25,7 +25,7 @@ pub(crate) struct Upgrade {
     #[arg(long, requires = "change")]
     dry_run: bool,
     /// Upgraded nodes whose release cannot be queried, separated by commas: dedicated controllers or stopped
-    /// nodes.
+    /// nodes. The level ottla.version=5 needs all brokers running.
     #[arg(long, value_delimiter = ',', value_name = "ID")]
     without: Vec<i32>,
     #[arg(long, value_enum, default_value_t)]

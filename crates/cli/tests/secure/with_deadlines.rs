@@ -82,7 +82,7 @@ fn the_client_logs_in_again_without_a_new_connection() {
     assert_eq!(ended.unwrap().code(), Some(124), "it reads until the time is over");
     assert!(site.run_as("admin", "topic create last", ""));
     let log = node.log_until("topic last");
-    assert!(!log.contains("has not logged in again"), "{log}");
+    assert!(!log.contains("has not re-authenticated"), "{log}");
 }
 
 #[test]

@@ -210,7 +210,7 @@ impl State {
             return Ok(());
         }
         self.view().node.audit.refused(caller, operation, resource, name);
-        let text = format!("{} lacks the right {operation} on {resource} {name}.\n", caller.principal);
+        let text = format!("{} lacks the permission {operation} on {resource} {name}.\n", caller.principal);
         Err(if caller.principal == Principal::ANONYMOUS {
             login_needed(&text)
         } else {

@@ -252,7 +252,7 @@ fn copies(links: &BTreeMap<String, LinkState>, page: &mut Page<'_>) -> fmt::Resu
     let states = links.iter().map(|(link, state)| {
         ([("link", link.clone())], u64::from(state.error.is_none() && state.source_cluster.is_some()))
     });
-    page.gauges("ottla_mirror_link_up", "1 if the other cluster is reached over the link", states)
+    page.gauges("ottla_mirror_link_up", "1 if the link reaches its source cluster", states)
 }
 
 fn process(page: &mut Page<'_>) -> fmt::Result {

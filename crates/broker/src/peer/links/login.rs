@@ -74,10 +74,10 @@ fn check_handshake(response: &SaslHandshakeResponse) -> Result<(), String> {
     let enabled: Vec<&str> = response.mechanisms.iter().map(|name| name.as_str()).collect();
     match (response.error_code, enabled.is_empty()) {
         (0, _) => Ok(()),
-        (_, true) => {
-            Err("its listener demands no login: give all nodes the same listener.security.protocol.map"
-                .to_owned())
-        }
+        (_, true) => Err(
+            "its listener requires no authentication: give all nodes the same listener.security.protocol.map"
+                .to_owned(),
+        ),
         (_, false) => Err(format!(
             "the mechanism of this node is not among its sasl.enabled.mechanisms ({})",
             enabled.join(", ")

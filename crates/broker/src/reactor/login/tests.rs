@@ -116,7 +116,7 @@ fn a_client_that_does_not_log_in_is_closed_at_once() {
     let conn = node.connect_by("LOGIN");
     let sent = node.send_on(conn, 5, &ListGroupsRequest::default());
     assert_eq!((node.reply::<ListGroupsRequest>(sent), &*node.closed), (None, &[conn][..]));
-    assert!(node.log.iter().any(|line| line.contains("demands a login")), "{:?}", node.log);
+    assert!(node.log.iter().any(|line| line.contains("requires SASL")), "{:?}", node.log);
 }
 
 #[test]
