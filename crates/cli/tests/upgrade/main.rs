@@ -1,0 +1,103 @@
+//! Opens a data directory of each `ottla.version` level, as an earlier build has written it, and finalizes the upgrade.
+//!
+//! `write.py` makes an archive from the binary of a commit. Never write one again with a later build.
+//!
+//! | level | commit | what its archive adds |
+//! |---|---|---|
+//! | 0 | 04b7f21 | topics, configs, all codecs, a compacted and a trimmed log, committed offsets |
+//! | 1 | dd77c91 | transactions, ACLs, SCRAM users |
+//! | 2 | ffb456e | quotas, a delegation token, schemas, a mirror link |
+//! | 3 | 696943b | roles |
+
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod contents;
+mod node;
+
+use cluster::controller::{FEATURES, OTTLA_VERSION};
+use contents::Contents;
+use node::{Directory, Node};
+use serde_json::json;
+use std::collections::BTreeMap;
+
+#[test]
+fn a_directory_of_level_0_is_complete_before_and_after_the_upgrade() {
+    upgrade_from(0);
+}
+
+#[test]
+fn a_directory_of_level_1_is_complete_before_and_after_the_upgrade() {
+    upgrade_from(1);
+}
+
+#[test]
+fn a_directory_of_level_2_is_complete_before_and_after_the_upgrade() {
+    upgrade_from(2);
+}
+
+#[test]
+fn a_directory_of_level_3_is_complete_before_and_after_the_upgrade() {
+    upgrade_from(3);
+}
+
+fn upgrade_from(level: i64) {
+    let directory = Directory::unpack(level);
+    let contents = Contents::read(&directory);
+    contents.check_logins(&directory);
+
+    let node = directory.start();
+    contents.check(&node);
+    let mut expected = levels(&node);
+    assert_eq!(expected[OTTLA_VERSION], level);
+    let planned = node.json("cluster upgrade --finalize --dry-run");
+    let change = json!({"name": OTTLA_VERSION, "from": level, "to": newest()[OTTLA_VERSION]});
+    assert!(planned["changes"].as_array().unwrap().contains(&change), "{planned}");
+    node.ok("cluster upgrade --feature ottla.version=4 --dry-run");
+    let node = check_levels_across_a_restart(&directory, node, &expected);
+    assert_eq!(node.run("role create early", "").is_ok(), level >= 3);
+    if level >= 3 {
+        node.ok("role delete early");
+    }
+
+    node.ok("cluster upgrade --feature ottla.version=4");
+    expected.insert(OTTLA_VERSION.to_owned(), 4);
+    let node = check_levels_across_a_restart(&directory, node, &expected);
+    assert_eq!(node.json("cluster upgrade")["upgrade_finalized"], false);
+
+    node.ok("cluster upgrade --finalize");
+    contents.check(&node);
+    let node = check_levels_across_a_restart(&directory, node, &newest());
+    assert_eq!(node.json("cluster upgrade")["upgrade_finalized"], true);
+    contents.check(&node);
+    drop(node);
+    contents.check_logins(&directory);
+
+    let node = directory.start();
+    node.ok("role create late");
+    contents.check_writes(&node);
+}
+
+/// The finalized level of each feature.
+fn levels(node: &Node) -> BTreeMap<String, i64> {
+    let report = node.json("cluster upgrade");
+    let features = report["features"].as_array().unwrap().iter();
+    features.map(|it| (it["name"].as_str().unwrap().to_owned(), it["finalized"].as_i64().unwrap())).collect()
+}
+
+fn newest() -> BTreeMap<String, i64> {
+    let features = FEATURES.iter().filter(|(_, _, high)| *high > 0);
+    features.map(|(name, _, high)| ((*name).to_owned(), i64::from(*high))).collect()
+}
+
+#[track_caller]
+fn check_levels_across_a_restart(
+    directory: &Directory,
+    node: Node,
+    expected: &BTreeMap<String, i64>,
+) -> Node {
+    assert_eq!(&levels(&node), expected);
+    drop(node);
+    let node = directory.start();
+    assert_eq!(&levels(&node), expected, "after a restart");
+    node
+}
