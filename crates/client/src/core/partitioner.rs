@@ -1,7 +1,7 @@
 //! Which partition a record goes to when its sender does not say.
 
 use base::Rng;
-use wire::record::murmur2;
+pub use wire::record::murmur2;
 
 /// What a partitioner may look at.
 #[derive(Clone, Copy, Debug)]

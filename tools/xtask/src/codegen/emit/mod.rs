@@ -36,7 +36,8 @@ pub(crate) fn index(modules: &[&str], files: &[(&str, &Module)]) -> String {
             }
         }
     }
-    out.push_str("}\n");
+    out.push_str("#[expect(deprecated, reason = \"the aliases belong here too\")]\n");
+    out.push_str("pub use crate::peer_greet::{PeerGreetRequest, PeerGreetResponse};\n}\n");
     let lists = lists(files);
     out.push_str(&list_macro(
         "with_requests",
