@@ -5,6 +5,7 @@
 mod bench;
 mod clock;
 mod codegen;
+mod compat;
 mod fuzz;
 mod licences;
 mod package;
@@ -18,6 +19,9 @@ use std::process::ExitCode;
 const USAGE: &str = "usage: cargo xtask CHORE
 
   codegen [--check]   write crates/wire/src/generated from crates/wire/schema, or fail when it is stale
+  compat              compare the sources and target/debug/ottla, as it is, with the interface of the releases
+  compat record NAME CHECKOUT BINARY LEVEL
+                      add the list of a release; LEVEL names a data directory in crates/cli/tests/upgrade that it can open
   test [--install] [--long] [--soak MINUTES] [--lane NAME]...
                       everything that CI runs, or the named lanes; --install gets missing system packages; --long does
                       more of everything that can be repeated, and an hour of load on one node (--soak: so long)
@@ -49,6 +53,8 @@ fn main() -> ExitCode {
     let outcome = match args.as_slice() {
         ["codegen"] => codegen::write(),
         ["codegen", "--check"] => codegen::check(),
+        ["compat"] => compat::check(),
+        ["compat", "record", name, checkout, binary, level] => compat::record(name, checkout, binary, level),
         ["test", rest @ ..] => test::main(rest),
         ["cluster"] => test::cluster::alone(None),
         ["cluster", what] => test::cluster::alone(Some(what)),

@@ -77,7 +77,7 @@ const CLIENT_NEEDS: &[(&str, &str)] = &[
 const LANES: &[Lane] = &[
     Lane {
         name: "build",
-        what: "format, generated files, tidy, lints; compiles everything that the other lanes run; in long runs the public crates as packages",
+        what: "format, generated files, tidy, lints; compiles everything that the other lanes run; the released interface; in long runs the public crates as packages",
         needs: &[],
         minutes: 18,
         schedule: Schedule::First,

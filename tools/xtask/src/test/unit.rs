@@ -22,6 +22,7 @@ pub(super) fn build(extent: Extent) -> Result<(), String> {
         &["clippy", "--quiet", "--locked", "--workspace", FEATURES, "--all-targets", "--", "-D", "warnings"],
     )?;
     compile()?;
+    crate::compat::check()?;
     // It compiles the dependencies once more, with the features that each package has alone.
     if extent.is_long { package() } else { Ok(()) }
 }
