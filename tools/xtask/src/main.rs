@@ -37,6 +37,7 @@ const USAGE: &str = "usage: cargo xtask CHORE
                       the lane `install`, or these parts of it (as root)
   sim [ARGUMENT]...   seeds in the simulator, as `ottla-sim` takes them: --seeds N --from S, --seed S --shrink
                       (docs/recipes/reproduce-a-seed.md)
+  lint                only the lints and type checks of the lane `clients`: Python, JavaScript, Go
   tidy                the rules of the house: edges, fences, sizes
   bench [cluster | ROW]... [--blocks N] [--seconds S] [--kills N] [--rest S] [--report]
                       this broker, Apache Kafka and the floor, interleaved; `cluster` are the rows of three brokers
@@ -65,6 +66,7 @@ fn main() -> ExitCode {
         ["install-test", rest @ ..] => test::install::alone(rest),
         ["sim", rest @ ..] => test::sim::seeds(rest),
         ["licences"] => licences::write(),
+        ["lint"] => test::clients::lint::check(),
         ["tidy"] => tidy::check(),
         ["bench", rest @ ..] => bench::main(rest),
         ["tour", rest @ ..] => tour::main(rest),

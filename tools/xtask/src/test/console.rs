@@ -11,6 +11,7 @@ const RESULTS: &str = "target/lanes/console";
 
 pub(super) fn run(_: Extent) -> Result<(), String> {
     unit::compile()?;
+    crate::shell::run("node", &["--test", "crates/console/tests/units.mjs"])?;
     let (tests, results) = (packages::console()?, root().join(RESULTS));
     let failed = |error: std::io::Error| format!("{RESULTS}: {error}");
     if results.exists() {

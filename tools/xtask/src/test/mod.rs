@@ -1,6 +1,6 @@
 //! `cargo xtask test`: everything, in lanes that also run alone, and a table of how long each took.
 
-mod clients;
+pub(crate) mod clients;
 pub(crate) mod cluster;
 mod console;
 mod differential;

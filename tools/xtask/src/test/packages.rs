@@ -24,6 +24,8 @@ pub(super) fn fetch_all() {
         environment("aiokafka").map(drop),
         environment("faust").map(drop),
         environment("differential").map(drop),
+        environment("lint-python").map(drop),
+        node_project("lint").map(drop),
         go(&["mod", "download"]).map(drop),
         console().map(drop),
     ];

@@ -4,7 +4,7 @@
 
 mod histories;
 mod lines;
-mod lint;
+pub(crate) mod lint;
 mod matrix;
 mod reset;
 mod schemas;
