@@ -3,8 +3,9 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod dev;
-#[path = "golden/pipes.rs"]
-mod pipes;
+mod golden {
+    mod pipes;
+}
 
 use std::io::Write as _;
 use std::process::{Child, Command, Output, Stdio};

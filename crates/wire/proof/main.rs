@@ -9,4 +9,3 @@ mod golden;
 mod hostile;
 mod released;
 mod round_trip;
-mod smoke;

@@ -1,6 +1,5 @@
 #![no_main]
 
-#[path = "../src/batches.rs"]
-mod body;
+use ottla_fuzz_bodies::batches as body;
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| body::batches(data));

@@ -1,6 +1,5 @@
 #![no_main]
 
-#[path = "../src/codecs.rs"]
-mod body;
+use ottla_fuzz_bodies::codecs as body;
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| body::codecs(data));

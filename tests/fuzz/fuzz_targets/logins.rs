@@ -1,7 +1,5 @@
 #![no_main]
 
-#[path = "../src/logins.rs"]
-#[allow(dead_code, reason = "the file also makes the seeds")]
-mod body;
+use ottla_fuzz_bodies::logins as body;
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| body::logins(data));

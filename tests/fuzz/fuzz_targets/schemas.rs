@@ -1,6 +1,5 @@
 #![no_main]
 
-#[path = "../src/schemas.rs"]
-mod body;
+use ottla_fuzz_bodies::schemas as body;
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| body::schemas(data));

@@ -1,7 +1,5 @@
 #![no_main]
 
-#[path = "../src/tokens.rs"]
-#[allow(dead_code, reason = "the file also makes the seeds")]
-mod body;
+use ottla_fuzz_bodies::tokens as body;
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| body::tokens(data));

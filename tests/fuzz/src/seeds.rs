@@ -1,16 +1,7 @@
 //! Writes seeds into `corpus/`: without them a fuzzer spends its first hours on finding out what a message is.
 
-#[allow(dead_code, reason = "only its seeds are used here")]
-mod certificates;
-#[allow(dead_code, reason = "only its seeds are used here")]
-mod logins;
-#[path = "messages.rs"]
-#[allow(dead_code, reason = "the same file serves every target, each of which uses a part")]
-mod messages;
-#[allow(dead_code, reason = "only its seeds are used here")]
-mod tokens;
-
 use ottla_codec::{Codec, compress};
+use ottla_fuzz_bodies::{certificates, logins, messages, tokens};
 use ottla_wire::record::{BatchBuilder, BatchMeta, RecordFields};
 use ottla_wire::testing::{Sample, Sampler, Shape};
 use ottla_wire::{Request, Stored};

@@ -1,4 +1,4 @@
-//! `cargo xtask fuzz`: the long form of what the smoke tests of `wire` and `codec` run.
+//! `cargo xtask fuzz`: the long form of what the smoke tests in `tests/fuzz/bodies` run.
 
 use std::process::Command;
 

@@ -72,7 +72,6 @@ fn package() -> Result<(), String> {
 pub(super) fn fuzz(extent: Extent) -> Result<(), String> {
     let factor = format!("FUZZ_FACTOR={}", extent.choose(20, 400));
     let cargo = [&factor, "cargo", "test", "--quiet", "--locked", "--workspace", FEATURES];
-    let tests: [&[&str]; 4] =
-        [&["--test", "proof", "smoke"], &["--test", "smoke"], &["--lib", "damage"], &["--lib", "garbled"]];
+    let tests: [&[&str]; 3] = [&["--test", "smoke"], &["--lib", "damage"], &["--lib", "garbled"]];
     tests.iter().try_for_each(|tests| run("env", &[&cargo[..], tests].concat()))
 }

@@ -1,9 +1,7 @@
 //! The fuzz target for logins, fed from a fixed generator: what CI runs of `tests/fuzz`.
 
-#[path = "../../../tests/fuzz/src/logins.rs"]
-mod body;
-#[path = "../../../tests/fuzz/src/damage.rs"]
-mod damage;
+use crate::damage;
+use ottla_fuzz_bodies::logins as body;
 
 #[test]
 fn the_fuzz_target_passes_with_damaged_seeds() {

@@ -39,7 +39,7 @@ fn is_accepted(token: &str, keys: &KeySet) -> bool {
     rules.check(token, keys, Timestamp(100_000)).is_ok()
 }
 
-pub(crate) fn tokens(data: &[u8]) {
+pub fn tokens(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     assert_eq!(is_accepted(&text, &KEYS), text == *VALID, "{text}");
     let _ = KeySet::parse(&text).map(|keys| is_accepted(&VALID, &keys));
@@ -48,7 +48,7 @@ pub(crate) fn tokens(data: &[u8]) {
     }
 }
 
-pub(crate) fn seeds() -> Vec<Vec<u8>> {
+pub fn seeds() -> Vec<Vec<u8>> {
     let headers = [HEADER, r#"{"alg":"RS256"}"#, r#"{"alg":"ES256"}"#];
     let unsigned = headers.map(|header| format!("{header}\n{CLAIMS}"));
     unsigned.into_iter().chain([VALID.clone(), public_keys()]).map(Vec::from).collect()

@@ -2,8 +2,11 @@
 
 #![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
 
-#[path = "../dev/mod.rs"]
 mod dev;
-mod node;
-mod relay;
-mod with_deadlines;
+mod mirrors {
+    pub(crate) mod node;
+    pub(crate) mod relay;
+    mod with_deadlines;
+}
+
+use mirrors::{node, relay};

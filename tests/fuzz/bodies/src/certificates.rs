@@ -33,7 +33,7 @@ fn trusted() -> Certificates {
     Certificates::read(&source(&PEM)).expect("a certificate")
 }
 
-pub(crate) fn certificates(mut data: &[u8]) {
+pub fn certificates(mut data: &[u8]) {
     let certificate = CertificateDer::from(data);
     let _ = (subject(&certificate), expires(&certificate));
     let _ =
@@ -46,7 +46,7 @@ pub(crate) fn certificates(mut data: &[u8]) {
     }
 }
 
-pub(crate) fn seeds() -> Vec<Vec<u8>> {
+pub fn seeds() -> Vec<Vec<u8>> {
     let hello = |protocol: &str| {
         let versions = Versions { protocols: vec![protocol.into()], ciphers: Vec::new() };
         let config = client(None, Some(&trusted()), HostNames::Checked, &versions).expect("a client");
@@ -62,6 +62,6 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         der,
         hello("TLSv1.2"),
         hello("TLSv1.3"),
-        include_bytes!("../../../crates/tls/tests/keytool/trust.jks").into(),
+        include_bytes!("../../../../crates/tls/tests/keytool/trust.jks").into(),
     ]
 }

@@ -1,11 +1,8 @@
 //! The fuzz target for codecs, fed from a fixed generator: what CI runs of `tests/fuzz`.
-#![allow(clippy::unwrap_used, reason = "these are tests")]
-
-#[path = "../../../tests/fuzz/src/codecs.rs"]
-mod body;
 
 use base::{Rng, rounds};
 use ottla_codec::{Codec, compress};
+use ottla_fuzz_bodies::codecs as body;
 
 #[test]
 fn codecs_endure_the_fuzzer() {

@@ -45,7 +45,7 @@ impl Users for Alice {
 }
 
 /// The first byte chooses the mechanism. A server and a client both receive each line of the rest.
-pub(crate) fn logins(data: &[u8]) {
+pub fn logins(data: &[u8]) {
     let [mechanism, rest @ ..] = data else { return };
     let mechanism = Mechanism::ALL[usize::from(*mechanism) % Mechanism::ALL.len()];
     let account = Account { user: "alice".into(), password: PASSWORD.into(), is_token: false };
@@ -60,7 +60,7 @@ pub(crate) fn logins(data: &[u8]) {
     let _ = LoginModule::parse(&String::from_utf8_lossy(rest)).map(|module| module.account());
 }
 
-pub(crate) fn seeds() -> Vec<Vec<u8>> {
+pub fn seeds() -> Vec<Vec<u8>> {
     let seeds = [
         "\0alice\0alice\0wrong",
         "\x01n,a=alice,n=alice,r=x,a=b\nc=bixhPWFsaWNlLA==,r=xn,p=AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=",

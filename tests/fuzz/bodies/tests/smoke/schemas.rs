@@ -1,9 +1,7 @@
 //! The fuzz target for schemas, fed from a fixed generator: what CI runs of `tests/fuzz`.
 
-#[path = "../../../tests/fuzz/src/schemas.rs"]
-mod body;
-
 use base::{Rng, rounds};
+use ottla_fuzz_bodies::schemas as body;
 
 /// A schema of each format, with a record.
 const SEEDS: [(&str, &[u8]); 3] = [

@@ -1,11 +1,7 @@
 //! The fuzz targets for messages and batches, fed from a fixed generator: what CI runs of `tests/fuzz`.
 
-#[path = "../../../tests/fuzz/src/batches.rs"]
-mod batches;
-#[path = "../../../tests/fuzz/src/messages.rs"]
-mod messages;
-
 use base::{Rng, rounds};
+use ottla_fuzz_bodies::{batches, messages};
 use ottla_wire::record::{BatchBuilder, BatchMeta, RecordFields, RecordHeader};
 use ottla_wire::testing::{Sample, Sampler, Shape};
 use ottla_wire::{Request, Stored};

@@ -6,7 +6,7 @@ use std::io::Read as _;
 const CEILING: u64 = 1 << 20;
 
 /// The first byte chooses codec and direction, the rest is the data.
-pub(crate) fn codecs(data: &[u8]) {
+pub fn codecs(data: &[u8]) {
     let [choice, data @ ..] = data else { return };
     let codec = Codec::ALL[usize::from(choice >> 1) % Codec::ALL.len()];
     if choice & 1 == 0 {

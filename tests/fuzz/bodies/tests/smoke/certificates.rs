@@ -1,12 +1,8 @@
 //! Damaged stores and certificates: they are refused or read, and nothing panics.
 
-#[path = "../../../tests/fuzz/src/certificates.rs"]
-mod body;
-#[path = "../../../tests/fuzz/src/damage.rs"]
-mod damage;
-
+use crate::damage::{self, damaged};
 use base::{Rng, rounds};
-use damage::damaged;
+use ottla_fuzz_bodies::certificates as body;
 use ottla_tls::rustls::pki_types::CertificateDer;
 use ottla_tls::{Certificates, Identity, Source, expires, subject};
 use p12_keystore::{Certificate, KeyStore, KeyStoreEntry, PrivateKey, PrivateKeyChain};
@@ -44,7 +40,7 @@ fn damaged_stores_do_not_panic() {
 
 #[test]
 fn damage_to_a_jks_store_is_detected_with_its_password_and_does_not_panic_without() {
-    let whole = include_bytes!("keytool/several.jks");
+    let whole = include_bytes!("../../../../../crates/tls/tests/keytool/several.jks");
     let read = |bytes: &[u8], password| {
         let source = Source { name: "store", bytes, password, key_password: Some("key-secret") };
         [

@@ -5,27 +5,27 @@ use ottla_wire::{Message, Request, Stored};
 use std::ops::RangeInclusive;
 
 /// A message to try.
-pub(crate) struct Target {
+pub struct Target {
     /// Its name, for reports.
-    pub(crate) name: &'static str,
+    pub name: &'static str,
     /// Its versions.
-    pub(crate) versions: RangeInclusive<i16>,
+    pub versions: RangeInclusive<i16>,
     /// Decodes, and checks what was decoded.
-    pub(crate) check: fn(Bytes, i16),
+    pub check: fn(Bytes, i16),
 }
 
 /// The first byte chooses the API, the second the version, the rest is the body of a request.
-pub(crate) fn requests(data: &[u8]) {
+pub fn requests(data: &[u8]) {
     run(&request_targets(), data);
 }
 
 /// As [`requests`], for responses.
-pub(crate) fn responses(data: &[u8]) {
+pub fn responses(data: &[u8]) {
     run(&response_targets(), data);
 }
 
 /// As [`requests`], for what is stored or handed on.
-pub(crate) fn stored(data: &[u8]) {
+pub fn stored(data: &[u8]) {
     run(&stored_targets(), data);
 }
 
@@ -53,7 +53,7 @@ fn check<M: Message>(bytes: Bytes, version: i16) {
 macro_rules! apis {
     ($($module:ident, $request:ident, $response:ident;)*) => {
         /// Every request.
-        pub(crate) fn request_targets() -> Vec<Target> {
+        pub fn request_targets() -> Vec<Target> {
             vec![$(Target {
                 name: stringify!($request),
                 versions: ottla_wire::$module::$request::VERSIONS,
@@ -62,7 +62,7 @@ macro_rules! apis {
         }
 
         /// Every response.
-        pub(crate) fn response_targets() -> Vec<Target> {
+        pub fn response_targets() -> Vec<Target> {
             vec![$(Target {
                 name: stringify!($response),
                 versions: ottla_wire::$module::$request::VERSIONS,
@@ -76,7 +76,7 @@ ottla_wire::with_requests!(apis);
 macro_rules! stored_messages {
     ($($message:path;)*) => {
         /// Every stored message.
-        pub(crate) fn stored_targets() -> Vec<Target> {
+        pub fn stored_targets() -> Vec<Target> {
             vec![$(Target {
                 name: stringify!($message),
                 versions: <$message>::VERSIONS,

@@ -4,7 +4,7 @@ use schema_registry::parsed::Parsed;
 use schema_registry::schema::{Policy, Reader, SchemaType};
 
 /// The first byte says which format, the second how long the schema is, in steps; the rest is a record.
-pub(crate) fn schemas(data: &[u8]) {
+pub fn schemas(data: &[u8]) {
     let [format, share, rest @ ..] = data else { return };
     let schema_type = match format % 3 {
         0 => SchemaType::Avro,

@@ -7,7 +7,7 @@ use ottla_wire::record::{
 };
 
 /// The first byte says whether to mend the checksum of the first batch, the rest is a record set.
-pub(crate) fn batches(data: &[u8]) {
+pub fn batches(data: &[u8]) {
     let [mend, set @ ..] = data else { return };
     let mut set = set.to_vec();
     if mend & 1 == 1 {
