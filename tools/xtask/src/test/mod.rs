@@ -162,7 +162,7 @@ const LANES: &[Lane] = &[
     },
     Lane {
         name: "fuzz",
-        what: "messages, batches, codecs and the log's files, damaged by a fixed generator",
+        what: "messages, batches, codecs and the log's files, damaged by a fixed generator; in long runs the schema formats against libraries",
         needs: &[],
         minutes: 1,
         schedule: Schedule::Computing,

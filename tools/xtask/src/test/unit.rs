@@ -73,5 +73,14 @@ pub(super) fn fuzz(extent: Extent) -> Result<(), String> {
     let factor = format!("FUZZ_FACTOR={}", extent.choose(20, 400));
     let cargo = [&factor, "cargo", "test", "--quiet", "--locked", "--workspace", FEATURES];
     let tests: [&[&str]; 3] = [&["--test", "smoke"], &["--lib", "damage"], &["--lib", "garbled"]];
-    tests.iter().try_for_each(|tests| run("env", &[&cargo[..], tests].concat()))
+    tests.iter().try_for_each(|tests| run("env", &[&cargo[..], tests].concat()))?;
+    if extent.is_long { compare_formats() } else { Ok(()) }
+}
+
+/// The schema formats against their usual libraries, which only this compiles.
+fn compare_formats() -> Result<(), String> {
+    run(
+        "cargo",
+        &["test", "--quiet", "--manifest-path=tests/formats/Cargo.toml", "--target-dir=target/formats"],
+    )
 }
