@@ -14,7 +14,6 @@ mod drain;
 mod events;
 mod facts;
 mod figures;
-mod files;
 mod groups;
 mod history;
 mod kept;
@@ -44,7 +43,7 @@ mod written;
 
 pub use assets::{CONTENT_SECURITY_POLICY, File, file};
 pub use events::Events;
-pub use files::{FileFormat, FileHeader, FileRecord, RecordFile, Remarks};
+pub use formats::files::{FileFormat, FileHeader, FileRecord, RecordFile, Remarks};
 pub use node::Cluster;
 pub use trust::{MARKER, Origin};
 pub use who_can::{Decided, NO_HOST, RoleMember, acl_set, who_can};

@@ -6,13 +6,11 @@ use crate::query::encode;
 use crate::session::{Session, User};
 use crate::tasks;
 use base::{Instant, Span};
+use formats::schema_id::{ID_FOLLOWS, SchemaRef, split};
 use schema_registry::parsed::Parsed;
-use schema_registry::registry::Guid;
 use schema_registry::schema::{Referenced, SchemaType};
 use serde_json::{Value, json};
-use std::borrow::Cow;
 use std::collections::{BTreeSet, HashMap};
-use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// The largest value whose fields are parsed. A tree of fields can take 16 times the memory of its text, or more.
@@ -28,28 +26,6 @@ const KEPT_BYTES_MAX: usize = 8 << 20;
 const LOOK_UPS_MAX: usize = 200;
 /// How many are looked up at a time.
 const AT_ONCE: usize = 16;
-/// The first byte of a payload with an id, and of a header with a hash.
-const ID_FOLLOWS: u8 = 0;
-const HASH_FOLLOWS: u8 = 1;
-
-/// How a record names its schema.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-enum SchemaRef {
-    /// By the id in the payload.
-    Id(i32),
-    /// By the hash in a header.
-    Hash(Guid),
-}
-
-impl fmt::Display for SchemaRef {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Id(id) => write!(f, "{id}"),
-            Self::Hash(guid) => write!(f, "{guid}"),
-        }
-    }
-}
-
 /// A registered schema.
 #[derive(Debug)]
 pub(crate) struct Schema {
@@ -147,23 +123,6 @@ impl Schemas {
     }
 }
 
-/// The schema of a payload, and its data. The header has priority, as for clients.
-fn split<'a>(payload: &'a [u8], header: Option<&[u8]>) -> Option<(SchemaRef, Cow<'a, [u8]>)> {
-    if let Some([HASH_FOLLOWS, rest @ ..]) = header
-        && let Some((guid, indexes)) = rest.split_first_chunk::<16>()
-    {
-        // The indexes of Protobuf messages follow the hash, and the id otherwise.
-        let data = if indexes.is_empty() { payload.into() } else { [indexes, payload].concat().into() };
-        return Some((SchemaRef::Hash(Guid::from_bytes(*guid)), data));
-    }
-    match payload {
-        [ID_FOLLOWS, a, b, c, d, data @ ..] => {
-            Some((SchemaRef::Id(i32::from_be_bytes([*a, *b, *c, *d])), data.into()))
-        }
-        _ => None,
-    }
-}
-
 impl Schema {
     fn new(id: i32, resolved: &Value, places: &Value) -> Found {
         let text = |value: &Value, name: &str| value[name].as_str().unwrap_or_default().to_owned();
@@ -249,7 +208,7 @@ impl<C: Cluster> Session<C> {
     async fn ask_for_schema(&self, schema: SchemaRef) -> Found {
         let (context, id) = match schema {
             SchemaRef::Id(id) => (String::new(), id),
-            SchemaRef::Hash(guid) => {
+            SchemaRef::Guid(guid) => {
                 let ids = self.registry(format!("/schemas/guids/{guid}/ids")).await?;
                 let id = ids[0]["id"].as_i64().and_then(|id| i32::try_from(id).ok());
                 let context = encode(ids[0]["context"].as_str().unwrap_or_default());
@@ -288,18 +247,6 @@ impl<C: Cluster> Session<C> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_header_has_priority_over_the_payload() {
-        let payload = b"\0\0\0\0\x07data";
-        assert_eq!(split(payload, None), Some((SchemaRef::Id(7), b"data"[..].into())));
-        let hash = [&[1][..], &[9; 16], &[2, 0]].concat();
-        let found =
-            Some((SchemaRef::Hash(Guid::from_bytes([9; 16])), [&[2, 0], &payload[..]].concat().into()));
-        assert_eq!(split(payload, Some(&hash)), found);
-        assert_eq!(split(b"\0\0\0", None), None);
-        assert_eq!(split(b"text", Some(b"\x01short")), None);
-    }
 
     #[test]
     fn a_record_shows_the_subject_of_its_topic() {

@@ -33,7 +33,10 @@ const EDGES: &[(&str, &[&str])] = &[
             "schema-registry",
         ],
     ),
-    ("console", &["base", "input", "wire", "codec", "cluster", "broker", "mirror", "schema-registry"]),
+    (
+        "console",
+        &["base", "input", "wire", "codec", "cluster", "broker", "formats", "mirror", "schema-registry"],
+    ),
     ("mirror", &["base", "wire", "auth", "cluster", "broker", "client"]),
     ("tls", &["input"]),
     ("oauth", &["base", "input", "auth"]),
@@ -71,6 +74,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "codec",
             "cluster",
             "client",
+            "formats",
             "mirror",
             "oauth",
             "schema-registry",
@@ -97,7 +101,8 @@ const EDGES: &[(&str, &[&str])] = &[
         ],
     ),
     ("schema", &[]),
-    ("schema-registry", &[]),
+    ("formats", &["input"]),
+    ("schema-registry", &["formats"]),
     ("xtask", &["schema"]),
 ];
 

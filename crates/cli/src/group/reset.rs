@@ -7,7 +7,7 @@ use crate::place::Place;
 use base::EndOffset;
 use clap::{ArgGroup, Args};
 use client::{Admin, AdminError, AlterOp, ConfigResource, ConfigSource, ErrorCode, GroupOffset, OffsetSpec};
-use server::RecordFile;
+use formats::files::RecordFile;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};

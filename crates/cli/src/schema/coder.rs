@@ -3,6 +3,7 @@
 use super::registry::{Registry, escaped};
 use crate::connect::{Done, Failure};
 use bytes::Bytes;
+use formats::schema_id::{Guid, ID_FOLLOWS, SchemaRef, split};
 use schema_registry::parsed::Parsed;
 use schema_registry::schema::{Referenced, SchemaType};
 use serde::Deserialize;
@@ -10,17 +11,12 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// The first byte of a payload with an id.
-const ID_FOLLOWS: u8 = 0;
-/// The first byte of a header with a hash.
-const HASH_FOLLOWS: u8 = 1;
-
 /// Schemas from the registry, as far as records needed them.
 #[derive(Debug)]
 pub(crate) struct Schemas {
     registry: Registry,
     by_id: BTreeMap<i32, Arc<Parsed>>,
-    by_hash: BTreeMap<String, Arc<Parsed>>,
+    by_hash: BTreeMap<Guid, Arc<Parsed>>,
 }
 
 /// The schema of new records.
@@ -60,16 +56,10 @@ impl Schemas {
     /// The JSON of a payload. `hash` is the value of the header with the schema's hash, if there is one. A payload without a
     /// schema stays as it is.
     pub(crate) fn decode(&mut self, payload: &[u8], hash: Option<&[u8]>) -> Done<Option<String>> {
-        let (schema, data) = match (hash, payload) {
-            (Some([HASH_FOLLOWS, hash @ ..]), data) if hash.len() >= 16 => {
-                // The indexes of Protobuf messages follow the hash, and the payload otherwise.
-                let data = [&hash[16..], data].concat();
-                (self.by_hash(&hash[..16])?, data)
-            }
-            (_, [ID_FOLLOWS, a, b, c, d, data @ ..]) => {
-                (self.by_id(i32::from_be_bytes([*a, *b, *c, *d]))?, data.to_vec())
-            }
-            _ => return Ok(None),
+        let (schema, data) = match split(payload, hash) {
+            Some((SchemaRef::Guid(guid), data)) => (self.by_hash(guid)?, data),
+            Some((SchemaRef::Id(id), data)) => (self.by_id(id)?, data),
+            None => return Ok(None),
         };
         let value = schema.decode_json(&data).map_err(|error| Failure::failed(error.to_string()))?;
         Ok(Some(value))
@@ -85,9 +75,7 @@ impl Schemas {
         Ok(schema)
     }
 
-    fn by_hash(&mut self, hash: &[u8]) -> Done<Arc<Parsed>> {
-        let bytes = hash.try_into().unwrap_or_default();
-        let guid = schema_registry::registry::Guid::from_bytes(bytes).to_string();
+    fn by_hash(&mut self, guid: Guid) -> Done<Arc<Parsed>> {
         if let Some(known) = self.by_hash.get(&guid) {
             return Ok(known.clone());
         }

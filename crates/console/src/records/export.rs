@@ -3,7 +3,6 @@
 
 use super::decode::{Record, walk};
 use crate::events::{Closed, Events, Sink};
-use crate::files::{FileFormat, FileRecord, RecordFile};
 use crate::node::Cluster;
 use crate::problem::Problem;
 use crate::query::Query;
@@ -11,6 +10,7 @@ use crate::schemas::{Content, Part, Schemas};
 use crate::session::Session;
 use broker::{Operation, ResourceType};
 use cluster::Topic;
+use formats::files::{FileFormat, FileRecord, RecordFile};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

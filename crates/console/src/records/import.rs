@@ -3,7 +3,6 @@
 
 use super::export::format;
 use super::produce::{partition_of, request};
-use crate::files::{FileRecord, RecordFile};
 use crate::node::Cluster;
 use crate::problem::Problem;
 use crate::schemas::Found;
@@ -12,6 +11,7 @@ use crate::tasks;
 use base::{BrokerId, PartitionIndex};
 use broker::{Operation, ResourceType, Target};
 use cluster::Topic;
+use formats::files::{FileRecord, RecordFile};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use wire::produce::PartitionProduceResponse;

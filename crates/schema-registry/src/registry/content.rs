@@ -2,8 +2,8 @@
 
 use super::contract::{Metadata, Reference, Rule, RuleSet, VERSION_PROPERTY};
 use crate::schema::SchemaType;
+pub use formats::schema_id::Guid;
 use md5::{Digest, Md5};
-use std::fmt;
 
 /// A schema as it is stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,10 +19,6 @@ pub struct Content {
     /// Rules for clients.
     pub rule_set: Option<RuleSet>,
 }
-
-/// The hash of a content, which is the same in every registry.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Guid([u8; 16]);
 
 impl Content {
     /// The hash of the content. Fields follow each other without separators, and the format does not count, because all
@@ -45,7 +41,7 @@ impl Content {
             all.into_iter().flatten().for_each(|rule| hash_rule(&mut hash, rule));
             hash.update(rules.enable_at.as_deref().unwrap_or_default());
         }
-        Guid(hash.finalize().into())
+        Guid::from_bytes(hash.finalize().into())
     }
 
     /// Whether a client that asks for `wanted` means this schema: it is the same, or the client left out the property with the
@@ -105,38 +101,6 @@ fn hash_rule(hash: &mut Md5, rule: &Rule) {
     }
     if rule.disabled {
         hash.update([1]);
-    }
-}
-
-impl Guid {
-    /// Reads the usual form of a UUID.
-    #[must_use]
-    pub fn parse(text: &str) -> Option<Self> {
-        let digits: String = text.chars().filter(|c| *c != '-').collect();
-        let number = u128::from_str_radix(&digits, 16).ok().filter(|_| digits.len() == 32)?;
-        Some(Self(number.to_be_bytes()))
-    }
-
-    /// The guid of a record's header.
-    #[must_use]
-    pub const fn from_bytes(bytes: [u8; 16]) -> Self {
-        Self(bytes)
-    }
-
-    /// The form in a record's header.
-    #[must_use]
-    pub const fn bytes(self) -> [u8; 16] {
-        self.0
-    }
-}
-
-impl fmt::Display for Guid {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (at, byte) in self.0.iter().enumerate() {
-            let dash = if matches!(at, 4 | 6 | 8 | 10) { "-" } else { "" };
-            write!(f, "{dash}{byte:02x}")?;
-        }
-        Ok(())
     }
 }
 

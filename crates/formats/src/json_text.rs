@@ -115,7 +115,7 @@ fn children(mut rest: &str) -> impl Iterator<Item = JsonText<'_>> {
 }
 
 /// A decoded record as a value. Its decoder has bounded the depth.
-pub(crate) fn record_value(json: &str) -> Result<serde_json::Value, crate::schema::RecordError> {
+pub fn record_value(json: &str) -> Result<serde_json::Value, crate::schema::RecordError> {
     let mut reader = serde_json::Deserializer::from_str(json);
     reader.disable_recursion_limit();
     serde::Deserialize::deserialize(&mut reader)

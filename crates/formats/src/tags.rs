@@ -51,7 +51,8 @@ impl EntityTags {
     }
 
     /// Whether the entity has a tag. `*` stands for any.
-    pub(crate) fn has(&self, tag: &str) -> bool {
+    #[must_use]
+    pub fn has(&self, tag: &str) -> bool {
         tag == "*" || self.tags.iter().any(|own| own == tag)
     }
 }

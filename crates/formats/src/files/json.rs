@@ -1,9 +1,9 @@
 //! JSON lines. A name that ends with `_base64` has bytes that are no text. The output of `kcat -J` is read as well.
 
 use super::{FileHeader, FileRecord, RecordFile, Remarks, Wrong, read_date_time};
+use crate::json_text::JsonText;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use schema_registry::json_text::JsonText;
 use serde_json::{Value, json};
 use std::borrow::Cow;
 use std::str::FromStr;

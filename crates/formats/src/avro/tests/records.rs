@@ -167,19 +167,3 @@ fn numbers_keep_their_digits() {
     );
     assert!(long.encode_json("1.00000000000000000001").is_err());
 }
-
-#[test]
-fn records_are_also_read_and_written_as_values() {
-    use crate::parsed::Parsed;
-    use crate::schema::SchemaType;
-
-    let value = serde_json::json!({"a": 7});
-    for (kind, text) in [
-        (SchemaType::Avro, r#"{"type":"record","name":"R","fields":[{"name":"a","type":"int"}]}"#),
-        (SchemaType::Json, r#"{"required":["a"]}"#),
-        (SchemaType::Protobuf, r#"syntax = "proto3"; message R { int32 a = 1; }"#),
-    ] {
-        let schema = Parsed::parse(kind, text, &[], true).unwrap();
-        assert_eq!(schema.decode(&schema.encode(&value, None).unwrap()).unwrap(), value);
-    }
-}

@@ -4,7 +4,7 @@
 use super::formulas::{guard, unguard};
 use super::json::{headers, parse, read_headers};
 use super::{FileRecord, RecordFile, Remarks, Wrong, read_date_time};
-use schema_registry::protobuf::timestamp;
+use crate::protobuf::timestamp;
 use std::borrow::Cow;
 use std::fmt::Write as _;
 use std::str::FromStr;

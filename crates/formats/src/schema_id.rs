@@ -1,0 +1,98 @@
+//! How a record names its schema: clients write the id before the data, or the hash into a header.
+
+use std::borrow::Cow;
+use std::fmt;
+
+/// The first byte of a payload with an id.
+pub const ID_FOLLOWS: u8 = 0;
+/// The first byte of a header with a hash.
+const HASH_FOLLOWS: u8 = 1;
+
+/// How a record names its schema.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum SchemaRef {
+    /// By the id in the payload.
+    Id(i32),
+    /// By the hash in a header.
+    Guid(Guid),
+}
+
+impl fmt::Display for SchemaRef {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Id(id) => write!(f, "{id}"),
+            Self::Guid(guid) => write!(f, "{guid}"),
+        }
+    }
+}
+
+/// The hash of a content, which is the same in every registry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Guid([u8; 16]);
+
+impl Guid {
+    /// Reads the usual form of a UUID.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let digits: String = text.chars().filter(|c| *c != '-').collect();
+        let number = u128::from_str_radix(&digits, 16).ok().filter(|_| digits.len() == 32)?;
+        Some(Self(number.to_be_bytes()))
+    }
+
+    /// The guid of a record's header.
+    #[must_use]
+    pub const fn from_bytes(bytes: [u8; 16]) -> Self {
+        Self(bytes)
+    }
+
+    /// The form in a record's header.
+    #[must_use]
+    pub const fn bytes(self) -> [u8; 16] {
+        self.0
+    }
+}
+
+impl fmt::Display for Guid {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (at, byte) in self.0.iter().enumerate() {
+            let dash = if matches!(at, 4 | 6 | 8 | 10) { "-" } else { "" };
+            write!(f, "{dash}{byte:02x}")?;
+        }
+        Ok(())
+    }
+}
+
+/// The schema of a payload, and its data. The header has priority, as for clients.
+#[must_use]
+pub fn split<'a>(payload: &'a [u8], header: Option<&[u8]>) -> Option<(SchemaRef, Cow<'a, [u8]>)> {
+    if let Some([HASH_FOLLOWS, rest @ ..]) = header
+        && let Some((guid, indexes)) = rest.split_first_chunk::<16>()
+    {
+        // The indexes of Protobuf messages follow the hash, and the id otherwise.
+        let data = if indexes.is_empty() { payload.into() } else { [indexes, payload].concat().into() };
+        return Some((SchemaRef::Guid(Guid::from_bytes(*guid)), data));
+    }
+    match payload {
+        [ID_FOLLOWS, a, b, c, d, data @ ..] => {
+            Some((SchemaRef::Id(i32::from_be_bytes([*a, *b, *c, *d])), data.into()))
+        }
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_header_has_priority_over_the_payload() {
+        let payload = b"\0\0\0\0\x07data";
+        assert_eq!(split(payload, None), Some((SchemaRef::Id(7), b"data"[..].into())));
+        let hash = [&[1][..], &[9; 16], &[2, 0]].concat();
+        let found =
+            Some((SchemaRef::Guid(Guid::from_bytes([9; 16])), [&[2, 0], &payload[..]].concat().into()));
+        assert_eq!(split(payload, Some(&hash)), found);
+        assert_eq!(split(b"\0\0\0", None), None);
+        assert_eq!(split(b"text", Some(b"\x01short")), None);
+    }
+}
