@@ -1,10 +1,13 @@
 //! What commands print: tables for people, JSON with stable keys for scripts.
 
 use crate::connect::Done;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use clap::ValueEnum;
 use comfy_table::{Table, presets};
+use serde::{Serialize, Serializer};
+use serde_json::ser::{CharEscape, CompactFormatter, Formatter};
 use std::fmt;
-use std::io::Write as _;
+use std::io::{self, Write as _};
 
 /// The form of the output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -41,30 +44,19 @@ pub(crate) fn show(output: Output, table: impl FnOnce() -> String, json: impl Fn
 
 /// Prints a line.
 pub(crate) fn say(line: &str) -> Done {
-    let mut out = std::io::stdout().lock();
+    let mut out = io::stdout().lock();
     writeln!(out, "{line}").and_then(|()| out.flush())?;
     Ok(())
 }
 
 /// Tells people something that is no output. A reader that has gone away is no reason to stop.
 pub(crate) fn note(line: &str) {
-    let _gone = writeln!(std::io::stderr().lock(), "{line}");
+    let _gone = writeln!(io::stderr().lock(), "{line}");
 }
 
 /// Bytes as text that every terminal shows.
 pub(crate) fn base64(bytes: &[u8]) -> String {
-    const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for chunk in bytes.chunks(3) {
-        let mut word = [0u8; 4];
-        word[1..=chunk.len()].copy_from_slice(chunk);
-        let bits = u32::from_be_bytes(word);
-        for k in 0..4 {
-            let six = (bits >> (18 - 6 * k)) & 0x3f;
-            text.push(if k <= chunk.len() { char::from(ALPHABET[six as usize]) } else { '=' });
-        }
-    }
-    text
+    BASE64_STANDARD.encode(bytes)
 }
 
 /// Ids as people and tables show them.
@@ -149,51 +141,67 @@ impl<T: Into<Self>> FromIterator<T> for Json {
 
 impl fmt::Display for Json {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut text = Vec::new();
+        self.serialize(&mut serde_json::Serializer::with_formatter(&mut text, Stable))
+            .map_err(|_| fmt::Error)?;
+        f.write_str(&String::from_utf8_lossy(&text))
+    }
+}
+
+impl Serialize for Json {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
-            Self::Null => f.write_str("null"),
-            Self::Bool(truth) => write!(f, "{truth}"),
-            Self::Integer(number) => write!(f, "{number}"),
-            Self::Decimal(number) if number.is_finite() => write!(f, "{number:.3}"),
-            Self::Decimal(_) => f.write_str("null"),
-            Self::Text(text) => write_text(f, text),
-            Self::List(values) => {
-                f.write_str("[")?;
-                for (k, value) in values.iter().enumerate() {
-                    write!(f, "{}{value}", if k == 0 { "" } else { "," })?;
-                }
-                f.write_str("]")
-            }
-            Self::Object(fields) => write_object(f, fields.iter().map(|(key, value)| (*key, value))),
-            Self::Map(fields) => write_object(f, fields.iter().map(|(key, value)| (key.as_str(), value))),
+            Self::Null => serializer.serialize_unit(),
+            Self::Bool(truth) => truth.serialize(serializer),
+            Self::Integer(number) => number.serialize(serializer),
+            Self::Decimal(number) => number.serialize(serializer),
+            Self::Text(text) => text.serialize(serializer),
+            Self::List(values) => values.serialize(serializer),
+            Self::Object(fields) => serializer.collect_map(fields.iter().map(|(key, value)| (key, value))),
+            Self::Map(fields) => serializer.collect_map(fields.iter().map(|(key, value)| (key, value))),
         }
     }
 }
 
-fn write_object<'a>(
-    f: &mut fmt::Formatter<'_>,
-    fields: impl Iterator<Item = (&'a str, &'a Json)>,
-) -> fmt::Result {
-    f.write_str("{")?;
-    for (k, (key, value)) in fields.enumerate() {
-        f.write_str(if k == 0 { "" } else { "," })?;
-        write_text(f, key)?;
-        write!(f, ":{value}")?;
-    }
-    f.write_str("}")
-}
+/// The spelling that scripts may depend on: three decimals, and backspace and form feed by their codes.
+struct Stable;
 
-fn write_text(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
-    f.write_str("\"")?;
-    for c in text.chars() {
-        match c {
-            '"' => f.write_str("\\\"")?,
-            '\\' => f.write_str("\\\\")?,
-            '\n' => f.write_str("\\n")?,
-            '\r' => f.write_str("\\r")?,
-            '\t' => f.write_str("\\t")?,
-            c if u32::from(c) < 0x20 => write!(f, "\\u{:04x}", u32::from(c))?,
-            c => write!(f, "{c}")?,
+impl Formatter for Stable {
+    fn write_f64<W: io::Write + ?Sized>(&mut self, writer: &mut W, number: f64) -> io::Result<()> {
+        write!(writer, "{number:.3}")
+    }
+
+    fn write_char_escape<W: io::Write + ?Sized>(
+        &mut self,
+        writer: &mut W,
+        escape: CharEscape,
+    ) -> io::Result<()> {
+        if matches!(escape, CharEscape::Backspace) {
+            writer.write_all(br"\u0008")
+        } else if matches!(escape, CharEscape::FormFeed) {
+            writer.write_all(br"\u000c")
+        } else {
+            CompactFormatter.write_char_escape(writer, escape)
         }
     }
-    f.write_str("\"")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn json_keeps_its_spelling_and_the_order_of_its_keys() {
+        let json = Json::Object(vec![
+            ("z", [1.0, -0.0005, 1e21, f64::NAN].into_iter().collect()),
+            ("a", Json::Map(vec![("\"".to_owned(), i64::MIN.into()), (String::new(), true.into())])),
+            ("text", "\0\x08\t\n\x0c\r\x1f\x7f/\\é".into()),
+        ]);
+        let expected = concat!(
+            r#"{"z":[1.000,-0.001,1000000000000000000000.000,null],"a":{"\"":-9223372036854775808,"":true},"#,
+            r#""text":"\u0000\u0008\t\n\u000c\r\u001f"#,
+            "\x7f/\\\\é\"}",
+        );
+        assert_eq!(json.to_string(), expected);
+    }
 }

@@ -1,6 +1,7 @@
 //! The parts of an address: its path, and the fields after the question mark.
 
 use crate::problem::Problem;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use std::str::FromStr;
 
 /// The fields of a query string.
@@ -52,37 +53,14 @@ pub(crate) fn segments(path: &str) -> Vec<String> {
 
 /// A name as a part of a path.
 pub(crate) fn encode(name: &str) -> String {
-    let mut text = String::with_capacity(name.len());
-    for byte in name.bytes() {
-        match byte {
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => {
-                text.push(char::from(byte))
-            }
-            byte => text.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    text
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(name, RESERVED).to_string()
 }
 
 /// Decodes `%20`, and in queries `+`. Bytes that are not UTF-8 are replaced.
 fn decode(text: &str, is_query: bool) -> String {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((byte, after)) = rest.split_first() {
-        rest = after;
-        let encoded = after.first_chunk::<2>().filter(|digits| digits.iter().all(u8::is_ascii_hexdigit));
-        let encoded = encoded.and_then(|digits| std::str::from_utf8(digits).ok());
-        let encoded = encoded.and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        match (byte, encoded) {
-            (b'%', Some(decoded)) => {
-                bytes.push(decoded);
-                rest = &after[2..];
-            }
-            (b'+', _) if is_query => bytes.push(b' '),
-            (byte, _) => bytes.push(*byte),
-        }
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
+    let text = if is_query { &text.replace('+', " ") } else { text };
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
 #[cfg(test)]

@@ -101,7 +101,7 @@ pub fn nonce() -> Result<String, TlsError> {
         .secure_random
         .fill(&mut bytes)
         .map_err(|_| TlsError("the system has no random numbers".into()))?;
-    Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(hex::encode(bytes))
 }
 
 fn roots(trusted: &Certificates) -> Result<Arc<RootCertStore>, TlsError> {

@@ -47,7 +47,7 @@ impl SecretKeys {
     /// # Errors
     /// When the system has no random numbers.
     pub fn generate() -> Result<String, TlsError> {
-        Ok(hex(&random::<KEY_BYTES>()?) + "\n")
+        Ok(hex::encode(random::<KEY_BYTES>()?) + "\n")
     }
 
     /// Encrypts a secret that is stored in this place.
@@ -60,7 +60,7 @@ impl SecretKeys {
         let mut bytes = secret.to_vec();
         key.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::from(place), &mut bytes)
             .map_err(|_| TlsError("the secret is too long".into()))?;
-        Ok(format!("{id}:{}{}", hex(&nonce), hex(&bytes)))
+        Ok(format!("{id}:{}{}", hex::encode(nonce), hex::encode(&bytes)))
     }
 
     /// Decrypts a secret. `None` if none of the keys fits, or if it was stored in another place.
@@ -68,7 +68,7 @@ impl SecretKeys {
     pub fn decrypt(&self, place: &str, stored: &str) -> Option<Vec<u8>> {
         let (id, text) = stored.split_once(':')?;
         let Key { key, .. } = self.0.iter().find(|key| key.id == id)?;
-        let bytes = from_hex(text)?;
+        let bytes = hex::decode(text).ok()?;
         let (nonce, sealed) = bytes.split_first_chunk::<NONCE_LEN>()?;
         let mut sealed = sealed.to_vec();
         let nonce = Nonce::assume_unique_for_key(*nonce);
@@ -98,10 +98,10 @@ impl SecretKeys {
 
 impl Key {
     fn parse(line: &str) -> Option<Self> {
-        let bytes = from_hex(line).filter(|bytes| bytes.len() == KEY_BYTES)?;
+        let bytes = hex::decode(line).ok().filter(|bytes| bytes.len() == KEY_BYTES)?;
         let key = LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &bytes).ok()?);
         let derivation = Salt::new(HKDF_SHA256, b"ottla").extract(&bytes);
-        Some(Self { id: hex(&digest(&SHA256, &bytes).as_ref()[..ID_BYTES]), key, derivation })
+        Some(Self { id: hex::encode(&digest(&SHA256, &bytes).as_ref()[..ID_BYTES]), key, derivation })
     }
 }
 
@@ -109,18 +109,6 @@ fn random<const N: usize>() -> Result<[u8; N], TlsError> {
     let mut bytes = [0; N];
     let filled = SystemRandom::new().fill(&mut bytes);
     filled.map(|()| bytes).map_err(|_| TlsError("the system has no random numbers".into()))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digits =
-        text.bytes().map(|digit| char::from(digit).to_digit(16).and_then(|digit| u8::try_from(digit).ok()));
-    let digits = digits.collect::<Option<Vec<u8>>>()?;
-    let (pairs, rest) = digits.as_chunks::<2>();
-    rest.is_empty().then(|| pairs.iter().map(|[high, low]| high << 4 | low).collect())
 }
 
 #[cfg(test)]

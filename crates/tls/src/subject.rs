@@ -50,7 +50,7 @@ fn write_attribute(text: &mut String, attribute: &AttributeTypeAndValue) -> Opti
     let value = std::str::from_utf8(attribute.value.value()).ok();
     let (Some(name), Some(value)) = (name, value) else {
         write!(text, "{id}=#").ok()?;
-        return attribute.value.to_der().ok()?.iter().try_for_each(|byte| write!(text, "{byte:02x}")).ok();
+        return text.write_str(&hex::encode(attribute.value.to_der().ok()?)).ok();
     };
     write!(text, "{name}=").ok()?;
     let last = value.chars().count().saturating_sub(1);

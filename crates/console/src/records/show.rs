@@ -3,7 +3,6 @@
 use super::decode::Record;
 use crate::schemas::{Content, Part, Schemas};
 use serde_json::{Value, json};
-use std::fmt::Write as _;
 
 /// The most that a list has of a value, and the most there is of one record by itself.
 pub(crate) const LISTED_BYTES_MAX: usize = 64 << 10;
@@ -93,12 +92,7 @@ fn cut(text: &str, max: usize) -> String {
 
 fn hexadecimal(bytes: &[u8], why: &str) -> String {
     let shown = &bytes[..bytes.len().min(HEX_BYTES_MAX)];
-    let mut digits = String::with_capacity(2 * shown.len());
-    for byte in shown {
-        // Writing into a String does not fail.
-        let _written = write!(digits, "{byte:02x}");
-    }
-    json!({ "hex": digits, "bytes": bytes.len(), "why": why }).to_string()
+    json!({ "hex": hex::encode(shown), "bytes": bytes.len(), "why": why }).to_string()
 }
 
 #[cfg(test)]

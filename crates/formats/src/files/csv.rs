@@ -6,7 +6,6 @@ use super::json::{headers, parse, read_headers};
 use super::{FileRecord, RecordFile, Remarks, Wrong, read_date_time};
 use crate::protobuf::timestamp;
 use std::borrow::Cow;
-use std::fmt::Write as _;
 use std::str::FromStr;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,11 +82,7 @@ fn cell(text: Option<String>) -> String {
 fn content(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) => guard(text),
-        Err(_) => bytes.iter().fold(String::from("0x"), |mut digits, byte| {
-            // Writing into a String does not fail.
-            let _written = write!(digits, "{byte:02x}");
-            digits
-        }),
+        Err(_) => format!("0x{}", hex::encode(bytes)),
     }
 }
 
@@ -244,11 +239,8 @@ fn read_time(text: &str, remarks: &mut Remarks) -> Result<i64, Wrong> {
 
 fn read_content(name: &str, text: &str, remarks: &mut Remarks) -> Result<Vec<u8>, Wrong> {
     if let Some(digits) = text.strip_prefix("0x") {
-        let digit = |at: usize| char::from(*digits.as_bytes().get(at)?).to_digit(16);
-        let byte = |at: usize| u8::try_from(digit(at)? * 16 + digit(at + 1)?).ok();
-        let bytes: Option<Vec<u8>> = (0..digits.len()).step_by(2).map(byte).collect();
         remarks.hexadecimal += 1;
-        return bytes.ok_or_else(|| {
+        return hex::decode(digits).map_err(|_| {
             format!("{name}: after 0x, expected pairs of hexadecimal digits; write '0x for text")
         });
     }

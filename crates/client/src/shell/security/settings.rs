@@ -5,6 +5,7 @@ use auth::Secret;
 use auth::jaas::LoginModule;
 use auth::sasl::{Account, Extensions, Mechanism};
 use oauth::{Https, TokenSource};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rustls::ClientConfig;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -181,10 +182,7 @@ impl<'a> Settings<'a> {
 
 /// As Java's `URLEncoder` writes it.
 fn form_encoded(text: &str) -> String {
-    let encoded = |byte: u8| match byte {
-        b' ' => "+".to_owned(),
-        _ if byte.is_ascii_alphanumeric() || b".-*_".contains(&byte) => char::from(byte).to_string(),
-        _ => format!("%{byte:02X}"),
-    };
-    text.bytes().map(encoded).collect()
+    const RESERVED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'.').remove(b'-').remove(b'*').remove(b'_').remove(b' ');
+    utf8_percent_encode(text, RESERVED).to_string().replace(' ', "+")
 }
