@@ -44,6 +44,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "cluster",
             "broker",
             "client",
+            "formats",
             "mirror",
             "admin",
             "schema-registry",
@@ -89,6 +90,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "cluster",
             "client",
             "admin",
+            "formats",
             "mirror",
             "oauth",
             "schema-registry",
@@ -115,7 +117,8 @@ const EDGES: &[(&str, &[&str])] = &[
         ],
     ),
     ("schema", &[]),
-    ("schema-registry", &[]),
+    ("formats", &["input"]),
+    ("schema-registry", &["formats"]),
     ("xtask", &["schema"]),
 ];
 

@@ -7,7 +7,7 @@ use crate::place::Place;
 use admin::offset_reset::{self, Change, Members, Partition, Plan, Position, ResetError, Scope};
 use base::Timestamp;
 use clap::{ArgGroup, Args};
-use server::RecordFile;
+use formats::files::RecordFile;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};

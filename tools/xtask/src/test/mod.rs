@@ -1,6 +1,6 @@
 //! `cargo xtask test`: everything, in lanes that also run alone, and a table of how long each took.
 
-mod clients;
+pub(crate) mod clients;
 pub(crate) mod cluster;
 mod console;
 mod differential;
@@ -77,7 +77,7 @@ const CLIENT_NEEDS: &[(&str, &str)] = &[
 const LANES: &[Lane] = &[
     Lane {
         name: "build",
-        what: "format, generated files, tidy, lints; compiles everything that the other lanes run; in long runs the public crates as packages",
+        what: "format, generated files, tidy, lints; compiles everything that the other lanes run; the released interface; in long runs the public crates as packages",
         needs: &[],
         minutes: 18,
         schedule: Schedule::First,
@@ -162,7 +162,7 @@ const LANES: &[Lane] = &[
     },
     Lane {
         name: "fuzz",
-        what: "messages, batches, codecs and the log's files, damaged by a fixed generator",
+        what: "messages, batches, codecs and the log's files, damaged by a fixed generator; in long runs the schema formats against libraries",
         needs: &[],
         minutes: 1,
         schedule: Schedule::Computing,

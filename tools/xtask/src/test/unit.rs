@@ -22,6 +22,7 @@ pub(super) fn build(extent: Extent) -> Result<(), String> {
         &["clippy", "--quiet", "--locked", "--workspace", FEATURES, "--all-targets", "--", "-D", "warnings"],
     )?;
     compile()?;
+    crate::compat::check()?;
     // It compiles the dependencies once more, with the features that each package has alone.
     if extent.is_long { package() } else { Ok(()) }
 }
@@ -71,7 +72,15 @@ fn package() -> Result<(), String> {
 pub(super) fn fuzz(extent: Extent) -> Result<(), String> {
     let factor = format!("FUZZ_FACTOR={}", extent.choose(20, 400));
     let cargo = [&factor, "cargo", "test", "--quiet", "--locked", "--workspace", FEATURES];
-    let tests: [&[&str]; 4] =
-        [&["--test", "proof", "smoke"], &["--test", "smoke"], &["--lib", "damage"], &["--lib", "garbled"]];
-    tests.iter().try_for_each(|tests| run("env", &[&cargo[..], tests].concat()))
+    let tests: [&[&str]; 3] = [&["--test", "smoke"], &["--lib", "damage"], &["--lib", "garbled"]];
+    tests.iter().try_for_each(|tests| run("env", &[&cargo[..], tests].concat()))?;
+    if extent.is_long { compare_formats() } else { Ok(()) }
+}
+
+/// The schema formats against their usual libraries, which only this compiles.
+fn compare_formats() -> Result<(), String> {
+    run(
+        "cargo",
+        &["test", "--quiet", "--manifest-path=tests/formats/Cargo.toml", "--target-dir=target/formats"],
+    )
 }
