@@ -31,6 +31,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "cluster",
             "coordinator",
             "replica",
+            "formats",
             "schema-registry",
         ],
     ),

@@ -2,12 +2,12 @@
 
 use base::{Instant, Span};
 use cluster::config::{SchemaCheck, SchemaChecks, SubjectName};
+pub(crate) use formats::schema_id::SchemaRef;
+use formats::schema_id::split;
 use schema_registry::parsed::Parsed;
-use schema_registry::registry::Guid;
 use schema_registry::schema::{Referenced, SchemaType};
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
 use wire::record::Record;
 
@@ -17,24 +17,6 @@ const KEPT_FOR: Span = Span::from_secs(60);
 const FAILURE_KEPT_FOR: Span = Span::from_secs(1);
 /// The most schemas.
 const KEPT_MAX: usize = 10_000;
-
-/// How a record names its schema.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum SchemaRef {
-    /// By the id in the payload.
-    Id(i32),
-    /// By the hash in a header.
-    Guid(Guid),
-}
-
-impl fmt::Display for SchemaRef {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Id(id) => write!(f, "{id}"),
-            Self::Guid(guid) => guid.fmt(f),
-        }
-    }
-}
 
 /// A registered schema.
 #[derive(Clone, Debug)]
@@ -175,22 +157,6 @@ impl KnownSchemas {
             )));
         }
         Ok(())
-    }
-}
-
-/// The schema of a payload, and its data. The header has priority, as for clients.
-fn split<'a>(payload: &'a [u8], header: Option<&[u8]>) -> Option<(SchemaRef, std::borrow::Cow<'a, [u8]>)> {
-    if let Some([1, rest @ ..]) = header
-        && let Some((guid, indexes)) = rest.split_first_chunk::<16>()
-    {
-        let data = if indexes.is_empty() { payload.into() } else { [indexes, payload].concat().into() };
-        return Some((SchemaRef::Guid(Guid::from_bytes(*guid)), data));
-    }
-    match payload {
-        [0, a, b, c, d, data @ ..] => {
-            Some((SchemaRef::Id(i32::from_be_bytes([*a, *b, *c, *d])), data.into()))
-        }
-        _ => None,
     }
 }
 
