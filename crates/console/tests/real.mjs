@@ -325,6 +325,17 @@ await step('a topic of another cluster is copied, and clients can write to the c
   await page.locator('dialog .do').click();
   await says(`Link ${link} is deleted`);
   await run(`echo 2 | ottla produce ${copy}`);
+
+  const stopped = `${copy}-stopped`;
+  await run(`ottla topic create ${stopped} -b ${other} && ottla mirror link create ${link} --from ${other} --topics ${stopped}`);
+  await page.goto(`${site}/ui/mirrors?at=${link}`);
+  await page.waitForSelector(`a.row[href$="/${stopped}"]`);
+  await page.goto(`${site}/ui/mirrors?at=${link}&over=stop`);
+  await ready();
+  await page.locator('dialog .do').click();
+  await says('Clients can write to 1 topic now');
+  await run(`! echo 3 | ottla produce ${stopped} -b ${other}`);
+  await run(`echo 3 | ottla produce ${stopped} && ottla mirror link delete ${link}`);
 });
 
 await step('the other pages are in order', async () => {

@@ -112,14 +112,15 @@ export function DeleteLink({ name, done }) {
 }
 const NOTHING = {};
 
-const WAYS = { promote: 'Producers are stopped', failover: 'The source cluster is lost' };
+const WAYS = { promote: 'Producers are stopped', stop: 'Stop writes to the source (Ottla)', failover: 'The source cluster is lost' };
 
 /** Clients write here from now on: after the last record is copied, or without what is missing. @param {{of: any, done: any}} props */
 export function TakeOver({ of, done }) {
   const way = here.value.query.get('over');
   const failover = way === 'failover';
+  const stops = way === 'stop';
   const [look, again] = useState(0);
-  const plan = usePlan('mirrors/promote', { ...of, failover, look });
+  const plan = usePlan('mirrors/promote', { ...of, failover, stop_source: stops, look });
   const close = () => settle({ over: null, topic: null });
   const act = async (e) => {
     e.preventDefault();
@@ -142,7 +143,7 @@ export function TakeOver({ of, done }) {
   }, [p]);
   const verb = failover ? 'Fail over' : 'Promote';
   const what = of.link ? `--link ${shell(of.link)}` : shell(of.topics[0]);
-  const command = `ottla mirror ${failover ? 'failover' : 'promote'} ${what}${failover ? '' : ' --producers-stopped'}`;
+  const command = `ottla mirror ${failover ? 'failover' : 'promote'} ${what}${failover || stops ? '' : ' --producers-stopped'}`;
   return html`<${Dialog} title=${`${verb} ${of.link ? `the topics of ${of.link}` : of.topics[0]}`} wide onclose=${close}>
     <${Choice} name="Why" options=${WAYS} value=${way} onpick=${(over) => settle({ over })} />
     <form id="over" class="dry" onSubmit=${act}>
@@ -153,7 +154,7 @@ export function TakeOver({ of, done }) {
               gap
                 ? html`<b class="warn"
                       >${p.missing > 0 ? `${plural(p.missing, 'record')} ${p.missing === 1 ? 'is' : 'are'} not mirrored` : ''}${p.missing > 0 && p.unknown > 0 ? ', and ' : ''}${p.unknown > 0 ? `${plural(p.unknown, 'partition')} may lack records` : ''}. </b
-                    >${failover ? 'They are lost for the clients of this cluster.' : 'Wait until the lag is zero.'}`
+                    >${failover ? 'They are lost for the clients of this cluster.' : stops ? 'The promotion waits for them.' : 'Wait until the lag is zero.'}`
                 : html`<b>There is no lag. </b>`
             }
             ${' '}Clients can write to ${plural(p.topics, 'topic')} then, and mirroring ends.
@@ -178,7 +179,7 @@ export function TakeOver({ of, done }) {
     <${Refusal} ...${plan} />
     <${Command} text=${command} small />
     <p class="actions">
-      <button class="do" form="over" disabled=${plan.busy || (plan.error && !plan.changed) || (gap && !failover)}>${verb} ${p ? plural(p.topics, 'topic') : ''}</button>
+      <button class="do" form="over" disabled=${plan.busy || (plan.error && !plan.changed) || (gap && !failover && !stops)}>${verb} ${p ? plural(p.topics, 'topic') : ''}</button>
     </p>
   <//>`;
 }
