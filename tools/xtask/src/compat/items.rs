@@ -8,7 +8,7 @@ use proc_macro2::{Delimiter, TokenTree};
 use quote::{ToTokens, quote};
 use std::collections::BTreeMap;
 use std::path::Path;
-use syn::{Attribute, Fields, FnArg, Generics, ImplItem, Item, ItemImpl, Signature, TraitItem};
+use syn::{Attribute, Fields, FnArg, GenericParam, Generics, ImplItem, Item, ItemImpl, Signature, TraitItem};
 
 /// Reads the crates in the folders of `crates` whose manifest allows publishing.
 pub(super) fn collect(crates: &Path, surface: &mut Surface) -> Result<(), String> {
@@ -171,7 +171,12 @@ impl Lister<'_> {
     }
 }
 
+/// Without the parameters that have a default, because a type may gain those.
 fn generics(generics: &Generics) -> String {
+    let is_needed =
+        |parameter: &&GenericParam| !matches!(parameter, GenericParam::Type(it) if it.default.is_some());
+    let params = generics.params.iter().filter(is_needed).cloned().collect();
+    let generics = &Generics { params, ..generics.clone() };
     let clause = generics.where_clause.as_ref().map(|clause| format!(" {} ", text(clause)));
     text(generics) + &clause.unwrap_or_default()
 }

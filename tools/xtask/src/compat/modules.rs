@@ -117,7 +117,7 @@ impl Modules {
     pub(super) fn impls(&self) -> BTreeMap<Target, Vec<&ItemImpl>> {
         let mut found = BTreeMap::<_, Vec<_>>::new();
         for (path, module) in &self.0 {
-            for block in &module.impls {
+            for block in module.impls.iter().filter(|block| !self.is_of_private_trait(path, block)) {
                 if let Some(target) = self.resolve_type(path, &block.self_ty) {
                     found.entry(target).or_default().push(block);
                 }
@@ -126,16 +126,27 @@ impl Modules {
         found
     }
 
-    /// The struct or enum that a type names, if it is in one of the crates.
-    pub(super) fn resolve_type(&self, module: &str, named: &syn::Type) -> Option<Target> {
-        let syn::Type::Path(named) = named else { return None };
-        let path: Vec<_> = named.path.segments.iter().map(|segment| segment.ident.to_string()).collect();
-        self.resolve(module, &path, &mut Vec::new()).into_iter().find(|target| match target {
+    fn is_of_private_trait(&self, module: &str, block: &ItemImpl) -> bool {
+        let Some((_, named, _)) = &block.trait_ else { return false };
+        self.resolve(module, &segments(named), &mut Vec::new()).iter().any(|target| match target {
             Target::Item(module, index) => {
-                matches!(self.item(module, *index), Item::Struct(_) | Item::Enum(_))
+                matches!(self.item(module, *index), Item::Trait(it) if !is_public(&it.attrs, &it.vis))
             }
             Target::Module(_) | Target::Foreign => false,
         })
+    }
+
+    /// The struct or enum that a type names, if it is in one of the crates.
+    pub(super) fn resolve_type(&self, module: &str, named: &syn::Type) -> Option<Target> {
+        let syn::Type::Path(named) = named else { return None };
+        self.resolve(module, &segments(&named.path), &mut Vec::new()).into_iter().find(
+            |target| match target {
+                Target::Item(module, index) => {
+                    matches!(self.item(module, *index), Item::Struct(_) | Item::Enum(_))
+                }
+                Target::Module(_) | Target::Foreign => false,
+            },
+        )
     }
 
     /// The public names of a module.
@@ -226,6 +237,10 @@ pub(super) fn is_public(attributes: &[Attribute], visibility: &Visibility) -> bo
 
 pub(super) fn has_attribute(attributes: &[Attribute], text: &str) -> bool {
     attributes.iter().any(|attribute| attribute.meta.to_token_stream().to_string().replace(' ', "") == text)
+}
+
+fn segments(path: &syn::Path) -> Vec<String> {
+    path.segments.iter().map(|segment| segment.ident.to_string()).collect()
 }
 
 fn crate_of(module: &str) -> &str {

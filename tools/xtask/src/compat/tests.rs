@@ -14,6 +14,8 @@ const RELEASED: &str = "
     macro_rules! keys { ($($name:ident = $key:literal),*) => { pub enum Key { $($name = $key),* } }; }
     keys!(Fetch = 1, Greet = 2);
     pub use inner::*;
+    pub(crate) trait Driven {}
+    impl Driven for inner::Handle {}
 ";
 
 fn surface(source: &str) -> Surface {
@@ -66,6 +68,8 @@ fn compatible_changes_are_no_breaks() {
         ("Store { ", "Store { fn put(&self) {} "),
         ("bytes: &[u8]) -> u32", "data: &[u8],) -> core::primitive::u32"),
         ("inner", "moved"),
+        ("struct Handle {", "struct Handle<T = u8> { rest: T,"),
+        ("impl Driven for inner::Handle {}", ""),
         ("pub struct Open {", "pub struct Wide { pub size: u32 } pub type Open = Wide; struct Unused {"),
         (", Greet = 2);", "); impl Key { pub const Greet: Self = Self::Fetch; }"),
     ] {
