@@ -33,6 +33,7 @@ fn trusted() -> Certificates {
     Certificates::read(&source(&PEM)).expect("a certificate")
 }
 
+/// Reads the bytes as a certificate, as a store, and as what a client sends in a handshake.
 pub fn certificates(mut data: &[u8]) {
     let certificate = CertificateDer::from(data);
     let _ = (subject(&certificate), expires(&certificate));
@@ -46,6 +47,7 @@ pub fn certificates(mut data: &[u8]) {
     }
 }
 
+/// Valid inputs to start from.
 pub fn seeds() -> Vec<Vec<u8>> {
     let hello = |protocol: &str| {
         let versions = Versions { protocols: vec![protocol.into()], ciphers: Vec::new() };

@@ -60,6 +60,7 @@ pub fn logins(data: &[u8]) {
     let _ = LoginModule::parse(&String::from_utf8_lossy(rest)).map(|module| module.account());
 }
 
+/// Valid inputs to start from.
 pub fn seeds() -> Vec<Vec<u8>> {
     let seeds = [
         "\0alice\0alice\0wrong",

@@ -39,6 +39,7 @@ fn is_accepted(token: &str, keys: &KeySet) -> bool {
     rules.check(token, keys, Timestamp(100_000)).is_ok()
 }
 
+/// Reads the bytes as a token, as a set of keys, and as a header and claims that get a valid signature.
 pub fn tokens(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
     assert_eq!(is_accepted(&text, &KEYS), text == *VALID, "{text}");
@@ -48,6 +49,7 @@ pub fn tokens(data: &[u8]) {
     }
 }
 
+/// Valid inputs to start from.
 pub fn seeds() -> Vec<Vec<u8>> {
     let headers = [HEADER, r#"{"alg":"RS256"}"#, r#"{"alg":"ES256"}"#];
     let unsigned = headers.map(|header| format!("{header}\n{CLAIMS}"));
