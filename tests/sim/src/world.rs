@@ -154,6 +154,8 @@ struct World {
     strays: BTreeSet<(usize, String)>,
     /// The node whose files are corrupted.
     rotten: Option<usize>,
+    /// The bits that were flipped in its logs.
+    flips: Vec<faults::Flip>,
     /// A node whose disk was lost, until its replicas are complete again.
     lost: Option<usize>,
     /// By how much clients are slower than usual. In a slow run committed offsets expire.
@@ -240,6 +242,7 @@ impl World {
             faults: 0,
             strays: BTreeSet::new(),
             rotten: None,
+            flips: Vec::new(),
             lost: None,
             slowness,
             later: Span::ZERO,

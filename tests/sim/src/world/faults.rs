@@ -1,6 +1,7 @@
 //! Faults: crashes, clean shutdowns, broken connections, full, failing, corrupted or slow disks, and clock jumps.
 
 use super::{Event, SLOW, World};
+use crate::history::base_name;
 use base::{BrokerId, PartitionIndex, Span};
 use seglog::disk::{Disk, Fault, OpenMode, Operation};
 
@@ -13,6 +14,16 @@ pub(super) enum SparedFiles {
     Nothing,
     /// The files that are written to, and those that were until lately.
     Latest,
+}
+
+/// A bit that was flipped in a log.
+#[derive(Debug)]
+pub(super) struct Flip {
+    partition: (String, i32),
+    path: String,
+    bit: u64,
+    /// The byte before that.
+    sound: u8,
 }
 
 impl World {
@@ -178,7 +189,39 @@ impl World {
         {
             // Everything else is derived from the log: its damage must not show.
             self.history.damage((topic.to_owned(), index));
+            let sound = content[usize::try_from(at).unwrap_or(0)];
+            self.flips.push(Flip { partition: (topic.to_owned(), index), path, bit, sound });
         }
+    }
+
+    /// A damaged replica that cannot be opened stays offline if all others have left the in-sync replicas since. The operator then
+    /// restores its files from a backup, as the log says, and restarts the node. True if that was needed.
+    pub(super) fn restore_only_copies(&mut self) -> bool {
+        let Some(index) = self.rotten else { return false };
+        let Some(view) = self.nodes[index].booted().map(broker::Booted::view) else { return false };
+        let is_offline = |(name, at): &(String, i32)| {
+            let topic = view.image.topic(base_name(name))?;
+            let is_closed = !view.replicas.contains_key(&(topic.id, PartitionIndex(*at)));
+            Some(
+                is_closed
+                    && self.is_stuck(name, usize::try_from(*at).ok()?, topic.partition(PartitionIndex(*at))?),
+            )
+        };
+        let disk = &self.nodes[index].disk;
+        let mut is_restored = false;
+        for Flip { path, bit, sound, .. } in
+            self.flips.iter().filter(|flip| is_offline(&flip.partition) == Some(true))
+        {
+            // The file may have been replaced since.
+            let mut byte = [0];
+            let read = disk.open(path, OpenMode::Read).and_then(|file| file.read_at(&mut byte, bit / 8));
+            let is_flipped = read == Ok(1) && byte[0] ^ sound == 1 << (bit % 8);
+            is_restored |= is_flipped && disk.flip_bit(path, *bit).is_ok();
+        }
+        if is_restored {
+            self.crash(index);
+        }
+        is_restored
     }
 
     /// A file of records, or of what is derived from them, of some topic of the clients.

@@ -17,12 +17,9 @@ impl World {
         while self.nodes.iter().any(|node| node.paused_until > self.now) {
             self.step()?;
         }
-        let until = self.now + Span::from_secs(30);
-        while let Some(reason) = self.unsettled() {
-            if self.now > until {
-                return Err(format!("{reason} thirty seconds after the last fault"));
-            }
-            self.step()?;
+        self.await_rest()?;
+        if self.restore_only_copies() {
+            self.await_rest()?;
         }
         // Requests that were in flight when the faults ended are retried and answered.
         let until = self.now + Span::from_millis(if self.is_cluster() { 2_000 } else { 500 });
@@ -30,6 +27,17 @@ impl World {
             self.step()?;
         }
         if self.is_cluster() { self.await_discards() } else { Ok(()) }
+    }
+
+    fn await_rest(&mut self) -> Result<(), String> {
+        let until = self.now + Span::from_secs(30);
+        while let Some(reason) = self.unsettled() {
+            if self.now > until {
+                return Err(format!("{reason} thirty seconds after the last fault"));
+            }
+            self.step()?;
+        }
+        Ok(())
     }
 
     /// Ends all faults, and lets none happen any more.

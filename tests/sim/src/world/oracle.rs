@@ -158,7 +158,7 @@ impl World {
 
     /// True if the leader has a damaged batch, and no other replica has all committed records: followers cannot
     /// replicate beyond it.
-    fn is_stuck(&self, topic: &str, index: usize, state: &PartitionState) -> bool {
+    pub(super) fn is_stuck(&self, topic: &str, index: usize, state: &PartitionState) -> bool {
         let partition = (topic.to_owned(), i32::try_from(index).unwrap_or(-1));
         let is_only = |leader| state.isr.iter().chain(&state.elr).all(|holder| *holder == leader);
         self.history.is_damaged(&partition)

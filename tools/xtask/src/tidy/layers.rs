@@ -215,7 +215,7 @@ mod tests {
     fn a_cycle_of_six_files_is_too_large() {
         for (size, count) in [(5, 0), (6, 1)] {
             let ring: Vec<_> = (0..size)
-                .map(|at| (format!("node::m{at}"), format!("use super::m{}::Item;", (at + 1) % size)))
+                .map(|at| (format!("node::m{at}"), format!("use super::m{0}::Item{0};", (at + 1) % size)))
                 .collect();
             let ring: Vec<_> = ring.iter().map(|(module, text)| (module.as_str(), text.as_str())).collect();
             assert_eq!(of(&ring).len(), count);
