@@ -1,7 +1,7 @@
 //! Writes seeds into `corpus/`: without them a fuzzer spends its first hours on finding out what a message is.
 
 use ottla_codec::{Codec, compress};
-use ottla_fuzz_bodies::{certificates, logins, messages, tokens};
+use ottla_fuzz_bodies::{certificates, logins, tokens};
 use ottla_wire::record::{BatchBuilder, BatchMeta, RecordFields};
 use ottla_wire::testing::{Sample, Sampler, Shape};
 use ottla_wire::{Request, Stored};
