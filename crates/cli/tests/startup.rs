@@ -96,7 +96,7 @@ fn the_check_names_each_setting_without_effect() {
         ("offsets.topic.segment.bytes=4096", "raised to its minimum"),
         ("process.roles=controller min.insync.replicas=2", "brokers' files"),
         (
-            "process.roles=broker controller.quorum.voters=9@127.0.0.1:3 broker.session.timeout.ms=1",
+            "node.id=1 process.roles=broker controller.quorum.voters=9@127.0.0.1:3 broker.session.timeout.ms=1",
             "controllers' files",
         ),
     ] {

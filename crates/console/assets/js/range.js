@@ -3,7 +3,7 @@
 /**
  * Drops the time before the first sample from a response of `series`. All its series keep one common range, so that the
  * charts of a page stay aligned, and at least two points, so that the range is not empty.
- * @template {{values: (number | null)[]}} Series
+ * @template {{of: string, name: string, values: (number | null)[]}} Series
  * @param {{from: number, to: number, series: Series[]}} response the values are evenly spaced from `from` to `to`
  * @returns {{from: number, to: number, series: Series[]}}
  */
