@@ -3,9 +3,8 @@
 use crate::admission::Admitted;
 use crate::jobs::{self, Jobs, Queues};
 use crate::links::ToLinks;
-use broker::Addressed;
 use broker::loggers::NODE;
-use broker::{Effects, Input, Job, Mail, Owner};
+use broker::{Addressed, Effects, Input, Job, Mail, Owner};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};

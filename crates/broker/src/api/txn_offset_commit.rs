@@ -9,8 +9,7 @@
 use super::access::Access;
 use super::offset_commit::{OffsetCommit, places};
 use super::{Api, CoordinatorContext, Malformed, Need, OnCoordinator, Operation, ResourceType};
-use crate::groups::OffsetsTransaction;
-use crate::groups::ShardCommands;
+use crate::groups::{OffsetsTransaction, ShardCommands};
 use crate::node::mail::AddOrVerify;
 use crate::node::request::RawRequest;
 use crate::node::view::View;

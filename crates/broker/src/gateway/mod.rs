@@ -7,16 +7,9 @@
 #[cfg(test)]
 pub(crate) mod tests;
 
-use crate::node::effects::OwnerLoop;
-use crate::node::effects::{Effects, Input};
+use crate::node::effects::{Effects, Input, OwnerLoop};
 use crate::node::identity::Identity;
-use crate::node::mail::GatewayCall;
-use crate::node::mail::GatewayError;
-use crate::node::mail::GatewayMail;
-use crate::node::mail::LocalRequest;
-use crate::node::mail::Mail;
-use crate::node::mail::ReactorMail;
-use crate::node::mail::Target;
+use crate::node::mail::{GatewayCall, GatewayError, GatewayMail, LocalRequest, Mail, ReactorMail, Target};
 use crate::node::request::EncodedFrame;
 use crate::node::view::View;
 use crate::peer::{InFlight, LinkEvent, Links};

@@ -2,11 +2,7 @@
 
 use crate::node::caller::{Caller, Principal};
 use crate::node::effects::Input;
-use crate::node::mail::GatewayCall;
-use crate::node::mail::GatewayError;
-use crate::node::mail::GatewayMail;
-use crate::node::mail::Mail;
-use crate::node::mail::Target;
+use crate::node::mail::{GatewayCall, GatewayError, GatewayMail, Mail, Target};
 use crate::node::owner::Owner;
 use crate::test_cluster::TestCluster;
 use base::{BrokerId, Span};

@@ -4,13 +4,8 @@ mod txn_offsets;
 
 pub(crate) use txn_offsets::OffsetsTransaction;
 
-use crate::node::effects::OwnerLoop;
-use crate::node::effects::{Effects, Input};
-use crate::node::mail::GroupCensus;
-use crate::node::mail::GroupsMail;
-use crate::node::mail::Mail;
-use crate::node::mail::OffsetsMarker;
-use crate::node::mail::TransactionsMail;
+use crate::node::effects::{Effects, Input, OwnerLoop};
+use crate::node::mail::{GroupCensus, GroupsMail, Mail, OffsetsMarker, TransactionsMail};
 use crate::node::owner::Owner;
 use crate::node::shared::{Counters, LoadTimes, Shared};
 use crate::node::view::View;

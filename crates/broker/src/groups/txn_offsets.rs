@@ -3,10 +3,7 @@
 
 use super::Groups;
 use crate::node::effects::{Effects, Input, Level};
-use crate::node::mail::AddOrVerify;
-use crate::node::mail::Mail;
-use crate::node::mail::PartitionsToAdd;
-use crate::node::mail::TransactionsMail;
+use crate::node::mail::{AddOrVerify, Mail, PartitionsToAdd, TransactionsMail};
 use crate::node::owner::Owner;
 use crate::node::request::{Checks, RawRequest};
 use crate::node::view::View;

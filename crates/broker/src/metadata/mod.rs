@@ -24,13 +24,10 @@ pub(crate) use report::MemberReport;
 pub(crate) use voters::VoterChange;
 
 use crate::node::departures::Departures;
-use crate::node::effects::OwnerLoop;
-use crate::node::effects::{Effects, Input};
+use crate::node::effects::{Effects, Input, OwnerLoop};
 use crate::node::identity::Identity;
 use crate::node::job::JobDone;
-use crate::node::mail::Mail;
-use crate::node::mail::MetadataMail;
-use crate::node::mail::{Change, everything};
+use crate::node::mail::{Change, Mail, MetadataMail, everything};
 use crate::node::raft_store::{RaftStore, StoreError, Stored};
 use crate::node::request::{EncodedFrame, RawRequest};
 use crate::node::shared::Shared;

@@ -1,6 +1,5 @@
 use crate::node::effects::Input;
-use crate::node::mail::Mail;
-use crate::node::mail::MetadataMail;
+use crate::node::mail::{Mail, MetadataMail};
 use crate::node::owner::Owner;
 use crate::test_cluster::TestCluster;
 use crate::test_node::TestNode;

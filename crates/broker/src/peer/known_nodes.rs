@@ -1,7 +1,6 @@
 //! The known nodes: their addresses, and which members of the quorum they are.
 
-use crate::node::identity::Address;
-use crate::node::identity::Identity;
+use crate::node::identity::{Address, Identity};
 use base::{BrokerId, Uuid};
 use cluster::Image;
 use cluster::config::QuorumConfig;

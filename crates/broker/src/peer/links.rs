@@ -9,8 +9,7 @@ mod login;
 
 use super::tags;
 use crate::node::effects::{Dial, Effects, Input, Level, LinkFailure, LinkId};
-use crate::node::identity::Address;
-use crate::node::identity::Identity;
+use crate::node::identity::{Address, Identity};
 use auth::sasl::Client;
 use auth::sasl::scram::SaltedPassword;
 use base::{BrokerId, Instant, Rng, Span, Uuid, hit, planted};

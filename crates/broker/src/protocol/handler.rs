@@ -1,8 +1,7 @@
 //! The traits that an API file implements: its messages, its needs and its handler; and the context of handlers.
 
 use super::access::Access;
-use super::commands;
-use super::{Malformed, Need, Operation, ResourceType, refused};
+use super::{Malformed, Need, Operation, ResourceType, commands, refused};
 use crate::node::audit;
 use crate::node::caller::Caller;
 use crate::node::loggers::Loggers;

@@ -1,8 +1,7 @@
 //! Logins: the messages of SASL, and the responses to failed logins, which are delayed so that guessing takes time.
 
-use super::Reactor;
 use super::connection::Connection;
-use super::sasl;
+use super::{Reactor, sasl};
 use crate::node::caller::Caller;
 use crate::node::effects::{Effects, Level};
 use crate::node::failed_logins::Turn;

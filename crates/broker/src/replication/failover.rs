@@ -1,8 +1,7 @@
 //! Whole clusters: what was acknowledged survives its leader.
 
 use crate::node::effects::Input;
-use crate::node::mail::Mail;
-use crate::node::mail::StorageMail;
+use crate::node::mail::{Mail, StorageMail};
 use crate::node::owner::Owner;
 use crate::test_cluster::TestCluster;
 use bytes::Bytes;

@@ -14,13 +14,10 @@ mod isr_changes;
 #[cfg(test)]
 mod tests;
 
-use crate::node::effects::OwnerLoop;
-use crate::node::effects::{Effects, Input, Level, LinkFailure};
+use crate::node::effects::{Effects, Input, Level, LinkFailure, OwnerLoop};
 use crate::node::identity::Identity;
 use crate::node::job::JobDone;
-use crate::node::mail::Mail;
-use crate::node::mail::ReplicationMail;
-use crate::node::mail::StorageMail;
+use crate::node::mail::{Mail, ReplicationMail, StorageMail};
 use crate::node::shared::Shared;
 use crate::node::view::View;
 use crate::peer::{LinkEvent, Links};

@@ -1,7 +1,6 @@
 //! Requests that wait for the replies of one shard or of several, to become one response.
 
-use super::Coordinator;
-use super::OnCoordinator;
+use super::{Coordinator, OnCoordinator};
 use crate::node::audit;
 use crate::node::effects::Effects;
 use crate::node::request::{EncodedFrame, RawRequest};

@@ -8,8 +8,7 @@
 use super::Coordinator;
 use super::append::{Appended, append, client_error};
 use crate::node::effects::{Effects, Level};
-use crate::node::job::Job;
-use crate::node::job::{Load, Loaded};
+use crate::node::job::{Job, Load, Loaded};
 use crate::node::owner::Owner;
 use crate::node::shared::Shared;
 use crate::node::view::View;

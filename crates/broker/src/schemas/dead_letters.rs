@@ -2,8 +2,7 @@
 //! dead-letter queues do (KIP-1191).
 
 use crate::node::effects::Effects;
-use crate::node::mail::DeadLetter;
-use crate::node::mail::DeadLetters;
+use crate::node::mail::{DeadLetter, DeadLetters};
 use crate::node::owner::Owner;
 use crate::node::shared::Shared;
 use crate::node::view::View;

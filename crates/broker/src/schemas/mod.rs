@@ -11,18 +11,13 @@ mod tests;
 
 pub(crate) use machine::{Command, RegistryMachine};
 
-use crate::node::effects::OwnerLoop;
-use crate::node::effects::{Effects, Input};
+use crate::node::effects::{Effects, Input, OwnerLoop};
 use crate::node::identity::Identity;
 use crate::node::job::JobDone;
 use crate::node::known_schemas::SchemaRef;
-use crate::node::mail::Mail;
-use crate::node::mail::MetadataMail;
-use crate::node::mail::ReactorMail;
-use crate::node::mail::SchemaCall;
-use crate::node::mail::SchemaCallback;
-use crate::node::mail::SchemaLookup;
-use crate::node::mail::SchemasMail;
+use crate::node::mail::{
+    Mail, MetadataMail, ReactorMail, SchemaCall, SchemaCallback, SchemaLookup, SchemasMail,
+};
 use crate::node::owner::Owner;
 use crate::node::shared::Shared;
 use crate::node::view::View;

@@ -1,10 +1,7 @@
 //! The schema registry in whole clusters.
 
 use crate::node::effects::Input;
-use crate::node::mail::Mail;
-use crate::node::mail::SchemaCall;
-use crate::node::mail::SchemaCallback;
-use crate::node::mail::SchemasMail;
+use crate::node::mail::{Mail, SchemaCall, SchemaCallback, SchemasMail};
 use crate::node::owner::Owner;
 use crate::test_cluster::TestCluster;
 use cluster::{AUDIT_TOPIC, SCHEMAS_TOPIC};

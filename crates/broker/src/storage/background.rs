@@ -2,8 +2,7 @@
 
 use super::Storage;
 use crate::node::effects::{Effects, Level};
-use crate::node::job::Job;
-use crate::node::job::{ApplyRetention, Retained};
+use crate::node::job::{ApplyRetention, Job, Retained};
 use crate::node::mail::ReplicationMail;
 use crate::node::wall_clock::ClockState;
 use base::{Instant, Now, Span, TopicId, hit};

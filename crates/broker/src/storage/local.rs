@@ -4,12 +4,10 @@ use super::live_settings::LiveSettings;
 use super::partitions::{InTransit, Key, Leftover, Remaining, Target};
 use super::{FULL_RETRY, Storage, partitions};
 use crate::node::effects::{Effects, Level};
-use crate::node::job::Job;
 use crate::node::job::{
-    Discard, Discarded, FindLeftovers, Leftovers, OpenPartitions, OpenedPartitions, Wanted,
+    Discard, Discarded, FindLeftovers, Job, Leftovers, OpenPartitions, OpenedPartitions, Wanted,
 };
-use crate::node::mail::Mail;
-use crate::node::mail::everything;
+use crate::node::mail::{Mail, everything};
 use crate::node::view::{Replicas, View, ViewChanges};
 use crate::node::wall_clock::WallClock;
 use base::{Instant, Now, Span, TopicId, hit};

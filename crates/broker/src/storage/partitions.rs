@@ -2,8 +2,7 @@
 //! of [`crate::node::job`].
 
 use crate::node::effects::{Effects, Level};
-use crate::node::job::Job;
-use crate::node::job::{Discard, Wanted};
+use crate::node::job::{Discard, Job, Wanted};
 use crate::node::raft_store::METADATA_TOPIC;
 use crate::node::shared::Shared;
 use crate::node::view::{Node, Replicas};

@@ -5,8 +5,7 @@
 //! offsets of the transaction.
 
 use super::Context;
-use crate::node::mail::GroupsMail;
-use crate::node::mail::OffsetsMarker;
+use crate::node::mail::{GroupsMail, OffsetsMarker};
 use crate::node::owner::Owner;
 use crate::node::request::RawRequest;
 use base::PartitionIndex;

@@ -13,13 +13,10 @@ mod marker_sender;
 mod marker_writer;
 mod verification;
 
-use crate::node::effects::OwnerLoop;
-use crate::node::effects::{Effects, Input, Level};
+use crate::node::effects::{Effects, Input, Level, OwnerLoop};
 use crate::node::identity::Identity;
 use crate::node::job::JobDone;
-use crate::node::mail::Mail;
-use crate::node::mail::MetadataMail;
-use crate::node::mail::TransactionsMail;
+use crate::node::mail::{Mail, MetadataMail, TransactionsMail};
 use crate::node::owner::Owner;
 use crate::node::request::RawRequest;
 use crate::node::shared::Shared;

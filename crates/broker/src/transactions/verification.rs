@@ -5,9 +5,7 @@
 //! Without this, a delayed write could open a transaction that has no end.
 
 use super::{Context, UNAVAILABLE};
-use crate::node::mail::AddOrVerify;
-use crate::node::mail::Mail;
-use crate::node::mail::PartitionsToAdd;
+use crate::node::mail::{AddOrVerify, Mail, PartitionsToAdd};
 use crate::peer::InFlight;
 use crate::runtime::Runtime;
 use base::{BrokerId, Instant, PartitionIndex, Span, hit, planted};

@@ -1,10 +1,9 @@
 //! The metrics page, in OpenMetrics text. Names are those that the usual Kafka dashboards query (Kafka's MBeans as the
 //! Prometheus JMX exporter spells them), read at the moment of the scrape; docs/metrics.md lists queries.
 
-use super::State;
 use super::process::Process;
 use super::window::QUANTILES;
-use super::{client_metrics, groups};
+use super::{State, client_metrics, groups};
 use base::Timestamp;
 use broker::{Census, CopyState, GroupCensus, LinkState, LocalPartition};
 use prometheus_client::collector::Collector;

@@ -3,9 +3,8 @@
 use super::connections::{Answer, HttpClient, Refused, Service, body, plain, typed};
 use super::{HttpState, State};
 use base::{Instant, Span};
-use broker::SchemasMail;
 use broker::audit::Change;
-use broker::{CLUSTER_NAME, Caller, Operation, ResourceType, SchemaCall, SchemaCallback};
+use broker::{CLUSTER_NAME, Caller, Operation, ResourceType, SchemaCall, SchemaCallback, SchemasMail};
 use bytes::Bytes;
 use hyper::body::Incoming;
 use hyper::{HeaderMap, Request, StatusCode, header};

@@ -4,8 +4,7 @@ use super::faults::SparedFiles;
 use super::queue::{Event, OwnerId};
 use super::{Instant, SLOW, Span, World};
 use crate::node::{Process, StartOutcome};
-use broker::MetadataMail;
-use broker::{Mail, Owner};
+use broker::{Mail, MetadataMail, Owner};
 
 /// How long a node that shuts down waits for its partitions to get other leaders.
 const LEAVES_WITHIN: Span = Span::from_secs(5);

@@ -3,8 +3,7 @@
 use super::queue::Event;
 use super::{Span, World};
 use base::Rng;
-use broker::SchemasMail;
-use broker::{Input, Mail, Owner, SchemaCall, SchemaCallback};
+use broker::{Input, Mail, Owner, SchemaCall, SchemaCallback, SchemasMail};
 use schema_registry::api::{Method, Request, Response};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};

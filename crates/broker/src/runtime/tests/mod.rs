@@ -4,8 +4,7 @@ mod counters;
 
 use crate::node::effects::{Effects, Input};
 use crate::node::job::Job;
-use crate::node::mail::Mail;
-use crate::node::mail::MetadataMail;
+use crate::node::mail::{Mail, MetadataMail};
 use crate::node::owner::Owner;
 use crate::runtime::Runtime;
 use crate::test_cluster::TestCluster;
