@@ -47,7 +47,7 @@ pub(crate) async fn answer<C: Cluster>(session: &Session<C>, query: &Query) -> R
     let Some(acls) = acls_of(&session.reader(), resource, name).await? else {
         return Ok(plan::json(&Verdicts { enabled: false, rows: Vec::new() }));
     };
-    // Whoever may see the ACLs may see the roles.
+    // The permission to describe ACLs also covers role bindings.
     let members = role_members(&session.cluster.image());
     let decided = who_can((&acl_set(acls, &members), &members), (operation, resource, name));
     let row =

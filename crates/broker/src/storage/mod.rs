@@ -2,7 +2,7 @@
 //! compaction, and has damaged replicas replaced. The work on the disk is done by jobs.
 //!
 //! It publishes every view, so that the metadata and the replicas in a view always agree, and partitions have their roles before
-//! any other owner learns of them. The metadata owner sends it updates, and is told how far they are applied.
+//! any other owner learns of them. It applies the updates of the metadata owner and reports its progress.
 
 mod background;
 mod live_settings;
