@@ -93,6 +93,8 @@ pub enum ResetError {
     OpaqueAssignor,
     /// The cluster has no reset for groups with members.
     LiveUnsupported,
+    /// A request has failed after this many partitions were reset.
+    Partial(usize, AdminError),
     /// A request has failed.
     Request(AdminError),
 }
@@ -158,6 +160,21 @@ impl Plan {
     /// # Errors
     /// If the group has members that cannot or must not be rebalanced, or a request fails.
     pub async fn apply<T: Transport>(&self, admin: &Admin<T>, members: Members) -> Result<(), ResetError> {
+        let error = match self.commit(admin, members).await {
+            Err(ResetError::Request(error @ AdminError::Refused { .. })) => error,
+            outcome => return outcome,
+        };
+        // The coordinator accepts or rejects each partition on its own.
+        let Ok(now) = committed(admin, &self.group).await else { return Err(ResetError::Request(error)) };
+        let is_reset =
+            |one: &&Change| one.new != one.old && now.get(&one.partition).map(|now| now.offset.0) == one.new;
+        Err(match self.changes.iter().filter(is_reset).count() {
+            0 => ResetError::Request(error),
+            count => ResetError::Partial(count, error),
+        })
+    }
+
+    async fn commit<T: Transport>(&self, admin: &Admin<T>, members: Members) -> Result<(), ResetError> {
         let set: Vec<GroupOffset> = self.changes.iter().filter_map(Change::new_offset).collect();
         let deleted = self.changes.iter().filter(|change| change.new.is_none() && change.old.is_some());
         let deleted: Vec<Partition> = deleted.map(|change| change.partition.clone()).collect();
@@ -285,6 +302,7 @@ impl fmt::Display for ResetError {
             Self::LiveUnsupported => f.write_str(
                 "this cluster cannot set offsets while the group has members, because it runs Apache Kafka or an earlier version of Ottla",
             ),
+            Self::Partial(count, error) => write!(f, "only {count} partitions were reset: {error}"),
             Self::Request(error) => error.fmt(f),
         }
     }

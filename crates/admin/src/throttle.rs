@@ -71,13 +71,25 @@ impl Throttle {
     /// If a request fails.
     pub async fn apply<T: Transport>(&self, admin: &Admin<T>, rate: u64) -> Result<(), AdminError> {
         for (topic, ThrottledReplicas { leaders, followers }) in &self.topics {
-            let changes = [
-                (LEADER_THROTTLED_KEY.to_owned(), AlterOp::Append(leaders.join(","))),
-                (FOLLOWER_THROTTLED_KEY.to_owned(), AlterOp::Append(followers.join(","))),
-            ];
-            admin.alter_configs(&ConfigResource::Topic(topic.clone()), &changes).await?;
+            alter_lists(admin, topic, [leaders, followers].map(|list| AlterOp::Append(list.join(","))))
+                .await?;
         }
         self.alter_rates(admin, AlterOp::Set(rate.to_string())).await
+    }
+
+    /// Undoes [`Self::apply`] as far as no reassignment in progress may depend on it. Returns whether that was all.
+    ///
+    /// # Errors
+    /// If a request fails.
+    pub async fn release<T: Transport>(&self, admin: &Admin<T>) -> Result<bool, AdminError> {
+        let ongoing = admin.list_reassignments().await?;
+        for topic in self.topics.keys().filter(|topic| ongoing.iter().all(|one| one.topic != **topic)) {
+            alter_lists(admin, topic, [AlterOp::Delete, AlterOp::Delete]).await?;
+        }
+        if ongoing.is_empty() {
+            self.alter_rates(admin, AlterOp::Delete).await?;
+        }
+        Ok(ongoing.is_empty())
     }
 
     /// Removes the lists of the topics and the rates of the unfenced brokers.
@@ -101,4 +113,20 @@ impl Throttle {
         }
         Ok(())
     }
+}
+
+/// Changes the lists of a topic, in the order of [`LIST_KEYS`]. A list that is `*` covers all replicas and stays.
+async fn alter_lists<T: Transport>(
+    admin: &Admin<T>,
+    topic: &str,
+    changes: [AlterOp; 2],
+) -> Result<(), AdminError> {
+    let topic = ConfigResource::Topic(topic.to_owned());
+    let configs = admin.describe_configs(&topic, Some(&LIST_KEYS)).await?;
+    let is_all = |key: &str| {
+        configs.iter().any(|one| one.name == key && one.value.as_deref().map(str::trim) == Some("*"))
+    };
+    let changes: Vec<_> =
+        LIST_KEYS.map(str::to_owned).into_iter().zip(changes).filter(|(key, _)| !is_all(key)).collect();
+    if changes.is_empty() { Ok(()) } else { admin.alter_configs(&topic, &changes).await }
 }

@@ -9,7 +9,7 @@ const EXAMPLES: &str = r"
 ottla dev
 ottla dev --brokers 3 --set num.partitions=6
 ottla server --config /etc/ottla/server.properties
-ottla topic create orders --partitions 6 --replication-factor 3 --config retention.ms=86400000
+ottla topic create orders --partitions 6 --config retention.ms=86400000
 ottla topic list
 ottla topic describe orders
 ottla topic alter orders --config retention.ms=3600000

@@ -3,7 +3,7 @@
 use crate::connect::{Connect, Done, Failure, block_on};
 use crate::moves;
 use crate::output::{list, note, say, table};
-use admin::reassignment::{Layout, Move, Plan, PlanError, cancel_drain, set_cordon};
+use admin::reassignment::{Layout, Move, Plan, PlanError, cancel_drain, require_visible_topics, set_cordon};
 use clap::Args;
 use client::{Admin, AdminError, AlterOp, ConfigResource, ErrorCode, QuorumDescription, QuorumMember};
 use cluster::config::{CORDON_KEY, REMOVAL_KEY};
@@ -137,6 +137,8 @@ impl Drain {
         }
         let layout = Layout::describe(&admin).await?;
         let plan = Plan::drain(&layout, self.id)?;
+        require_visible_topics(&admin, self.id).await?;
+        moves::warn_of_losses(&layout, &plan);
         if self.dry_run {
             return say(&shown(&plan.moves));
         }
@@ -240,7 +242,7 @@ impl Remove {
             let partitions = topics.iter().flat_map(|topic| &topic.partitions);
             let held = partitions.filter(|partition| partition.replicas.contains(&id)).count();
             if held == 0 {
-                return Ok(());
+                return Ok(require_visible_topics(admin, id).await?);
             }
             if admin.list_reassignments().await?.iter().any(|moving| moving.removing.contains(&id)) {
                 moved_at = Instant::now();

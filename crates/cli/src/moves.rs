@@ -2,9 +2,23 @@
 
 use crate::connect::{Done, Failure};
 use crate::output::note;
-use admin::reassignment::{BATCH_MAX, Options, Plan, PlanError, Progress};
+use admin::reassignment::{BATCH_MAX, Layout, Options, Plan, PlanError, Progress};
 use client::Admin;
 use std::ops::ControlFlow;
+
+/// Warns if a plan leaves partitions with less redundancy.
+pub(crate) fn warn_of_losses(layout: &Layout, plan: &Plan) {
+    let fewer = plan.moves.iter().filter(|one| one.shrinks()).count();
+    if fewer > 0 {
+        note(&format!(
+            "warning: the replication factor of {fewer} partitions drops, because no other broker can take their replicas"
+        ));
+    }
+    let narrower = plan.moves.iter().filter(|one| one.loses_rack(layout)).count();
+    if narrower > 0 {
+        note(&format!("warning: {narrower} partitions end up in fewer racks"));
+    }
+}
 
 /// `throttle` is in bytes per second and broker.
 pub(crate) async fn apply(admin: &Admin, plan: &Plan, wait: bool, throttle: Option<u64>) -> Done {
@@ -27,7 +41,9 @@ pub(crate) async fn apply(admin: &Admin, plan: &Plan, wait: bool, throttle: Opti
 impl From<PlanError> for Failure {
     fn from(error: PlanError) -> Self {
         match error {
-            PlanError::UnknownTopic(_) | PlanError::UnknownBroker(_) => Self::not_found(error.to_string()),
+            PlanError::UnknownTopic(_) | PlanError::UnknownPartition(..) | PlanError::UnknownBroker(_) => {
+                Self::not_found(error.to_string())
+            }
             PlanError::UnusableBroker(_) | PlanError::NoOtherBroker(_) | PlanError::TooFewBrokers(_) => {
                 Self::failed(format!("{error}; see `ottla cluster info`"))
             }

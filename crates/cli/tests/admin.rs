@@ -7,7 +7,7 @@ mod dev;
 use base::EndOffset;
 use base64::Engine as _;
 use client::core::parse_addresses;
-use client::{Admin, ClusterSettings, GroupOffset};
+use client::{Admin, ClusterSettings, ConfigResource, GroupOffset};
 use serde_json::{Value, json};
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -29,6 +29,24 @@ impl Nodes {
         let (process, data, [kafka, http]) =
             dev::start(&[&["offsets.topic.num.partitions=1"], settings].concat());
         Self { processes: vec![process], kafka, http, data }
+    }
+
+    /// A node with the super user `admin` and the user `jana`. Each has a client file of that name.
+    fn with_acls() -> Self {
+        let node = Self::one(&[
+            "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT",
+            "sasl.enabled.mechanisms=PLAIN",
+            "listener.name.plaintext.plain.sasl.jaas.config=Plain required user_admin=one user_jana=two;",
+            "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "super.users=User:admin",
+        ]);
+        for (user, password) in [("admin", "one"), ("jana", "two")] {
+            let settings = format!(
+                "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username={user}\nsasl.password={password}\n"
+            );
+            std::fs::write(node.data.path().join(user), settings).unwrap();
+        }
+        node
     }
 
     /// A broker for each rack, from id 1 on. The first one is the controller.
@@ -193,6 +211,30 @@ fn reassignments_keep_a_replica_in_each_rack() {
 }
 
 #[test]
+fn a_throttle_leaves_wildcards_and_the_rates_of_other_reassignments() {
+    let nodes = Nodes::in_racks(&["a", "a"]);
+    let elsewhere = |topic: &str| {
+        eventually(topic, || !nodes.replicas(topic).is_empty());
+        3 - nodes.replicas(topic)[0][0]
+    };
+    nodes.say("topic create large -p 1 -r 1");
+    nodes.say("topic create empty -p 1 -r 1 --config follower.replication.throttled.replicas=*");
+    let (large_to, empty_to) = (elsewhere("large"), elsewhere("empty"));
+    assert!(nodes.run("produce large", &format!("{}\n", "x".repeat(999)).repeat(20_000)).0);
+    nodes.say(&format!("topic move large --to {large_to} --throttle 1K"));
+    nodes.say(&format!("topic move empty --to {empty_to} --throttle 1K --wait"));
+    let value = |resource, key| {
+        nodes.admin(async |admin| {
+            admin.describe_configs(&resource, Some(&[key])).await.unwrap().remove(0).value
+        })
+    };
+    let list = value(ConfigResource::Topic("empty".to_owned()), "follower.replication.throttled.replicas");
+    assert_eq!(list.as_deref(), Some("*"));
+    let rate = value(ConfigResource::Broker(large_to), "follower.replication.throttled.rate");
+    assert_eq!(rate.as_deref(), Some("1024"));
+}
+
+#[test]
 fn an_offset_reset_keeps_the_commit_metadata() {
     let node = Nodes::one(&[]);
     node.say("topic create orders -p 1");
@@ -213,16 +255,7 @@ fn an_offset_reset_keeps_the_commit_metadata() {
 
 #[test]
 fn the_console_resets_offsets_with_the_permissions_of_its_user() {
-    let node = Nodes::one(&[
-        "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT",
-        "sasl.enabled.mechanisms=PLAIN",
-        "listener.name.plaintext.plain.sasl.jaas.config=Plain required user_admin=one user_jana=two;",
-        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-        "super.users=User:admin",
-    ]);
-    let settings =
-        "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username=admin\nsasl.password=one\n";
-    std::fs::write(node.data.path().join("admin"), settings).unwrap();
+    let node = Nodes::with_acls();
     let as_admin = |command: &str| node.say(&format!("{command} --command-config admin"));
     as_admin("topic create orders -p 1");
     as_admin("group reset billing orders --to end");
@@ -234,6 +267,30 @@ fn the_console_resets_offsets_with_the_permissions_of_its_user() {
     assert_eq!((status, &body["error"]["name"]), (403, &json!("GROUP_AUTHORIZATION_FAILED")), "{body}");
     as_admin("acl add --user jana --operation read --group billing");
     assert_eq!(reset(), (200, json!({ "done": true })));
+}
+
+#[test]
+fn missing_permissions_for_one_topic_are_reported() {
+    let node = Nodes::with_acls();
+    let as_admin = |command: &str| node.say(&format!("{command} --command-config admin"));
+    let failure = |command: &str| {
+        let (has_succeeded, output) = node.run(&format!("{command} --command-config jana"), "");
+        assert!(!has_succeeded, "{command}: {output}");
+        output
+    };
+    as_admin("topic create orders -p 1");
+    as_admin("topic create salaries -p 1");
+    as_admin("acl add --user jana --operation describe --cluster");
+    let id = node.run("cluster info --output json --command-config admin", "").1;
+    let id = serde_json::from_str::<Value>(&id).unwrap()["brokers"][0]["id"].take();
+    let output = failure(&format!("cluster remove {id} --dry-run"));
+    assert!(output.to_lowercase().contains("authoriz"), "{output}");
+
+    as_admin("acl add --user jana --operation read --topic orders");
+    as_admin("acl add --user jana --operation describe --topic salaries");
+    as_admin("acl add --user jana --operation read --group billing");
+    let output = failure("group reset billing orders salaries --to end");
+    assert!(output.contains("only 1 partitions were reset"), "{output}");
 }
 
 #[test]

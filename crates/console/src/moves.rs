@@ -201,7 +201,7 @@ impl<C: Cluster> Session<C> {
             self.cluster.sleep(LOOK_EVERY).await;
         }
         // If this fails, the page still says that the topic is throttled, and names the command that ends it.
-        drop(throttle.remove(&self.admin()).await);
+        drop(throttle.release(&self.admin()).await);
     }
 }
 

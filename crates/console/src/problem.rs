@@ -158,7 +158,9 @@ impl From<PlanError> for Problem {
     fn from(error: PlanError) -> Self {
         let says = sentence(&error);
         match error {
-            PlanError::UnknownTopic(_) => Self::kafka(ErrorCode::UnknownTopicOrPartition, Some(&says)),
+            PlanError::UnknownTopic(_) | PlanError::UnknownPartition(..) => {
+                Self::kafka(ErrorCode::UnknownTopicOrPartition, Some(&says))
+            }
             PlanError::UnknownBroker(_) | PlanError::UnusableBroker(_) | PlanError::NoOtherBroker(_) => {
                 Self::invalid(says).advice("ottla cluster info")
             }
@@ -181,6 +183,7 @@ impl From<ResetError> for Problem {
             ResetError::OpenTransaction => {
                 Self::kafka(ErrorCode::UnstableOffsetCommit, Some(&says)).advice("Try again")
             }
+            ResetError::Partial(_, error) => Self::kafka(error.code(), Some(&says)),
             ResetError::Request(error) => error.into(),
         }
     }

@@ -43,7 +43,7 @@ pub struct Progress<'a> {
 impl Plan {
     /// Sets the throttle and starts the reassignments. `observe` can end that early; those in progress continue.
     ///
-    /// Returns the throttle if it is still set, because the reassignments were not waited for.
+    /// Returns the throttle if it is still set, because the reassignments were not waited for or others are in progress.
     ///
     /// # Errors
     /// The first request or partition that is rejected. Reassignments in progress continue, with their throttle.
@@ -59,10 +59,9 @@ impl Plan {
             throttle.apply(admin, *rate).await?;
         }
         let is_complete = self.start(admin, options, observe).await?;
-        match throttle {
-            Some((throttle, _)) if is_complete => throttle.remove(admin).await.map(|()| None),
-            throttle => Ok(throttle.map(|(throttle, _)| throttle)),
-        }
+        let Some((throttle, _)) = throttle else { return Ok(None) };
+        let is_released = is_complete && throttle.release(admin).await?;
+        Ok((!is_released).then_some(throttle))
     }
 
     /// Returns whether all reassignments are known to be complete.

@@ -6,7 +6,7 @@ use client::{Admin, AdminError, ConfigResource};
 use cluster::Image;
 use cluster::config::CORDON_KEY;
 use cluster::placement::Location;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Everything that a reassignment is planned from.
@@ -107,6 +107,30 @@ impl Layout {
         partitions.peek().ok_or_else(|| PlanError::UnknownTopic(topic.to_owned()))?;
         Ok(partitions)
     }
+}
+
+/// Checks that the user may describe all topics on a broker: [`Layout::describe`] leaves out the others. A fenced broker
+/// cannot be checked.
+///
+/// # Errors
+/// `TOPIC_AUTHORIZATION_FAILED` for the first such topic, or if a request fails.
+pub async fn require_visible_topics(admin: &Admin, broker: i32) -> Result<(), AdminError> {
+    if !admin.brokers().await?.contains(&broker) {
+        return Ok(());
+    }
+    let directories = admin.describe_log_dirs_of(broker).await?;
+    let mut topics: BTreeSet<&str> =
+        directories.iter().flat_map(|one| &one.partitions).map(|one| one.topic.as_str()).collect();
+    for visible in admin.describe_all_topics().await? {
+        topics.remove(visible.name.as_str());
+    }
+    for topic in topics {
+        match admin.describe_topics(&[topic]).await {
+            Err(error) if !error.is_not_found() => return Err(error),
+            Ok(_) | Err(_) => {}
+        }
+    }
+    Ok(())
 }
 
 /// Whether a broker serves but takes no new replicas.

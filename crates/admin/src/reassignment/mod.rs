@@ -8,7 +8,7 @@ mod layout;
 mod tests;
 
 pub use apply::{BATCH_MAX, Options, Progress, cancel_drain, cancel_topic, drain_while_cordoned, set_cordon};
-pub use layout::{Layout, is_cordoned};
+pub use layout::{Layout, is_cordoned, require_visible_topics};
 
 use base::BrokerId;
 use cluster::Image;
@@ -47,6 +47,8 @@ pub struct Move {
 pub enum PlanError {
     /// The topic does not exist.
     UnknownTopic(String),
+    /// The topic has no partition with this number.
+    UnknownPartition(String, i32),
     /// The broker is not registered.
     UnknownBroker(i32),
     /// A chosen broker is fenced, cordoned or not registered.
@@ -101,13 +103,17 @@ impl Plan {
     /// Puts some partitions of a topic, or all, on these brokers only. Replicas that are on one of them stay.
     ///
     /// # Errors
-    /// If the topic does not exist, a broker takes no replicas, or there are too few of them.
+    /// If the topic or a partition does not exist, a broker takes no replicas, or there are too few of them.
     pub fn to_brokers(
         layout: &Layout,
         topic: &str,
         partitions: Option<&BTreeSet<i32>>,
         brokers: &BTreeSet<i32>,
     ) -> Result<Self, PlanError> {
+        let known: BTreeSet<i32> = layout.partitions_of(topic)?.map(|one| one.index).collect();
+        if let Some(index) = partitions.and_then(|some| some.difference(&known).next()) {
+            return Err(PlanError::UnknownPartition(topic.to_owned(), *index));
+        }
         let chosen = layout
             .partitions_of(topic)?
             .filter(|one| partitions.is_none_or(|some| some.contains(&one.index)));
@@ -176,6 +182,12 @@ impl Move {
         self.then.len() < self.now.len()
     }
 
+    /// Whether the partition is in fewer racks afterwards.
+    #[must_use]
+    pub fn loses_rack(&self, layout: &Layout) -> bool {
+        rack_count(&layout.locate(&self.then)) < rack_count(&layout.locate(&self.now))
+    }
+
     /// The replicas that the partition has in an image once its reassignment is complete. `None` if it is deleted.
     #[must_use]
     pub fn target_in(&self, image: &Image) -> Option<Vec<i32>> {
@@ -193,6 +205,7 @@ impl fmt::Display for PlanError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::UnknownTopic(name) => write!(f, "there is no topic {name}"),
+            Self::UnknownPartition(topic, index) => write!(f, "{topic} has no partition {index}"),
             Self::UnknownBroker(id) => write!(f, "there is no broker {id}"),
             Self::UnusableBroker(id) => write!(f, "broker {id} takes no replicas"),
             Self::NoOtherBroker(id) => write!(f, "no other broker can take the replicas of broker {id}"),
@@ -201,7 +214,7 @@ impl fmt::Display for PlanError {
             }
             Self::OutOfSync(topic, partition) => write!(
                 f,
-                "{topic}-{partition} would be in fewer racks, because a replica is out of sync: try again when it has caught up"
+                "{topic}-{partition} would be in fewer racks, because a replica is out of sync: try again when it has caught up, or drain its broker first"
             ),
         }
     }
@@ -237,7 +250,7 @@ impl<'a> Candidates<'a> {
     }
 }
 
-/// Keeps `factor` replicas, those in sync before the others. A replica on a fenced broker does not count for its rack.
+/// Keeps `factor` replicas, those in sync before the others.
 fn shrink(layout: &Layout, partition: &Partition, factor: usize) -> Result<Vec<i32>, PlanError> {
     let those = |is_meant: &dyn Fn(i32) -> bool| {
         layout
@@ -249,8 +262,9 @@ fn shrink(layout: &Layout, partition: &Partition, factor: usize) -> Result<Vec<i
     };
     let in_sync = place(Vec::new(), factor, those(&|id| partition.isr.contains(&id)));
     let live = those(&|id| layout.serves(id));
-    let kept = place(place(in_sync, factor, live.clone()), factor, those(&|_| true));
-    if rack_count(&kept) < rack_count(&place(Vec::new(), factor, live)) {
+    let all = those(&|_| true);
+    let kept = place(place(in_sync, factor, live), factor, all.clone());
+    if rack_count(&kept) < rack_count(&place(Vec::new(), factor, all)) {
         return Err(PlanError::OutOfSync(partition.topic.to_string(), partition.index));
     }
     Ok(ids(&kept))

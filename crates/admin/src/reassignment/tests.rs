@@ -96,7 +96,22 @@ fn a_lower_factor_keeps_the_racks_and_waits_for_a_lagging_replica() {
     layout.partitions[0].isr = vec![1, 2];
     assert_eq!(Plan::replication_factor(&layout, "t", 2), Err(PlanError::OutOfSync("t".to_owned(), 0)));
     set_state(&mut layout, 3, BrokerState::Fenced);
-    assert_eq!(targets(Plan::replication_factor(&layout, "t", 2)), [(0, vec![1, 2])]);
+    assert_eq!(Plan::replication_factor(&layout, "t", 2), Err(PlanError::OutOfSync("t".to_owned(), 0)));
+    assert_eq!(targets(Plan::replication_factor(&layout, "t", 1)), [(0, vec![1])]);
+}
+
+#[test]
+fn a_drain_of_the_only_broker_of_a_rack_loses_that_rack() {
+    let layout = layout("aab", &[&[1, 3]]);
+    let loses_rack = |broker| Plan::drain(&layout, broker).unwrap().moves[0].loses_rack(&layout);
+    assert_eq!((loses_rack(1), loses_rack(3)), (false, true));
+}
+
+#[test]
+fn a_move_of_an_unknown_partition_is_rejected() {
+    let plan =
+        Plan::to_brokers(&layout("--", &[&[1]]), "t", Some(&BTreeSet::from([0, 9])), &BTreeSet::from([2]));
+    assert_eq!(plan, Err(PlanError::UnknownPartition("t".to_owned(), 9)));
 }
 
 #[test]

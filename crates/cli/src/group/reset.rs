@@ -143,6 +143,7 @@ impl Reset {
             ResetError::HasMembers(_) => {
                 "stop them first, let them continue at the new offsets with --live, or look with --dry-run"
             }
+            ResetError::Partial(..) => "the undo file has their previous offsets",
             ResetError::OpenTransaction => "try again when it has ended (`ottla txn list`)",
             ResetError::OpaqueAssignor | ResetError::LiveUnsupported => "stop the members first",
         };

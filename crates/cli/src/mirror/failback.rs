@@ -67,5 +67,5 @@ fn shown(found: &Found) -> String {
             part.only_here().to_string(),
         ]
     };
-    table(&["topic", "partition", "same up to", "end here", "records only here"], found.iter().map(row))
+    table(&["topic", "partition", "diverges at", "end offset", "diverged records"], found.iter().map(row))
 }

@@ -297,7 +297,7 @@ impl List {
         };
         show(
             self.output,
-            || table(&["link", "state", "from cluster", "topics", "missing records"], links.iter().map(row)),
+            || table(&["link", "state", "from cluster", "topics", "lag"], links.iter().map(row)),
             || links.iter().map(json).collect(),
         )
     }

@@ -94,10 +94,7 @@ fn topic_table(status: &Status) -> String {
             state(status.error(name), is_throttled(status, topic), &topic.skipped),
         ]
     };
-    table(
-        &["topic", "link", "partitions", "missing records", "behind", "state"],
-        status.topics.iter().map(row),
-    )
+    table(&["topic", "link", "partitions", "lag", "time lag", "state"], status.topics.iter().map(row))
 }
 
 fn topic_json(status: &Status, (name, topic): (&String, &MirrorTopic)) -> Json {
@@ -139,7 +136,7 @@ pub(super) fn partition_table(status: &Status) -> String {
         ]
     };
     table(
-        &["topic", "partition", "link", "end here", "end there", "missing records", "state"],
+        &["topic", "partition", "link", "end offset", "source end offset", "lag", "state"],
         partitions(status).map(row),
     )
 }

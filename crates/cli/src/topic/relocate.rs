@@ -41,6 +41,7 @@ impl Relocate {
         }
         let layout = Layout::describe(&admin).await?;
         let plan = Plan::to_brokers(&layout, &self.name, partitions.as_ref(), &BTreeSet::from_iter(self.to))?;
+        moves::warn_of_losses(&layout, &plan);
         moves::apply(&admin, &plan, self.wait, self.throttle).await?;
         let state = if self.wait { "are reassigned" } else { "are being reassigned" };
         say(&format!("{} partitions of {} {state}", plan.moves.len(), self.name))
