@@ -20,7 +20,7 @@ pub type Partition = (String, i32);
 pub enum Scope {
     /// All that have a committed offset.
     Committed,
-    /// Those of these that have a committed offset.
+    /// These, each of which has to have a committed offset.
     CommittedAmong(BTreeSet<Partition>),
     /// Topics, each with some of its partitions or all.
     Topics(Vec<(String, Option<Vec<i32>>)>),
@@ -83,7 +83,7 @@ pub struct Change {
 pub enum ResetError {
     /// A named partition does not exist.
     UnknownPartition(Partition),
-    /// A partition has no committed offset to shift.
+    /// A named partition has no committed offset.
     NotCommitted(Partition),
     /// The group has this many members.
     HasMembers(usize),
@@ -113,6 +113,9 @@ impl Plan {
         position: &Position,
     ) -> Result<Self, ResetError> {
         let committed = committed(admin, group).await?;
+        if let (Scope::Committed | Scope::CommittedAmong(_), Position::Offsets(named)) = (scope, position) {
+            require_committed(named.keys(), &committed)?;
+        }
         let mut topics: BTreeMap<String, Vec<i32>> = BTreeMap::new();
         for (topic, index) in partitions(admin, scope, &committed).await? {
             topics.entry(topic).or_default().push(index);
@@ -315,6 +318,14 @@ async fn committed<T: Transport>(admin: &Admin<T>, group: &str) -> Result<Commit
     Ok(offsets.into_iter().map(|offset| ((offset.topic.clone(), offset.partition), offset)).collect())
 }
 
+fn require_committed<'a>(
+    named: impl IntoIterator<Item = &'a Partition>,
+    committed: &Committed,
+) -> Result<(), ResetError> {
+    let missing = named.into_iter().find(|one| !committed.contains_key(one));
+    missing.map_or(Ok(()), |one| Err(ResetError::NotCommitted(one.clone())))
+}
+
 async fn partitions<T: Transport>(
     admin: &Admin<T>,
     scope: &Scope,
@@ -323,7 +334,8 @@ async fn partitions<T: Transport>(
     let topics = match scope {
         Scope::Committed => return Ok(committed.keys().cloned().collect()),
         Scope::CommittedAmong(some) => {
-            return Ok(committed.keys().filter(|one| some.contains(one)).cloned().collect());
+            require_committed(some, committed)?;
+            return Ok(some.clone());
         }
         Scope::Partitions(all) => return Ok(all.clone()),
         Scope::Topics(topics) => topics,

@@ -182,7 +182,7 @@ impl Founding {
             self.links.targets().filter(|target| !self.connected.contains_key(target)).map(name).collect();
         match &self.mode {
             _ if !missing.is_empty() => missing,
-            Mode::Form(_) => vec!["all voters to agree; each needs the role controller and the same list of them".to_owned()],
+            Mode::Form(_) => vec!["all voters to agree; each needs the role controller, the same list of them, and its node.id in that list".to_owned()],
             Mode::Join if self.connected.values().any(|peer| !peer.cluster_id.is_zero()) => vec!["the controller to admit it".to_owned()],
             Mode::Join => vec!["the nodes in its settings to be in a cluster; controller.quorum.voters names those that form a new one".to_owned()],
         }

@@ -28,6 +28,7 @@ pub(crate) enum Hold {
     Flushes,
     Loads,
     Prefetches,
+    Removals,
 }
 
 pub(crate) struct TestNode {
@@ -41,6 +42,8 @@ pub(crate) struct TestNode {
     pub(crate) replies: BTreeMap<ConnId, VecDeque<Bytes>>,
     pub(crate) closed: Vec<ConnId>,
     pub(crate) log: Vec<String>,
+    /// How many snapshots of the metadata were begun.
+    pub(crate) snapshots: usize,
     next_connection: u64,
 }
 
@@ -125,6 +128,7 @@ impl TestNode {
             replies: BTreeMap::new(),
             closed: Vec::new(),
             log: Vec::new(),
+            snapshots: 0,
             next_connection: 0,
         };
         let mut fx = Effects::default();
@@ -155,7 +159,9 @@ impl TestNode {
                 Hold::Flushes => matches!(job, Job::Partition(replica::Job::Flush)),
                 Hold::Loads => matches!(job, Job::LoadShard(_)),
                 Hold::Prefetches => matches!(job, Job::Prefetch(_)),
+                Hold::Removals => matches!(job, Job::Remove(_)),
             };
+            self.snapshots += usize::from(matches!(job, Job::SnapshotMetadata { .. }));
             if is_held {
                 self.held.push((owner, job));
             } else {

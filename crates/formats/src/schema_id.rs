@@ -35,8 +35,7 @@ impl Guid {
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let digits: String = text.chars().filter(|c| *c != '-').collect();
-        let number = u128::from_str_radix(&digits, 16).ok().filter(|_| digits.len() == 32)?;
-        Some(Self(number.to_be_bytes()))
+        hex::FromHex::from_hex(digits).ok().map(Self)
     }
 
     /// The guid of a record's header.

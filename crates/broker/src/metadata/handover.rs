@@ -90,3 +90,44 @@ impl Metadata {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::test_node::{Hold, TestNode};
+    use wire::incremental_alter_configs::{
+        AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+    };
+
+    /// Appends an entry to the metadata log.
+    fn set_retention(node: &mut TestNode, ms: usize) {
+        let config = AlterableConfig {
+            name: "retention.ms".into(),
+            value: Some(ms.to_string().as_str().into()),
+            ..Default::default()
+        };
+        let topic = AlterConfigsResource {
+            resource_type: 2,
+            resource_name: "kept".into(),
+            configs: vec![config],
+            ..Default::default()
+        };
+        let altered =
+            node.latest(&IncrementalAlterConfigsRequest { resources: vec![topic], ..Default::default() });
+        assert_eq!(altered.responses[0].error_code, 0);
+    }
+
+    #[test]
+    fn no_snapshot_drops_a_deletion_whose_directories_still_exist() {
+        let mut node = TestNode::new();
+        node.create("kept", 1);
+        node.hold = Hold::Removals;
+        node.delete("t");
+        let before = node.snapshots;
+        (0..5_010).for_each(|ms| set_retention(&mut node, 60_000 + ms));
+        node.advance(1);
+        assert_eq!(node.snapshots, before);
+        node.release();
+        node.advance(1);
+        assert_eq!(node.snapshots, before + 1);
+    }
+}

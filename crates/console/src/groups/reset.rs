@@ -94,8 +94,11 @@ pub(crate) async fn reset<C: Cluster>(
 async fn make_plan<C: Cluster>(session: &Session<C>, name: &str, request: Request) -> Result<Shown, Problem> {
     let (group, _) = one::row(session, name).await?;
     let position = request.to.as_ref().and_then(To::position);
-    let position =
-        position.ok_or_else(|| Problem::invalid("to: expected time, shift, earliest, latest or offsets"))?;
+    let position = position.ok_or_else(|| {
+        Problem::invalid(
+            "to: expected time, shift, earliest, latest, or offsets by topic and partition number",
+        )
+    })?;
     let plan = Plan::new(&session.reader(), name, &request.scope(), &position).await?;
     let image = session.cluster.image();
     let record = |change: &Change| {
@@ -133,23 +136,24 @@ impl To {
             Self { earliest: Some(true), .. } => Some(Position::Earliest),
             Self { latest: Some(true), .. } => Some(Position::BeforeEnd(0)),
             Self { offsets, .. } => {
-                let all = offsets.as_ref()?.iter().flat_map(|(topic, offsets)| offsets.of(topic));
-                Some(Position::Offsets(all.collect()))
+                let topics = offsets.as_ref()?.iter().map(|(topic, offsets)| offsets.of(topic));
+                Some(Position::Offsets(topics.collect::<Option<Vec<_>>>()?.into_iter().flatten().collect()))
             }
         }
     }
 }
 
 impl TopicOffsets {
-    /// A partition with `null` keeps its committed offset.
-    fn of(&self, topic: &str) -> Vec<(Partition, Option<i64>)> {
+    /// A partition with `null` keeps its committed offset. `None` if a key is not a partition number.
+    fn of(&self, topic: &str) -> Option<Vec<(Partition, Option<i64>)>> {
         let all: Vec<(i32, &Option<i64>)> = match self {
-            Self::ByPartition(all) => {
-                all.iter().filter_map(|(index, offset)| Some((index.parse().ok()?, offset))).collect()
-            }
+            Self::ByPartition(all) => all
+                .iter()
+                .map(|(index, offset)| Some((index.parse().ok()?, offset)))
+                .collect::<Option<_>>()?,
             Self::InOrder(all) => (0..).zip(all).collect(),
         };
         let set = all.into_iter().filter(|(_, offset)| offset.is_some());
-        set.map(|(index, offset)| ((topic.to_owned(), index), *offset)).collect()
+        Some(set.map(|(index, offset)| ((topic.to_owned(), index), *offset)).collect())
     }
 }

@@ -57,6 +57,23 @@ fn every_kind_of_position_stays_within_the_log() {
 }
 
 #[test]
+fn a_reset_names_a_partition_that_it_would_leave_out() {
+    let cases = [
+        (
+            json!({ "to": { "earliest": true }, "partitions": { "odrers": [0] } }),
+            "odrers-0 has no committed offset",
+        ),
+        (json!({ "to": { "offsets": { "orders": { "9": 1 } } } }), "orders-9 has no committed offset"),
+        (json!({ "to": { "offsets": { "orders": { "one": 1 } } } }), "partition number"),
+    ];
+    for (mut body, cause) in cases {
+        body["dry_run"] = json!(true);
+        let (status, problem) = ask(&Fake::new().console(OPEN), Post, "groups/billing/reset", &body);
+        assert!(status == 400 && problem.to_string().contains(cause), "{body}: {problem}");
+    }
+}
+
+#[test]
 fn a_reset_with_members_restores_the_config_of_the_group() {
     let fake = Fake::new();
     respond_to_commits(&fake, ErrorCode::UnknownMemberId);

@@ -72,13 +72,14 @@ impl LogDir {
     /// Renames a directory to the first free name of its kind. A directory of the same topic may still have the first
     /// one, because a deleted partition reappears when its creation is replayed.
     fn rename_free(&self, name: &str, topic: TopicId, ending: &str) -> Result<String, DiskError> {
-        let hex: String = topic.0.0.iter().map(|byte| format!("{byte:02x}")).collect();
+        let id = hex::encode(topic.0.0);
+        // A name that is too long loses the end of the topic's name: its number tells the partitions apart.
+        let (stem, partition) = name.split_at(name.rfind('-').unwrap_or(name.len()));
         let mut number = 0;
         loop {
-            let ending = format!(".{hex}.{number}{ending}");
-            let mut target = name.to_owned();
-            target.truncate(NAME_BYTES_MAX - ending.len());
-            target.push_str(&ending);
+            let ending = format!("{partition}.{id}.{number}{ending}");
+            let kept = stem.floor_char_boundary(NAME_BYTES_MAX.saturating_sub(ending.len()));
+            let target = format!("{}{ending}", &stem[..kept]);
             match self.disk.rename(name, &target) {
                 Err(error) if error.kind == DiskErrorKind::AlreadyExists && number < TRIES_MAX => number += 1,
                 result => return result.map(|()| target),

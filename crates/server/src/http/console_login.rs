@@ -6,7 +6,6 @@ use auth::sasl::PasswordDigest;
 use base::{Instant, Span};
 use hyper::{HeaderMap, header};
 use std::collections::HashMap;
-use std::fmt::Write as _;
 use std::sync::{Mutex, PoisonError};
 
 /// The name of the cookie.
@@ -32,11 +31,7 @@ impl Logins {
     /// Begins a login, and returns what the cookie contains.
     pub(super) fn begin(&self, login: Login, now: Instant) -> std::io::Result<String> {
         let secret: [u8; 32] = entropy()?;
-        let mut token = String::with_capacity(64);
-        for byte in secret {
-            // Writing into a String does not fail.
-            let _written = write!(token, "{byte:02x}");
-        }
+        let token = hex::encode(secret);
         let mut logins = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         logins.retain(|_, (used, _)| now.since(*used) < IDLE_MAX);
         if logins.len() >= LOGINS_MAX

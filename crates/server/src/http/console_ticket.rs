@@ -32,7 +32,7 @@ impl Ticket {
     /// A login that begins now.
     pub(super) fn new(user: String, proof: Secret, now: Timestamp) -> std::io::Result<Self> {
         let id: [u8; 16] = entropy()?;
-        Ok(Self { user, proof, id: hex(&id), until: Timestamp(now.0 + VALID_MS) })
+        Ok(Self { user, proof, id: hex::encode(id), until: Timestamp(now.0 + VALID_MS) })
     }
 
     /// The same login with its full time, if it is due.
@@ -45,7 +45,7 @@ impl Ticket {
     pub(super) fn seal(&self, keys: &dyn Encryption) -> Option<String> {
         let content = format!("{} {}", self.until.0, self.id);
         let sealed = keys.encrypt(&place(&self.user, &self.proof), &content).ok()?;
-        Some(format!("{}.{sealed}", hex(self.user.as_bytes())))
+        Some(format!("{}.{sealed}", hex::encode(&self.user)))
     }
 
     /// The login in a cookie. `proofs` returns what this node has of a user's passwords.
@@ -56,7 +56,7 @@ impl Ticket {
         proofs: impl FnOnce(&str) -> Vec<Secret>,
     ) -> Option<Self> {
         let (user, sealed) = cookie.split_once('.')?;
-        let user = from_hex(user)?;
+        let user = String::from_utf8(hex::decode(user).ok()?).ok()?;
         let decrypt = |proof: Secret| Some((keys.decrypt(&place(&user, &proof), sealed).ok()?, proof));
         let (content, proof) = proofs(&user).into_iter().find_map(decrypt)?;
         let (until, id) = std::str::from_utf8(content.expose()).ok()?.split_once(' ')?;
@@ -83,17 +83,7 @@ impl EndedTickets {
 
 /// What is encrypted for one user and password cannot be decrypted for others.
 fn place(user: &str, proof: &Secret) -> String {
-    format!("login of the console {} {}", hex(user.as_bytes()), hex(proof.expose()))
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn from_hex(text: &str) -> Option<String> {
-    let byte = |at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
-    let bytes = (0..text.len()).step_by(2).map(byte).collect::<Option<Vec<u8>>>()?;
-    String::from_utf8(bytes).ok()
+    format!("login of the console {} {}", hex::encode(user), hex::encode(proof.expose()))
 }
 
 #[cfg(test)]

@@ -357,6 +357,21 @@ fn a_directory_of_another_topic_is_not_taken() {
 }
 
 #[test]
+fn all_partitions_of_a_topic_with_the_longest_name_are_deleted() {
+    let disk = MemDisk::new();
+    let dir = open_dir(&disk);
+    let delete = |index| {
+        let name = crate::PartitionName::new(&"t".repeat(249), base::PartitionIndex(index)).unwrap();
+        Log::create(&dir, &name, TOPIC, small(), at(0)).unwrap().abandon();
+        dir.delete_partition(&name, TOPIC).unwrap()
+    };
+    let jobs: Vec<_> = (0..120).map(delete).collect();
+    assert_eq!(dir.deleted_partitions().unwrap().len(), 120);
+    jobs.iter().for_each(|job| job.run().unwrap());
+    assert!(dir.deleted_partitions().unwrap().is_empty() && dir.partitions().unwrap().is_empty());
+}
+
+#[test]
 fn jobs_of_a_deleted_partition_do_not_affect_the_next_one_with_its_name() {
     let disk = MemDisk::new();
     let mut old = create_with(&disk, small());
