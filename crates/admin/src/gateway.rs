@@ -3,11 +3,11 @@
 //! The caller has not connected to a Kafka listener, so Metadata and DescribeCluster return no brokers to it. The
 //! transport reads brokers and coordinators from the node's metadata instead.
 
-use base::{BrokerId, Instant, Span};
+use base::{BrokerId, Instant, PartitionIndex, Span};
 use broker::{Caller, GatewayCall, GatewayError, View};
 use client::core::Target;
 use client::{CallError, Transport};
-use cluster::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use cluster::PartitionState;
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -48,16 +48,11 @@ impl Gateway {
     fn view(&self) -> Arc<View> {
         self.view.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
+}
 
-    /// The leader of a key's partition. Without one it is this broker, which responds with the error for that.
-    fn coordinator(&self, topic: &str, key: &str) -> i32 {
-        let view = self.view();
-        let leader = view.image.topic(topic).and_then(|topic| {
-            let count = u32::try_from(topic.partitions.len()).ok()?;
-            topic.partition(coordinator::shard_of(key, count))?.leader
-        });
-        leader.unwrap_or(view.node.config.node_id).0
-    }
+/// The leader of a key's partition. Without one it is this broker, which responds with the error for that.
+fn coordinator(view: &View, partition: Option<(PartitionIndex, &PartitionState)>) -> i32 {
+    partition.and_then(|(_, state)| state.leader).unwrap_or(view.node.config.node_id).0
 }
 
 impl Transport for Gateway {
@@ -104,11 +99,13 @@ impl Transport for Gateway {
     }
 
     fn group_coordinator(&self, group: &str) -> Option<i32> {
-        Some(self.coordinator(OFFSETS_TOPIC, group))
+        let view = self.view();
+        Some(coordinator(&view, view.group_partition(group)))
     }
 
     fn transaction_coordinator(&self, id: &str) -> Option<i32> {
-        Some(self.coordinator(TRANSACTIONS_TOPIC, id))
+        let view = self.view();
+        Some(coordinator(&view, view.transaction_partition(id)))
     }
 }
 

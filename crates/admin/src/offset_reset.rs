@@ -85,6 +85,8 @@ pub enum ResetError {
     UnknownPartition(Partition),
     /// A named partition has no committed offset.
     NotCommitted(Partition),
+    /// The leader of a partition has not returned its log start offset or its log end offset.
+    UnknownOffsets(Partition),
     /// The group has this many members.
     HasMembers(usize),
     /// An open transaction is about to commit offsets of the group.
@@ -95,8 +97,19 @@ pub enum ResetError {
     LiveUnsupported,
     /// A request has failed after this many partitions were reset.
     Partial(usize, AdminError),
+    /// The offsets are reset, but the config that has allowed it is still set.
+    StillLive(AdminError),
     /// A request has failed.
     Request(AdminError),
+}
+
+/// The offsets of a partition that a position is relative to.
+#[derive(Clone, Copy)]
+struct Log {
+    start: i64,
+    end: i64,
+    /// The first one at or after the time of the position.
+    at_time: Option<i64>,
 }
 
 type Committed = BTreeMap<Partition, GroupOffset>;
@@ -122,18 +135,10 @@ impl Plan {
         }
         let mut changes = Vec::new();
         for (topic, indexes) in topics {
-            let starts = offsets(admin, &topic, &indexes, OffsetSpec::Earliest).await?;
-            let ends = offsets(admin, &topic, &indexes, OffsetSpec::Latest).await?;
-            let mut at_time = BTreeMap::new();
-            if let Position::Time(time) = position {
-                // Negative timestamps have other meanings in ListOffsets.
-                at_time = offsets(admin, &topic, &indexes, OffsetSpec::At(Timestamp(time.0.max(0)))).await?;
-            }
-            for index in indexes {
-                let start = starts.get(&index).copied().unwrap_or(0);
-                let end = ends.get(&index).copied().unwrap_or(start).max(start);
+            for (index, log) in position.look_up(admin, &topic, &indexes).await? {
+                let Log { start, end, .. } = log;
                 let change = Change::new((topic.clone(), index), None, &committed);
-                let wanted = position.offset(&change, (start, end), at_time.get(&index).copied())?;
+                let wanted = position.offset(&change.partition, change.old, log)?;
                 let new = wanted.map(|offset| offset.clamp(start, end));
                 changes.push(Change { new, log: Some((start, end)), is_clamped: new != wanted, ..change });
             }
@@ -164,7 +169,7 @@ impl Plan {
     /// If the group has members that cannot or must not be rebalanced, or a request fails.
     pub async fn apply<T: Transport>(&self, admin: &Admin<T>, members: Members) -> Result<(), ResetError> {
         let error = match self.commit(admin, members).await {
-            Err(ResetError::Request(error @ AdminError::Refused { .. })) => error,
+            Err(ResetError::Request(error)) => error,
             outcome => return outcome,
         };
         // The coordinator accepts or rejects each partition on its own.
@@ -212,8 +217,8 @@ impl Plan {
         }
         let outcome = self.set_when_allowed(admin, offsets).await;
         let restore = before.and_then(|config| config.value).map_or(AlterOp::Delete, AlterOp::Set);
-        admin.alter_configs(&group, &[(LIVE_KEY.to_owned(), restore)]).await?;
-        outcome
+        let restored = admin.alter_configs(&group, &[(LIVE_KEY.to_owned(), restore)]).await;
+        outcome.and(restored.map_err(ResetError::StillLive))
     }
 
     /// The coordinator may get the group's config a moment later.
@@ -245,22 +250,55 @@ pub async fn require_no_members<T: Transport>(admin: &Admin<T>, group: &str) -> 
 }
 
 impl Position {
-    fn offset(
+    /// The offset in each of some partitions, for a reader without committed offsets.
+    ///
+    /// # Errors
+    /// If a request fails, or the position needs a committed offset.
+    pub async fn resolve<T: Transport>(
         &self,
-        change: &Change,
-        (start, end): (i64, i64),
-        at_time: Option<i64>,
-    ) -> Result<Option<i64>, ResetError> {
+        admin: &Admin<T>,
+        topic: &str,
+        indexes: &[i32],
+    ) -> Result<BTreeMap<i32, i64>, ResetError> {
+        let resolve = |(index, log)| {
+            let partition = (topic.to_owned(), index);
+            Ok((index, self.offset(&partition, None, log)?.ok_or(ResetError::NotCommitted(partition))?))
+        };
+        self.look_up(admin, topic, indexes).await?.into_iter().map(resolve).collect()
+    }
+
+    async fn look_up<T: Transport>(
+        &self,
+        admin: &Admin<T>,
+        topic: &str,
+        indexes: &[i32],
+    ) -> Result<Vec<(i32, Log)>, ResetError> {
+        let starts = offsets(admin, topic, indexes, OffsetSpec::Earliest).await?;
+        let ends = offsets(admin, topic, indexes, OffsetSpec::Latest).await?;
+        let mut at_time = BTreeMap::new();
+        if let Self::Time(time) = self {
+            // Negative timestamps have other meanings in ListOffsets.
+            at_time = offsets(admin, topic, indexes, OffsetSpec::At(Timestamp(time.0.max(0)))).await?;
+        }
+        let log = |index: &i32| {
+            let known = starts.get(index).zip(ends.get(index));
+            let (&start, &end) =
+                known.ok_or_else(|| ResetError::UnknownOffsets((topic.to_owned(), *index)))?;
+            Ok((*index, Log { start, end: end.max(start), at_time: at_time.get(index).copied() }))
+        };
+        indexes.iter().map(log).collect()
+    }
+
+    fn offset(&self, partition: &Partition, old: Option<i64>, log: Log) -> Result<Option<i64>, ResetError> {
         Ok(match self {
-            Self::Earliest => Some(start),
-            Self::BeforeEnd(count) => Some(end.saturating_sub(*count).max(start)),
+            Self::Earliest => Some(log.start),
+            Self::BeforeEnd(count) => Some(log.end.saturating_sub(*count).max(log.start)),
             Self::Offset(offset) => Some(*offset),
-            Self::Time(_) => Some(at_time.unwrap_or(end)),
+            Self::Time(_) => Some(log.at_time.unwrap_or(log.end).max(log.start)),
             Self::Shift(count) => {
-                let old = change.old.ok_or_else(|| ResetError::NotCommitted(change.partition.clone()))?;
-                Some(old.saturating_add(*count))
+                Some(old.ok_or_else(|| ResetError::NotCommitted(partition.clone()))?.saturating_add(*count))
             }
-            Self::Offsets(offsets) => offsets.get(&change.partition).copied().unwrap_or(change.old),
+            Self::Offsets(offsets) => offsets.get(partition).copied().unwrap_or(old),
         })
     }
 }
@@ -296,6 +334,8 @@ impl fmt::Display for ResetError {
         match self {
             Self::UnknownPartition((topic, index)) => write!(f, "{topic} has no partition {index}"),
             Self::NotCommitted((topic, index)) => write!(f, "{topic}-{index} has no committed offset"),
+            Self::UnknownOffsets((topic, index)) => write!(f, "the log end offset of {topic}-{index} is unknown"),
+            Self::StillLive(error) => write!(f, "the offsets are reset, but the group's {LIVE_KEY} is still true: {error}"),
             Self::HasMembers(1) => f.write_str("the group has a member"),
             Self::HasMembers(count) => write!(f, "the group has {count} members"),
             Self::OpenTransaction => f.write_str("an open transaction is about to commit offsets of the group"),

@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const LIST_KEYS: [&str; 2] = [LEADER_THROTTLED_KEY, FOLLOWER_THROTTLED_KEY];
 const RATE_KEYS: [&str; 2] = [LEADER_RATE_KEY, FOLLOWER_RATE_KEY];
+/// A longer list becomes `*`. The value of a config has at most 32,767 bytes, and may have entries already.
+const LIST_BYTES_MAX: usize = 16_000;
 
 /// The topics and brokers that have a throttle.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -70,9 +72,10 @@ impl Throttle {
     /// # Errors
     /// If a request fails.
     pub async fn apply<T: Transport>(&self, admin: &Admin<T>, rate: u64) -> Result<(), AdminError> {
-        for (topic, ThrottledReplicas { leaders, followers }) in &self.topics {
-            alter_lists(admin, topic, [leaders, followers].map(|list| AlterOp::Append(list.join(","))))
-                .await?;
+        for (topic, replicas) in &self.topics {
+            let change =
+                |list: Option<String>| list.map_or_else(|| AlterOp::Set("*".to_owned()), AlterOp::Append);
+            alter_lists(admin, topic, replicas, change).await?;
         }
         self.alter_rates(admin, AlterOp::Set(rate.to_string())).await
     }
@@ -83,8 +86,10 @@ impl Throttle {
     /// If a request fails.
     pub async fn release<T: Transport>(&self, admin: &Admin<T>) -> Result<bool, AdminError> {
         let ongoing = admin.list_reassignments().await?;
-        for topic in self.topics.keys().filter(|topic| ongoing.iter().all(|one| one.topic != **topic)) {
-            alter_lists(admin, topic, [AlterOp::Delete, AlterOp::Delete]).await?;
+        for (topic, replicas) in
+            self.topics.iter().filter(|(topic, _)| ongoing.iter().all(|one| one.topic != **topic))
+        {
+            alter_lists(admin, topic, replicas, |_| AlterOp::Delete).await?;
         }
         if ongoing.is_empty() {
             self.alter_rates(admin, AlterOp::Delete).await?;
@@ -115,18 +120,24 @@ impl Throttle {
     }
 }
 
-/// Changes the lists of a topic, in the order of [`LIST_KEYS`]. A list that is `*` covers all replicas and stays.
+/// Changes both lists of a topic. `change` gets the entries, or `None` if there are so many that `*` stands for them. Any
+/// other `*` was set by an operator, covers all replicas and stays.
 async fn alter_lists<T: Transport>(
     admin: &Admin<T>,
     topic: &str,
-    changes: [AlterOp; 2],
+    ThrottledReplicas { leaders, followers }: &ThrottledReplicas,
+    change: impl Fn(Option<String>) -> AlterOp,
 ) -> Result<(), AdminError> {
     let topic = ConfigResource::Topic(topic.to_owned());
     let configs = admin.describe_configs(&topic, Some(&LIST_KEYS)).await?;
-    let is_all = |key: &str| {
-        configs.iter().any(|one| one.name == key && one.value.as_deref().map(str::trim) == Some("*"))
-    };
-    let changes: Vec<_> =
-        LIST_KEYS.map(str::to_owned).into_iter().zip(changes).filter(|(key, _)| !is_all(key)).collect();
+    let mut changes = Vec::new();
+    for (key, entries) in LIST_KEYS.into_iter().zip([leaders, followers]) {
+        let list = Some(entries.join(",")).filter(|list| list.len() <= LIST_BYTES_MAX);
+        let is_all =
+            configs.iter().any(|one| one.name == key && one.value.as_deref().map(str::trim) == Some("*"));
+        if list.is_none() || !is_all {
+            changes.push((key.to_owned(), change(list)));
+        }
+    }
     if changes.is_empty() { Ok(()) } else { admin.alter_configs(&topic, &changes).await }
 }

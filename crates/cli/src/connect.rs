@@ -186,7 +186,7 @@ fn is_unanswered(reason: &str) -> bool {
         [Errno::CONNREFUSED, Errno::HOSTUNREACH, Errno::NETUNREACH, Errno::TIMEDOUT, Errno::ADDRNOTAVAIL];
     errors.into_iter().any(|error| reason == io::Error::from(error).to_string())
         || reason.starts_with("failed to lookup address")
-        || reason == "no answer in time"
+        || reason == "no response in time"
 }
 
 impl From<MirrorError> for Failure {

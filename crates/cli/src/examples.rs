@@ -1,7 +1,7 @@
 //! The examples in `--help` and in the man pages.
 //!
 //! A test parses each of them. An example belongs to the command that it runs. A command with
-//! subcommands shows the first example below it. A command whose `after_help` has examples of its own keeps them.
+//! subcommands shows the first example below it.
 
 use clap::Command;
 
@@ -124,7 +124,6 @@ fn add_below(parents: &str, command: Command) -> Command {
     let title = if examples.len() == 1 { "Example" } else { "Examples" };
     let examples = format!("{title}:\n  {}", examples.join("\n  "));
     let text = match own {
-        Some(own) if own.contains("Example") => own,
         Some(note) => format!("{examples}\n\n{note}"),
         None => examples,
     };

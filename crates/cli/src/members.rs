@@ -3,7 +3,9 @@
 use crate::connect::{Connect, Done, Failure, block_on};
 use crate::moves;
 use crate::output::{list, note, say, table};
-use admin::reassignment::{Layout, Move, Plan, PlanError, cancel_drain, require_visible_topics, set_cordon};
+use admin::reassignment::{
+    Layout, Move, Plan, PlanError, cancel_drain, require_visible_topics, set_cordon, until_uncordoned,
+};
 use clap::Args;
 use client::{Admin, AdminError, AlterOp, ConfigResource, ErrorCode, QuorumDescription, QuorumMember};
 use cluster::config::{CORDON_KEY, REMOVAL_KEY};
@@ -19,7 +21,6 @@ const AGAIN_AFTER: Duration = Duration::from_millis(300);
 
 /// `ottla cluster add`
 #[derive(Debug, Args)]
-#[command(after_help = "Example:\n  ottla cluster add --voter 4")]
 pub(crate) struct Add {
     /// The node to add as a voter. It must have joined the cluster as an observer.
     #[arg(long, value_name = "ID")]
@@ -33,7 +34,6 @@ pub(crate) struct Add {
 
 /// `ottla cluster drain`
 #[derive(Debug, Args)]
-#[command(after_help = "Example:\n  ottla cluster drain 4 --throttle 50M --wait")]
 pub(crate) struct Drain {
     /// The id of the broker.
     id: i32,
@@ -55,7 +55,6 @@ pub(crate) struct Drain {
 
 /// `ottla cluster remove`
 #[derive(Debug, Args)]
-#[command(after_help = "Example:\n  ottla cluster remove 4 --wait")]
 pub(crate) struct Remove {
     /// The id of the node. Drain it first.
     id: i32,
@@ -87,7 +86,7 @@ impl Add {
         }
         let member = learner.ok_or_else(|| {
             Failure::not_found(format!(
-                "node {id} is no member of this cluster: start it with controller.quorum.bootstrap.servers naming a node of this cluster"
+                "node {id} is not a member of this cluster: start it with controller.quorum.bootstrap.servers naming a node of this cluster"
             ))
         })?;
         let after = quorum.voters.len() + usize::from(old.is_none());
@@ -147,24 +146,34 @@ impl Drain {
             set_cordon(&admin, self.id, true).await?;
             note(&format!("node {} gets no new replicas any more ({CORDON_KEY})", self.id));
         }
-        moves::apply(&admin, &plan, self.wait, self.throttle).await?;
-        let state = if self.wait { "holds nothing any more" } else { "is being drained" };
+        tokio::select! {
+            outcome = moves::apply(&admin, &plan, self.wait, self.throttle) => outcome?,
+            () = until_uncordoned(&admin, self.id), if layout.serves(self.id) => {
+                let remedy = if self.throttle.is_some() { "; `ottla cluster unthrottle` removes its throttle" } else { "" };
+                return Err(Failure::failed(format!("the drain of node {} was cancelled{remedy}", self.id)));
+            }
+        }
+        let state = if self.wait { "has no replicas" } else { "is being drained" };
         say(&format!("node {} {state}", self.id))
     }
 
     async fn cancel(&self, admin: &Admin) -> Done {
         let id = self.id;
-        if !admin.describe_cluster().await?.brokers.iter().any(|broker| broker.id == id) {
-            return Err(PlanError::UnknownBroker(id).into());
-        }
+        let brokers = admin.describe_cluster().await?.brokers;
+        let broker = brokers.iter().find(|broker| broker.id == id).ok_or(PlanError::UnknownBroker(id))?;
         let count = cancel_drain(admin, id).await?;
+        if broker.is_fenced {
+            return say(&format!(
+                "{count} partitions stay on node {id}. It is fenced, so a cordon stays too: cancel again when it is back"
+            ));
+        }
         say(&format!("{count} partitions stay on node {id}, which gets new replicas again"))
     }
 }
 
 fn shown(moves: &[Move]) -> String {
     let row = |one: &Move| vec![one.topic.to_string(), one.partition.to_string(), list(&one.then)];
-    table(&["topic", "partition", "would go to"], moves.iter().map(row))
+    table(&["topic", "partition", "new replicas"], moves.iter().map(row))
 }
 
 impl Remove {

@@ -1,10 +1,11 @@
 //! Positions in a log, as people write them.
 
 use crate::clock::now;
-use crate::connect::Done;
+use crate::connect::{Done, Failure};
 use crate::output::note;
-use base::{EndOffset, Timestamp};
-use client::{Admin, OffsetAt, OffsetSpec};
+use admin::offset_reset::{Position, ResetError};
+use base::Timestamp;
+use client::Admin;
 use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -47,21 +48,25 @@ impl Place {
         topic: &str,
         partitions: &[i32],
     ) -> Done<BTreeMap<i32, i64>> {
-        let spec = match self {
-            Self::At(offset) => return Ok(partitions.iter().map(|index| (*index, offset)).collect()),
-            Self::Beginning => OffsetSpec::Earliest,
-            Self::End | Self::Last(_) => OffsetSpec::Latest,
-            Self::Time(time) => OffsetSpec::At(Timestamp(time)),
-        };
-        let back = if let Self::Last(count) = self { count } else { 0 };
-        let starts = admin.list_offsets(topic, Some(partitions), OffsetSpec::Earliest).await?;
-        let ends = admin.list_offsets(topic, Some(partitions), OffsetSpec::Latest).await?;
-        let found = admin.list_offsets(topic, Some(partitions), spec).await?;
-        let offset = |((at, end), start): ((&OffsetAt, &OffsetAt), &OffsetAt)| {
-            let offset = at.offset.or(end.offset).unwrap_or(EndOffset::ZERO).0.saturating_sub(back);
-            (at.partition, offset.max(start.offset.unwrap_or(EndOffset::ZERO).0))
-        };
-        Ok(found.iter().zip(&ends).zip(&starts).map(offset).collect())
+        if let Self::At(offset) = self {
+            return Ok(partitions.iter().map(|index| (*index, offset)).collect());
+        }
+        match Position::from(self).resolve(admin, topic, partitions).await {
+            Err(ResetError::Request(error)) => Err(error.into()),
+            outcome => outcome.map_err(|error| Failure::failed(error.to_string())),
+        }
+    }
+}
+
+impl From<Place> for Position {
+    fn from(place: Place) -> Self {
+        match place {
+            Place::Beginning => Self::Earliest,
+            Place::End => Self::BeforeEnd(0),
+            Place::Last(count) => Self::BeforeEnd(count),
+            Place::At(offset) => Self::Offset(offset),
+            Place::Time(time) => Self::Time(Timestamp(time)),
+        }
     }
 }
 

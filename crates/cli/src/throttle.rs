@@ -7,7 +7,6 @@ use clap::Args;
 
 /// `ottla cluster unthrottle`
 #[derive(Debug, Args)]
-#[command(after_help = "Example:\n  ottla cluster unthrottle")]
 pub(crate) struct Unthrottle {
     #[command(flatten)]
     connect: Connect,

@@ -23,7 +23,6 @@ pub(crate) enum Txn {
 
 /// `ottla txn list`
 #[derive(Debug, Args)]
-#[command(after_help = "Example:\n  ottla txn list --hanging")]
 pub(crate) struct List {
     /// List only hanging transactions: no coordinator will end them, and they block read_committed consumers.
     #[arg(long)]
@@ -36,7 +35,6 @@ pub(crate) struct List {
 
 /// `ottla txn describe`
 #[derive(Debug, Args)]
-#[command(after_help = "Example:\n  ottla txn describe payments-1")]
 pub(crate) struct Describe {
     /// The transactional id.
     id: String,
@@ -48,7 +46,6 @@ pub(crate) struct Describe {
 
 /// `ottla txn abort`
 #[derive(Debug, Args)]
-#[command(after_help = "Example:\n  ottla txn abort --hanging orders")]
 pub(crate) struct Abort {
     /// The transactional id. Its producer is fenced and has to restart.
     #[arg(required_unless_present = "hanging", conflicts_with = "hanging")]

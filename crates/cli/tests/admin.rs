@@ -235,6 +235,57 @@ fn a_throttle_leaves_wildcards_and_the_rates_of_other_reassignments() {
 }
 
 #[test]
+fn waiting_for_a_reassignment_fails_if_it_is_cancelled() {
+    let nodes = Nodes::in_racks(&["a", "a"]);
+    nodes.say("topic create large -p 1 -r 1");
+    eventually("the topic", || !nodes.replicas("large").is_empty());
+    let from = nodes.replicas("large")[0][0];
+    assert!(nodes.run("produce large", &format!("{}\n", "x".repeat(999)).repeat(20_000)).0);
+    let cases = [
+        (
+            format!("topic move large --to {}", 3 - from),
+            "topic move large".to_owned(),
+            "1 partitions are not reassigned",
+        ),
+        (format!("cluster drain {from}"), format!("cluster drain {from}"), "cancelled"),
+    ];
+    for (start, cancel, cause) in cases {
+        std::thread::scope(|scope| {
+            let waiting = scope.spawn(|| nodes.run(&format!("{start} --throttle 1K --wait"), ""));
+            eventually("the reassignment", || nodes.replicas("large")[0].len() == 2);
+            nodes.say(&format!("{cancel} --cancel"));
+            let (is_ok, output) = waiting.join().unwrap();
+            assert!(!is_ok && output.contains(cause), "{start}: {output}");
+        });
+        eventually("the original replica", || nodes.replicas("large") == [[from]]);
+    }
+}
+
+#[test]
+fn the_throttle_of_a_topic_with_many_partitions_fits_its_config() {
+    let nodes = Nodes::in_racks(&["a", "a"]);
+    nodes.say("topic create wide -p 1 -r 1");
+    let all = admin::throttle::ThrottledReplicas {
+        leaders: (0..9_000).map(|index| format!("{index}:1")).collect(),
+        followers: vec!["0:2".to_owned()],
+    };
+    let throttle =
+        admin::throttle::Throttle { topics: [("wide".to_owned(), all)].into(), brokers: [1, 2].into() };
+    let leaders = || {
+        let (topic, key) =
+            (ConfigResource::Topic("wide".to_owned()), "leader.replication.throttled.replicas");
+        nodes
+            .admin(async |admin| admin.describe_configs(&topic, Some(&[key])).await.unwrap().remove(0).value)
+            .unwrap_or_default()
+    };
+    eventually("the topic", || !nodes.replicas("wide").is_empty());
+    nodes.admin(async |admin| throttle.apply(admin, 1024).await.unwrap());
+    eventually("the wildcard", || leaders() == "*");
+    assert!(nodes.admin(async |admin| throttle.release(admin).await.unwrap()));
+    eventually("no throttle", || leaders().is_empty());
+}
+
+#[test]
 fn an_offset_reset_keeps_the_commit_metadata() {
     let node = Nodes::one(&[]);
     node.say("topic create orders -p 1");

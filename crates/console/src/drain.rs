@@ -30,6 +30,8 @@ struct Shown {
     partitions: usize,
     /// The partitions that have one replica less afterwards.
     fewer: usize,
+    /// Those that are in fewer racks afterwards.
+    fewer_racks: usize,
     bytes: i64,
     /// Brokers with the number of their new replicas.
     to: Vec<(i32, usize)>,
@@ -44,13 +46,21 @@ pub(crate) async fn begin<C: Cluster>(
     let id = serving(&image, name)?;
     session.require(Operation::Alter, ResourceType::Cluster, CLUSTER_NAME)?;
     let body = Body::<Empty>::parse(body)?;
-    let plan = Plan::drain(&Layout::of(&image), id.0)?;
+    let layout = Layout::of(&image);
+    let plan = Plan::drain(&layout, id.0)?;
     let (partitions, fewer) = (plan.moves.len(), plan.moves.iter().filter(|one| one.shrinks()).count());
     let seen = Planned { drain: id.0, partitions, fewer };
     if body.planned()?.as_ref() != Some(&seen) {
         let bytes = bytes(&image, &*session.load().await, &plan);
         let to = plan.added_by_broker().into_iter().collect();
-        return body.show(&Shown { plan: plan::write(&seen), partitions, fewer, bytes, to });
+        return body.show(&Shown {
+            plan: plan::write(&seen),
+            partitions,
+            fewer,
+            fewer_racks: plan.fewer_racks(&layout),
+            bytes,
+            to,
+        });
     }
     let (admin, cluster) = (session.admin(), session.cluster.clone());
     reassignment::set_cordon(&admin, id.0, true).await?;
@@ -75,7 +85,7 @@ fn serving(image: &Image, name: &str) -> Result<BrokerId, Problem> {
     let found = name.parse().ok().and_then(|id| image.broker(BrokerId(id)));
     let broker = found.ok_or_else(|| Problem::not_found(&format!("brokers/{name}")))?;
     if broker.fenced {
-        let says = format!("Broker {name} does not answer");
+        let says = format!("Broker {name} is fenced");
         return Err(Problem::invalid(says).advice(format!("ottla cluster drain {name}")));
     }
     Ok(broker.id)
@@ -132,6 +142,15 @@ mod tests {
             ["Some([1, 4])", "Some([4, 1])"].map(|replicas| sent[1].matches(replicas).count()),
             [2, 2]
         );
+    }
+
+    #[test]
+    fn the_plan_counts_the_partitions_that_lose_a_rack() {
+        for (racks, count) in [(["a", "b", "a"], 4), (["a", "b", "b"], 0)] {
+            let (_, plan) =
+                ask(&fake(&racks).console(OPEN), Post, "brokers/2/drain", &json!({ "dry_run": true }));
+            assert_eq!((&plan["fewer"], &plan["fewer_racks"]), (&json!(0), &json!(count)), "{racks:?}");
+        }
     }
 
     #[test]

@@ -225,7 +225,7 @@ pub fn login(body: &[u8]) -> Option<(String, String)> {
 #[must_use]
 pub fn registry_error(body: &str) -> String {
     let body: Value = serde_json::from_str(body).unwrap_or_default();
-    body["message"].as_str().unwrap_or("the schema registry has refused the request").to_owned()
+    body["message"].as_str().unwrap_or("the schema registry rejected the request").to_owned()
 }
 
 /// The response to a request without a login.

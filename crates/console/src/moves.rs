@@ -55,6 +55,8 @@ struct Shown {
     plan: String,
     rows: Vec<Row>,
     bytes: i64,
+    /// The partitions that are in fewer racks afterwards.
+    fewer_racks: usize,
 }
 
 #[derive(Serialize)]
@@ -157,12 +159,13 @@ fn make_plan(image: &Image, topic: &Topic, load: &Load, request: &Request) -> Re
     if request.to.is_empty() {
         return Err(Problem::invalid("to: expected the ids of the brokers"));
     }
-    let plan = Plan::to_brokers(&Layout::of(image), &topic.name, request.partitions.as_ref(), &request.to)?;
-    let bytes = bytes(image, load, &plan);
+    let layout = Layout::of(image);
+    let plan = Plan::to_brokers(&layout, &topic.name, request.partitions.as_ref(), &request.to)?;
+    let (bytes, fewer_racks) = (bytes(image, load, &plan), plan.fewer_racks(&layout));
     let row = |Move { partition, now, then, .. }| Row { partition, now, then };
     let rows = plan.moves.into_iter().map(row).collect();
     let planned = Planned { topic: topic.id.to_string(), rows, request: request.clone() };
-    Ok(Shown { plan: plan::write(&planned), rows: planned.rows, bytes })
+    Ok(Shown { plan: plan::write(&planned), rows: planned.rows, bytes, fewer_racks })
 }
 
 impl<C: Cluster> Session<C> {

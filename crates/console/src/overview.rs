@@ -128,8 +128,8 @@ fn says(partitions: Partitions, gone: usize, all: usize) -> String {
         (0, 0) => format!("All {all} brokers serve"),
         (0, 1) => "Everything is served, with one broker gone".to_owned(),
         (0, gone) => format!("Everything is served, with {gone} brokers gone"),
-        (1, _) => "1 partition refuses writes".to_owned(),
-        (refusing, _) => format!("{} partitions refuse writes", grouped(refusing)),
+        (1, _) => "1 partition rejects writes".to_owned(),
+        (refusing, _) => format!("{} partitions reject writes", grouped(refusing)),
     }
 }
 
@@ -196,7 +196,7 @@ fn of_groups(rows: &[GroupRow]) -> Vec<Finding> {
         Finding {
             is_bad: false,
             kind: if stands { "group_stands" } else { "group_behind" },
-            what: format!("{name} {}", if stands { "stands still" } else { "falls further behind" }),
+            what: format!("{name} {}", if stands { "is stalled" } else { "has growing lag" }),
             why: match row.lag {
                 1 => "1 record is not read".to_owned(),
                 lag => format!("{} records are not read", grouped(usize::try_from(lag).unwrap_or(0))),
@@ -208,7 +208,7 @@ fn of_groups(rows: &[GroupRow]) -> Vec<Finding> {
     let others = (!others.is_empty()).then(|| Finding {
         is_bad: false,
         kind: "groups_behind",
-        what: format!("{} more groups stand still or fall further behind", grouped(others.len())),
+        what: format!("{} more groups are stalled or have growing lag", grouped(others.len())),
         why: "They read less than is written".into(),
         go: "/ui/groups?only=behind".into(),
         since: None,

@@ -183,7 +183,12 @@ impl From<ResetError> for Problem {
             ResetError::OpenTransaction => {
                 Self::kafka(ErrorCode::UnstableOffsetCommit, Some(&says)).advice("Try again")
             }
-            ResetError::Partial(_, error) => Self::kafka(error.code(), Some(&says)),
+            ResetError::UnknownOffsets(_) => {
+                Self::kafka(ErrorCode::OffsetNotAvailable, Some(&says)).advice("Try again")
+            }
+            ResetError::Partial(_, error) | ResetError::StillLive(error) => {
+                Self::kafka(error.code(), Some(&says))
+            }
             ResetError::Request(error) => error.into(),
         }
     }

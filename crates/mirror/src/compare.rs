@@ -131,7 +131,7 @@ async fn compare<N: Node>(
     let theirs = topics.get(&wanted.source);
     let theirs = theirs.ok_or_else(|| {
         format!(
-            "{} is not in the other cluster, may not be read there, or is excluded from the link",
+            "{} is not in the source cluster, may not be read there, or is excluded from the link",
             wanted.source
         )
     })?;
@@ -142,7 +142,7 @@ async fn compare<N: Node>(
             "the source topic lacks this partition; run `ottla topic alter {name} --partitions {count}` there"
         ));
     };
-    let leader = partition.leader.ok_or("the partition has no leader in the other cluster")?;
+    let leader = partition.leader.ok_or("the partition has no leader in the source cluster")?;
     let replica = view.replicas.get(&(wanted.topic.id, PartitionIndex(wanted.index)));
     let replica = replica.ok_or("the partition is not open")?;
     let part = TopicPartition { topic: wanted.source.as_str().into(), partition: wanted.index };

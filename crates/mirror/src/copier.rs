@@ -295,7 +295,7 @@ impl<N: Node> Copier<N> {
                 return None;
             }
             code => {
-                self.fail(part, format!("the other cluster returns {code}"), LONG_PAUSE);
+                self.fail(part, format!("the source cluster returns {code}"), LONG_PAUSE);
                 return None;
             }
         }

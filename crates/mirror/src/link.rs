@@ -59,7 +59,7 @@ pub(crate) async fn run<N: Node>(node: N, name: Arc<str>, set: Arc<Overrides>) {
         });
         plan::show_idle(&node, &name, &error);
         if error != last {
-            tracing::warn!(target: MIRRORS, link = %name, "nothing is copied from another cluster: {error}");
+            tracing::warn!(target: MIRRORS, link = %name, "nothing is mirrored: {error}");
             last = error;
         }
         tokio::time::sleep(RETRY_AFTER).await;
@@ -82,7 +82,7 @@ async fn follow<N: Node>(node: &N, name: &Arc<str>, set: &Overrides) -> String {
     };
     let cluster = match cluster.await {
         Ok(cluster) => cluster,
-        Err(error) => return format!("the other cluster does not answer: {error}"),
+        Err(error) => return format!("the source cluster does not respond: {error}"),
     };
     // A migration may keep the CLUSTER_ID of its Kafka cluster.
     if cluster == node.view().node.cluster_id
@@ -91,7 +91,7 @@ async fn follow<N: Node>(node: &N, name: &Arc<str>, set: &Overrides) -> String {
         return "bootstrap.servers names this cluster itself, or an Ottla cluster with the same CLUSTER_ID"
             .to_owned();
     }
-    tracing::info!(target: MIRRORS, link = %name, %cluster, "connected to another cluster");
+    tracing::info!(target: MIRRORS, link = %name, %cluster, "connected to the source cluster");
     node.links().update(name, |state| {
         (state.error, state.source_cluster) = (None, Some(cluster.clone()));
     });

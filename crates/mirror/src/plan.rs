@@ -107,14 +107,14 @@ fn plan(view: &View, link: &str, known: &SourceTopics) -> Plan {
                 theirs.and_then(|theirs| theirs.partitions.get(usize::try_from(index).ok()?)?.leader);
             let error = match (theirs, leader) {
                 (None, _) => format!(
-                    "{source} is not in the other cluster, may not be read there, or is excluded from the link. To detach it, use `ottla mirror failover` or delete it here"
+                    "{source} is not in the source cluster, may not be read there, or is excluded from the link. To detach it, use `ottla mirror failover` or delete it here"
                 ),
                 (Some(_), _) if is_other => {
                     format!(
-                        "{source} was deleted and created again in the other cluster. Delete the topic here to copy it anew"
+                        "{source} was deleted and created again in the source cluster. Delete the topic here to copy it anew"
                     )
                 }
-                (Some(_), None) => "the partition has no leader in the other cluster".to_owned(),
+                (Some(_), None) => "the partition has no leader in the source cluster".to_owned(),
                 (Some(_), Some(leader)) => {
                     let part = TopicPartition { topic: source.into(), partition: index };
                     plan.brokers.entry(leader).or_default().insert(part, topic.clone());

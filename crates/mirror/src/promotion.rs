@@ -63,11 +63,11 @@ pub(crate) async fn finish<N: Node>(node: &N, view: &View) -> bool {
     for topic in begun.filter_map(|(resource, _)| view.image.topic(&resource.name)) {
         match promote(node, view, topic).await {
             Ok(()) => {
-                tracing::info!(target: MIRRORS, "topic {} is no copy any more: clients can write to it", topic.name)
+                tracing::info!(target: MIRRORS, "topic {} is promoted: clients can write to it", topic.name)
             }
             Err(error) => {
                 is_finished = false;
-                tracing::warn!(target: MIRRORS, "topic {} is still a copy: {error}", topic.name);
+                tracing::warn!(target: MIRRORS, "topic {} is still a mirror topic: {error}", topic.name);
             }
         }
     }

@@ -130,7 +130,8 @@ fn value(set: &Overrides, key: &str) -> String {
 fn patterns(key: &str, list: &str) -> Result<Vec<Regex>, String> {
     let items = list.split(',').map(str::trim).filter(|item| !item.is_empty());
     let pattern = |item: &str| {
-        Regex::new(&format!("^(?:{item})$")).map_err(|error| format!("{key}: {item} is no pattern: {error}"))
+        Regex::new(&format!("^(?:{item})$"))
+            .map_err(|error| format!("{key}: invalid pattern {item}: {error}"))
     };
     items.map(pattern).collect()
 }

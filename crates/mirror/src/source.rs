@@ -54,7 +54,7 @@ pub(crate) async fn records(
     check(response.error_code)?;
     let topic = response.responses.first_mut();
     let data = topic.and_then(|topic| topic.partitions.pop());
-    let data = data.ok_or("the other cluster does not know the partition")?;
+    let data = data.ok_or("the source cluster does not know the partition")?;
     check(data.error_code)?;
     match data.records {
         Some(Records::Bytes(bytes)) => Ok(bytes),
@@ -64,5 +64,5 @@ pub(crate) async fn records(
 
 fn check(code: i16) -> Result<(), String> {
     let code = ErrorCode::from_code(code);
-    if code.is_none() { Ok(()) } else { Err(format!("the other cluster returns {code}")) }
+    if code.is_none() { Ok(()) } else { Err(format!("the source cluster returns {code}")) }
 }

@@ -46,7 +46,7 @@ pub(crate) async fn follow<N: Node>(link: &Link<N>, known: &watch::Sender<Arc<So
     loop {
         let all = match link.source.describe_all_topics().await {
             Ok(all) => all,
-            Err(error) => return format!("the topics of the other cluster cannot be read: {error}"),
+            Err(error) => return format!("the topics of the source cluster cannot be read: {error}"),
         };
         link.responded_at.set(link.node.now());
         let wanted = all.iter().filter(|topic| !topic.is_internal && link.settings.topics.has(&topic.name));
@@ -319,7 +319,7 @@ async fn create<N: Node>(
     for topic in response.topics {
         let code = ErrorCode::from_code(topic.error_code);
         if code == ErrorCode::None {
-            tracing::info!(target: MIRRORS, link = %link.name, "topic {} is created as a copy", topic.name);
+            tracing::info!(target: MIRRORS, link = %link.name, "topic {} is created as a mirror topic", topic.name);
         } else if code != ErrorCode::TopicAlreadyExists {
             let reason = topic.error_message.map_or_else(|| code.to_string(), |text| text.to_string());
             conflicts.insert(topic.name.to_string(), format!("it cannot be created: {reason}"));

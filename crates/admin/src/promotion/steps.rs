@@ -179,7 +179,7 @@ async fn roll_back(
                  that by hand, run {undo}. If the source is lost, use `ottla mirror failover`"),
             (Some(_), false) => "Check with `ottla mirror list` that it is still a mirror topic before its producers write to the source".to_owned(),
             (Some((_, why)), true) => format!("It may be stopped in the source cluster, and the rollback failed ({why}). Repeat the command, or, only \
-                 if `ottla mirror list` shows that it is still copied, run {undo}"),
+                 if `ottla mirror list` shows that it is still a mirror topic, run {undo}"),
         }
     };
     topics.iter().map(|topic| (topic.clone(), outcome(topic))).collect()

@@ -1,5 +1,6 @@
 //! Starts the reassignments of a plan in batches, and cancels them.
 
+use super::layout::has_cordon;
 use super::{Layout, Move, Plan, is_cordoned};
 use crate::throttle::Throttle;
 use base::{BrokerId, Span};
@@ -123,7 +124,7 @@ pub async fn set_cordon<T: Transport>(admin: &Admin<T>, broker: i32, is_set: boo
 }
 
 /// Drains a broker from a node, as long as it is cordoned in the node's latest `image`. Plans again if a partition is
-/// rejected or has changed since the plan.
+/// rejected or has changed since the plan, or if a target broker is fenced or cordoned by then.
 pub async fn drain_while_cordoned<T: Transport>(
     admin: &Admin<T>,
     broker: BrokerId,
@@ -139,14 +140,28 @@ pub async fn drain_while_cordoned<T: Transport>(
         left = plan.moves.len();
         let observe = |progress: Progress<'_>| {
             let image = image();
-            let is_current = progress.next.iter().all(|one| one.target_in(&image).as_ref() == Some(&one.now));
-            if is_current && is_cordoned(&image, broker) {
+            let is_usable = |id| image.serves(BrokerId(id)) && !is_cordoned(&image, BrokerId(id));
+            let is_current =
+                |one: &Move| one.target_in(&image).as_ref() == Some(&one.now) && one.added().all(is_usable);
+            if progress.next.iter().all(is_current) && is_cordoned(&image, broker) {
                 ControlFlow::Continue(())
             } else {
                 ControlFlow::Break(())
             }
         };
         drop(plan.apply(admin, Options { batch: BATCH_MAX, throttle: None, wait: false }, observe).await);
+        admin.transport().sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Returns once a broker's cordon has been seen and is gone, which is how a drain is cancelled.
+pub async fn until_uncordoned(admin: &Admin, broker: i32) {
+    let mut was_set = false;
+    loop {
+        match has_cordon(admin, broker).await {
+            Ok(false) if was_set => return,
+            outcome => was_set |= outcome == Ok(true),
+        }
         admin.transport().sleep(POLL_INTERVAL).await;
     }
 }
@@ -193,11 +208,13 @@ async fn cancel<T: Transport>(
     is_meant: impl Fn(&OngoingReassignment) -> bool,
 ) -> Result<BTreeSet<(String, i32)>, AdminError> {
     let mut cancelled = BTreeSet::new();
-    for _ in 0..CANCELS_MAX {
+    let mut attempts = 0;
+    loop {
+        attempts += 1;
         let mut ongoing = admin.list_reassignments().await?;
         ongoing.retain(&is_meant);
         if ongoing.is_empty() {
-            break;
+            return Ok(cancelled);
         }
         let mut requested = Vec::new();
         for OngoingReassignment { topic, partition, .. } in ongoing {
@@ -206,11 +223,12 @@ async fn cancel<T: Transport>(
         }
         match admin.reassign(&requested).await {
             // One has completed or was deleted meanwhile. Its error hides those of the others.
-            Err(error) if error.code() == ErrorCode::NoReassignmentInProgress || error.is_not_found() => {}
+            Err(error)
+                if attempts < CANCELS_MAX
+                    && (error.code() == ErrorCode::NoReassignmentInProgress || error.is_not_found()) => {}
             outcome => return outcome.map(|()| cancelled),
         }
     }
-    Ok(cancelled)
 }
 
 fn requested(one: &Move) -> Reassignment {

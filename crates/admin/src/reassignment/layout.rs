@@ -149,7 +149,7 @@ impl BrokerState {
     }
 }
 
-async fn has_cordon(admin: &Admin, id: i32) -> Result<bool, AdminError> {
+pub(super) async fn has_cordon(admin: &Admin, id: i32) -> Result<bool, AdminError> {
     let configs = admin.describe_configs(&ConfigResource::Broker(id), Some(&[CORDON_KEY])).await?;
     Ok(configs.iter().any(|config| {
         config.name == CORDON_KEY && config.value.as_ref().is_some_and(|value| !value.is_empty())

@@ -7,7 +7,10 @@ mod layout;
 #[cfg(test)]
 mod tests;
 
-pub use apply::{BATCH_MAX, Options, Progress, cancel_drain, cancel_topic, drain_while_cordoned, set_cordon};
+pub use apply::{
+    BATCH_MAX, Options, Progress, cancel_drain, cancel_topic, drain_while_cordoned, set_cordon,
+    until_uncordoned,
+};
 pub use layout::{Layout, is_cordoned, require_visible_topics};
 
 use base::BrokerId;
@@ -145,6 +148,24 @@ impl Plan {
         Some(Self { moves: moves.collect::<Option<_>>()?, drained: None })
     }
 
+    /// The number of partitions in a later layout that lack their planned replicas, or are still on the drained broker.
+    #[must_use]
+    pub fn unfinished(&self, layout: &Layout) -> usize {
+        let planned: BTreeMap<_, _> =
+            self.moves.iter().map(|one| ((&one.topic, one.partition), &one.then)).collect();
+        let is_unfinished = |one: &&Partition| {
+            planned.get(&(&one.topic, one.index)).is_some_and(|then| **then != one.replicas)
+                || self.drained.is_some_and(|id| one.replicas.contains(&id) || one.removing.contains(&id))
+        };
+        layout.partitions.iter().filter(is_unfinished).count()
+    }
+
+    /// The number of partitions that are in fewer racks afterwards.
+    #[must_use]
+    pub fn fewer_racks(&self, layout: &Layout) -> usize {
+        self.moves.iter().filter(|one| one.loses_rack(layout)).count()
+    }
+
     /// The number of new replicas on each broker.
     #[must_use]
     pub fn added_by_broker(&self) -> BTreeMap<i32, usize> {
@@ -207,7 +228,7 @@ impl fmt::Display for PlanError {
             Self::UnknownTopic(name) => write!(f, "there is no topic {name}"),
             Self::UnknownPartition(topic, index) => write!(f, "{topic} has no partition {index}"),
             Self::UnknownBroker(id) => write!(f, "there is no broker {id}"),
-            Self::UnusableBroker(id) => write!(f, "broker {id} takes no replicas"),
+            Self::UnusableBroker(id) => write!(f, "broker {id} is fenced, cordoned or not registered"),
             Self::NoOtherBroker(id) => write!(f, "no other broker can take the replicas of broker {id}"),
             Self::TooFewBrokers(count) => {
                 write!(f, "{count} replicas need {count} brokers that take new replicas")

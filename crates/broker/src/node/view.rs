@@ -142,12 +142,14 @@ impl View {
     }
 
     /// The partition of `__consumer_offsets` that keeps `group`, once the topic exists.
-    pub(crate) fn group_partition(&self, group: &str) -> Option<(PartitionIndex, &PartitionState)> {
+    #[must_use]
+    pub fn group_partition(&self, group: &str) -> Option<(PartitionIndex, &PartitionState)> {
         self.shard_of(OFFSETS_TOPIC, group)
     }
 
     /// The partition of `__transaction_state` that keeps a transactional id, once the topic exists.
-    pub(crate) fn transaction_partition(&self, id: &str) -> Option<(PartitionIndex, &PartitionState)> {
+    #[must_use]
+    pub fn transaction_partition(&self, id: &str) -> Option<(PartitionIndex, &PartitionState)> {
         self.shard_of(TRANSACTIONS_TOPIC, id)
     }
 

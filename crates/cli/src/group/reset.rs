@@ -5,7 +5,6 @@ use crate::connect::{Connect, Done, Failure};
 use crate::output::{Json, Output, note, show, table};
 use crate::place::Place;
 use admin::offset_reset::{self, Change, Members, Partition, Plan, Position, ResetError, Scope};
-use base::Timestamp;
 use clap::{ArgGroup, Args};
 use formats::files::RecordFile;
 use std::collections::BTreeMap;
@@ -16,8 +15,7 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, Args)]
 #[command(
     group = ArgGroup::new("where").required(true).args(["to", "to_committed", "shift_by", "from_file"]),
-    after_help = "The old offsets are saved in a file first; `ottla group reset GROUP --from-file FILE` restores them.\n\n\
-                  Example:\n  ottla group reset billing orders --to @-90m --dry-run"
+    after_help = "The old offsets are saved in a file first; `ottla group reset GROUP --from-file FILE` restores them."
 )]
 pub(crate) struct Reset {
     /// The group. It must have no members, unless --live is given.
@@ -94,8 +92,8 @@ impl Reset {
         if !self.dry_run {
             let file = self.save(&plan.changes)?;
             let members = if self.live { Members::Rebalance } else { Members::Reject };
-            plan.apply(&admin, members).await.map_err(failure)?;
             note(&format!("undo: ottla group reset {} --from-file {}", self.name, file.display()));
+            plan.apply(&admin, members).await.map_err(failure)?;
         }
         show(self.output, || text(&plan.changes), || plan.changes.iter().map(json).collect())?;
         if self.dry_run {
@@ -114,14 +112,7 @@ impl Reset {
         let topics: Vec<_> =
             self.topics.iter().map(|one| (one.topic.clone(), one.partitions.clone())).collect();
         let scope = if topics.is_empty() { Scope::Committed } else { Scope::Topics(topics) };
-        let position = match self.to {
-            Some(Place::Beginning) => Position::Earliest,
-            Some(Place::End) => Position::BeforeEnd(0),
-            Some(Place::Last(count)) => Position::BeforeEnd(count),
-            Some(Place::At(offset)) => Position::Offset(offset),
-            Some(Place::Time(time)) => Position::Time(Timestamp(time)),
-            None => Position::Shift(self.shift_by.unwrap_or(0)),
-        };
+        let position = self.to.map_or(Position::Shift(self.shift_by.unwrap_or(0)), Position::from);
         Ok((scope, position))
     }
 
@@ -143,6 +134,8 @@ impl Reset {
             ResetError::HasMembers(_) => {
                 "stop them first, let them continue at the new offsets with --live, or look with --dry-run"
             }
+            ResetError::UnknownOffsets(_) => "try again",
+            ResetError::StillLive(_) => "remove it with `ottla config set --group`",
             ResetError::Partial(..) => "the undo file has their previous offsets",
             ResetError::OpenTransaction => "try again when it has ended (`ottla txn list`)",
             ResetError::OpaqueAssignor | ResetError::LiveUnsupported => "stop the members first",

@@ -26,7 +26,7 @@ pub(super) fn check_size(text: String) -> Done<String> {
     Err(Failure::usage(format!(
         "--client-config: the settings have {} bytes with their certificates, and a link stores at most {BYTES_MAX}. If the trust \
          store is a copy of Java's cacerts, remove it from the file: the brokers then trust their system's authorities. Otherwise name \
-         a store with only the authority of the other cluster, or use --set client.config.file=FILE",
+         a store with only the CA of the source cluster, or use --set client.config.file=FILE",
         text.len()
     )))
 }

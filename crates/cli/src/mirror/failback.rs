@@ -7,7 +7,6 @@ use mirror::admin::{self, Compared, Found, Step};
 
 /// `ottla mirror failback`
 #[derive(Debug, Args)]
-#[command(after_help = "Example:\n  ottla mirror failback --link west --dry-run")]
 pub(crate) struct Failback {
     /// The topics. Default: all that both clusters have and that are not mirror topics.
     topics: Vec<String>,

@@ -20,28 +20,20 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 #[derive(Debug, Subcommand)]
 pub(crate) enum Link {
     /// Create a link, which mirrors topics from a source cluster.
-    #[command(after_help = "Example:\n  ottla mirror link create east --from east-1:9092 --topics orders")]
     Create(Create),
     /// Test the connection from this machine to a source cluster.
-    #[command(after_help = "Example:\n  ottla mirror link test --from east-1:9092")]
     Test(Source),
     /// List the links.
-    #[command(after_help = "Example:\n  ottla mirror link list")]
     List(List),
     /// Show the settings of a link, and what it fails to mirror.
-    #[command(after_help = "Example:\n  ottla mirror link describe east")]
     Describe(Named),
     /// Change settings of a link.
-    #[command(after_help = "Example:\n  ottla mirror link set east topics.exclude=scratch")]
     Set(Set),
     /// Pause mirroring.
-    #[command(after_help = "Example:\n  ottla mirror link pause east")]
     Pause(Change),
     /// Resume mirroring.
-    #[command(after_help = "Example:\n  ottla mirror link resume east")]
     Resume(Change),
     /// Remove a link. Its topics stay as they are: promote them, or delete them.
-    #[command(after_help = "Example:\n  ottla mirror link delete east")]
     Delete(Change),
 }
 
@@ -188,7 +180,7 @@ impl Source {
         let cluster = source.cluster_id().await?;
         let topics = source.describe_all_topics().await?;
         let topics = topics.iter().filter(|topic| !topic.is_internal).count();
-        say(&format!("cluster {cluster} answers: {topics} topics"))
+        say(&format!("cluster {cluster} responds: {topics} topics"))
     }
 }
 
@@ -211,7 +203,7 @@ impl Create {
         changes.extend(pairs(&self.settings)?);
         check_patterns(&changes)?;
         admin.alter_configs(&resource(&self.name), &changes).await?;
-        say(&format!("created link {}; `ottla mirror list` shows how far the copies are", self.name))
+        say(&format!("created link {}; `ottla mirror list` shows the lag", self.name))
     }
 }
 
@@ -244,7 +236,7 @@ impl Change {
             }
             tokio::time::sleep(LOOK_EVERY).await;
         }
-        say(&format!("link {} {}", self.name, if paused { "is paused" } else { "copies again" }))
+        say(&format!("link {} {}", self.name, if paused { "is paused" } else { "is resumed" }))
     }
 
     async fn delete(self) -> Done {

@@ -8,7 +8,6 @@ use mirror::admin::{CopyState, LinkState, MirrorTopic, Status, status};
 
 /// `ottla mirror list`
 #[derive(Debug, Args)]
-#[command(after_help = "Example:\n  ottla mirror list --partitions")]
 pub(crate) struct List {
     /// Only these topics.
     topics: Vec<String>,

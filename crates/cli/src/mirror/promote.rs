@@ -22,7 +22,6 @@ pub(crate) struct Chosen {
 
 /// `ottla mirror promote`
 #[derive(Debug, Args)]
-#[command(after_help = "Example:\n  ottla mirror promote --link east")]
 pub(crate) struct Promote {
     #[command(flatten)]
     chosen: Chosen,
@@ -34,7 +33,6 @@ pub(crate) struct Promote {
 
 /// `ottla mirror failover`
 #[derive(Debug, Args)]
-#[command(after_help = "Example:\n  ottla mirror failover --link east --dry-run")]
 pub(crate) struct Failover {
     #[command(flatten)]
     chosen: Chosen,

@@ -15,7 +15,6 @@ use std::path::PathBuf;
 
 /// `ottla mirror verify`
 #[derive(Debug, Args)]
-#[command(after_help = "Example:\n  ottla mirror verify --link east")]
 pub(crate) struct Verify {
     #[command(flatten)]
     selection: Selection,

@@ -7,7 +7,6 @@ use client::ActiveProducer;
 
 /// `ottla txn producers`
 #[derive(Debug, Args)]
-#[command(after_help = "Example:\n  ottla txn producers orders")]
 pub(crate) struct Producers {
     /// The topic.
     topic: String,

@@ -218,10 +218,10 @@ pub(crate) struct Outgoing<'a> {
 impl std::fmt::Display for Broken {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Protocol(error) => write!(f, "unreadable answer: {error}"),
+            Self::Protocol(error) => write!(f, "malformed response: {error}"),
             Self::Frame(error) => write!(f, "{error}"),
             Self::Unexpected(what) => f.write_str(what),
-            Self::Refused(code) => write!(f, "refused with {}", code.name()),
+            Self::Refused(code) => write!(f, "rejected with {}", code.name()),
         }
     }
 }

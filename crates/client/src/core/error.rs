@@ -79,9 +79,9 @@ impl fmt::Display for CallError {
         match self {
             Self::Unreachable { address, reason } => write!(f, "cannot connect to {address}: {reason}"),
             Self::Disconnected { address, reason } => {
-                write!(f, "the connection to {address} ended before the answer: {reason}")
+                write!(f, "the connection to {address} ended before the response: {reason}")
             }
-            Self::TimedOut { api } => write!(f, "no answer to {api} in time"),
+            Self::TimedOut { api } => write!(f, "no response to {api} in time"),
             Self::UnsupportedVersion { api, ours, broker: Some(broker) } => {
                 write!(f, "the broker speaks {api} {broker:?}, this client needs one of {ours:?}")
             }
@@ -90,7 +90,7 @@ impl fmt::Display for CallError {
             }
             Self::UnknownBroker { id } => write!(f, "the cluster has no broker {id}"),
             Self::Encode(error) => write!(f, "the request cannot be sent: {error}"),
-            Self::Decode(error) => write!(f, "unreadable answer: {error}"),
+            Self::Decode(error) => write!(f, "malformed response: {error}"),
         }
     }
 }

@@ -250,7 +250,7 @@ fn handshake_failed(error: &io::Error) -> String {
     let found = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
     let advice = match found {
         Some(Error::InvalidCertificate(CertificateError::UnknownIssuer)) => {
-            "; ssl.truststore.location must have the certificate of the authority that signed the broker's"
+            "; ssl.truststore.location must have the certificate of the CA that signed the broker's"
         }
         Some(Error::InvalidCertificate(
             CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },

@@ -63,7 +63,8 @@ function Ask({ broker: b, done }) {
             ${plural(p.partitions, 'replica')} with ${bytes(p.bytes)} would move${p.to.length > 0 && html` to ${p.to.length === 1 ? 'broker' : 'brokers'} ${p.to.map(([id]) => id).join(', ')}`}.
             Clients can write and read in the meantime.
           </p>
-          ${p.fewer > 0 && html`<p class="warn">${plural(p.fewer, 'partition')} would have one replica less, because no other broker can take it.</p>`}`
+          ${p.fewer > 0 && html`<p class="warn">${plural(p.fewer, 'partition')} would have one replica less, because no other broker can take it.</p>`}
+          ${p.fewer_racks > 0 && html`<p class="warn">${plural(p.fewer_racks, 'partition')} would be in fewer racks.</p>`}`
       }
     </form>
     <${Refusal} ...${plan} />

@@ -101,6 +101,7 @@ function Ask({ name, done }) {
         html`<p role="status">
             ${rows.length > 0 ? `${plural(rows.length, 'partition')} would move, and ${bytes(plan.plan.bytes)} be copied. Clients can write and read in the meantime.` : 'All replicas are there already.'}
           </p>
+          ${plan.plan.fewer_racks > 0 && html`<p class="warn">${plural(plan.plan.fewer_racks, 'partition')} would be in fewer racks.</p>`}
           ${
             rows.length > 0 &&
             html`<${Table}

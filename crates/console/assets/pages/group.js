@@ -57,7 +57,7 @@ export default function Group() {
         <h1>${name}</h1>
         <${Facts}
           of=${[
-            ['lag', typeof g.lag === 'number' ? plural(g.lag, 'record') : '–', needsSomebody(g) && 'warn'],
+            ['lag', totalLag(g), needsSomebody(g) && 'warn'],
             ['time lag', g.lag_s === null || g.lag_s === undefined ? '–' : duration(g.lag_s), needsSomebody(g) && 'warn'],
             ['members', members.length],
             ['type', g.type],
@@ -132,6 +132,20 @@ const partitionColumns = (may) => [
   },
 ];
 
+/** @param {{ partitions: { lag: number | null }[] }} g */
+function isLagKnown(g) {
+  return g.partitions.every((p) => p.lag !== null);
+}
+
+/**
+ * The total leaves out partitions whose log end offset is unknown.
+ * @param {{ lag: number, partitions: { lag: number | null }[] }} g
+ */
+function totalLag(g) {
+  if (isLagKnown(g)) return plural(g.lag, 'record');
+  return g.lag > 0 ? `at least ${plural(g.lag, 'record')}` : 'unknown';
+}
+
 function Verdict({ g, stuck, rows }) {
   if (stuck.length > 0)
     return html`<b
@@ -139,11 +153,12 @@ function Verdict({ g, stuck, rows }) {
       >${rows.length > stuck.length ? `The other ${count(rows.length - stuck.length)} make progress. ` : ''}Perhaps the consumer cannot
       process the record that comes next.`;
   const words = trend(g)[1];
+  const lag = g.lag === 0 && isLagKnown(g) ? 'It has no lag.' : `Its lag is ${totalLag(g)}.`;
   if (g.members === 0)
     return html`<b>The group has no members. </b
-      >${g.lag > 0 ? `Its lag is ${plural(g.lag, 'record')}.` : 'It has no lag.'}`;
+      >${lag}`;
   return html`<b>${words === '–' ? 'It is consuming. ' : words === 'steady' ? 'Its lag is steady. ' : `It is ${words}. `}</b
-    >${g.lag_s > 0 ? `The next record to read is ${duration(g.lag_s)} old.` : g.lag > 0 ? `Its lag is ${plural(g.lag, 'record')}.` : 'It has no lag.'}`;
+    >${g.lag_s > 0 ? `The next record to read is ${duration(g.lag_s)} old.` : lag}`;
 }
 
 function Lag({ name, warn }) {

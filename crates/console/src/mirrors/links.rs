@@ -74,7 +74,7 @@ pub(crate) async fn create<C: Cluster>(session: &Session<C>, body: &Value) -> Re
     let wanted = planned.as_ref().unwrap_or(body);
     let text = |key: &str| wanted[key].as_str().map(str::trim).filter(|text| !text.is_empty());
     let (Some(name), Some(from)) = (text("name"), text("from")) else {
-        return Err(Problem::invalid("Expected name, and from: the brokers of the other cluster"));
+        return Err(Problem::invalid("Expected name, and from: the bootstrap servers of the source cluster"));
     };
     if settings(&session.cluster.image(), name).is_some() {
         return Err(Problem::invalid(format!("There is a link {name} already"))
@@ -92,7 +92,7 @@ pub(crate) async fn create<C: Cluster>(session: &Session<C>, body: &Value) -> Re
     let file = text("client_config").unwrap_or_default().to_owned();
     let found = session.cluster.look_at_other(from.to_owned(), file).await;
     let (cluster, topics) = found.map_err(|why| {
-        Problem::invalid(format!("The other cluster cannot be reached: {why}"))
+        Problem::invalid(format!("The source cluster is unreachable: {why}"))
             .advice(format!("ottla mirror link test --from {from}"))
     })?;
     if cluster == session.cluster.cluster_id() {

@@ -66,7 +66,7 @@ fn lossy(bytes: &[u8], max: usize) -> String {
 }
 
 fn content(bytes: &[u8], max: usize, may_be_json: bool) -> String {
-    let Ok(text) = std::str::from_utf8(bytes) else { return hexadecimal(bytes, "It is no text in UTF-8") };
+    let Ok(text) = std::str::from_utf8(bytes) else { return hexadecimal(bytes, "It is not valid UTF-8") };
     let is_structured = may_be_json && text.trim_start().starts_with(['{', '[']);
     if is_structured && text.len() <= max && serde_json::from_str::<Value>(text).is_ok() {
         return structured(text, max);

@@ -113,7 +113,12 @@ pub(crate) async fn abort<C: Cluster>(
         return Err(Problem::denied(&session.caller, Operation::Alter, ResourceType::Cluster, CLUSTER_NAME));
     }
     let body = Body::<Empty>::parse(body)?;
-    let mut plan = Plan::of(&session.list_producers(name).await?);
+    let listing = session.list_producers(name).await?;
+    // Without a response of each leader and coordinator, it is unknown what hangs.
+    if let Some((_, error)) = listing.failures.first() {
+        return Err(error.clone().into());
+    }
+    let mut plan = Plan::of(&listing);
     plan.hanging.truncate(ROWS_MAX);
     let identity = |one: &OpenTransaction| (one.partition, one.producer_id, one.epoch, one.first_offset.0);
     let seen = Planned { topic: topic.id.to_string(), hanging: plan.hanging.iter().map(identity).collect() };

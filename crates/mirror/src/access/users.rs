@@ -18,9 +18,9 @@ const USERS_MAX: usize = 10_000;
 /// How many are written at once.
 const WRITTEN_MAX: usize = 500;
 
-const PLAINTEXT: &str = "passwords are only copied over encrypted connections: the settings for the other cluster need \
+const PLAINTEXT: &str = "passwords are only copied over encrypted connections: the settings for the source cluster need \
      security.protocol=SASL_SSL";
-const NOT_OTTLA: &str = "the other cluster does not give out the keys of its users: only Ottla does";
+const NOT_OTTLA: &str = "the source cluster does not give out the keys of its users: only Ottla does";
 
 type Credentials = BTreeMap<ScramMechanism, Credential>;
 /// Users that are not copied, with the reason.
@@ -62,7 +62,7 @@ async fn theirs<N: Node>(link: &Link<N>) -> Result<BTreeMap<String, Credentials>
     let code = ErrorCode::from_code(response.error_code);
     if !code.is_none() {
         let reason = response.error_message.map_or_else(|| code.to_string(), |text| text.to_string());
-        return Err(format!("the other cluster does not give out the keys of its users: {reason}"));
+        return Err(format!("the source cluster does not give out the keys of its users: {reason}"));
     }
     let mut users: BTreeMap<String, Credentials> = BTreeMap::new();
     for keys in response.keys {
@@ -72,7 +72,7 @@ async fn theirs<N: Node>(link: &Link<N>) -> Result<BTreeMap<String, Credentials>
     }
     match users.len() {
         0..=USERS_MAX => Ok(users),
-        more => Err(format!("the other cluster has {more} users, and at most {USERS_MAX} are copied")),
+        more => Err(format!("the source cluster has {more} users, and at most {USERS_MAX} are copied")),
     }
 }
 

@@ -135,7 +135,7 @@ impl<N: Node> Copier<N> {
         }
         self.note_source_end(part, latest);
         let gap = format!(
-            "the other cluster has deleted the records from {end} to {} before they were copied",
+            "the source cluster has deleted the records from {end} to {} before they were copied",
             earliest - 1
         );
         if !self.link.settings.skips_gaps {

@@ -241,7 +241,7 @@ impl Links {
                     done.push_back(Completion { call, outcome: Err(CallError::TimedOut { api }) });
                 }
             }
-            self.closed(now, id, "no answer in time", (done, settings));
+            self.closed(now, id, "no response in time", (done, settings));
         }
     }
 

@@ -4,9 +4,9 @@ use super::{Admin, AdminError, OpenTransaction, Transport};
 use crate::core::Target;
 use base::{EndOffset, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
-use wire::Str;
 use wire::describe_producers::{DescribeProducersRequest, ProducerState, TopicRequest};
 use wire::list_transactions::ListTransactionsRequest;
+use wire::{ErrorCode, Str};
 
 /// The states of transactions that their coordinator will end.
 const OPEN: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
@@ -80,22 +80,22 @@ impl ActiveProducer {
 }
 
 impl<T: Transport> Admin<T> {
-    /// The producers of a topic, without transactional ids and without a verdict on hanging transactions. Partitions
-    /// without a leader are left out.
+    /// The producers of a topic, without transactional ids and without a verdict on hanging transactions.
     ///
     /// # Errors
-    /// When the topic does not exist, or a leader does not respond or rejects the request.
+    /// When the topic does not exist, a partition has no leader, or a leader does not respond or rejects the request.
     pub async fn describe_producers(&self, topic: &str) -> Result<Vec<ActiveProducer>, AdminError> {
         let mut failures = Failures::new();
-        let producers = self.read_producers(&self.producer_requests(Some(topic)).await?, &mut failures).await;
+        let requests = self.producer_requests(Some(topic), &mut failures).await?;
+        let producers = self.read_producers(&requests, &mut failures).await;
         failures
             .into_iter()
             .next()
             .map_or_else(|| Ok(producers.into_iter().collect()), |(_, error)| Err(error))
     }
 
-    /// The producers of a topic, or of all topics. Partitions without a leader are left out, and no request to a leader or
-    /// a coordinator is repeated.
+    /// The producers of a topic, or of all topics. No request to a leader or a coordinator is repeated. A partition
+    /// without a leader counts as a failure of its first replica.
     ///
     /// `coordinators` lists the open transactions. It needs the permission to describe all transactional ids: a
     /// transaction that it cannot list counts as hanging.
@@ -107,8 +107,8 @@ impl<T: Transport> Admin<T> {
         topic: Option<&str>,
         coordinators: &Self,
     ) -> Result<ProducerListing, AdminError> {
-        let mut requests = self.producer_requests(topic).await?;
         let mut failures = Failures::new();
+        let mut requests = self.producer_requests(topic, &mut failures).await?;
         let before = self.read_producers(&requests, &mut failures).await;
         if before.iter().all(|producer| producer.open_from.is_none()) {
             return Ok(ProducerListing { producers: before.into_iter().collect(), failures });
@@ -129,6 +129,7 @@ impl<T: Transport> Admin<T> {
     async fn producer_requests(
         &self,
         topic: Option<&str>,
+        failures: &mut Failures,
     ) -> Result<BTreeMap<i32, DescribeProducersRequest>, AdminError> {
         self.wait_for_metadata().await?;
         let (metadata, _) = self.metadata(topic.as_ref().map(std::slice::from_ref)).await?;
@@ -139,7 +140,14 @@ impl<T: Transport> Admin<T> {
             }
             let mut leaders: BTreeMap<i32, Vec<i32>> = BTreeMap::new();
             for partition in described.partitions {
-                let Some(leader) = partition.leader else { continue };
+                let Some(leader) = partition.leader else {
+                    let subject = format!("{name}-{}", partition.index);
+                    let error = AdminError::check(ErrorCode::LeaderNotAvailable.code(), &subject, None).err();
+                    failures.extend(
+                        error.map(|error| (partition.replicas.first().copied().unwrap_or(-1), error)),
+                    );
+                    continue;
+                };
                 leaders.entry(leader).or_default().push(partition.index);
             }
             for (leader, partition_indexes) in leaders {

@@ -137,7 +137,7 @@ impl<'a> Settings<'a> {
             jaas.as_ref()?.option(name).map(Secret::expose_text).filter(|value| !value.is_empty())
         };
         let url = url.or_else(|| option("oauth.token.endpoint.uri")).ok_or_else(|| {
-            let remedy = "the issuer's endpoint for tokens, or file:///PATH of a file with a token";
+            let remedy = "the identity provider's token endpoint, or file:///PATH of a file with a token";
             SecurityError(format!("OAUTHBEARER needs sasl.oauthbearer.token.endpoint.url: {remedy}"))
         })?;
         let get =

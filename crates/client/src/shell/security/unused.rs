@@ -86,7 +86,7 @@ impl Settings<'_> {
         } else if [TLS_KEYS, LOGIN_KEYS, self.used().0].iter().any(|keys| has(keys, key)) {
             format!("{} takes precedence", self.replacement(key)?)
         } else if key == "enable.ssl.certificate.verification" {
-            "certificates are always verified; name the authority in ssl.ca.location".to_owned()
+            "certificates are always verified; name the CA in ssl.ca.location".to_owned()
         } else if begins("security.providers") || key.rsplit('.').next() == Some("class") {
             "Java plug-ins are not run".to_owned()
         } else if is_for_login {
