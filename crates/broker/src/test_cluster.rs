@@ -39,6 +39,8 @@ struct Member {
     settings: Overrides,
     /// Its links are there, and nothing happens any more.
     is_stopped: bool,
+    /// The inputs that wait for its storage owner, while that is stalled.
+    stalled: Option<Vec<Input>>,
     /// Counts starts: what belongs to an earlier one is void.
     start: u64,
     next_conn: u64,
@@ -192,6 +194,12 @@ impl TestCluster {
         self.members[id - 1].is_stopped = true;
     }
 
+    /// The storage owner of a node handles no input, or catches up.
+    pub(crate) fn stall_storage(&mut self, id: usize, is_stalled: bool) {
+        let waiting = std::mem::replace(&mut self.members[id - 1].stalled, is_stalled.then(Vec::new));
+        waiting.into_iter().flatten().for_each(|input| self.handle(id - 1, Owner::Storage, input));
+    }
+
     /// As when a machine that all nodes are on is suspended: nobody does anything, and what was under way comes afterwards.
     pub(crate) fn suspend(&mut self, millis: u64) {
         self.now += Span::from_millis(millis);
@@ -259,6 +267,9 @@ impl TestCluster {
     fn handle(&mut self, at: usize, owner: Owner, input: Input) {
         if self.members[at].is_stopped {
             return;
+        }
+        if let (Owner::Storage, Some(waiting)) = (owner, &mut self.members[at].stalled) {
+            return waiting.push(input);
         }
         let now = self.clock();
         let mut fx = Effects::default();
@@ -483,6 +494,7 @@ impl Member {
             settings,
             start: 0,
             is_stopped: false,
+            stalled: None,
             next_conn: 0,
         }
     }

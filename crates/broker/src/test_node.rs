@@ -215,10 +215,7 @@ impl TestNode {
     /// Both clocks go on by one step.
     pub(crate) fn pass(&mut self, step: Span) {
         self.now = Now { mono: self.now.mono + step, wall: self.now.wall.plus(step) };
-        self.queue.push_back((Owner::Metadata, Input::Tick));
-        self.queue.push_back((Owner::Storage, Input::Tick));
-        self.queue.push_back((Owner::Groups, Input::Tick));
-        self.queue.push_back((Owner::Reactor(0), Input::Tick));
+        self.queue.extend(Owner::others().chain([Owner::Reactor(0)]).map(|owner| (owner, Input::Tick)));
         self.rest();
     }
 

@@ -242,7 +242,7 @@ impl Inner {
 
 fn differs(offset: i64) -> ProduceError {
     let text = format!(
-        "The record at offset {offset} is not the one in the other cluster, which has lost records or was written to after a \
+        "The record at offset {offset} is not the one in the source cluster, which has lost records or was written to after a \
          fail-over. Delete the topic here to copy it anew."
     );
     ProduceError::new(ErrorCode::InvalidRecord, text)

@@ -51,7 +51,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "schema-registry",
         ],
     ),
-    ("admin", &["base", "wire", "cluster", "coordinator", "broker", "client", "mirror"]),
+    ("admin", &["base", "wire", "cluster", "broker", "client", "mirror"]),
     ("mirror", &["base", "wire", "auth", "cluster", "broker", "client"]),
     ("tls", &["input"]),
     ("oauth", &["base", "input", "auth"]),

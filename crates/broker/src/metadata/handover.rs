@@ -2,16 +2,24 @@
 //!
 //! A reply waits until all owners have been sent the view with its change, and until the partitions that it creates are open: a
 //! client can use a topic as soon as it knows that it exists.
+//!
+//! If the storage owner stalls, replies no longer wait, so that the controller still serves the other brokers. This broker
+//! stops sending heartbeats instead: it cannot take over partitions, and has to be fenced.
 
 use super::Metadata;
 use super::forwarding::Requester;
-use crate::node::effects::Effects;
+use crate::node::effects::{Effects, Level};
 use crate::node::mail::{Change, StorageMail, StorageProgress, Update};
 use crate::node::view::View;
-use base::{Now, hit};
+use base::{Instant, Now, Span, hit};
 use cluster::controller::{Reply, Token};
 use std::collections::VecDeque;
 use std::sync::Arc;
+
+/// The storage owner has stalled if it publishes no update for this long. Well below `broker.session.timeout.ms`.
+const STALL: Span = Span::from_secs(3);
+/// The node stops if this many updates wait for the storage owner.
+const BACKLOG_MAX: u64 = 100_000;
 
 /// Replies with the update that each waits for. Bounded by the requests in flight.
 type Held = VecDeque<(u64, Requester, Reply)>;
@@ -24,6 +32,9 @@ pub(super) struct Handover {
     /// That of the last one that deleted a topic.
     deleted_in: u64,
     progress: StorageProgress,
+    /// Since when an update waits without any being published.
+    waiting_since: Option<Instant>,
+    is_stalled: bool,
     until_published: Held,
     until_opened: Held,
 }
@@ -32,6 +43,11 @@ impl Handover {
     /// True while partitions are being opened, or may have to be.
     pub(super) const fn is_opening(&self) -> bool {
         self.progress.published < self.sent || self.progress.is_opening
+    }
+
+    /// True from [`STALL`] without progress until the next update is published.
+    pub(super) const fn is_stalled(&self) -> bool {
+        self.is_stalled
     }
 
     /// True while directories of deleted topics may exist (B11).
@@ -44,6 +60,11 @@ impl Metadata {
     /// Sends the committed metadata to the storage owner.
     pub(super) fn hand_over(&mut self, change: Change, fx: &mut Effects) {
         self.handover.sent += 1;
+        if self.handover.sent - self.handover.progress.published > BACKLOG_MAX {
+            fx.fatal = Some(format!(
+                "{BACKLOG_MAX} metadata changes are not applied to the partitions; check the disk"
+            ));
+        }
         if matches!(&change, Change::Metadata(delta) if !delta.removed.is_empty()) {
             self.handover.deleted_in = self.handover.sent;
         }
@@ -72,6 +93,9 @@ impl Metadata {
     }
 
     pub(super) fn storage_progressed(&mut self, now: Now, progress: StorageProgress, fx: &mut Effects) {
+        if progress.published > self.handover.progress.published {
+            (self.handover.waiting_since, self.handover.is_stalled) = (None, false);
+        }
         self.handover.progress = progress;
         self.deliver_held(now, fx);
         if self.handover.until_opened.front().is_some_and(|(number, ..)| *number <= progress.published) {
@@ -79,12 +103,27 @@ impl Metadata {
         }
     }
 
+    /// Notices that the storage owner has stalled.
+    pub(super) fn watch_storage(&mut self, now: Now, fx: &mut Effects) {
+        let handover = &mut self.handover;
+        if handover.is_stalled || handover.progress.published == handover.sent {
+            return;
+        }
+        if now.mono.since(*handover.waiting_since.get_or_insert(now.mono)) >= STALL {
+            handover.is_stalled = true;
+            let text = "Metadata changes are not being applied to the partitions. The node sends no heartbeats until they are; check the disk";
+            fx.log(Level::Warn, text.to_owned());
+            self.deliver_held(now, fx);
+        }
+    }
+
     fn deliver_held(&mut self, now: Now, fx: &mut Effects) {
         loop {
-            let Handover { progress, until_published, until_opened, .. } = &mut self.handover;
-            let published = until_published.pop_front_if(|(number, ..)| *number <= progress.published);
+            let Handover { progress, is_stalled, until_published, until_opened, .. } = &mut self.handover;
+            let due =
+                |held: &mut Held, done| held.pop_front_if(|(number, ..)| *is_stalled || *number <= done);
             let next =
-                published.or_else(|| until_opened.pop_front_if(|(number, ..)| *number <= progress.opened));
+                due(until_published, progress.published).or_else(|| due(until_opened, progress.opened));
             let Some((_, requester, reply)) = next else { return };
             self.deliver(now, requester, reply, fx);
         }

@@ -177,6 +177,7 @@ impl Metadata {
         self.link_to_leader(fx);
         self.send_hello_without_leader(now, fx);
         self.drive(now, fx);
+        self.watch_storage(now, fx);
         self.expire_sessions(now, fx);
         self.expire_tokens(now, fx);
         self.renew_secrets(now, fx);

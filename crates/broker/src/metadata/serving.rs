@@ -153,7 +153,7 @@ impl Metadata {
             Phase::Starting(from) if from <= now.mono && has_controller => {
                 if self.node.config.roles.broker {
                     self.send_registration(now, fx);
-                } else {
+                } else if !self.handover.is_opening() {
                     self.start_serving(0, fx);
                 }
             }
@@ -218,7 +218,7 @@ impl Metadata {
             Phase::Serving(epoch) if !self.quorum.is_alone() && self.node.config.roles.broker => epoch,
             Phase::Starting(_) | Phase::Registering | Phase::Serving(_) => return,
         };
-        if self.lifecycle.awaits_heartbeat_reply {
+        if self.lifecycle.awaits_heartbeat_reply || self.handover.is_stalled() {
             return;
         }
         // A fenced broker sends the next heartbeat as soon as it has replayed its registration.

@@ -135,7 +135,7 @@ impl Reset {
                 "stop them first, let them continue at the new offsets with --live, or look with --dry-run"
             }
             ResetError::UnknownOffsets(_) => "try again",
-            ResetError::StillLive(_) => "remove it with `ottla config set --group`",
+            ResetError::StillLive(_) => "set it to false with `ottla config set --group`",
             ResetError::Partial(..) => "the undo file has their previous offsets",
             ResetError::OpenTransaction => "try again when it has ended (`ottla txn list`)",
             ResetError::OpaqueAssignor | ResetError::LiveUnsupported => "stop the members first",

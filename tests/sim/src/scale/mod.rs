@@ -158,7 +158,7 @@ impl World<'_> {
     fn all_known(&mut self) -> Result<(), String> {
         self.wait("all nodes know all", OFTEN, |machines| {
             let Some(index) = image_of(machines).map(|image| image.index) else { return false };
-            machines.living().all(|(_, node)| node.metadata.view().image.index >= index)
+            machines.living().all(|(_, node)| node.view().image.index >= index)
         })
     }
 

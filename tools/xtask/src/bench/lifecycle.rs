@@ -6,7 +6,7 @@ use super::produce::{FLUSHED, REPLICATED};
 use super::series::{Sample, Series};
 use super::{BEFORE, Bench, program};
 use crate::clock::{now, sleep};
-use crate::shell::say;
+use crate::shell::{run_quietly, say};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -61,20 +61,15 @@ pub(super) fn start(bench: &mut Bench) -> Result<Series, String> {
     bench.stop_all();
     let mut series = Series::default();
     let beside = if BEFORE.get().is_some() { KILLED_BYTES } else { KILLED_BYTES_KAFKA };
-    for (label, on, bytes) in [("ours", On::Ours, KILLED_BYTES), ("kafka", On::Kafka, beside)] {
-        let mut samples: Vec<Sample> = (0..bench.blocks).map(|_| Sample::new()).collect();
-        starts(bench, on, "empty_s", &mut samples, |_, _| Ok(()))?;
-        starts(bench, on, "thousand_s", &mut samples, |dir, on| {
-            let broker = Broker::start(on, dir, &[])?;
-            broker.create("many", THOUSAND, REPLICATED)?;
-            load::librdkafka(
-                &broker.target(),
-                "many",
-                Shape { partitions: THOUSAND, bytes: 200_000_000, ..LOAD },
-                5,
-            )?;
-            broker.end("-TERM")
-        })?;
+    let mut sides = [("ours", On::Ours, KILLED_BYTES), ("kafka", On::Kafka, beside)]
+        .map(|(label, on, bytes)| (label, on, bytes, Vec::new()));
+    for _ in 0..bench.blocks {
+        for (_, on, _, samples) in &mut sides {
+            samples.push(clean_starts(bench, *on)?);
+        }
+    }
+    // One side after the other, because the disk need not have room for both logs.
+    for (label, on, bytes, mut samples) in sides {
         killed(bench, on, bytes, &mut samples)?;
         samples.into_iter().for_each(|sample| series.push(vec![(label, sample)]));
     }
@@ -82,22 +77,27 @@ pub(super) fn start(bench: &mut Bench) -> Result<Series, String> {
     Ok(series)
 }
 
-fn starts(
-    bench: &mut Bench,
-    on: On,
-    metric: &'static str,
-    samples: &mut [Sample],
-    prepare: impl Fn(&Path, On) -> Result<(), String>,
-) -> Result<(), String> {
-    for sample in samples {
-        let dir = bench.fresh_dir("start")?;
-        prepare(&dir, on)?;
-        let (seconds, broker) = first_ack(on, &dir)?;
-        drop(broker);
+/// On an empty directory, and after a clean shutdown with a thousand partitions.
+fn clean_starts(bench: &mut Bench, on: On) -> Result<Sample, String> {
+    let measure = |metric, dir: &Path| {
+        // A start flushes files, and would wait for the writes and deletions before it.
+        run_quietly("sync", &[])?;
+        let (seconds, _) = first_ack(on, dir)?;
         say(&format!("  {on:?} {metric} {seconds:.3}"));
-        sample.insert(metric, seconds);
-    }
-    Ok(())
+        Ok::<_, String>((metric, seconds))
+    };
+    let empty = measure("empty_s", &bench.fresh_dir("start")?)?;
+    let dir = bench.fresh_dir("start")?;
+    let broker = Broker::start(on, &dir, &[])?;
+    broker.create("many", THOUSAND, REPLICATED)?;
+    load::librdkafka(
+        &broker.target(),
+        "many",
+        Shape { partitions: THOUSAND, bytes: 200_000_000, ..LOAD },
+        5,
+    )?;
+    broker.end("-TERM")?;
+    Ok(Sample::from([empty, measure("thousand_s", &dir)?]))
 }
 
 /// One large log, and a kill after each start: what was recovered once need not be recovered again, so every

@@ -25,7 +25,8 @@ use replica::Replica;
 use std::sync::Arc;
 use wire::ErrorCode;
 
-/// A message between owners. Bounded by the requests in flight and the partitions that exist.
+/// A message between owners. Bounded by the requests in flight, the partitions that exist, and the storage owner's
+/// `BACKLOG_MAX`.
 #[derive(Debug)]
 pub enum Mail {
     /// A request for the receiver to handle.
