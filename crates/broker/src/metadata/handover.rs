@@ -132,6 +132,8 @@ impl Metadata {
 
 #[cfg(test)]
 mod tests {
+    use crate::metadata::tests::create;
+    use crate::test_cluster::TestCluster;
     use crate::test_node::{Hold, TestNode};
     use wire::incremental_alter_configs::{
         AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
@@ -168,5 +170,29 @@ mod tests {
         node.release();
         node.advance(1);
         assert_eq!(node.snapshots, before + 1);
+    }
+
+    #[test]
+    fn only_the_broker_whose_storage_owner_stalls_is_fenced() {
+        for distance in [0, 1] {
+            let mut cluster = TestCluster::new(3, &[]);
+            cluster.all_serve();
+            let controller = cluster.controller().unwrap();
+            let [stalled, healthy] = [distance, 2].map(|step| (controller - 1 + step) % 3 + 1);
+            let serving = |cluster: &TestCluster| -> Vec<usize> {
+                let view = cluster.node(healthy).unwrap().view();
+                (1..=3).filter(|id| view.image.serves(base::BrokerId(i32::try_from(*id).unwrap()))).collect()
+            };
+            let others: Vec<usize> = (1..=3).filter(|id| *id != stalled).collect();
+            cluster.stall_storage(stalled, true);
+            assert_eq!(create(&mut cluster, healthy, "t"), 0);
+            for _ in 0..30 {
+                cluster.run(1_000);
+                assert!(others.iter().all(|id| serving(&cluster).contains(id)), "{:#?}", cluster.log);
+            }
+            assert_eq!(serving(&cluster), others, "{:#?}", cluster.log);
+            cluster.stall_storage(stalled, false);
+            cluster.wait("it is unfenced", |cluster| serving(cluster).len() == 3);
+        }
     }
 }

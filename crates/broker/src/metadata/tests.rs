@@ -18,7 +18,7 @@ use wire::metadata::MetadataRequest;
 use wire::remove_raft_voter::RemoveRaftVoterRequest;
 use wire::unregister_controller::UnregisterControllerRequest;
 
-fn create(cluster: &mut TestCluster, through: usize, name: &str) -> i16 {
+pub(super) fn create(cluster: &mut TestCluster, through: usize, name: &str) -> i16 {
     create_with(cluster, through, name, 1)
 }
 
@@ -375,30 +375,6 @@ fn a_controller_works_while_it_opens_many_partitions() {
     cluster.run(500);
     let whole = partitions(&mut cluster, 2).into_iter().filter(|(_, _, isr)| isr.len() == 2).count();
     assert_eq!(whole, 500);
-}
-
-#[test]
-fn only_the_broker_whose_storage_owner_stalls_is_fenced() {
-    for distance in [0, 1] {
-        let mut cluster = TestCluster::new(3, &[]);
-        cluster.all_serve();
-        let controller = cluster.controller().unwrap();
-        let [stalled, healthy] = [distance, 2].map(|step| (controller - 1 + step) % 3 + 1);
-        let serving = |cluster: &TestCluster| -> Vec<usize> {
-            let view = cluster.node(healthy).unwrap().view();
-            (1..=3).filter(|id| view.image.serves(base::BrokerId(i32::try_from(*id).unwrap()))).collect()
-        };
-        let others: Vec<usize> = (1..=3).filter(|id| *id != stalled).collect();
-        cluster.stall_storage(stalled, true);
-        assert_eq!(create_with(&mut cluster, healthy, "t", 3), 0);
-        for _ in 0..30 {
-            cluster.run(1_000);
-            assert!(others.iter().all(|id| serving(&cluster).contains(id)), "{:#?}", cluster.log);
-        }
-        assert_eq!(serving(&cluster), others, "{:#?}", cluster.log);
-        cluster.stall_storage(stalled, false);
-        cluster.wait("it is unfenced", |cluster| serving(cluster).len() == 3);
-    }
 }
 
 #[test]

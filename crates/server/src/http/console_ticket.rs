@@ -133,7 +133,11 @@ mod tests {
         assert_eq!(open(&cookie, 12, "password"), None, "it has expired");
         assert_eq!(open(&cookie, 1, "changed"), None, "the password has changed");
         let sealed = cookie.split_once('.').unwrap().1;
-        assert_eq!(open(&format!("{}.{sealed}", hex(b"bob")), 1, "password"), None, "it is another user's");
+        assert_eq!(
+            open(&format!("{}.{sealed}", hex::encode(b"bob")), 1, "password"),
+            None,
+            "it is another user's"
+        );
         for wrong in ["", ".", "6a", "6a.x", "zz.x", "ñ.x"] {
             assert_eq!(open(wrong, 1, "password"), None, "{wrong}");
         }
