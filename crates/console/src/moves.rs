@@ -216,6 +216,8 @@ mod tests {
     use base::PartitionIndex;
     use cluster::{Record, Registration};
     use wire::alter_partition_reassignments::AlterPartitionReassignmentsRequest;
+    use wire::describe_configs::{DescribeConfigsRequest, DescribeConfigsResponse, DescribeConfigsResult};
+    use wire::list_partition_reassignments::ListPartitionReassignmentsRequest;
 
     /// Four brokers. Both partitions of `orders` are on brokers 1 and 2.
     fn fake() -> Fake {
@@ -232,6 +234,9 @@ mod tests {
     #[test]
     fn replicas_move_as_planned_and_the_throttle_ends_with_them() {
         let fake = fake();
+        let results = vec![DescribeConfigsResult::default()];
+        fake.prepare::<DescribeConfigsRequest>(&DescribeConfigsResponse { results, ..Default::default() });
+        fake.prepare::<ListPartitionReassignmentsRequest>(&Default::default());
         let console = fake.console(OPEN);
         let wanted = json!({ "dry_run": true, "to": [2, 3, 4], "throttle": 1_000 });
         let (_, plan) = ask(&console, Post, "topics/orders/moves", &wanted);
@@ -241,7 +246,8 @@ mod tests {
         );
         fake.sent();
         assert_eq!(ask(&console, Post, "topics/orders/moves", &json!({ "plan": plan["plan"] })).0, 200);
-        let sent = fake.sent();
+        let sent: Vec<_> =
+            fake.sent().into_iter().filter(|sent| !sent.starts_with("DescribeConfigs")).collect();
         assert!(
             sent[0].contains("throttled.replicas") && sent.last().unwrap().contains("config_operation: 1")
         );
