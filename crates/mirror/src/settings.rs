@@ -228,7 +228,7 @@ mod tests {
         let orders = filter("orders, pay.*", "payroll");
         let has = ["orders", "orders-2", "payments", "payroll"].map(|name| orders.has(name));
         assert_eq!(has, [true, false, true, false]);
-        assert!(patterns("topics", "a(").unwrap_err().starts_with("topics: a( is no pattern"));
+        assert!(patterns("topics", "a(").unwrap_err().starts_with("topics: invalid pattern a("));
     }
 
     #[test]
