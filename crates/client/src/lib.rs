@@ -9,12 +9,13 @@ pub mod core;
 mod shell;
 
 pub use crate::core::consumer::{
-    Assignor, ConsumeError, ConsumerEvent, ConsumerRecord, ConsumerSettings, GroupSettings, Isolation,
-    OffsetReset, Seek, TopicPartition,
+    Assignor, ConsumeError, ConsumedOffsets, ConsumerEvent, ConsumerRecord, ConsumerSettings, GroupProtocol,
+    GroupSettings, Isolation, OffsetReset, Seek, TopicPartition,
 };
 pub use crate::core::partitioner::{PartitionChoice, Partitioner};
 pub use crate::core::producer::{
-    Acks, Delivered, Header, ProduceError, ProducerRecord, ProducerSettings, SendError,
+    Acks, Delivered, Header, ProduceError, ProducerRecord, ProducerSettings, SendError, TransactionError,
+    TransactionSettings,
 };
 pub use crate::core::{Address, CallError, ClusterSettings};
 #[cfg(feature = "tokio")]

@@ -80,6 +80,11 @@ impl ClusterSettings {
     }
 }
 
+/// A timeout as requests have it.
+pub(crate) fn millis(span: Span) -> i32 {
+    i32::try_from(span.as_millis()).unwrap_or(i32::MAX)
+}
+
 pub(crate) fn doubled((first, most): (Span, Span), failures: u32) -> Span {
     let factor = 1u64 << failures.saturating_sub(1).min(20);
     (first * factor).min(most)
@@ -123,6 +128,13 @@ pub struct Completion {
     pub call: CallId,
     /// The answer; for calls that get none, an empty one once the request is on its way.
     pub outcome: Result<Answer, CallError>,
+}
+
+impl Completion {
+    /// The response to an `R`, or why there is none.
+    pub(crate) fn decode<R: Request>(&self) -> Result<R::Response, CallError> {
+        self.outcome.as_ref().map_err(Clone::clone)?.decode::<R>()
+    }
 }
 
 struct Call {

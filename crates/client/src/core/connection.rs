@@ -21,8 +21,8 @@ pub struct ConnectionId(pub u64);
 
 /// The version of ApiVersions that is tried first (KIP-511: a broker that lacks it says so in version 0).
 const API_VERSIONS_FIRST: i16 = 4;
-const SOFTWARE_NAME: Str = Str::from_static("ottla");
-const SOFTWARE_VERSION: Str = Str::from_static(env!("CARGO_PKG_VERSION"));
+pub(crate) const SOFTWARE_NAME: Str = Str::from_static("ottla");
+pub(crate) const SOFTWARE_VERSION: Str = Str::from_static(env!("CARGO_PKG_VERSION"));
 
 /// Makes the frame of a request in a version and with a correlation id.
 pub(crate) type Encode =

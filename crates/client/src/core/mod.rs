@@ -9,6 +9,7 @@
 pub mod cluster;
 mod connection;
 pub mod consumer;
+mod coordinator;
 pub mod error;
 pub mod metadata;
 pub mod partitioner;

@@ -3,7 +3,8 @@
 use super::clock::seed;
 use super::driver::{Driven, Driver};
 use crate::core::consumer::{
-    Consumer as ConsumerCore, ConsumerEvent, ConsumerRecord, ConsumerSettings, Seek, TopicPartition,
+    ConsumedOffsets, Consumer as ConsumerCore, ConsumerEvent, ConsumerRecord, ConsumerSettings,
+    GroupProtocol, Seek, TopicPartition,
 };
 use base::EndOffset;
 use wire::Str;
@@ -50,8 +51,17 @@ impl Consumer {
     /// Outside a tokio runtime.
     #[must_use]
     pub fn new(settings: ConsumerSettings) -> Self {
+        Self::with_protocol(settings, GroupProtocol::Classic)
+    }
+
+    /// As [`Consumer::new`], with a choice of the group protocol.
+    ///
+    /// # Panics
+    /// Outside a tokio runtime.
+    #[must_use]
+    pub fn with_protocol(settings: ConsumerSettings, protocol: GroupProtocol) -> Self {
         let (security, seed) = (settings.cluster.security.clone(), seed(&settings.cluster));
-        Self { driver: Driver::spawn(ConsumerCore::new(settings, seed), security) }
+        Self { driver: Driver::spawn(ConsumerCore::with_protocol(settings, protocol, seed), security) }
     }
 
     /// Reads these partitions from now on and no others; those it read before keep their positions.
@@ -102,11 +112,22 @@ impl Consumer {
     /// Polling says that everything handed out before has been dealt with: it may be committed, and revoked
     /// partitions may go to others.
     pub async fn poll(&self, max: usize) -> Polled {
+        self.poll_and(max, |_| ()).await.0
+    }
+
+    /// As [`Consumer::poll`], with the positions after these records for a transaction to commit. They are `None` without a
+    /// group in the settings. If the transaction is aborted, seek back or start a new consumer.
+    pub async fn poll_with_offsets(&self, max: usize) -> (Polled, Option<ConsumedOffsets>) {
+        self.poll_and(max, ConsumerCore::consumed_offsets).await
+    }
+
+    async fn poll_and<T>(&self, max: usize, then: impl FnOnce(&ConsumerCore) -> T) -> (Polled, T) {
         self.driver.act(|core, (), now| core.proceed(now));
         self.driver.wait(|core, (), _| (core.has_records() || core.has_events()).then_some(())).await;
-        self.driver.act(|core, (), now| Polled {
-            records: core.poll_records(now, max),
-            events: std::iter::from_fn(|| core.poll_event()).collect(),
+        self.driver.act(|core, (), now| {
+            let records = core.poll_records(now, max);
+            let events = std::iter::from_fn(|| core.poll_event()).collect();
+            (Polled { records, events }, then(core))
         })
     }
 }

@@ -13,6 +13,7 @@ mod producer;
 mod reauthentication;
 mod security;
 mod tokens;
+mod transactional;
 
 pub use admin::{
     Acl, AclFilter, ActiveProducer, Admin, AdminError, AlterOp, BrokerDescription, ClientQuota,
@@ -26,3 +27,4 @@ pub use consumer::{Consumer, Polled};
 pub use dial::{Dial, Dialled, Stream};
 pub use producer::{Deliver, Producer};
 pub use security::{Security, SecurityError};
+pub use transactional::TransactionalProducer;

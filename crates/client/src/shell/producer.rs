@@ -4,8 +4,8 @@ use super::clock::seed;
 use super::driver::{Driven, Driver};
 use crate::core::partitioner::Partitioner;
 use crate::core::producer::{
-    Delivered, DeliveryId, ProduceError, Producer as ProducerCore, ProducerRecord, ProducerSettings,
-    SendError,
+    Delivered, Delivery, DeliveryId, ProduceError, Producer as ProducerCore, ProducerRecord,
+    ProducerSettings, SendError,
 };
 use std::collections::HashMap;
 use std::pin::Pin;
@@ -14,16 +14,13 @@ use tokio::sync::oneshot;
 
 type Outcome = Result<Delivered, ProduceError>;
 
-impl Driven for ProducerCore {
-    type Waiters = HashMap<DeliveryId, oneshot::Sender<Outcome>>;
+pub(super) type Waiters = HashMap<DeliveryId, oneshot::Sender<Outcome>>;
 
-    fn settle(&mut self, waiters: &mut Self::Waiters) {
-        while let Some(delivery) = self.poll_delivery() {
-            if let Some(waiter) = waiters.remove(&delivery.id) {
-                // Whoever dropped the future does not want to know.
-                let _unwanted = waiter.send(delivery.outcome);
-            }
-        }
+impl Driven for ProducerCore {
+    type Waiters = Waiters;
+
+    fn settle(&mut self, waiters: &mut Waiters) {
+        std::iter::from_fn(|| self.poll_delivery()).for_each(|delivery| resolve(waiters, delivery));
     }
 }
 
@@ -104,7 +101,14 @@ impl Producer {
     }
 }
 
-fn register(waiters: &mut HashMap<DeliveryId, oneshot::Sender<Outcome>>, id: DeliveryId) -> Deliver {
+pub(super) fn resolve(waiters: &mut Waiters, delivery: Delivery) {
+    if let Some(waiter) = waiters.remove(&delivery.id) {
+        // Sending fails if the future was dropped.
+        let _unwanted = waiter.send(delivery.outcome);
+    }
+}
+
+pub(super) fn register(waiters: &mut Waiters, id: DeliveryId) -> Deliver {
     let (sender, receiver) = oneshot::channel();
     waiters.insert(id, sender);
     Deliver(receiver)

@@ -1,5 +1,7 @@
 //! Random topic settings and operations against our server and Apache Kafka: clients must observe the same. The test itself
 //! is in `tests/interop/differential`. `SEEDS=FIRST-LAST` chooses other seeds.
+//!
+//! The lane also runs the tests of our Rust client against Kafka.
 
 use super::kafka::Kafka;
 use super::node::Node;
@@ -10,6 +12,7 @@ use crate::shell;
 const FREQUENT_CLEANUP: [&str; 2] = ["log.cleaner.backoff.ms=200", "log.retention.check.interval.ms=200"];
 /// By default, Kafka applies no retention for 30 s, and clears 128 MiB of memory for each compaction.
 const ONLY_KAFKA: [&str; 2] = ["log.initial.task.delay.ms=0", "log.cleaner.dedupe.buffer.size=4194304"];
+const CLIENT_SETTINGS: &str = include_str!("../../../../crates/cli/tests/rust_client/broker.properties");
 
 pub(super) fn run(extent: Extent) -> Result<(), String> {
     unit::compile()?;
@@ -24,5 +27,18 @@ pub(super) fn run(extent: Extent) -> Result<(), String> {
     shell::run(
         &python.to_string_lossy(),
         &["tests/interop/differential/main.py", &node.address, &kafka.address, &seeds],
+    )?;
+    drop((node, kafka));
+    rust_client()
+}
+
+/// Kafka 3.9 has the transaction protocol without KIP-890, and no stable consumer protocol.
+fn rust_client() -> Result<(), String> {
+    let mut settings = script::settings()?;
+    settings.extend(CLIENT_SETTINGS.lines().map(str::to_owned));
+    unit::rust_client(&Kafka::start("client-kafka", &settings)?.address, &[])?;
+    unit::rust_client(
+        &Kafka::start_old("client-old-kafka", &settings)?.address,
+        &["transactions::", "classic"],
     )
 }

@@ -46,6 +46,14 @@ pub(super) fn mirrors() -> Result<(), String> {
     cargo_test(&["--test", "mirrors", "--", "--test-threads=4"])
 }
 
+/// Runs the tests of the Rust client that match a filter, or all, against another broker.
+pub(super) fn rust_client(broker: &str, filters: &[&str]) -> Result<(), String> {
+    let broker = format!("CLIENT_TEST_BROKER={broker}");
+    let cargo =
+        [&broker, "cargo", "test", "--quiet", "--locked", "--workspace", FEATURES, "--test", "rust_client"];
+    run("env", &[&cargo[..], &["--", "--test-threads=4"], filters].concat())
+}
+
 /// The public crates, and the one that they have in common.
 const PUBLIC: [&str; 9] = [
     "ottla-base",

@@ -1,7 +1,7 @@
 //! The consumer as a member: news of the group become partitions, positions become commits.
 
-use super::group::{Membership, News};
-use super::{Call, ConsumeError, Consumer, ConsumerEvent, Position, TopicPartition};
+use super::group::{ConsumedOffsets, GroupMetadata, Membership, News};
+use super::{Call, ConsumeError, Consumer, ConsumerEvent, Isolation, Position, TopicPartition};
 use crate::core::cluster::{Answer, Target};
 use crate::core::error::{CallError, code_of};
 use base::{EndOffset, Instant, Now};
@@ -11,7 +11,7 @@ use wire::{ErrorCode, Str};
 
 /// The consumer's side of its group.
 pub(super) struct Group {
-    pub(super) membership: Membership,
+    pub(super) membership: Box<dyn Membership>,
     /// What the user still has to let go of.
     revoking: Option<Vec<TopicPartition>>,
     /// Offsets to be committed once the coordinator is known.
@@ -22,10 +22,12 @@ pub(super) struct Group {
     /// The user has dealt with everything that was handed out.
     pub(super) processed: bool,
     leaving: bool,
+    /// False if the coordinator is too old to wait for the offsets of open transactions (KIP-447).
+    has_stable_offsets: bool,
 }
 
 impl Group {
-    pub(super) const fn new(membership: Membership) -> Self {
+    pub(super) const fn new(membership: Box<dyn Membership>) -> Self {
         Self {
             membership,
             revoking: None,
@@ -34,6 +36,7 @@ impl Group {
             commit_at: Instant::ZERO,
             processed: true,
             leaving: false,
+            has_stable_offsets: true,
         }
     }
 }
@@ -99,12 +102,25 @@ impl Consumer {
         self.group.as_ref().is_none_or(|group| group.membership.is_out()) && !committing
     }
 
+    /// The positions, for a transaction to commit. `None` without a group in the settings.
+    ///
+    /// Call it directly after [`Consumer::poll_records`]: later, the member may have lost a partition and joined again.
+    #[must_use]
+    pub fn consumed_offsets(&self) -> Option<ConsumedOffsets> {
+        Some(ConsumedOffsets {
+            member: self.group.as_ref()?.membership.metadata(),
+            offsets: self.positions(),
+        })
+    }
+
     fn positions(&self) -> Vec<(TopicPartition, EndOffset)> {
         let known = self.partitions.iter().filter_map(|(p, state)| Some((p.clone(), state.offset()?)));
         known.collect()
     }
 
     pub(super) fn advance_group(&mut self, now: Now) {
+        // A commit has to precede the heartbeat that gives up its partitions.
+        self.send_commit(now);
         let needed = self.needs_coordinator();
         let Some(group) = &mut self.group else { return };
         group.membership.advance(now, &mut self.cluster, needed);
@@ -181,7 +197,8 @@ impl Consumer {
         let Some(group) = &mut self.group else { return };
         let Some(coordinator) = group.membership.coordinator() else { return };
         let Some(offsets) = group.commit.take() else { return };
-        let (member_id, generation, instance_id) = group.membership.identity();
+        let GroupMetadata { group: group_id, member_id, generation, instance_id } =
+            group.membership.metadata();
         let mut topics: Vec<OffsetCommitRequestTopic> = Vec::new();
         for (TopicPartition { topic, partition }, offset) in &offsets {
             let committed = OffsetCommitRequestPartition {
@@ -200,7 +217,7 @@ impl Consumer {
             }
         }
         let request = OffsetCommitRequest {
-            group_id: Str::from(&group.membership.settings().id),
+            group_id,
             generation_id_or_member_epoch: generation,
             member_id,
             group_instance_id: instance_id,
@@ -265,10 +282,18 @@ impl Consumer {
         }
         if !asked.is_empty() {
             let group_id = Str::from(&group.membership.settings().id);
-            let request =
-                OffsetFetchRequest { group_id, topics: Some(topics), ..OffsetFetchRequest::default() };
+            // Otherwise records whose offsets an open transaction is about to commit would be read again.
+            let require_stable =
+                self.settings.isolation == Isolation::ReadCommitted && group.has_stable_offsets;
+            let request = OffsetFetchRequest {
+                group_id,
+                topics: Some(topics),
+                require_stable,
+                ..OffsetFetchRequest::default()
+            };
+            let versions = if require_stable { 7..=7 } else { 2..=7 };
             let timeout = self.settings.cluster.request_timeout;
-            let call = self.cluster.call(now, Target::Coordinator(coordinator), 2..=7, request, timeout);
+            let call = self.cluster.call(now, Target::Coordinator(coordinator), versions, request, timeout);
             self.calls.insert(call, Call::Committed { partitions: asked });
         }
         wakes.into_iter().for_each(|at| self.wake(at));
@@ -282,6 +307,10 @@ impl Consumer {
     ) {
         let response = outcome.and_then(|answer| answer.decode::<OffsetFetchRequest>());
         let all = match &response {
+            Err(CallError::UnsupportedVersion { ours, .. }) if *ours.start() == 7 => {
+                self.group.iter_mut().for_each(|group| group.has_stable_offsets = false);
+                ErrorCode::CoordinatorLoadInProgress
+            }
             Err(error) => error.code(),
             Ok(response) => code_of(response.error_code),
         };

@@ -15,7 +15,7 @@ mod settings;
 #[cfg(test)]
 mod tests;
 
-pub use group::{Assignor, GroupSettings};
+pub use group::{Assignor, ConsumedOffsets, GroupProtocol, GroupSettings};
 pub use records::ConsumerRecord;
 pub use settings::{ConsumerSettings, Isolation, OffsetReset};
 
@@ -23,7 +23,6 @@ use super::cluster::Cluster;
 use super::error::CallError;
 use super::{CallId, Core, Effect, Input};
 use base::{EndOffset, Instant, Now, Timestamp};
-use group::Membership;
 use membership::Group;
 use records::Unread;
 use session::Session;
@@ -168,6 +167,12 @@ impl Consumer {
     /// A consumer that has not connected yet; `seed` decides between equals.
     #[must_use]
     pub fn new(settings: ConsumerSettings, seed: u64) -> Self {
+        Self::with_protocol(settings, GroupProtocol::Classic, seed)
+    }
+
+    /// As [`Consumer::new`], with a choice of the group protocol. Members of one group need different seeds.
+    #[must_use]
+    pub fn with_protocol(settings: ConsumerSettings, protocol: GroupProtocol, seed: u64) -> Self {
         Self {
             cluster: Cluster::new(settings.cluster.clone(), seed),
             partitions: BTreeMap::new(),
@@ -177,7 +182,7 @@ impl Consumer {
             turn: None,
             generations: 0,
             wake_at: None,
-            group: settings.group.clone().map(|group| Group::new(Membership::new(group))),
+            group: settings.group.clone().map(|group| Group::new(group::membership(group, protocol, seed))),
             settings,
         }
     }

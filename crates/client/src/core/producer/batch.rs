@@ -15,6 +15,7 @@ pub(super) struct Stamp {
     pub(super) producer_id: i64,
     pub(super) epoch: i16,
     pub(super) sequence: i32,
+    pub(super) is_transactional: bool,
 }
 
 /// A record of a batch, as its outcome needs it.
@@ -134,6 +135,7 @@ impl Batch {
             header.producer_id = stamp.producer_id;
             header.producer_epoch = stamp.epoch;
             header.base_sequence = stamp.sequence;
+            header.attributes = header.attributes.with_transactional(stamp.is_transactional);
             raw[..HEADER_BYTES].copy_from_slice(&header.encode());
             header.crc = crc32c(&raw[CRC_START..]);
             raw[..HEADER_BYTES].copy_from_slice(&header.encode());

@@ -1,8 +1,9 @@
 //! From queues to requests, and from answers to outcomes.
 
-use super::batch::{Batch, Member};
+use super::batch::{Batch, Member, Stamp};
 use super::identity::Identity;
 use super::queue::{Failed, Queue};
+use super::transaction::Transaction;
 use super::{Acks, Delivered, ProduceError, Producer};
 use crate::core::cluster::{Completion, Target};
 use crate::core::error::{CallError, code_of};
@@ -28,7 +29,11 @@ impl Producer {
     /// Does everything that can be done now.
     pub(super) fn advance(&mut self, now: Now) {
         while let Some(done) = self.cluster.poll_completion() {
-            if !self.identity.settle(now, &done, &self.cluster) {
+            let is_settled = match &mut self.transaction {
+                Some(transaction) => transaction.settle(now, &done, &mut self.cluster),
+                None => self.identity.settle(now, &done, &self.cluster),
+            };
+            if !is_settled {
                 self.settle(now, done);
             }
         }
@@ -42,6 +47,35 @@ impl Producer {
             self.look_after_queues(now);
             self.dispatch(now);
         }
+        self.advance_transaction(now);
+    }
+
+    fn advance_transaction(&mut self, now: Now) {
+        let Some(transaction) = &mut self.transaction else { return };
+        if transaction.take_restart() {
+            self.topics.values_mut().flat_map(|topic| &mut topic.queues).for_each(Queue::restart);
+        }
+        self.discard_if_aborting();
+        let Some(transaction) = &mut self.transaction else { return };
+        if let Some(at) = transaction.advance(now, &mut self.cluster, self.outstanding == 0) {
+            self.wake(at);
+        }
+    }
+
+    /// Fails the records that are not in flight if their transaction cannot commit.
+    fn discard_if_aborting(&mut self) {
+        if self.outstanding == 0 || !self.transaction.as_ref().is_some_and(Transaction::is_aborting) {
+            return;
+        }
+        let mut discarded = Vec::new();
+        for topic in self.topics.values_mut() {
+            discarded.extend(topic.parked.drain(..).map(|parked| (parked.id, parked.bytes)));
+            let queued = topic.queues.iter_mut().flat_map(|queue| queue.drain(&self.settings));
+            discarded.extend(queued.map(|member| (member.id, member.bytes)));
+        }
+        let message = Some("the transaction is aborted".to_owned());
+        let error = ProduceError::Refused { code: ErrorCode::TransactionAbortable, message };
+        discarded.into_iter().for_each(|(id, bytes)| self.fail(id, bytes, error.clone()));
     }
 
     /// Makes queues for partitions that have become known, and lets parked records go there.
@@ -129,7 +163,9 @@ impl Producer {
     }
 
     fn dispatch(&mut self, now: Now) {
-        let Some(stamp) = self.identity.stamp() else { return };
+        let stamp =
+            self.transaction.as_ref().map_or_else(|| self.identity.stamp(), |one| one.stamp().map(Some));
+        let Some(stamp) = stamp else { return };
         let mut leaders: BTreeMap<i32, Vec<(Str, i32)>> = BTreeMap::new();
         let mut wakes = Vec::new();
         let mut leaderless = false;
@@ -137,6 +173,9 @@ impl Producer {
             for (index, queue) in (0..).zip(&topic.queues) {
                 wakes.extend(queue.deadline(&self.settings));
                 let Some(at) = queue.sendable_at(&self.settings, self.flushing) else { continue };
+                if self.transaction.as_mut().is_some_and(|transaction| !transaction.admits(name, index)) {
+                    continue;
+                }
                 if at > now.mono {
                     wakes.push(at);
                     continue;
@@ -161,7 +200,7 @@ impl Producer {
         }
     }
 
-    fn dispatch_to(&mut self, now: Now, leader: i32, partitions: &[(Str, i32)], stamp: Option<(i64, i16)>) {
+    fn dispatch_to(&mut self, now: Now, leader: i32, partitions: &[(Str, i32)], stamp: Option<Stamp>) {
         while self.cluster.is_ready(now, Target::Broker(leader)) {
             let parts = self.collect(now, partitions, stamp);
             if parts.is_empty() {
@@ -172,7 +211,7 @@ impl Producer {
     }
 
     /// One batch of each partition, as many as a request holds.
-    fn collect(&mut self, now: Now, partitions: &[(Str, i32)], stamp: Option<(i64, i16)>) -> Vec<Part> {
+    fn collect(&mut self, now: Now, partitions: &[(Str, i32)], stamp: Option<Stamp>) -> Vec<Part> {
         let mut parts = Vec::new();
         let mut room = self.settings.request_bytes_max;
         for (topic, partition) in partitions {
@@ -197,7 +236,9 @@ impl Producer {
 
     fn submit(&mut self, now: Now, leader: i32, parts: Vec<Part>) {
         let (request, has_ids) = self.request(&parts);
-        let versions = if has_ids { 3..=13 } else { 3..=12 };
+        let newest = if has_ids { 13 } else { 12 };
+        let versions =
+            self.transaction.as_mut().map_or(3..=newest, |transaction| transaction.produce(newest));
         let timeout = self.settings.cluster.request_timeout;
         let target = Target::Broker(leader);
         let call = if self.settings.acks == Acks::None {
@@ -232,6 +273,7 @@ impl Producer {
         }
         let timeout = i32::try_from(self.settings.cluster.request_timeout.as_millis()).unwrap_or(i32::MAX);
         let request = ProduceRequest {
+            transactional_id: self.transaction.as_ref().map(Transaction::id),
             acks: self.settings.acks.code(),
             timeout_ms: timeout,
             topic_data: topics.into_values().collect(),
@@ -295,7 +337,16 @@ impl Producer {
                 | ErrorCode::InvalidProducerEpoch
         );
         part.batch.last = Some(format!("{}: {}", code.name(), message.as_deref().unwrap_or(code.message())));
-        if stamped && lost_sequence {
+        if lost_sequence && self.transaction.is_some() {
+            // Only the coordinator bumps the epoch of a transactional producer.
+            let queue = find_queue(&mut self.topics, &part.topic, part.partition);
+            let is_early = queue.is_some_and(|queue| queue.has_earlier(part.batch.order));
+            if is_early && code != ErrorCode::InvalidProducerEpoch {
+                self.repeat(now, part);
+            } else {
+                self.give_up(part, ProduceError::Refused { code, message });
+            }
+        } else if stamped && lost_sequence {
             self.settle_sequence(now, part, code);
         } else if code.is_retriable() {
             part.batch.uncertain |=

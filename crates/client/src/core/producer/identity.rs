@@ -1,5 +1,6 @@
 //! Getting a producer id.
 
+use super::batch::Stamp;
 use crate::core::CallId;
 use crate::core::cluster::{Cluster, Completion, Target};
 use crate::core::error::code_of;
@@ -27,11 +28,13 @@ impl Identity {
         if idempotent { Self::Wanted { at: Instant::ZERO, failures: 0 } } else { Self::Off }
     }
 
-    /// `None` while batches have to wait for the id.
-    pub(super) const fn stamp(&self) -> Option<Option<(i64, i16)>> {
+    /// The stamp of a partition's first batch. `None` while batches have to wait for the id.
+    pub(super) const fn stamp(&self) -> Option<Option<Stamp>> {
         match *self {
             Self::Off => Some(None),
-            Self::Known { producer_id, epoch } => Some(Some((producer_id, epoch))),
+            Self::Known { producer_id, epoch } => {
+                Some(Some(Stamp { producer_id, epoch, sequence: 0, is_transactional: false }))
+            }
             Self::Wanted { .. } | Self::Asked { .. } | Self::Refused(_) => None,
         }
     }
@@ -59,11 +62,7 @@ impl Identity {
         if done.call != call {
             return false;
         }
-        let response = done
-            .outcome
-            .as_ref()
-            .map_err(Clone::clone)
-            .and_then(|answer| answer.decode::<InitProducerIdRequest>());
+        let response = done.decode::<InitProducerIdRequest>();
         let failures = failures + 1;
         let again = Self::Wanted { at: now.mono + cluster.settings().retry_pause(failures), failures };
         let outcome = response.map_err(|error| (error.code(), error.is_retriable())).and_then(|response| {

@@ -4,19 +4,22 @@
 //! is written once and in order. The epoch is counted per partition: after a sequence is lost for good, only
 //! that partition begins anew (KIP-360 does it for the whole producer).
 //!
-//! Bounded by `buffer_bytes`: what is not yet delivered. Does not do transactions, and does not split a batch
-//! that the broker finds too large.
+//! Bounded by `buffer_bytes`: what is not yet delivered. Does not split a batch that the broker finds too large.
 
 mod batch;
 mod dispatch;
 mod identity;
 mod queue;
 mod settings;
+mod transaction;
+mod transactional;
 
 #[cfg(test)]
 mod tests;
 
-pub use settings::{Acks, ProducerSettings};
+pub use settings::{Acks, ProducerSettings, TransactionSettings};
+pub use transaction::TransactionError;
+pub use transactional::TransactionalProducer;
 
 use super::cluster::Cluster;
 use super::error::CallError;
@@ -29,6 +32,7 @@ use identity::Identity;
 use queue::Queue;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
+use transaction::Transaction;
 use wire::{ErrorCode, Str};
 
 /// A header of a record.
@@ -153,6 +157,8 @@ pub struct Producer {
     cluster: Cluster,
     partitioner: Box<dyn Partitioner>,
     identity: Identity,
+    /// Takes the place of `identity` in a transactional producer.
+    transaction: Option<Transaction>,
     topics: BTreeMap<Str, Topic>,
     in_flight: BTreeMap<CallId, InFlight>,
     deliveries: VecDeque<Delivery>,
@@ -174,6 +180,7 @@ impl Producer {
             cluster: Cluster::new(settings.cluster.clone(), seed),
             partitioner: Box::new(partitioner),
             identity: Identity::new(settings.is_idempotent()),
+            transaction: None,
             topics: BTreeMap::new(),
             in_flight: BTreeMap::new(),
             deliveries: VecDeque::new(),
@@ -252,6 +259,7 @@ impl Producer {
             None => {
                 let topic = record.topic.clone();
                 self.fail(id, bytes, ProduceError::UnknownPartition { topic, partition });
+                self.wake(now.mono);
             }
         }
     }
@@ -295,6 +303,9 @@ impl Producer {
     }
 
     fn fail(&mut self, id: DeliveryId, bytes: usize, error: ProduceError) {
+        if let Some(transaction) = &mut self.transaction {
+            transaction.abort_for(&error);
+        }
         self.resolve(id, bytes, Err(error));
     }
 

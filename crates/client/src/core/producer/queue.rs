@@ -97,7 +97,7 @@ impl Queue {
     /// Takes the next batch, if it is at most `room` bytes, and stamps it for `identity`.
     pub(super) fn take(
         &mut self,
-        identity: Option<(i64, i16)>,
+        identity: Option<Stamp>,
         room: usize,
         settings: &ProducerSettings,
     ) -> Result<Option<Batch>, Failed> {
@@ -107,8 +107,8 @@ impl Queue {
         let Some(mut batch) = self.ready.pop_front_if(|batch| batch.bytes.len() <= room) else {
             return Ok(None);
         };
-        if let (Some((producer_id, epoch)), None) = (identity, batch.stamp) {
-            let stamp = *self.next.get_or_insert(Stamp { producer_id, epoch, sequence: 0 });
+        if let (Some(first), None) = (identity, batch.stamp) {
+            let stamp = *self.next.get_or_insert(first);
             batch.stamp(stamp);
             let sequence = stamp.sequence.wrapping_add(batch.count()) & i32::MAX;
             self.next = Some(Stamp { sequence, ..stamp });
@@ -169,6 +169,11 @@ impl Queue {
     pub(super) const fn forget_identity(&mut self) {
         self.next = None;
         self.broken = true;
+    }
+
+    /// Starts again at sequence 0 of the producer's next epoch. No batch may be outstanding.
+    pub(super) fn restart(&mut self) {
+        *self = Self::default();
     }
 
     /// Takes out the batches that are too late.

@@ -79,3 +79,21 @@ impl ProducerSettings {
         self.idempotence && self.acks == Acks::All
     }
 }
+
+/// What a transactional producer needs besides.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct TransactionSettings {
+    /// `transactional.id`. A new producer fences the previous one with the same id, and aborts its open transaction.
+    pub id: String,
+    /// `transaction.timeout.ms`: the coordinator aborts a transaction that is open for longer.
+    pub timeout: Span,
+}
+
+impl TransactionSettings {
+    /// Kafka's defaults for this transactional id.
+    #[must_use]
+    pub fn new(id: &str) -> Self {
+        Self { id: id.to_owned(), timeout: Span::from_secs(60) }
+    }
+}

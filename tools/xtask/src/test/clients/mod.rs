@@ -134,7 +134,7 @@ fn example(program: &str, arguments: &[&str]) -> Result<(), String> {
 /// The examples that need no package of another language.
 fn own_examples(node: &Node) -> Result<(), String> {
     example("sh", &["examples/shell/orders.sh", &node.address])?;
-    for name in ["orders", "by_tenant"] {
+    for name in ["orders", "by_tenant", "exactly_once"] {
         let program = root().join("target/debug/examples").join(name);
         example(&program.to_string_lossy(), &[&node.address])?;
     }
