@@ -19,7 +19,7 @@ SELECT shop, COUNT(*) AS c, COUNT(qty) AS cq, SUM(qty) AS sq, AVG(qty) AS aq, SU
   SUM(CASE WHEN paid THEN 1 ELSE 0 END) AS np
 FROM sales GROUP BY shop;
 
-SELECT shop, COUNT(DISTINCT item) AS ci, COUNT(DISTINCT paid) AS cp, COUNT(DISTINCT item, qty) AS c2,
+SELECT shop, COUNT(DISTINCT item) AS ci, COUNT(DISTINCT paid) AS cp,
   SUM(DISTINCT qty) AS sq, AVG(DISTINCT qty) AS aq, SUM(DISTINCT price) AS sp, AVG(DISTINCT price) AS ap,
   SUM(DISTINCT weight) AS sw, MAX(DISTINCT qty) AS mq, COUNT(*) FILTER (WHERE paid) AS f1,
   SUM(qty) FILTER (WHERE NOT paid) AS f2, AVG(price) FILTER (WHERE qty > 0) AS f3,

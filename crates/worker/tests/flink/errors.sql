@@ -4,7 +4,7 @@ SELECT id, i / k FROM nums;
 
 SELECT id, m / k FROM nums;
 
-SELECT id, MOD(i, k) FROM nums;
+SELECT id FROM times WHERE d = t3;
 
 SELECT id, CAST(s AS INT) FROM numerals;
 

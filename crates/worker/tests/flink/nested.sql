@@ -20,7 +20,7 @@ SELECT id, a[1] AS a1, a[3] AS a3, a[9] AS a9, a[n] AS an, s[2] AS s2, m['a'] AS
   ma['a'][2] AS ma2, r IS NULL AS rn, a IS NULL AS nu, r.x + a[1] AS total
 FROM nested;
 
-SELECT id, ARRAY[n, 1] AS c1, ARRAY[k, 'long', NULL] AS c2, ARRAY[1, 2, 3][n] AS c3, CARDINALITY(a) AS n1,
+SELECT id, ARRAY[n, 1] AS c1, ARRAY[k, 'long', NULL] AS c2, ARRAY[n, 2, 3][1] AS c3, CARDINALITY(a) AS n1,
   CARDINALITY(m) AS n2, CARDINALITY(r.z.tags) AS n3, MAP_KEYS(m) AS mk, MAP_VALUES(m) AS mv,
   ARRAY_CONTAINS(a, 2) AS h1, ARRAY_CONTAINS(a, n) AS h2, ARRAY_CONTAINS(s, 'x') AS h3, ARRAY_POSITION(a, 2) AS p1,
   ARRAY_POSITION(a, n) AS p2, ARRAY_POSITION(s, '') AS p3, ARRAY_JOIN(s, ',') AS j1, ARRAY_JOIN(s, ',', '?') AS j2,

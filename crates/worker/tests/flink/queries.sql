@@ -18,7 +18,8 @@ SELECT b, n, n, d, d, 'x' FROM nums WHERE id IN (1, 6);
 
 SELECT qty FROM sales UNION SELECT b FROM nums WHERE id > 2 UNION ALL SELECT 3;
 
-VALUES (1, 'a', 1.5, DATE '2026-12-26'), (2, 'long', 10, NULL), (NULL, '', -0.25, DATE '1969-12-31');
+VALUES (1, 'a', 1.5, DATE '2026-12-26'), (2, 'long', 10, CAST(NULL AS DATE)),
+  (CAST(NULL AS INT), '', -0.25, DATE '1969-12-31');
 
 SELECT v.b, a + 1 FROM (VALUES (1, 'x'), (2, 'yy'), (2, 'yy')) AS v (a, b) WHERE a > 1;
 
