@@ -27,5 +27,5 @@ SELECT id, z = z AS zz, NOT (z > y) AS nz FROM (SELECT id, y, SQRT(x) AS z FROM 
 -- Under OR, the guard no longer keeps the division from running.
 SELECT id FROM flags WHERE b <> 0 AND a / b > 1 OR a NOT IN (1, NULL) OR NOT (p OR a > 0);
 
--- IF fails on a NULL that it casts to another DECIMAL type.
-SELECT id, IF(k > 0, i, m) FROM nums;
+-- GREATEST fails on a NULL that it casts to another DECIMAL type.
+SELECT id, GREATEST(m, n) FROM nums;

@@ -48,7 +48,7 @@ FROM flags;
 -- The common type of different numbers.
 SELECT id, COALESCE(t, s) AS c1, COALESCE(i, b) AS c2, COALESCE(m, n) AS c3, COALESCE(n, i) AS c4,
   COALESCE(d, m) AS c5, COALESCE(f, b) AS c6, COALESCE(m, 0) AS c7, CASE WHEN k > 0 THEN m ELSE w END AS k1,
-  CASE WHEN k > 0 THEN f ELSE d END AS k2, CASE WHEN k > 0 THEN f ELSE m END AS k3, IF(k > 0, i, b) AS f1,
+  CASE WHEN k > 0 THEN f ELSE d END AS k2, CASE WHEN k > 0 THEN f ELSE m END AS k3, IF(k > 0, i, m) AS f1,
   IF(k > 0, t, d) AS f2, IFNULL(s, i) AS n1, IFNULL(n, m) AS n2, NULLIF(m, 100) AS u1, GREATEST(t, b) AS g1,
-  GREATEST(m, n) AS g2, LEAST(i, d) AS l1, LEAST(i, m) AS l2
+  GREATEST(COALESCE(m, 0), COALESCE(n, 0)) AS g2, LEAST(i, d) AS l1, LEAST(COALESCE(i, 0), COALESCE(m, 0)) AS l2
 FROM nums;
