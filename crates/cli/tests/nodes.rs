@@ -112,3 +112,52 @@ fn three_nodes_survive_one_of_them_and_end_together() {
     assert!(nodes.output.by_ref().map_while(Result::ok).any(|line| line.contains("kill -9")));
     assert!(nodes.pids.iter().all(|pid| !is_there(*pid)), "no node is left");
 }
+
+#[test]
+fn the_rust_client_processes_exactly_once_while_each_node_is_killed() {
+    use client::{
+        Consumer, ConsumerSettings, GroupProtocol, GroupSettings, OffsetReset, Producer, ProducerRecord,
+        ProducerSettings, TransactionSettings, TransactionalProducer,
+    };
+    let nodes = Nodes::start();
+    for topic in ["in", "out"] {
+        nodes.say(&["topic", "create", topic, "-p", "3", "-r", "3", "-c", "min.insync.replicas=2"]);
+    }
+    let brokers = client::core::parse_addresses(&nodes.brokers).unwrap();
+    let record = |topic: &str, value| ProducerRecord { topic: topic.into(), value, ..Default::default() };
+    let process = async {
+        let (settings, id) = (ProducerSettings::new(brokers.clone()), TransactionSettings::new("copy"));
+        let input = Producer::new(settings.clone());
+        let mut output = TransactionalProducer::init(settings, id).await.unwrap();
+        let group = Some(GroupSettings { auto_commit: None, ..GroupSettings::new("copy") });
+        let settings =
+            ConsumerSettings { group, offset_reset: OffsetReset::Earliest, ..ConsumerSettings::new(brokers) };
+        let consumer = Consumer::with_protocol(settings, GroupProtocol::Consumer { assignor: None });
+        consumer.subscribe(&["in".into()]);
+        for round in 0..4 {
+            input.send(record("in", Some(round.to_string().into()))).await.unwrap().await.unwrap();
+            let (mut polled, mut offsets) = consumer.poll_with_offsets(1).await;
+            while polled.records.is_empty() {
+                (polled, offsets) = consumer.poll_with_offsets(1).await;
+            }
+            output.send(record("out", polled.records.remove(0).value)).await.unwrap().await.unwrap();
+            if let Some(pid) = nodes.pids.get(round) {
+                signal("KILL", *pid);
+                // The clients refresh their metadata meanwhile, and may lose the address of a coordinator.
+                tokio::time::sleep(Duration::from_millis(300)).await;
+            }
+            output.send_offsets(offsets.unwrap()).await.unwrap();
+            output.commit().await.unwrap();
+            if round < nodes.pids.len() {
+                nodes.hear(&format!("node {} serves again", round + 1));
+            }
+        }
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(async { tokio::time::timeout(4 * PATIENCE, process).await }).unwrap();
+    let mut copied: Vec<_> =
+        nodes.say(&["consume", "out", "-n", "4", "--read-committed"]).lines().map(str::to_owned).collect();
+    copied.sort();
+    assert_eq!(copied, ["0", "1", "2", "3"]);
+    assert_eq!(nodes.say(&["consume", "out", "--exit"]).lines().count(), 4);
+}

@@ -35,7 +35,8 @@ fn with_broker(test: impl AsyncFnOnce(&Broker)) {
             let (process, data, [kafka, _]) = dev::start(&SETTINGS.lines().collect::<Vec<_>>());
             (Some((process, data)), kafka)
         });
-    let broker = Broker { own, cluster: ClusterSettings::new(parse_addresses(&address).unwrap()) };
+    let cluster = ClusterSettings::new(parse_addresses(&address).unwrap());
+    let broker = Broker { own, cluster: ClusterSettings { allow_auto_create: false, ..cluster } };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async { tokio::time::timeout(Duration::from_secs(300), test(&broker)).await }).unwrap();
 }

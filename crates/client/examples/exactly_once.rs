@@ -9,7 +9,7 @@ use std::error::Error;
 use std::time::Duration;
 
 /// The example ends after this long without a record.
-const IDLE: Duration = Duration::from_secs(10);
+const IDLE: Duration = Duration::from_secs(5);
 
 /// Any error ends the program. The next run aborts the open transaction and continues at the committed offsets.
 #[tokio::main(flavor = "current_thread")]

@@ -74,6 +74,28 @@ fn members_hand_partitions_over_without_repeating_a_record() {
 }
 
 #[test]
+fn the_last_commit_of_a_member_survives_broken_connections() {
+    with_broker(async |broker| {
+        broker.create("parting", 1, &[]).await;
+        broker.produce("parting", 1, 0..20).await;
+        for next in 0..20 {
+            let member = member_over(
+                broker,
+                flaky::over(&broker.cluster, next),
+                GroupSettings::new("parting"),
+                CONSUMER,
+            );
+            let mut read = Vec::new();
+            while read.is_empty() {
+                read = member.poll(1).await.records;
+            }
+            assert_eq!(u64::try_from(number(&read[0])), Ok(next));
+            member.leave().await;
+        }
+    });
+}
+
+#[test]
 fn new_partitions_and_topics_are_assigned() {
     with_broker(async |broker| {
         broker.create("growing", 1, &[]).await;

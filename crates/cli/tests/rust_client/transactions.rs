@@ -113,22 +113,31 @@ fn a_timeout_above_the_limit_of_the_broker_is_rejected() {
     });
 }
 
+/// Polls a future once.
+async fn abandon(end: impl Future<Output = Result<(), TransactionError>>) {
+    tokio::select! {
+        biased;
+        outcome = end => panic!("{outcome:?} without a request"),
+        () = std::future::ready(()) => {}
+    }
+}
+
 #[test]
-fn a_commit_whose_future_is_dropped_reports_to_the_next_call() {
+fn an_end_whose_future_is_dropped_reports_to_the_next_call() {
     with_broker(async |broker| {
         broker.create("dropped", 1, &[]).await;
         let mut producer = init(broker, "dropped").await;
-        for (number, partition) in [(1, 0), (3, 7)] {
-            producer.send(record("dropped", 0, number)).await.unwrap().await.unwrap();
-            producer.send(record("dropped", partition, number + 1)).await.unwrap();
-            tokio::select! {
-                biased;
-                outcome = producer.commit() => panic!("{outcome:?} without a request"),
-                () = std::future::ready(()) => {}
-            }
-        }
+        producer.send(record("dropped", 0, 1)).await.unwrap();
+        abandon(producer.commit()).await;
+        assert!(matches!(producer.abort().await, Err(TransactionError::AlreadyCommitted)));
+        producer.send(record("dropped", 0, 2)).await.unwrap().await.unwrap();
+        abandon(producer.abort()).await;
+        assert!(matches!(producer.commit().await, Err(TransactionError::Aborted(_))));
+        producer.send(record("dropped", 0, 3)).await.unwrap().await.unwrap();
+        producer.send(record("dropped", 7, 4)).await.unwrap();
+        abandon(producer.commit()).await;
         assert!(matches!(producer.send(record("dropped", 0, 5)).await, Err(TransactionError::Aborted(_))));
-        assert_eq!(broker.committed("dropped", 1).await, [1, 2]);
+        assert_eq!(broker.committed("dropped", 1).await, [1]);
     });
 }
 

@@ -252,6 +252,11 @@ impl Cluster {
         self.done.pop_front()
     }
 
+    /// When an owner that polls the completions has something to do. A call can fail as soon as it is made.
+    pub(crate) fn owner_wake_at(&self) -> Option<Instant> {
+        if self.done.is_empty() { self.wake_at() } else { Some(Instant::ZERO) }
+    }
+
     /// Calls that have not been sent yet.
     #[must_use]
     pub fn waiting(&self) -> usize {

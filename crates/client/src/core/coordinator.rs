@@ -63,8 +63,9 @@ impl Coordinator {
     pub(crate) fn settle(&mut self, now: Now, done: &Completion, cluster: &mut Cluster) -> Option<ErrorCode> {
         self.finding.take_if(|call| *call == done.call)?;
         let response = done.decode::<FindCoordinatorRequest>();
-        let code =
-            response.as_ref().map_or_else(|error| error.code(), |response| code_of(response.error_code));
+        let code = response
+            .as_ref()
+            .map_or_else(|error| error.retry_code(), |response| code_of(response.error_code));
         match response {
             Ok(response) if code == ErrorCode::None => {
                 let port = u16::try_from(response.port).unwrap_or_default();

@@ -72,6 +72,15 @@ impl CallError {
             Self::Decode(_) => ErrorCode::CorruptMessage,
         }
     }
+
+    /// A code that is retriable exactly if this error is.
+    pub(crate) const fn retry_code(&self) -> ErrorCode {
+        match (self.is_retriable(), self.code().is_retriable()) {
+            (true, false) => ErrorCode::NetworkException,
+            (false, true) => ErrorCode::UnknownServerError,
+            (true, true) | (false, false) => self.code(),
+        }
+    }
 }
 
 impl fmt::Display for CallError {

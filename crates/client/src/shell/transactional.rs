@@ -5,7 +5,7 @@ use super::driver::{Driven, Driver};
 use super::producer::{Deliver, Waiters, register, resolve};
 use crate::core::consumer::ConsumedOffsets;
 use crate::core::producer::{
-    ProducerRecord, ProducerSettings, SendError, TransactionError, TransactionSettings,
+    ProduceError, ProducerRecord, ProducerSettings, SendError, TransactionError, TransactionSettings,
     TransactionalProducer as TransactionalCore,
 };
 
@@ -20,12 +20,15 @@ impl Driven for TransactionalCore {
 /// Writes records and commits the offsets of consumer groups atomically. `examples/exactly_once.rs` shows both.
 ///
 /// A transaction begins with its first record or offset, and ends with [`commit`](Self::commit) or [`abort`](Self::abort).
-/// If the future of either is dropped, the transaction still ends, and the next call returns its error, if it has one.
+/// If the future of either is dropped, the transaction still ends. The next call waits for that, and fails if the end is not
+/// the one that it assumes.
 ///
 /// It always uses `acks=all` and idempotence. Each request to a coordinator is retried for
 /// [`metadata_timeout`](ProducerSettings::metadata_timeout). It needs Kafka 2.5.
 pub struct TransactionalProducer {
     driver: Driver<TransactionalCore>,
+    /// Whether the end whose outcome the caller has not got yet is a commit.
+    ending: Option<bool>,
 }
 
 impl TransactionalProducer {
@@ -41,8 +44,10 @@ impl TransactionalProducer {
         transaction: TransactionSettings,
     ) -> Result<Self, TransactionError> {
         let (security, seed) = (settings.cluster.security.clone(), seed(&settings.cluster));
-        let producer =
-            Self { driver: Driver::spawn(TransactionalCore::new(settings, transaction, seed), security) };
+        let mut producer = Self {
+            driver: Driver::spawn(TransactionalCore::new(settings, transaction, seed), security),
+            ending: None,
+        };
         producer.outcome().await?;
         Ok(producer)
     }
@@ -53,19 +58,18 @@ impl TransactionalProducer {
     /// # Errors
     /// [`TransactionError::Send`] if the record is too large, or a fatal error.
     pub async fn send(&mut self, record: ProducerRecord) -> Result<Deliver, TransactionError> {
+        if self.ending.is_some() {
+            self.outcome().await?;
+        }
         let mut record = Some(record);
-        let send = |core: &mut TransactionalCore, waiters: &mut Waiters, now| {
-            if let Some(Err(error)) = core.poll_outcome() {
-                return Some(Err(error));
-            }
-            match core.send(now, record.take()?) {
+        let send =
+            |core: &mut TransactionalCore, waiters: &mut Waiters, now| match core.send(now, record.take()?) {
                 Err(TransactionError::Send(SendError::BufferFull(back))) => {
                     record = Some(*back);
                     None
                 }
                 outcome => Some(outcome.map(|id| register(waiters, id))),
-            }
-        };
+            };
         self.driver.wait(send).await
     }
 
@@ -84,25 +88,39 @@ impl TransactionalProducer {
     /// # Errors
     /// [`TransactionError::Aborted`] if a record or an offset has failed, or a fatal error.
     pub async fn commit(&mut self) -> Result<(), TransactionError> {
+        let is_commit = self.end(true);
         self.outcome().await?;
-        self.driver.act(|core, _, now| core.commit(now));
-        self.outcome().await
+        if is_commit { Ok(()) } else { Err(TransactionError::Aborted(ProduceError::aborted())) }
     }
 
     /// Aborts the transaction.
     ///
     /// # Errors
-    /// A fatal error.
+    /// [`TransactionError::AlreadyCommitted`], or a fatal error.
     pub async fn abort(&mut self) -> Result<(), TransactionError> {
-        self.outcome().await?;
-        self.driver.act(|core, _, now| core.abort(now));
-        self.outcome().await
+        let is_commit = self.end(false);
+        match self.outcome().await {
+            Ok(()) if is_commit => Err(TransactionError::AlreadyCommitted),
+            Err(TransactionError::Aborted(_)) => Ok(()),
+            outcome => outcome,
+        }
+    }
+
+    /// Ends the transaction, unless it is ending already. Returns whether it ends with a commit.
+    fn end(&mut self, is_commit: bool) -> bool {
+        *self.ending.get_or_insert_with(|| {
+            self.driver.act(|core, _, now| if is_commit { core.commit(now) } else { core.abort(now) });
+            is_commit
+        })
     }
 
     /// Waits for the initialization, the commit or the abort that is in progress, if any.
-    async fn outcome(&self) -> Result<(), TransactionError> {
-        self.driver
+    async fn outcome(&mut self) -> Result<(), TransactionError> {
+        let outcome = self
+            .driver
             .wait(|core, _, _| core.poll_outcome().or_else(|| (!core.is_busy()).then_some(Ok(()))))
-            .await
+            .await;
+        self.ending = None;
+        outcome
     }
 }

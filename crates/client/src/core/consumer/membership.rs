@@ -1,10 +1,11 @@
 //! The consumer as a member: news of the group become partitions, positions become commits.
 
 use super::group::{ConsumedOffsets, GroupMetadata, Membership, News};
-use super::{Call, ConsumeError, Consumer, ConsumerEvent, Isolation, Position, TopicPartition};
+use super::{Call, ConsumeError, Consumer, ConsumerEvent, Position, TopicPartition};
 use crate::core::cluster::{Answer, Target};
 use crate::core::error::{CallError, code_of};
 use base::{EndOffset, Instant, Now};
+use std::collections::BTreeMap;
 use wire::offset_commit::{OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic};
 use wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestTopic};
 use wire::{ErrorCode, Str};
@@ -38,6 +39,12 @@ impl Group {
             leaving: false,
             has_stable_offsets: true,
         }
+    }
+
+    /// Adds offsets to the commit that is not sent yet. They replace those of the same partitions.
+    fn queue(&mut self, offsets: Vec<(TopicPartition, EndOffset)>) {
+        let all: BTreeMap<_, _> = self.commit.take().into_iter().flatten().chain(offsets).collect();
+        self.commit = Some(all.into_iter().collect());
     }
 }
 
@@ -79,7 +86,7 @@ impl Consumer {
     pub fn commit(&mut self, now: Now, offsets: Option<Vec<(TopicPartition, EndOffset)>>) {
         let offsets = offsets.unwrap_or_else(|| self.positions());
         if let Some(group) = &mut self.group {
-            group.commit = Some(offsets);
+            group.queue(offsets);
         }
         self.advance(now);
     }
@@ -88,7 +95,7 @@ impl Consumer {
     pub fn leave(&mut self, now: Now) {
         self.auto_commit(now, true);
         if let Some(group) = &mut self.group {
-            group.leaving = true;
+            (group.leaving, group.revoking) = (true, None);
             group.membership.leave(now, &mut self.cluster);
         }
         self.partitions.clear();
@@ -98,8 +105,11 @@ impl Consumer {
     /// Whether the consumer is in no group and no commit is under way.
     #[must_use]
     pub fn has_left(&self) -> bool {
-        let committing = self.calls.values().any(|call| matches!(call, Call::Commit { .. }));
-        self.group.as_ref().is_none_or(|group| group.membership.is_out()) && !committing
+        self.group.as_ref().is_none_or(|group| group.membership.is_out()) && !self.is_committing()
+    }
+
+    fn is_committing(&self) -> bool {
+        self.calls.values().any(|call| matches!(call, Call::Commit { .. }))
     }
 
     /// The positions, for a transaction to commit. `None` without a group in the settings.
@@ -121,8 +131,9 @@ impl Consumer {
     pub(super) fn advance_group(&mut self, now: Now) {
         // A commit has to precede the heartbeat that gives up its partitions.
         self.send_commit(now);
-        let needed = self.needs_coordinator();
+        let (needed, is_committing) = (self.needs_coordinator(), self.is_committing());
         let Some(group) = &mut self.group else { return };
+        group.membership.note_commit(is_committing);
         group.membership.advance(now, &mut self.cluster, needed);
         while let Some(news) = self.group.as_mut().and_then(|group| group.membership.poll_news()) {
             self.take_news(news);
@@ -179,12 +190,12 @@ impl Consumer {
         let Some(group) = &mut self.group else { return };
         let Some(interval) = group.membership.settings().auto_commit else { return };
         let due = at_once || (now.mono >= group.commit_at && group.processed);
-        if !due || group.commit.is_some() {
+        if !due || (group.commit.is_some() && !at_once) {
             return;
         }
         group.commit_at = now.mono + interval;
         if positions != group.committed && !positions.is_empty() {
-            group.commit = Some(positions);
+            group.queue(positions);
             if at_once {
                 self.send_commit(now);
             }
@@ -238,13 +249,18 @@ impl Consumer {
     ) {
         let Some(group) = &mut self.group else { return };
         let code = match outcome.and_then(|answer| answer.decode::<OffsetCommitRequest>()) {
-            Err(error) => error.code(),
+            Err(error) => error.retry_code(),
             Ok(response) => {
                 let codes =
                     response.topics.iter().flat_map(|topic| &topic.partitions).map(|p| code_of(p.error_code));
                 codes.max_by_key(|code| *code != ErrorCode::None).unwrap_or_default()
             }
         };
+        if group.membership.retries_commit(code) {
+            let newer = group.commit.replace(offsets);
+            group.queue(newer.unwrap_or_default());
+            return group.membership.settle_refusal(now, code, &mut self.cluster);
+        }
         if code == ErrorCode::None {
             group.committed.clone_from(&offsets);
         } else if !group.leaving && !group.membership.is_out() {
@@ -283,8 +299,7 @@ impl Consumer {
         if !asked.is_empty() {
             let group_id = Str::from(&group.membership.settings().id);
             // Otherwise records whose offsets an open transaction is about to commit would be read again.
-            let require_stable =
-                self.settings.isolation == Isolation::ReadCommitted && group.has_stable_offsets;
+            let require_stable = group.has_stable_offsets;
             let request = OffsetFetchRequest {
                 group_id,
                 topics: Some(topics),
@@ -311,7 +326,7 @@ impl Consumer {
                 self.group.iter_mut().for_each(|group| group.has_stable_offsets = false);
                 ErrorCode::CoordinatorLoadInProgress
             }
-            Err(error) => error.code(),
+            Err(error) => error.retry_code(),
             Ok(response) => code_of(response.error_code),
         };
         if all != ErrorCode::None

@@ -274,6 +274,7 @@ impl Consumer {
     fn read(&mut self, partition: &TopicPartition, max: usize, records: &mut Vec<ConsumerRecord>) {
         let Some(state) = self.partitions.get_mut(partition) else { return };
         let Some(mut unread) = state.unread.take() else { return };
+        let before = records.len();
         while records.len() < max {
             match unread.next(partition) {
                 Ok(Some(record)) => {
@@ -283,6 +284,11 @@ impl Consumer {
                 Ok(None) => {
                     state.position = Position::At(unread.position());
                     state.tell_end(partition, &mut self.events);
+                    return;
+                }
+                // The records before a damaged batch need a position. The next fetch finds it again.
+                Err(_) if records.len() > before => {
+                    state.position = Position::At(unread.position());
                     return;
                 }
                 Err(reason) => {
@@ -452,7 +458,7 @@ impl Core for Consumer {
     }
 
     fn wake_at(&self) -> Option<Instant> {
-        [self.cluster.wake_at(), self.wake_at].into_iter().flatten().min()
+        [self.cluster.owner_wake_at(), self.wake_at].into_iter().flatten().min()
     }
 }
 

@@ -73,9 +73,7 @@ impl Producer {
             let queued = topic.queues.iter_mut().flat_map(|queue| queue.drain(&self.settings));
             discarded.extend(queued.map(|member| (member.id, member.bytes)));
         }
-        let message = Some("the transaction is aborted".to_owned());
-        let error = ProduceError::Refused { code: ErrorCode::TransactionAbortable, message };
-        discarded.into_iter().for_each(|(id, bytes)| self.fail(id, bytes, error.clone()));
+        discarded.into_iter().for_each(|(id, bytes)| self.fail(id, bytes, ProduceError::aborted()));
     }
 
     /// Makes queues for partitions that have become known, and lets parked records go there.

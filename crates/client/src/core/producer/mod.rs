@@ -328,7 +328,17 @@ impl Core for Producer {
     }
 
     fn wake_at(&self) -> Option<Instant> {
-        [self.cluster.wake_at(), self.wake_at].into_iter().flatten().min()
+        [self.cluster.owner_wake_at(), self.wake_at].into_iter().flatten().min()
+    }
+}
+
+impl ProduceError {
+    /// The outcome of a record whose transaction was aborted before it was sent.
+    pub(crate) fn aborted() -> Self {
+        Self::Refused {
+            code: ErrorCode::TransactionAbortable,
+            message: Some("the transaction is aborted".to_owned()),
+        }
     }
 }
 

@@ -189,11 +189,11 @@ impl Classic {
         match self.phase {
             Phase::Joining(call) if call == done.call => match done.decode::<JoinGroupRequest>() {
                 Ok(response) => self.settle_join(now, &response, cluster),
-                Err(error) => self.settle_refusal(now, error.code(), cluster),
+                Err(error) => self.settle_refusal(now, error.retry_code(), cluster),
             },
             Phase::Syncing(call) if call == done.call => match done.decode::<SyncGroupRequest>() {
                 Ok(response) => self.settle_sync(now, &response, cluster),
-                Err(error) => self.settle_refusal(now, error.code(), cluster),
+                Err(error) => self.settle_refusal(now, error.retry_code(), cluster),
             },
             Phase::Leaving(call) if call == done.call => self.phase = Phase::Out,
             Phase::Out
@@ -390,7 +390,8 @@ impl Membership for Classic {
             }
         } else if self.heartbeat.take_if(|call| *call == done.call).is_some() {
             let response = done.decode::<HeartbeatRequest>();
-            let code = response.map_or_else(|error| error.code(), |response| code_of(response.error_code));
+            let code =
+                response.map_or_else(|error| error.retry_code(), |response| code_of(response.error_code));
             self.settle_refusal(now, code, cluster);
         } else {
             self.settle_phase(now, done, cluster);

@@ -19,6 +19,8 @@ use wire::{ErrorCode, Str};
 const JOIN_EPOCH: i32 = 0;
 const LEAVE_EPOCH: i32 = -1;
 const LEAVE_STATIC_EPOCH: i32 = -2;
+/// How long a member tries to leave.
+const LEAVE_TIMEOUT: Span = Span::from_secs(5);
 
 /// A partition as assignments name it.
 type Assigned = (Uuid, i32);
@@ -50,6 +52,10 @@ pub(super) struct Member {
     heartbeat_at: Instant,
     /// The subscription or the owned partitions have changed since the last heartbeat was sent.
     has_changed: bool,
+    /// No heartbeat is sent meanwhile, because it may give up the partitions of a commit that has to be retried.
+    is_committing: bool,
+    /// When a member that leaves stops trying, and lets its session expire.
+    leave_by: Instant,
     news: VecDeque<News>,
 }
 
@@ -68,6 +74,8 @@ impl Member {
             heartbeat: None,
             heartbeat_at: Instant::ZERO,
             has_changed: false,
+            is_committing: false,
+            leave_by: Instant::ZERO,
             news: VecDeque::new(),
             settings,
         }
@@ -102,7 +110,7 @@ impl Member {
 
     fn heartbeat_due(&self) -> Option<Instant> {
         let at = match self.phase {
-            _ if self.heartbeat.is_some() => return None,
+            _ if self.heartbeat.is_some() || self.is_committing => return None,
             Phase::Out | Phase::Leaving => return None,
             Phase::Leave => return Some(Instant::ZERO),
             Phase::In if self.has_changed => Instant::ZERO,
@@ -210,12 +218,13 @@ impl Membership for Member {
         self.has_changed = true;
     }
 
-    fn leave(&mut self, _: Now, _: &mut Cluster) {
+    fn leave(&mut self, now: Now, cluster: &mut Cluster) {
         self.owned.clear();
         self.target.clear();
         self.revoking.clear();
         if self.phase == Phase::In {
-            self.phase = Phase::Leave;
+            (self.phase, self.leave_by) =
+                (Phase::Leave, now.mono + LEAVE_TIMEOUT.min(cluster.settings().request_timeout));
         }
     }
 
@@ -223,23 +232,40 @@ impl Membership for Member {
         if self.phase == Phase::In {
             self.reconcile(cluster);
         }
+        if self.phase == Phase::Leave && now.mono >= self.leave_by {
+            self.lose();
+            self.phase = Phase::Out;
+        }
         match self.coordinator.id() {
             Some(id) if self.heartbeat_due().is_some_and(|at| at <= now.mono) => {
                 self.send_heartbeat(now, cluster, id)
             }
             Some(_) => {}
-            // The session expires instead.
-            None if self.phase == Phase::Leave => (self.phase, self.epoch) = (Phase::Out, JOIN_EPOCH),
             None if needed || !self.is_out() => self.coordinator.find(now, cluster),
             None => {}
         }
     }
 
     fn wake_at(&self, needed: bool) -> Option<Instant> {
-        match self.coordinator.id() {
+        let next = match self.coordinator.id() {
             Some(_) => self.heartbeat_due(),
             None => self.coordinator.find_at().filter(|_| needed || !self.is_out()),
-        }
+        };
+        next.into_iter().chain((self.phase == Phase::Leave).then_some(self.leave_by)).min()
+    }
+
+    fn note_commit(&mut self, is_in_flight: bool) {
+        self.is_committing = is_in_flight;
+    }
+
+    fn retries_commit(&self, code: ErrorCode) -> bool {
+        let passing = [
+            ErrorCode::NotCoordinator,
+            ErrorCode::CoordinatorNotAvailable,
+            ErrorCode::NetworkException,
+            ErrorCode::RequestTimedOut,
+        ];
+        matches!(self.phase, Phase::In | Phase::Leave) && passing.contains(&code)
     }
 
     fn settle(&mut self, now: Now, done: &Completion, cluster: &mut Cluster) {
@@ -253,10 +279,14 @@ impl Membership for Member {
             return;
         }
         match done.decode::<ConsumerGroupHeartbeatRequest>() {
+            Err(error) if self.phase == Phase::Leaving && error.is_retriable() => {
+                self.phase = Phase::Leave;
+                self.coordinator.failed(now, error.retry_code(), cluster);
+            }
             _ if self.phase == Phase::Leaving => self.phase = Phase::Out,
             Ok(response) if response.error_code == 0 => self.settle_heartbeat(now, &response),
             Ok(response) => self.settle_refusal(now, code_of(response.error_code), cluster),
-            Err(error) => self.settle_refusal(now, error.code(), cluster),
+            Err(error) => self.settle_refusal(now, error.retry_code(), cluster),
         }
     }
 

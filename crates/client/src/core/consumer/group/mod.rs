@@ -145,6 +145,14 @@ pub(super) trait Membership: Send {
     /// When [`Membership::advance`] has something to do without input.
     fn wake_at(&self, needed: bool) -> Option<Instant>;
 
+    /// Notes whether a commit is in flight.
+    fn note_commit(&mut self, _is_in_flight: bool) {}
+
+    /// Whether a commit that has failed with this code is sent again.
+    fn retries_commit(&self, _code: ErrorCode) -> bool {
+        false
+    }
+
     /// Handles the response to one of its requests.
     fn settle(&mut self, now: Now, done: &Completion, cluster: &mut Cluster);
 

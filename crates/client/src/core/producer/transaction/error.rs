@@ -11,6 +11,8 @@ pub enum TransactionError {
     Send(SendError),
     /// A record or an offset has failed, and the transaction is aborted. The producer can begin the next one.
     Aborted(ProduceError),
+    /// An abort came too late: a commit whose future was dropped has succeeded. The producer can begin the next transaction.
+    AlreadyCommitted,
     /// A newer producer has the same transactional id, or the transaction has timed out. It is not committed.
     Fenced,
     /// The transaction may or may not be committed. That is decided once a new producer with the same id has initialized.
@@ -23,7 +25,7 @@ impl TransactionError {
     /// Whether the producer has to be replaced.
     #[must_use]
     pub const fn is_fatal(&self) -> bool {
-        !matches!(self, Self::Send(_) | Self::Aborted(_))
+        !matches!(self, Self::Send(_) | Self::Aborted(_) | Self::AlreadyCommitted)
     }
 }
 
@@ -32,6 +34,7 @@ impl fmt::Display for TransactionError {
         match self {
             Self::Send(error) => error.fmt(f),
             Self::Aborted(error) => write!(f, "the transaction is aborted: {error}"),
+            Self::AlreadyCommitted => f.write_str("the transaction is committed already"),
             Self::Fenced => f.write_str(
                 "the producer is fenced: a newer one has the same transactional id, or the transaction has timed out",
             ),

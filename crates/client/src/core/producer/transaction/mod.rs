@@ -18,6 +18,7 @@ use crate::core::coordinator::Coordinator;
 use base::{Instant, Now, Span};
 use requests::Accepted;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::mem::{Discriminant, discriminant};
 use std::ops::RangeInclusive;
 use wire::{ErrorCode, Str};
 
@@ -77,8 +78,8 @@ pub(super) struct Transaction {
     open: Open,
     in_flight: Option<(CallId, Step)>,
     not_before: Instant,
-    /// When the present step is given up.
-    deadline: Option<Instant>,
+    /// The kind of the present step, and when it is given up.
+    deadline: Option<(Discriminant<Step>, Instant)>,
     last_error: Option<ProduceError>,
     outcome: Option<Result<(), TransactionError>>,
     fatal: Option<TransactionError>,
@@ -192,7 +193,8 @@ impl Transaction {
             self.finish();
             return None;
         }
-        let deadline = *self.deadline.get_or_insert(now.mono + self.patience);
+        self.deadline.take_if(|(kind, _)| *kind != discriminant(&step));
+        let (_, deadline) = *self.deadline.get_or_insert((discriminant(&step), now.mono + self.patience));
         if now.mono >= deadline {
             let last = self.last_error.take().map(|error| error.to_string());
             self.give_up(&step, ProduceError::TimedOut { uncertain: false, last });
@@ -249,8 +251,10 @@ impl Transaction {
             }
             return true;
         }
-        let mut coordinators = self.group_coordinators.values_mut().chain([&mut self.coordinator]);
-        let Some(code) = coordinators.find_map(|one| one.settle(now, done, cluster)) else { return false };
+        let settled = self.group_coordinators.values_mut().find_map(|one| one.settle(now, done, cluster));
+        let Some(code) = settled.or_else(|| self.coordinator.settle(now, done, cluster)) else {
+            return false;
+        };
         if code != ErrorCode::None {
             let refused = ProduceError::Refused { code, message: None };
             let error =
@@ -314,8 +318,9 @@ impl Transaction {
             // No request of the transaction has taken effect.
             return self.succeed(step.clone(), Accepted::Nothing);
         } else {
-            // A response that cannot be read may have been a success.
-            self.open.is_end_uncertain |= matches!((step, &error), (Step::End(_), ProduceError::Call(_)));
+            // After these, the coordinator may have done what was asked.
+            self.open.is_end_uncertain |=
+                matches!(step, Step::End(_)) && code == ErrorCode::UnknownServerError;
             return self.give_up(step, error);
         }
         self.last_error = Some(error);
@@ -329,6 +334,8 @@ impl Transaction {
             _ if [ErrorCode::ProducerFenced, ErrorCode::InvalidProducerEpoch].contains(&code) => {
                 TransactionError::Fenced
             }
+            // With KIP-890, this is the response after the coordinator has aborted a transaction that timed out.
+            Step::End(End::Commit) if code == ErrorCode::InvalidTxnState => TransactionError::Fenced,
             Step::End(End::Commit) if code == ErrorCode::TransactionAbortable => {
                 return self.abort_for(&error);
             }
@@ -348,8 +355,7 @@ fn code_of(error: &ProduceError) -> ErrorCode {
     if let ProduceError::Refused { code, .. } = error {
         *code
     } else if let ProduceError::Call(error) = error {
-        // CORRUPT_MESSAGE counts as retriable, but a response that cannot be read does not.
-        if error.is_retriable() { error.code() } else { ErrorCode::UnknownServerError }
+        error.retry_code()
     } else {
         ErrorCode::RequestTimedOut
     }
