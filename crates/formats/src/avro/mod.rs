@@ -15,6 +15,7 @@ mod infer;
 mod logical;
 mod parse;
 mod print;
+mod row;
 mod same;
 #[cfg(test)]
 mod tests;
@@ -25,6 +26,8 @@ pub use self::infer::infer;
 use self::print::{Form, print};
 use self::tree::{Shape, Tree};
 use crate::digits::Digits;
+use crate::json_text::JsonText;
+use crate::row::{Budget, RowType};
 use crate::schema::{Difference, Reader, RecordError, Referenced, SchemaError};
 use crate::tags::{EntityTags, TagChanges};
 
@@ -98,6 +101,18 @@ impl Schema {
     /// and bytes are the characters with codes from 0 to 255. Decimals are numbers.
     pub fn decode_json(&self, data: &[u8]) -> Result<String, RecordError> {
         decode::decode(&self.tree, data)
+    }
+
+    /// The type of [`Self::decode_row`].
+    pub fn row_type(&self) -> RowType {
+        row::row_type(&self.tree, self.tree.root, &mut Budget::new())
+    }
+
+    /// One record as a [row](crate::row).
+    pub fn decode_row(&self, data: &[u8]) -> Result<String, RecordError> {
+        let json = self.decode_json(data)?;
+        let value = JsonText::parse(&json).map_err(|error| RecordError(error.to_string()))?;
+        Ok(row::plain(&self.tree, self.tree.root, value))
     }
 
     /// The reverse of [`Self::decode_json`]. Besides, a value of a union need not name its type if it fits only one, and

@@ -69,7 +69,7 @@ pub(super) fn write(record: &FileRecord) -> String {
     format!("{}\r\n", cells.map(cell).join(","))
 }
 
-fn cell(text: Option<String>) -> String {
+pub(super) fn cell(text: Option<String>) -> String {
     match text {
         None => String::new(),
         Some(text) if text.is_empty() || text.contains(['"', ',', ';', '\t', '\r', '\n']) => {

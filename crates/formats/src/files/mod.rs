@@ -10,6 +10,12 @@ mod remarks;
 
 pub use remarks::Remarks;
 
+/// A cell of a CSV table that stays text in a spreadsheet. `None` is null, which differs from empty text.
+#[must_use]
+pub fn csv_cell(text: Option<&str>) -> String {
+    csv::cell(text.map(formulas::guard))
+}
+
 const SEPARATORS: [char; 4] = [',', ';', '\t', '|'];
 
 /// A kind of file.

@@ -12,18 +12,24 @@ use std::collections::BTreeMap;
 
 /// The message of type `id` that `data` is.
 pub(super) fn decode(layout: &Layout, id: u32, mut data: &[u8]) -> Result<Value, Fault> {
-    Decoder { layout, written: false }.message(id, &mut data, None, 0)
+    Decoder { layout, written: false, fills: false }.message(id, &mut data, None, 0)
 }
 
 /// The same with the names of fields as they are written in the schema.
 pub(super) fn decode_written(layout: &Layout, id: u32, mut data: &[u8]) -> Result<Value, Fault> {
-    Decoder { layout, written: true }.message(id, &mut data, None, 0)
+    Decoder { layout, written: true, fills: false }.message(id, &mut data, None, 0)
+}
+
+/// The same with the defaults of the fields that a record cannot lack.
+pub(super) fn decode_row(layout: &Layout, id: u32, mut data: &[u8]) -> Result<Value, Fault> {
+    Decoder { layout, written: true, fills: true }.message(id, &mut data, None, 0)
 }
 
 #[derive(Clone, Copy)]
 struct Decoder<'a> {
     layout: &'a Layout,
     written: bool,
+    fills: bool,
 }
 
 /// The field that comes next, and how it is encoded.
@@ -98,7 +104,23 @@ impl Decoder<'_> {
         if found.required < message.required {
             return Err(missing(message, &found));
         }
+        if self.fills && message.known == Known::None && !message.entry {
+            self.fill(message, &mut found, depth)?;
+        }
         self.object(message, found, depth)
+    }
+
+    fn fill(self, message: &MessageType, found: &mut Found, depth: usize) -> Result<(), Fault> {
+        for (place, field) in (0..).zip(&message.fields) {
+            if matches!(field.kind, Kind::Message(id) if self.layout.message(id).entry) {
+                found.map(place);
+            } else if field.many {
+                found.list(place);
+            } else if !field.explicit && !found.values.contains_key(&place) {
+                found.values.insert(place, self.default(field.kind, depth)?);
+            }
+        }
+        Ok(())
     }
 
     fn object(self, message: &MessageType, found: Found, depth: usize) -> Result<Value, Fault> {

@@ -18,6 +18,7 @@ mod names;
 mod normalize;
 mod parse;
 mod print;
+mod row;
 mod scan;
 mod validate;
 mod wire;
@@ -28,6 +29,7 @@ mod tests;
 pub use known::{parse_timestamp, timestamp};
 
 use crate::digits::Digits;
+use crate::row::{Budget, RowType};
 use crate::schema::{DEPTH_MAX, Difference, Reader, RecordError, Referenced, SchemaError};
 use crate::tags::{EntityTags, TagChanges};
 use base64::Engine as _;
@@ -123,6 +125,18 @@ impl Schema {
     pub fn decode(&self, data: &[u8]) -> Result<serde_json::Value, RecordError> {
         let (id, data) = self.begin(data)?;
         decode::decode(&self.layout, id, data).map_err(|fault| fault.record(&self.layout.message(id).name))
+    }
+
+    /// The type of the message that a record is, for [`Self::decode_row`].
+    pub fn row_type(&self, data: &[u8]) -> Result<RowType, RecordError> {
+        Ok(row::message(&self.layout, self.begin(data)?.0, &mut Budget::new()))
+    }
+
+    /// One record as a [row](crate::row). Fields have the names of the schema, and a field without presence has its default.
+    pub fn decode_row(&self, data: &[u8]) -> Result<String, RecordError> {
+        let (id, data) = self.begin(data)?;
+        let row = decode::decode_row(&self.layout, id, data);
+        row.map(|row| row.to_string()).map_err(|fault| fault.record(&self.layout.message(id).name))
     }
 
     /// A record with the indexes of its message: that with the full name `message`, or the first one of the schema.
