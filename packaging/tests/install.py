@@ -56,7 +56,7 @@ def deb(scratch, file):
 def cargo(scratch):
     """Builds the last commit, in a directory where Cargo finds no configuration of the checkout."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith(("AWS_LC_", "OTTLA_", "CARGO_PROFILE_"))}
-    install = ["cargo", "install", "--locked", "--git", ROOT.as_uri(), "--root", scratch, "ottla-cli"]
+    install = ["cargo", "install", "--locked", "--git", ROOT.as_uri(), "--root", scratch, "ottla-cli", "ottla-sql"]
     subprocess.run(install, cwd=scratch, env=environment, check=True)
     # Only the build needs the network.
     subprocess.run([sys.executable, "-B", __file__, "binary", scratch / "bin/ottla"], check=True)
@@ -94,6 +94,8 @@ def check_node(program, command, **options):
         until("the node is ready", lambda: node.poll() is not None or status("http://127.0.0.1:8080/health/ready") == 200)
         assert node.poll() is None, (log.seek(0), log.read())
         produce_and_consume(lambda *arguments, **options: run(program, *arguments, **options), "127.0.0.1:9092")
+        run(program, "produce", "numbers", input='{"n":1}\n{"n":2}\n')
+        assert run(program, "sql", "SELECT SUM(n) AS total FROM numbers") == "total\n3\n"
         node.terminate()
         assert node.wait(40) == 0
 

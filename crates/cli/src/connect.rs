@@ -150,6 +150,11 @@ impl Failure {
         self.message.is_empty()
     }
 
+    /// True if what was named does not exist.
+    pub(crate) const fn is_not_found(&self) -> bool {
+        self.exit == NOT_FOUND
+    }
+
     /// True for a timeout, or a service that cannot be reached.
     pub(crate) const fn is_unhealthy(&self) -> bool {
         self.exit == UNHEALTHY

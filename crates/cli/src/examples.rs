@@ -5,7 +5,7 @@
 
 use clap::Command;
 
-const EXAMPLES: &str = r"
+const EXAMPLES: &str = r#"
 ottla dev
 ottla dev --brokers 3 --set num.partitions=6
 ottla server --config /etc/ottla/server.properties
@@ -20,6 +20,9 @@ echo 'customer-7:42.50' | ottla produce orders -K :
 ottla produce orders orders.jsonl --input json
 ottla consume orders --offset beginning --exit --format '%p/%o\t%k=%v\n'
 ottla consume orders --group billing
+ottla sql "SELECT * FROM logs WHERE level = 'err' LIMIT 10"
+ottla sql "SELECT page, COUNT(*) AS n FROM clicks GROUP BY page" --follow
+ottla sql -f report.sql --input clicks=clicks.jsonl --format json
 ottla redrive orders --dry-run
 ottla group list
 ottla group describe billing   # committed offset, log end offset and lag of each partition
@@ -109,7 +112,7 @@ ottla cluster unthrottle
 ottla cluster upgrade --finalize --dry-run
 ottla completions bash > /etc/bash_completion.d/ottla
 ottla manual ~/.local/share/man/man1
-";
+"#;
 
 /// Adds the examples to a command and its subcommands, above any other text that follows the options.
 pub(crate) fn add(command: Command) -> Command {
@@ -142,7 +145,9 @@ mod tests {
 
     /// The names of the subcommands that a line of the shell runs.
     fn parsed_path(example: &str) -> Vec<String> {
-        let words = example.rsplit(" | ").next().unwrap().split_whitespace();
+        let parts = example.rsplit(" | ").next().unwrap().split('"').enumerate();
+        let words = parts
+            .flat_map(|(at, part)| if at % 2 == 1 { vec![part] } else { part.split_whitespace().collect() });
         let words = words.take_while(|word| !["#", ">"].contains(word)).map(|word| word.trim_matches('\''));
         let matches =
             crate::command().try_get_matches_from(words).unwrap_or_else(|error| panic!("{example}: {error}"));

@@ -30,6 +30,7 @@ mod redrive;
 mod role;
 mod schema;
 mod secure;
+mod sql;
 mod token;
 mod topic;
 mod txn;
@@ -74,6 +75,8 @@ enum Command {
     Produce(produce::Produce),
     /// Consume records from topics and print them.
     Consume(consume::Consume),
+    /// Query topics or files with SQL, or open a SQL shell.
+    Sql(sql::Sql),
     /// Resend records from a dead letter queue to their original topic.
     Redrive(redrive::Redrive),
     /// Manage consumer groups: show lag, reset offsets, delete.
@@ -157,6 +160,7 @@ impl Cli {
             Command::Topic(topic) => topic.run(),
             Command::Produce(produce) => produce.run(),
             Command::Consume(consume) => consume.run(),
+            Command::Sql(sql) => sql.run(),
             Command::Redrive(redrive) => redrive.run(),
             Command::Group(group) => group.run(),
             Command::Txn(txn) => txn.run(),

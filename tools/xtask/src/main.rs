@@ -31,6 +31,8 @@ const USAGE: &str = "usage: cargo xtask CHORE
   net [SEED [ROW]]    only the bad network of the lane `process`: cuts, delays, torn frames, from a seed
   metrics | containers
                       only these parts of the lane `process`, with target/debug/ottla as it is; containers as root
+  install [ARGUMENT]...
+                      `cargo install` of ottla and ottla-sql
   package [--binary FILE]
                       a tarball and a Debian package in target/packages, of a new binary or of this one
   install-test [tarball] [deb] [cargo] [--binary FILE]
@@ -62,6 +64,7 @@ fn main() -> ExitCode {
         ["net", rest @ ..] => test::net::alone(rest),
         ["metrics"] => test::metrics::run(),
         ["containers"] => test::install::containers(),
+        ["install", rest @ ..] => package::install(rest),
         ["package", rest @ ..] => package::main(rest),
         ["install-test", rest @ ..] => test::install::alone(rest),
         ["sim", rest @ ..] => test::sim::seeds(rest),

@@ -32,7 +32,13 @@ pub(crate) fn main(arguments: &[&str]) -> Result<(), String> {
     Ok(())
 }
 
-/// Packs this binary, or a new one of the profile `dist`.
+/// `cargo xtask install`: `cargo install` of both programs, with these further arguments.
+pub(crate) fn install(arguments: &[&str]) -> Result<(), String> {
+    let install = |path| run("cargo", &[&["install", "--locked", "--path", path], arguments].concat());
+    install("crates/cli").and_then(|()| install("crates/worker"))
+}
+
+/// Packs this binary and the `ottla-sql` beside it, or new ones of the profile `dist`.
 pub(crate) fn build(binary: Option<&str>) -> Result<Packages, String> {
     let binary = match binary {
         Some(file) => std::path::absolute(file).map_err(|error| format!("{file}: {error}"))?,
@@ -48,7 +54,9 @@ pub(crate) fn build(binary: Option<&str>) -> Result<Packages, String> {
 }
 
 fn compile() -> Result<PathBuf, String> {
-    run("cargo", &["build", "--locked", "--profile", "dist", "--target-dir", "target"])?;
+    for manifest in ["--manifest-path=Cargo.toml", "--manifest-path=crates/worker/Cargo.toml"] {
+        run("cargo", &["build", "--locked", "--profile", "dist", "--target-dir", "target", manifest])?;
+    }
     Ok(root().join("target/dist/ottla"))
 }
 
@@ -57,6 +65,8 @@ fn collect(binary: &Path, folder: &Path) -> Result<(), String> {
     let prefix = folder.join("root");
     let ottla = prefix.join("bin/ottla").display().to_string();
     run_quietly("install", &["-D", &binary.to_string_lossy(), &ottla])?;
+    let worker = binary.with_file_name("ottla-sql");
+    run_quietly("install", &[&worker.to_string_lossy(), &prefix.join("bin").to_string_lossy()])?;
     let pages = prefix.join("share/man/man1").display().to_string();
     run_quietly(&ottla, &["manual", &pages])?;
     run_quietly("gzip", &["-9", "--no-name", "--recursive", &pages])?;

@@ -120,6 +120,9 @@ const EDGES: &[(&str, &[&str])] = &[
     ("schema", &[]),
     ("formats", &["input"]),
     ("schema-registry", &["formats"]),
+    ("dataflow", &[]),
+    ("sql", &["dataflow", "formats"]),
+    ("worker", &["base", "input", "client", "dataflow", "formats", "schema-registry", "sql"]),
     ("xtask", &["schema"]),
 ];
 

@@ -19,6 +19,9 @@ pub(crate) struct Schemas {
     by_hash: BTreeMap<Guid, Arc<Parsed>>,
 }
 
+/// The format and the text of a schema, and those that it refers to, dependencies first.
+type Source = (SchemaType, String, Vec<Referenced>);
+
 /// The schema of new records.
 #[derive(Clone, Debug)]
 pub(crate) struct Encoder {
@@ -85,13 +88,23 @@ impl Schemas {
         Ok(schema)
     }
 
-    /// Parses a schema of a response, with those that it refers to.
-    fn parse(&self, found: &Value) -> Done<Arc<Parsed>> {
+    /// The schema at a path below `/schemas/`, as text.
+    pub(crate) fn source(&self, path: &str) -> Done<Source> {
+        self.source_in(&self.registry.get(&format!("/schemas/{path}"))?)
+    }
+
+    fn source_in(&self, found: &Value) -> Done<Source> {
         let mut references = Vec::new();
         self.add_references(found, &mut BTreeSet::new(), &mut references)?;
         let schema_type = found.get("schemaType").map_or(Ok(SchemaType::Avro), SchemaType::deserialize);
         let schema_type = schema_type.map_err(|error| Failure::failed(error.to_string()))?;
-        let parsed = Parsed::parse(schema_type, field(found, "schema"), &references, false);
+        Ok((schema_type, field(found, "schema").to_owned(), references))
+    }
+
+    /// Parses a schema of a response, with those that it refers to.
+    fn parse(&self, found: &Value) -> Done<Arc<Parsed>> {
+        let (schema_type, text, references) = self.source_in(found)?;
+        let parsed = Parsed::parse(schema_type, &text, &references, false);
         parsed.map(Arc::new).map_err(|error| Failure::failed(format!("the registered schema: {error}")))
     }
 

@@ -1,4 +1,4 @@
--- Answers that look like defects of Flink. They are kept apart, so that the other scripts can be matched in full.
+-- Answers that look like defects of Flink.
 
 -- Before 1970, timestamps are rounded towards the epoch.
 SELECT id, t3, YEAR(t3) AS y, MONTH(l3) AS mo, DAYOFMONTH(t3) AS da, DAYOFWEEK(t3) AS dw, HOUR(t3) AS h,

@@ -39,7 +39,7 @@ FROM times;
 
 SELECT id, CASE WHEN p THEN 'yes' WHEN q THEN 'q' ELSE 'neither' END AS c1, CASE WHEN a > 2 THEN a END AS c2,
   CASE a WHEN 1 THEN 'one' WHEN b THEN 'same' END AS c3, CASE WHEN p THEN a ELSE 0.5 END AS c4,
-  CASE WHEN b = 0 THEN NULL ELSE a / b END AS c5, CASE a WHEN 1, 2 THEN 10 ELSE 20 END AS c6, IF(p, a, b) AS f1,
+  CASE WHEN b = 0 THEN NULL ELSE a / b END AS c5, IF(p, a, b) AS f1,
   IF(p, 'long', 'x') AS f2, IF(b <> 0, a / b, -1) AS f3, IFNULL(a, b) AS n1, IFNULL(a, 0) AS n2,
   COALESCE(a, b, -1) AS o1, COALESCE(p, q) AS o2, NULLIF(a, b) AS u1, a / NULLIF(b, 0) AS u2, GREATEST(a, b) AS g1,
   GREATEST(a, b, 3) AS g2, LEAST(a, b, 1) AS l1

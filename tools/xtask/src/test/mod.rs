@@ -23,6 +23,7 @@ mod queries;
 mod script;
 pub(crate) mod sim;
 mod soak;
+mod sql;
 mod starved;
 mod streams;
 mod unit;
@@ -79,7 +80,7 @@ const LANES: &[Lane] = &[
         name: "build",
         what: "format, generated files, tidy, lints; compiles everything that the other lanes run; the released interface; in long runs the public crates as packages",
         needs: &[],
-        minutes: 18,
+        minutes: 22,
         schedule: Schedule::First,
         run: unit::build,
     },
@@ -159,6 +160,14 @@ const LANES: &[Lane] = &[
         minutes: 6,
         schedule: Schedule::Computing,
         run: unit::tests,
+    },
+    Lane {
+        name: "sql",
+        what: "SQL against Flink's recorded answers, and on topics and files; in long runs against Flink itself",
+        needs: &[("java", "default-jdk-headless"), ("mvn", "maven")],
+        minutes: 1,
+        schedule: Schedule::Computing,
+        run: sql::lane,
     },
     Lane {
         name: "fuzz",

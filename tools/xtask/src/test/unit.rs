@@ -23,6 +23,7 @@ pub(super) fn build(extent: Extent) -> Result<(), String> {
     )?;
     compile()?;
     crate::compat::check()?;
+    super::sql::build()?;
     // It compiles the dependencies once more, with the features that each package has alone.
     if extent.is_long { package() } else { Ok(()) }
 }
@@ -33,12 +34,17 @@ fn cargo_test(selection: &[&str]) -> Result<(), String> {
 
 /// Lane `unit`.
 pub(super) fn tests(_: Extent) -> Result<(), String> {
-    cargo_test(&["--", "--skip", "with_deadlines::"])
+    cargo_test(&["--", "--skip", "with_deadlines::", "--skip", "with_worker::"])
 }
 
 /// The tests that the lane `unit` leaves to the lane `clients`, because they cannot wait for the processor.
 pub(super) fn with_deadlines() -> Result<(), String> {
     cargo_test(&["--test", "secure", "--test", "deployments"])
+}
+
+/// Those that it leaves to the lane `sql`, because they need the program `ottla-sql`.
+pub(super) fn with_worker() -> Result<(), String> {
+    cargo_test(&["--test", "sql"])
 }
 
 /// Those that it leaves to the lane `mirrors`. They mostly wait, so several run at once.

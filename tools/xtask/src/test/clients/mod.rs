@@ -134,9 +134,12 @@ fn example(program: &str, arguments: &[&str]) -> Result<(), String> {
 /// The examples that need no package of another language.
 fn own_examples(node: &Node) -> Result<(), String> {
     example("sh", &["examples/shell/orders.sh", &node.address])?;
-    for name in ["orders", "by_tenant", "exactly_once"] {
+    for name in ["orders", "by_tenant"] {
         let program = root().join("target/debug/examples").join(name);
         example(&program.to_string_lossy(), &[&node.address])?;
     }
-    Ok(())
+    let script = "target/debug/examples/exactly_once $0 && target/debug/ottla consume orders-rust-upper -e --read-committed -b $0";
+    let copied = capture("sh", &["-c", script, &node.address])?;
+    let orders = copied.lines().filter(|line| line.starts_with("ORDER ")).count();
+    if orders == 10 { Ok(()) } else { Err(format!("exactly_once does not copy ten orders: {copied}")) }
 }

@@ -1,0 +1,129 @@
+//! The operators against a recomputation from scratch, on random changes.
+
+use super::*;
+use arrow::array::{ArrayRef, Int8Array, Int64Array};
+use arrow::compute::SortOptions;
+use arrow::datatypes::{DataType, Field, Int64Type, Schema};
+use base::Rng;
+use datafusion_common::DataFusionError;
+use datafusion_physical_expr::expressions::Column;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+type Row = Vec<Option<i64>>;
+
+fn schema(columns: usize) -> SchemaRef {
+    Arc::new(Schema::new(
+        (0..columns).map(|n| Field::new(n.to_string(), DataType::Int64, true)).collect::<Vec<_>>(),
+    ))
+}
+
+fn changes(columns: usize, rows: &[(Row, i8)]) -> Changes {
+    let column =
+        |index: usize| Arc::new(rows.iter().map(|(row, _)| row[index]).collect::<Int64Array>()) as ArrayRef;
+    let signs = Int8Array::from_iter_values(rows.iter().map(|(_, sign)| *sign));
+    Changes::new(schema(columns), (0..columns).map(column).collect(), signs).unwrap()
+}
+
+fn push(dataflow: &mut Dataflow, source: NodeId, changes: Changes) {
+    assert!(dataflow.apply(dataflow.evaluate(source, changes).unwrap()).unwrap().is_none());
+}
+
+fn flush(dataflow: &mut Dataflow) -> Vec<(Row, i8)> {
+    let mut all = Vec::new();
+    let collect = |changes: Changes| {
+        let columns: Vec<Row> = changes
+            .rows
+            .columns()
+            .iter()
+            .map(|column| column.as_primitive::<Int64Type>().iter().collect())
+            .collect();
+        let rows = (0..changes.len()).map(|row| columns.iter().map(|column| column[row]).collect());
+        all.extend(rows.zip(changes.signs.values().iter().copied()));
+        Ok::<_, DataFusionError>(())
+    };
+    dataflow.flush(collect).unwrap();
+    all
+}
+
+fn recompute(call: Call, mut values: Vec<i64>) -> Option<i64> {
+    if call.is_distinct {
+        values = BTreeSet::from_iter(values).into_iter().collect();
+    }
+    let (count, sum) = (i64::try_from(values.len()).unwrap(), values.iter().copied().reduce(|a, b| a + b));
+    match call.function {
+        Function::Count => Some(count),
+        Function::Sum => sum,
+        Function::Avg => sum.map(|sum| sum / count),
+        Function::Min => values.into_iter().min(),
+        Function::Max => values.into_iter().max(),
+        Function::First | Function::Last => unreachable!(),
+    }
+}
+
+#[test]
+fn aggregates_follow_insertions_and_deletions() {
+    let functions = [Function::Count, Function::Sum, Function::Avg, Function::Min, Function::Max];
+    let calls: Vec<Call> = functions
+        .iter()
+        .flat_map(|&function| [false, true].map(|is_distinct| Call { function, is_distinct }))
+        .collect();
+    for seed in 0..40 {
+        let (mut rng, keys) = (Rng::new(seed), usize::from(seed % 2 == 0));
+        let width = keys + calls.len();
+        let aggregate = Aggregate::new(&calls, &schema(width), schema(width), true).unwrap();
+        let mut dataflow = Dataflow::default();
+        let root = dataflow.add(Operator::Aggregate(Box::new(aggregate)), None);
+        let source = dataflow.add(Operator::Merge, Some(root));
+        let (mut table, mut result) = (Vec::<Row>::new(), BTreeSet::new());
+        for _ in 0..30 {
+            let batch: Vec<_> = (0..rng.below(8)).map(|_| change(&mut rng, &mut table, width)).collect();
+            push(&mut dataflow, source, changes(width, &batch));
+            if rng.chance(1, 3) {
+                continue;
+            }
+            for (row, sign) in flush(&mut dataflow) {
+                assert!(if sign > 0 { result.insert(row) } else { result.remove(&row) }, "seed {seed}");
+            }
+            let mut groups: BTreeMap<&[Option<i64>], Vec<&Row>> = BTreeMap::new();
+            groups.extend((keys == 0).then_some((&[][..], Vec::new())));
+            table.iter().for_each(|row| groups.entry(&row[..keys]).or_default().push(row));
+            let expected = groups.into_iter().map(|(key, rows)| {
+                let values = |column: usize| rows.iter().filter_map(|row| row[column]).collect();
+                key.iter()
+                    .copied()
+                    .chain((keys..).zip(&calls).map(|(at, call)| recompute(*call, values(at))))
+                    .collect()
+            });
+            assert_eq!(result, expected.collect(), "seed {seed}");
+            assert_eq!(flush(&mut dataflow), [], "seed {seed}");
+        }
+    }
+}
+
+fn change(rng: &mut Rng, table: &mut Vec<Row>, width: usize) -> (Row, i8) {
+    if !table.is_empty() && rng.chance(1, 2) {
+        return (table.swap_remove(rng.index(table.len())), -1);
+    }
+    let row: Row =
+        (0..width).map(|_| Some(rng.below(5).cast_signed() - 2).filter(|_| rng.chance(4, 5))).collect();
+    table.push(row.clone());
+    (row, 1)
+}
+
+#[test]
+fn a_sort_below_a_limit_is_stable_across_batches() {
+    let mut rng = Rng::new(1);
+    let mut rows: Vec<(Row, i8)> =
+        (0..20_000).map(|n| (vec![Some(rng.below(3_000).cast_signed()), Some(n)], 1)).collect();
+    let key: PhysicalExprRef = Arc::new(Column::new("0", 0));
+    let mut dataflow = Dataflow::default();
+    let limit = dataflow.add(Operator::Limit { skip: 10, fetch: 5_000 }, None);
+    let sort =
+        dataflow.add(Operator::Sort(Sort::new(vec![(key, SortOptions::default())], 5_010)), Some(limit));
+    rows.chunks(700).for_each(|chunk| push(&mut dataflow, sort, changes(2, chunk)));
+    assert!(!dataflow.is_satisfied(sort));
+    rows.sort();
+    assert_eq!(flush(&mut dataflow), rows[10..5_010]);
+    assert!(dataflow.is_satisfied(sort));
+}

@@ -1,0 +1,112 @@
+//! Comparisons and logical operators.
+
+use super::Rule;
+use super::call::{Call, Typed, unify};
+use super::rows::{Bool, Double, each_row};
+use crate::{Error, Result, types};
+use arrow::datatypes::DataType;
+use datafusion_common::ScalarValue;
+use datafusion_expr::{Expr, Operator, binary_expr, case, lit};
+
+pub(super) const RULES: &[(&str, Rule)] = &[
+    ("=,<>,<,<=,>,>=,IS DISTINCT FROM", |name, arguments| {
+        comparable(arguments)?
+            .and_then(|all| all.try_into().ok())
+            .map(|[a, b]: [Typed; 2]| compare(name, a, b))
+            .transpose()
+    }),
+    ("BETWEEN", |_, arguments| {
+        let Some([value, low, high]) =
+            comparable(arguments)?.and_then(|all| <[Typed; 3]>::try_from(all).ok())
+        else {
+            return Ok(None);
+        };
+        logical(true, compare(">=", value.clone(), low)?, compare("<=", value, high)?).map(Some)
+    }),
+    ("IN", |_, arguments| {
+        let Some(all) = comparable(arguments)? else { return Ok(None) };
+        let mut all = all.into_iter().map(|one| one.expr);
+        Ok(all.next().map(|value| Typed::boolean(value.in_list(all.collect(), false))))
+    }),
+    ("AND,OR", |name, arguments| {
+        let both = booleans(arguments)?.and_then(|all| all.try_into().ok());
+        both.map(|[a, b]: [Typed; 2]| logical(name == "AND", a, b)).transpose()
+    }),
+    ("NOT,IS TRUE,IS FALSE", |name, arguments| {
+        let Some([Typed { expr, .. }]) =
+            booleans(arguments)?.and_then(|all| <[Typed; 1]>::try_from(all).ok())
+        else {
+            return Ok(None);
+        };
+        Ok(Some(Typed::boolean(match name {
+            "NOT" => !expr,
+            "IS TRUE" => expr.is_true(),
+            _ => expr.is_false(),
+        })))
+    }),
+    (super::CONDITION, |_, mut arguments| {
+        let Some(condition) = arguments.pop() else { return Ok(None) };
+        if !condition.is(&DataType::Boolean) {
+            return Err(Error::new(format!(
+                "a condition has to be BOOLEAN, and this is {}",
+                types::name(&condition.data_type)
+            )));
+        }
+        condition.to(&DataType::Boolean).map(Some)
+    }),
+    ("IS NULL", |_, mut arguments| Ok(arguments.pop().map(|value| Typed::boolean(value.expr.is_null())))),
+];
+
+fn booleans(arguments: Vec<Typed>) -> Result<Option<Vec<Typed>>> {
+    let are_booleans = arguments.iter().all(|one| one.is(&DataType::Boolean));
+    are_booleans.then(|| arguments.into_iter().map(|one| one.to(&DataType::Boolean)).collect()).transpose()
+}
+
+/// Casts values to the type in which they are compared. Text is compared with a time as a time.
+pub(super) fn comparable(mut arguments: Vec<Typed>) -> Result<Option<Vec<Typed>>> {
+    let has = |is_meant: fn(&DataType) -> bool| arguments.iter().any(|one| is_meant(&one.data_type));
+    if has(|one| *one == DataType::Date32) && has(|one| matches!(one, DataType::Timestamp(..))) {
+        return Ok(None);
+    }
+    if let Some(time) = arguments.iter().map(|one| one.data_type.clone()).find(types::is_time) {
+        let as_time = |one: Typed| if one.data_type == DataType::Utf8 { one.to(&time) } else { Ok(one) };
+        arguments = arguments.into_iter().map(as_time).collect::<Result<_>>()?;
+    }
+    if arguments.iter().all(|one| one.data_type.is_null()) {
+        return booleans(arguments);
+    }
+    Ok(unify(arguments)?.filter(|all| all.iter().all(|one| !one.data_type.is_nested())))
+}
+
+/// Compares two values of one type.
+pub(super) fn compare(name: &str, a: Typed, b: Typed) -> Result<Typed> {
+    let (operator, holds): (_, fn(&f64, &f64) -> bool) = match name {
+        "=" => (Operator::Eq, f64::eq),
+        "<>" => (Operator::NotEq, f64::ne),
+        "<" => (Operator::Lt, f64::lt),
+        "<=" => (Operator::LtEq, f64::le),
+        ">" => (Operator::Gt, f64::gt),
+        ">=" => (Operator::GtEq, f64::ge),
+        _ => return Ok(Typed::boolean(binary_expr(a.expr, Operator::IsDistinctFrom, b.expr))),
+    };
+    if !a.data_type.is_floating() {
+        return Ok(Typed::boolean(binary_expr(a.expr, operator, b.expr)));
+    }
+    // Arrow would put NaN above all numbers.
+    let call = Call::new(name, DataType::Boolean, move |arrays| {
+        Ok(each_row!(arrays, (a: Double, b: Double) -> Bool, Some(holds(&a, &b))))
+    });
+    call.infallible().apply([a.to(&DataType::Float64)?, b.to(&DataType::Float64)?])
+}
+
+/// `AND` or `OR`. A right side that can fail is evaluated only for the rows that the left side leaves open.
+fn logical(is_and: bool, left: Typed, right: Typed) -> Result<Typed> {
+    let join = |left: Expr, right: Expr| if is_and { left.and(right) } else { left.or(right) };
+    if !right.can_fail() {
+        return Ok(Typed::boolean(join(left.expr, right.expr)));
+    }
+    let unknown = join(lit(ScalarValue::Boolean(None)), right.expr.clone());
+    Ok(Typed::boolean(
+        case(left.expr).when(lit(!is_and), lit(!is_and)).when(lit(is_and), right.expr).otherwise(unknown)?,
+    ))
+}

@@ -1,0 +1,103 @@
+//! Flink's operators and functions: for each, the types that it takes, the type that it returns, and its kernel.
+//!
+//! A function is listed only if `crates/worker/tests/flink` compares it with Flink.
+
+pub(crate) mod aggregate;
+mod arithmetic;
+mod call;
+pub(crate) mod cast;
+mod collection;
+mod compare;
+mod conditional;
+mod json;
+pub(crate) mod literal;
+mod number;
+mod pattern;
+mod regex;
+mod rows;
+mod string;
+mod time;
+
+pub(crate) use call::{Typed, invalid, placeholder};
+
+use crate::{Error, Result, types};
+use rows::Overload;
+use std::collections::BTreeSet;
+
+/// The names of operations that have none in SQL: a predicate, `CASE value WHEN`, `a[i]` and `a.b`.
+pub(crate) const CONDITION: &str = "A CONDITION";
+pub(crate) const SWITCH: &str = "CASE WITH A VALUE";
+pub(crate) const ITEM: &str = "[]";
+pub(crate) const FIELD: &str = ".";
+
+/// Types a call by its name and its arguments. `Ok(None)` means that the function does not take these arguments.
+type Rule = fn(&str, Vec<Typed>) -> Result<Option<Typed>>;
+
+/// Functions whose types depend on their arguments. Each rule has a list of names, separated by commas.
+const RULES: [&[(&str, Rule)]; 9] = [
+    arithmetic::RULES,
+    cast::RULES,
+    collection::RULES,
+    compare::RULES,
+    conditional::RULES,
+    json::RULES,
+    number::RULES,
+    regex::RULES,
+    time::RULES,
+];
+
+/// Functions with fixed types.
+const OVERLOADS: [&[Overload]; 2] = [number::OVERLOADS, string::OVERLOADS];
+
+fn rules() -> impl Iterator<Item = (&'static str, Rule)> {
+    let all = RULES.into_iter().flatten().chain(string::RULES);
+    all.flat_map(|(names, rule)| names.split(',').map(|name| (name, *rule)))
+}
+
+fn overloads() -> impl Iterator<Item = (&'static str, &'static Overload)> {
+    OVERLOADS
+        .into_iter()
+        .flatten()
+        .flat_map(|overload| overload.names.split(',').map(move |name| (name, overload)))
+}
+
+fn all_names() -> impl Iterator<Item = &'static str> {
+    rules().map(|(name, _)| name).chain(overloads().map(|(name, _)| name))
+}
+
+/// The functions and the operators that are a word.
+pub(crate) fn names() -> BTreeSet<&'static str> {
+    let all = all_names().chain(aggregate::NAMES.map(|(name, _)| name)).chain(literal::CURRENT);
+    all.filter(|name| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')).collect()
+}
+
+/// Fails for a name that is not that of an operator or a scalar function.
+pub(crate) fn require(name: &str) -> Result<()> {
+    if all_names().any(|known| known == name) {
+        return Ok(());
+    }
+    let unknown = Error::unknown("function or operator", name, names().into_iter());
+    Err(Error::new(format!("{} (see SHOW FUNCTIONS)", unknown.message)))
+}
+
+/// The call of an operator or a scalar function.
+pub(crate) fn apply(name: &str, arguments: Vec<Typed>) -> Result<Typed> {
+    let found =
+        arguments.iter().map(|argument| types::name(&argument.data_type)).collect::<Vec<_>>().join(", ");
+    let typed = match overloads().find(|(known, overload)| *known == name && overload.takes(&arguments)) {
+        Some((_, overload)) => Some(overload.apply(name, arguments)?),
+        None => {
+            rules().find(|(known, _)| *known == name).map_or(Ok(None), |(_, rule)| rule(name, arguments))?
+        }
+    };
+    typed.ok_or_else(|| {
+        let expected: Vec<_> =
+            overloads().filter(|(known, _)| *known == name).map(|(_, one)| one.to_string()).collect();
+        let remedy = if expected.is_empty() {
+            "check the arguments, or use CAST".to_owned()
+        } else {
+            format!("expected {}", expected.join(" or "))
+        };
+        Error::new(format!("{name} does not apply to ({found}): {remedy}"))
+    })
+}

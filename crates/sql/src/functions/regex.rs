@@ -1,0 +1,127 @@
+//! `LIKE` and regular expressions. As in Java, `\d`, `\w` and `\s` are ASCII classes.
+
+use super::Rule;
+use super::call::{Call, Typed};
+use super::rows::{Bool, Text, each_row};
+use super::string::texts;
+use crate::{Error, Result};
+use arrow::array::{AsArray as _, Scalar};
+use arrow::compute::kernels::comparison::like;
+use arrow::datatypes::DataType;
+use regex_lite::{Regex, RegexBuilder};
+use std::sync::Arc;
+
+pub(super) const RULES: &[(&str, Rule)] =
+    &[("LIKE", matches_like), ("REGEXP,REGEXP_EXTRACT,REGEXP_REPLACE", regexp)];
+
+fn matches_like(_: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
+    let Some(mut arguments) = texts(arguments)? else { return Ok(None) };
+    let escape = arguments.get(2).map(|escape| {
+        escape
+            .literal_text("escape character")?
+            .parse::<char>()
+            .map_err(|_| Error::new("ESCAPE takes one character"))
+    });
+    let escape = escape.transpose()?;
+    arguments.truncate(2);
+    let is_constant = arguments[1].as_literal().is_some();
+    let call = Call::new(
+        escape.map_or("LIKE".to_owned(), |c| format!("LIKE ESCAPE {c}")),
+        DataType::Boolean,
+        move |arrays| {
+            let patterns = arrays[1].as_string::<i32>().iter().take(if is_constant { 1 } else { usize::MAX });
+            let patterns =
+                patterns.map(|pattern| pattern.map(|pattern| arrow_pattern(pattern, escape)).transpose());
+            let patterns = patterns.collect::<Result<Text>>()?;
+            Ok(Arc::new(if is_constant {
+                like(&arrays[0], &Scalar::new(patterns))
+            } else {
+                like(&arrays[0], &patterns)
+            }?))
+        },
+    );
+    if escape.is_none() { call.infallible() } else { call }.apply(arguments).map(Some)
+}
+
+/// Arrow's escape character is always the backslash.
+fn arrow_pattern(pattern: &str, escape: Option<char>) -> Result<String> {
+    let (mut translated, mut chars) = (String::new(), pattern.chars());
+    while let Some(mut c) = chars.next() {
+        let is_escaped = Some(c) == escape;
+        if is_escaped {
+            let next = chars.next().filter(|next| ['%', '_', c].contains(next));
+            c = next
+                .ok_or_else(|| Error::new(format!("invalid escape sequence in the pattern '{pattern}'")))?;
+        }
+        translated.extend(
+            (c == '\\' || (is_escaped && ['%', '_'].contains(&c))).then_some('\\').into_iter().chain([c]),
+        );
+    }
+    Ok(translated)
+}
+
+fn regexp(name: &str, mut arguments: Vec<Typed>) -> Result<Option<Typed>> {
+    let has_group = name == "REGEXP_EXTRACT" && arguments.len() == 3;
+    let group = if has_group { arguments.remove(2).literal_int("group")? } else { 0 };
+    let count = if name == "REGEXP_REPLACE" { 3 } else { 2 };
+    let Some(mut arguments) = texts(arguments)?.filter(|all| all.len() == count) else { return Ok(None) };
+    let regex = compile(arguments.remove(1).literal_text("regular expression")?)?;
+    let group = usize::try_from(group).unwrap_or(usize::MAX);
+    let label = format!("{name}/{group}/{regex}/");
+    let call = match name {
+        "REGEXP" => Call::new(label, DataType::Boolean, move |arrays| {
+            Ok(each_row!(arrays, (text: Text) -> Bool, Some(is_match(&regex, text))))
+        }),
+        "REGEXP_EXTRACT" => Call::new(label, DataType::Utf8, move |arrays| {
+            Ok(each_row!(arrays, (text: Text) -> Text, Some(regex.captures(text)?.get(group)?.as_str())))
+        }),
+        _ => Call::new(label, DataType::Utf8, move |arrays| {
+            Ok(each_row!(arrays, (text: Text, new: Text) -> Text, Some(replace_all(&regex, text, new))))
+        }),
+    };
+    call.infallible().apply(arguments).map(Some)
+}
+
+/// In Java, `$` also matches before a final line break. In Flink, the empty expression matches nothing.
+fn is_match(regex: &Regex, text: &str) -> bool {
+    let line = text
+        .strip_suffix("\r\n")
+        .or_else(|| text.strip_suffix('\n'))
+        .filter(|_| regex.as_str().contains('$'));
+    !regex.as_str().is_empty() && (regex.is_match(text) || line.is_some_and(|line| regex.is_match(line)))
+}
+
+/// As Java does, this also replaces an empty match that directly follows another match.
+fn replace_all(regex: &Regex, text: &str, new: &str) -> String {
+    let (mut replaced, mut copied, mut from) = (String::new(), 0, 0);
+    while let Some(found) = (from <= text.len()).then(|| regex.find_at(text, from)).flatten() {
+        replaced.extend([&text[copied..found.start()], new]);
+        copied = found.end();
+        from = copied
+            + if found.is_empty() { text[copied..].chars().next().map_or(1, char::len_utf8) } else { 0 };
+    }
+    replaced + &text[copied..]
+}
+
+/// Rejects what the library would read differently from Java.
+fn compile(pattern: &str) -> Result<Regex> {
+    let unsupported = |cause: &dyn std::fmt::Display| {
+        Error::new(format!("the regular expression '{pattern}' is invalid or not supported: {cause}"))
+    };
+    let (mut chars, mut previous, mut in_class) = (pattern.chars(), ' ', false);
+    while let Some(c) = chars.next() {
+        match c {
+            '\\' if matches!(chars.next(), Some('<' | '>' | 'v')) => {
+                return Err(unsupported(&"\\<, \\> and \\v"));
+            }
+            '[' if in_class => return Err(unsupported(&"a class inside a class")),
+            '[' | ']' => in_class = c == '[',
+            '+' if !in_class && "*+?}".contains(previous) => {
+                return Err(unsupported(&"a possessive quantifier"));
+            }
+            _ => {}
+        }
+        previous = c;
+    }
+    RegexBuilder::new(pattern).crlf(true).build().map_err(|error| unsupported(&error))
+}

@@ -1,0 +1,21 @@
+//! A subset of Flink SQL: its parser, types and functions, and a planner that turns queries into dataflows.
+//!
+//! DataFusion resolves names, plans aggregates, prunes columns and evaluates expressions. Flink's types and results differ
+//! from DataFusion's, so every operator and function is typed in [`functions`], and anything else is rejected by name.
+#![forbid(unsafe_code)]
+
+mod error;
+mod functions;
+mod parser;
+mod plan;
+mod session;
+mod table;
+pub mod text;
+pub mod types;
+
+pub use error::{Error, Position, Result};
+pub use functions::cast::{lenient as try_cast, print};
+pub use parser::{Statement, parse};
+pub use plan::{Query, Source};
+pub use session::{Catalog, Mode, Outcome, Session};
+pub use table::{Hidden, Table};

@@ -1,0 +1,145 @@
+//! Flink's types as Arrow types, their names, and the type that two of them have in common.
+
+use arrow::datatypes::{DataType, Field, Fields, IntervalUnit, TimeUnit};
+use std::sync::Arc;
+
+/// The most digits of a DECIMAL.
+pub const DIGITS_MAX: u8 = 38;
+/// An interval of days, hours, minutes or seconds.
+pub(crate) const DAY_TIME: DataType = DataType::Duration(TimeUnit::Millisecond);
+/// An interval of years or months.
+pub(crate) const YEAR_MONTH: DataType = DataType::Interval(IntervalUnit::YearMonth);
+
+/// The time zone of `TIMESTAMP_LTZ`.
+pub(crate) const UTC: &str = "+00:00";
+
+/// `TIMESTAMP`, or `TIMESTAMP_LTZ`, whose time zone is UTC.
+#[must_use]
+pub fn timestamp(unit: TimeUnit, is_ltz: bool) -> DataType {
+    DataType::Timestamp(unit, is_ltz.then(|| UTC.into()))
+}
+
+/// `ARRAY<element>`.
+#[must_use]
+pub fn array(element: DataType) -> DataType {
+    DataType::new_list(element, true)
+}
+
+/// `MAP<STRING, value>`.
+#[must_use]
+pub fn map(value: DataType) -> DataType {
+    let entry =
+        Fields::from(vec![Field::new("key", DataType::Utf8, false), Field::new("value", value, true)]);
+    DataType::Map(Arc::new(Field::new("entries", DataType::Struct(entry), false)), false)
+}
+
+/// The type of the values of a `MAP`.
+#[must_use]
+pub fn map_value(data_type: &DataType) -> Option<&DataType> {
+    let DataType::Map(entries, _) = data_type else { return None };
+    let DataType::Struct(entry) = entries.data_type() else { return None };
+    Some(entry[1].data_type())
+}
+
+/// The digits of a timestamp's fraction of a second.
+#[must_use]
+pub const fn fraction_digits(unit: TimeUnit) -> u32 {
+    match unit {
+        TimeUnit::Second => 0,
+        TimeUnit::Millisecond => 3,
+        TimeUnit::Microsecond => 6,
+        TimeUnit::Nanosecond => 9,
+    }
+}
+
+/// The types without parameters, by their usual name first.
+pub(crate) const PLAIN: [(&str, DataType); 12] = [
+    ("BOOLEAN", DataType::Boolean),
+    ("TINYINT", DataType::Int8),
+    ("SMALLINT", DataType::Int16),
+    ("INT", DataType::Int32),
+    ("INTEGER", DataType::Int32),
+    ("BIGINT", DataType::Int64),
+    ("FLOAT", DataType::Float32),
+    ("DOUBLE", DataType::Float64),
+    ("STRING", DataType::Utf8),
+    ("VARCHAR", DataType::Utf8),
+    ("BYTES", DataType::Binary),
+    ("DATE", DataType::Date32),
+];
+
+/// A type as SQL writes it.
+#[must_use]
+pub fn name(data_type: &DataType) -> String {
+    if let Some((name, _)) = PLAIN.iter().find(|(_, plain)| plain == data_type) {
+        (*name).to_owned()
+    } else if let DataType::Decimal128(precision, scale) = data_type {
+        format!("DECIMAL({precision}, {scale})")
+    } else if let DataType::Timestamp(unit, zone) = data_type {
+        format!("TIMESTAMP{}({})", if zone.is_some() { "_LTZ" } else { "" }, fraction_digits(*unit))
+    } else if let DataType::List(element) = data_type {
+        format!("ARRAY<{}>", name(element.data_type()))
+    } else if let Some(value) = map_value(data_type) {
+        format!("MAP<STRING, {}>", name(value))
+    } else if let DataType::Struct(fields) = data_type {
+        let field =
+            |field: &Arc<Field>| format!("`{}` {}", field.name().replace('`', "``"), name(field.data_type()));
+        format!("ROW<{}>", fields.iter().map(field).collect::<Vec<_>>().join(", "))
+    } else if is_interval(data_type) {
+        "INTERVAL".to_owned()
+    } else {
+        data_type.to_string().to_uppercase()
+    }
+}
+
+pub(crate) fn is_interval(data_type: &DataType) -> bool {
+    [DAY_TIME, YEAR_MONTH].contains(data_type)
+}
+
+/// DATE and the timestamps.
+pub(crate) const fn is_time(data_type: &DataType) -> bool {
+    matches!(data_type, DataType::Date32 | DataType::Timestamp(..))
+}
+
+/// The precision and the scale of an exact number.
+pub(crate) fn digits(data_type: &DataType) -> Option<(i32, i32)> {
+    if let DataType::Decimal128(precision, scale) = data_type {
+        return Some(((*precision).into(), (*scale).into()));
+    }
+    let integers = [(DataType::Int8, 3), (DataType::Int16, 5), (DataType::Int32, 10), (DataType::Int64, 19)];
+    integers.into_iter().find(|(integer, _)| integer == data_type).map(|(_, precision)| (precision, 0))
+}
+
+/// A DECIMAL with at most [`DIGITS_MAX`] digits.
+pub(crate) fn decimal(precision: i32, scale: i32) -> DataType {
+    let precision = u8::try_from(precision.max(1)).unwrap_or(u8::MAX).min(DIGITS_MAX);
+    DataType::Decimal128(precision, i8::try_from(scale).unwrap_or(i8::MAX).min(precision.cast_signed()))
+}
+
+/// The type in which Flink combines values of both. For FLOAT and DOUBLE that is FLOAT.
+#[must_use]
+pub fn common(a: &DataType, b: &DataType) -> Option<DataType> {
+    match (a, b) {
+        _ if a == b => Some(a.clone()),
+        (DataType::Null, other) | (other, DataType::Null) => Some(other.clone()),
+        (DataType::Float32, other) | (other, DataType::Float32)
+            if other.is_integer() || other.is_floating() =>
+        {
+            Some(DataType::Float32)
+        }
+        _ if a.is_numeric() && b.is_numeric() && (a.is_floating() || b.is_floating()) => {
+            Some(DataType::Float64)
+        }
+        _ if a.is_integer() && b.is_integer() => Some(if digits(a) > digits(b) { a } else { b }.clone()),
+        (DataType::Date32, DataType::Timestamp(..)) => Some(b.clone()),
+        (DataType::Timestamp(..), DataType::Date32) => Some(a.clone()),
+        (DataType::Timestamp(unit_a, zone_a), DataType::Timestamp(unit_b, zone_b)) => {
+            Some(timestamp(*unit_a.max(unit_b), zone_a.is_some() || zone_b.is_some()))
+        }
+        _ => {
+            let ((precision_a, scale_a), (precision_b, scale_b)) = (digits(a)?, digits(b)?);
+            let scale = scale_a.max(scale_b);
+            Some(decimal((precision_a - scale_a).max(precision_b - scale_b) + scale, scale))
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! Turns the value of a record into JSON, by the schema that it names.
+
+use crate::protocol::{Parent, SchemaReply};
+use crate::source::Record;
+use formats::row::RowType;
+use formats::schema::Referenced;
+use formats::schema_id::{SchemaRef, split};
+use schema_registry::parsed::Parsed;
+use sql::{Error, Result};
+use std::borrow::Cow;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+/// The most schemas that one script looks up. Binary values without a schema can name any number.
+const SCHEMAS_MAX: usize = 1_000;
+const HEADER: &[u8] = b"__value_schema_id";
+
+/// The schemas that records have named so far.
+pub(crate) struct Schemas<'a> {
+    parent: &'a Parent,
+    known: RefCell<BTreeMap<SchemaRef, Result<Rc<Parsed>>>>,
+}
+
+impl<'a> Schemas<'a> {
+    pub(crate) const fn new(parent: &'a Parent) -> Self {
+        Self { parent, known: RefCell::new(BTreeMap::new()) }
+    }
+
+    /// Looks up the schemas of some records. It fails if the registry does, which says nothing about the records.
+    pub(crate) fn fetch<'r>(&self, records: impl Iterator<Item = &'r Record>) -> Result<()> {
+        let mut known = self.known.borrow_mut();
+        for (schema, _) in records.filter_map(payload) {
+            if known.contains_key(&schema) {
+                continue;
+            }
+            if known.len() >= SCHEMAS_MAX {
+                return Err(Error::new(format!("the records name more than {SCHEMAS_MAX} schemas")));
+            }
+            let path = match schema {
+                SchemaRef::Id(id) => format!("ids/{id}"),
+                SchemaRef::Guid(guid) => format!("guids/{guid}"),
+            };
+            let parsed = match self.parent.schema(&path)? {
+                SchemaReply::Found { r#type, text, references } => {
+                    let references: Vec<_> =
+                        references.into_iter().map(|(name, text)| Referenced { name, text }).collect();
+                    Parsed::parse(r#type, &text, &references, false)
+                        .map(Rc::new)
+                        .map_err(|error| error.to_string())
+                }
+                SchemaReply::Missing(cause) => Err(cause),
+                SchemaReply::Failed(cause) => {
+                    return Err(Error::new(format!("the schema {schema} cannot be read: {cause}")));
+                }
+            };
+            known.insert(schema, parsed.map_err(|cause| Error::new(format!("the schema {schema}: {cause}"))));
+        }
+        Ok(())
+    }
+
+    /// The value as JSON text, which is not checked unless a schema has produced it. Its schema has been fetched.
+    pub(crate) fn json<'r>(&self, record: &'r Record) -> Result<Cow<'r, str>> {
+        let Some((schema, data)) = payload(record) else {
+            let text = input::text::of_line(record.value.as_deref().unwrap_or_default());
+            return text
+                .map(Cow::Borrowed)
+                .map_err(|cause| Error::new(cause.split(';').next().unwrap_or(cause)));
+        };
+        let json = match &*self.get(schema)? {
+            Parsed::Avro(avro) => avro.decode_row(&data),
+            Parsed::Protobuf(protobuf) => protobuf.decode_row(&data),
+            Parsed::Json(_) => String::from_utf8(data.into_owned())
+                .map_err(|error| formats::schema::RecordError(error.to_string())),
+        };
+        json.map(Cow::Owned)
+            .map_err(|error| Error::new(format!("the value does not fit its schema {schema}: {error}")))
+    }
+
+    /// The type of a value whose schema determines it.
+    pub(crate) fn row_type(&self, record: &Record) -> Option<RowType> {
+        let (schema, data) = payload(record)?;
+        match &*self.get(schema).ok()? {
+            Parsed::Avro(avro) => Some(avro.row_type()),
+            Parsed::Protobuf(protobuf) => protobuf.row_type(&data).ok(),
+            Parsed::Json(_) => None,
+        }
+    }
+
+    fn get(&self, schema: SchemaRef) -> Result<Rc<Parsed>> {
+        self.known
+            .borrow()
+            .get(&schema)
+            .cloned()
+            .unwrap_or_else(|| Err(Error::new(format!("the schema {schema} was not fetched"))))
+    }
+}
+
+fn payload(record: &Record) -> Option<(SchemaRef, Cow<'_, [u8]>)> {
+    let header =
+        record.headers.iter().rfind(|header| header.key == HEADER).and_then(|header| header.value.as_deref());
+    split(record.value.as_deref().filter(|_| record.line.is_none())?, header)
+}

@@ -1,0 +1,69 @@
+//! Where the records of a table come from.
+
+mod file;
+mod topic;
+mod upserts;
+
+pub(crate) use file::File;
+pub(crate) use topic::{Cluster, Extent};
+pub(crate) use upserts::Upserts;
+
+use bytes::Bytes;
+use client::Header;
+use sql::Result;
+
+/// The most records in a batch.
+const BATCH_RECORDS: usize = 4_096;
+/// About the most bytes in a batch.
+const BATCH_BYTES: usize = 1 << 20;
+
+/// A record of a topic, or a line of a file.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Record {
+    pub(crate) key: Option<Bytes>,
+    pub(crate) value: Option<Bytes>,
+    pub(crate) headers: Vec<Header>,
+    pub(crate) partition: i32,
+    pub(crate) offset: i64,
+    pub(crate) timestamp: Option<i64>,
+    /// In a file, from 1.
+    pub(crate) line: Option<u64>,
+    /// Otherwise a later record with its key has replaced it.
+    pub(crate) is_insert: bool,
+}
+
+/// Reads one table once.
+pub(crate) trait Reader {
+    /// The next records, or `None` at the end. A reader that follows a topic returns none if none arrive for a moment.
+    fn next(&mut self) -> Result<Option<Vec<Record>>>;
+
+    /// The topic or the file.
+    fn name(&self) -> &str;
+
+    /// What the user should know about reading, since the last call.
+    fn take_warning(&mut self) -> Option<String> {
+        None
+    }
+
+    /// The first records.
+    fn take(&mut self, count: usize) -> Result<Vec<Record>> {
+        let mut records = Vec::new();
+        while records.len() < count
+            && let Some(more) = self.next()?
+        {
+            records.extend(more);
+        }
+        records.truncate(count);
+        Ok(records)
+    }
+}
+
+impl Record {
+    /// Where it is in the topic or the file with this name.
+    pub(crate) fn place(&self, name: &str) -> String {
+        match self.line {
+            Some(line) => format!("{name}, line {line}"),
+            None => format!("{name}, partition {}, offset {}", self.partition, self.offset),
+        }
+    }
+}

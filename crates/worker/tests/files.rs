@@ -1,0 +1,215 @@
+//! What Flink cannot be asked about: inferred columns, bad records, rejected statements and limits.
+
+#![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
+
+mod script;
+
+use script::of_kind;
+use serde_json::Value;
+
+/// The events of a script whose table `t` has this file.
+fn run(file: impl AsRef<[u8]>, sql: &str) -> Vec<String> {
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("t.jsonl"), file).unwrap();
+    script::events(sql, directory.path())
+}
+
+fn rows(file: impl AsRef<[u8]>, sql: &str) -> String {
+    let events = run(file, sql);
+    assert_eq!(of_kind(&events, "error"), [""; 0], "{sql}");
+    of_kind(&events, "insert").join(" ")
+}
+
+/// As `LINE:COLUMN message`.
+fn error(file: &str, sql: &str) -> String {
+    let events = run(file, sql);
+    let error: Value = serde_json::from_str(
+        of_kind(&events, "error").first().unwrap_or_else(|| panic!("{sql}: {events:?}")),
+    )
+    .unwrap();
+    format!("{}:{} {}", error["line"], error["column"], error["message"].as_str().unwrap())
+}
+
+const T: &str = "{\"a\":1,\"s\":\"x\",\"r\":{\"f\":2}}\n{\"a\":0,\"s\":\"y\"}\n";
+
+#[test]
+fn columns_are_inferred_from_all_sampled_records() {
+    let file = r#"{"n":1,"x":1,"big":1,"mixed":1,"none":null,"list":[],"row":{"a":true},"empty":{}}
+{"x":1.5,"big":123456789012345678901,"mixed":{"k":[1]},"list":[1,null],"row":{"b":"é"},"late":"z"}"#;
+    let columns = r#"["n","BIGINT"] ["x","DOUBLE"] ["big","DECIMAL(38, 0)"] ["mixed","STRING"] ["none","STRING"] ["list","ARRAY<BIGINT>"] ["row","ROW<`a` BOOLEAN, `b` STRING>"] ["empty","MAP<STRING, STRING>"] ["late","STRING"]"#;
+    assert_eq!(rows(file, "DESCRIBE t"), columns);
+    let all = r#"[1,1.0,1,"1",null,[],{"a":true,"b":null},{},null] [null,1.5,123456789012345678901,"{\"k\":[1]}",null,[1,null],{"a":null,"b":"é"},null,"z"]"#;
+    assert_eq!(rows(file, "SELECT * FROM t"), all);
+}
+
+#[test]
+fn what_a_sample_has_missed_is_reported() {
+    let file = "{\"a\":1,\"r\":{\"f\":1},\"m\":1}\n{\"m\":\"-\"}\n".repeat(600)
+        + r#"{"a":1.5,"r":{"g":2},"late":3}"#;
+    let warnings = |sql| of_kind(&run(&file, sql), "warning").join(" ");
+    assert!(warnings("SELECT r FROM t GROUP BY r").contains("fields that its sample lacks, such as `g`"));
+    assert!(warnings("SET 'ottla.on-error' = 'skip'; SELECT * FROM t").contains("such as `late`"));
+    assert!(warnings("SELECT MAX(m) FROM t").contains("`m` has both numbers and text"));
+    assert_eq!(
+        warnings("SELECT COUNT(*) FROM t; CREATE TABLE t (r ROW<f INT>, m STRING); SELECT * FROM t"),
+        ""
+    );
+    for sql in ["SELECT SUM(a) FROM t", "SELECT late FROM t"] {
+        assert!(error(&file, sql).contains("inferred from a sample"), "{sql}");
+    }
+    assert!(error("{\n  \"a\": 1\n}\n", "SELECT COUNT(*) FROM t").contains("line 1: invalid JSON"));
+}
+
+#[test]
+fn a_file_gives_the_same_rows_however_it_is_saved() {
+    let windows = format!("\u{feff}{}\r\n  \r\n", T.replace('\n', "\r\n\r\n"));
+    let utf16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for file in [T.trim_end().as_bytes(), T.replace('\n', "\r").as_bytes(), windows.as_bytes(), &utf16] {
+        assert_eq!(rows(file, "SELECT a, s, $offset FROM t"), r#"[1,"x",0] [0,"y",1]"#);
+    }
+}
+
+#[test]
+fn a_bad_record_fails_the_query_with_its_line_or_is_skipped_and_counted() {
+    let good: String = (1..=5_000).map(|a| format!("{{\"a\":{a}}}\n")).collect();
+    let cases = [
+        (r#"{"a":1.5}"#, "`a`: 1.5 is not a valid BIGINT"),
+        (r#"{"a":9223372036854775808}"#, "is not a valid BIGINT"),
+        (r#"{"a":"#, "invalid JSON"),
+        ("[1]", "[1] is not a valid JSON object"),
+        (r#"{"a":0}"#, "division by zero"),
+    ];
+    for (bad, cause) in cases {
+        let (file, query) = (format!("{good}{bad}\n{bad}\n{good}"), "SELECT COUNT(a / a), SUM(a) FROM t");
+        let message = error(&file, query);
+        assert!(message.contains("t.jsonl, line 5001: ") && message.contains(cause), "{message}");
+        let events = run(&file, &format!("SET 'ottla.on-error' = 'skip'; {query}"));
+        assert_eq!(of_kind(&events, "insert"), ["[10000,25005000]"]);
+        assert_eq!(of_kind(&events, "warning").last(), Some(&"\"2 records were skipped in all\""));
+        assert_eq!(rows(&file, "SELECT a / a FROM t LIMIT 1 OFFSET 4999"), "[1]");
+    }
+    assert_eq!(rows("plain text\n", "SELECT $value FROM t WHERE $value LIKE '%text'"), r#"["plain text"]"#);
+}
+
+#[test]
+fn overflow_is_an_error() {
+    let file = "{\"a\":9223372036854775807}\n{\"a\":1}\n";
+    let expressions = [
+        "a + 1",
+        "a * 2",
+        "-a - 2",
+        "SUM(a)",
+        "ABS(-a - 1)",
+        "ROUND(a, -1)",
+        "CAST(a AS DECIMAL(38, 19)) * a * a",
+        "TIMESTAMPADD(YEAR, a, DATE '2020-01-01')",
+    ];
+    for expression in expressions {
+        assert!(error(file, &format!("SELECT {expression} FROM t")).contains("overflow"), "{expression}");
+    }
+    for target in ["INT", "DECIMAL(5, 0)"] {
+        assert!(
+            error(file, &format!("SELECT CAST(a AS {target}) FROM t"))
+                .contains("'9223372036854775807' is not a valid")
+        );
+    }
+}
+
+#[test]
+fn what_is_not_supported_is_rejected_by_name_and_position() {
+    let cases = [
+        ("SELECT a,\n  UPER(s) FROM t", "2:3 unknown function or operator `UPER`; did you mean `UPPER`?"),
+        ("SELECT A FROM t", "1:8 unknown column `A`; did you mean `a`?"),
+        ("SELECT a + b FROM t", "1:12 unknown column `b`"),
+        ("SELECT @timestamp FROM t", "1:8 a name with @ needs backticks"),
+        ("SELECT r['f'] FROM t", "1:8 a field of a ROW follows a dot"),
+        ("SELECT CAST('2026-12-26T10:00:00Z' AS TIMESTAMP) FROM t", "with CREATE TABLE to read ISO 8601"),
+        ("SELECT r.g FROM t", "unknown field `g`"),
+        ("SELECT * FROM T", "1:15 unknown table `T`; did you mean `t`?"),
+        ("SELECT * FROM my.topic", "1:15 a name with a dot needs backticks"),
+        ("SELECT * FROM my-topic", "1:15 a name with a hyphen needs backticks"),
+        ("SELECT * FROM t WHERE s = \"x\"", "1:27 double quotes"),
+        ("SELECT * FROM t WHERE s = 1", "1:23 = does not apply to (STRING, INT)"),
+        ("SELECT * FROM t WHERE a", "1:23 a condition has to be BOOLEAN"),
+        ("SELECT LEFT(a, 1) FROM t", "1:8 LEFT does not apply to (BIGINT, INT): expected (STRING, BIGINT)"),
+        ("SELECT SUM(s) FROM t", "1:8 SUM does not apply to STRING"),
+        ("SELECT s, COUNT(*) FROM t", "GROUP BY"),
+        ("SELECT s AS u FROM t GROUP BY u", "1:31 only ORDER BY can use the alias `u`"),
+        ("SELECT CASE a WHEN 1, 2 THEN 3 END FROM t", "1:21 expected THEN"),
+        ("SELECT s FROM t GROUP BY 1", "1:26 GROUP BY a position"),
+        ("SELECT s FROM t GROUP BY ROLLUP(s)", "ROLLUP (s) is not supported"),
+        ("SELECT * FROM t JOIN t u ON TRUE", "1:22 a join is not supported"),
+        ("SELECT * FROM t, UNNEST(ARRAY[1]) u", "UNNEST is not supported"),
+        ("SELECT * FROM t FOR SYSTEM_TIME AS OF a", "FOR SYSTEM_TIME AS OF a is not supported"),
+        (
+            "SELECT * FROM TUMBLE(TABLE t, DESCRIPTOR(a), INTERVAL '1' DAY)",
+            "1:22 window functions are not supported",
+        ),
+        ("SELECT COUNT(*) OVER () FROM t", "1:8 OVER is not supported"),
+        ("SELECT ROW_NUMBER() OVER (ORDER BY a) FROM t", "1:8 OVER is not supported"),
+        ("SELECT * FROM t WHERE a IN (SELECT 1)", "1:23 a subquery in an expression"),
+        ("SELECT a FROM t EXCEPT SELECT 1", "1:24 EXCEPT is not supported"),
+        ("SELECT a FROM t UNION SELECT s FROM t", "1:23 the column `s` is STRING here and BIGINT before"),
+        ("SELECT s ILIKE 'X' FROM t", "1:8 s ILIKE 'X' is not supported"),
+        ("SELECT a::INT FROM t", "a::INT is not supported"),
+        ("SELECT CAST(a AS TIME) FROM t", "1:18 expected BOOLEAN"),
+        ("SELECT REGEXP(s, 'x(?=y)') FROM t", "1:8 the regular expression 'x(?=y)'"),
+        ("SELECT DATE_FORMAT(NOW(), 'YYYY') FROM t", "1:8 'YYYY' in a pattern"),
+        ("SELECT * FROM t /*+ OPTIONS('a' = 'b') */", "1:17 a hint"),
+        ("SELECT * FROM t LIMIT -1", "expected a number of rows"),
+        ("SELECT 'open", "1:8 Unterminated string literal"),
+        ("SELECT 1; INSERT INTO t VALUES (1)", "1:11 INSERT INTO is not supported"),
+        ("CREATE TABLE u AS SELECT * FROM t", "1:16 CREATE TABLE … AS is not supported"),
+        ("CREATE TABLE t (a INT, PRIMARY KEY (a) NOT ENFORCED)", "1:24 PRIMARY KEY"),
+        ("CREATE TABLE t (a INT) WITH ('format' = 'csv')", "1:30 'format' = 'csv' is not supported"),
+        ("CREATE TABLE t (a INT) WITH ('json.fail' = 'x')", "1:30 the option 'json.fail'"),
+        ("CREATE TABLE t (a INT, WATERMARK FOR a AS a)", "1:38 a watermark and its column"),
+        ("CREATE TABLE u (a INT); SELECT * FROM u", "`u` has no file"),
+        (
+            "SET 'table.local-time-zone' = 'Europe/Berlin'",
+            "1:5 'table.local-time-zone' = 'Europe/Berlin' is not supported",
+        ),
+        ("DROP TABLE t", "1:12 `t` is not defined in this session"),
+    ];
+    let wrong: Vec<_> = cases
+        .iter()
+        .map(|(sql, cause)| (sql, cause, error(T, sql)))
+        .filter(|(_, cause, found)| !found.contains(*cause))
+        .collect();
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
+fn statements_at_the_limits_run_and_those_beyond_them_are_rejected() {
+    let sum = |terms: usize| format!("SELECT {} FROM t LIMIT 1", vec!["a"; terms].join(" + "));
+    assert_eq!(rows(T, &sum(200)), "[200]");
+    assert!(error(T, &sum(2_000)).contains("more than 200 operators deep"));
+    let nested = |depth: usize| format!("SELECT {}a{} FROM t LIMIT 1", "(".repeat(depth), ")".repeat(depth));
+    assert_eq!(rows(T, &nested(50)), "[1]");
+    assert!(error(T, &nested(500)).contains("nested"));
+    let list = |count: usize| {
+        format!(
+            "SELECT a FROM t WHERE a IN ({})",
+            (1..=count).map(|n| n.to_string()).collect::<Vec<_>>().join(",")
+        )
+    };
+    assert_eq!(rows(T, &list(9_000)), "[1]");
+    assert!(error(T, &list(11_000)).contains("more than 20000 tokens"));
+    let doubling: String = (1..40)
+        .map(|n| format!(", t{n} AS (SELECT a FROM t{0} UNION ALL SELECT a FROM t{0})", n - 1))
+        .collect();
+    assert!(
+        error(T, &format!("WITH t0 AS (SELECT a FROM t){doubling} SELECT * FROM t39"))
+            .contains("more than 200 tables")
+    );
+}
+
+#[test]
+fn a_session_keeps_its_definitions() {
+    let script = "CREATE TABLE t (a DECIMAL(3, 1), o INT METADATA FROM 'offset', twice AS a * 2 + o) WITH ('format' = 'json');
+        CREATE VIEW v AS SELECT twice FROM t; CREATE VIEW IF NOT EXISTS v AS SELECT 1; SELECT * FROM v; SHOW TABLES;
+        DROP VIEW v; DROP TABLE t; SELECT a, NOW() > TIMESTAMP '2026-01-01 00:00:00', CURRENT_DATE = CAST(LOCALTIMESTAMP AS DATE) FROM t LIMIT 1";
+    assert_eq!(rows(T, script), r#"[2.0] [1.0] ["t"] ["v"] [1,true,true]"#);
+    assert!(rows(T, "EXPLAIN SELECT s FROM t WHERE a > 0").contains("TableScan: t projection=[a, s]"));
+    assert!(of_kind(&run(T, "SELECT AVG(a) FROM t"), "warning")[0].contains("AVG of integers"));
+}

@@ -1,0 +1,32 @@
+//! Lane `sql`: the SQL engine, which is a workspace of its own, and `ottla sql` with it.
+
+use super::{Extent, packages, unit};
+use crate::shell::run;
+
+/// The worker is built beside `ottla`, where `ottla sql` expects it.
+const WORKSPACE: [&str; 5] =
+    ["--quiet", "--locked", "--workspace", "--manifest-path=crates/worker/Cargo.toml", "--target-dir=target"];
+
+pub(super) fn lane(extent: Extent) -> Result<(), String> {
+    let cargo = |command: &str, more: &[&str]| run("cargo", &[&[command], &WORKSPACE[..], more].concat());
+    cargo("test", &[])?;
+    unit::with_worker()?;
+    if extent.is_long { ask_flink() } else { Ok(()) }
+}
+
+/// Formats, lints and compiles the engine, for the lane `build`.
+pub(super) fn build() -> Result<(), String> {
+    let packages = ["--package=ottla-dataflow", "--package=ottla-planner", "--package=ottla-sql"];
+    run("cargo", &[&["fmt", "--check", WORKSPACE[3]], &packages[..]].concat())?;
+    run("cargo", &[&["clippy"], &WORKSPACE[..], &["--all-targets", "--", "-D", "warnings"]].concat())?;
+    run("cargo", &[&["build"], &WORKSPACE[..], &["--all-targets"]].concat())
+}
+
+/// Checks that the recorded answers are still Flink's.
+fn ask_flink() -> Result<(), String> {
+    let jars = packages::jars("flink.xml", "flink")?;
+    run(
+        "java",
+        &["-cp", &jars, "tests/interop/flink/FlinkOracle.java", "--check", "crates/worker/tests/flink"],
+    )
+}
