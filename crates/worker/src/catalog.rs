@@ -4,10 +4,9 @@ use crate::infer;
 use crate::protocol::{Parent, Request};
 use crate::schemas::Schemas;
 use crate::source::{Cluster, Extent, File, Reader, Upserts};
-use arrow::datatypes::{Field, Schema};
+use arrow::datatypes::Field;
 use sql::{Catalog, Error, Mode, Result, Table};
-use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The records from which columns are inferred.
 const SAMPLE: usize = 1_000;
@@ -16,26 +15,16 @@ pub(crate) struct Tables<'a> {
     files: &'a BTreeMap<String, String>,
     cluster: Option<Cluster>,
     pub(crate) schemas: Schemas<'a>,
-    /// By table, the inferred columns that have both numbers and text.
-    mixed: RefCell<BTreeMap<String, BTreeSet<String>>>,
 }
 
 impl<'a> Tables<'a> {
     pub(crate) fn new(request: &'a Request, parent: &'a Parent) -> Result<Self> {
         let cluster = request.cluster.as_ref().map(Cluster::new).transpose()?;
-        Ok(Self { files: &request.inputs, cluster, schemas: Schemas::new(parent), mixed: RefCell::default() })
+        Ok(Self { files: &request.inputs, cluster, schemas: Schemas::new(parent) })
     }
 
     pub(crate) const fn are_files(&self) -> bool {
         self.cluster.is_none()
-    }
-
-    /// A warning for each of these columns that has both numbers and text.
-    pub(crate) fn mixed_columns(&self, table: &Table, read: &Schema) -> impl Iterator<Item = String> {
-        let mixed =
-            self.mixed.borrow().get(&table.name).filter(|_| !table.is_declared).cloned().unwrap_or_default();
-        let names = mixed.into_iter().filter(|name| read.column_with_name(name).is_some());
-        names.map(|name| format!("`{name}` has both numbers and text, so it is a STRING and compares as text; TRY_CAST gives its numbers"))
     }
 
     /// Starts to read a table. A topic is read up to its present end, unless the query follows it.
@@ -45,8 +34,15 @@ impl<'a> Tables<'a> {
             return Ok(Box::new(File::open(self.files.get(&table.name).ok_or_else(missing)?)?));
         };
         let follows = mode == Mode::Follow && !table.is_bounded;
-        let topic = cluster
-            .read(&table.topic, Extent { last: table.starts_at_end.then_some(0), first: None, follows })?;
+        let topic = cluster.read(
+            &table.topic,
+            Extent {
+                last: table.starts_at_end.then_some(0),
+                first: None,
+                follows,
+                catches_up: is_upsert && !follows,
+            },
+        )?;
         let topic = topic.ok_or_else(|| {
             Error::new(format!("the topic {} of `{}` does not exist", table.topic, table.name))
         })?;
@@ -65,7 +61,9 @@ impl Catalog for Tables<'_> {
         if let Some(cluster) = &self.cluster {
             let half = Some(SAMPLE / 2);
             for (first, last) in [(half, None), (None, half)] {
-                let Some(mut topic) = cluster.read(name, Extent { first, last, follows: false })? else {
+                let Some(mut topic) =
+                    cluster.read(name, Extent { first, last, follows: false, catches_up: false })?
+                else {
                     return Ok(None);
                 };
                 sample.extend(topic.take(SAMPLE / 2)?);
@@ -75,10 +73,12 @@ impl Catalog for Tables<'_> {
             sample = File::sample(file, SAMPLE)?;
         }
         sample.retain(|record| record.value.is_some());
-        self.schemas.fetch(sample.iter())?;
-        let columns = infer::columns(&sample, &self.schemas);
-        self.mixed.borrow_mut().insert(name.to_owned(), infer::mixed(&sample, &columns, &self.schemas));
-        Ok(Some(columns))
+        self.schemas.fetch(sample.iter()).map_err(|error| {
+            Error::new(format!(
+                "{error} (for binary values without a schema, use CREATE TABLE and select $value)"
+            ))
+        })?;
+        Ok(Some(infer::columns(&sample, &self.schemas)))
     }
 
     fn is_upsert(&self, name: &str) -> Result<bool> {

@@ -15,8 +15,8 @@ use dataflow::Changes;
 use formats::json_text::JsonText;
 use sql::{Error, Hidden, Result, Table, text, types};
 use std::borrow::Cow;
-use std::cell::OnceCell;
-use std::collections::BTreeMap;
+use std::cell::{OnceCell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The values of one column. JSON's `null` is `None` too.
@@ -31,11 +31,18 @@ pub(crate) struct Decoder {
     pub(crate) parses_values: bool,
     /// Whether the query reads all inferred columns.
     reads_all: bool,
-    /// A member that an inferred type lacks, so that it is missing in the result.
-    pub(crate) left_out: LeftOut,
+    /// `None` for a declared table.
+    inferred: Option<Inferred>,
 }
 
-type LeftOut = OnceCell<String>;
+/// What the records have shown about inferred columns.
+#[derive(Default)]
+struct Inferred {
+    /// A member that a type lacks, so that it is missing in the result.
+    left_out: OnceCell<String>,
+    /// The fields of the type STRING that have numbers.
+    mixed: RefCell<BTreeSet<String>>,
+}
 
 impl Decoder {
     /// A query without fields still counts only valid records, unless it reads `$value` or its topic has no columns.
@@ -50,8 +57,22 @@ impl Decoder {
             parses_values: !fields.is_empty() || !is_raw,
             reads_all,
             fields,
-            left_out: LeftOut::new(),
+            inferred: (!table.is_declared).then(Inferred::default),
         }
+    }
+
+    /// Where the inferred columns of this table have not matched the records so far.
+    pub(crate) fn warnings(&self, table: &str) -> Vec<String> {
+        let Some(Inferred { left_out, mixed }) = &self.inferred else { return Vec::new() };
+        let left_out = left_out.get().map(|field| {
+            format!("`{table}` has fields that its sample lacks, such as `{field}`. They are left out; CREATE TABLE can declare them")
+        });
+        let as_text = |field| {
+            format!(
+                "`{field}` has numbers, but its inferred type is STRING, so they compare as text; TRY_CAST converts them"
+            )
+        };
+        mixed.borrow().iter().map(as_text).chain(left_out).collect()
     }
 
     pub(crate) fn changes(&self, records: &[Record], schemas: &Schemas<'_>) -> Result<Changes> {
@@ -61,7 +82,7 @@ impl Decoder {
             .map(|record| schemas.json(record))
             .collect::<Result<Vec<_>>>()?;
         let values = texts.iter().map(|text| object(text).map(Some)).collect::<Result<Values<'_>>>()?;
-        let mut visible = members(&values, &self.fields, self.reads_all, &self.left_out)?.into_iter();
+        let mut visible = members(&values, &self.fields, self.reads_all, self.inferred.as_ref())?.into_iter();
         let column = |field: &FieldRef| match Hidden::named(field.name()) {
             Some(hidden) => metadata(records, hidden, field.data_type()),
             None => Ok(visible.next().expect("there is one for each field")),
@@ -97,7 +118,7 @@ fn members(
     objects: &Values<'_>,
     fields: &[FieldRef],
     are_all: bool,
-    left_out: &LeftOut,
+    inferred: Option<&Inferred>,
 ) -> Result<Vec<ArrayRef>> {
     let mut columns: Vec<Values<'_>> = vec![vec![None; objects.len()]; fields.len()];
     for (row, object) in objects.iter().enumerate() {
@@ -108,40 +129,70 @@ fn members(
             let Some(key) = key.string() else { continue };
             if let Some(at) = (next..fields.len()).chain(0..next).find(|at| *fields[*at].name() == key) {
                 (columns[at][row], next) = (present(value), at + 1);
-            } else if are_all && !value.is_null() {
-                left_out.get_or_init(|| key.into_owned());
+            } else if let Some(inferred) = inferred.filter(|_| are_all && !value.is_null()) {
+                inferred.left_out.get_or_init(|| key.into_owned());
             }
         }
     }
     let decode = |(values, field): (&Values<'_>, &FieldRef)| {
-        column(values, field.data_type(), left_out)
+        column(values, field.name(), field.data_type(), inferred)
             .map_err(|error| Error::new(format!("`{}`: {}", field.name(), error.message)))
     };
     columns.iter().zip(fields).map(decode).collect()
 }
 
-fn column(values: &Values<'_>, data_type: &DataType, left_out: &LeftOut) -> Result<ArrayRef> {
+fn column(
+    values: &Values<'_>,
+    name: &str,
+    data_type: &DataType,
+    inferred: Option<&Inferred>,
+) -> Result<ArrayRef> {
     let nulls = || Some(NullBuffer::from_iter(values.iter().map(Option::is_some)));
     if let DataType::Struct(fields) = data_type {
         return Ok(Arc::new(StructArray::try_new(
             fields.clone(),
-            members(values, fields, true, left_out)?,
+            members(values, fields, true, inferred)?,
             nulls(),
         )?));
     }
     if let DataType::List(element) = data_type {
         let (offsets, items) = flatten(values, "ARRAY", JsonText::items)?;
-        let elements = column(&items.into_iter().map(present).collect(), element.data_type(), left_out)?;
+        let elements =
+            column(&items.into_iter().map(present).collect(), name, element.data_type(), inferred)?;
         return Ok(Arc::new(ListArray::try_new(element.clone(), offsets, elements, nulls())?));
     }
     if let Some(value_type) = types::map_value(data_type) {
         let (offsets, entries) = flatten(values, "MAP", JsonText::members)?;
-        let keys = column(&entries.iter().map(|(key, _)| Some(*key)).collect(), &DataType::Utf8, left_out)?;
+        let keys =
+            column(&entries.iter().map(|(key, _)| Some(*key)).collect(), name, &DataType::Utf8, inferred)?;
         let mapped =
-            column(&entries.iter().map(|(_, value)| present(*value)).collect(), value_type, left_out)?;
+            column(&entries.iter().map(|(_, value)| present(*value)).collect(), name, value_type, inferred)?;
         return map(data_type, offsets, vec![keys, mapped], nulls());
     }
+    let mut all = values.iter().flatten();
+    let is_number =
+        |value: &JsonText<'_>| value.raw().starts_with(|first: char| first == '-' || first.is_ascii_digit());
+    match (inferred, data_type) {
+        (Some(Inferred { mixed, .. }), DataType::Utf8) if all.any(is_number) => {
+            mixed.borrow_mut().insert(name.to_owned());
+        }
+        // Only a declared scale rounds.
+        (Some(_), DataType::Decimal128(_, scale)) => {
+            if let Some(value) = all.find(|value| scale_of(value.raw().trim_matches('"')) > i64::from(*scale))
+            {
+                return Err(misfit(*value, &types::name(data_type)));
+            }
+        }
+        _ => {}
+    }
     scalars(values, data_type)
+}
+
+/// The digits after the point of a number, up to the last one that is not zero.
+fn scale_of(number: &str) -> i64 {
+    let (digits, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
+    let fraction = digits.split_once('.').map_or("", |(_, fraction)| fraction.trim_end_matches('0'));
+    i64::try_from(fraction.len()).unwrap_or(i64::MAX).saturating_sub(exponent.parse().unwrap_or(0))
 }
 
 /// The children of all values, and where those of each begin.

@@ -6,7 +6,6 @@ use arrow::datatypes::{DataType, Field, TimeUnit};
 use formats::json_text::JsonText;
 use formats::row::RowType;
 use sql::types;
-use std::collections::BTreeSet;
 
 /// An object with more members, or inside more others, is a MAP of text.
 const FIELDS_MAX: usize = 1_000;
@@ -26,28 +25,6 @@ pub(crate) fn columns(records: &[Record], schemas: &Schemas<'_>) -> Vec<Field> {
     }
     columns.truncate(FIELDS_MAX);
     columns.into_iter().map(|column| Field::new(column.name(), settle(column.data_type()), true)).collect()
-}
-
-/// The columns of text in which the sample also has numbers. They compare as text.
-pub(crate) fn mixed(records: &[Record], columns: &[Field], schemas: &Schemas<'_>) -> BTreeSet<String> {
-    let texts: BTreeSet<&str> = columns
-        .iter()
-        .filter(|one| *one.data_type() == DataType::Utf8)
-        .map(|one| one.name().as_str())
-        .collect();
-    let mut mixed = BTreeSet::new();
-    for json in records.iter().filter_map(|record| schemas.json(record).ok()) {
-        let members = JsonText::parse(&json).ok().and_then(JsonText::members).into_iter().flatten();
-        let numbers =
-            members.filter(|(_, value)| value.raw().starts_with(|c: char| c == '-' || c.is_ascii_digit()));
-        mixed.extend(
-            numbers
-                .filter_map(|(key, _)| key.string())
-                .filter(|name| texts.contains(&**name))
-                .map(Into::into),
-        );
-    }
-    mixed
 }
 
 fn of_schema(row_type: &RowType) -> DataType {

@@ -54,7 +54,6 @@ pub(crate) fn run(
             single_rows.push((node, Changes::new(schema, Vec::new(), Int8Array::from(vec![1]))?));
             continue;
         };
-        tables.mixed_columns(&table, &schema).try_for_each(|warning| parent.warn_once(warning))?;
         let decoder = Decoder::new(&schema, &table, tables.are_files());
         inputs.push(Input { node, reader: tables.open(&table, is_upsert, mode)?, table, decoder });
     }
@@ -101,12 +100,11 @@ impl Run<'_> {
             self.tables.schemas.fetch(records.iter())?;
         }
         self.process(input, &records)?;
-        if let Some(field) = input.decoder.left_out.get().filter(|_| !input.table.is_declared) {
-            self.output.parent.warn_once(format!(
-                "`{}` has fields that its sample lacks, such as `{field}`. They are left out; CREATE TABLE can declare them",
-                input.table.name
-            ))?;
-        }
+        input
+            .decoder
+            .warnings(&input.table.name)
+            .into_iter()
+            .try_for_each(|one| self.output.parent.warn_once(one))?;
         Ok(true)
     }
 

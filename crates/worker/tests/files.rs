@@ -49,7 +49,7 @@ fn what_a_sample_has_missed_is_reported() {
     let warnings = |sql| of_kind(&run(&file, sql), "warning").join(" ");
     assert!(warnings("SELECT r FROM t GROUP BY r").contains("fields that its sample lacks, such as `g`"));
     assert!(warnings("SET 'ottla.on-error' = 'skip'; SELECT * FROM t").contains("such as `late`"));
-    assert!(warnings("SELECT MAX(m) FROM t").contains("`m` has both numbers and text"));
+    assert!(warnings("SELECT MAX(m) FROM t").contains("`m` has numbers, but its inferred type is STRING"));
     assert_eq!(
         warnings("SELECT COUNT(*) FROM t; CREATE TABLE t (r ROW<f INT>, m STRING); SELECT * FROM t"),
         ""
@@ -58,6 +58,18 @@ fn what_a_sample_has_missed_is_reported() {
         assert!(error(&file, sql).contains("inferred from a sample"), "{sql}");
     }
     assert!(error("{\n  \"a\": 1\n}\n", "SELECT COUNT(*) FROM t").contains("line 1: invalid JSON"));
+}
+
+#[test]
+fn numbers_after_the_sample_do_not_change_silently() {
+    let file = "{\"none\":null,\"r\":{\"list\":[]},\"big\":123456789012345678901}\n".repeat(1_000)
+        + r#"{"none":9,"r":{"list":[-1]},"big":1.5}"#;
+    for (expression, field) in [("`none`", "none"), ("r.list[1]", "list")] {
+        let events = run(&file, &format!("SELECT MAX({expression}) FROM t"));
+        assert!(of_kind(&events, "warning")[0].contains(&format!("`{field}` has numbers")), "{events:?}");
+    }
+    assert!(error(&file, "SELECT MIN(big) FROM t").contains("1.5 is not a valid DECIMAL(38, 0)"));
+    assert_eq!(rows(&file, "CREATE TABLE t (big DECIMAL(38, 0)); SELECT MIN(big) FROM t"), "[2]");
 }
 
 #[test]

@@ -196,6 +196,22 @@ fn a_compacted_topic_is_an_upsert_table_and_its_aggregates_follow_it() {
 }
 
 #[test]
+fn an_upsert_table_includes_the_records_that_are_written_while_it_is_read() {
+    let node = Node::new(&[]);
+    node.say("topic create users --config cleanup.policy=compact", "");
+    node.say("produce users -k a", r#"{"s":"old"}"#);
+    // Constant rows come after the ends of the topics are looked up, and before any record is read. These fill the pipes.
+    let sql = "SELECT REPEAT('x', 500000) AS s UNION ALL ".repeat(4) + "SELECT s FROM users";
+    let query = ["sql", &sql, "--format", "json", "--timeout", "90"];
+    let mut process = node.command(&query).stdout(Stdio::piped()).spawn().unwrap();
+    let mut output = BufReader::new(process.stdout.take().unwrap());
+    assert!(!output.fill_buf().unwrap().is_empty());
+    node.say("produce users -k a", r#"{"s":"new"}"#);
+    assert_eq!(output.lines().map(Result::unwrap).skip(4).collect::<Vec<_>>(), [r#"{"s":"new"}"#]);
+    assert!(process.wait().unwrap().success());
+}
+
+#[test]
 fn a_follower_reads_a_partition_that_is_added_after_a_restart() {
     let mut node = Node::new(&[]);
     node.say("produce t", r#"{"n":1}"#);

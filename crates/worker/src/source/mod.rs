@@ -3,6 +3,7 @@
 mod file;
 mod topic;
 mod upserts;
+mod watch;
 
 pub(crate) use file::File;
 pub(crate) use topic::{Cluster, Extent};

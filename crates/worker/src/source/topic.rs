@@ -1,5 +1,6 @@
 //! Reads topics as a `read_committed` consumer.
 
+use super::watch::Watch;
 use super::{BATCH_BYTES, BATCH_RECORDS, Reader, Record};
 use crate::{clock, protocol};
 use base::{EndOffset, Span};
@@ -7,7 +8,7 @@ use client::core::parse_addresses;
 use client::{
     Admin, AdminError, ClusterSettings, ConfigResource, ConsumeError, Consumer, ConsumerEvent,
     ConsumerRecord, ConsumerSettings, ErrorCode, Isolation, OffsetReset, OffsetSpec, Polled, Security, Seek,
-    TopicPartition,
+    TopicDescription, TopicPartition,
 };
 use sql::{Error, Result};
 use std::cell::Cell;
@@ -22,6 +23,8 @@ const LOOKUP_POLL: Duration = Duration::from_millis(1);
 /// The most bytes of one fetch response and of one decompressed batch, which count for the memory limit.
 const FETCH_BYTES: i32 = 8 << 20;
 const DECOMPRESSED_BYTES: u64 = 128 << 20;
+/// How often a query of an upsert table reads on to the new end. Each pass is shorter, and so is its race with compaction.
+const CATCH_UPS: u8 = 3;
 
 pub(crate) struct Cluster {
     runtime: Runtime,
@@ -39,6 +42,8 @@ pub(crate) struct Extent {
     pub(crate) last: Option<usize>,
     /// Continue beyond the present end.
     pub(crate) follows: bool,
+    /// Also what is written meanwhile, because compaction may delete an unread record for such a successor.
+    pub(crate) catches_up: bool,
 }
 
 pub(crate) struct Topic<'a> {
@@ -47,13 +52,14 @@ pub(crate) struct Topic<'a> {
     consumer: Consumer,
     /// The partitions that are not read to their end yet, and where each ends.
     ends: BTreeMap<i32, i64>,
+    /// Where each partition ends in the present pass, and how many passes may follow.
+    pass: (BTreeMap<i32, i64>, u8),
     follows: bool,
     /// How long it has waited for records in vain, and the latest retriable error in that time.
     stall: (Duration, Option<String>),
     /// When the partitions were counted last.
     described_at: Instant,
-    /// Whether that has failed, and what the user has not been told about it yet.
-    outage: (bool, Option<String>),
+    watch: Watch,
     /// How many records make a batch, by the size of the last ones.
     batch_records: usize,
 }
@@ -104,26 +110,24 @@ impl Cluster {
         }
     }
 
-    /// The log start offset of each partition. `None` if there is no such topic.
-    fn starts(&self, topic: &str) -> Result<Option<BTreeMap<i32, i64>>> {
-        let listed = self.ask(async |admin| {
-            admin.describe_topics(&[topic]).await?;
-            admin.list_offsets(topic, None, OffsetSpec::Earliest).await
-        });
-        match listed {
-            Ok(all) => Ok(Some(
-                all.into_iter().map(|at| (at.partition, at.offset.map_or(0, |offset| offset.0))).collect(),
-            )),
-            Err(error) if error.is_not_found() || error.code() == ErrorCode::InvalidTopicException => {
-                Ok(None)
-            }
-            Err(error) => Err(failed(error)),
-        }
+    fn describe(&self, topic: &str) -> Result<TopicDescription, AdminError> {
+        self.ask(async |admin| Ok(admin.describe_topics(&[topic]).await?.remove(0)))
     }
 
     /// `None` if there is no such topic.
     pub(crate) fn read(&self, name: &str, extent: Extent) -> Result<Option<Topic<'_>>> {
-        let Some(starts) = self.starts(name)? else { return Ok(None) };
+        let watch = match self.describe(name) {
+            Err(error) if error.is_not_found() || error.code() == ErrorCode::InvalidTopicException => {
+                return Ok(None);
+            }
+            described => Watch::new(&described.map_err(failed)?),
+        };
+        let starts = self.ask(async |admin| admin.list_offsets(name, None, OffsetSpec::Earliest).await);
+        let starts: BTreeMap<_, _> = starts
+            .map_err(failed)?
+            .into_iter()
+            .map(|at| (at.partition, at.offset.map_or(0, |offset| offset.0)))
+            .collect();
         let settings = ConsumerSettings {
             cluster: self.settings.clone(),
             isolation: Isolation::ReadCommitted,
@@ -141,10 +145,11 @@ impl Cluster {
             name,
             consumer,
             ends,
+            pass: (BTreeMap::new(), if extent.catches_up { CATCH_UPS } else { 0 }),
             follows: extent.follows,
             stall: (Duration::ZERO, None),
             described_at: now,
-            outage: (false, None),
+            watch,
             batch_records: 16,
         };
         let share = |count: usize| i64::try_from(count.div_ceil(starts.len().max(1))).unwrap_or(i64::MAX);
@@ -155,9 +160,7 @@ impl Cluster {
             } else {
                 extent.first.map_or(end, |first| (start + share(first)).min(end))
             };
-            topic.consumer.seek(&topic.partition(index), Seek::Offset(EndOffset(start)));
-            topic.consumer.pause(&topic.partition(index), start >= end);
-            topic.ends.extend((start < end).then_some((index, end)));
+            topic.read_range(index, start, end);
         }
         Ok(Some(topic))
     }
@@ -172,11 +175,32 @@ impl Topic<'_> {
         TopicPartition { topic: self.name.as_str().into(), partition }
     }
 
+    fn read_range(&mut self, index: i32, start: i64, end: i64) {
+        self.consumer.seek(&self.partition(index), Seek::Offset(EndOffset(start)));
+        self.consumer.pause(&self.partition(index), start >= end);
+        self.ends.extend((start < end).then_some((index, end)));
+        self.pass.0.insert(index, end.max(start));
+    }
+
+    /// Begins another pass over what was written during the last one, if the extent asks for it.
+    fn catch_up(&mut self) -> Result<()> {
+        let Some(left) = self.pass.1.checked_sub(1) else { return Ok(()) };
+        let starts = std::mem::take(&mut self.pass.0);
+        for (index, end) in self.stable_ends(&starts)? {
+            self.read_range(index, starts[&index], end);
+        }
+        self.pass.1 = if self.ends.is_empty() { 0 } else { left };
+        Ok(())
+    }
+
     /// The last stable offset of each partition. They are paused afterwards.
     fn stable_ends(&mut self, partitions: &BTreeMap<i32, i64>) -> Result<BTreeMap<i32, i64>> {
         let all: Vec<_> = partitions.keys().map(|index| (self.partition(*index), Seek::End)).collect();
         self.consumer.assign(&all);
-        all.iter().for_each(|(partition, _)| self.consumer.pause(partition, true));
+        for (partition, _) in &all {
+            self.consumer.pause(partition, true);
+            self.consumer.seek(partition, Seek::End);
+        }
         loop {
             let position = |(partition, _): &(TopicPartition, Seek)| {
                 Some((partition.partition, self.consumer.position(partition)?.0))
@@ -246,23 +270,9 @@ impl Topic<'_> {
         if clock::now() - self.described_at < INTERVAL {
             return Ok(());
         }
-        let described = self.cluster.ask(async |admin| admin.describe_topics(&[&self.name]).await);
+        let indexes = self.watch.update(self.cluster.describe(&self.name))?;
         self.described_at = clock::now();
-        if described.as_ref().is_err_and(AdminError::is_not_found) {
-            return Err(Error::new(format!("the topic {} was deleted", self.name)));
-        }
-        if std::mem::replace(&mut self.outage.0, described.is_err()) != described.is_err() {
-            self.outage.1 = Some(match &described {
-                Ok(_) => format!("{} is available again", self.name),
-                Err(error) => format!("waiting for {}: {error}", self.name),
-            });
-        }
-        let indexes = described
-            .into_iter()
-            .flatten()
-            .flat_map(|topic| topic.partitions)
-            .map(|partition| partition.index);
-        self.ends.extend(indexes.map(|index| (index, i64::MAX)));
+        self.ends.extend(indexes.into_iter().map(|index| (index, i64::MAX)));
         self.consumer.assign(
             &self.ends.keys().map(|index| (self.partition(*index), Seek::Beginning)).collect::<Vec<_>>(),
         );
@@ -273,6 +283,10 @@ impl Topic<'_> {
 impl Reader for Topic<'_> {
     fn next(&mut self) -> Result<Option<Vec<Record>>> {
         if self.ends.is_empty() {
+            self.catch_up()?;
+        }
+        if self.ends.is_empty() {
+            self.watch.update(self.cluster.describe(&self.name))?;
             return Ok(None);
         }
         let mut records = self.poll(POLL)?;
@@ -295,7 +309,7 @@ impl Reader for Topic<'_> {
     }
 
     fn take_warning(&mut self) -> Option<String> {
-        self.outage.1.take()
+        self.watch.warning.take().filter(|_| self.follows)
     }
 
     fn name(&self) -> &str {

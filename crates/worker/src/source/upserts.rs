@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 pub(crate) struct Upserts<R> {
     topic: R,
+    is_read: bool,
     /// Whether each change is passed on. Otherwise only the final records are.
     follows: bool,
     latest: BTreeMap<(i32, Option<Bytes>), Record>,
@@ -15,13 +16,14 @@ pub(crate) struct Upserts<R> {
 
 impl<R> Upserts<R> {
     pub(crate) const fn new(topic: R, follows: bool) -> Self {
-        Self { topic, follows, latest: BTreeMap::new() }
+        Self { topic, is_read: false, follows, latest: BTreeMap::new() }
     }
 }
 
 impl<R: Reader> Reader for Upserts<R> {
     fn next(&mut self) -> Result<Option<Vec<Record>>> {
-        let Some(records) = self.topic.next()? else {
+        let Some(records) = (if self.is_read { None } else { self.topic.next()? }) else {
+            self.is_read = true;
             let some: Vec<_> =
                 std::iter::from_fn(|| Some(self.latest.pop_first()?.1)).take(BATCH_RECORDS).collect();
             return Ok((!some.is_empty()).then_some(some));
