@@ -9,7 +9,7 @@ use super::queue::Event;
 use super::{Span, World};
 use crate::node::VOTERS;
 use base::BrokerId;
-use cluster::SCHEMAS_TOPIC;
+use cluster::{Image, SCHEMAS_TOPIC};
 use seglog::disk::{Disk, OpenMode};
 use std::collections::BTreeSet;
 
@@ -67,6 +67,15 @@ impl World {
         self.start_again(index);
     }
 
+    /// A broker of an earlier build counts as one that does not flush, so a power failure costs the copies of any broker that
+    /// has not registered its settings yet. True if that cannot leave `id` with the only copy of a partition.
+    fn has_left_earlier_build(&self, image: &Image, id: BrokerId) -> bool {
+        let mut states = image.topics().flat_map(|topic| &topic.partitions);
+        self.later == Span::ZERO
+            || (image.brokers().all(|broker| broker.settings.is_some())
+                && states.all(|state| state.isr.iter().chain(&state.elr).any(|holder| *holder != id)))
+    }
+
     /// True if the promises allow for the loss of what this node has, now.
     fn may_lose_disk(&self, index: usize) -> bool {
         let id = BrokerId(i32::try_from(index + 1).unwrap_or(0));
@@ -80,7 +89,7 @@ impl World {
                 // A topic that is created while brokers are down may have its only replica on the node whose disk is lost.
                 let has_schemas = image.topic(SCHEMAS_TOPIC).is_some();
                 // The vote of a disk that was lost before its node registered cannot be assigned to the node.
-                is_safe && has_schemas && image.broker(id).is_some()
+                is_safe && has_schemas && image.broker(id).is_some() && self.has_left_earlier_build(image, id)
             });
         let is_sound = self.lost.is_none() && self.rotten.is_none_or(|rotten| rotten == index);
         !self.calm && is_sound && is_formed && is_elsewhere && self.nodes[index].has_served
