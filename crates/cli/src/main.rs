@@ -15,6 +15,7 @@ mod entropy;
 mod examples;
 mod format;
 mod group;
+mod job;
 mod manual;
 mod members;
 mod mirror;
@@ -75,8 +76,11 @@ enum Command {
     Produce(produce::Produce),
     /// Consume records from topics and print them.
     Consume(consume::Consume),
-    /// Query topics or files with SQL, or open a SQL shell.
+    /// Query topics or files with SQL, start SQL jobs, or open a SQL shell.
     Sql(sql::Sql),
+    /// List, describe, pause, resume, delete and export SQL jobs.
+    #[command(subcommand)]
+    Job(job::Job),
     /// Resend records from a dead letter queue to their original topic.
     Redrive(redrive::Redrive),
     /// Manage consumer groups: show lag, reset offsets, delete.
@@ -161,6 +165,7 @@ impl Cli {
             Command::Produce(produce) => produce.run(),
             Command::Consume(consume) => consume.run(),
             Command::Sql(sql) => sql.run(),
+            Command::Job(job) => job.run(),
             Command::Redrive(redrive) => redrive.run(),
             Command::Group(group) => group.run(),
             Command::Txn(txn) => txn.run(),

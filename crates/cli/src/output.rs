@@ -4,10 +4,12 @@ use crate::connect::Done;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use clap::ValueEnum;
 use comfy_table::{Table, presets};
+use humantime::format_rfc3339_seconds;
 use serde::{Serialize, Serializer};
 use serde_json::ser::{CharEscape, CompactFormatter, Formatter};
 use std::fmt;
 use std::io::{self, Write as _};
+use std::time::{Duration, SystemTime};
 
 /// The form of the output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -57,6 +59,14 @@ pub(crate) fn note(line: &str) {
 /// Bytes as text that every terminal shows.
 pub(crate) fn base64(bytes: &[u8]) -> String {
     BASE64_STANDARD.encode(bytes)
+}
+
+/// A time in milliseconds since 1970, for people.
+pub(crate) fn time(millis: i64) -> String {
+    let since = Duration::from_millis(u64::try_from(millis).unwrap_or(0));
+    // The formatter ends with the year 9999.
+    let last = Duration::from_secs(253_402_300_799);
+    format_rfc3339_seconds(SystemTime::UNIX_EPOCH + since.min(last)).to_string()
 }
 
 /// Ids as people and tables show them.

@@ -104,8 +104,18 @@ impl Redrive {
         let mut sent = Vec::with_capacity(records.len());
         for record in records {
             let partition = header(&record, "partition").and_then(|index| index.parse().ok());
+            // A job may have several inputs, and rejects rows of its result too, which come from none.
+            let topic = match header(&record, "job") {
+                Some(job) => header(&record, "topic").ok_or_else(|| {
+                    Failure::failed(format!(
+                        "offset {} is a result of the job {job}, not a record that can be sent again",
+                        record.offset
+                    ))
+                })?,
+                None => self.topic.clone(),
+            };
             let record = ProducerRecord {
-                topic: self.topic.as_str().into(),
+                topic: topic.into(),
                 partition,
                 key: record.key,
                 value: record.value,

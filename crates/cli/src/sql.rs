@@ -8,9 +8,11 @@ use crate::connect::{Connect, Done, Failure, block_on};
 use crate::schema;
 use clap::Args;
 use print::Format;
+pub(crate) use print::visible;
 use std::io::{self, IsTerminal as _, Read as _};
 use std::path::PathBuf;
 use worker::Session;
+pub(crate) use worker::export;
 
 /// The longest script.
 const SCRIPT_BYTES_MAX: u64 = 4 << 20;
@@ -32,6 +34,12 @@ pub(crate) struct Sql {
     /// Continue beyond the present end of the topics, and print each change to the result.
     #[arg(long, conflicts_with = "input")]
     follow: bool,
+    /// After a statement that starts a job, wait until the job has committed all present input.
+    #[arg(long, conflicts_with = "input")]
+    wait: bool,
+    /// Replace a job that exists, discard its state, and read its inputs from the start.
+    #[arg(long, conflicts_with = "input")]
+    rebuild: bool,
     /// Read a table from a file of JSON lines. May be repeated. No cluster is used then.
     #[arg(long, value_name = "TABLE=FILE", value_parser = crate::topic::key_value)]
     input: Vec<(String, String)>,

@@ -1,11 +1,10 @@
 //! `ottla token …`
 
 use crate::connect::{Connect, Done, block_on};
-use crate::output::{Json, Output, note, say, show, table};
+use crate::output::{Json, Output, note, say, show, table, time};
 use clap::{Args, Subcommand};
 use client::DelegationToken;
-use humantime::format_rfc3339_seconds;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 /// `ottla token …`
 #[derive(Debug, Subcommand)]
@@ -122,12 +121,4 @@ fn print(output: Output, tokens: &[DelegationToken]) -> Done {
     };
     let columns = ["id", "owner", "renewers", "expires", "renewable until", "hmac"];
     show(output, || table(&columns, tokens.iter().map(row)), || tokens.iter().map(json).collect())
-}
-
-/// A time in milliseconds since 1970, for people.
-fn time(millis: i64) -> String {
-    let since = Duration::from_millis(u64::try_from(millis).unwrap_or(0));
-    // The formatter ends with the year 9999.
-    let last = Duration::from_secs(253_402_300_799);
-    format_rfc3339_seconds(SystemTime::UNIX_EPOCH + since.min(last)).to_string()
 }

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
 
 mod dev;
+mod eventually;
 mod mirrors {
     pub(crate) mod node;
     pub(crate) mod relay;

@@ -3,8 +3,15 @@
 #![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
 
 mod dev;
+mod eventually;
 mod with_worker {
+    mod connectors;
     mod files;
+    mod http;
+    mod jobs;
+    mod node;
+    mod postgres;
+    mod recovery;
     mod topics;
 }
 

@@ -9,8 +9,8 @@ pub mod core;
 mod shell;
 
 pub use crate::core::consumer::{
-    Assignor, ConsumeError, ConsumedOffsets, ConsumerEvent, ConsumerRecord, ConsumerSettings, GroupProtocol,
-    GroupSettings, Isolation, OffsetReset, Seek, TopicPartition,
+    Assignor, ConsumeError, ConsumedOffsets, ConsumerEvent, ConsumerRecord, ConsumerSettings, Fetched,
+    GroupProtocol, GroupSettings, Isolation, OffsetReset, Seek, TopicPartition,
 };
 pub use crate::core::partitioner::{PartitionChoice, Partitioner};
 pub use crate::core::producer::{

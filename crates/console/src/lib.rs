@@ -33,6 +33,7 @@ mod rules;
 mod schemas;
 mod session;
 mod settings;
+mod sql_jobs;
 mod tasks;
 #[cfg(test)]
 mod tests;
@@ -80,6 +81,8 @@ const PAGES: &[&str] = &[
     "groups",
     "brokers",
     "mirrors",
+    "sql",
+    "jobs",
     "transactions",
     "access",
     "quotas",
@@ -189,6 +192,11 @@ impl<C: Cluster> Console<C> {
         }
         let answered = self.session(caller).answer(&request, self.access).await;
         answered.unwrap_or_else(|problem| refused(&problem))
+    }
+
+    /// Writes the JSON values of a request to the topic in its path.
+    pub async fn ingest(&self, caller: Arc<Caller>, request: Request<'_>) -> Response {
+        records::ingest(&self.session(caller), &request).await.unwrap_or_else(|problem| refused(&problem))
     }
 
     /// Notes what happens to the cluster for the pages that show the last hour, as long as the node runs.
@@ -339,6 +347,9 @@ impl<C: Cluster> Session<C> {
             Place::Groups => groups::list(self, query).await,
             Place::Health => overview::health(self).await,
             Place::Import => records::import(self, (name, body)).await,
+            Place::JobDelete => sql_jobs::delete(self, (name, query)).await,
+            Place::JobPause => sql_jobs::pause(self, (name, body)).await,
+            Place::Jobs => sql_jobs::list(self).await,
             Place::Links => mirrors::links(self).await,
             Place::LinkCreate => mirrors::create(self, body).await,
             Place::LinkDelete => mirrors::delete(self, (name, query)).await,

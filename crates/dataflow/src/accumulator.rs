@@ -2,14 +2,12 @@
 //!
 //! Values are kept in Arrow's row format, whose bytes compare like the values.
 
-use arrow::array::{
-    Array as _, ArrayRef, AsArray as _, Decimal128Array, Float64Array, Int64Array, new_null_array,
-};
+use crate::encoding::{Codec, Encoded, Reader, bounded, damaged, ordered, put_bytes, put_int};
+use crate::state::{Space, State, after};
+use arrow::array::{Array as _, ArrayRef, AsArray as _, Decimal128Array, Float64Array, Int64Array};
 use arrow::compute::{CastOptions, cast, cast_with_options};
-use arrow::datatypes::{DataType, Decimal128Type, Float64Type, Int64Type, i256};
-use arrow::row::{RowConverter, Rows, SortField};
+use arrow::datatypes::{DataType, Decimal128Type, FieldRef, Float64Type, Int64Type, i256};
 use datafusion_common::{DataFusionError, Result};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// An aggregate function. Each ignores NULL.
@@ -33,16 +31,22 @@ pub enum Function {
 
 type Value = Box<[u8]>;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Accumulator {
     /// The number of values.
     count: i64,
     total: Total,
-    /// How often each value occurs, for `DISTINCT`, and for `MIN` and `MAX` of an input with deletions.
-    occurrences: BTreeMap<Value, i64>,
 }
 
-#[derive(Default)]
+/// How often each value of a call occurs in a group: for `DISTINCT`, and for `MIN` and `MAX` of an input with deletions.
+pub(crate) struct Occurrences<'a> {
+    pub(crate) state: &'a mut State,
+    pub(crate) space: Space,
+    pub(crate) group: &'a [u8],
+    pub(crate) call: u16,
+}
+
+#[derive(Clone, Default, PartialEq)]
 enum Total {
     #[default]
     Nothing,
@@ -57,15 +61,16 @@ pub(crate) struct Aggregator {
     is_distinct: bool,
     /// The result is the first or the last of the occurrences.
     is_ordered: bool,
+    has_deletions: bool,
     argument: DataType,
     result: DataType,
-    converter: RowConverter,
+    codec: Codec,
 }
 
 /// The arguments in a batch, in the forms that an aggregator needs.
 pub(crate) struct Arguments {
     column: ArrayRef,
-    rows: Option<Rows>,
+    rows: Encoded,
     numbers: Numbers,
 }
 
@@ -78,27 +83,29 @@ enum Numbers {
 impl Aggregator {
     pub(crate) fn new(
         call: &crate::Call,
-        argument: DataType,
-        result: DataType,
+        argument: &FieldRef,
+        result: &DataType,
         has_deletions: bool,
     ) -> Result<Self> {
-        let is_ordered = has_deletions && matches!(call.function, Function::Min | Function::Max);
-        let converter = RowConverter::new(vec![SortField::new(argument.clone())])?;
         Ok(Self {
             function: call.function,
             is_distinct: call.is_distinct,
-            is_ordered,
-            argument,
-            result,
-            converter,
+            is_ordered: has_deletions && matches!(call.function, Function::Min | Function::Max),
+            has_deletions,
+            argument: argument.data_type().clone(),
+            result: result.clone(),
+            codec: Codec::new(std::slice::from_ref(argument))?,
         })
+    }
+
+    pub(crate) const fn has_occurrences(&self) -> bool {
+        self.is_distinct || self.is_ordered
     }
 
     pub(crate) fn arguments(&self, column: &ArrayRef) -> Result<Arguments> {
         let is_sum = matches!(self.function, Function::Sum | Function::Avg);
         let needs_rows = self.is_distinct || !(is_sum || self.function == Function::Count);
-        let rows =
-            needs_rows.then(|| self.converter.convert_columns(std::slice::from_ref(column))).transpose()?;
+        let rows = self.codec.encode(if needs_rows { std::slice::from_ref(column) } else { &[] })?;
         let numbers = if !is_sum {
             Numbers::Unused
         } else if let Some(decimals) = column.as_primitive_opt::<Decimal128Type>() {
@@ -118,20 +125,24 @@ impl Aggregator {
     pub(crate) fn update(
         &self,
         state: &mut Accumulator,
-        arguments: &Arguments,
-        row: usize,
-        sign: i64,
+        (arguments, row, sign): (&Arguments, usize, i64),
+        mut occurrences: Occurrences<'_>,
     ) -> Result<()> {
         if self.argument.is_null() || arguments.column.is_null(row) {
             return Ok(());
         }
-        let value = arguments.rows.as_ref().map(|rows| rows.row(row).data()).unwrap_or_default();
-        if (self.is_distinct || self.is_ordered) && !state.note(value, sign) {
+        let value = arguments.rows.get(row);
+        let counted = if self.is_ordered { ordered(value)? } else { value };
+        if self.has_occurrences() && !occurrences.note(counted, sign, self.has_deletions)? {
             return Ok(());
         }
         state.count += sign;
         state.total = match (&arguments.numbers, std::mem::take(&mut state.total)) {
-            _ if state.count == 0 || self.is_ordered || self.function == Function::Count => Total::Nothing,
+            _ if state.count <= 0 || self.function == Function::Count => Total::Nothing,
+            (Numbers::Unused, Total::Chosen(old)) if sign < 0 && *old == *value => {
+                occurrences.extreme(self.function == Function::Max)?.map_or(Total::Nothing, Total::Chosen)
+            }
+            (Numbers::Unused, total) if sign < 0 => total,
             (Numbers::Exact(numbers), total) => {
                 let sum = if let Total::Exact(sum) = total { sum } else { 0 };
                 Total::Exact(sum.checked_add(numbers[row] * i128::from(sign)).ok_or_else(|| self.overflow())?)
@@ -168,7 +179,7 @@ impl Aggregator {
     }
 
     /// The result of each of these groups.
-    pub(crate) fn results<'a>(&self, states: impl Iterator<Item = &'a Accumulator>) -> Result<ArrayRef> {
+    pub(crate) fn results<'a>(&'a self, states: impl Iterator<Item = &'a Accumulator>) -> Result<ArrayRef> {
         match self.function {
             Function::Count => Ok(Arc::new(Int64Array::from_iter_values(states.map(|state| state.count)))),
             Function::Sum | Function::Avg if self.result.is_floating() => {
@@ -186,27 +197,18 @@ impl Aggregator {
                 cast_with_options(&exact, &self.result, &strict).map_err(|_| self.overflow())
             }
             Function::Min | Function::Max | Function::First | Function::Last => {
-                let (null, parser) = (
-                    self.converter.convert_columns(&[new_null_array(&self.argument, 1)])?,
-                    self.converter.parser(),
-                );
-                let rows =
-                    states.map(|state| self.chosen(state).map_or(null.row(0), |value| parser.parse(value)));
-                Ok(self.converter.convert_rows(rows)?.remove(0))
+                let chosen = |state: &'a Accumulator| match &state.total {
+                    Total::Chosen(value) => &value[..],
+                    Total::Nothing | Total::Exact(_) | Total::Float(_) => &self.codec.nulls,
+                };
+                Ok(self.codec.decode(states.map(chosen))?.remove(0))
             }
         }
     }
 
-    fn chosen<'a>(&self, state: &'a Accumulator) -> Option<&'a [u8]> {
-        let mut ordered = state.occurrences.keys();
-        let value = match &state.total {
-            Total::Chosen(value) => Some(value),
-            Total::Nothing | Total::Exact(_) | Total::Float(_) if self.function == Function::Min => {
-                ordered.next()
-            }
-            Total::Nothing | Total::Exact(_) | Total::Float(_) => ordered.next_back(),
-        };
-        value.map(AsRef::as_ref)
+    pub(crate) fn has_same_result(&self, a: &Accumulator, b: &Accumulator) -> bool {
+        a.total == b.total
+            && (a.count == b.count || !matches!(self.function, Function::Count | Function::Avg))
     }
 
     fn exact(&self, state: &Accumulator) -> Result<Option<i128>> {
@@ -229,13 +231,59 @@ impl Aggregator {
 }
 
 impl Accumulator {
-    /// Counts an occurrence of a value. Returns whether it is its first one, or its last one is gone.
-    fn note(&mut self, value: &[u8], sign: i64) -> bool {
-        let Some(count) = self.occurrences.get_mut(value) else {
-            return self.occurrences.insert(value.into(), sign).is_none();
+    pub(crate) fn write(&self, out: &mut Vec<u8>) {
+        put_int(out, self.count);
+        match &self.total {
+            Total::Nothing => put_int(out, 0),
+            Total::Exact(sum) => [1, *sum].into_iter().for_each(|number| put_int(out, number)),
+            Total::Float(sum) => [2, sum.to_bits()].into_iter().for_each(|number| put_int(out, number)),
+            Total::Chosen(value) => {
+                put_int(out, 3);
+                put_bytes(out, value);
+            }
+        }
+    }
+
+    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self> {
+        let count = reader.int()?;
+        let total = match reader.int()? {
+            0 => Total::Nothing,
+            1 => Total::Exact(reader.int()?),
+            2 => Total::Float(f64::from_bits(reader.int()?)),
+            3 => Total::Chosen(reader.bytes()?.into()),
+            4u8.. => return Err(damaged()),
         };
-        *count += sign;
-        *count == 0 && self.occurrences.remove(value).is_some()
+        Ok(Self { count, total })
+    }
+}
+
+impl Occurrences<'_> {
+    fn key(&self, value: &[u8]) -> Vec<u8> {
+        self.space.key(&[&bounded(self.group), &self.call.to_be_bytes(), &bounded(value)])
+    }
+
+    /// Counts an occurrence of a value. Returns whether it is its first one, or its last one is gone.
+    fn note(&mut self, value: &[u8], sign: i64, has_deletions: bool) -> Result<bool> {
+        let key = self.key(value);
+        let before: i64 = self.state.get(&key)?.map_or(Ok(0), |count| Reader(&count).int())?;
+        match before + sign {
+            ..0 => return Ok(false),
+            0 => self.state.delete(key),
+            2.. if !has_deletions && !self.state.has_ttl() => {}
+            count => {
+                let mut value = Vec::new();
+                put_int(&mut value, count);
+                self.state.set(key, value, before > 0);
+            }
+        }
+        Ok(before == 0 || before + sign == 0)
+    }
+
+    /// The least or the greatest value.
+    fn extreme(&self, is_greatest: bool) -> Result<Option<Value>> {
+        let prefix = self.key(&[]);
+        let first = self.state.range(&prefix, &after(&prefix), is_greatest).next().transpose()?;
+        Ok(first.map(|(key, _)| key[prefix.len()..].into()))
     }
 }
 

@@ -1,12 +1,16 @@
-//! `GROUP BY`: keeps the accumulators of each group, and emits a changed group once per flush.
+//! `GROUP BY`: keeps the accumulators of each group. A changed group is emitted once per flush, or once when its window closes.
 
-use crate::accumulator::{Accumulator, Aggregator, Function};
-use crate::{BATCH_ROWS, Changes};
-use arrow::array::{ArrayRef, Int8Array};
-use arrow::datatypes::{Field, Schema, SchemaRef};
-use arrow::row::{RowConverter, SortField};
+use crate::BATCH_ROWS;
+use crate::accumulator::{Accumulator, Aggregator, Function, Occurrences};
+use crate::changes::Changes;
+use crate::encoding::{Codec, Reader, bounded, overflow, put_bytes, put_int, unbounded};
+use crate::operator::{Context, Stateful};
+use crate::state::{Space, State};
+use crate::timers::{Timer, Timers};
+use arrow::array::Int8Array;
+use arrow::datatypes::{Schema, SchemaRef};
 use datafusion_common::Result;
-use std::collections::{HashMap, VecDeque};
+use std::collections::HashMap;
 use std::rc::Rc;
 
 /// A call of an aggregate function.
@@ -18,134 +22,216 @@ pub struct Call {
     pub is_distinct: bool,
 }
 
-type Key = Rc<[u8]>;
-
+/// A group that has changed since the last flush.
 struct Group {
+    key: Rc<[u8]>,
+    /// When its window closes.
+    closes_at: Option<i64>,
     /// The number of its rows.
     rows: i64,
-    accumulators: Box<[Accumulator]>,
-    /// Its row in the output, which is deleted when it changes.
-    emitted: Option<Box<[u8]>>,
-    is_changed: bool,
+    accumulators: Vec<Accumulator>,
+    /// What the state has.
+    stored: Option<Vec<Accumulator>>,
 }
 
 /// Its input has the keys and then one argument per call. Its output has the keys and then the results.
 pub struct Aggregate {
     output: SchemaRef,
-    key_count: usize,
-    keys: RowConverter,
-    rows: RowConverter,
+    keys: Codec,
     aggregators: Vec<Aggregator>,
-    groups: HashMap<Key, Group>,
+    /// The key with the end of the window, and the groups by that.
+    windows: Option<(usize, Timers)>,
+    groups: Space,
+    occurrences: Space,
     /// In the order of their first change.
-    changed: VecDeque<Key>,
+    changed: Vec<Group>,
+    positions: HashMap<Rc<[u8]>, usize>,
+    /// Without keys there is one group, even if it has no rows. Whether it may not have been emitted yet.
+    lacks_only_group: bool,
 }
 
 impl Aggregate {
-    /// An aggregate without input so far. Without keys it has one group, even if that has no rows.
+    /// The operator with a number. An aggregate of windows has the key `window_end`, and no deletions.
     ///
     /// # Errors
     /// If a column has a type that cannot be compared.
-    pub fn new(calls: &[Call], input: &Schema, output: SchemaRef, has_deletions: bool) -> Result<Self> {
+    pub fn new(
+        number: u16,
+        calls: &[Call],
+        (input, output): (&Schema, SchemaRef),
+        has_deletions: bool,
+        window_end: Option<usize>,
+    ) -> Result<Self> {
         let key_count = output.fields().len() - calls.len();
-        let converter = |count: usize| {
-            let sorted = |field: &std::sync::Arc<Field>| SortField::new(field.data_type().clone());
-            RowConverter::new(output.fields().iter().take(count).map(sorted).collect())
-        };
         let aggregators = (key_count..).zip(calls).map(|(column, call)| {
-            let [argument, result] = [input, &output].map(|schema| schema.field(column).data_type().clone());
-            Aggregator::new(call, argument, result, has_deletions)
+            Aggregator::new(call, &input.fields()[column], output.field(column).data_type(), has_deletions)
         });
-        let mut aggregate = Self {
-            key_count,
-            keys: converter(key_count)?,
-            rows: converter(usize::MAX)?,
+        let space = |collection| Space::new(number, collection, window_end.is_none() && key_count > 0);
+        Ok(Self {
+            keys: Codec::new(&output.fields()[..key_count])?,
             aggregators: aggregators.collect::<Result<_>>()?,
-            groups: HashMap::new(),
-            changed: VecDeque::new(),
+            windows: window_end.map(|key| (key, Timers::new(space(0)))),
+            groups: space(0),
+            occurrences: space(1),
+            changed: Vec::new(),
+            positions: HashMap::new(),
+            lacks_only_group: key_count == 0,
             output,
-        };
-        if key_count == 0 {
-            changed_group(&mut aggregate.groups, &mut aggregate.changed, &[], calls.len());
-        }
-        Ok(aggregate)
+        })
     }
 
-    pub(crate) fn push(&mut self, changes: &Changes) -> Result<()> {
-        let (keys, arguments) = changes.rows.columns().split_at(self.key_count);
-        let keys = (!keys.is_empty()).then(|| self.keys.convert_columns(keys)).transpose()?;
+    fn key_count(&self) -> usize {
+        self.output.fields().len() - self.aggregators.len()
+    }
+
+    fn state_key(&self, key: &[u8], closes_at: Option<i64>) -> Vec<u8> {
+        match self.windows.as_ref().zip(closes_at) {
+            Some(((_, timers), time)) => timers.key(time, &bounded(key)),
+            None => self.groups.key(&[&bounded(key)]),
+        }
+    }
+
+    /// The position of a group among the changed ones.
+    fn change(&mut self, key: &[u8], closes_at: Option<i64>, state: &State) -> Result<usize> {
+        if let Some(position) = self.positions.get(key) {
+            return Ok(*position);
+        }
+        let stored = state.get(&self.state_key(key, closes_at))?;
+        let stored = stored.as_deref().map(|value| self.decode(value)).transpose()?;
+        let (rows, stored) = stored.map_or((0, None), |(_, rows, accumulators)| (rows, Some(accumulators)));
+        let accumulators =
+            stored.clone().unwrap_or_else(|| vec![Accumulator::default(); self.aggregators.len()]);
+        let key = Rc::<[u8]>::from(key);
+        self.positions.insert(key.clone(), self.changed.len());
+        self.changed.push(Group { key, closes_at, rows, accumulators, stored });
+        Ok(self.changed.len() - 1)
+    }
+
+    /// The overflow of a group's key, the number of its rows and its accumulators.
+    fn decode<'a>(&self, value: &'a [u8]) -> Result<(&'a [u8], i64, Vec<Accumulator>)> {
+        let mut reader = Reader(value);
+        let (overflow, rows) = (reader.bytes()?, reader.int()?);
+        Ok((
+            overflow,
+            rows,
+            self.aggregators.iter().map(|_| Accumulator::read(&mut reader)).collect::<Result<_>>()?,
+        ))
+    }
+
+    fn exists(&self, group: &Group) -> bool {
+        group.rows > 0 || self.key_count() == 0
+    }
+
+    fn store(&mut self, group: &Group, state: &mut State) {
+        let (key, mut value) = (self.state_key(&group.key, group.closes_at), Vec::new());
+        put_bytes(&mut value, overflow(&group.key));
+        put_int(&mut value, group.rows);
+        group.accumulators.iter().for_each(|accumulator| accumulator.write(&mut value));
+        match (self.exists(group), group.stored.is_some(), &mut self.windows) {
+            (true, had_value, Some((_, timers))) => timers.set(state, key, value, had_value),
+            (true, had_value, None) => state.set(key, value, had_value),
+            (false, true, _) => state.delete(key),
+            (false, false, _) => {}
+        }
+    }
+
+    /// A group whose row is as before has no change.
+    fn emit_changes(&self, groups: &[Group], cx: &mut dyn Context) -> Result<()> {
+        let mut rows = Vec::new();
+        for group in groups {
+            let (old, new) = (group.stored.as_deref(), self.exists(group).then_some(&group.accumulators[..]));
+            let is_same = |(old, new): (&[Accumulator], &[Accumulator])| {
+                self.aggregators
+                    .iter()
+                    .zip(old.iter().zip(new))
+                    .all(|(one, (old, new))| one.has_same_result(old, new))
+            };
+            if !old.zip(new).is_some_and(is_same) {
+                rows.extend(
+                    [(old, -1), (new, 1)]
+                        .into_iter()
+                        .filter_map(|(row, sign)| Some((&*group.key, row?, sign))),
+                );
+            }
+        }
+        self.emit(&rows, cx)
+    }
+
+    fn emit(&self, rows: &[(&[u8], &[Accumulator], i8)], cx: &mut dyn Context) -> Result<()> {
+        let mut columns = self.keys.decode(rows.iter().map(|row| row.0))?;
+        for (index, aggregator) in self.aggregators.iter().enumerate() {
+            columns.push(aggregator.results(rows.iter().map(|row| &row.1[index]))?);
+        }
+        cx.emit(Changes::new(
+            self.output.clone(),
+            columns,
+            Int8Array::from_iter_values(rows.iter().map(|row| row.2)),
+        )?)
+    }
+
+    fn close(&self, due: &[Timer], cx: &mut dyn Context) -> Result<()> {
+        let groups = due.iter().map(|timer| self.decode(&timer.value)).collect::<Result<Vec<_>>>()?;
+        if self.aggregators.iter().any(Aggregator::has_occurrences) {
+            for Timer { name, .. } in due {
+                let entries: Vec<_> =
+                    cx.state().prefixed(&self.occurrences.key(&[name])).collect::<Result<_>>()?;
+                entries.into_iter().for_each(|(key, _)| cx.state().delete(key));
+            }
+        }
+        let rows =
+            due.iter().zip(&groups).map(|(timer, group)| (unbounded(&timer.name, group.0), &group.2[..], 1));
+        self.emit(&rows.collect::<Vec<_>>(), cx)
+    }
+}
+
+impl Stateful for Aggregate {
+    fn push(&mut self, _: usize, changes: &Changes, cx: &mut dyn Context) -> Result<()> {
+        let (keys, arguments) = changes.rows.columns().split_at(self.key_count());
+        let (keys, state) = (self.keys.encode(keys)?, cx.state());
+        let ends = self.windows.as_ref().map(|(end, _)| changes.times(*end)).transpose()?;
         let arguments = self.aggregators.iter().zip(arguments).map(|(one, column)| one.arguments(column));
         let arguments = arguments.collect::<Result<Vec<_>>>()?;
         for (row, sign) in changes.signs.values().iter().map(|sign| i64::from(*sign)).enumerate() {
-            let key = keys.as_ref().map(|keys| keys.row(row).data()).unwrap_or_default();
-            let group = changed_group(&mut self.groups, &mut self.changed, key, arguments.len());
+            let position = self.change(keys.get(row), ends.as_ref().map(|ends| ends[row] - 1), state)?;
+            let group = &mut self.changed[position];
+            // The group of a deleted row may have expired.
+            if group.rows + sign < 0 {
+                continue;
+            }
             group.rows += sign;
-            for ((aggregator, state), arguments) in
-                self.aggregators.iter().zip(&mut group.accumulators).zip(&arguments)
-            {
-                aggregator.update(state, arguments, row, sign)?;
+            let calls = self.aggregators.iter().zip(&mut group.accumulators).zip(&arguments);
+            for (call, ((aggregator, accumulator), arguments)) in (0..).zip(calls) {
+                let occurrences = Occurrences { state, space: self.occurrences, group: &group.key, call };
+                aggregator.update(accumulator, (arguments, row, sign), occurrences)?;
             }
         }
         Ok(())
     }
 
-    /// The changes of the next groups. A group whose row is as before has none.
-    pub(crate) fn pull(&mut self) -> Result<Option<Changes>> {
-        if self.changed.is_empty() {
-            return Ok(None);
+    fn flush(&mut self, cx: &mut dyn Context) -> Result<()> {
+        if std::mem::take(&mut self.lacks_only_group) && cx.state().get(&self.state_key(&[], None))?.is_none()
+        {
+            self.change(&[], None, cx.state())?;
         }
-        let keys: Vec<Key> = self.changed.drain(..self.changed.len().min(BATCH_ROWS)).collect();
-        let current = self.rows.convert_columns(&self.columns(&keys)?)?;
-        let (mut rows, mut signs) = (Vec::new(), Vec::new());
-        for (key, row) in keys.iter().zip(&current) {
-            let Some(group) = self.groups.get_mut(key) else { continue };
-            let new: Option<Box<[u8]>> = (group.rows > 0 || self.key_count == 0).then(|| row.data().into());
-            let old = std::mem::replace(&mut group.emitted, new.clone());
-            group.is_changed = false;
-            if new.is_none() {
-                self.groups.remove(key);
+        self.positions = HashMap::new();
+        let mut changed = std::mem::take(&mut self.changed).into_iter();
+        while let groups @ [_, ..] = &changed.by_ref().take(BATCH_ROWS / 2).collect::<Vec<_>>()[..] {
+            if !cx.is_last_flush() || self.windows.is_some() {
+                groups.iter().for_each(|group| self.store(group, cx.state()));
             }
-            if old != new {
-                for (row, sign) in [(old, -1), (new, 1)] {
-                    signs.extend(row.is_some().then_some(sign));
-                    rows.extend(row);
-                }
+            if self.windows.is_none() {
+                self.emit_changes(groups, cx)?;
             }
         }
-        let parser = self.rows.parser();
-        let columns = self.rows.convert_rows(rows.iter().map(|row| parser.parse(row)))?;
-        Changes::new(self.output.clone(), columns, Int8Array::from(signs)).map(Some)
+        while let Some((_, timers)) = &mut self.windows
+            && let due @ [_, ..] = &cx.take_due(timers)?[..]
+        {
+            self.close(due, cx)?;
+        }
+        Ok(())
     }
 
-    /// The output columns of some groups.
-    fn columns(&self, keys: &[Key]) -> Result<Vec<ArrayRef>> {
-        let parser = self.keys.parser();
-        let mut columns = self.keys.convert_rows(keys.iter().map(|key| parser.parse(key)))?;
-        let groups: Vec<&Group> = keys.iter().map(|key| &self.groups[key]).collect();
-        for (index, aggregator) in self.aggregators.iter().enumerate() {
-            columns.push(aggregator.results(groups.iter().map(|group| &group.accumulators[index]))?);
-        }
-        Ok(columns)
+    fn waits_for_watermark(&self) -> bool {
+        self.windows.as_ref().is_some_and(|(_, timers)| timers.has_entries())
     }
-}
-
-/// Finds or creates a group, and marks it as changed.
-fn changed_group<'a>(
-    groups: &'a mut HashMap<Key, Group>,
-    changed: &mut VecDeque<Key>,
-    key: &[u8],
-    calls: usize,
-) -> &'a mut Group {
-    match groups.get_key_value(key) {
-        Some((_, group)) if group.is_changed => {}
-        Some((key, _)) => changed.push_back(key.clone()),
-        None => {
-            let (key, accumulators) = (Key::from(key), (0..calls).map(|_| Accumulator::default()).collect());
-            changed.push_back(key.clone());
-            groups.insert(key, Group { rows: 0, accumulators, emitted: None, is_changed: true });
-        }
-    }
-    let group = groups.get_mut(key).expect("it was found or inserted");
-    group.is_changed = true;
-    group
 }

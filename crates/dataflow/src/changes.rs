@@ -1,11 +1,12 @@
 //! Rows that are inserted into a table or deleted from it.
 
 use arrow::array::{
-    ArrayRef, AsArray as _, BooleanArray, Int8Array, RecordBatch, RecordBatchOptions, new_empty_array,
+    Array as _, ArrayRef, AsArray as _, BooleanArray, Int8Array, RecordBatch, RecordBatchOptions,
+    UInt32Array, new_empty_array,
 };
-use arrow::compute::{filter, filter_record_batch};
-use arrow::datatypes::SchemaRef;
-use datafusion_common::Result;
+use arrow::compute::{cast, filter, filter_record_batch, take, take_arrays};
+use arrow::datatypes::{DataType, Int64Type, SchemaRef, TimeUnit};
+use datafusion_common::{DataFusionError, Result};
 use datafusion_physical_expr::PhysicalExprRef;
 
 /// Changes in order. An update is a deletion followed by an insertion.
@@ -15,6 +16,8 @@ pub struct Changes {
     pub rows: RecordBatch,
     /// For each row, 1 if it is inserted and −1 if it is deleted.
     pub signs: Int8Array,
+    /// For each row, the index of its record in the batch of a source. Rows that come from state have none.
+    pub origins: Option<UInt32Array>,
 }
 
 impl Changes {
@@ -24,13 +27,13 @@ impl Changes {
     /// If the columns do not fit the schema or the signs.
     pub fn new(schema: SchemaRef, columns: Vec<ArrayRef>, signs: Int8Array) -> Result<Self> {
         let options = RecordBatchOptions::new().with_row_count(Some(signs.len()));
-        Ok(Self { rows: RecordBatch::try_new_with_options(schema, columns, &options)?, signs })
+        Ok(Self { rows: RecordBatch::try_new_with_options(schema, columns, &options)?, signs, origins: None })
     }
 
     /// Inserts all rows.
     #[must_use]
     pub fn inserts(rows: RecordBatch) -> Self {
-        Self { signs: Int8Array::from_value(1, rows.num_rows()), rows }
+        Self { signs: Int8Array::from_value(1, rows.num_rows()), rows, origins: None }
     }
 
     /// The number of rows.
@@ -45,14 +48,62 @@ impl Changes {
         self.signs.is_empty()
     }
 
+    /// The index of a row's record in the batch of a source.
+    #[must_use]
+    pub fn origin(&self, row: usize) -> Option<usize> {
+        self.origins.as_ref().map(|origins| origins.value(row) as usize)
+    }
+
+    /// The same rows with other columns.
+    pub(crate) fn with_columns(&self, schema: &SchemaRef, columns: Vec<ArrayRef>) -> Result<Self> {
+        Ok(Self { origins: self.origins.clone(), ..Self::new(schema.clone(), columns, self.signs.clone())? })
+    }
+
+    /// Repeats rows, and appends columns.
+    pub(crate) fn expand(&self, rows: Vec<u32>, schema: &SchemaRef, more: Vec<ArrayRef>) -> Result<Self> {
+        let rows = UInt32Array::from(rows);
+        let mut columns = take_arrays(self.rows.columns(), &rows, None)?;
+        columns.extend(more);
+        let origins = self.origins.as_ref().map(|origins| take(origins, &rows, None)).transpose()?;
+        let signs = take(&self.signs, &rows, None)?.as_primitive().clone();
+        let origins = origins.map(|origins| origins.as_primitive().clone());
+        Ok(Self { origins, ..Self::new(schema.clone(), columns, signs)? })
+    }
+
     pub(crate) fn slice(&self, offset: usize, length: usize) -> Self {
-        Self { rows: self.rows.slice(offset, length), signs: self.signs.slice(offset, length) }
+        let origins = self.origins.as_ref().map(|origins| origins.slice(offset, length));
+        Self { rows: self.rows.slice(offset, length), signs: self.signs.slice(offset, length), origins }
+    }
+
+    /// Consecutive parts of at most so many rows.
+    pub(crate) fn chunks(&self, rows: usize) -> impl Iterator<Item = Self> {
+        (0..self.len()).step_by(rows.max(1)).map(move |first| self.slice(first, rows.min(self.len() - first)))
     }
 
     pub(crate) fn filter(&self, keep: &BooleanArray) -> Result<Self> {
         let signs = filter(&self.signs, keep)?.as_primitive().clone();
-        Ok(Self { rows: filter_record_batch(&self.rows, keep)?, signs })
+        let origins = self.origins.as_ref().map(|origins| filter(origins, keep)).transpose()?;
+        let origins = origins.map(|origins| origins.as_primitive().clone());
+        Ok(Self { rows: filter_record_batch(&self.rows, keep)?, signs, origins })
     }
+
+    /// The event times in a column of timestamps, rounded down to milliseconds.
+    pub(crate) fn times(&self, column: usize) -> Result<Vec<i64>> {
+        times(self.rows.column(column))
+    }
+}
+
+pub(crate) fn times(column: &ArrayRef) -> Result<Vec<i64>> {
+    let (DataType::Timestamp(unit, _), 0) = (column.data_type(), column.null_count()) else {
+        return Err(DataFusionError::Execution("the event time is NULL".to_owned()));
+    };
+    let millis = |ticks: &i64| match unit {
+        TimeUnit::Second => ticks.saturating_mul(1_000),
+        TimeUnit::Millisecond => *ticks,
+        TimeUnit::Microsecond => ticks.div_euclid(1_000),
+        TimeUnit::Nanosecond => ticks.div_euclid(1_000_000),
+    };
+    Ok(cast(column, &DataType::Int64)?.as_primitive::<Int64Type>().values().iter().map(millis).collect())
 }
 
 /// The value of an expression for each row. Without rows, not even a constant expression fails.

@@ -1,48 +1,28 @@
-//! `ORDER BY`: holds its input until the end. Below a `LIMIT` it holds only the first rows.
+//! `ORDER BY` and `LIMIT`, of inputs without deletions. They keep what they remember in memory, so jobs do not use them.
 
-use crate::changes::evaluate;
-use crate::{BATCH_ROWS, Changes};
+use crate::BATCH_ROWS;
+use crate::changes::{Changes, evaluate};
+use crate::operator::{Context, Stateful};
 use arrow::array::{RecordBatch, UInt64Array};
 use arrow::compute::{SortOptions, concat_batches, take_record_batch};
 use arrow::row::{RowConverter, SortField};
 use datafusion_common::Result;
 use datafusion_physical_expr::PhysicalExprRef;
 
-/// A stable sort.
+/// A stable sort, which holds its input until the end. Below a `LIMIT` it holds only the first rows.
 pub struct Sort {
     keys: Vec<(PhysicalExprRef, SortOptions)>,
     /// How many rows the operators above need at most.
     needed: usize,
     unsorted: Vec<RecordBatch>,
     unsorted_rows: usize,
-    /// What is still to be emitted.
-    sorted: Option<RecordBatch>,
 }
 
 impl Sort {
     /// Sorts by `keys`, and emits the first `needed` rows.
     #[must_use]
     pub const fn new(keys: Vec<(PhysicalExprRef, SortOptions)>, needed: usize) -> Self {
-        Self { keys, needed, unsorted: Vec::new(), unsorted_rows: 0, sorted: None }
-    }
-
-    pub(crate) fn push(&mut self, rows: RecordBatch) -> Result<()> {
-        self.unsorted_rows += rows.num_rows();
-        self.unsorted.extend((rows.num_rows() > 0).then_some(rows));
-        if self.unsorted_rows > self.needed.saturating_mul(2).max(BATCH_ROWS) {
-            let first = self.sort()?;
-            self.unsorted_rows = self.needed;
-            self.unsorted.extend(first);
-        }
-        Ok(())
-    }
-
-    pub(crate) fn pull(&mut self) -> Result<Option<Changes>> {
-        let rest = self.sorted.take().map_or_else(|| self.sort(), |rest| Ok(Some(rest)))?;
-        let Some(rest) = rest.filter(|rest| rest.num_rows() > 0) else { return Ok(None) };
-        let count = rest.num_rows().min(BATCH_ROWS);
-        self.sorted = Some(rest.slice(count, rest.num_rows() - count));
-        Ok(Some(Changes::inserts(rest.slice(0, count))))
+        Self { keys, needed, unsorted: Vec::new(), unsorted_rows: 0 }
     }
 
     /// Takes the input, and returns its first rows.
@@ -58,5 +38,47 @@ impl Sort {
         order.sort_by_key(|row| keys.row(*row));
         let first = UInt64Array::from_iter_values(order.into_iter().take(self.needed).map(|row| row as u64));
         Ok(Some(take_record_batch(&all, &first)?))
+    }
+}
+
+impl Stateful for Sort {
+    fn push(&mut self, _: usize, changes: &Changes, _: &mut dyn Context) -> Result<()> {
+        self.unsorted_rows += changes.len();
+        self.unsorted.push(changes.rows.clone());
+        if self.unsorted_rows > self.needed.saturating_mul(2).max(BATCH_ROWS) {
+            let first = self.sort()?;
+            self.unsorted_rows = self.needed;
+            self.unsorted.extend(first);
+        }
+        Ok(())
+    }
+
+    fn flush(&mut self, cx: &mut dyn Context) -> Result<()> {
+        self.sort()?.map_or(Ok(()), |sorted| cx.emit(Changes::inserts(sorted)))
+    }
+}
+
+/// `OFFSET` and `LIMIT`, which count down.
+pub struct Limit {
+    /// The rows still to drop.
+    pub skip: usize,
+    /// The rows still to pass on.
+    pub fetch: usize,
+}
+
+impl Stateful for Limit {
+    fn push(&mut self, _: usize, changes: &Changes, cx: &mut dyn Context) -> Result<()> {
+        let skipped = changes.len().min(self.skip);
+        let passed = changes.slice(skipped, (changes.len() - skipped).min(self.fetch));
+        (self.skip, self.fetch) = (self.skip - skipped, self.fetch - passed.len());
+        cx.emit(passed)
+    }
+
+    fn flush(&mut self, _: &mut dyn Context) -> Result<()> {
+        Ok(())
+    }
+
+    fn is_satisfied(&self) -> bool {
+        self.fetch == 0
     }
 }

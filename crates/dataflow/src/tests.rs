@@ -1,11 +1,13 @@
 //! The operators against a recomputation from scratch, on random changes.
 
 use super::*;
+use arrow::array::AsArray as _;
 use arrow::array::{ArrayRef, Int8Array, Int64Array};
 use arrow::compute::SortOptions;
+use arrow::datatypes::SchemaRef;
 use arrow::datatypes::{DataType, Field, Int64Type, Schema};
 use base::Rng;
-use datafusion_common::DataFusionError;
+use datafusion_physical_expr::PhysicalExprRef;
 use datafusion_physical_expr::expressions::Column;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,12 +28,14 @@ fn changes(columns: usize, rows: &[(Row, i8)]) -> Changes {
 }
 
 fn push(dataflow: &mut Dataflow, source: NodeId, changes: Changes) {
-    assert!(dataflow.apply(dataflow.evaluate(source, changes).unwrap()).unwrap().is_none());
+    let evaluated = dataflow.evaluate(source, changes, Times { watermark: START, latest: END }).unwrap();
+    dataflow.apply(evaluated, &mut |_| panic!("nothing is output before a flush")).unwrap();
 }
 
 fn flush(dataflow: &mut Dataflow) -> Vec<(Row, i8)> {
     let mut all = Vec::new();
-    let collect = |changes: Changes| {
+    let mut collect = |output| {
+        let Output::Changes(changes) = output else { panic!("no row is rejected") };
         let columns: Vec<Row> = changes
             .rows
             .columns()
@@ -40,9 +44,9 @@ fn flush(dataflow: &mut Dataflow) -> Vec<(Row, i8)> {
             .collect();
         let rows = (0..changes.len()).map(|row| columns.iter().map(|column| column[row]).collect());
         all.extend(rows.zip(changes.signs.values().iter().copied()));
-        Ok::<_, DataFusionError>(())
+        Ok(())
     };
-    dataflow.flush(collect).unwrap();
+    assert!(dataflow.flush(START, usize::MAX, &mut collect).unwrap());
     all
 }
 
@@ -71,10 +75,10 @@ fn aggregates_follow_insertions_and_deletions() {
     for seed in 0..40 {
         let (mut rng, keys) = (Rng::new(seed), usize::from(seed % 2 == 0));
         let width = keys + calls.len();
-        let aggregate = Aggregate::new(&calls, &schema(width), schema(width), true).unwrap();
+        let aggregate = Aggregate::new(1, &calls, (&schema(width), schema(width)), true, None).unwrap();
         let mut dataflow = Dataflow::default();
-        let root = dataflow.add(Operator::Aggregate(Box::new(aggregate)), None);
-        let source = dataflow.add(Operator::Merge, Some(root));
+        let root = dataflow.add(Operator::Stateful(Box::new(aggregate)), None);
+        let source = dataflow.add(Operator::Stateless(Stateless::Merge), Some(Edge(root, 0)));
         let (mut table, mut result) = (Vec::<Row>::new(), BTreeSet::new());
         for _ in 0..30 {
             let batch: Vec<_> = (0..rng.below(8)).map(|_| change(&mut rng, &mut table, width)).collect();
@@ -118,12 +122,51 @@ fn a_sort_below_a_limit_is_stable_across_batches() {
         (0..20_000).map(|n| (vec![Some(rng.below(3_000).cast_signed()), Some(n)], 1)).collect();
     let key: PhysicalExprRef = Arc::new(Column::new("0", 0));
     let mut dataflow = Dataflow::default();
-    let limit = dataflow.add(Operator::Limit { skip: 10, fetch: 5_000 }, None);
-    let sort =
-        dataflow.add(Operator::Sort(Sort::new(vec![(key, SortOptions::default())], 5_010)), Some(limit));
+    let limit = dataflow.add(Operator::Stateful(Box::new(Limit { skip: 10, fetch: 5_000 })), None);
+    let sort = dataflow.add(
+        Operator::Stateful(Box::new(Sort::new(vec![(key, SortOptions::default())], 5_010))),
+        Some(Edge(limit, 0)),
+    );
     rows.chunks(700).for_each(|chunk| push(&mut dataflow, sort, changes(2, chunk)));
     assert!(!dataflow.is_satisfied(sort));
     rows.sort();
     assert_eq!(flush(&mut dataflow), rows[10..5_010]);
     assert!(dataflow.is_satisfied(sort));
+}
+
+/// The watermark after each second in which two partitions are observed like this.
+fn seconds(watermarks: &mut Watermarks, count: usize, observed: [Observed; 2]) -> Vec<i64> {
+    let second = |_| {
+        watermarks.observe(1_000, |(source, _)| observed[source]);
+        watermarks.current()
+    };
+    (0..count).map(second).collect()
+}
+
+fn two_partitions(advances_when_idle: bool) -> Watermarks {
+    let mut watermarks = Watermarks::new(START, advances_when_idle);
+    watermarks.advance((0, 0), 100);
+    watermarks.advance((1, 0), 900);
+    watermarks
+}
+
+#[test]
+fn a_partition_is_idle_after_five_seconds_at_its_end_and_never_while_it_is_unreachable() {
+    let mut watermarks = two_partitions(true);
+    assert_eq!(seconds(&mut watermarks, 60, [Observed::Busy, Observed::AtEnd]), [100; 60]);
+    assert_eq!(seconds(&mut watermarks, 5, [Observed::AtEnd, Observed::Busy]), [100, 100, 100, 100, 900]);
+    watermarks.advance((0, 0), 200);
+    assert_eq!((seconds(&mut watermarks, 1, [Observed::Busy; 2]), watermarks.of((0, 0))), (vec![900], 900));
+}
+
+#[test]
+fn the_watermark_follows_the_clock_only_if_all_are_idle_and_allow_it() {
+    for (advances, expected) in [(true, [900, 1_900, 2_900]), (false, [900; 3])] {
+        assert_eq!(seconds(&mut two_partitions(advances), 7, [Observed::AtEnd; 2])[4..], expected);
+    }
+    let mut frozen = two_partitions(true);
+    frozen.observe(3_600_000, |_| Observed::AtEnd);
+    assert_eq!(frozen.current(), 100);
+    assert_eq!(seconds(&mut frozen, 1, [Observed::Finished, Observed::Busy]), [900]);
+    assert_eq!(seconds(&mut frozen, 1, [Observed::Finished; 2]), [END]);
 }

@@ -28,6 +28,7 @@ mod reactor;
 mod router;
 mod run;
 pub mod settings;
+mod sql;
 mod thread;
 mod tls_files;
 mod transport;

@@ -18,7 +18,7 @@ use crate::reactor::{self, Limits};
 use crate::router::{self, End, Router, ToReactor};
 use crate::settings::{Checked, Sources, Validation};
 use crate::tls_files::ListenerTls;
-use crate::{advertised, data_dir, disk_space, jobs, links, mirrors, settings, thread, tls_files};
+use crate::{advertised, data_dir, disk_space, jobs, links, mirrors, settings, sql, thread, tls_files};
 use auth::{Encryption, NoEncryption, NodeSecret};
 use base::Span;
 use broker::loggers::NODE;
@@ -135,6 +135,11 @@ pub fn run(options: Options) -> Result<(), ServerError> {
         node.refresh(&encrypted);
         acceptor.accept_on(late, &mut accepting).map_err(failed)?;
         node.copy_from_others(process.end.clone()).map_err(failed)?;
+        process
+            .http
+            .sql_node()
+            .map_or(Ok(()), |node| sql::start(node, process.end.clone()))
+            .map_err(failed)?;
         process.http.enter(Phase::Ready);
         announce(&Announced {
             kafka: client_address(&process.config.listeners, &boot.endpoints),

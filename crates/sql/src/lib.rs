@@ -4,7 +4,10 @@
 //! from DataFusion's, so every operator and function is typed in [`functions`], and anything else is rejected by name.
 #![forbid(unsafe_code)]
 
+mod connector;
+mod definition;
 mod error;
+mod export;
 mod functions;
 mod parser;
 mod plan;
@@ -13,9 +16,12 @@ mod table;
 pub mod text;
 pub mod types;
 
+pub use connector::{Connector, Format, HEADER_PREFIX};
+pub use definition::{Definition, Secrets};
 pub use error::{Error, Position, Result};
+pub use export::Export;
 pub use functions::cast::{lenient as try_cast, print};
-pub use parser::{Statement, parse};
-pub use plan::{Query, Source};
-pub use session::{Catalog, Mode, Outcome, Session};
+pub use parser::{IfExists, Statement, parse};
+pub use plan::{Job, Key, Query, Reading, Source};
+pub use session::{Catalog, Mode, NewJob, OnError, Outcome, Session, Topic};
 pub use table::{Hidden, Table};

@@ -1,9 +1,11 @@
-//! Tables that queries read: topics and files, with the columns that each of their records has.
+//! Tables: topics, files and sinks, with the columns that each of their records has.
 
-use crate::parser::Setting;
+use crate::connector::{Connector, Format};
+use crate::parser::{literal, quote};
 use crate::{Error, Result, types};
-use arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
+use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef, TimeUnit};
 use datafusion_expr::TableSource;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A column with the metadata of a record. `SELECT *` leaves these out.
@@ -69,21 +71,33 @@ impl Hidden {
     }
 }
 
-/// A topic or a file, and how to read it.
+/// A topic, a file or a sink, and how to read or write it.
 #[derive(Clone, Debug)]
 pub struct Table {
     /// Its name in SQL.
     pub name: String,
     /// The topic with its records.
     pub topic: String,
-    /// Whether a `CREATE TABLE` has declared it. Otherwise its columns are inferred, and a compacted topic is an upsert table.
+    /// Whether a `CREATE TABLE` has declared it. Otherwise its columns are inferred.
     pub is_declared: bool,
+    /// Where its rows are.
+    pub connector: Connector,
+    /// How they are encoded in a topic.
+    pub format: Format,
+    /// Whether timestamps are written with a `T` in place of the space.
+    pub has_iso_times: bool,
+    /// The columns of its primary key.
+    pub key: Vec<String>,
+    /// The options of a connector that is not a topic.
+    pub options: BTreeMap<String, String>,
+    /// Whether its watermark advances with the wall clock while it is idle.
+    pub advances_when_idle: bool,
     /// `scan.startup.mode` is `latest-offset`.
     pub starts_at_end: bool,
     /// `scan.bounded.mode` is `latest-offset`: a query that follows its input ends all the same.
     pub is_bounded: bool,
     /// The fields of the values, and then the hidden columns.
-    schema: SchemaRef,
+    pub(crate) schema: SchemaRef,
 }
 
 impl Table {
@@ -92,7 +106,20 @@ impl Table {
         let visible = fields.into_iter().filter(|field| Hidden::named(field.name()).is_none());
         let schema = Arc::new(Schema::new(visible.chain(Hidden::ALL.map(Hidden::field)).collect::<Vec<_>>()));
         let (name, topic) = (name.to_owned(), name.to_owned());
-        Self { name, topic, is_declared, starts_at_end: false, is_bounded: false, schema }
+        Self {
+            name,
+            topic,
+            is_declared,
+            connector: Connector::Kafka,
+            format: Format::Json,
+            has_iso_times: false,
+            key: Vec::new(),
+            options: BTreeMap::new(),
+            advances_when_idle: false,
+            starts_at_end: false,
+            is_bounded: false,
+            schema,
+        }
     }
 
     /// The number of its columns that are not hidden.
@@ -101,38 +128,39 @@ impl Table {
         self.schema.fields().len() - Hidden::ALL.len()
     }
 
-    /// Applies an option of `WITH`. Returns a warning if it has no effect.
-    pub(crate) fn configure(&mut self, Setting { key, value, span }: &Setting) -> Result<Option<String>> {
-        let choose = |allowed: &[&str]| {
-            let wrong = || {
-                Error::new(format!("'{key}' = '{value}' is not supported: expected {}", allowed.join(" or ")))
-            };
-            allowed.iter().position(|one| one == value).ok_or_else(|| wrong().at(*span))
-        };
-        match key.as_str() {
-            "topic" if value.contains(';') => return Err(Error::unsupported("a list of topics").at(*span)),
-            "topic" => self.topic.clone_from(value),
-            "scan.startup.mode" => self.starts_at_end = choose(&["earliest-offset", "latest-offset"])? == 1,
-            "scan.bounded.mode" => self.is_bounded = choose(&["unbounded", "latest-offset"])? == 1,
-            "connector" => _ = choose(&["kafka"])?,
-            // Each record says whether it has a schema, and both forms of timestamps are read.
-            "format" | "value.format" => _ = choose(&["json", "avro-confluent"])?,
-            "json.timestamp-format.standard" | "value.json.timestamp-format.standard" => {
-                _ = choose(&["SQL", "ISO-8601"])?
-            }
-            _ if key.ends_with("json.ignore-parse-errors") => {
-                let message =
-                    format!("the option '{key}' is not supported: use SET 'ottla.on-error' = 'skip'");
-                return Err(Error::new(message).at(*span));
-            }
-            _ if key.starts_with("properties.") || key.ends_with("avro-confluent.url") => {
-                return Ok(Some(format!(
-                    "the option '{key}' has no effect: tables are read from this cluster, as the current user"
-                )));
-            }
-            _ => return Err(Error::unsupported(format!("the option '{key}'")).at(*span)),
-        }
-        Ok(None)
+    /// The columns that are not hidden.
+    pub(crate) fn fields(&self) -> &[FieldRef] {
+        &self.schema.fields()[..self.field_count()]
+    }
+
+    /// Whether its rows can be updated and deleted.
+    #[must_use]
+    pub fn is_updating(&self) -> bool {
+        self.connector == Connector::UpsertKafka || self.format == Format::Debezium
+    }
+
+    /// The `CREATE TABLE` that gives a topic with its name these columns, this key and this format.
+    #[must_use]
+    pub fn declaration(&self) -> String {
+        let elements = self.elements();
+        let list = if elements.is_empty() { String::new() } else { format!(" ({})", elements.join(", ")) };
+        let [connector, format] = [self.connector.name(), self.format.name()].map(literal);
+        format!(
+            "CREATE TABLE {}{list} WITH ('connector' = {connector}, 'format' = {format})",
+            quote(&self.name)
+        )
+    }
+
+    /// Its columns and its key as `CREATE TABLE` lists them.
+    pub(crate) fn elements(&self) -> Vec<String> {
+        let columns = self
+            .fields()
+            .iter()
+            .map(|field| format!("{} {}", quote(field.name()), types::name(field.data_type())));
+        let key: Vec<_> = self.key.iter().map(|name| quote(name)).collect();
+        columns
+            .chain((!key.is_empty()).then(|| format!("PRIMARY KEY ({}) NOT ENFORCED", key.join(", "))))
+            .collect()
     }
 }
 

@@ -82,8 +82,9 @@ pub fn name(data_type: &DataType) -> String {
     } else if let Some(value) = map_value(data_type) {
         format!("MAP<STRING, {}>", name(value))
     } else if let DataType::Struct(fields) = data_type {
-        let field =
-            |field: &Arc<Field>| format!("`{}` {}", field.name().replace('`', "``"), name(field.data_type()));
+        let field = |field: &Arc<Field>| {
+            format!("{} {}", crate::parser::quote(field.name()), name(field.data_type()))
+        };
         format!("ROW<{}>", fields.iter().map(field).collect::<Vec<_>>().join(", "))
     } else if is_interval(data_type) {
         "INTERVAL".to_owned()

@@ -144,6 +144,8 @@ api_keys! {
         CopyScramUsers = 20009;
         DescribeLogLines = 20010;
         PeerPoll = 20011;
+        AlterSqlJob = 20012;
+        DescribeSqlJobs = 20013;
     }
 }
 

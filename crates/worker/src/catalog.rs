@@ -1,11 +1,13 @@
 //! The tables of a script: the files of `--input`, or the topics of a cluster.
 
+use crate::cluster::Cluster;
 use crate::infer;
-use crate::protocol::{Parent, Request};
+use crate::parent::Parent;
 use crate::schemas::Schemas;
-use crate::source::{Cluster, Extent, File, Reader, Upserts};
-use arrow::datatypes::Field;
-use sql::{Catalog, Error, Mode, Result, Table};
+use crate::source::{Extent, File, Reader, Record, Topic};
+use crate::stop::Stop;
+use jobs::protocol::Request;
+use sql::{Catalog, Error, Format, Result, Table};
 use std::collections::BTreeMap;
 
 /// The records from which columns are inferred.
@@ -13,75 +15,83 @@ const SAMPLE: usize = 1_000;
 
 pub(crate) struct Tables<'a> {
     files: &'a BTreeMap<String, String>,
-    cluster: Option<Cluster>,
+    pub(crate) cluster: Option<&'a Cluster>,
     pub(crate) schemas: Schemas<'a>,
 }
 
 impl<'a> Tables<'a> {
-    pub(crate) fn new(request: &'a Request, parent: &'a Parent) -> Result<Self> {
-        let cluster = request.cluster.as_ref().map(Cluster::new).transpose()?;
-        Ok(Self { files: &request.inputs, cluster, schemas: Schemas::new(parent) })
+    pub(crate) const fn new(request: &'a Request, cluster: Option<&'a Cluster>, parent: &'a Parent) -> Self {
+        Self { files: &request.inputs, cluster, schemas: Schemas::new(parent) }
     }
 
-    pub(crate) const fn are_files(&self) -> bool {
-        self.cluster.is_none()
-    }
-
-    /// Starts to read a table. A topic is read up to its present end, unless the query follows it.
-    pub(crate) fn open(&self, table: &Table, is_upsert: bool, mode: Mode) -> Result<Box<dyn Reader + '_>> {
-        let Some(cluster) = &self.cluster else {
+    /// Starts to read a table up to its present end.
+    pub(crate) fn open(&self, table: &Table) -> Result<Box<dyn Reader + '_>, Stop> {
+        let Some(cluster) = self.cluster else {
             let missing = || Error::new(format!("`{0}` has no file: add --input {0}=FILE", table.name));
+            if table.connector == sql::Connector::UpsertKafka {
+                return Err(Stop::fail(format!(
+                    "`{}` is an upsert table, and the lines of a file have no keys",
+                    table.name
+                )));
+            }
             return Ok(Box::new(File::open(self.files.get(&table.name).ok_or_else(missing)?)?));
         };
-        let follows = mode == Mode::Follow && !table.is_bounded;
-        let topic = cluster.read(
-            &table.topic,
-            Extent {
-                last: table.starts_at_end.then_some(0),
-                first: None,
-                follows,
-                catches_up: is_upsert && !follows,
-            },
-        )?;
-        let topic = topic.ok_or_else(|| {
-            Error::new(format!("the topic {} of `{}` does not exist", table.topic, table.name))
-        })?;
-        Ok(if is_upsert { Box::new(Upserts::new(topic, follows)) } else { Box::new(topic) })
+        let extent =
+            Extent { last: table.starts_at_end.then_some(0), first: None, catches_up: table.is_updating() };
+        let missing = || Stop::fail(format!("the topic {} of `{}` does not exist", table.topic, table.name));
+        Ok(Box::new(Topic::open(cluster, &table.topic, extent)?.ok_or_else(missing)?))
+    }
+
+    /// A topic is sampled at both ends, because its fields may have changed.
+    fn sample(&self, name: &str) -> Result<Option<Vec<Record>>, Stop> {
+        let Some(cluster) = self.cluster else {
+            return self.files.get(name).map(|file| File::sample(file, SAMPLE)).transpose();
+        };
+        let (mut sample, half) = (Vec::new(), Some(SAMPLE / 2));
+        for (first, last) in [(half, None), (None, half)] {
+            let Some(mut topic) = Topic::open(cluster, name, Extent { first, last, catches_up: false })?
+            else {
+                return Ok(None);
+            };
+            sample.extend(topic.take(SAMPLE / 2)?);
+        }
+        Ok(Some(sample))
     }
 }
 
 impl Catalog for Tables<'_> {
     fn names(&self) -> Result<Vec<String>> {
-        self.cluster.as_ref().map_or_else(|| Ok(self.files.keys().cloned().collect()), Cluster::topics)
+        Ok(self.cluster.map_or_else(|| Ok(self.files.keys().cloned().collect()), Cluster::topics)?)
     }
 
-    /// A topic is sampled at both ends, because its fields may have changed.
-    fn columns(&self, name: &str) -> Result<Option<Vec<Field>>> {
-        let mut sample = Vec::new();
-        if let Some(cluster) = &self.cluster {
-            let half = Some(SAMPLE / 2);
-            for (first, last) in [(half, None), (None, half)] {
-                let Some(mut topic) =
-                    cluster.read(name, Extent { first, last, follows: false, catches_up: false })?
-                else {
-                    return Ok(None);
-                };
-                sample.extend(topic.take(SAMPLE / 2)?);
-            }
-        } else {
-            let Some(file) = self.files.get(name) else { return Ok(None) };
-            sample = File::sample(file, SAMPLE)?;
+    fn topic(&self, name: &str) -> Result<Option<sql::Topic>> {
+        let declared =
+            self.cluster.map(|cluster| cluster.ask(jobs::declarations)).transpose().map_err(Stop::from)?;
+        if let Some(declaration) = declared.and_then(|mut all| all.remove(name)) {
+            return Ok(Some(sql::Topic::Declared(declaration)));
         }
+        let Some(mut sample) = self.sample(name)? else { return Ok(None) };
         sample.retain(|record| record.value.is_some());
-        self.schemas.fetch(sample.iter()).map_err(|error| {
+        self.schemas.fetch(sample.iter()).map_err(|stop| {
             Error::new(format!(
-                "{error} (for binary values without a schema, use CREATE TABLE and select $value)"
+                "{} (for binary values without a schema, use CREATE TABLE and select $value)",
+                Error::from(stop)
             ))
         })?;
-        Ok(Some(infer::columns(&sample, &self.schemas)))
-    }
-
-    fn is_upsert(&self, name: &str) -> Result<bool> {
-        self.cluster.as_ref().map_or(Ok(false), |cluster| cluster.is_compacted(name))
+        let is_compacted = self.cluster.map_or(Ok(Some(false)), |cluster| cluster.is_compacted(name))?.ok_or_else(|| {
+            Error::new(format!(
+                "the permission DescribeConfigs on {name} is needed to know whether it is compacted; without it, declare the table with CREATE TABLE"
+            ))
+        })?;
+        let format = if sample.iter().any(|record| self.schemas.row_type(record).is_some()) {
+            Format::Avro
+        } else {
+            Format::Json
+        };
+        Ok(Some(sql::Topic::Inferred {
+            columns: infer::columns(&sample, &self.schemas),
+            is_compacted,
+            format,
+        }))
     }
 }

@@ -13,7 +13,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use dataflow::Changes;
 use formats::json_text::JsonText;
-use sql::{Error, Hidden, Result, Table, text, types};
+use sql::{Error, Format, Hidden, Result, Table, text, types};
 use std::borrow::Cow;
 use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +25,8 @@ type Values<'a> = Vec<Option<JsonText<'a>>>;
 /// Decodes the records of one source of a query.
 pub(crate) struct Decoder {
     schema: SchemaRef,
+    /// Whether the only column that is not hidden is the value.
+    is_raw: bool,
     /// The columns that are not hidden.
     fields: Vec<FieldRef>,
     /// Whether each value has to be a JSON object or have a schema.
@@ -47,14 +49,20 @@ struct Inferred {
 impl Decoder {
     /// A query without fields still counts only valid records, unless it reads `$value` or its topic has no columns.
     pub(crate) fn new(schema: &SchemaRef, table: &Table, is_file: bool) -> Self {
-        let (hidden, fields): (Vec<_>, Vec<_>) =
-            schema.fields().iter().cloned().partition(|field| Hidden::named(field.name()).is_some());
-        let is_raw = hidden.iter().any(|field| Hidden::named(field.name()) == Some(Hidden::Value))
+        let is_raw = table.format == Format::Raw;
+        let (hidden, fields): (Vec<_>, Vec<_>) = schema
+            .fields()
+            .iter()
+            .cloned()
+            .partition(|field| is_raw || Hidden::named(field.name()).is_some());
+        let is_opaque = is_raw
+            || hidden.iter().any(|field| Hidden::named(field.name()) == Some(Hidden::Value))
             || (table.field_count() == 0 && !is_file);
         let reads_all = !fields.is_empty() && fields.len() == table.field_count();
         Self {
             schema: schema.clone(),
-            parses_values: !fields.is_empty() || !is_raw,
+            parses_values: !fields.is_empty() || !is_opaque,
+            is_raw,
             reads_all,
             fields,
             inferred: (!table.is_declared).then(Inferred::default),
@@ -83,10 +91,11 @@ impl Decoder {
             .collect::<Result<Vec<_>>>()?;
         let values = texts.iter().map(|text| object(text).map(Some)).collect::<Result<Values<'_>>>()?;
         let mut visible = members(&values, &self.fields, self.reads_all, self.inferred.as_ref())?.into_iter();
-        let column = |field: &FieldRef| match Hidden::named(field.name()) {
-            Some(hidden) => metadata(records, hidden, field.data_type()),
-            None => Ok(visible.next().expect("there is one for each field")),
-        };
+        let column =
+            |field: &FieldRef| match Hidden::named(field.name()).or(self.is_raw.then_some(Hidden::Value)) {
+                Some(hidden) => metadata(records, hidden, field.data_type()),
+                None => Ok(visible.next().expect("there is one for each field")),
+            };
         let columns = self.schema.fields().iter().map(column).collect::<Result<_>>()?;
         let signs =
             Int8Array::from_iter_values(records.iter().map(|record| if record.is_insert { 1 } else { -1 }));

@@ -2,25 +2,61 @@
 
 use arrow::array::{Array as _, ArrayRef, AsArray as _};
 use arrow::buffer::OffsetBuffer;
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, Fields};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use sql::Result;
 
+/// How timestamps are written.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Style {
+    /// With a space before the time.
+    Sql,
+    /// With a `T`.
+    Iso,
+}
+
+/// The columns of some rows as the members of JSON objects.
+pub(crate) struct Objects {
+    names: Vec<String>,
+    columns: Vec<Vec<String>>,
+}
+
+impl Objects {
+    pub(crate) fn new(fields: &Fields, columns: &[ArrayRef], style: Style) -> Result<Self> {
+        let names = fields.iter().map(|field| quoted(field.name())).collect();
+        Ok(Self {
+            names,
+            columns: columns.iter().map(|column| values(column, style)).collect::<Result<_>>()?,
+        })
+    }
+
+    /// The object with these columns of a row.
+    pub(crate) fn part(&self, row: usize, columns: impl Iterator<Item = usize>) -> String {
+        let mut object = String::from('{');
+        for column in columns {
+            object.extend([
+                if object.len() > 1 { "," } else { "" },
+                &self.names[column],
+                ":",
+                &self.columns[column][row],
+            ]);
+        }
+        object + "}"
+    }
+
+    pub(crate) fn whole(&self, row: usize) -> String {
+        self.part(row, 0..self.names.len())
+    }
+}
+
 /// The JSON of each value.
-pub(crate) fn values(array: &ArrayRef) -> Result<Vec<String>> {
+pub(crate) fn values(array: &ArrayRef, style: Style) -> Result<Vec<String>> {
+    let values = |array| values(array, style);
     let data_type = array.data_type();
     let encoded: Vec<String> = if let Some(rows) = array.as_struct_opt() {
-        let names: Vec<String> = rows.column_names().into_iter().map(quoted).collect();
-        let columns = rows.columns().iter().map(values).collect::<Result<Vec<_>>>()?;
-        let members = |row: usize| {
-            names
-                .iter()
-                .zip(&columns)
-                .map(|(name, column)| format!("{name}:{}", column[row]))
-                .collect::<Vec<_>>()
-        };
-        (0..rows.len()).map(|row| format!("{{{}}}", members(row).join(","))).collect()
+        let objects = Objects::new(rows.fields(), rows.columns(), style)?;
+        (0..rows.len()).map(|row| objects.whole(row)).collect()
     } else if let Some(lists) = array.as_list_opt::<i32>() {
         enclose(&values(lists.values())?, lists.offsets(), ['[', ']'])
     } else if let Some(maps) = array.as_map_opt() {
@@ -35,7 +71,7 @@ pub(crate) fn values(array: &ArrayRef) -> Result<Vec<String>> {
         sql::print(array)?
             .as_string::<i32>()
             .iter()
-            .map(|text| scalar(text.unwrap_or_default(), data_type))
+            .map(|text| scalar(text.unwrap_or_default(), data_type, style))
             .collect()
     };
     let nulls = array.logical_nulls();
@@ -54,18 +90,19 @@ fn enclose(parts: &[String], offsets: &OffsetBuffer<i32>, [open, close]: [char; 
 }
 
 /// JSON has no NaN and no infinity, so these are text.
-fn scalar(text: &str, data_type: &DataType) -> String {
+fn scalar(text: &str, data_type: &DataType, style: Style) -> String {
     if *data_type == DataType::Boolean {
         text.to_ascii_lowercase()
     } else if data_type.is_numeric() && text.ends_with(|c: char| c.is_ascii_digit()) {
         text.to_owned()
-    } else if matches!(data_type, DataType::Timestamp(_, Some(_))) {
-        format!("\"{text}Z\"")
+    } else if let DataType::Timestamp(_, zone) = data_type {
+        let text = text.replacen(' ', if style == Style::Iso { "T" } else { " " }, 1);
+        format!("\"{text}{}\"", if zone.is_some() { "Z" } else { "" })
     } else {
         quoted(text)
     }
 }
 
 fn quoted(text: &str) -> String {
-    serde_json::Value::from(text).to_string()
+    serde_json::to_string(text).unwrap_or_default()
 }

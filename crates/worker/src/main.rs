@@ -1,27 +1,37 @@
-//! `ottla-sql`: runs one SQL script, in a process of its own so that a query can exhaust only its own memory and stack.
+//! `ottla-sql`: runs one SQL script or one job, in a process of its own so that it can exhaust only its own memory and stack.
 //!
-//! `ottla` starts it, and the two exchange JSON lines ([`protocol`]).
+//! `ottla` starts it, and the two exchange JSON lines ([`jobs::protocol`]).
 #![forbid(unsafe_code)]
 
 mod catalog;
 mod clock;
+mod cluster;
 mod decode;
 mod editor;
 mod encode;
 mod infer;
-mod protocol;
+mod job;
+mod manage;
+mod parent;
+mod pipeline;
 mod query;
 mod schemas;
+mod script;
+mod sink;
 mod source;
+mod stop;
 
-use catalog::Tables;
-use protocol::{Event, Parent, Request};
+use cluster::Cluster;
+use jobs::protocol::{Event, Request};
+use parent::Parent;
 use rustix::process::{Resource, Rlimit, Signal, set_parent_process_death_signal, setrlimit};
-use sql::{Error, Mode, Outcome, Result, Session};
 use std::process::ExitCode;
+use stop::Stop;
 
 /// Planning recurses into expressions and subqueries. The parser's limits keep it well within this.
 const STACK_BYTES: usize = 64 << 20;
+/// How much less CPU a node's worker gets than the node.
+const NICENESS: i32 = 10;
 
 fn main() -> ExitCode {
     if std::env::args_os().nth(1).is_some_and(|mode| mode == "--edit") {
@@ -29,9 +39,9 @@ fn main() -> ExitCode {
     }
     let thread = std::thread::Builder::new().name("sql".to_owned()).stack_size(STACK_BYTES).spawn(|| {
         let parent = Parent::new();
-        let outcome = parent.request().and_then(|request| run(&parent, &request));
-        let reported = outcome.as_ref().err().map_or(Ok(()), |error| parent.send(&Event::from(error)));
-        outcome.and(reported).and(parent.flush()).is_ok()
+        let outcome = parent.request().map_err(Stop::from).and_then(|request| run(&parent, &request));
+        let has_succeeded = outcome.map_err(|stop| parent.send(&Event::from(stop))).is_ok();
+        parent.flush().is_ok() && has_succeeded
     });
     if thread.is_ok_and(|thread| thread.join().unwrap_or(false)) {
         ExitCode::SUCCESS
@@ -40,47 +50,31 @@ fn main() -> ExitCode {
     }
 }
 
-/// Runs the statements until one fails. A syntax error anywhere runs none.
-fn run(parent: &Parent, request: &Request) -> Result<()> {
-    confine(request.memory_bytes)
-        .map_err(|error| Error::new(format!("cannot limit the memory of the query: {error}")))?;
-    let mut session = Session::default();
-    for earlier in &request.session {
-        sql::parse(&earlier.sql)?
-            .into_iter()
-            .take(earlier.succeeded)
-            .for_each(|statement| session.restore(statement));
+fn run(parent: &Parent, request: &Request) -> Result<(), Stop> {
+    confine(request)
+        .map_err(|error| Stop::fail(format!("cannot limit the resources of the worker: {error}")))?;
+    let cluster = request.cluster.as_ref().map(Cluster::new).transpose()?;
+    match (&cluster, &request.job, &request.export) {
+        (Some(cluster), Some(task), _) => job::run(task, cluster, parent, request.memory_bytes),
+        (Some(cluster), None, Some(job)) => Ok(manage::export(job, cluster, parent)?),
+        _ => Ok(script::run(request, cluster.as_ref(), parent)?),
     }
-    let statements = sql::parse(&request.sql)?;
-    let tables = Tables::new(request, parent)?;
-    for statement in statements {
-        let mode = if request.follow { Mode::Follow } else { Mode::Snapshot { now: clock::now_millis() } };
-        let outcome = session.run(statement, &tables, mode);
-        session.take_warnings().into_iter().try_for_each(|warning| parent.warn_once(warning))?;
-        let rows = match outcome? {
-            Outcome::Defined => None,
-            Outcome::Listing { columns, rows } => Some(list(parent, columns, &rows)?),
-            Outcome::Query(query) => Some(query::run(query, &tables, parent, mode, session.skips_errors())?),
-        };
-        parent.send(&Event::Done { rows })?;
-        parent.flush()?;
-    }
-    Ok(())
 }
 
-/// An allocation beyond the limit ends this process, and so does the end of its parent.
-fn confine(memory_bytes: u64) -> std::io::Result<()> {
+/// An allocation beyond the limit ends this process, and so does the end of its parent. If the machine of a node runs out of
+/// memory, the kernel ends workers first.
+fn confine(request: &Request) -> std::io::Result<()> {
     let limit = |bytes| Rlimit { current: Some(bytes), maximum: Some(bytes) };
     let hard = rustix::process::getrlimit(Resource::Data).maximum.unwrap_or(u64::MAX);
-    setrlimit(Resource::Data, limit(memory_bytes.saturating_add(STACK_BYTES as u64).min(hard)))?;
+    setrlimit(Resource::Data, limit(request.memory_bytes.saturating_add(STACK_BYTES as u64).min(hard)))?;
     setrlimit(Resource::Core, limit(0))?;
+    if request.cluster.as_ref().is_some_and(|cluster| cluster.socket.is_some()) {
+        // A sandbox may forbid these, and the memory limit holds without them.
+        let _forbidden =
+            (rustix::process::nice(NICENESS), std::fs::write("/proc/self/oom_score_adj", "1000"));
+    }
+    if request.job.as_ref().is_some_and(|task| task.secrets.is_some()) {
+        rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)?;
+    }
     Ok(set_parent_process_death_signal(Some(Signal::KILL))?)
-}
-
-fn list(parent: &Parent, columns: &[&str], rows: &[Vec<String>]) -> Result<u64> {
-    let columns =
-        columns.iter().map(|name| protocol::Column { name: (*name).to_owned(), r#type: "STRING".to_owned() });
-    parent.send(&Event::Result { columns: columns.collect(), updating: false })?;
-    rows.iter().try_for_each(|row| parent.send_row(true, &serde_json::json!(row).to_string()))?;
-    Ok(rows.len() as u64)
 }

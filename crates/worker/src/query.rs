@@ -1,38 +1,28 @@
-//! Runs a query: reads its sources in turn, and sends the changes to its result.
+//! Runs a query, and sends the changes to its result.
 
 use crate::catalog::Tables;
-use crate::decode::Decoder;
-use crate::protocol::{Column, Event, Parent};
-use crate::source::{Reader, Record};
-use crate::{clock, encode};
-use arrow::array::Int8Array;
-use dataflow::{Changes, Dataflow, NodeId};
-use sql::{Error, Mode, Query, Result, Source, Table, types};
+use crate::clock;
+use crate::encode::{self, Style};
+use crate::parent::Parent;
+use crate::pipeline::{Pipeline, Receiver, Rejected};
+use crate::source::{Reader, Record, Streams};
+use crate::stop::Stop;
+use dataflow::{Changes, END, START};
+use jobs::protocol::{Column, Event};
+use sql::{Error, Mode, OnError, Query, Reading, Result, types};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How often a query that follows its input emits its aggregates.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(100);
-
-struct Run<'a> {
-    dataflow: Dataflow,
-    tables: &'a Tables<'a>,
-    output: Output<'a>,
-    /// How many records were skipped. `None` if a bad record fails the query.
-    skipped: Option<u64>,
-}
-
-/// A table that is being read.
-struct Input<'a> {
-    node: NodeId,
-    table: Table,
-    reader: Box<dyn Reader + 'a>,
-    decoder: Decoder,
-}
+const POLL: Duration = Duration::from_millis(50);
 
 struct Output<'a> {
     parent: &'a Parent,
+    on_error: OnError,
     /// The rows of the result so far.
     rows: u64,
+    skipped: u64,
     /// Whether it has changed since the parent was told that it is current.
     has_changed: bool,
 }
@@ -43,130 +33,139 @@ pub(crate) fn run(
     tables: &Tables<'_>,
     parent: &Parent,
     mode: Mode,
-    skips_errors: bool,
+    on_error: OnError,
 ) -> Result<u64> {
-    let Query { dataflow, sources, schema, is_updating } = query;
-    let output = Output { parent, rows: 0, has_changed: true };
-    let mut run = Run { dataflow, tables, output, skipped: skips_errors.then_some(0) };
-    let (mut inputs, mut single_rows) = (Vec::new(), Vec::new());
-    for Source { node, table, is_upsert, schema } in sources {
-        let Some(table) = table else {
-            single_rows.push((node, Changes::new(schema, Vec::new(), Int8Array::from(vec![1]))?));
-            continue;
-        };
-        let decoder = Decoder::new(&schema, &table, tables.are_files());
-        inputs.push(Input { node, reader: tables.open(&table, is_upsert, mode)?, table, decoder });
-    }
+    let Query { mut dataflow, sources, schema, is_updating, .. } = query;
+    dataflow.tolerates_errors = on_error == OnError::Skip;
+    let mut pipeline = Pipeline::new(dataflow, sources, &tables.schemas, tables.cluster.is_none(), START);
+    let mut output = Output { parent, on_error, rows: 0, skipped: 0, has_changed: true };
+    let streams = tables
+        .cluster
+        .filter(|_| mode == Mode::Follow)
+        .map(|cluster| Streams::open(cluster, &pipeline.tables(), BTreeMap::new()))
+        .transpose()?;
+    let readers = pipeline
+        .inputs
+        .iter()
+        .filter(|_| streams.is_none())
+        .map(|input| tables.open(&input.table))
+        .collect::<Result<Vec<_>, _>>()?;
     let columns = schema
         .fields()
         .iter()
         .map(|field| Column { name: field.name().clone(), r#type: types::name(field.data_type()) });
     parent.send(&Event::Result { columns: columns.collect(), updating: is_updating })?;
-    for (node, row) in single_rows {
-        let evaluated = run.dataflow.evaluate(node, row)?;
-        run.dataflow.apply(evaluated)?.map(|changes| run.output.send(&changes)).transpose()?;
+    pipeline.push_single_rows(&mut output)?;
+    match streams {
+        Some(streams) => follow(&mut pipeline, streams, &mut output)?,
+        None => read(&mut pipeline, readers, &mut output)?,
     }
-    let mut flushed_at = clock::now();
-    while !inputs.is_empty() {
-        for mut input in std::mem::take(&mut inputs) {
-            if !run.dataflow.is_satisfied(input.node) && run.advance(&mut input)? {
-                inputs.push(input);
+    output.flush(&mut pipeline, END)?;
+    if output.skipped > 1 {
+        parent.send(&Event::Warning(format!("{} records were skipped in all", output.skipped)))?;
+    }
+    Ok(output.rows)
+}
+
+/// Reads each table to its end, those for lookups first. Of a table with updates only the final rows count.
+fn read(
+    pipeline: &mut Pipeline<'_>,
+    readers: Vec<Box<dyn Reader + '_>>,
+    output: &mut Output<'_>,
+) -> Result<(), Stop> {
+    let mut readers: Vec<_> = readers.into_iter().enumerate().collect();
+    readers.sort_by_key(|(index, _)| pipeline.inputs[*index].reading != Reading::Lookup);
+    for (index, mut reader) in readers {
+        let (node, name) = (pipeline.inputs[index].node, reader.name().to_owned());
+        let waits_for_end =
+            pipeline.inputs[index].upserts.is_some() && pipeline.inputs[index].reading == Reading::Changes;
+        while !pipeline.dataflow.is_satisfied(node)
+            && let Some(records) = reader.next()?
+        {
+            let changes = pipeline.resolve(index, (&records, &name), output)?;
+            if !waits_for_end {
+                pipeline.push(index, (&changes, &name), output)?;
             }
         }
-        if mode == Mode::Follow && clock::now() - flushed_at >= FLUSH_INTERVAL {
-            run.flush()?;
+        while let Some(upserts) = pipeline.inputs[index].upserts.as_ref().filter(|_| waits_for_end)
+            && let latest @ [_, ..] = &upserts.take_latest(&mut pipeline.dataflow.state)?[..]
+        {
+            pipeline.push(index, (latest, &name), output)?;
+        }
+    }
+    Ok(())
+}
+
+fn follow(
+    pipeline: &mut Pipeline<'_>,
+    mut streams: Streams<'_>,
+    output: &mut Output<'_>,
+) -> Result<(), Stop> {
+    let mut flushed_at = clock::now();
+    while !streams.is_finished()
+        && !pipeline.inputs.iter().all(|input| pipeline.dataflow.is_satisfied(input.node))
+    {
+        pipeline.follow(&mut streams, POLL, output)?;
+        streams
+            .take_warnings()
+            .into_iter()
+            .try_for_each(|warning| output.parent.send(&Event::Warning(warning)))?;
+        if clock::now() - flushed_at >= FLUSH_INTERVAL {
+            output.flush(pipeline, pipeline.watermarks.current())?;
             flushed_at = clock::now();
         }
     }
-    run.flush()?;
-    if let Some(count @ 2..) = run.skipped {
-        parent.send(&Event::Warning(&format!("{count} records were skipped in all")))?;
-    }
-    Ok(run.output.rows)
-}
-
-impl Run<'_> {
-    /// Processes the next records of an input. Returns whether it may have more.
-    fn advance(&mut self, input: &mut Input<'_>) -> Result<bool> {
-        let Some(mut records) = input.reader.next()? else { return Ok(false) };
-        input
-            .reader
-            .take_warning()
-            .map(|warning| self.output.parent.send(&Event::Warning(&warning)))
-            .transpose()?;
-        // A tombstone is no row.
-        records.retain(|record| record.value.is_some());
-        if input.decoder.parses_values {
-            self.tables.schemas.fetch(records.iter())?;
-        }
-        self.process(input, &records)?;
-        input
-            .decoder
-            .warnings(&input.table.name)
-            .into_iter()
-            .try_for_each(|one| self.output.parent.warn_once(one))?;
-        Ok(true)
-    }
-
-    /// One bad record fails a whole batch before any state has changed, so the halves are tried until it is found.
-    fn process(&mut self, input: &Input<'_>, records: &[Record]) -> Result<()> {
-        if records.is_empty() || self.dataflow.is_satisfied(input.node) {
-            return Ok(());
-        }
-        let decoded = input.decoder.changes(records, &self.tables.schemas);
-        let misfits =
-            !input.table.is_declared && decoded.as_ref().is_err_and(|error| error.message.starts_with('`'));
-        match (decoded.and_then(|changes| Ok(self.dataflow.evaluate(input.node, changes)?)), records) {
-            (Ok(evaluated), _) => {
-                self.dataflow.apply(evaluated)?.map_or(Ok(()), |changes| self.output.send(&changes))
-            }
-            (Err(error), [record]) => {
-                let remedy = if misfits {
-                    "; this type is inferred from a sample, and CREATE TABLE can declare another"
-                } else {
-                    ""
-                };
-                self.reject(record, &format!("{}: {error}{remedy}", record.place(input.reader.name())))
-            }
-            (Err(_), _) => {
-                records.chunks(records.len().div_ceil(2)).try_for_each(|half| self.process(input, half))
-            }
-        }
-    }
-
-    fn reject(&mut self, record: &Record, cause: &str) -> Result<()> {
-        let Some(count) = &mut self.skipped else {
-            return Err(Error::new(format!(
-                "{cause} (SET 'ottla.on-error' = 'skip' leaves such records out)"
-            )));
-        };
-        // A record that was skipped is not counted again when it is replaced.
-        *count += u64::from(record.is_insert);
-        if record.is_insert && *count == 10u64.pow(count.ilog10()) {
-            self.output.parent.send(&Event::Warning(&format!("skipped record {count}: {cause}")))?;
-            self.output.has_changed = true;
-        }
-        Ok(())
-    }
-
-    fn flush(&mut self) -> Result<()> {
-        self.dataflow.flush(|changes| self.output.send(&changes))?;
-        if std::mem::take(&mut self.output.has_changed) {
-            self.output.parent.send(&Event::Current {})?;
-        }
-        self.output.parent.flush()
-    }
+    Ok(())
 }
 
 impl Output<'_> {
-    fn send(&mut self, changes: &Changes) -> Result<()> {
-        let columns = changes.rows.columns().iter().map(encode::values).collect::<Result<Vec<_>>>()?;
+    fn flush(&mut self, pipeline: &mut Pipeline<'_>, watermark: i64) -> Result<()> {
+        pipeline
+            .inputs
+            .iter()
+            .flat_map(|input| input.decoder.warnings(&input.table.name))
+            .try_for_each(|one| self.parent.warn_once(one))?;
+        while !pipeline.flush(watermark, self)? {}
+        if std::mem::take(&mut self.has_changed) {
+            self.parent.send(&Event::Current {})?;
+        }
+        self.parent.flush()
+    }
+}
+
+impl Receiver for Output<'_> {
+    fn changes(&mut self, changes: &Changes, _: (&[Record], &str)) -> Result<()> {
+        let columns = changes
+            .rows
+            .columns()
+            .iter()
+            .map(|column| encode::values(column, Style::Sql))
+            .collect::<Result<Vec<_>>>()?;
         for (row, sign) in changes.signs.values().iter().enumerate() {
             let values: Vec<&str> = columns.iter().map(|column| column[row].as_str()).collect();
             self.parent.send_row(*sign > 0, &format!("[{}]", values.join(",")))?;
             self.rows = self.rows.saturating_add_signed((*sign).into());
         }
-        self.has_changed |= !changes.is_empty();
+        self.has_changed = true;
+        Ok(())
+    }
+
+    fn reject(&mut self, rejected: Rejected<'_>) -> Result<()> {
+        if self.on_error == OnError::Fail || (self.on_error == OnError::DeadLetter && !rejected.is_late) {
+            return Err(Error::new(format!(
+                "{} (SET 'ottla.on-error' = 'skip' leaves such records out)",
+                rejected.describe()
+            )));
+        }
+        self.skipped += 1;
+        if self.skipped == 10u64.pow(self.skipped.ilog10()) {
+            self.parent.send(&Event::Warning(format!(
+                "skipped record {}: {}",
+                self.skipped,
+                rejected.describe()
+            )))?;
+            self.has_changed = true;
+        }
         Ok(())
     }
 }

@@ -1,11 +1,14 @@
 //! Turns the value of a record into JSON, by the schema that it names.
 
-use crate::protocol::{Parent, SchemaReply};
+use crate::parent::Parent;
 use crate::source::Record;
+use crate::stop::Stop;
 use formats::row::RowType;
 use formats::schema::Referenced;
 use formats::schema_id::{SchemaRef, split};
+use jobs::protocol::SchemaReply;
 use schema_registry::parsed::Parsed;
+use serde_json::Value;
 use sql::{Error, Result};
 use std::borrow::Cow;
 use std::cell::RefCell;
@@ -14,7 +17,6 @@ use std::rc::Rc;
 
 /// The most schemas that one script looks up. Binary values without a schema can name any number.
 const SCHEMAS_MAX: usize = 1_000;
-const HEADER: &[u8] = b"__value_schema_id";
 
 /// The schemas that records have named so far.
 pub(crate) struct Schemas<'a> {
@@ -23,35 +25,32 @@ pub(crate) struct Schemas<'a> {
 }
 
 impl<'a> Schemas<'a> {
+    /// The header that can name the schema in place of the value's first bytes.
+    pub(crate) const HEADER: &'static [u8] = b"__value_schema_id";
+
     pub(crate) const fn new(parent: &'a Parent) -> Self {
         Self { parent, known: RefCell::new(BTreeMap::new()) }
     }
 
     /// Looks up the schemas of some records. It fails if the registry does, which says nothing about the records.
-    pub(crate) fn fetch<'r>(&self, records: impl Iterator<Item = &'r Record>) -> Result<()> {
+    pub(crate) fn fetch<'r>(&self, records: impl Iterator<Item = &'r Record>) -> Result<(), Stop> {
         let mut known = self.known.borrow_mut();
         for (schema, _) in records.filter_map(payload) {
             if known.contains_key(&schema) {
                 continue;
             }
             if known.len() >= SCHEMAS_MAX {
-                return Err(Error::new(format!("the records name more than {SCHEMAS_MAX} schemas")));
+                return Err(Stop::Retry(format!("the records name more than {SCHEMAS_MAX} schemas")));
             }
             let path = match schema {
                 SchemaRef::Id(id) => format!("ids/{id}"),
                 SchemaRef::Guid(guid) => format!("guids/{guid}"),
             };
-            let parsed = match self.parent.schema(&path)? {
-                SchemaReply::Found { r#type, text, references } => {
-                    let references: Vec<_> =
-                        references.into_iter().map(|(name, text)| Referenced { name, text }).collect();
-                    Parsed::parse(r#type, &text, &references, false)
-                        .map(Rc::new)
-                        .map_err(|error| error.to_string())
-                }
+            let parsed = match self.parent.schema(path)? {
+                SchemaReply::Found(found) => parse(&found).map(Rc::new),
                 SchemaReply::Missing(cause) => Err(cause),
                 SchemaReply::Failed(cause) => {
-                    return Err(Error::new(format!("the schema {schema} cannot be read: {cause}")));
+                    return Err(Stop::Retry(format!("the schema {schema} cannot be read: {cause}")));
                 }
             };
             known.insert(schema, parsed.map_err(|cause| Error::new(format!("the schema {schema}: {cause}"))));
@@ -96,8 +95,22 @@ impl<'a> Schemas<'a> {
     }
 }
 
+fn parse(found: &Value) -> Result<Parsed, String> {
+    let text = |value: &Value, name: &str| value[name].as_str().unwrap_or_default().to_owned();
+    let schema_type =
+        serde_json::from_value(found["schemaType"].clone()).map_err(|error| error.to_string())?;
+    let references = found["references"].as_array().into_iter().flatten();
+    let references: Vec<_> = references
+        .map(|other| Referenced { name: text(other, "name"), text: text(other, "schema") })
+        .collect();
+    Parsed::parse(schema_type, &text(found, "schema"), &references, false).map_err(|error| error.to_string())
+}
+
 fn payload(record: &Record) -> Option<(SchemaRef, Cow<'_, [u8]>)> {
-    let header =
-        record.headers.iter().rfind(|header| header.key == HEADER).and_then(|header| header.value.as_deref());
+    let header = record
+        .headers
+        .iter()
+        .rfind(|header| header.key == Schemas::HEADER)
+        .and_then(|header| header.value.as_deref());
     split(record.value.as_deref().filter(|_| record.line.is_none())?, header)
 }

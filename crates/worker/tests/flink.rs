@@ -51,20 +51,9 @@ fn results_are_those_of_flink() {
     let listed = read("differences.txt");
     let known: BTreeSet<String> =
         listed.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).map(str::to_owned).collect();
-    let [new, gone] = [&differences - &known, &known - &differences].map(|lines| {
-        Vec::from_iter(lines).join(
-            "
-",
-        )
-    });
-    assert!(
-        differences == known,
-        "new:
-{new}
-
-gone:
-{gone}"
-    );
+    let [new, gone] =
+        [&differences - &known, &known - &differences].map(|lines| Vec::from_iter(lines).join("\n"));
+    assert!(differences == known, "new:\n{new}\n\ngone:\n{gone}");
 }
 
 #[test]
@@ -109,7 +98,7 @@ fn compare(statement: &str, events: &[String], flink: &Value) -> Vec<String> {
     if (ours.len(), rows.len()) != (theirs.len(), expected.len()) {
         return vec![format!("{ours:?} {rows:?}, and in Flink {theirs:?} {expected:?}")];
     }
-    if !statement.contains("ORDER BY") {
+    if !is_ordered(statement) {
         [&mut rows, &mut expected].into_iter().for_each(|rows| rows.sort_by_key(Value::to_string));
     }
     let mut differences = Vec::new();
@@ -124,6 +113,12 @@ fn compare(statement: &str, events: &[String], flink: &Value) -> Vec<String> {
         }));
     }
     differences
+}
+
+/// Whether it has an `ORDER BY` outside all parentheses.
+fn is_ordered(statement: &str) -> bool {
+    let is_outside = |before: &str| before.matches('(').count() == before.matches(')').count();
+    statement.match_indices("ORDER BY").any(|(at, _)| is_outside(&statement[..at]))
 }
 
 /// Ottla's types have no lengths and no `NOT NULL`.

@@ -37,7 +37,8 @@ public class FlinkOracle {
     private static final Pattern QUOTED_OR_COMMENT = Pattern.compile("'[^']*'|`[^`]*`|--.*");
     private static final Pattern INNERMOST_PARENTHESES = Pattern.compile("\\([^()]*\\)");
     private static final Map<String, String> SETTINGS = Map.of(
-        "execution.runtime-mode", "BATCH",
+        // No watermark precedes the end of a file, so that no row is late.
+        "pipeline.auto-watermark-interval", "1 d",
         "parallelism.default", "1",
         "table.local-time-zone", "UTC",
         "restart-strategy.type", "none",
@@ -95,21 +96,30 @@ public class FlinkOracle {
     }
 
     private static List<String> run(Path dir, String name) throws IOException {
-        var flink = TableEnvironment.create(Configuration.fromMap(SETTINGS));
+        var batch = environment(dir, "BATCH");
+        var answers = new ArrayList<String>();
+        for (String statement : statements(dir.resolve(name + ".sql"))) {
+            if (statement.startsWith("CREATE VIEW")) {
+                batch.executeSql(statement);
+            } else {
+                // Batch mode has no session windows.
+                var flink = statement.contains("SESSION(") ? environment(dir, "STREAMING") : batch;
+                answers.add(answer(flink, statement).toString());
+            }
+        }
+        return answers;
+    }
+
+    private static TableEnvironment environment(Path dir, String mode) throws IOException {
+        var settings = Configuration.fromMap(SETTINGS);
+        settings.setString("execution.runtime-mode", mode);
+        var flink = TableEnvironment.create(settings);
         for (String table : statements(dir.resolve("tables.sql"))) {
             Path data = dir.resolve(TABLE_NAME.matcher(table).results().findFirst().orElseThrow().group(1) + ".jsonl");
             flink.executeSql("%s WITH ('connector' = 'filesystem', 'format' = 'json', 'path' = '%s')"
                 .formatted(table, data.toString().replace("'", "''")));
         }
-        var answers = new ArrayList<String>();
-        for (String statement : statements(dir.resolve(name + ".sql"))) {
-            if (statement.startsWith("CREATE VIEW")) {
-                flink.executeSql(statement);
-            } else {
-                answers.add(answer(flink, statement).toString());
-            }
-        }
-        return answers;
+        return flink;
     }
 
     /** A statement ends with a semicolon at the end of a line. Lines that hold only a comment are left out. */

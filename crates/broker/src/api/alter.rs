@@ -72,7 +72,7 @@ pub(super) fn encrypted<'a>(cx: &ViewContext<'_>, mut wanted: Vec<Wanted<'a>>) -
     wanted
 }
 
-fn encrypt(
+pub(super) fn encrypt(
     cx: &ViewContext<'_>,
     (kind, name): (ResourceKind, &str),
     change: &mut ConfigChange,
@@ -178,6 +178,7 @@ fn plan<'a>(Wanted { kind, name, changes }: &'a Wanted<'_>, replace: bool) -> Ou
         return refuse(format!("Unexpected resource type {kind}."));
     };
     match known {
+        ResourceKind::SqlJob => return refuse(format!("Unexpected resource type {kind}.")),
         ResourceKind::Topic if name.is_empty() => {
             return refuse("Default topic resources are not allowed.".into());
         }

@@ -12,6 +12,7 @@ mod alter;
 mod alter_client_quotas;
 mod alter_configs;
 mod alter_partition_reassignments;
+mod alter_sql_job;
 mod alter_user_scram_credentials;
 mod api_versions;
 mod broker_loggers;
@@ -39,6 +40,7 @@ mod describe_mirror_links;
 mod describe_producers;
 mod describe_quorum;
 mod describe_scram_keys;
+mod describe_sql_jobs;
 mod describe_topic_partitions;
 mod describe_transactions;
 mod describe_user_scram_credentials;
@@ -203,6 +205,8 @@ pub const TABLE: &[Entry] = &[
     view::<describe_scram_keys::DescribeScramKeys>(),
     controller::<copy_scram_users::CopyScramUsers>(),
     view::<describe_log_lines::DescribeLogLines>(),
+    controller::<alter_sql_job::AlterSqlJob>(),
+    view::<describe_sql_jobs::DescribeSqlJobs>(),
 ];
 
 /// APIs between nodes, by key. They are not in ApiVersions responses.

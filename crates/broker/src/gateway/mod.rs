@@ -1,4 +1,4 @@
-//! The gateway owner: sends Kafka requests of HTTP clients to any broker, this one included.
+//! The gateway owner: sends Kafka requests of HTTP clients and SQL workers to any broker, this one included.
 //!
 //! A request is handled as if its client had sent it to that broker itself, so that the client's ACLs and quotas apply. Other
 //! brokers get it in an envelope, as the controller gets forwarded requests. A request is sent at most once: its sender
@@ -26,13 +26,15 @@ const RESPONSE_TIMEOUT: Span = Span::from_secs(30);
 /// How long an unused link stays open.
 const IDLE_MAX: Span = Span::from_secs(60);
 
+/// A broker and a [lane](GatewayCall::in_lane). Each has a link of its own, because a link responds in order.
+type Route = (BrokerId, u64);
+
 /// A request without a response.
 #[derive(Debug)]
 struct Waiting {
     call: GatewayCall,
     deadline: Instant,
-    /// The broker that gets the request.
-    to: BrokerId,
+    to: Route,
     /// The version in which it was sent.
     version: i16,
 }
@@ -45,15 +47,15 @@ pub(crate) struct Gateway {
     rows: Rows,
     own: BrokerId,
     reactors: u16,
-    links: Links<BrokerId>,
+    links: Links<Route>,
     /// When each link was used last.
-    used: BTreeMap<BrokerId, Instant>,
+    used: BTreeMap<Route, Instant>,
     /// Bounded by the connections of the HTTP listeners, and by the requests that one HTTP request leads to.
     waiting: BTreeMap<u64, Waiting>,
     deadlines: BTreeSet<(Instant, u64)>,
     /// Requests that are sent once there is a link.
-    unsent: BTreeSet<(BrokerId, u64)>,
-    in_flight: InFlight<u64>,
+    unsent: BTreeSet<(Route, u64)>,
+    in_flight: InFlight<u64, Route>,
     last: u64,
 }
 
@@ -125,17 +127,18 @@ impl Gateway {
                 view.group_partition(group).and_then(|(_, state)| state.leader).unwrap_or(self.own)
             }
         };
-        self.waiting.insert(number, Waiting { call, deadline, to, version: 0 });
+        let route = (to, call.lane);
+        self.waiting.insert(number, Waiting { call, deadline, to: route, version: 0 });
         self.deadlines.insert((deadline, number));
         if to == self.own {
             return self.send_here(number, fx);
         }
         match view.peer_address(to).filter(|_| view.image.serves(to)) {
             Some(address) => {
-                self.links.ensure(to, &address, fx);
-                self.used.insert(to, now);
-                self.unsent.insert((to, number));
-                self.send_unsent(to, now, fx);
+                self.links.ensure(route, &address, fx);
+                self.used.insert(route, now);
+                self.unsent.insert((route, number));
+                self.send_unsent(route, now, fx);
             }
             None => self.finish(number, Err(GatewayError::Unavailable(to))),
         }
@@ -151,11 +154,13 @@ impl Gateway {
         };
         waiting.version = version;
         let request = LocalRequest { number, caller: waiting.call.caller.clone(), frame };
-        let reactor = u16::try_from(number % u64::from(self.reactors.max(1))).unwrap_or(0);
+        // A fetch session belongs to one reactor.
+        let turn = if waiting.call.lane == 0 { number } else { waiting.call.lane };
+        let reactor = u16::try_from(turn % u64::from(self.reactors.max(1))).unwrap_or(0);
         fx.send_to_reactor(reactor, ReactorMail::Run(request));
     }
 
-    fn send_unsent(&mut self, to: BrokerId, now: Instant, fx: &mut Effects) {
+    fn send_unsent(&mut self, to: Route, now: Instant, fx: &mut Effects) {
         if !self.links.is_up(to) {
             return;
         }
@@ -169,18 +174,18 @@ impl Gateway {
 
     fn send_there(
         &mut self,
-        to: BrokerId,
+        to: Route,
         number: u64,
         now: Instant,
         fx: &mut Effects,
     ) -> Result<(), GatewayError> {
         let Some(waiting) = self.waiting.get_mut(&number) else { return Ok(()) };
         let call = &waiting.call;
-        let served = self.links.served(to, call.key).ok_or(GatewayError::Unsupported(to))?;
-        let (version, frame) = call.encode(served).ok_or(GatewayError::Unsupported(to))?;
-        let envelope = call.caller.envelop_frame(frame).map_err(|_| GatewayError::Malformed(to))?;
+        let served = self.links.served(to, call.key).ok_or(GatewayError::Unsupported(to.0))?;
+        let (version, frame) = call.encode(served).ok_or(GatewayError::Unsupported(to.0))?;
+        let envelope = call.caller.envelop_frame(frame).map_err(|_| GatewayError::Malformed(to.0))?;
         waiting.version = version;
-        let sent = self.links.send_request(to, &envelope, fx).ok_or(GatewayError::Unsupported(to))?;
+        let sent = self.links.send_request(to, &envelope, fx).ok_or(GatewayError::Unsupported(to.0))?;
         self.in_flight.add(to, sent, number, now);
         Ok(())
     }
@@ -193,9 +198,9 @@ impl Gateway {
         self.finish(number, body.ok_or(GatewayError::Malformed(self.own)));
     }
 
-    fn link_event(&mut self, now: Instant, event: Option<LinkEvent<BrokerId>>, fx: &mut Effects) {
+    fn link_event(&mut self, now: Instant, event: Option<LinkEvent<Route>>, fx: &mut Effects) {
         match event {
-            Some(LinkEvent::Up { to, peer }) if peer.node != to => {
+            Some(LinkEvent::Up { to, peer }) if peer.node != to.0 => {
                 let down = self.links.reconnect(now, to, fx);
                 self.link_event(now, Some(down), fx);
             }
@@ -203,7 +208,7 @@ impl Gateway {
             Some(LinkEvent::Down { to, .. }) => self.lost(to),
             Some(LinkEvent::Response { to, number, version, mut body }) => {
                 if let Some(number) = self.in_flight.remove(to, u64::from(number.unsigned_abs())) {
-                    self.finish(number, unwrap(to, version, &mut body));
+                    self.finish(number, unwrap(to.0, version, &mut body));
                 }
             }
             None => {}
@@ -211,11 +216,11 @@ impl Gateway {
     }
 
     /// Requests over a lost link may have been carried out, and are not repeated.
-    fn lost(&mut self, to: BrokerId) {
+    fn lost(&mut self, to: Route) {
         let unsent = self.unsent.extract_if((to, 0)..=(to, u64::MAX), |_| true).map(|(_, number)| number);
         let lost: Vec<u64> = unsent.chain(self.in_flight.remove_all(to)).collect();
         for number in lost {
-            self.finish(number, Err(GatewayError::Unavailable(to)));
+            self.finish(number, Err(GatewayError::Unavailable(to.0)));
         }
     }
 
@@ -230,15 +235,15 @@ impl Gateway {
         while let Some((at, number)) = self.deadlines.first().copied()
             && at <= now
         {
-            let to = self.waiting.get(&number).map_or(self.own, |waiting| waiting.to);
+            let to = self.waiting.get(&number).map_or((self.own, 0), |waiting| waiting.to);
             self.unsent.remove(&(to, number));
             self.deadlines.pop_first();
-            self.finish(number, Err(GatewayError::Unavailable(to)));
+            self.finish(number, Err(GatewayError::Unavailable(to.0)));
         }
         for unresponsive in self.in_flight.expire(now, &mut self.links, fx) {
             self.lost(unresponsive);
         }
-        let idle: Vec<BrokerId> =
+        let idle: Vec<Route> =
             self.used.extract_if(.., |_, used| *used + IDLE_MAX <= now).map(|(id, _)| id).collect();
         for id in idle {
             self.links.close(id, fx);

@@ -357,6 +357,7 @@ fn send_command(
         | Command::AlterScramUsers { .. }
         | Command::CopyScramUsers { .. }
         | Command::AlterQuotas { .. }
+        | Command::AlterSqlJob(_)
         | Command::Delegation(_) => None,
     }
 }

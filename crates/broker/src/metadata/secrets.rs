@@ -36,9 +36,11 @@ impl Metadata {
     }
 }
 
-/// The encrypted settings of all links and brokers.
+/// The encrypted settings of all links, brokers and jobs.
 fn secrets(image: &Image) -> impl Iterator<Item = (&Resource, &str, &str)> {
-    let all = image.configs_of(ResourceKind::MirrorLink).chain(image.configs_of(ResourceKind::Broker));
+    let all = [ResourceKind::MirrorLink, ResourceKind::Broker, ResourceKind::SqlJob]
+        .into_iter()
+        .flat_map(|kind| image.configs_of(kind));
     all.flat_map(|(resource, set)| {
         let secrets =
             set.iter().filter(|(key, _)| secret_place(resource.kind, &resource.name, key).is_some());

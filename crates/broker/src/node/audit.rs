@@ -160,6 +160,7 @@ pub(crate) fn named(command: &Command) -> Vec<String> {
                 format!("quotas of {entity}: {}", keys.join(" "))
             })
             .collect(),
+        Command::AlterSqlJob(change) => vec![change.to_string()],
         Command::Delegation(DelegationCommand::Create(new)) => {
             vec![format!("delegation token for {}", new.owner)]
         }

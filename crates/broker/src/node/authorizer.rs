@@ -3,7 +3,7 @@
 use crate::node::caller::Caller;
 use cluster::Image;
 use cluster::acl::{Policy, Subject};
-use cluster::config::NodeConfig;
+use cluster::config::{NodeConfig, SqlJob};
 use core::fmt::Debug;
 use std::sync::Arc;
 
@@ -50,9 +50,22 @@ impl Authorizer for StandardAuthorizer {
             groups: principal.groups(),
         };
         for (action, allowed) in actions.iter().zip(allowed) {
-            *allowed = self.policy.allows(&image.acls, &subject, action);
+            *allowed = caller.job().is_some_and(|job| is_granted(job, action))
+                || self.policy.allows(&image.acls, &subject, action);
         }
     }
+}
+
+/// A job's worker may use the job's state topic, group and transactional id, whatever its owner may.
+fn is_granted(job: &str, Action { operation, resource, name }: &Action<'_>) -> bool {
+    let own = if *resource == ResourceType::Topic {
+        SqlJob::state_topic_name(job)
+    } else {
+        SqlJob::client_name(job)
+    };
+    [ResourceType::Topic, ResourceType::Group, ResourceType::TransactionalId].contains(resource)
+        && [Operation::Read, Operation::Write, Operation::Describe].contains(operation)
+        && *name == Some(&own)
 }
 
 /// The authorizer that the settings of a node choose.

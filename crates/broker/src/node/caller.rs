@@ -53,8 +53,15 @@ pub struct Software {
 
 /// The client id of nodes that copy records from other clusters.
 pub(crate) const COPIER: &str = "ottla-mirrors";
+/// Begins the listener of SQL workers, which the name of their job follows. No configured listener has a colon.
+const WORKER_LISTENER: &str = "SQL:";
 /// The type of principals that are nodes. Clients have others.
 const NODE_KIND: &str = "Node";
+
+/// Whether the clients of a listener reach brokers through the gateway of their node.
+pub(crate) fn is_of_workers(listener: &str) -> bool {
+    listener.starts_with(WORKER_LISTENER)
+}
 
 impl Principal {
     /// The principal of a client that did not have to authenticate.
@@ -128,6 +135,17 @@ impl Caller {
     #[must_use]
     pub fn of_copier(id: BrokerId) -> Self {
         Self { client_id: Some(Str::from_static(COPIER)), ..Self::of_node(id) }
+    }
+
+    /// The SQL worker that runs a job, or a query, with the permissions of a client.
+    #[must_use]
+    pub fn of_worker(principal: Principal, host: IpAddr, job: Option<&str>) -> Self {
+        Self { principal, ..Self::new(host, format!("{WORKER_LISTENER}{}", job.unwrap_or_default()).into()) }
+    }
+
+    /// The job whose worker this is.
+    pub(crate) fn job(&self) -> Option<&str> {
+        self.listener.strip_prefix(WORKER_LISTENER).filter(|job| !job.is_empty())
     }
 
     /// Whether a request with this client id comes from a mirror link of this cluster.

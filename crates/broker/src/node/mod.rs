@@ -24,6 +24,7 @@ pub(crate) mod recent_log;
 pub(crate) mod request;
 pub(crate) mod routes;
 pub(crate) mod shared;
+pub(crate) mod sql_jobs;
 pub(crate) mod telemetry;
 pub(crate) mod throttles;
 pub(crate) mod token_credentials;

@@ -9,6 +9,7 @@ use crate::node::latency::Latencies;
 use crate::node::loggers::Loggers;
 use crate::node::mirrors::MirrorLinks;
 use crate::node::quotas::QuotaUse;
+use crate::node::sql_jobs::JobStatuses;
 use crate::node::telemetry::Telemetry;
 use crate::node::throttles::Throttles;
 use crate::node::token_credentials::TokenCredentials;
@@ -45,6 +46,8 @@ pub struct Shared {
     pub(crate) schemas: KnownSchemas,
     /// How far partitions are copied from other clusters.
     pub mirrors: MirrorLinks,
+    /// What the SQL jobs on this node do.
+    pub sql_jobs: JobStatuses,
     /// The metrics that clients have pushed.
     pub telemetry: Telemetry,
     /// What the node waits for, until it serves.
@@ -80,6 +83,7 @@ impl Shared {
             counters: Counters::default(),
             schemas: KnownSchemas::default(),
             mirrors: MirrorLinks::default(),
+            sql_jobs: JobStatuses::default(),
             telemetry: Telemetry::new(rng),
             waits_for: Mutex::default(),
         }

@@ -3,6 +3,7 @@
 
 use crate::node::audit::AuditLog;
 use crate::node::authorizer::Authorizer;
+use crate::node::caller::is_of_workers;
 use crate::node::departures::Departures;
 use crate::node::identity::Address;
 use crate::node::key_stores::CheckStores;
@@ -14,6 +15,7 @@ use base::{BrokerId, LeaderEpoch, PartitionIndex, Span, TopicId, Uuid};
 use cluster::config::{ConfigError, ConnectionLimits, Layers, NodeConfig, Overrides, SEGMENT_BYTES_MIN};
 use cluster::controller::{NewTopic, OTTLA_VERSION, TRANSACTION_VERSION};
 use cluster::{AUDIT_TOPIC, Image, OFFSETS_TOPIC, PartitionState, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, Topic};
+use cluster::{Endpoint, Registration};
 use coordinator::transaction::TransactionVersion;
 use replica::Replica;
 use rpds::RedBlackTreeMapSync;
@@ -89,11 +91,20 @@ pub(crate) struct BrokerEndpoint<'a> {
     pub(crate) fenced: bool,
 }
 
+/// For workers an address only names a broker, and those for other nodes differ.
+fn endpoint_for_workers(broker: &Registration) -> Option<&Endpoint> {
+    broker.peer_endpoint().or(broker.endpoints.first())
+}
+
 impl View {
     /// All registered brokers that clients of a listener can reach.
     pub(crate) fn brokers<'a>(&'a self, listener: &'a str) -> impl Iterator<Item = BrokerEndpoint<'a>> {
         self.image.brokers().filter_map(move |broker| {
-            let endpoint = broker.endpoint(listener)?;
+            let endpoint = if is_of_workers(listener) {
+                endpoint_for_workers(broker)
+            } else {
+                broker.endpoint(listener)
+            }?;
             Some(BrokerEndpoint {
                 id: broker.id,
                 host: &endpoint.host,
@@ -102,6 +113,20 @@ impl View {
                 fenced: broker.fenced,
             })
         })
+    }
+
+    /// The broker that SQL workers know by this address.
+    #[must_use]
+    pub fn broker_of_workers(&self, host: &str, port: u16) -> Option<BrokerId> {
+        let is_meant = |broker: &&Registration| {
+            endpoint_for_workers(broker).is_some_and(|at| (&*at.host, at.port) == (host, port))
+        };
+        self.image
+            .brokers()
+            .map(|broker| &**broker)
+            .filter(is_meant)
+            .min_by_key(|broker| broker.fenced)
+            .map(|broker| broker.id)
     }
 
     /// A broker that serves, as clients of a listener see it.

@@ -7,46 +7,41 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// Requests by node and correlation number, each with what its response is for.
 #[derive(Debug)]
-pub(crate) struct InFlight<T> {
-    requests: BTreeMap<(BrokerId, u64), T>,
+pub(crate) struct InFlight<T, K = BrokerId> {
+    requests: BTreeMap<(K, u64), T>,
     /// When the link of each request is given up, in this order. Requests that have been answered are skipped.
-    deadlines: VecDeque<(Instant, (BrokerId, u64))>,
+    deadlines: VecDeque<(Instant, (K, u64))>,
     timeout: Span,
 }
 
-impl<T> InFlight<T> {
+impl<T, K: Copy + Ord + std::fmt::Debug> InFlight<T, K> {
     /// Nodes have to respond within `timeout`.
     pub(crate) const fn new(timeout: Span) -> Self {
         Self { requests: BTreeMap::new(), deadlines: VecDeque::new(), timeout }
     }
 
-    pub(crate) fn add(&mut self, to: BrokerId, number: i32, request: T, now: Instant) {
+    pub(crate) fn add(&mut self, to: K, number: i32, request: T, now: Instant) {
         let key = (to, u64::from(number.unsigned_abs()));
         self.requests.insert(key, request);
         self.deadlines.push_back((now + self.timeout, key));
     }
 
-    pub(crate) fn contains(&self, to: BrokerId, number: u64) -> bool {
+    pub(crate) fn contains(&self, to: K, number: u64) -> bool {
         self.requests.contains_key(&(to, number))
     }
 
     /// The request that a node has responded to.
-    pub(crate) fn remove(&mut self, to: BrokerId, number: u64) -> Option<T> {
+    pub(crate) fn remove(&mut self, to: K, number: u64) -> Option<T> {
         self.requests.remove(&(to, number))
     }
 
     /// The requests to a node whose link is gone: they will have no response.
-    pub(crate) fn remove_all(&mut self, to: BrokerId) -> Vec<T> {
+    pub(crate) fn remove_all(&mut self, to: K) -> Vec<T> {
         self.requests.extract_if((to, 0)..=(to, u64::MAX), |_, _| true).map(|(_, request)| request).collect()
     }
 
     /// Closes the links of nodes that do not respond in time. Their requests are to be removed.
-    pub(crate) fn expire(
-        &mut self,
-        now: Instant,
-        links: &mut Links<BrokerId>,
-        fx: &mut Effects,
-    ) -> BTreeSet<BrokerId> {
+    pub(crate) fn expire(&mut self, now: Instant, links: &mut Links<K>, fx: &mut Effects) -> BTreeSet<K> {
         let mut unresponsive = BTreeSet::new();
         while let Some((at, key)) = self.deadlines.front().copied()
             && (at <= now || !self.requests.contains_key(&key))

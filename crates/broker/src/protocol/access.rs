@@ -157,6 +157,8 @@ impl<'a> Access<'a> {
             // Roles are part of the ACLs, and links bring ACLs and users with them. To change one takes the right to change
             // those.
             ResourceKind::MirrorLink | ResourceKind::Role => self.links_and_roles(),
+            // Its settings name the owner with whose permissions it runs.
+            ResourceKind::SqlJob => Err(ErrorCode::InvalidRequest),
         }
     }
 

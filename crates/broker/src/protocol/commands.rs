@@ -58,6 +58,7 @@ pub(crate) fn restrict(access: &Access<'_>, command: &mut Command) -> Refusals {
         | Command::CopyScramUsers { .. }
         | Command::AlterQuotas { .. }
         // These were checked when the command was made, or depend on the token.
+        | Command::AlterSqlJob(_)
         | Command::Delegation(_) => Refusals::new(),
     }
 }

@@ -10,6 +10,7 @@ use crate::node::owner::Owner;
 use crate::node::quotas::{QuotaClient, QuotaUse};
 use crate::node::request::RawRequest;
 use crate::node::shared::{ProducerIds, Shared};
+use crate::node::sql_jobs::JobStatuses;
 use crate::node::telemetry::Telemetry;
 use crate::node::view::View;
 use crate::protocol::frame;
@@ -30,6 +31,7 @@ pub(crate) struct ViewContext<'a> {
     pub(crate) loggers: &'a Loggers,
     pub(crate) quotas: &'a QuotaUse,
     pub(crate) mirrors: &'a MirrorLinks,
+    pub(crate) sql_jobs: &'a JobStatuses,
     pub(crate) telemetry: &'a Telemetry,
     /// The client that sent the request.
     pub(crate) caller: &'a Caller,
@@ -43,7 +45,7 @@ pub(crate) struct ViewContext<'a> {
 impl<'a> ViewContext<'a> {
     /// The context of a new request for which the controller is not needed.
     pub(crate) fn new(view: &'a View, shared: &'a Shared, caller: &'a Caller, now: Instant) -> Self {
-        let Shared { producer_ids, disk, loggers, quotas, mirrors, telemetry, .. } = shared;
+        let Shared { producer_ids, disk, loggers, quotas, mirrors, sql_jobs, telemetry, .. } = shared;
         Self {
             view,
             producer_ids,
@@ -51,6 +53,7 @@ impl<'a> ViewContext<'a> {
             loggers,
             quotas,
             mirrors,
+            sql_jobs,
             telemetry,
             caller,
             controller_replied: true,

@@ -5,6 +5,7 @@ use crate::output::note;
 use clap::ValueEnum;
 use formats::files::csv_cell;
 use formats::json_text::JsonText;
+use jobs::protocol::Column;
 use serde_json::Value;
 use std::borrow::Cow;
 use std::io::{self, BufWriter, IsTerminal as _, Stdout, Write as _};
@@ -45,11 +46,10 @@ impl Printer {
     }
 
     /// Begins a result with the worker's description of it.
-    pub(super) fn begin(&mut self, result: &Value) -> Done {
+    pub(super) fn begin(&mut self, columns: &[Column], is_updating: bool) -> Done {
         let is_first = self.names.is_empty();
-        self.is_updating = result["updating"] == true;
-        let names =
-            result["columns"].as_array().into_iter().flatten().filter_map(|column| column["name"].as_str());
+        self.is_updating = is_updating;
+        let names = columns.iter().map(|column| column.name.as_str());
         self.names = self.is_updating.then_some(CHANGE).into_iter().chain(names).map(str::to_owned).collect();
         self.widths = vec![0; self.names.len()];
         if !is_first && self.format != Format::Json {
@@ -150,7 +150,7 @@ fn text(value: JsonText<'_>) -> Cow<'_, str> {
 }
 
 /// Escapes control characters, which would break a line or command the terminal.
-pub(super) fn visible(text: &str) -> String {
+pub(crate) fn visible(text: &str) -> String {
     text.chars().fold(String::with_capacity(text.len()), |mut visible, c| {
         if c.is_control() {
             visible.extend(c.escape_default());

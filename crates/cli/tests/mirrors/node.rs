@@ -1,11 +1,11 @@
 //! A node, and what the tests do with it.
 
+pub(crate) use crate::eventually::eventually;
 use base::EndOffset;
 use client::core::{Target, parse_addresses};
 use client::{Admin, ClusterSettings, GroupOffset, OffsetSpec};
 use std::io::Write as _;
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 use wire::add_partitions_to_txn::{AddPartitionsToTxnRequest, AddPartitionsToTxnTopic};
 use wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use wire::find_coordinator::FindCoordinatorRequest;
@@ -28,25 +28,6 @@ pub(crate) struct Node {
     process: Child,
     pub(crate) address: String,
     _data: tempfile::TempDir,
-}
-
-/// Waits for at least two minutes until `look` returns what `is_right` accepts.
-#[track_caller]
-#[expect(clippy::disallowed_methods, reason = "real nodes take real time")]
-pub(crate) fn eventually<T: std::fmt::Debug>(
-    mut look: impl FnMut() -> T,
-    is_right: impl Fn(&T) -> bool,
-) -> T {
-    let mut seen = look();
-    for _ in 0..400 {
-        if is_right(&seen) {
-            break;
-        }
-        std::thread::sleep(Duration::from_millis(300));
-        seen = look();
-    }
-    assert!(is_right(&seen), "still {seen:?}");
-    seen
 }
 
 /// Whether the output has a text, with any spacing.

@@ -1,49 +1,14 @@
 //! Queries of topics: formats, transactions, compaction, permissions, and following.
 
-use crate::{OTTLA, dev, run};
+use super::node::Node;
+use crate::run;
 use client::core::parse_addresses;
 use client::{ProducerRecord, ProducerSettings, TransactionSettings, TransactionalProducer};
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader, Lines};
-use std::net::TcpListener;
-use std::process::{Child, ChildStderr, ChildStdout, Command, Stdio};
-
-struct Node {
-    process: Child,
-    data: tempfile::TempDir,
-    kafka: String,
-    registry: String,
-}
+use std::process::{Child, ChildStderr, ChildStdout, Stdio};
 
 impl Node {
-    fn new(settings: &[&str]) -> Self {
-        let registry = format!("http://{}", TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap());
-        let listener = format!("ottla.schema.registry.listeners={registry}");
-        let (process, data, [kafka, _]) =
-            dev::start(&[&[&listener, "transaction.state.log.num.partitions=1"], settings].concat());
-        Self { process, data, kafka, registry }
-    }
-
-    fn command(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new(OTTLA);
-        command.args(arguments).current_dir(self.data.path());
-        command.env("OTTLA_BOOTSTRAP_SERVER", &self.kafka).env("OTTLA_SCHEMA_REGISTRY", &self.registry);
-        command
-    }
-
-    #[track_caller]
-    fn say(&self, command: &str, input: &str) {
-        let (exit, _, error) = run(&mut self.command(&command.split(' ').collect::<Vec<_>>()), input);
-        assert_eq!(exit, 0, "{command}: {error}");
-    }
-
-    /// The lines of a result in CSV without its header, or the error.
-    fn query(&self, sql: &str) -> String {
-        let (exit, output, error) =
-            run(&mut self.command(&["sql", sql, "--format", "csv", "--timeout", "90"]), "");
-        if exit == 0 { output.lines().skip(1).collect::<Vec<_>>().join(" ") } else { error }
-    }
-
     fn follow(&self, sql: &str) -> Follower {
         let mut process = self
             .command(&["sql", sql, "--follow", "--format", "csv"])
@@ -55,13 +20,6 @@ impl Node {
         let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
         assert!(lines.next().unwrap().unwrap().starts_with("$op,"));
         Follower { process, lines, notes, table: BTreeSet::new() }
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        self.process.kill().unwrap();
-        self.process.wait().unwrap();
     }
 }
 
@@ -298,19 +256,7 @@ fn columns_come_from_the_schemas_of_the_records() {
 
 #[test]
 fn a_query_has_the_permissions_of_its_user() {
-    let node = Node::new(&[
-        "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT",
-        "sasl.enabled.mechanisms=PLAIN",
-        "listener.name.plaintext.plain.sasl.jaas.config=Plain required user_admin=admin user_jana=jana;",
-        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-        "super.users=User:admin",
-    ]);
-    for user in ["admin", "jana"] {
-        let settings = format!(
-            "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\nsasl.username={user}\nsasl.password={user}\n"
-        );
-        std::fs::write(node.data.path().join(user), settings).unwrap();
-    }
+    let node = Node::secure(&[]);
     node.say("produce t --command-config admin", r#"{"secret":7}"#);
     let query = |sql| run(&mut node.command(&["sql", sql, "--command-config", "jana"]), "");
     let allow = |operation| {

@@ -3,7 +3,7 @@
 use super::clock::seed;
 use super::driver::{Driven, Driver};
 use crate::core::consumer::{
-    ConsumedOffsets, Consumer as ConsumerCore, ConsumerEvent, ConsumerRecord, ConsumerSettings,
+    ConsumedOffsets, Consumer as ConsumerCore, ConsumerEvent, ConsumerRecord, ConsumerSettings, Fetched,
     GroupProtocol, Seek, TopicPartition,
 };
 use base::EndOffset;
@@ -89,6 +89,12 @@ impl Consumer {
     #[must_use]
     pub fn position(&self, partition: &TopicPartition) -> Option<EndOffset> {
         self.driver.act_lazily(|core, (), _| core.position(partition))
+    }
+
+    /// What the latest fetch of a partition has shown. `None` before the first one, and after one has failed.
+    #[must_use]
+    pub fn fetched(&self, partition: &TopicPartition) -> Option<Fetched> {
+        self.driver.act_lazily(|core, (), now| core.fetched(now, partition))
     }
 
     /// Joins the group of the settings and reads what it assigns.

@@ -18,6 +18,7 @@ mod own_keys;
 mod registered;
 mod review;
 mod schemas;
+mod sql_job;
 mod stores;
 mod throttle;
 mod topic;
@@ -42,14 +43,15 @@ pub use node::{
     FetchConfig, GroupCoordinatorConfig, HTTP_LISTENER, HttpConfig, HttpListener, INTER_BROKER_LEVEL,
     IssuerConfig, KerberosConfig, Listener, ListenerConfig, LogConfig, LogUpkeep, NetworkConfig, NodeConfig,
     NodeIdentities, NodeLogin, PeerConfig, QuorumConfig, QuotaConfig, ReplicationConfig, Roles, Route,
-    SaslConfig, SaslListener, SecurityProtocol, StoreConfig, TlsConfig, TransactionCoordinatorConfig, Voter,
-    is_wildcard, jaas_settings,
+    SaslConfig, SaslListener, SecurityProtocol, SqlConfig, StoreConfig, TlsConfig,
+    TransactionCoordinatorConfig, Voter, is_wildcard, jaas_settings,
 };
 pub use own_keys::{CLUSTER_ID_KEY, KAFKA_ENVIRONMENT_KEY};
 pub use registered::RegisteredSettings;
 pub(crate) use registered::{affects_elections, is_unclean_election_vetoed, sets_durability};
 pub use review::{Review, data_dirs, review};
 pub use schemas::{SchemaCheck, SchemaChecks, SubjectName};
+pub use sql_job::{JobOwner, SQL_JOBS_LEVEL, SqlJob};
 pub use stores::store_key;
 pub use throttle::{
     FOLLOWER_RATE_KEY, FOLLOWER_THROTTLED_KEY, LEADER_RATE_KEY, LEADER_THROTTLED_KEY, ThrottleRates,
@@ -122,6 +124,8 @@ pub enum ResourceKind {
     MirrorLink = 64,
     /// A role, by name. Its keys are its members, and [`ROLE_DESCRIPTION`].
     Role = 65,
+    /// A SQL job, by name. Only the APIs of jobs read and change it.
+    SqlJob = 66,
 }
 
 /// The key of a role with a text for people. The others are its members, such as `User:alice`.
@@ -141,6 +145,7 @@ impl ResourceKind {
             32 => Some(Self::Group),
             64 => Some(Self::MirrorLink),
             65 => Some(Self::Role),
+            66 => Some(Self::SqlJob),
             _ => None,
         }
     }
@@ -153,7 +158,12 @@ pub fn topic_keys() -> impl Iterator<Item = &'static ConfigKey> {
 
 /// Every broker key, our own last.
 pub fn broker_keys() -> impl Iterator<Item = &'static ConfigKey> {
-    broker_keys::BROKER_KEYS.iter().chain(hidden_keys()).chain(own_keys::OWN_KEYS).chain(node::HTTP_KEYS)
+    broker_keys::BROKER_KEYS
+        .iter()
+        .chain(hidden_keys())
+        .chain(own_keys::OWN_KEYS)
+        .chain(node::HTTP_KEYS)
+        .chain(node::SQL_KEYS)
 }
 
 /// True for a key that is not described where nobody has set it.
@@ -182,6 +192,7 @@ pub(crate) fn is_of_logins(name: &str) -> bool {
 pub fn secret_place(kind: ResourceKind, resource: &str, key: &str) -> Option<String> {
     match kind {
         ResourceKind::MirrorLink => mirror::is_stored_secret(key).then(|| link_secret_place(resource, key)),
+        ResourceKind::SqlJob => (key == SqlJob::SECRETS_KEY).then(|| SqlJob::secrets_place(resource)),
         ResourceKind::Broker => store_key(key)?.1.is_sensitive().then(|| format!("broker {resource}: {key}")),
         ResourceKind::Topic
         | ResourceKind::BrokerLogger
@@ -226,7 +237,10 @@ pub fn key_of(kind: ResourceKind, name: &str) -> Option<&'static ConfigKey> {
         ResourceKind::Broker => broker_key(name).or_else(|| listener_key(name)),
         ResourceKind::Group => group_keys().find(|key| key.name == name),
         ResourceKind::MirrorLink => mirror_link_keys().find(|key| key.name == name),
-        ResourceKind::BrokerLogger | ResourceKind::ClientMetrics | ResourceKind::Role => None,
+        ResourceKind::BrokerLogger
+        | ResourceKind::ClientMetrics
+        | ResourceKind::Role
+        | ResourceKind::SqlJob => None,
     }
 }
 

@@ -127,6 +127,8 @@ fn check_owner(image: &Image, resource: &Resource) -> Outcome<()> {
             check_name("link", &resource.name)
         }
         ResourceKind::Role => check_role(image, resource),
+        // The controller itself encrypts their secrets anew.
+        ResourceKind::SqlJob => Ok(()),
     }
 }
 
@@ -143,7 +145,7 @@ fn check_role(image: &Image, role: &Resource) -> Outcome<()> {
     Ok(())
 }
 
-fn check_name(what: &str, name: &str) -> Outcome<()> {
+pub(super) fn check_name(what: &str, name: &str) -> Outcome<()> {
     let is_plain = |sign: char| sign.is_ascii_alphanumeric() || matches!(sign, '-' | '_' | '.');
     if name.is_empty() || name.len() > NAME_MAX || !name.chars().all(is_plain) {
         let message = format!(
@@ -154,7 +156,7 @@ fn check_name(what: &str, name: &str) -> Outcome<()> {
     Ok(())
 }
 
-/// The longest name of a link or a role.
+/// The longest name of a link, a role or a job.
 const NAME_MAX: usize = 100;
 /// The most roles. Each node has them in memory, and looks at those of a client for each of its requests.
 const ROLES_MAX: usize = 1_000;
@@ -233,7 +235,7 @@ fn check_value(resource: &Resource, key: &str, value: &str) -> Result<(), Config
             "A role has members such as User:alice or Group:analysts with the value {ROLE_MEMBER}, not {key}={value}"
         ))),
         // They are checked together.
-        ResourceKind::ClientMetrics => Ok(()),
+        ResourceKind::ClientMetrics | ResourceKind::SqlJob => Ok(()),
         ResourceKind::BrokerLogger => {
             Err(ConfigError("This kind of config is not kept by the controller.".into()))
         }
@@ -283,7 +285,7 @@ fn check_together(resource: &Resource, set: &Overrides) -> Outcome<()> {
     Ok(())
 }
 
-fn difference(resource: &Resource, before: &Overrides, after: &Overrides) -> Vec<Record> {
+pub(super) fn difference(resource: &Resource, before: &Overrides, after: &Overrides) -> Vec<Record> {
     let record = |key: &String, value: Option<String>| Record::Config {
         resource: resource.clone(),
         key: key.clone(),

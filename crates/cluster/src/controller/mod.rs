@@ -19,6 +19,7 @@ mod partitions;
 mod quotas;
 mod scram;
 mod settings;
+mod sql_jobs;
 mod topics;
 
 use crate::acl::{Acl, AclFilter};
@@ -46,6 +47,7 @@ pub use names::check_topic_name;
 pub use partitions::{Assignment, PartitionChange};
 pub use quotas::QuotaChange;
 pub use scram::{CopiedUser, OTHER_PASSWORD, ScramChange};
+pub use sql_jobs::{JobAction, JobChange};
 pub use topics::{CreatedTopic, Factor, GrowTopic, NewTopic, TopicRef};
 
 /// Producer ids that one allocation hands out.
@@ -208,6 +210,8 @@ pub enum Command {
     },
     /// Create, change and remove delegation tokens.
     Delegation(DelegationCommand),
+    /// Create, change or delete a SQL job.
+    AlterSqlJob(JobChange),
 }
 
 /// The controller's reply.
@@ -363,6 +367,7 @@ impl Machine for Controller {
             Command::AlterQuotas { changes, validate_only } => {
                 quotas::alter(image, &changes, validate_only, &mut records)
             }
+            Command::AlterSqlJob(change) => Reply::Done(sql_jobs::alter(image, soft, change, &mut records)),
             Command::Delegation(command) => delegation::decide(image, soft, now.wall, command, &mut records),
         };
         eligibility::reconcile(image, soft, &mut records);

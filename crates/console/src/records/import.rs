@@ -1,53 +1,18 @@
 //! Writes the records of a file. The browser sends it in pieces, which end where a record does, first all of them to be checked.
 //! Nothing of a piece is written if one of its lines is no record.
 
+use super::batches::{WrongLines, add, write};
 use super::export::format;
-use super::produce::{partition_of, request};
+use super::produce::partition_of;
 use crate::node::Cluster;
 use crate::problem::Problem;
 use crate::schemas::Found;
 use crate::session::Session;
-use crate::tasks;
-use base::{BrokerId, PartitionIndex};
-use broker::{Operation, ResourceType, Target};
-use cluster::Topic;
+use base::PartitionIndex;
+use broker::{Operation, ResourceType};
 use formats::files::{FileRecord, RecordFile};
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, HashMap, VecDeque};
-use wire::produce::PartitionProduceResponse;
-use wire::record::{BatchBuilder, BatchMeta, RecordFields, RecordHeader};
-
-/// How many lines that are wrong are named. The others are counted.
-const WRONG_MAX: usize = 20;
-
-/// Lines that are no records, or were not written.
-#[derive(Debug, Default)]
-struct WrongLines {
-    first: Vec<(u64, String)>,
-    count: u64,
-}
-
-impl WrongLines {
-    fn add(&mut self, line: u64, why: impl Into<String>) {
-        self.count += 1;
-        self.first.push((line, why.into()));
-        self.first.sort_unstable();
-        self.first.truncate(WRONG_MAX);
-    }
-
-    fn respond(&self, file: &RecordFile, records: u64) -> Value {
-        let remarks: Vec<_> =
-            file.remarks().counts().map(|(says, count)| json!({ "says": says, "count": count })).collect();
-        let wrong = self.first.iter().map(|(line, why)| json!({ "line": line, "says": why }));
-        json!({ "records": records, "wrong": wrong.collect::<Vec<_>>(), "wrong_lines": self.count, "remarks": remarks })
-    }
-}
-
-/// Records for one partition, with the numbers of their lines.
-struct Batch {
-    lines: Vec<u64>,
-    builder: BatchBuilder,
-}
+use std::collections::{BTreeMap, HashMap};
 
 /// `POST topics/T/import`.
 pub(crate) async fn import<C: Cluster>(
@@ -82,10 +47,17 @@ pub(crate) async fn import<C: Cluster>(
         }
     }
     if body["dry_run"] == true || wrong.count > 0 {
-        return Ok(wrong.respond(&file, if body["dry_run"] == true { count } else { 0 }));
+        return Ok(respond(&wrong, &file, if body["dry_run"] == true { count } else { 0 }));
     }
     write(session, &topic, batches, &mut wrong).await;
-    Ok(wrong.respond(&file, count - wrong.count))
+    Ok(respond(&wrong, &file, count - wrong.count))
+}
+
+fn respond(lines: &WrongLines, file: &RecordFile, records: u64) -> Value {
+    let remarks: Vec<_> =
+        file.remarks().counts().map(|(says, count)| json!({ "says": says, "count": count })).collect();
+    let wrong = lines.first.iter().map(|(line, why)| json!({ "line": line, "says": why }));
+    json!({ "records": records, "wrong": wrong.collect::<Vec<_>>(), "wrong_lines": lines.count, "remarks": remarks })
 }
 
 /// The records of a text with the numbers of their lines.
@@ -142,96 +114,4 @@ async fn encode<C: Cluster>(
         }
     }
     encoded
-}
-
-fn add(batches: &mut VecDeque<Batch>, (line, record): (u64, &FileRecord), bytes_max: usize) {
-    let headers: Vec<RecordHeader<'_>> =
-        record.headers.iter().map(|(key, value)| RecordHeader { key, value: value.as_deref() }).collect();
-    let fields = RecordFields {
-        timestamp: record.timestamp.unwrap_or_default(),
-        key: record.key.as_deref(),
-        value: record.value.as_deref(),
-        headers: &headers,
-    };
-    let room = bytes_max.saturating_sub(BatchBuilder::record_bytes_max(&fields));
-    if batches.back().is_none_or(|batch| batch.builder.total_bytes() > room) {
-        batches.push_back(Batch { lines: Vec::new(), builder: BatchBuilder::new(BatchMeta::default()) });
-    }
-    if let Some(batch) = batches.back_mut() {
-        batch.builder.push(&fields);
-        batch.lines.push(line);
-    }
-}
-
-/// Writes the batches of each partition in order: one at a time, because a request may have only one.
-async fn write<C: Cluster>(
-    session: &Session<C>,
-    topic: &Topic,
-    mut batches: BTreeMap<i32, VecDeque<Batch>>,
-    wrong: &mut WrongLines,
-) {
-    while !batches.is_empty() {
-        let mut of_leaders: BTreeMap<BrokerId, Vec<(i32, Batch)>> = BTreeMap::new();
-        for (index, waiting) in &mut batches {
-            let Some(batch) = waiting.pop_front() else { continue };
-            match topic.partition(PartitionIndex(*index)).and_then(|state| state.leader) {
-                Some(leader) => of_leaders.entry(leader).or_default().push((*index, batch)),
-                None => {
-                    batch
-                        .lines
-                        .iter()
-                        .for_each(|line| wrong.add(*line, format!("partition {index} has no leader")));
-                }
-            }
-        }
-        batches.retain(|_, waiting| !waiting.is_empty());
-        let send = |(leader, batches)| {
-            Box::pin(write_to(session, topic, leader, batches)) as tasks::Boxed<'_, Vec<(u64, String)>>
-        };
-        let failed = tasks::all(of_leaders.into_iter().map(send).collect()).await;
-        failed.into_iter().flatten().for_each(|(line, why)| wrong.add(line, why));
-    }
-}
-
-/// Writes a batch to each of several partitions of a broker. Returns the lines that were not written.
-async fn write_to<C: Cluster>(
-    session: &Session<C>,
-    topic: &Topic,
-    leader: BrokerId,
-    batches: Vec<(i32, Batch)>,
-) -> Vec<(u64, String)> {
-    let (mut lines, mut builders) = (BTreeMap::new(), Vec::new());
-    for (index, batch) in batches {
-        lines.insert(index, batch.lines);
-        builders.push((index, batch.builder));
-    }
-    let response = match session.change(Target::Broker(leader), request(topic, builders)).await {
-        Ok(response) => {
-            session.wait_for_quota(response.throttle_time_ms).await;
-            response
-        }
-        Err(problem) => {
-            let why = format!("{}. It may have been written or not", problem.says());
-            return lines.into_values().flatten().map(|line| (line, why.clone())).collect();
-        }
-    };
-    let written = response.responses.into_iter().flat_map(|topic| topic.partition_responses);
-    let failed = written.filter(|partition| partition.error_code != 0);
-    failed
-        .flat_map(|partition| reasons(&partition, lines.get(&partition.index).map_or(&[], Vec::as_slice)))
-        .collect()
-}
-
-/// Why the lines of a batch were not written. Some errors concern single records.
-fn reasons(partition: &PartitionProduceResponse, lines: &[u64]) -> Vec<(u64, String)> {
-    let Err(problem) = Problem::check(partition.error_code, partition.error_message.as_deref()) else {
-        return Vec::new();
-    };
-    let own = |at: usize| {
-        let errors = &partition.record_errors;
-        let error = errors.iter().find(|error| usize::try_from(error.batch_index) == Ok(at))?;
-        error.batch_index_error_message.as_deref().map(str::to_owned)
-    };
-    let reason = |(at, line): (usize, &u64)| (*line, own(at).unwrap_or_else(|| problem.says().to_owned()));
-    lines.iter().enumerate().map(reason).collect()
 }

@@ -1,10 +1,12 @@
 //! Records of a topic: searched, one by one, live, and new ones; to files and from files.
 
+mod batches;
 mod decode;
 mod export;
 mod fetch;
 mod filter;
 mod import;
+mod ingest;
 mod produce;
 mod search;
 mod show;
@@ -16,6 +18,7 @@ mod timeline;
 pub(crate) use export::export;
 pub(crate) use fetch::one;
 pub(crate) use import::import;
+pub(crate) use ingest::ingest;
 pub(crate) use produce::produce;
 pub(crate) use search::search;
 pub(crate) use tail::tail;

@@ -6,7 +6,7 @@ use super::console_ticket::{EndedTickets, Ticket};
 use super::login::{caller, guards_brokers};
 use super::schemas::SchemaService;
 use super::{HttpState, Phase, State};
-use crate::{gateway, settings};
+use crate::{gateway, settings, sql};
 use auth::Secret;
 use auth::sasl::PasswordDigest;
 use base::{BrokerId, Now, Span};
@@ -38,6 +38,9 @@ const START_LOOK: Duration = Duration::from_secs(1);
 const STARTING: &str =
     r#"{"error":{"name":"BROKER_NOT_AVAILABLE","code":8,"says":"The broker is starting"}}"#;
 
+/// The path that runs SQL scripts. It is open to those who may use the console.
+pub(super) const SQL: &str = "/sql";
+
 /// The console of a node on one of its HTTP listeners.
 #[derive(Clone)]
 pub(super) struct ConsoleService {
@@ -53,6 +56,9 @@ pub(super) struct ConsoleService {
 struct Shared {
     /// Empty until there is a node.
     console: OnceLock<Console<ConsoleNode>>,
+    /// It only writes posted records, also where the console is off.
+    writer: OnceLock<Console<ConsoleNode>>,
+    scripts: sql::Scripts,
     logins: Logins,
     ended: EndedTickets,
 }
@@ -167,6 +173,15 @@ impl ConsoleService {
         Some(self.shared.console.get_or_init(new))
     }
 
+    /// Writes the JSON values of a request to a topic.
+    pub(super) async fn ingest(&self, node: &State, caller: Caller, request: console::Request<'_>) -> Answer {
+        let new = || {
+            let node = ConsoleNode { state: node.clone(), schemas: self.schemas.clone() };
+            Console::new(node, Access { is_read_only: false, needs_login: false, has_schemas: false })
+        };
+        respond(self.shared.writer.get_or_init(new).ingest(Arc::new(caller), request).await)
+    }
+
     /// Lets the console note the figures of the last hour, if it is on.
     pub(super) async fn watch(self) {
         loop {
@@ -202,8 +217,14 @@ impl ConsoleService {
             hyper::Method::DELETE => Method::Delete,
             _ => return Err(Box::new(plain(StatusCode::METHOD_NOT_ALLOWED, "only GET, POST and DELETE\n"))),
         };
-        console.admit(origin(request.headers()), method).map_err(|refused| Box::new(respond(refused)))?;
-        let path = request.uri().path();
+        let (path, mut from) = (request.uri().path(), origin(request.headers()));
+        // Browsers name their origin in each POST, so other programs need no marker.
+        from.is_marked |= path == SQL && from.origin.is_none();
+        console.admit(from, method).map_err(|refused| Box::new(respond(refused)))?;
+        // The cookie of a login is sent only to the console's paths.
+        if path == SQL || path.strip_prefix(console::API) == Some("sql") {
+            return self.sql(console, (node, client), request).await;
+        }
         if path == "/" || path == "/ui" {
             let mut response = plain(StatusCode::FOUND, "");
             response.headers_mut().insert(header::LOCATION, HeaderValue::from_static("/ui/"));
@@ -282,6 +303,21 @@ impl ConsoleService {
         }
         let request = console::Request { method, path, query, body };
         Ok(respond(console.answer(Arc::new(caller), request).await))
+    }
+
+    async fn sql(
+        &self,
+        console: &Console<ConsoleNode>,
+        (node, client): (&State, &HttpClient),
+        request: Request<Incoming>,
+    ) -> Result<Answer, Refused> {
+        let (head, incoming) = request.into_parts();
+        let mut request = super::scripts::request(&head, incoming).await?;
+        let caller = self.caller((node, client), &head.headers).await?;
+        console.check_user(&caller, Method::Get).map_err(|refused| Box::new(respond(refused)))?;
+        node.check_login(&caller)?;
+        request.read_only = console.check_user(&caller, Method::Post).is_err();
+        Ok(super::scripts::answer(&self.http, &self.shared.scripts, &caller, request).await)
     }
 
     /// The login in the cookie of a request, if all nodes accept it.

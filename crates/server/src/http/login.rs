@@ -280,7 +280,7 @@ fn nobody() -> Credential {
     Credential { salt: vec![0; 26], stored_key: empty.clone(), server_key: empty, iterations }
 }
 
-fn login_needed(text: &str) -> Refused {
+pub(super) fn login_needed(text: &str) -> Refused {
     let mut response = plain(StatusCode::UNAUTHORIZED, text.to_owned());
     let value = header::HeaderValue::from_static("Basic realm=\"Ottla\", charset=\"UTF-8\"");
     response.headers_mut().insert(header::WWW_AUTHENTICATE, value);

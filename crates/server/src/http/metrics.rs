@@ -3,7 +3,7 @@
 
 use super::process::Process;
 use super::window::QUANTILES;
-use super::{State, client_metrics, groups};
+use super::{State, client_metrics, groups, job_metrics};
 use base::Timestamp;
 use broker::{Census, CopyState, GroupCensus, LinkState, LocalPartition};
 use prometheus_client::collector::Collector;
@@ -60,6 +60,7 @@ impl Collector for Scrape {
         self.state.certificates(&mut page)?;
         self.state.disk(&mut page)?;
         copies(&self.state.shared.mirrors.snapshot(), &mut page)?;
+        job_metrics::write(&self.state.shared.sql_jobs, &mut page)?;
         let pushed = self.state.shared.telemetry.pushed(self.state.clock.now().mono);
         client_metrics::write(&pushed, &mut page)?;
         self.state.connections(&mut page)?;
@@ -279,7 +280,7 @@ impl Page<'_> {
         self.0.encode_descriptor(name, help, None, MetricType::Gauge)?.encode_gauge(&value.number())
     }
 
-    fn counters<'l>(
+    pub(super) fn counters<'l>(
         &mut self,
         name: &str,
         help: &str,

@@ -1,4 +1,4 @@
-//! The HTTP servers: health checks, Prometheus metrics and the console, and the schema registry.
+//! The HTTP servers: health checks, Prometheus metrics, the console, SQL and ingest, and the schema registry.
 
 mod client_metrics;
 mod connections;
@@ -6,10 +6,13 @@ mod console;
 mod console_login;
 mod console_ticket;
 mod groups;
+mod ingest;
+mod job_metrics;
 mod login;
 mod metrics;
 mod process;
 mod schemas;
+mod scripts;
 mod window;
 
 pub(crate) use connections::HttpSocket;
@@ -17,6 +20,7 @@ pub(crate) use connections::HttpSocket;
 use self::console::ConsoleService;
 use crate::clock::Clock;
 use crate::router::Router;
+use crate::sql;
 use crate::tls_files::ListenerTls;
 use broker::{CLUSTER_NAME, CensusCallback, GroupCensus, GroupsMail, Operation, ResourceType, Shared, View};
 use connections::{Answer, HttpClient, Refused, Service, plain, typed};
@@ -69,6 +73,17 @@ impl HttpState {
         let listener = view.node.config.http.listeners.first()?;
         console::access(&view, address.ip().is_loopback())?;
         Some(format!("{}://{}", if listener.is_tls { "https" } else { "http" }, connectable(address)))
+    }
+
+    /// The node as SQL workers need it.
+    pub(crate) fn sql_node(self: &Arc<Self>) -> Option<sql::Node> {
+        let (node, schemas) = (self.node.get()?.clone(), schemas::SchemaService::new(self.clone()));
+        let State { router, shared, view, .. } = node.clone();
+        let registry: sql::Registry = Arc::new(move |caller, path| {
+            let (node, schemas) = (node.clone(), schemas.clone());
+            Box::pin(async move { schemas.for_worker(&node, &caller, path).await })
+        });
+        Some(sql::Node { router, shared, view, registry })
     }
 
     fn readiness(&self) -> Answer {
@@ -170,8 +185,11 @@ struct MainService {
 
 impl Service for MainService {
     async fn answer(&self, client: &HttpClient, request: Request<Incoming>) -> Answer {
-        if request.uri().path() == "/" || request.uri().path().starts_with("/ui") {
+        if matches!(request.uri().path(), "/" | console::SQL) || request.uri().path().starts_with("/ui") {
             return self.console.answer(client, request).await;
+        }
+        if request.uri().path().starts_with(ingest::PREFIX) {
+            return ingest::answer(&self.http, &self.console, client, request).await;
         }
         if !matches!(*request.method(), Method::GET | Method::HEAD) {
             return plain(StatusCode::METHOD_NOT_ALLOWED, "only GET is served here\n");

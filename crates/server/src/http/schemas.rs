@@ -8,6 +8,7 @@ use broker::{CLUSTER_NAME, Caller, Operation, ResourceType, SchemaCall, SchemaCa
 use bytes::Bytes;
 use hyper::body::Incoming;
 use hyper::{HeaderMap, Request, StatusCode, header};
+use jobs::protocol::SchemaReply;
 use schema_registry::api::{self, Failure, Method, Need, Response};
 use schema_registry::registry::names;
 use std::collections::HashMap;
@@ -98,6 +99,21 @@ impl SchemaService {
         }
         check_subjects(node, caller, &response)?;
         Ok(response)
+    }
+
+    /// A schema for a SQL worker. Looking does not create the registry's topic.
+    pub(super) async fn for_worker(&self, node: &State, caller: &Caller, path: String) -> SchemaReply {
+        if node.view().image.topic(cluster::SCHEMAS_TOPIC).is_none() {
+            return SchemaReply::Missing("no schema is registered in this cluster".to_owned());
+        }
+        let request = api::Request { method: Method::Get, path, query: String::new(), body: Vec::new() };
+        match self.answer_for(node, caller, request).await {
+            Ok(response) => SchemaReply::of_response(response.status, &response.body),
+            Err(_) => SchemaReply::Failed(format!(
+                "{} lacks the permission Describe on its topic",
+                caller.principal
+            )),
+        }
     }
 
     async fn respond(&self, node: &State, request: api::Request) -> Response {

@@ -24,10 +24,6 @@ pub(crate) struct Typed {
 }
 
 impl Typed {
-    pub(crate) fn text(text: &str) -> Self {
-        Self::literal(text.into())
-    }
-
     pub(super) fn literal(value: ScalarValue) -> Self {
         Self { data_type: value.data_type(), expr: lit(value) }
     }
@@ -63,14 +59,29 @@ impl Typed {
         Ok(*number)
     }
 
-    /// Whether evaluating it can fail for a row.
     pub(super) fn can_fail(&self) -> bool {
-        let can_fail = |expr: &Expr| {
-            let Expr::ScalarFunction(call) = expr else { return Ok(false) };
-            Ok((&**call.func.inner() as &dyn Any).downcast_ref::<Call>().is_none_or(|call| call.can_fail))
-        };
-        self.expr.exists(can_fail).unwrap_or(true)
+        can_fail(&self.expr)
     }
+}
+
+/// Whether evaluating an expression can fail for a row.
+pub(crate) fn can_fail(expression: &Expr) -> bool {
+    let can_fail = |expr: &Expr| {
+        let Expr::ScalarFunction(call) = expr else { return Ok(false) };
+        Ok((&**call.func.inner() as &dyn Any).downcast_ref::<Call>().is_none_or(|call| call.can_fail))
+    };
+    expression.exists(can_fail).unwrap_or(true)
+}
+
+/// The arguments of an expression that calls the kernel with this name.
+pub(crate) fn arguments_of<'a>(expression: &'a Expr, name: &str) -> Option<&'a [Expr]> {
+    let Expr::ScalarFunction(call) = expression else { return None };
+    (call.name() == name).then_some(&call.args)
+}
+
+/// A condition that only tells the planner something.
+pub(crate) fn marker(name: &str, arguments: Vec<Expr>) -> Expr {
+    Call::new(name, DataType::Boolean, |_| Err(Error::new("a marker was evaluated"))).expr(arguments)
 }
 
 /// Casts all to their common type. `None` if they have none.
@@ -120,7 +131,7 @@ impl Call {
         Ok(Typed { expr: self.expr(arguments.into_iter().map(|one| one.expr).collect()), data_type })
     }
 
-    fn expr(self, arguments: Vec<Expr>) -> Expr {
+    pub(super) fn expr(self, arguments: Vec<Expr>) -> Expr {
         Expr::ScalarFunction(ScalarFunction::new_udf(Arc::new(self.into()), arguments))
     }
 
@@ -143,11 +154,6 @@ fn with_one_nan(array: ArrayRef) -> ArrayRef {
     } else {
         array
     }
-}
-
-/// An expression that fails as soon as its type is needed.
-pub(crate) fn invalid(error: Error) -> Expr {
-    Call::failing("invalid", error).expr(Vec::new())
 }
 
 /// A function that only has a name, because each call of it is replaced.

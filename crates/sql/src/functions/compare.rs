@@ -6,7 +6,7 @@ use super::rows::{Bool, Double, each_row};
 use crate::{Error, Result, types};
 use arrow::datatypes::DataType;
 use datafusion_common::ScalarValue;
-use datafusion_expr::{Expr, Operator, binary_expr, case, lit};
+use datafusion_expr::{Case, Expr, Operator, binary_expr, case, lit};
 
 pub(super) const RULES: &[(&str, Rule)] = &[
     ("=,<>,<,<=,>,>=,IS DISTINCT FROM", |name, arguments| {
@@ -109,4 +109,32 @@ fn logical(is_and: bool, left: Typed, right: Typed) -> Result<Typed> {
     Ok(Typed::boolean(
         case(left.expr).when(lit(!is_and), lit(!is_and)).when(lit(is_and), right.expr).otherwise(unknown)?,
     ))
+}
+
+/// The parts of a condition that `AND` connects, in order.
+pub(crate) fn conjuncts(condition: &Expr) -> Vec<Expr> {
+    let both = if let Expr::BinaryExpr(both) = condition {
+        (both.op == Operator::And).then_some([&both.left, &both.right])
+    } else if let Expr::Case(Case { expr: Some(left), when_then_expr, else_expr: Some(unknown) }) = condition
+        && let [(no, same), (yes, right)] = &when_then_expr[..]
+    {
+        let is_guard = [&**no, same, yes] == [&lit(false), &lit(false), &lit(true)]
+            && **unknown == lit(ScalarValue::Boolean(None)).and((**right).clone());
+        is_guard.then_some([left, right])
+    } else {
+        None
+    };
+    both.map_or_else(
+        || vec![condition.clone()],
+        |both| both.into_iter().flat_map(|part| conjuncts(part)).collect(),
+    )
+}
+
+/// The inverse of [`conjuncts`]. `None` without any part.
+pub(crate) fn conjunction(parts: Vec<Expr>) -> Result<Option<Expr>> {
+    let mut parts = parts.into_iter().map(Typed::boolean);
+    parts
+        .next()
+        .map(|first| Ok(parts.try_fold(first, |all, next| logical(true, all, next))?.expr))
+        .transpose()
 }

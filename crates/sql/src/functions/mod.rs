@@ -6,6 +6,7 @@ pub(crate) mod aggregate;
 mod arithmetic;
 mod call;
 pub(crate) mod cast;
+pub(crate) mod clock;
 mod collection;
 mod compare;
 mod conditional;
@@ -18,7 +19,9 @@ mod rows;
 mod string;
 mod time;
 
-pub(crate) use call::{Typed, invalid, placeholder};
+pub(crate) use call::{Typed, arguments_of, can_fail, marker, placeholder};
+pub(crate) use compare::{conjunction, conjuncts};
+pub(crate) use time::shifted;
 
 use crate::{Error, Result, types};
 use rows::Overload;
@@ -34,9 +37,10 @@ pub(crate) const FIELD: &str = ".";
 type Rule = fn(&str, Vec<Typed>) -> Result<Option<Typed>>;
 
 /// Functions whose types depend on their arguments. Each rule has a list of names, separated by commas.
-const RULES: [&[(&str, Rule)]; 9] = [
+const RULES: [&[(&str, Rule)]; 10] = [
     arithmetic::RULES,
     cast::RULES,
+    clock::RULES,
     collection::RULES,
     compare::RULES,
     conditional::RULES,

@@ -10,6 +10,7 @@ use arrow::array::{ArrayRef, AsArray as _};
 use arrow::datatypes::{DataType, Int64Type, TimeUnit};
 use chrono::{Datelike as _, Months, NaiveDate, NaiveDateTime, TimeDelta, Timelike as _};
 use datafusion_common::ScalarValue;
+use datafusion_expr::Expr;
 use std::sync::Arc;
 
 const DAY: i64 = 86_400_000;
@@ -155,6 +156,20 @@ pub(super) fn shift(operator: &str, mut arguments: Vec<Typed>) -> Result<Option<
     };
     let length = if is_months { Length::Months(sign) } else { Length::Millis(sign) };
     types::is_interval(&interval.data_type).then(|| add(time, interval, length, is_date)).transpose()
+}
+
+/// The expression to which another one adds a fixed number of milliseconds, and that number.
+pub(crate) fn shifted(expression: &Expr) -> (&Expr, i64) {
+    for sign in [1, -1] {
+        if let Some([time, interval]) =
+            super::arguments_of(expression, &format!("ADD {:?}", Length::Millis(sign)))
+            && let Some(ScalarValue::DurationMillisecond(Some(millis))) = interval.as_literal()
+        {
+            let (inner, before) = shifted(time);
+            return (inner, before.saturating_add(sign * millis));
+        }
+    }
+    (expression, 0)
 }
 
 fn add(time: Typed, count: Typed, length: Length, is_date: bool) -> Result<Typed> {

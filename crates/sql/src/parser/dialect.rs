@@ -5,12 +5,14 @@ use crate::types;
 use datafusion_sql::sqlparser::ast::{Expr, Ident, Value};
 use datafusion_sql::sqlparser::dialect::Dialect;
 use datafusion_sql::sqlparser::keywords::Keyword;
-use datafusion_sql::sqlparser::parser::{Parser, ParserError};
+use datafusion_sql::sqlparser::parser::{IsOptional, Parser, ParserError};
 use datafusion_sql::sqlparser::tokenizer::Token;
 
 /// A cast is parsed as a call of one of these functions, with the value and the name of the type.
 pub(crate) const CAST: &str = "CAST";
 pub(crate) const TRY_CAST: &str = "TRY_CAST";
+/// The argument `TABLE name PARTITION BY keys` of a window function is parsed as a call with the table and the keys.
+pub(crate) const TABLE: &str = "TABLE";
 
 #[derive(Debug)]
 pub(super) struct Flink;
@@ -55,11 +57,8 @@ impl Dialect for Flink {
 
     fn parse_prefix(&self, parser: &mut Parser<'_>) -> Option<Result<Expr, ParserError>> {
         let span = parser.peek_token_ref().span;
-        if parser.peek_keyword(Keyword::TABLE) {
-            return Some(Err(ParserError::ParserError(format!(
-                "window functions are not supported{}",
-                span.start
-            ))));
+        if parser.parse_keyword(Keyword::TABLE) {
+            return Some(table(parser, Ident::with_span(span, TABLE)));
         }
         if let Some(name) = trim_of_spaces(parser) {
             let value =
@@ -70,6 +69,18 @@ impl Dialect for Flink {
         let name = [CAST, TRY_CAST].into_iter().find(|name| is_call && words(parser, &[name]))?;
         Some(cast(parser, Ident::with_span(span, name)))
     }
+}
+
+fn table(parser: &mut Parser<'_>, name: Ident) -> Result<Expr, ParserError> {
+    let mut arguments = vec![Expr::Identifier(parser.parse_identifier()?)];
+    if parser.parse_keywords(&[Keyword::PARTITION, Keyword::BY]) {
+        let keys = match parser.peek_token_ref().token == Token::LParen {
+            true => parser.parse_parenthesized_column_list(IsOptional::Mandatory, false)?,
+            false => vec![parser.parse_identifier()?],
+        };
+        arguments.extend(keys.into_iter().map(Expr::Identifier));
+    }
+    Ok(crate::parser::call(name, arguments))
 }
 
 fn cast(parser: &mut Parser<'_>, name: Ident) -> Result<Expr, ParserError> {

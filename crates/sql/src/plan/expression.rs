@@ -1,7 +1,7 @@
 //! Replaces each literal, operator and function in an expression by a call of a numbered [`Site`]. DataFusion then sees only
 //! columns and calls, and applies none of its own typing rules.
 
-use super::relation::Input;
+use super::scope::Input;
 use super::sites::Site;
 use crate::functions::{self, literal};
 use crate::parser::call;
@@ -65,10 +65,9 @@ impl<'a> Lowering<'a> {
         let (name, mut arguments) = if let Expr::Nested(mut inner) = expression {
             return self.lower(&mut inner).map(|()| *inner);
         } else if let Expr::Identifier(name) = &expression {
-            return self.require_column(name).map(|()| expression);
+            return self.column(std::slice::from_ref(name));
         } else if let Expr::CompoundIdentifier(parts) = &expression {
-            let is_qualified = parts[0].value == self.input.name && self.require_column(&parts[0]).is_err();
-            return self.require_column(&parts[usize::from(is_qualified)]).map(|()| expression);
+            return self.column(parts);
         } else if let Expr::Function(function) = expression {
             match functions::aggregate::named(&function.name.to_string().to_uppercase()) {
                 Some(aggregate) => return self.aggregate(aggregate, function, span),
@@ -82,20 +81,38 @@ impl<'a> Lowering<'a> {
         Ok(call(self.site(Site::Scalar(name), span), arguments))
     }
 
-    fn require_column(&self, Ident { value: name, span, .. }: &Ident) -> Result<()> {
-        let (aliases, are_visible) = &self.aliases;
-        let columns = || self.input.plan.schema().fields().iter().map(|field| field.name().as_str());
-        let error = match aliases.contains(name) {
-            _ if columns().any(|column| column == name) => return Ok(()),
-            true if *are_visible => return Ok(()),
-            true => Error::new(format!("only ORDER BY can use the alias `{name}`: repeat its expression")),
-            false if self.input.is_inferred => Error::new(format!(
-                "{} (columns are inferred from a sample, and CREATE TABLE can declare others)",
-                Error::unknown("column", name, columns())
-            )),
-            false => Error::unknown("column", name, columns()),
+    /// A column, or a field of one. It gets a qualifier, because DataFusion would prefer an alias of the same name.
+    fn column(&mut self, parts: &[Ident]) -> Result<Expr> {
+        let ((aliases, are_visible), input) = (&self.aliases, self.input);
+        if let ([alias], true) = (parts, *are_visible && aliases.contains(&parts[0].value)) {
+            return Ok(Expr::Identifier(alias.clone()));
+        }
+        let Some((column, fields)) = input.resolve(parts)? else { return Err(self.unknown_column(parts)) };
+        let names =
+            [&input.name, &column.planned].map(|name| Ident::with_quote_and_span('`', parts[0].span, name));
+        Ok(fields.iter().fold(Expr::CompoundIdentifier(names.into()), |row, Ident { value, span, .. }| {
+            let name = call(self.site(Site::Literal(value.as_str().into()), *span), Vec::new());
+            call(self.site(Site::Scalar(functions::FIELD.to_owned()), *span), vec![row, name])
+        }))
+    }
+
+    fn unknown_column(&self, parts: &[Ident]) -> Error {
+        let is_qualified =
+            parts.len() > 1 && self.input.columns.iter().any(|column| column.relation == parts[0].value);
+        let Ident { value: name, span, .. } = &parts[usize::from(is_qualified)];
+        let known =
+            self.input.columns.iter().filter(|column| !is_qualified || column.relation == parts[0].value);
+        let unknown = Error::unknown("column", name, known.map(|column| column.name.as_str()));
+        let error = if self.aliases.0.contains(name) && !is_qualified {
+            Error::new(format!("only ORDER BY can use the alias `{name}`: repeat its expression"))
+        } else if self.input.is_inferred {
+            Error::new(format!(
+                "{unknown} (columns are inferred from a sample, and CREATE TABLE can declare others)"
+            ))
+        } else {
+            unknown
         };
-        Err(error.at(*span))
+        error.at(*span)
     }
 
     fn site(&mut self, site: Site, span: Span) -> Ident {
@@ -117,7 +134,7 @@ impl<'a> Lowering<'a> {
         match (name.to_uppercase().as_str(), self.mode) {
             ("NOW", _) if !is_call => Ok(None),
             ("NOW" | "CURRENT_TIMESTAMP" | "LOCALTIMESTAMP" | "CURRENT_DATE", Mode::Follow) => {
-                Err(Error::unsupported(format!("{name} in a query that follows its input")))
+                Err(Error::unsupported(format!("{name} in a job or a query that follows its input")))
             }
             (name, Mode::Snapshot { now }) => Ok(literal::current(name, now)),
             (_, Mode::Follow) => Ok(None),
@@ -154,7 +171,7 @@ fn take(expression: &mut Expr) -> Expr {
 }
 
 /// Where an expression begins. sqlparser's span would visit all of a long chain of operators at each of them.
-fn start(mut expression: &Expr) -> Span {
+pub(super) fn start(mut expression: &Expr) -> Span {
     while let Expr::BinaryOp { left: inner, .. } | Expr::Nested(inner) = expression {
         expression = inner;
     }
@@ -168,7 +185,7 @@ fn text(text: impl ToString) -> Expr {
 /// The arguments of a call that has only the parts that any function may have.
 fn arguments(function: &Function) -> Result<Vec<Expr>> {
     if function.over.is_some() {
-        return Err(Error::unsupported("OVER"));
+        return Err(Error::new("OVER is not supported, except in a column that is only ROW_NUMBER()"));
     }
     let unsupported = || Error::unsupported(function);
     if !function.within_group.is_empty()
@@ -190,6 +207,11 @@ fn arguments(function: &Function) -> Result<Vec<Expr>> {
 
 fn scalar_call(function: Function) -> Result<Applied> {
     let (name, mut arguments) = (function.name.to_string().to_uppercase(), arguments(&function)?);
+    if super::window::is_window(&name) {
+        return Err(Error::new(format!(
+            "the group window {name} is not supported: select FROM {name}(TABLE …)"
+        )));
+    }
     functions::require(&name)?;
     let is_distinct = matches!(&function.args, FunctionArguments::List(list) if list.duplicate_treatment == Some(DuplicateTreatment::Distinct));
     if function.filter.is_some() || is_distinct {
@@ -278,7 +300,9 @@ fn operation(expression: Expr) -> Result<Applied> {
         Expr::Array(array) if array.named => ("ARRAY".to_owned(), array.elem),
         Expr::CompoundFieldAccess { root, access_chain } => access(*root, access_chain)?,
         Expr::Subquery(_) | Expr::InSubquery { .. } | Expr::Exists { .. } => {
-            return Err(Error::unsupported("a subquery in an expression"));
+            return Err(Error::new(
+                "a subquery in an expression is not supported, except for IN and EXISTS between the ANDs of WHERE",
+            ));
         }
         other => return Err(Error::unsupported(other)),
     })

@@ -1,17 +1,27 @@
 //! Plans a query from the inside out: each `SELECT` is planned by DataFusion once its input has a plan.
 
 mod expression;
+mod from;
+mod join;
 mod physical;
+mod properties;
+mod rank;
 mod relation;
+mod scope;
 mod select;
 mod sites;
+mod step;
+mod target;
+mod window;
 
-pub use physical::{Query, Source};
+pub use physical::{Query, Reading, Source};
+pub(crate) use relation::{DEFAULT_WATERMARK, declared_table, published};
+pub use target::{Job, Key};
 
 use crate::functions::cast::cast;
 use crate::parser::Relation;
 use crate::session::{Catalog, Mode};
-use crate::{Error, Result, types};
+use crate::{Error, Result, Table, types};
 use arrow::datatypes::DataType;
 use datafusion_expr::{Expr, LogicalPlan, LogicalPlanBuilder};
 use datafusion_optimizer::optimize_projections::OptimizeProjections;
@@ -24,9 +34,12 @@ use std::sync::Arc;
 /// The most tables, views and subqueries that one query reads, counting each use of a view or of `WITH`.
 const RELATIONS_MAX: usize = 200;
 
+/// The tables and views that statements have defined, with the text of each statement.
+pub(crate) type Relations = BTreeMap<String, (Relation, String)>;
+
 /// Plans one statement.
 pub(crate) struct Planner<'a> {
-    relations: &'a BTreeMap<String, Relation>,
+    relations: &'a Relations,
     catalog: &'a dyn Catalog,
     mode: Mode,
     /// The queries of the enclosing `WITH` clauses, innermost last, each with the relations that it reads.
@@ -34,15 +47,15 @@ pub(crate) struct Planner<'a> {
     /// The views whose queries are being planned.
     views: Vec<String>,
     relation_count: usize,
-    warnings: Vec<String>,
+    pub(crate) warnings: Vec<String>,
+    /// The definitions that the statement has used, each after those that it uses.
+    pub(crate) used: Vec<String>,
+    /// The tables of the catalog that it has used.
+    pub(crate) topics: BTreeMap<String, Table>,
 }
 
 impl<'a> Planner<'a> {
-    pub(crate) fn new(
-        relations: &'a BTreeMap<String, Relation>,
-        catalog: &'a dyn Catalog,
-        mode: Mode,
-    ) -> Self {
+    pub(crate) fn new(relations: &'a Relations, catalog: &'a dyn Catalog, mode: Mode) -> Self {
         Self {
             relations,
             catalog,
@@ -51,11 +64,9 @@ impl<'a> Planner<'a> {
             views: Vec::new(),
             relation_count: 0,
             warnings: Vec::new(),
+            used: Vec::new(),
+            topics: BTreeMap::new(),
         }
-    }
-
-    pub(crate) fn into_warnings(self) -> Vec<String> {
-        self.warnings
     }
 
     /// The optimized plan. The rules are fixed, because others would change results: they fold `NOW()`, and move filters.
@@ -84,7 +95,7 @@ impl<'a> Planner<'a> {
         } else {
             let body = std::mem::replace(&mut query.body, select::template()?.body);
             let input = self.set(*body)?;
-            self.select_from(query, &relation::Input::derived(input, None))?
+            self.select_from(query, scope::Input::derived(input, None))?
         };
         self.with.truncate(outer);
         Ok(plan)
@@ -119,7 +130,7 @@ impl<'a> Planner<'a> {
         let (span, mut rows) = (values.span(), Vec::new());
         for row in values.rows {
             let items = row.content.into_iter().map(ast::SelectItem::UnnamedExpr).collect();
-            rows.push(self.project(items, &relation::Input::one_row()?)?);
+            rows.push(self.project(items, &scope::Input::one_row()?)?);
         }
         union(rows).map_err(|error| error.at(span))
     }

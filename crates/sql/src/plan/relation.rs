@@ -1,113 +1,78 @@
-//! Plans what a `FROM` clause names: a subquery, a query of `WITH`, a view, a declared table, or a topic.
+//! Plans a relation by its name: a query of `WITH`, a view, a declared table, or a topic.
 
 use super::Planner;
-use crate::parser::{CAST, Column, Definition, Origin, Relation, call};
+use super::scope::Input;
+use super::step::{Action, Step};
+use crate::connector::{Connector, Format};
+use crate::parser::{CAST, Column, Definition, Kind, Origin, Relation, call, parse_expression, parse_one};
+use crate::session::{Mode, Topic};
 use crate::{Error, Hidden, Result, Table, types};
-use arrow::datatypes::{Field, FieldRef};
+use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion_common::TableReference;
-use datafusion_expr::{Expr, LogicalPlan, LogicalPlanBuilder};
-use datafusion_sql::sqlparser::ast::{
-    self, Ident, SelectItem, Spanned as _, TableAlias, TableFactor, TableWithJoins,
-};
+use datafusion_expr::{Expr, ExprSchemable as _, LogicalPlan, LogicalPlanBuilder};
+use datafusion_sql::sqlparser::ast::{self, Ident, SelectItem, TableAlias};
 use std::sync::Arc;
 
-/// The input of a `SELECT`.
-pub(super) struct Input {
-    pub(super) plan: LogicalPlan,
-    /// What qualifies its columns.
-    pub(super) name: String,
-    /// Whether its last columns are the hidden ones.
-    has_hidden: bool,
-    /// Whether its columns come from a sample.
-    pub(super) is_inferred: bool,
-}
-
-impl Input {
-    pub(super) fn derived(plan: LogicalPlan, name: Option<&Ident>) -> Self {
-        Self {
-            plan,
-            name: name.map_or("$input", |name| &name.value).to_owned(),
-            has_hidden: false,
-            is_inferred: false,
-        }
-    }
-
-    /// That of a `SELECT` without `FROM`.
-    pub(super) fn one_row() -> Result<Self> {
-        Ok(Self::derived(LogicalPlanBuilder::empty(true).build()?, None))
-    }
-
-    fn scan(table: Table) -> Result<Self> {
-        let (name, is_inferred) = (table.name.clone(), !table.is_declared);
-        let plan = LogicalPlanBuilder::scan(TableReference::bare(&*name), Arc::new(table), None)?.build()?;
-        Ok(Self { plan, name, has_hidden: true, is_inferred })
-    }
-
-    /// The columns of `*`.
-    pub(super) fn visible(&self) -> &[FieldRef] {
-        let fields = self.plan.schema().fields();
-        &fields[..fields.len() - if self.has_hidden { Hidden::ALL.len() } else { 0 }]
-    }
-}
+/// The watermark of a table that declares none.
+pub(crate) const DEFAULT_WATERMARK: &str = "`$rowtime` - INTERVAL '5' SECOND";
 
 impl Planner<'_> {
     /// The columns of `SELECT * FROM name`.
     pub(crate) fn columns(&mut self, name: &Ident) -> Result<Vec<FieldRef>> {
-        Ok(self.named(name)?.visible().to_vec())
+        let input = self.named(name)?;
+        Ok(input.visible().map(|(index, _)| input.plan.schema().fields()[index].clone()).collect())
     }
 
     /// Checks that a definition can be queried.
     pub(crate) fn check(&mut self, name: &Ident, definition: &Relation) -> Result<()> {
+        if matches!(definition, Relation::Table(table) if table.columns.is_empty()) {
+            return Err(Error::new("expected a list of columns, or AS and a query").at(name.span));
+        }
         self.defined(name, definition).map(drop)
     }
 
-    pub(super) fn from(&mut self, mut from: Vec<TableWithJoins>) -> Result<Input> {
-        let joined = from.first().and_then(|first| first.joins.first()).map(|join| &join.relation);
-        if let Some(second) = joined.or(from.get(1).map(|second| &second.relation)) {
-            let is_unnest = second.to_string().to_uppercase().starts_with("UNNEST");
-            return Err(Error::unsupported(if is_unnest { "UNNEST" } else { "a join" }).at(second.span()));
-        }
-        let Some(TableWithJoins { relation, .. }) = from.pop() else { return Input::one_row() };
-        self.count_relations(1)?;
-        let (input, alias) =
-            if let TableFactor::Derived { lateral: false, subquery, alias, sample: None } = relation {
-                (Input::derived(self.query(*subquery)?, None), alias)
-            } else {
-                let (name, alias) = plain_table(relation)?;
-                (self.named(&name)?, alias)
-            };
-        let Some(alias) = alias else { return Ok(input) };
-        if alias.columns.is_empty() {
-            return Ok(Input { name: alias.name.value, ..input });
-        }
-        let visible = input.plan.schema().columns().into_iter().take(input.visible().len()).map(Expr::Column);
-        let plan = LogicalPlanBuilder::from(input.plan).project(visible)?.build()?;
-        Ok(Input::derived(rename(plan, &alias.name, &names(&alias))?, Some(&alias.name)))
-    }
-
-    fn named(&mut self, name: &Ident) -> Result<Input> {
+    pub(super) fn named(&mut self, name: &Ident) -> Result<Input> {
         if let Some((_, plan, relations)) = self.with.iter().rfind(|(with, ..)| *with == name.value).cloned()
         {
             self.count_relations(relations)?;
-            return Ok(Input::derived(plan, Some(name)));
+            return Ok(Input::derived(plan, Some(&name.value)));
         }
         // A view may have the name of the topic that it reads.
-        if let Some(definition) =
+        if let Some((definition, _)) =
             self.relations.get(&name.value).filter(|_| !self.views.contains(&name.value))
         {
             let input = self.defined(name, definition);
+            self.used.extend(Some(name.value.clone()).filter(|name| !self.used.contains(name)));
             // Positions in the definition may belong to another script.
             return input.map_err(|error| {
                 Error::new(format!("in `{}`: {}", name.value, error.message)).at(name.span)
             });
         }
-        let Some(fields) = self.catalog.columns(&name.value).map_err(|error| error.at(name.span))? else {
+        let Some(table) = self.topic(&name.value).map_err(|error| error.at(name.span))? else {
             let names = self.catalog.names().unwrap_or_default();
             let known =
                 names.iter().chain(self.relations.keys()).chain(self.with.iter().map(|(with, ..)| with));
             return Err(Error::unknown("table", &name.value, known.map(String::as_str)).at(name.span));
         };
-        Input::scan(Table::new(&name.value, fields, false))
+        let input = scan(Table { advances_when_idle: true, ..table })?;
+        self.with_watermark(input, None)
+    }
+
+    /// The table of a topic, which is the same throughout a statement.
+    fn topic(&mut self, name: &str) -> Result<Option<Table>> {
+        if let Some(table) = self.topics.get(name) {
+            return Ok(Some(table.clone()));
+        }
+        let table = match self.catalog.topic(name)? {
+            None => return Ok(None),
+            Some(Topic::Inferred { columns, is_compacted, format }) => {
+                let connector = if is_compacted { Connector::UpsertKafka } else { Connector::Kafka };
+                Table { connector, format, ..Table::new(name, columns, false) }
+            }
+            Some(Topic::Declared(declaration)) => published(name, &declaration)?,
+        };
+        self.topics.insert(name.to_owned(), table.clone());
+        Ok(Some(table))
     }
 
     fn defined(&mut self, name: &Ident, definition: &Relation) -> Result<Input> {
@@ -120,30 +85,20 @@ impl Planner<'_> {
         let plan = self.query(query);
         self.with = outer;
         self.views.pop();
-        Ok(Input::derived(rename(plan?, name, columns)?, Some(name)))
+        Ok(Input::derived(rename(plan?, name, columns)?, Some(&name.value)))
     }
 
     /// A scan, and above it the metadata columns and then the computed ones.
-    fn declared(
-        &mut self,
-        name: &Ident,
-        Definition { columns, watermark, options }: &Definition,
-    ) -> Result<Input> {
-        let (mut fields, mut stored, mut all) = (Vec::new(), Vec::new(), Vec::new());
-        for Column { name, origin } in columns {
+    fn declared(&mut self, name: &Ident, definition: &Definition) -> Result<Input> {
+        let (mut table, warnings) = declared_table(&name.value, definition, None)?;
+        self.warnings.extend(warnings);
+        let (mut stored, mut all) = (Vec::new(), Vec::new());
+        for Column { name, origin, .. } in &definition.columns {
             let named = |expr| SelectItem::ExprWithAlias { expr, alias: name.clone() };
-            let mut value = ast::Expr::Identifier(name.clone());
-            if Hidden::named(&name.value).is_some() {
-                return Err(
-                    Error::new(format!("`{}` is the name of a hidden column", name.value)).at(name.span)
-                );
-            }
+            let mut value = ast::Expr::Identifier(Ident::with_quote_and_span('`', name.span, &name.value));
             match origin {
-                Origin::Field(data_type) => {
-                    fields.push(Field::new(&name.value, data_type.clone(), true));
-                    stored.push(named(value.clone()));
-                }
-                Origin::Metadata(data_type, key) => {
+                Origin::Field(_) => stored.push(named(value.clone())),
+                Origin::Metadata(data_type, key, _) => {
                     let hidden = Hidden::of_metadata(key).map_err(|error| error.at(name.span))?;
                     let target = ast::Expr::value(ast::Value::SingleQuotedString(types::name(data_type)));
                     stored.push(named(call(Ident::with_span(name.span, CAST), vec![column(hidden), target])));
@@ -152,51 +107,100 @@ impl Planner<'_> {
             }
             all.push(named(value));
         }
-        let mut table = Table::new(&name.value, fields, true);
-        for option in options {
-            self.warnings.extend(table.configure(option)?);
-        }
-        let mut input = Input::scan(table)?;
+        table.advances_when_idle |= definition.watermark.is_none();
+        let mut input = scan(table)?;
         for mut items in [stored, all] {
             items.extend(Hidden::ALL.map(|hidden| SelectItem::UnnamedExpr(column(hidden))));
-            input.plan = self.project(items, &input)?;
+            input = of_table(self.project(items, &input)?, &name.value);
         }
-        // No record is late for a SELECT, so the watermark is only checked.
-        if let Some((time, watermark)) = watermark {
-            let items = [ast::Expr::Identifier(time.clone()), ast::Expr::Nested(watermark.clone())];
-            let items = items.into_iter().zip(["time", "watermark"]);
-            let items = items.map(|(expr, alias)| SelectItem::ExprWithAlias { expr, alias: alias.into() });
-            if !self
-                .project(items.collect(), &input)?
-                .schema()
-                .fields()
-                .iter()
-                .all(|field| types::is_time(field.data_type()))
-            {
-                return Err(Error::new("a watermark and its column have to be timestamps").at(time.span));
-            }
+        self.with_watermark(input, definition.watermark.as_ref())
+    }
+
+    /// No record is late for a query that ends, so its watermark is only checked.
+    fn with_watermark(
+        &mut self,
+        mut input: Input,
+        declared: Option<&(Ident, Box<ast::Expr>)>,
+    ) -> Result<Input> {
+        let time = declared.map_or_else(|| Hidden::Rowtime.name().into(), |(time, _)| time.clone());
+        input.time = Some(time.value.clone());
+        if declared.is_none() && self.mode != Mode::Follow {
+            return Ok(input);
+        }
+        let watermark = declared
+            .map_or_else(|| parse_expression(DEFAULT_WATERMARK), |(_, watermark)| Ok(*watermark.clone()))?;
+        let (plan, both) = self.expressions(vec![ast::Expr::Identifier(time.clone()), watermark], &input)?;
+        if !both.iter().all(|one| matches!(one.get_type(plan.schema()), Ok(DataType::Timestamp(..)))) {
+            return Err(Error::new("a watermark and its column have to be timestamps").at(time.span));
+        }
+        if self.mode == Mode::Follow {
+            input.plan = Step::plan(Action::Watermark, (plan, both), Vec::new())?;
         }
         Ok(input)
     }
 }
 
-fn column(hidden: Hidden) -> ast::Expr {
-    ast::Expr::Identifier(hidden.name().into())
+/// The table of a definition, and warnings about its options. `CREATE TABLE … AS` gets the fields from its query.
+pub(crate) fn declared_table(
+    name: &str,
+    definition: &Definition,
+    fields: Option<Vec<Field>>,
+) -> Result<(Table, Vec<String>)> {
+    let field = |Column { name, origin, .. }: &Column| {
+        let Origin::Field(data_type) = origin else { return None };
+        Some(Field::new(&name.value, data_type.clone(), true))
+    };
+    if let Some(Column { name, .. }) =
+        definition.columns.iter().find(|column| Hidden::named(&column.name.value).is_some())
+    {
+        return Err(Error::new(format!("`{}` is the name of a hidden column", name.value)).at(name.span));
+    }
+    let mut table = Table::new(
+        name,
+        fields.unwrap_or_else(|| definition.columns.iter().filter_map(field).collect()),
+        true,
+    );
+    for key in &definition.key {
+        let names = || table.fields().iter().map(|field| field.name().as_str());
+        if names().all(|name| name != key.value) {
+            return Err(Error::unknown("column", &key.value, names()).at(key.span));
+        }
+        table.key.push(key.value.clone());
+    }
+    let warnings = table.configure(&definition.options)?;
+    if table.format == Format::Raw && !matches!(table.fields(), [only] if *only.data_type() == DataType::Utf8)
+    {
+        return Err(Error::new("the format raw needs exactly one column, of the type STRING"));
+    }
+    Ok((table, warnings))
 }
 
-/// The name and the alias of a table that has nothing else.
-fn plain_table(relation: TableFactor) -> Result<(Ident, Option<TableAlias>)> {
-    let (span, text) = (relation.span(), relation.to_string());
-    if let TableFactor::Table { name, alias, .. } = relation
-        && text == alias.as_ref().map_or_else(|| name.to_string(), |alias| format!("{name} {alias}"))
-    {
-        let [ast::ObjectNamePart::Identifier(name)] = &name.0[..] else {
-            return Err(Error::new(format!("a name with a dot needs backticks: `{name}`")).at(span));
-        };
-        return Ok((name.clone(), alias));
-    }
-    let what = if text.contains(" MATCH_RECOGNIZE(") { "MATCH_RECOGNIZE" } else { &text };
-    Err(Error::unsupported(what).at(span))
+/// The table of a topic that a job has described. Another user may have written the text, so only a layout is taken from it.
+pub(crate) fn published(name: &str, declaration: &str) -> Result<Table> {
+    let Kind::Create { definition: Relation::Table(mut definition), .. } = parse_one(declaration)?.kind
+    else {
+        return Err(Error::new(format!("the job that writes `{name}` has an invalid description of it")));
+    };
+    definition.options.retain(|option| {
+        option.key == "format" || (option.key == "connector" && option.value.ends_with("kafka"))
+    });
+    Ok(declared_table(name, &definition, None)?.0)
+}
+
+fn scan(table: Table) -> Result<Input> {
+    let (name, is_inferred) = (table.name.clone(), !table.is_declared);
+    let plan = LogicalPlanBuilder::scan(TableReference::bare(&*name), Arc::new(table), None)?.build()?;
+    Ok(Input { is_inferred, ..of_table(plan, &name) })
+}
+
+fn of_table(plan: LogicalPlan, name: &str) -> Input {
+    let mut input = Input::derived(plan, Some(name));
+    input.columns.iter_mut().for_each(|column| column.is_hidden = Hidden::named(&column.name).is_some());
+    input
+}
+
+fn column(hidden: Hidden) -> ast::Expr {
+    ast::Expr::Identifier(hidden.name().into())
 }
 
 /// The names of an alias's columns.

@@ -2,11 +2,14 @@
 //! each operation by a call site.
 
 use super::Planner;
-use super::expression::Lowering;
-use super::relation::Input;
+use super::expression::{Lowering, start};
+use super::rank::window_of;
+use super::scope::Input;
 use super::sites::Sites;
+use crate::functions::CONDITION;
+use crate::parser::call;
 use crate::{Error, Result};
-use datafusion_expr::LogicalPlan;
+use datafusion_expr::{LogicalPlan, LogicalPlanBuilder};
 use datafusion_sql::planner::{NullOrdering, ParserOptions, PlannerContext, SqlToRel};
 use datafusion_sql::sqlparser::ast::{
     self, Distinct, Expr, GroupByExpr, Ident, LimitClause, OrderByKind, Query, Select, SelectItem,
@@ -14,7 +17,8 @@ use datafusion_sql::sqlparser::ast::{
 };
 use datafusion_sql::sqlparser::dialect::GenericDialect;
 use datafusion_sql::sqlparser::parser::Parser;
-use std::ops::ControlFlow;
+use datafusion_sql::sqlparser::tokenizer::Span;
+use std::sync::Arc;
 
 /// The name under which DataFusion gets the input.
 const INPUT: &str = "input";
@@ -32,22 +36,79 @@ fn body(query: &mut Query) -> Result<&mut Select> {
 impl Planner<'_> {
     /// Plans a query whose body is one `SELECT`.
     pub(super) fn select(&mut self, mut query: Query) -> Result<LogicalPlan> {
-        let input = self.from(std::mem::take(&mut body(&mut query)?.from))?;
-        self.select_from(query, &input)
+        let select = body(&mut query)?;
+        let mut input = self.from(std::mem::take(&mut select.from))?;
+        if let Some(condition) = select.selection.take() {
+            select.selection = self.restrict(&mut input, condition)?;
+        }
+        self.select_from(query, input)
+    }
+
+    /// Plans some expressions. They refer to the plan that is returned with them, which has the rows of the input.
+    pub(super) fn expressions(
+        &mut self,
+        all: Vec<Expr>,
+        input: &Input,
+    ) -> Result<(LogicalPlan, Vec<datafusion_expr::Expr>)> {
+        let span = Span::union_iter(all.first().map(start));
+        let item = |(index, expr)| SelectItem::ExprWithAlias { expr, alias: quoted(&format!("${index}")) };
+        if let LogicalPlan::Projection(projection) =
+            self.project(all.into_iter().enumerate().map(item).collect(), input)?
+            && matches!(*projection.input, LogicalPlan::SubqueryAlias(_))
+        {
+            let expressions = projection.expr.into_iter().map(datafusion_expr::Expr::unalias).collect();
+            return Ok((Arc::unwrap_or_clone(projection.input), expressions));
+        }
+        Err(Error::new("an aggregate function or ROW_NUMBER() is not allowed here: compute it in a subquery")
+            .at(span))
+    }
+
+    /// The same for an expression that has to be BOOLEAN.
+    pub(super) fn condition(
+        &mut self,
+        condition: Expr,
+        input: &Input,
+    ) -> Result<(LogicalPlan, datafusion_expr::Expr)> {
+        let checked = call(Ident::with_span(start(&condition), CONDITION), vec![condition]);
+        self.expressions(vec![checked], input).map(|(plan, mut all)| (plan, all.remove(0)))
+    }
+
+    /// Replaces each `ROW_NUMBER()` by a new column of the input, which numbers the rows that `WHERE` keeps.
+    fn number_rows(
+        &mut self,
+        select: &mut Select,
+        items: &mut [(Expr, Ident)],
+        input: &mut Input,
+    ) -> Result<()> {
+        for (item, _) in items {
+            let Some(window) = window_of(item) else { continue };
+            if !matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty()) {
+                return Err(Error::new("ROW_NUMBER() cannot be beside GROUP BY: aggregate in a subquery")
+                    .at(start(item)));
+            }
+            if let Some(condition) = select.selection.take() {
+                let (plan, condition) = self.condition(condition, input)?;
+                input.plan = LogicalPlanBuilder::from(plan).filter(condition)?.build()?;
+            }
+            *item = self.rank(window, input).map_err(|error| error.at(start(item)))?;
+        }
+        Ok(())
     }
 
     /// `SELECT items FROM input`.
     pub(super) fn project(&mut self, items: Vec<SelectItem>, input: &Input) -> Result<LogicalPlan> {
         let mut query = template()?;
         body(&mut query)?.projection = items;
-        self.select_from(query, input)
+        self.select_from(query, input.clone())
     }
 
     /// Plans a query with `input` in place of its `FROM` clause.
-    pub(super) fn select_from(&mut self, mut query: Query, input: &Input) -> Result<LogicalPlan> {
+    pub(super) fn select_from(&mut self, mut query: Query, mut input: Input) -> Result<LogicalPlan> {
         reject_clauses(&mut query)?;
-        let mut lowering = Lowering::new(self.mode, input);
         let select = body(&mut query)?;
+        let mut items = name_columns(std::mem::take(&mut select.projection), &input)?;
+        self.number_rows(select, &mut items, &mut input)?;
+        let mut lowering = Lowering::new(self.mode, &input);
         select.from = std::mem::take(&mut body(&mut template()?)?.from);
         if let ast::TableFactor::Table { alias, .. } = &mut select.from[0].relation {
             *alias = Some(ast::TableAlias {
@@ -56,10 +117,6 @@ impl Planner<'_> {
                 columns: Vec::new(),
                 at: None,
             });
-        }
-        let items = name_columns(std::mem::take(&mut select.projection), input)?;
-        if let Some(having) = &mut select.having {
-            qualify_columns(having, &items, input);
         }
         let aliases = items.iter().map(|(_, alias)| alias.value.clone()).collect();
         for (mut expr, alias) in items {
@@ -153,18 +210,23 @@ fn reject_clauses(query: &mut Query) -> Result<()> {
 fn name_columns(items: Vec<SelectItem>, input: &Input) -> Result<Vec<(Expr, Ident)>> {
     let mut columns: Vec<(Expr, Ident)> = Vec::new();
     for item in items {
-        let is_all = |name: &ast::ObjectName| matches!(&name.0[..], [part] if part.as_ident().is_some_and(|name| name.value == input.name));
+        let relation = |name: &ast::ObjectName| {
+            let [part] = &name.0[..] else { return None };
+            part.as_ident()
+                .map(|name| name.value.clone())
+                .filter(|name| input.columns.iter().any(|one| one.relation == *name))
+        };
         let more = match item {
             SelectItem::ExprWithAlias { expr, alias } => vec![(expr, alias.value)],
             SelectItem::UnnamedExpr(expr) => {
                 let name = column_name(&expr).unwrap_or_else(|| format!("EXPR${}", columns.len()));
                 vec![(expr, name)]
             }
-            SelectItem::Wildcard(_) => all_columns(input),
+            SelectItem::Wildcard(_) => all_columns(input, None),
             SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), _)
-                if is_all(&name) =>
+                if relation(&name).is_some() =>
             {
-                all_columns(input)
+                all_columns(input, relation(&name))
             }
             other @ (SelectItem::QualifiedWildcard(..) | SelectItem::ExprWithAliases { .. }) => {
                 return Err(Error::unsupported(&other).at(other.span()));
@@ -186,12 +248,10 @@ fn name_columns(items: Vec<SelectItem>, input: &Input) -> Result<Vec<(Expr, Iden
     Ok(columns)
 }
 
-fn all_columns(input: &Input) -> Vec<(Expr, String)> {
-    input
-        .visible()
-        .iter()
-        .map(|field| (Expr::Identifier(quoted(field.name())), field.name().clone()))
-        .collect()
+fn all_columns(input: &Input, relation: Option<String>) -> Vec<(Expr, String)> {
+    let columns =
+        input.visible().filter(|(_, column)| relation.as_ref().is_none_or(|name| column.relation == *name));
+    columns.map(|(_, column)| (column.reference(), column.name.clone())).collect()
 }
 
 fn column_name(expression: &Expr) -> Option<String> {
@@ -204,17 +264,4 @@ fn column_name(expression: &Expr) -> Option<String> {
     } else {
         None
     }
-}
-
-/// In `HAVING`, DataFusion would prefer an alias to the column of the same name.
-fn qualify_columns(having: &mut Expr, items: &[(Expr, Ident)], input: &Input) {
-    let _: ControlFlow<()> = ast::visit_expressions_mut(having, |expression| {
-        if let Expr::Identifier(name) = expression
-            && items.iter().any(|(_, alias)| alias.value == name.value)
-            && input.plan.schema().has_column_with_unqualified_name(&name.value)
-        {
-            *expression = Expr::CompoundIdentifier(vec![quoted(&input.name), name.clone()]);
-        }
-        ControlFlow::Continue(())
-    });
 }

@@ -2,9 +2,9 @@
 
 use crate::functions::{self, Typed, aggregate};
 use crate::{Error, Result};
-use arrow::datatypes::{DataType, Field};
+use arrow::datatypes::DataType;
 use datafusion_common::config::ConfigOptions;
-use datafusion_common::{Column, DFSchema, ScalarValue, TableReference};
+use datafusion_common::{DFSchema, ScalarValue, TableReference};
 use datafusion_expr::planner::{ContextProvider, ExprPlanner, PlannerResult, RawScalarExpr};
 use datafusion_expr::{
     AggregateUDF, Expr, ExprSchemable as _, HigherOrderUDF, ScalarUDF, TableSource, WindowUDF, lit,
@@ -76,23 +76,6 @@ impl ExprPlanner for Table {
             }
         };
         Ok(PlannerResult::Planned(planned))
-    }
-
-    /// An error is left to the type of the expression, because DataFusion would replace it by one of its own.
-    fn plan_compound_identifier(
-        &self,
-        field: &Field,
-        qualifier: Option<&TableReference>,
-        names: &[String],
-    ) -> Planned<Vec<Expr>> {
-        let column = Typed {
-            expr: Expr::Column(Column::new(qualifier.cloned(), field.name())),
-            data_type: field.data_type().clone(),
-        };
-        let nested = names
-            .iter()
-            .try_fold(column, |row, name| functions::apply(functions::FIELD, vec![row, Typed::text(name)]));
-        Ok(PlannerResult::Planned(nested.map_or_else(functions::invalid, |nested| nested.expr)))
     }
 }
 

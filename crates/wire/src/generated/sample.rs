@@ -434,6 +434,37 @@ mod alter_partition_reassignments {
     }
 }
 
+mod alter_sql_job {
+    use super::{Sample, Sampler};
+    use crate::alter_sql_job::*;
+    impl Sample for AlterSqlJobRequest {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                name: s.string(),
+                action: s.i8(),
+                revision: s.i64(),
+                definition: s.string(),
+                secrets: s.opt(true, |s| s.string()),
+                inputs: s.array(|s| s.string()),
+                output: s.string(),
+                is_connector: s.bool(),
+                declaration: s.opt(true, |s| s.string()),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for AlterSqlJobResponse {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                throttle_time_ms: s.i32(),
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+}
+
 mod alter_user_scram_credentials {
     use super::{Sample, Sampler};
     use crate::alter_user_scram_credentials::*;
@@ -2066,6 +2097,44 @@ mod describe_scram_keys {
                 stored_key: s.bytes(),
                 server_key: s.bytes(),
                 iterations: s.i32(),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+}
+
+mod describe_sql_jobs {
+    use super::{Sample, Sampler};
+    use crate::describe_sql_jobs::*;
+    impl Sample for DescribeSqlJobsRequest {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { names: s.opt(true, |s| s.array(|s| s.string())), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for DescribeSqlJobsResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                throttle_time_ms: s.i32(),
+                jobs: s.array(|s| DescribedSqlJob::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for DescribedSqlJob {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                name: s.string(),
+                output: s.string(),
+                is_connector: s.bool(),
+                declaration: s.opt(true, |s| s.string()),
+                definition: s.opt(true, |s| s.string()),
+                owner: s.string(),
+                inputs: s.array(|s| s.string()),
+                revision: s.i64(),
+                is_paused: s.bool(),
+                node_id: s.i32(),
+                has_state_topic: s.bool(),
+                status: s.opt(true, |s| s.string()),
                 unknown_tags: s.tags(true, 0),
             }
         }

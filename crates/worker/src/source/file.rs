@@ -1,6 +1,7 @@
 //! A file of JSON lines as a table with one partition. Blank lines are no records.
 
 use super::{BATCH_BYTES, BATCH_RECORDS, Reader, Record};
+use crate::stop::Stop;
 use bytes::Bytes;
 use input::Lines;
 use sql::{Error, Result};
@@ -26,13 +27,13 @@ impl File {
     }
 
     /// The first records of a file.
-    pub(crate) fn sample(path: &str, count: usize) -> Result<Vec<Record>> {
+    pub(crate) fn sample(path: &str, count: usize) -> Result<Vec<Record>, Stop> {
         Self::open(path)?.take(count)
     }
 }
 
 impl Reader for File {
-    fn next(&mut self) -> Result<Option<Vec<Record>>> {
+    fn next(&mut self) -> Result<Option<Vec<Record>>, Stop> {
         let (mut records, mut bytes) = (Vec::new(), 0);
         while records.len() < BATCH_RECORDS && bytes < BATCH_BYTES {
             let failed = |error| Error::new(format!("{}, line {}: {error}", self.path, self.line + 1));

@@ -1,17 +1,21 @@
 //! Where the records of a table come from.
 
+mod debezium;
 mod file;
+mod poller;
+mod streams;
 mod topic;
 mod upserts;
 mod watch;
 
 pub(crate) use file::File;
-pub(crate) use topic::{Cluster, Extent};
+pub(crate) use streams::{Progress, Streams};
+pub(crate) use topic::{Extent, Topic, stable_ends};
 pub(crate) use upserts::Upserts;
 
+use crate::stop::Stop;
 use bytes::Bytes;
 use client::Header;
-use sql::Result;
 
 /// The most records in a batch.
 const BATCH_RECORDS: usize = 4_096;
@@ -35,19 +39,14 @@ pub(crate) struct Record {
 
 /// Reads one table once.
 pub(crate) trait Reader {
-    /// The next records, or `None` at the end. A reader that follows a topic returns none if none arrive for a moment.
-    fn next(&mut self) -> Result<Option<Vec<Record>>>;
+    /// The next records, or `None` at the end. There are none if none arrive for a moment.
+    fn next(&mut self) -> Result<Option<Vec<Record>>, Stop>;
 
     /// The topic or the file.
     fn name(&self) -> &str;
 
-    /// What the user should know about reading, since the last call.
-    fn take_warning(&mut self) -> Option<String> {
-        None
-    }
-
     /// The first records.
-    fn take(&mut self, count: usize) -> Result<Vec<Record>> {
+    fn take(&mut self, count: usize) -> Result<Vec<Record>, Stop> {
         let mut records = Vec::new();
         while records.len() < count
             && let Some(more) = self.next()?

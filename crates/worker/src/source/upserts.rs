@@ -1,66 +1,155 @@
-//! A compacted topic as a table: a record replaces the previous one with its key in its partition, and a tombstone deletes it.
+//! A topic with updates as a table: a record replaces the previous one with its key in its partition, and a tombstone deletes
+//! it. The latest records are in the state of the dataflow.
 
-use super::{BATCH_RECORDS, Reader, Record};
+use super::debezium::{self, Event};
+use super::{BATCH_RECORDS, Record};
+use crate::schemas::Schemas;
 use bytes::Bytes;
 use client::Header;
-use sql::Result;
-use std::collections::BTreeMap;
+use dataflow::encoding::{Reader, bounded, put_bytes, put_int};
+use dataflow::{Space, State};
+use sql::{Error, Format, Reading, Result, Table};
 
-pub(crate) struct Upserts<R> {
-    topic: R,
-    is_read: bool,
-    /// Whether each change is passed on. Otherwise only the final records are.
-    follows: bool,
-    latest: BTreeMap<(i32, Option<Bytes>), Record>,
+/// After the partition in a key of the state: a record's key, or the row of a change event that has none.
+const BY_KEY: &[u8] = &[0];
+const BY_ROW: &[u8] = &[1];
+
+pub(crate) struct Upserts {
+    space: Space,
+    is_debezium: bool,
+    reading: Reading,
 }
 
-impl<R> Upserts<R> {
-    pub(crate) const fn new(topic: R, follows: bool) -> Self {
-        Self { topic, is_read: false, follows, latest: BTreeMap::new() }
+/// Why a record is not applied.
+pub(crate) type Rejection = Error;
+
+impl Upserts {
+    /// Those of the source with a number.
+    pub(crate) fn new(number: u16, table: &Table, reading: Reading) -> Self {
+        Self {
+            space: Space::of_caller(number + 1, 0),
+            is_debezium: table.format == Format::Debezium,
+            reading,
+        }
     }
-}
 
-impl<R: Reader> Reader for Upserts<R> {
-    fn next(&mut self) -> Result<Option<Vec<Record>>> {
-        let Some(records) = (if self.is_read { None } else { self.topic.next()? }) else {
-            self.is_read = true;
-            let some: Vec<_> =
-                std::iter::from_fn(|| Some(self.latest.pop_first()?.1)).take(BATCH_RECORDS).collect();
-            return Ok((!some.is_empty()).then_some(some));
+    /// Adds the deletions and insertions that a record means.
+    pub(crate) fn apply(
+        &self,
+        record: &Record,
+        schemas: &Schemas<'_>,
+        state: &mut State,
+        changes: &mut Vec<Record>,
+    ) -> Result<Option<Rejection>> {
+        let event = match record.value.as_ref().filter(|_| self.is_debezium) {
+            Some(_) => match schemas.json(record).and_then(|json| debezium::parse(&json)) {
+                Ok(event) => Some(event),
+                Err(error) => return Ok(Some(error)),
+            },
+            None => None,
         };
-        let mut changes = Vec::new();
-        for record in records.iter().map(detached) {
-            let key = (record.partition, record.key.clone());
-            let old = if record.value.is_some() {
-                self.latest.insert(key, record.clone())
-            } else {
-                self.latest.remove(&key)
-            };
-            if self.follows {
-                changes.extend(old.map(|old| Record { is_insert: false, ..old }).into_iter().chain([record]));
+        let partition = record.partition.to_be_bytes();
+        let key =
+            |kind: &[u8], rest: &[u8], last: &[u8]| self.space.key(&[&partition, kind, &bounded(rest), last]);
+        let (old_key, new_key, value) = match (event, &record.key) {
+            (Some(Event { before, after }), None) => {
+                let stored = before
+                    .map(|row| state.prefixed(&key(BY_ROW, row.as_bytes(), &[])).next().transpose())
+                    .transpose()?;
+                if stored.as_ref().is_some_and(Option::is_none) {
+                    return Ok(Some(Error::new(
+                        "the event has no key, and changes a row that no earlier event has inserted",
+                    )));
+                }
+                (
+                    stored.flatten().map(|(key, _)| key),
+                    after.as_ref().map(|row| key(BY_ROW, row.as_bytes(), &record.offset.to_be_bytes())),
+                    after.map(Bytes::from),
+                )
+            }
+            (event, own) => {
+                let own = key(BY_KEY, own.as_deref().unwrap_or_default(), &[]);
+                (
+                    Some(own.clone()),
+                    Some(own),
+                    event.map_or_else(|| record.value.clone(), |event| event.after.map(Bytes::from)),
+                )
+            }
+        };
+        let old = old_key
+            .as_ref()
+            .map_or(Ok(None), |key| state.get(key))?
+            .map(|stored| decode(record.partition, &stored))
+            .transpose()?;
+        let mut new = Record { value, ..record.clone() };
+        if self.is_debezium {
+            new.headers.retain(|header| header.key != Schemas::HEADER);
+            match new
+                .value
+                .as_deref()
+                .map(|row| debezium::with_unchanged(row, old.as_ref().and_then(|old| old.value.as_deref())))
+            {
+                Some(Err(error)) => return Ok(Some(error)),
+                Some(Ok(Some(whole))) => new.value = Some(whole.into()),
+                Some(Ok(None)) | None => {}
             }
         }
-        Ok(Some(changes))
+        old_key.filter(|_| old.is_some()).into_iter().for_each(|key| state.delete(key));
+        new_key
+            .filter(|_| new.value.is_some())
+            .into_iter()
+            .for_each(|key| state.set(key, encode(&new), false));
+        let deleted =
+            match self.reading {
+                Reading::Changes => old,
+                Reading::Versions | Reading::Lookup => old
+                    .filter(|_| new.value.is_none())
+                    .map(|old| Record { timestamp: new.timestamp, offset: new.offset, ..old }),
+            };
+        changes.extend(deleted.into_iter().chain(new.value.is_some().then_some(new)));
+        Ok(None)
     }
 
-    fn take_warning(&mut self) -> Option<String> {
-        self.topic.take_warning()
-    }
-
-    fn name(&self) -> &str {
-        self.topic.name()
+    /// Removes some of the latest records, and returns them.
+    pub(crate) fn take_latest(&self, state: &mut State) -> Result<Vec<Record>> {
+        let prefix = self.space.key(&[]);
+        let entries: Vec<_> = state.prefixed(&prefix).take(BATCH_RECORDS).collect::<Result<_, _>>()?;
+        let take = |(key, stored): (Vec<u8>, Vec<u8>)| {
+            let partition = key[prefix.len()..].first_chunk().map_or(0, |bytes| i32::from_be_bytes(*bytes));
+            state.delete(key);
+            Ok(Record { is_insert: true, ..decode(partition, &stored)? })
+        };
+        entries.into_iter().map(take).collect()
     }
 }
 
-/// A copy that does not keep the whole fetch response in memory.
-fn detached(record: &Record) -> Record {
-    let copy = |bytes: &Option<Bytes>| bytes.as_deref().map(Bytes::copy_from_slice);
-    let header =
-        |header: &Header| Header { key: Bytes::copy_from_slice(&header.key), value: copy(&header.value) };
-    Record {
-        key: copy(&record.key),
-        value: copy(&record.value),
-        headers: record.headers.iter().map(header).collect(),
-        ..*record
+fn encode(Record { key, value, headers, offset, timestamp, line, .. }: &Record) -> Vec<u8> {
+    let mut out = Vec::with_capacity(value.as_ref().map_or(0, Bytes::len) + 64);
+    [*offset, timestamp.unwrap_or(-1), line.unwrap_or(0).cast_signed()]
+        .into_iter()
+        .for_each(|number| put_int(&mut out, number));
+    let parts = [key.as_ref(), value.as_ref()]
+        .into_iter()
+        .chain(headers.iter().flat_map(|header| [Some(&header.key), header.value.as_ref()]));
+    for part in parts {
+        put_int(&mut out, part.is_some());
+        part.into_iter().for_each(|bytes| put_bytes(&mut out, bytes));
     }
+    out
+}
+
+/// The deletion of a stored record.
+fn decode(partition: i32, stored: &[u8]) -> Result<Record> {
+    let (mut reader, mut parts) = (Reader(stored), Vec::new());
+    let (offset, timestamp, line): (i64, i64, u64) = (reader.int()?, reader.int()?, reader.int()?);
+    while !reader.0.is_empty() {
+        parts.push(
+            (reader.int::<u8>()? == 1).then(|| reader.bytes().map(Bytes::copy_from_slice)).transpose()?,
+        );
+    }
+    let mut parts = parts.into_iter();
+    let (key, value) = (parts.next().flatten(), parts.next().flatten());
+    let headers = std::iter::from_fn(|| Some(Header { key: parts.next()??, value: parts.next()? })).collect();
+    let (timestamp, line) = ((timestamp != -1).then_some(timestamp), (line > 0).then_some(line));
+    Ok(Record { key, value, headers, partition, offset, timestamp, line, is_insert: false })
 }

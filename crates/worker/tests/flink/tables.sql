@@ -47,3 +47,11 @@ CREATE TABLE computed (
   ms BIGINT,
   seen AS TO_TIMESTAMP_LTZ(ms, 3)
 );
+
+-- No two events of a user have the same time or the same amount.
+CREATE TABLE events (
+  id INT, who STRING, page STRING, amount INT, ts TIMESTAMP(3), ms BIGINT, lt AS TO_TIMESTAMP_LTZ(ms, 3),
+  WATERMARK FOR ts AS ts - INTERVAL '1' MINUTE
+);
+
+CREATE TABLE replies (id INT, who STRING, score INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '1' MINUTE);

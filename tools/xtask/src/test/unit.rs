@@ -44,7 +44,7 @@ pub(super) fn with_deadlines() -> Result<(), String> {
 
 /// Those that it leaves to the lane `sql`, because they need the program `ottla-sql`.
 pub(super) fn with_worker() -> Result<(), String> {
-    cargo_test(&["--test", "sql"])
+    cargo_test(&["--test", "sql", "--test", "nodes", "with_worker::"])
 }
 
 /// Those that it leaves to the lane `mirrors`. They mostly wait, so several run at once.

@@ -1,6 +1,7 @@
 //! Tests the refusal of every API for each right that the caller lacks.
 
 mod creation;
+mod jobs;
 mod requests;
 mod tokens;
 mod users;
@@ -47,6 +48,7 @@ struct Guarded {
     peer: ConnId,
     /// The need that is looked at.
     need: Need,
+    rules: Arc<AllBut>,
 }
 
 impl Guarded {
@@ -56,7 +58,7 @@ impl Guarded {
         let mut node = TestNode::guarded_by(rules.clone());
         let peer = node.connect();
         assert!(is_served(&mut node, peer, &PeerHelloRequest { node_id: 7, ..Default::default() }));
-        let mut guarded = Self { node, peer, need };
+        let mut guarded = Self { node, peer, need, rules: rules.clone() };
         assert_eq!(offset_commit(&mut guarded), [("partition", 0)]);
         assert_eq!(guarded.node.call(1, &joining("c")).error_code, 0);
         rules.deny(denied.iter().copied());
@@ -158,6 +160,11 @@ DescribeMirrorLinks, Describe on Cluster: request 31
 DescribeScramKeys, Alter on Cluster: request 31
 CopyScramUsers, Alter on Cluster: user 31
 DescribeLogLines, DescribeConfigs on Cluster: request 31
+AlterSqlJob, Read on Topic: request 29
+AlterSqlJob, Write on Topic: request 29
+AlterSqlJob, Alter on Cluster: request 31
+DescribeSqlJobs, Describe on Cluster: columns 0
+DescribeSqlJobs, Describe on Topic: nothing
 ";
 
 #[test]

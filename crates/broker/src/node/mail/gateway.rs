@@ -7,7 +7,7 @@ use core::ops::RangeInclusive;
 use std::fmt;
 use std::sync::Arc;
 use wire::frame::SIZE_BYTES;
-use wire::{ApiKey, Message as _, Reader, Request, decode_response_head};
+use wire::{ApiKey, Message as _, Reader, Request, RequestHead, decode_response_head};
 
 /// The broker that a request is for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -58,13 +58,14 @@ impl std::error::Error for GatewayError {}
 type Encode = Box<dyn Fn(i16) -> Option<Bytes> + Send>;
 type Callback = Box<dyn FnOnce(Result<GatewayResponse, GatewayError>) + Send>;
 
-/// A Kafka request that an HTTP client causes.
+/// A Kafka request that an HTTP client or a SQL worker causes.
 pub struct GatewayCall {
     pub(crate) target: Target,
     /// The HTTP client, with its user.
     pub(crate) caller: Arc<Caller>,
     pub(crate) key: ApiKey,
     pub(crate) timeout: Span,
+    pub(crate) lane: u64,
     versions: RangeInclusive<i16>,
     encode: Encode,
     callback: Callback,
@@ -95,10 +96,39 @@ impl GatewayCall {
             caller,
             key: R::KEY,
             timeout,
+            lane: 0,
             versions: R::VERSIONS,
             encode: Box::new(encode),
             callback: Box::new(callback),
         }
+    }
+
+    /// A request that its sender has encoded, with its header and without its size. `None` if the header cannot be read.
+    pub fn of_frame(
+        route: impl FnOnce(ApiKey) -> Target,
+        caller: Arc<Caller>,
+        (frame, timeout): (Bytes, Span),
+        callback: impl FnOnce(Result<GatewayResponse, GatewayError>) + Send + 'static,
+    ) -> Option<Self> {
+        let RequestHead { api_key, version, .. } =
+            RequestHead::decode(&mut Reader::new(frame.clone())).ok()?;
+        let (key, encode) = (ApiKey::try_from(api_key).ok()?, Box::new(move |_| Some(frame.clone())));
+        Some(Self {
+            target: route(key),
+            caller,
+            key,
+            timeout,
+            lane: 0,
+            versions: version..=version,
+            encode,
+            callback: Box::new(callback),
+        })
+    }
+
+    /// Keeps a fetch, which may wait for records, from delaying the requests of other lanes. Other requests stay in lane 0.
+    #[must_use]
+    pub fn in_lane(self, lane: u64) -> Self {
+        Self { lane: if self.key == ApiKey::Fetch { lane } else { 0 }, ..self }
     }
 
     /// Restricts the versions in which the request may be sent.
@@ -130,6 +160,12 @@ pub struct GatewayResponse {
 }
 
 impl GatewayResponse {
+    /// With its header, without its size.
+    #[must_use]
+    pub fn into_frame(self) -> Bytes {
+        self.frame
+    }
+
     /// Decodes the response to a request of this type. `None` if it is none.
     #[must_use]
     pub fn decode<R: Request>(self) -> Option<R::Response> {

@@ -49,10 +49,29 @@ impl Consumer {
         }
         for (broker, wanted) in brokers {
             let busy = self.sessions.get(&broker).is_some_and(|session| session.busy);
-            if !busy && self.cluster.is_ready(now, Target::Broker(broker)) {
+            if !busy
+                && !self.would_delay(broker, &wanted)
+                && self.cluster.is_ready(now, Target::Broker(broker))
+            {
                 self.fetch_from(now, broker, wanted);
             }
         }
+    }
+
+    /// A fetch of partitions that are read to their end waits at the broker. The next one of a partition with unread records
+    /// would wait behind it, so it is sent once these are read.
+    fn would_delay(&self, broker: i32, wanted: &BTreeMap<TopicPartition, Asked>) -> bool {
+        let is_there = |partition: &TopicPartition| {
+            self.cluster
+                .metadata()
+                .partition(&partition.topic, partition.partition)
+                .is_some_and(|known| known.leader == Some(broker))
+        };
+        wanted.keys().all(|partition| self.partitions.get(partition).is_some_and(|state| state.told_end))
+            && self
+                .partitions
+                .iter()
+                .any(|(partition, state)| state.unread.is_some() && !state.paused && is_there(partition))
     }
 
     fn fetch_from(&mut self, now: Now, broker: i32, wanted: BTreeMap<TopicPartition, Asked>) {
@@ -130,6 +149,11 @@ impl Consumer {
     }
 
     fn settle_partitions(&mut self, now: Now, asked: &[(TopicPartition, u64)], response: FetchResponse) {
+        // An incremental response leaves out the partitions that have not changed.
+        for (partition, generation) in asked {
+            let state = self.partitions.get_mut(partition).filter(|state| state.generation == *generation);
+            state.and_then(|state| state.confirmed.as_mut()).into_iter().for_each(|(_, at)| *at = now.mono);
+        }
         for topic in response.responses {
             let name = self.cluster.metadata().name(topic.topic_id).cloned();
             let name = name.filter(|_| !topic.topic_id.is_zero()).unwrap_or_else(|| topic.topic.detached());
@@ -163,6 +187,7 @@ impl Consumer {
         state.succeeded();
         let end = if committed { data.last_stable_offset } else { data.high_watermark };
         state.end = Some(EndOffset(end));
+        state.confirmed = Some((EndOffset(data.high_watermark), now.mono));
         let bytes = match data.records {
             Some(Records::Bytes(bytes)) => bytes,
             Some(Records::Elsewhere { .. }) | None => bytes::Bytes::new(),

@@ -22,7 +22,7 @@ pub use settings::{ConsumerSettings, Isolation, OffsetReset};
 use super::cluster::Cluster;
 use super::error::CallError;
 use super::{CallId, Core, Effect, Input};
-use base::{EndOffset, Instant, Now, Timestamp};
+use base::{EndOffset, Instant, Now, Span, Timestamp};
 use membership::Group;
 use records::Unread;
 use session::Session;
@@ -102,6 +102,18 @@ pub enum ConsumeError {
     },
 }
 
+/// What the latest successful fetch of a partition has shown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Fetched {
+    /// The end of what may be read: the last stable offset with `read_committed`.
+    pub end: EndOffset,
+    /// The high watermark.
+    pub high_watermark: EndOffset,
+    /// How long ago its response arrived.
+    pub age: Span,
+}
+
 /// How far the reader of a partition is.
 #[derive(Debug)]
 enum Position {
@@ -132,6 +144,8 @@ struct Partition {
     last_epoch: i32,
     /// End of what may be read, as of the last answer.
     end: Option<EndOffset>,
+    /// The high watermark in that answer, and when it was last confirmed.
+    confirmed: Option<(EndOffset, Instant)>,
     /// That the end was reached has been told.
     told_end: bool,
     /// Told errors, so that a repetition is not told again.
@@ -242,6 +256,14 @@ impl Consumer {
     pub fn lag(&self, partition: &TopicPartition) -> Option<i64> {
         let state = self.partitions.get(partition)?;
         Some((state.end?.0 - state.offset()?.0).max(0))
+    }
+
+    /// What the latest fetch has shown. `None` before the first one, and after one has failed.
+    #[must_use]
+    pub fn fetched(&self, now: Now, partition: &TopicPartition) -> Option<Fetched> {
+        let state = self.partitions.get(partition).filter(|state| state.failures == 0)?;
+        let (high_watermark, at) = state.confirmed?;
+        Some(Fetched { end: state.end?, high_watermark, age: now.mono.since(at) })
     }
 
     /// Hands out at most `max` records, partition by partition, and fetches more.
@@ -393,6 +415,7 @@ impl Partition {
             failures: 0,
             last_epoch: -1,
             end: None,
+            confirmed: None,
             told_end: false,
             told: None,
             generation,

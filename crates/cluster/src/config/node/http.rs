@@ -21,6 +21,10 @@ pub struct HttpConfig {
     /// Who gets the console. `None` leaves it to the listener: it is on if only this machine reaches the listener, or if
     /// clients can log in.
     pub console: Option<ConsoleMode>,
+    /// Whether records can be posted. `None` leaves it to the listener, as for the console.
+    pub ingest: Option<bool>,
+    /// The origins of the web pages that may post records.
+    pub ingest_origins: Vec<String>,
 }
 
 /// What the console may do.
@@ -57,7 +61,17 @@ impl HttpConfig {
             "off" => Some(ConsoleMode::Off),
             _ => None,
         });
-        Ok(Self { listeners, schema_registry, tls, console })
+        let ingest = get.set_text(INGEST).map(|_| get.flag(INGEST));
+        let ingest_origins =
+            get.list(INGEST_ORIGINS, "expected http://HOST[:PORT], https://HOST[:PORT] or *", |origin| {
+                let host = origin
+                    .strip_prefix("http://")
+                    .or_else(|| origin.strip_prefix("https://"))
+                    .map(|host| host.trim_end_matches('/'));
+                (origin == "*" || host.is_some_and(|host| !host.is_empty() && !host.contains(['/', '*'])))
+                    .then(|| origin.trim_end_matches('/').to_ascii_lowercase())
+            })?;
+        Ok(Self { listeners, schema_registry, tls, console, ingest, ingest_origins })
     }
 }
 
@@ -75,6 +89,8 @@ fn addresses(get: &Getter<'_>, key: &str) -> Result<Vec<HttpListener>, ConfigErr
 }
 
 const CONSOLE: &str = "ottla.console";
+const INGEST: &str = "ottla.http.ingest.enable";
+const INGEST_ORIGINS: &str = "ottla.http.ingest.origins";
 const LISTENERS: &str = "ottla.http.listeners";
 const SCHEMA_REGISTRY: &str = "ottla.schema.registry.listeners";
 
@@ -82,6 +98,8 @@ const SCHEMA_REGISTRY: &str = "ottla.schema.registry.listeners";
 #[rustfmt::skip] // one row per key reads as the table it is
 pub(in crate::config) const KEYS: &[ConfigKey] = &[
     row(CONSOLE, Kind::String, None, Valid::OneOf(&["on", "read-only", "off"]), Update::ReadOnly, None, Effect::Used("Whether the console is served on the HTTP listeners. Without it, the console is on where only this machine can connect, or where clients must authenticate.")),
+    row(INGEST, Kind::Boolean, None, Valid::Any, Update::ReadOnly, None, Effect::Used("Whether POST /topics/NAME writes records. Without it, that is on where only this machine can connect, or where clients must authenticate.")),
+    row(INGEST_ORIGINS, Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::Used("The origins of the web pages that may post records, such as https://shop.example.com, or * for all.")),
     row(LISTENERS, Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::Used("Where health and metrics are served, as http://HOST:PORT or https://HOST:PORT. TLS uses the settings of listener.name.http.ssl.…, or ssl.… without them.")),
     row(SCHEMA_REGISTRY, Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::Used("Where the schema registry is served, as http://HOST:PORT or https://HOST:PORT. If unset, this node serves no registry.")),
 ];

@@ -22,6 +22,7 @@ mod safeguards;
 pub(super) mod sasl;
 pub(super) mod security;
 mod share_groups;
+mod sql;
 mod tls;
 mod transactions;
 
@@ -44,6 +45,8 @@ pub use quorum::{QuorumConfig, Voter};
 pub use quotas::QuotaConfig;
 pub use replication::ReplicationConfig;
 pub use sasl::{SaslConfig, SaslListener};
+pub(super) use sql::KEYS as SQL_KEYS;
+pub use sql::SqlConfig;
 pub use tls::{ClientCertificates, ClientTlsConfig, StoreConfig, TlsConfig};
 pub use transactions::TransactionCoordinatorConfig;
 
@@ -104,6 +107,8 @@ pub struct NodeConfig {
     pub quotas: QuotaConfig,
     /// Where the node serves HTTP.
     pub http: HttpConfig,
+    /// The limits of SQL workers.
+    pub sql: SqlConfig,
     /// What the rules of access control leave open. `None` if everybody may do everything.
     pub authorizer: Option<Policy>,
     /// Delegation tokens.
@@ -160,6 +165,7 @@ impl NodeConfig {
             (keep(QuotaConfig::resolve(get), errors), keep(HttpConfig::resolve(get), errors));
         let (authorizer, delegation) =
             (keep(security::policy(get), errors), keep(DelegationConfig::resolve(get), errors));
+        let sql = keep(SqlConfig::resolve(get), errors);
         let text = |key| Some(get.text(key).into_owned()).filter(|text| !text.is_empty());
         Some(Self {
             node_id,
@@ -181,6 +187,7 @@ impl NodeConfig {
             fetch: fetch?,
             quotas: quotas?,
             http: http?,
+            sql: sql?,
             authorizer: authorizer.flatten(),
             delegation: delegation?,
             has_audit_topic: get.flag("ottla.audit.topic.enable"),

@@ -272,6 +272,8 @@ pub(super) const CASES: &[(ApiKey, Case)] = &[
     }),
     (ApiKey::DescribeScramKeys, users::keys),
     (ApiKey::CopyScramUsers, users::copy),
+    (ApiKey::AlterSqlJob, jobs::alter),
+    (ApiKey::DescribeSqlJobs, jobs::describe),
     (ApiKey::DescribeLogLines, |guarded| {
         let request = wire::describe_log_lines::DescribeLogLinesRequest::default();
         latest(guarded, "request", &request, |r| once(r.error_code))

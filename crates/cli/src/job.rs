@@ -1,0 +1,193 @@
+//! `ottla job …`: the SQL jobs of a cluster. `ottla sql` creates and replaces them.
+
+use crate::connect::{Connect, Done, Failure, block_on};
+use crate::output::{Output, say, table, time};
+use crate::sql::{export, visible};
+use clap::{Args, Subcommand};
+use client::Admin;
+use jobs::{Action, AlterSqlJobRequest, State, Status};
+use std::time::Duration;
+
+const POLL: Duration = Duration::from_millis(100);
+
+/// `ottla job …`
+#[derive(Debug, Subcommand)]
+pub(crate) enum Job {
+    /// List the jobs with their state and lag.
+    List(List),
+    /// Show the statements and the status of a job, and what it waits for.
+    Describe(Describe),
+    /// Stop a job. It keeps its state and its positions.
+    Pause(Named),
+    /// Start a job that is paused or has failed.
+    Resume(Named),
+    /// Delete a job and its state. Its output and its dead letters stay.
+    Delete(Named),
+    /// Print a script with which Apache Flink runs a job.
+    Export(Named),
+}
+
+/// `ottla job list`
+#[derive(Debug, Args)]
+pub(crate) struct List {
+    #[arg(long, value_enum, default_value_t)]
+    output: Output,
+    #[command(flatten)]
+    connect: Connect,
+}
+
+/// `ottla job describe`
+#[derive(Debug, Args)]
+pub(crate) struct Describe {
+    #[arg(long, value_enum, default_value_t)]
+    output: Output,
+    #[command(flatten)]
+    job: Named,
+}
+
+/// The arguments of a command for one job.
+#[derive(Debug, Args)]
+pub(crate) struct Named {
+    /// The name of the job.
+    name: String,
+    #[command(flatten)]
+    connect: Connect,
+}
+
+impl Job {
+    pub(crate) fn run(self) -> Done {
+        block_on(async {
+            match self {
+                Self::List(list) => list.run().await,
+                Self::Describe(describe) => describe.run().await,
+                Self::Pause(job) => job.alter(Action::Pause).await,
+                Self::Resume(job) => job.alter(Action::Resume).await,
+                Self::Delete(job) => job.alter(Action::Delete).await,
+                Self::Export(job) => export(&job.name, &job.connect).await,
+            }
+        })
+    }
+}
+
+fn known(figure: Option<impl ToString>) -> String {
+    figure.map_or_else(|| "-".to_owned(), |figure| figure.to_string())
+}
+
+impl List {
+    async fn run(self) -> Done {
+        let all = jobs::describe(&self.connect.admin()?, None).await?;
+        if self.output == Output::Json {
+            return say(&serde_json::Value::from_iter(all.iter().map(jobs::Job::to_json)).to_string());
+        }
+        let row = |jobs::Job { name, node, output, status, .. }: &jobs::Job| {
+            let detail = visible(status.detail.as_deref().unwrap_or_default());
+            vec![
+                name.clone(),
+                status.state.name(),
+                known(*node),
+                known(status.lag),
+                known(status.dead_letters),
+                visible(output),
+                detail,
+            ]
+        };
+        say(table(&["JOB", "STATE", "NODE", "LAG", "DEAD LETTERS", "OUTPUT", "DETAIL"], all.iter().map(row))
+            .trim_end())
+    }
+}
+
+impl Describe {
+    async fn run(self) -> Done {
+        let job = jobs::describe_one(&self.job.connect.admin()?, &self.job.name).await?;
+        if self.output == Output::Json {
+            return say(&job.to_json().to_string());
+        }
+        let Status {
+            state,
+            detail,
+            lag,
+            watermark_ms,
+            state_bytes,
+            memory_bytes,
+            records_in,
+            rows_out,
+            dead_letters,
+            restarts,
+            ..
+        } = &job.status;
+        let letters = dead_letters.map(|count| {
+            if count > 0 {
+                format!("{count} (ottla consume {})", jobs::dead_letter_topic(&job.name))
+            } else {
+                count.to_string()
+            }
+        });
+        let rows = [
+            (
+                "state",
+                detail.as_ref().map_or_else(|| state.name(), |detail| format!("{}: {detail}", state.name())),
+            ),
+            ("owner", job.owner.clone()),
+            ("node", known(job.node)),
+            ("inputs", job.inputs.join(", ")),
+            ("output", job.output.clone()),
+            ("lag", known(*lag)),
+            ("watermark", known(watermark_ms.map(time))),
+            ("records in", known(*records_in)),
+            ("rows out", known(*rows_out)),
+            ("dead letters", known(letters)),
+            ("state bytes", known(*state_bytes)),
+            ("memory bytes", known(*memory_bytes)),
+            ("restarts", restarts.to_string()),
+        ];
+        rows.iter().try_for_each(|(name, value)| say(&format!("{name:<13} {}", visible(value))))?;
+        say("")?;
+        job.sql().lines().try_for_each(|line| say(&visible(&line.replace('\t', "    "))))
+    }
+}
+
+impl Named {
+    async fn alter(self, action: Action) -> Done {
+        let (admin, name) = (self.connect.admin()?, &self.name);
+        // A user with Alter on the cluster may be denied Describe.
+        let before = jobs::describe(&admin, Some(name)).await?.pop();
+        jobs::alter(
+            &admin,
+            action,
+            AlterSqlJobRequest { name: name.as_str().into(), ..AlterSqlJobRequest::default() },
+        )
+        .await?;
+        match before.filter(|_| action != Action::Delete) {
+            Some(before) => self.await_effect(&admin, action, before.revision).await,
+            None if action == Action::Delete => say(&format!("job {name} deleted")),
+            None => say(&format!("job {name} changed")),
+        }
+    }
+
+    async fn await_effect(&self, admin: &Admin, action: Action, before: i64) -> Done {
+        let (name, deadline) = (&self.name, tokio::time::Instant::now() + self.connect.patience());
+        loop {
+            let status = jobs::describe_one(admin, name).await?.status;
+            let state = status.detail.as_ref().map_or_else(
+                || status.state.name(),
+                |detail| format!("{}: {}", status.state.name(), visible(detail)),
+            );
+            match (action, status.state) {
+                (_, State::Failed) if status.revision > before || status.revision == 0 => {
+                    return Err(Failure::failed(format!("job {name} has {state}")));
+                }
+                (Action::Pause, State::Paused) | (Action::Resume, State::Running | State::Finished)
+                    if status.revision > before =>
+                {
+                    return say(&format!("job {name} {state}"));
+                }
+                _ if tokio::time::Instant::now() >= deadline => {
+                    return Err(Failure::unhealthy(format!(
+                        "the change is stored, but job {name} is still {state}"
+                    )));
+                }
+                _ => tokio::time::sleep(POLL).await,
+            }
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! The connectors `http` and `opensearch`, against a scripted server.
+
+use super::node::{Node, free_address};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::net::{TcpListener, TcpStream};
+
+struct Server(TcpListener);
+
+struct Request {
+    socket: TcpStream,
+    /// In lower case.
+    head: String,
+    body: String,
+}
+
+impl Server {
+    /// With a node that may reach it.
+    fn new(settings: &[&str]) -> (Self, String, Node) {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let node = Node::new(&[&[&*format!("ottla.sql.allowed.targets={address}")], settings].concat());
+        (Self(listener), format!("http://{address}"), node)
+    }
+
+    fn next(&self) -> Request {
+        self.0.set_nonblocking(true).unwrap();
+        let (socket, _) = crate::eventually::eventually(|| self.0.accept(), Result::is_ok).unwrap();
+        let mut reader = BufReader::new(&socket);
+        let lines = reader.by_ref().lines().map(Result::unwrap).take_while(|line| !line.is_empty());
+        let head = lines.collect::<Vec<_>>().join("\n").to_lowercase();
+        let mut body = String::new();
+        reader.take(header(&head, "content-length").parse().unwrap()).read_to_string(&mut body).unwrap();
+        Request { socket, head, body }
+    }
+}
+
+fn header<'a>(head: &'a str, name: &str) -> &'a str {
+    head.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": ")).unwrap()
+}
+
+impl Request {
+    fn answer(&self, status: u16, body: &str) {
+        let response = format!(
+            "HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        (&self.socket).write_all(response.as_bytes()).unwrap();
+    }
+}
+
+fn webhook(url: &str, more: &str) -> String {
+    format!(
+        "CREATE TABLE hook (n BIGINT) WITH ('connector' = 'http', 'url' = '{url}/in'{more}); INSERT INTO hook SELECT n FROM t"
+    )
+}
+
+#[test]
+fn a_row_is_posted_with_the_same_key_until_it_is_accepted_or_rejected() {
+    let (server, url, mut node) = Server::new(&[]);
+    node.say("topic create t", "");
+    assert_eq!(node.script(&format!("CREATE TABLE t (n BIGINT); {}", webhook(&url, "")), &[]).0, 0);
+    node.say("produce t", "{\"n\":1}\n{\"n\":2}\n{\"n\":3}");
+    let first = server.next();
+    assert!(first.head.starts_with("post /in ") && first.body == r#"{"n":1}"#, "{}", first.head);
+    first.answer(503, "later");
+    node.becomes("hook", "waiting", "responds with 503 later");
+    // It stays unanswered until the node is gone.
+    let second = server.next();
+    node.restart(|_| {});
+    let third = server.next();
+    for again in [&second, &third] {
+        assert_eq!(
+            (header(&again.head, "idempotency-key"), &again.body),
+            (header(&first.head, "idempotency-key"), &first.body)
+        );
+    }
+    third.answer(200, "");
+    for (n, status) in [(2, 422), (3, 204)] {
+        let request = server.next();
+        assert_eq!(request.body, format!("{{\"n\":{n}}}"));
+        assert_ne!(header(&request.head, "idempotency-key"), header(&first.head, "idempotency-key"));
+        request.answer(status, "");
+    }
+    node.shows("SELECT n FROM `dlq.sql.hook`", "2");
+    node.becomes("hook", "running", "");
+}
+
+#[test]
+fn a_connector_reaches_only_allowed_targets_and_keeps_its_secrets() {
+    let directory = tempfile::tempdir().unwrap();
+    let key = directory.path().join("key");
+    std::fs::write(&key, "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=").unwrap();
+    let (server, url, node) = Server::new(&[&format!("ottla.secrets.key.file={}", key.display())]);
+    node.say("produce t", r#"{"n":1}"#);
+    let (exit, said) = node.script(&webhook(&format!("http://{}", free_address()), ""), &[]);
+    assert!(exit == 1 && said.contains("is not among the ottla.sql.allowed.targets"), "{said}");
+    node.say("job delete hook", "");
+    node.script(&webhook(&url, ", 'http.sink.header.Authorization' = 'Bearer hunter2'"), &[]);
+    let request = server.next();
+    assert_eq!(header(&request.head, "authorization"), "bearer hunter2");
+    request.answer(307, "");
+    node.becomes("hook", "waiting", "redirects are not followed");
+    assert!(!node.say("job describe hook", "").contains("hunter2"));
+    let mut search = std::process::Command::new("grep");
+    assert_eq!(search.args(["-rq", "hunter2"]).arg(node.data.path()).status().unwrap().code(), Some(1));
+}
+
+#[test]
+fn documents_are_indexed_and_deleted_with_growing_versions() {
+    let (server, url, node) = Server::new(&[]);
+    node.say("produce t", "{\"k\":\"a\\n\\\"\"}\n{\"k\":\"b\"}\n{\"k\":\"c\"}");
+    node.script(
+        &format!(
+            "CREATE TABLE once (k STRING, n BIGINT, PRIMARY KEY (k) NOT ENFORCED)
+               WITH ('connector' = 'opensearch', 'hosts' = '{url}', 'index' = 'keys');
+             INSERT INTO once SELECT k, COUNT(*) FROM t GROUP BY k HAVING COUNT(*) = 1"
+        ),
+        &[],
+    );
+    // Returns the actions and ids of a request, and its version.
+    let bulk = |items: &[String]| {
+        let request = server.next();
+        assert!(request.head.starts_with("post /_bulk "));
+        request.answer(200, &format!("{{\"items\":[{}]}}", items.join(",")));
+        let lines = request.body.lines().map(|line| serde_json::from_str::<serde_json::Value>(line).unwrap());
+        let actions: Vec<_> = lines
+            .filter_map(|line| line.as_object()?.clone().into_iter().find(|(_, head)| head.is_object()))
+            .collect();
+        let names: Vec<_> =
+            actions.iter().map(|(action, head)| format!("{action} {}", head["_id"])).collect();
+        (names.join(", "), actions[0].1["version"].as_i64().unwrap())
+    };
+    let item = |status: u16, error: &str| {
+        format!(r#"{{"index":{{"status":{status},"error":{{"type":"{error}"}}}}}}"#)
+    };
+    let (all, version) = bulk(&[
+        item(201, ""),
+        item(400, "mapper_parsing_exception"),
+        item(429, "rejected_execution_exception"),
+    ]);
+    assert_eq!(all, r#"index "a\n\"", index "b", index "c""#);
+    assert_eq!(bulk(&[item(409, "version_conflict_engine_exception")]), (r#"index "c""#.to_owned(), version));
+    node.shows("SELECT k FROM `dlq.sql.once`", "b");
+    node.say("produce t", r#"{"k":"c"}"#);
+    let (deletion, later) = bulk(&[r#"{"delete":{"status":200}}"#.to_owned()]);
+    assert!(deletion == r#"delete "c""# && later > version);
+}

@@ -1,0 +1,192 @@
+//! Jobs that write topics: their results, their life cycle, their errors and their permissions.
+
+use super::node::Node;
+use crate::eventually::eventually;
+use crate::run;
+
+const CLICKS: &str = "CREATE TABLE clicks (page STRING, n INT);";
+
+fn clicks(rows: &[(&str, i32)]) -> String {
+    rows.iter().map(|(page, n)| format!("{{\"page\":\"{page}\",\"n\":{n}}}\n")).collect::<Vec<_>>().concat()
+}
+
+#[test]
+fn a_job_is_paused_replaced_rebuilt_and_deleted() {
+    let node = Node::new(&[]);
+    node.say("topic create clicks -p 3", "");
+    node.say("produce clicks", &clicks(&[("a", 1), ("b", 2), ("a", 3)]));
+    let job = |verb: &str, select: &str, rest: &str| {
+        format!(
+            "{CLICKS} {verb} TABLE totals AS SELECT page, {select} AS total FROM clicks {rest} GROUP BY page"
+        )
+    };
+    let totals = "SELECT * FROM totals ORDER BY page";
+    node.start(&job("CREATE", "SUM(n)", ""));
+    assert_eq!(node.query(totals), "a,4 b,2");
+    assert!(node.say("topic describe totals", "").contains("cleanup.policy=compact"));
+    assert!(node.script(&job("CREATE", "SUM(n)", ""), &[]).1.contains("use CREATE OR REPLACE"));
+    assert!(node.ask("GET /metrics", "", "").1.contains("ottla_job_records_in_total{name=\"totals\"} 3"));
+
+    node.say("job pause totals", "");
+    node.say("produce clicks", &clicks(&[("b", 5)]));
+    let (exit, said) = node.script(&job("CREATE OR REPLACE", "SUM(n)", ""), &["--wait"]);
+    assert!(exit == 1 && said.contains("is paused"), "{said}");
+    assert_eq!(node.query(totals), "a,4 b,2");
+    let script = node.say("job export totals", "");
+    assert!(script.contains("'connector' = 'upsert-kafka'") && script.contains("INSERT INTO"), "{script}");
+    node.say("job resume totals", "");
+    node.shows(totals, "a,4 b,7");
+
+    assert!(node.start(&job("CREATE OR REPLACE", "SUM(n) * 10", "")).contains("keeps its state"));
+    node.say("produce clicks", &clicks(&[("b", 1)]));
+    node.shows(totals, "a,4 b,80");
+    let other = job("CREATE OR REPLACE", "MAX(n)", "WHERE page = 'b'");
+    assert!(node.script(&other, &[]).1.contains("--rebuild recomputes it"));
+    assert_eq!(node.script(&other, &["--rebuild", "--wait"]).0, 0);
+    assert_eq!(node.query(totals), "b,5");
+
+    node.say("job delete totals", "");
+    assert_eq!(node.say("job list --output json", "").trim(), "[]");
+    assert!(!node.say("topic list", "").contains("sql"));
+    assert_eq!(node.query(totals), "b,5");
+    eventually(|| std::fs::read_dir(node.data.path().join("sql")).unwrap().count(), |stores| *stores == 0);
+}
+
+#[test]
+fn windows_close_with_the_watermark_and_late_records_are_dead_letters() {
+    let node = Node::new(&[]);
+    node.say("topic create views", "");
+    let views = |seconds: &[i32]| {
+        let line = |second| format!("{{\"ts\":\"2026-01-01 00:00:{second:02}\"}}\n");
+        node.say("produce views", &seconds.iter().map(line).collect::<Vec<_>>().concat());
+    };
+    views(&[1, 9, 12, 8, 16]);
+    node.start(
+        "CREATE TABLE views (ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '5' SECOND)
+           WITH ('ottla.watermark.advance-when-idle' = 'false');
+         CREATE TABLE counts AS SELECT window_end, COUNT(*) AS n
+         FROM TUMBLE(TABLE views, DESCRIPTOR(ts), INTERVAL '10' SECOND) GROUP BY window_start, window_end",
+    );
+    let counts = "SELECT SECOND(window_end), n FROM counts ORDER BY window_end";
+    assert_eq!(node.query(counts), "10,3");
+    views(&[3, 30]);
+    node.shows(counts, "10,3 20,2");
+    let letter = node.say("consume dlq.sql.counts -e -f %v|%h", "");
+    assert!(letter.contains("00:00:03") && letter.contains("it is late"), "{letter}");
+}
+
+#[test]
+fn a_bad_record_is_a_dead_letter_is_skipped_or_fails_the_job() {
+    let node = Node::new(&[]);
+    node.say("produce clicks", &(clicks(&[("a", 2), ("b", 0)]) + "not JSON\n" + &clicks(&[("c", 4)])));
+    let job = |name: &str, divisor: &str| {
+        format!("{CLICKS} CREATE OR REPLACE TABLE {name} AS SELECT page, 8 / {divisor} AS q FROM clicks")
+    };
+    assert!(node.start(&job("kept", "n")).contains("has rejected 2 records"));
+    node.start(&format!("SET 'ottla.on-error' = 'skip'; {}", job("skipped", "n")));
+    let (exit, said) =
+        node.script(&format!("SET 'ottla.on-error' = 'fail'; {}", job("failed", "n")), &["--wait"]);
+    assert!(exit == 1 && said.contains("offset 1"), "{said}");
+    for (name, letters) in [("kept", true), ("skipped", false)] {
+        assert_eq!(node.query(&format!("SELECT * FROM {name}")), "a,4 c,2");
+        assert_eq!(node.job(name)["dead_letters"], 2);
+        assert_eq!(node.say("topic list", "").contains(&format!("dlq.sql.{name}")), letters);
+    }
+    node.start(&job("kept", "(n + 1)"));
+    node.say("redrive sql.kept", "");
+    node.shows("SELECT * FROM kept", "a,4 c,2 b,8");
+}
+
+#[test]
+fn changes_of_a_database_are_joined_and_written_as_change_events() {
+    let node = Node::new(&[]);
+    let event = |op: &str, before: &str, after: &str| {
+        format!("{{\"op\":\"{op}\",\"before\":{before},\"after\":{after}}}\n")
+    };
+    let (ann, renamed) = (r#"{"id":1,"name":"ann"}"#, r#"{"id":1,"name":"anne"}"#);
+    node.say("produce users", &(event("r", "null", ann) + &event("c", "null", r#"{"id":2,"name":"bob"}"#)));
+    node.say(
+        "produce orders",
+        "{\"buyer\":1,\"price\":5}\n{\"buyer\":2,\"price\":7}\n{\"buyer\":1,\"price\":1}",
+    );
+    node.start(
+        "CREATE TABLE users (id INT, name STRING, PRIMARY KEY (id) NOT ENFORCED) WITH ('format' = 'debezium-json');
+         CREATE VIEW spent AS SELECT name, SUM(price) * MAX(factor) AS total
+           FROM orders JOIN users ON buyer = id CROSS JOIN (SELECT 10 AS factor) GROUP BY name;
+         CREATE TABLE upserts AS SELECT * FROM spent;
+         CREATE TABLE events WITH ('format' = 'debezium-json') AS SELECT * FROM spent",
+    );
+    assert_eq!(node.query("SELECT * FROM events ORDER BY name"), "ann,60 bob,70");
+    node.say("produce users", &(event("u", ann, renamed) + &event("d", r#"{"id":2}"#, "null")));
+    for table in ["upserts", "events"] {
+        node.shows(&format!("SELECT * FROM {table}"), "anne,60");
+    }
+}
+
+#[test]
+fn a_job_has_the_permissions_of_its_owner() {
+    let node = Node::secure(&[]);
+    let acl = |verb: &str, operation: &str, topic: &str| {
+        node.say(
+            &format!("acl {verb} --user jana --operation {operation} --topic {topic} --command-config admin"),
+            "",
+        );
+    };
+    let write = |n| node.say("produce clicks --command-config admin", &clicks(&[("a", n)]));
+    let sql = format!("{CLICKS} CREATE TABLE copy AS SELECT n FROM clicks");
+    let create = || node.script(&sql, &["--command-config", "jana", "--wait"]);
+    write(1);
+    acl("add", "describe", "clicks");
+    ["create", "describe", "describe-configs"].iter().for_each(|operation| acl("add", operation, "copy"));
+    assert!(create().1.contains("lacks the permission Read on the topic clicks"));
+    acl("add", "read", "clicks");
+    assert!(create().1.contains("lacks the permission Write on the topic copy"));
+    acl("add", "write", "copy");
+    assert_eq!(create().0, 0);
+
+    let as_user = |user: &str, command: &str| {
+        run(node.command(&command.split(' ').collect::<Vec<_>>()).args(["--command-config", user]), "")
+    };
+    assert_eq!(as_user("omar", "job list --output json").1.trim(), "[]");
+    assert!(as_user("omar", "job delete copy").2.contains("needs its owner"));
+    assert_eq!(as_user("jana", "consume __sql.copy -e").0, 1);
+    assert_eq!(node.job("copy")["owner"], "User:jana");
+
+    acl("remove", "read", "clicks");
+    write(2);
+    node.becomes("copy", "waiting", "TOPIC_AUTHORIZATION_FAILED");
+    assert_eq!(as_user("admin", "consume copy -e").1, "{\"n\":1}\n");
+    acl("add", "read", "clicks");
+    eventually(|| as_user("admin", "consume copy -e").1, |all| all == "{\"n\":1}\n{\"n\":2}\n");
+}
+
+#[test]
+fn jobs_are_limited_in_number_and_state() {
+    let node = Node::new(&["ottla.sql.workers.max=1", "ottla.sql.state.bytes.max=200000"]);
+    node.say("produce clicks", &clicks(&[("a", 1)]));
+    node.start(&format!("{CLICKS} CREATE TABLE first AS SELECT DISTINCT page FROM clicks"));
+    node.script(&format!("{CLICKS} CREATE TABLE second AS SELECT n FROM clicks"), &[]);
+    node.becomes("second", "waiting", "ottla.sql.workers.max");
+    let pages: Vec<String> =
+        (0..20_000_u64).map(|n| format!("{:x}", n.wrapping_mul(0x9e37_79b9_7f4a_7c15))).collect();
+    node.say("produce clicks", &clicks(&pages.iter().map(|page| (page.as_str(), 1)).collect::<Vec<_>>()));
+    node.becomes("first", "failed", "ottla.sql.state.bytes.max is 200000");
+    node.shows("SELECT COUNT(*) FROM `second`", "20001");
+}
+
+#[test]
+fn a_job_fails_if_it_has_missed_records() {
+    let node = Node::new(&[]);
+    node.say("produce clicks", &clicks(&[("a", 1)]));
+    let sql = format!(
+        "{CLICKS} CREATE OR REPLACE TABLE total AS SELECT page, SUM(n) AS n FROM clicks GROUP BY page"
+    );
+    node.start(&sql);
+    node.say("job pause total", "");
+    node.say("topic delete clicks --yes", "");
+    node.say("produce clicks", &clicks(&[("b", 2), ("b", 3)]));
+    run(&mut node.command(&["job", "resume", "total"]), "");
+    node.becomes("total", "failed", "--rebuild");
+    assert_eq!(node.script(&sql, &["--rebuild", "--wait"]).0, 0);
+    assert_eq!(node.query("SELECT * FROM total"), "b,5");
+}

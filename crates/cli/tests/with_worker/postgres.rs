@@ -1,0 +1,53 @@
+//! The connector `jdbc`, against the PostgreSQL that `PGHOST`, `PGPORT`, `PGUSER` and `PGDATABASE` name.
+
+use super::node::Node;
+use crate::eventually::eventually;
+use crate::run;
+use std::process::Command;
+
+fn psql(sql: &str) -> String {
+    let (exit, output, error) = run(Command::new("psql").args(["-XqAt", "-v", "ON_ERROR_STOP=1"]), sql);
+    assert_eq!(exit, 0, "{error}");
+    output.lines().collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+#[ignore = "needs PostgreSQL, which long runs start"]
+fn a_table_follows_a_query() {
+    let [host, port, user, database] =
+        ["PGHOST", "PGPORT", "PGUSER", "PGDATABASE"].map(|name| std::env::var(name).unwrap());
+    let mut node = Node::new(&[&format!("ottla.sql.allowed.targets={host}:{port}")]);
+    let write = |node: &Node, rows: &[(&str, i32)]| {
+        let line = |(k, n): &(&str, i32)| serde_json::json!({ "k": k, "n": n }).to_string() + "\n";
+        node.say("produce t --timeout 90", &rows.iter().map(line).collect::<String>());
+    };
+    psql("DROP TABLE IF EXISTS \"Sums\"");
+    write(&node, &[("a'); DROP TABLE x; --", 1), ("b", 2), ("b", 3), ("large", 70_000)]);
+    node.script(
+        &format!(
+            "CREATE TABLE sums (k STRING, Total BIGINT, price DECIMAL(9, 2), seen TIMESTAMP_LTZ(3), bytes BYTES, tags ARRAY<STRING>,
+               PRIMARY KEY (k) NOT ENFORCED)
+             WITH ('connector' = 'jdbc', 'url' = 'jdbc:postgresql://{host}:{port}/{database}', 'table-name' = 'Sums', 'username' = '{user}');
+             INSERT INTO sums SELECT k, SUM(n), 1.25, TO_TIMESTAMP_LTZ(1500, 3), CAST('é' AS BYTES), ARRAY['x,y'] FROM t GROUP BY k HAVING SUM(n) > 0"
+        ),
+        &[],
+    );
+    node.becomes("sums", "waiting", "does not exist");
+    psql(
+        "CREATE TABLE \"Sums\" (k text PRIMARY KEY, total smallint, price numeric(5, 2), seen timestamptz, bytes bytea, tags text[])",
+    );
+    let has = |rows: &str| {
+        drop(eventually(|| psql("SELECT k, total FROM \"Sums\" ORDER BY k"), |found| found == rows))
+    };
+    has("a'); DROP TABLE x; --|1 b|5");
+    assert_eq!(
+        psql("SELECT DISTINCT price, extract(epoch FROM seen), bytes, tags[1] FROM \"Sums\""),
+        "1.25|1.500000|\\xc3a9|x,y"
+    );
+    node.shows("SELECT k FROM `dlq.sql.sums`", "large");
+    psql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'ottla-sql'");
+    write(&node, &[("a'); DROP TABLE x; --", -1), ("b", 1)]);
+    node.restart(|_| {});
+    write(&node, &[("c", 4)]);
+    has("b|6 c|4");
+}

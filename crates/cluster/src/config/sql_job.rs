@@ -1,0 +1,136 @@
+//! A SQL job as the metadata has it: the configs of a resource of the kind [`ResourceKind::SqlJob`].
+
+use super::ResourceKind;
+use super::layers::Overrides;
+use crate::image::{Image, Topic};
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::net::IpAddr;
+
+/// The `ottla.version` from which every node reads jobs.
+pub const SQL_JOBS_LEVEL: i16 = 6;
+
+/// The client that has created or last replaced a job, as the ACLs see it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JobOwner {
+    /// Such as `User:alice`.
+    pub principal: String,
+    /// The groups that its token named.
+    pub groups: Vec<String>,
+    /// Its address.
+    pub host: IpAddr,
+}
+
+/// A job.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SqlJob {
+    /// Its name.
+    pub name: String,
+    /// It runs with the permissions of this client.
+    pub owner: JobOwner,
+    /// What its worker plans.
+    pub definition: String,
+    /// The encrypted secrets of its connector.
+    pub secrets: Option<String>,
+    /// The topics that it reads.
+    pub inputs: Vec<String>,
+    /// The topic that it writes, or a description of its connector.
+    pub output: String,
+    /// Whether it writes to another system.
+    pub is_connector: bool,
+    /// The columns of the topic that it writes.
+    pub declaration: Option<String>,
+    /// Whether it is paused.
+    pub is_paused: bool,
+    /// It grows with each change.
+    pub revision: i64,
+    /// The id of its state topic.
+    pub state_topic_id: String,
+}
+
+impl SqlJob {
+    /// The key with the encrypted secrets.
+    pub const SECRETS_KEY: &str = "secrets";
+
+    /// The job with a name.
+    #[must_use]
+    pub fn of(image: &Image, name: &str) -> Option<Self> {
+        Self::read(name, image.overrides(ResourceKind::SqlJob, name)?)
+    }
+
+    /// All jobs, by name.
+    pub fn all(image: &Image) -> impl Iterator<Item = Self> {
+        image.configs_of(ResourceKind::SqlJob).filter_map(|(resource, set)| Self::read(&resource.name, set))
+    }
+
+    /// The name of the topic with a job's state. The job runs on the leader of its only partition.
+    #[must_use]
+    pub fn state_topic_name(name: &str) -> String {
+        format!("__{}", Self::client_name(name))
+    }
+
+    /// A job's group and transactional id.
+    #[must_use]
+    pub fn client_name(name: &str) -> String {
+        format!("sql.{name}")
+    }
+
+    /// Where a job's secrets are stored. They cannot be decrypted in another place.
+    #[must_use]
+    pub fn secrets_place(name: &str) -> String {
+        format!("job {name}: {}", Self::SECRETS_KEY)
+    }
+
+    /// Its state topic, unless that was deleted. Another topic of that name is not the job's.
+    #[must_use]
+    pub fn state_topic<'a>(&self, image: &'a Image) -> Option<&'a Arc<Topic>> {
+        image
+            .topic(&Self::state_topic_name(&self.name))
+            .filter(|topic| topic.id.0.to_string() == self.state_topic_id)
+    }
+
+    fn read(name: &str, set: &Overrides) -> Option<Self> {
+        let text = |key: &str| set.get(key).cloned();
+        let list = |key: &str| {
+            set.get(key).into_iter().flat_map(|list| list.lines()).map(ToString::to_string).collect()
+        };
+        Some(Self {
+            name: name.into(),
+            owner: JobOwner {
+                principal: text("owner")?,
+                groups: list("owner.groups"),
+                host: text("owner.host")?.parse().ok()?,
+            },
+            definition: text("definition")?,
+            secrets: text(Self::SECRETS_KEY),
+            inputs: list("inputs"),
+            output: text("output.topic").or_else(|| text("output.connector"))?,
+            is_connector: set.contains_key("output.connector"),
+            declaration: text("declaration"),
+            is_paused: set.contains_key("paused"),
+            revision: text("revision")?.parse().ok()?,
+            state_topic_id: text("state.topic.id")?,
+        })
+    }
+
+    pub(crate) fn into_configs(self) -> Overrides {
+        let groups: Vec<_> =
+            self.owner.groups.into_iter().filter(|group| !group.contains(['\r', '\n'])).collect();
+        let all = [
+            ("owner", Some(self.owner.principal)),
+            ("owner.groups", Some(groups.join("\n"))),
+            ("owner.host", Some(self.owner.host.to_string())),
+            ("definition", Some(self.definition)),
+            (Self::SECRETS_KEY, self.secrets),
+            ("inputs", Some(self.inputs.join("\n"))),
+            (if self.is_connector { "output.connector" } else { "output.topic" }, Some(self.output)),
+            ("declaration", self.declaration),
+            ("paused", self.is_paused.then(|| "true".into())),
+            ("revision", Some(self.revision.to_string())),
+            ("state.topic.id", Some(self.state_topic_id)),
+        ];
+        all.into_iter().filter_map(|(key, value)| Some((key.into(), value?))).collect()
+    }
+}

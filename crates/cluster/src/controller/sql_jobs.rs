@@ -1,0 +1,149 @@
+//! Creates, changes and deletes SQL jobs. A job and its state topic come and go in one decision.
+
+use super::brokers::check_level;
+use super::configs::{check_name, difference};
+use super::{NewTopic, Outcome, Refusal, Reply, VolatileState, next_broker_epoch, topics};
+use crate::config::{Overrides, ResourceKind, SQL_JOBS_LEVEL, SqlJob};
+use crate::image::Image;
+use crate::record::{Record, Resource};
+use alloc::boxed::Box;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use alloc::{format, vec};
+use core::fmt;
+use wire::ErrorCode;
+use wire::limits::STRING_BYTES_MAX;
+
+/// The most jobs. Each node has their definitions in memory.
+const JOBS_MAX: usize = 1_000;
+
+/// Only closed segments are compacted, and one entry of the state can be larger than a record of the input.
+const STATE_CONFIGS: [(&str, &str); 5] = [
+    ("cleanup.policy", "compact"),
+    ("delete.retention.ms", "86400000"),
+    ("max.message.bytes", "16777216"),
+    ("segment.bytes", "33554432"),
+    ("segment.ms", "3600000"),
+];
+
+/// What to do with a job.
+#[derive(Clone, Debug)]
+pub enum JobAction {
+    /// Create it. The controller chooses its revision and its state topic.
+    Create(Box<SqlJob>),
+    /// Replace it, if it still has the revision of the new one.
+    Replace(Box<SqlJob>),
+    /// Stop its worker.
+    Pause,
+    /// Start its worker anew, also after a failure.
+    Resume,
+    /// Delete it and its state topic.
+    Delete,
+}
+
+/// A client's change of a job.
+#[derive(Clone, Debug)]
+pub struct JobChange {
+    /// The name of the job.
+    pub name: String,
+    /// What to do.
+    pub action: JobAction,
+    /// The principal that the job has to belong to. `None` if the client may change all jobs.
+    pub required_owner: Option<String>,
+}
+
+/// As the audit log names it.
+impl fmt::Display for JobChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let action = match self.action {
+            JobAction::Create(_) => "creation",
+            JobAction::Replace(_) => "replacement",
+            JobAction::Pause => "pause",
+            JobAction::Resume => "resumption",
+            JobAction::Delete => "deletion",
+        };
+        write!(f, "{action} of job {}", self.name)
+    }
+}
+
+pub(super) fn alter(
+    image: &Image,
+    soft: &mut VolatileState,
+    change: JobChange,
+    records: &mut Vec<Record>,
+) -> Outcome<()> {
+    let JobChange { name, action, required_owner } = change;
+    check_level(image, SQL_JOBS_LEVEL, "SQL jobs")?;
+    check_name("job", &name)?;
+    let mut decided = Vec::new();
+    let job = match (SqlJob::of(image, &name), action) {
+        (None, JobAction::Create(job)) => {
+            Some(SqlJob { state_topic_id: create_state_topic(image, soft, &name, &mut decided)?, ..*job })
+        }
+        (Some(_), JobAction::Create(_)) => {
+            return Err(Refusal::new(ErrorCode::DuplicateResource, format!("The job {name} exists.")));
+        }
+        (None, _) => {
+            return Err(Refusal::new(ErrorCode::ResourceNotFound, format!("There is no job {name}.")));
+        }
+        (Some(old), _) if required_owner.is_some_and(|owner| owner != old.owner.principal) => {
+            let message =
+                format!("Changing the job {name} needs its owner, or the permission Alter on the cluster.");
+            return Err(Refusal::new(ErrorCode::ClusterAuthorizationFailed, message));
+        }
+        (Some(old), JobAction::Replace(job)) if old.revision != job.revision => {
+            return Err(Refusal::new(
+                ErrorCode::InvalidRequest,
+                format!("The job {name} has changed meanwhile: try again."),
+            ));
+        }
+        (Some(old), JobAction::Replace(job)) => {
+            Some(SqlJob { state_topic_id: old.state_topic_id, is_paused: old.is_paused, ..*job })
+        }
+        (Some(old), JobAction::Pause) => Some(SqlJob { is_paused: true, ..old }),
+        (Some(old), JobAction::Resume) => Some(SqlJob { is_paused: false, ..old }),
+        (Some(old), JobAction::Delete) => {
+            decided.extend(old.state_topic(image).map(|topic| Record::RemoveTopic { id: topic.id }));
+            None
+        }
+    };
+    let after = job
+        .map(|job| SqlJob { revision: next_broker_epoch(image), ..job }.into_configs())
+        .unwrap_or_default();
+    if let Some((key, _)) = after.iter().find(|(_, value)| value.len() > STRING_BYTES_MAX) {
+        let message = format!(
+            "The {key} of a job has at most {STRING_BYTES_MAX} bytes: declare only the columns that it needs."
+        );
+        return Err(Refusal::new(ErrorCode::InvalidRequest, message));
+    }
+    let none = Overrides::new();
+    let before = image.overrides(ResourceKind::SqlJob, &name).map_or(&none, |set| set);
+    records.extend(decided);
+    records.extend(difference(&Resource { kind: ResourceKind::SqlJob, name: name.into() }, before, &after));
+    Ok(())
+}
+
+/// Returns its id. A topic that exists is never adopted: anyone may have written it.
+fn create_state_topic(
+    image: &Image,
+    soft: &mut VolatileState,
+    job: &str,
+    records: &mut Vec<Record>,
+) -> Outcome<String> {
+    let name = SqlJob::state_topic_name(job);
+    if image.configs_of(ResourceKind::SqlJob).count() >= JOBS_MAX {
+        return Err(Refusal::new(ErrorCode::PolicyViolation, format!("There are {JOBS_MAX} jobs already.")));
+    }
+    if image.topic(&name).is_some() {
+        let message = format!(
+            "The topic {name} exists, and a new job does not adopt it: delete it, or choose another name."
+        );
+        return Err(Refusal::new(ErrorCode::TopicAlreadyExists, message));
+    }
+    let configs = STATE_CONFIGS.iter().map(|(key, value)| ((*key).into(), Some((*value).into()))).collect();
+    let topic = NewTopic { name, partitions: 1, replication_factor: -1, assignments: Vec::new(), configs };
+    let Reply::Created(mut created) = topics::create(image, soft, vec![topic], false, records) else {
+        return Err(ErrorCode::UnknownServerError.into());
+    };
+    created.remove(0).map(|topic| topic.id.0.to_string())
+}

@@ -1,0 +1,229 @@
+//! Regular, interval and window joins: keeps the rows of both inputs by key, and pairs each change with those of the other.
+
+use crate::changes::Changes;
+use crate::encoding::{Reader, bounded, digest, put_int};
+use crate::operator::{Context, Stateful};
+use crate::pairs::{JoinShape, Pair, Pairs, Side, pair};
+use crate::state::{Space, State};
+use crate::timers::Timers;
+use crate::{BATCH_ROWS, END};
+use datafusion_common::Result;
+use std::collections::HashMap;
+use std::ops::Range;
+
+/// When the rows of an input can have no more matches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Expiry {
+    /// At the end of the input.
+    AtEnd,
+    /// When the watermark reaches the time in a column, not counting the keys, plus some milliseconds.
+    After(usize, i64),
+}
+
+/// The copies of a row in the state.
+struct Stored {
+    key: Vec<u8>,
+    copies: i64,
+    /// How many rows of the other input match it. It is only kept up to date if the output depends on it.
+    matches: i64,
+    row: Vec<u8>,
+}
+
+/// Some rows of a batch, and the rows of the other input with their keys.
+#[derive(Default)]
+struct Chunk<'a> {
+    others: Vec<Stored>,
+    by_key: HashMap<&'a [u8], Range<usize>>,
+    rows: Vec<(usize, Range<usize>)>,
+    pair_count: usize,
+}
+
+/// A join of two changing tables.
+pub struct Join {
+    pairs: Pairs,
+    /// With them, neither input has deletions, and a row without a match is emitted when it expires. Without them, it is
+    /// emitted at once, and deleted when it gets a match.
+    expiries: Option<[Expiry; 2]>,
+    spaces: [Space; 2],
+    /// Their names are keys of rows.
+    timers: Timers,
+}
+
+impl Stored {
+    fn decode(key: Vec<u8>, value: &[u8]) -> Result<Self> {
+        let mut reader = Reader(value);
+        Ok(Self { key, copies: reader.int()?, matches: reader.int()?, row: reader.0.to_vec() })
+    }
+
+    fn store(&self, state: &mut State, had_value: bool) {
+        if self.copies == 0 {
+            return state.delete(self.key.clone());
+        }
+        let mut value = Vec::with_capacity(self.row.len() + 16);
+        [self.copies, self.matches].into_iter().for_each(|count| put_int(&mut value, count));
+        value.extend_from_slice(&self.row);
+        state.set(self.key.clone(), value, had_value);
+    }
+}
+
+impl Join {
+    /// The operator with a number.
+    ///
+    /// # Errors
+    /// If a column has a type that cannot be stored.
+    pub fn new(number: u16, shape: JoinShape, expiries: Option<[Expiry; 2]>) -> Result<Self> {
+        let spaces = [0, 1].map(|side| Space::new(number, side, expiries.is_none()));
+        Ok(Self {
+            pairs: Pairs::new(shape)?,
+            expiries,
+            spaces,
+            timers: Timers::new(Space::new(number, 2, false)),
+        })
+    }
+
+    /// Whether a row of an input is in the output by itself before it expires.
+    const fn shows(&self, side: usize, matches: i64) -> bool {
+        self.pairs.kind.has_single(side, matches > 0) && (matches > 0 || self.expiries.is_none())
+    }
+
+    /// When each row of a batch expires, if anything happens then.
+    fn expiry_times(&self, side: usize, changes: &Changes) -> Result<Option<Vec<i64>>> {
+        Ok(match self.expiries.map(|both| both[side]) {
+            Some(Expiry::After(column, plus)) => Some(
+                changes.times(self.pairs.key_count + column)?.into_iter().map(|time| time + plus).collect(),
+            ),
+            Some(Expiry::AtEnd) if self.pairs.kind.has_single(side, false) => Some(vec![END; changes.len()]),
+            Some(Expiry::AtEnd) | None => None,
+        })
+    }
+
+    /// Counts a row in the state. False if it is the deletion of a row that has expired.
+    fn count(&mut self, mut own: Stored, expires_at: Option<i64>, state: &mut State) -> Result<bool> {
+        let before: i64 = state.get(&own.key)?.map_or(Ok(0), |value| Reader(&value).int())?;
+        own.copies += before;
+        if own.copies < 0 {
+            return Ok(false);
+        }
+        own.store(state, before > 0);
+        if let Some(time) = expires_at.filter(|_| before == 0) {
+            self.timers.set(state, self.timers.key(time, &own.key), Vec::new(), false);
+        }
+        Ok(true)
+    }
+
+    fn process(
+        &mut self,
+        batch: &Batch<'_>,
+        Chunk { others, rows, .. }: Chunk<'_>,
+        cx: &mut dyn Context,
+    ) -> Result<()> {
+        let Batch { side, encoded, signs, expiry_times } = *batch;
+        let candidates = rows.iter().flat_map(|(row, range)| {
+            others[range.clone()]
+                .iter()
+                .map(move |other| pair(side, encoded.rows.get(*row), Some(&other.row), signs[*row]))
+        });
+        let mut holds = self.pairs.test(&candidates.collect::<Vec<_>>(), cx)?.into_iter();
+        let mut matches: Vec<i64> = others.iter().map(|other| other.matches).collect();
+        let mut out: Vec<Pair<'_>> = Vec::new();
+        let copies =
+            |pair, stored: &Stored| std::iter::repeat_n(pair, usize::try_from(stored.copies).unwrap_or(0));
+        for (row, range) in rows {
+            let (own, sign) = (encoded.rows.get(row), signs[row]);
+            let matched: Vec<usize> = range.filter(|_| holds.next() == Some(true)).collect();
+            let count = matched.iter().map(|at| others[*at].copies).sum();
+            let Some(key) = encoded.key(row) else {
+                out.extend(self.pairs.kind.has_single(side, false).then_some(pair(side, own, None, sign)));
+                continue;
+            };
+            let key = self.spaces[side].key(&[&bounded(key), &digest(own)]);
+            let stored = Stored { key, copies: sign.into(), matches: count, row: own.to_vec() };
+            if !self.count(stored, expiry_times.map(|times| times[row]), cx.state())? {
+                continue;
+            }
+            out.extend(self.shows(side, count).then_some(pair(side, own, None, sign)));
+            for at in matched {
+                let (other, was_shown) = (&others[at], self.shows(1 - side, matches[at]));
+                matches[at] += i64::from(sign);
+                let is_shown = self.shows(1 - side, matches[at]);
+                let changes = [
+                    (was_shown && !is_shown).then_some(pair(1 - side, &other.row, None, -1)),
+                    self.pairs.kind.has_pairs().then_some(pair(side, own, Some(&other.row), sign)),
+                    (is_shown && !was_shown).then_some(pair(1 - side, &other.row, None, 1)),
+                ];
+                out.extend(changes.into_iter().flatten().flat_map(|change| copies(change, other)));
+            }
+        }
+        self.pairs.emit(&out, cx)?;
+        let needs_matches =
+            [false, true].into_iter().any(|is_matched| self.pairs.kind.has_single(1 - side, is_matched));
+        for (other, matches) in others.into_iter().zip(matches) {
+            if needs_matches && other.matches != matches {
+                Stored { matches, ..other }.store(cx.state(), true);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Changes of one input.
+struct Batch<'a> {
+    side: usize,
+    encoded: &'a Side,
+    signs: &'a [i8],
+    expiry_times: Option<&'a [i64]>,
+}
+
+impl Stateful for Join {
+    fn push(&mut self, side: usize, changes: &Changes, cx: &mut dyn Context) -> Result<()> {
+        let (encoded, times) = (self.pairs.encode(side, changes)?, self.expiry_times(side, changes)?);
+        let batch =
+            Batch { side, encoded: &encoded, signs: changes.signs.values(), expiry_times: times.as_deref() };
+        let mut chunk = Chunk::default();
+        for row in 0..changes.len() {
+            let range = match encoded.key(row).map(|key| (key, chunk.by_key.get(key))) {
+                None => 0..0,
+                Some((_, Some(range))) => range.clone(),
+                Some((key, None)) => {
+                    let first = chunk.others.len();
+                    for entry in cx.state().prefixed(&self.spaces[1 - side].key(&[&bounded(key)])) {
+                        chunk.others.push(entry.and_then(|(key, value)| Stored::decode(key, &value))?);
+                    }
+                    chunk.by_key.entry(key).or_insert(first..chunk.others.len()).clone()
+                }
+            };
+            chunk.pair_count += range.len();
+            chunk.rows.push((row, range));
+            if chunk.pair_count >= 2 * BATCH_ROWS {
+                self.process(&batch, std::mem::take(&mut chunk), cx)?;
+            }
+        }
+        self.process(&batch, chunk, cx)
+    }
+
+    fn flush(&mut self, cx: &mut dyn Context) -> Result<()> {
+        while let due @ [_, ..] = &cx.take_due(&mut self.timers)?[..] {
+            let mut unmatched = Vec::new();
+            for key in due.iter().map(|timer| &timer.name) {
+                let side = usize::from(key.starts_with(&self.spaces[1].key(&[])));
+                if self.pairs.kind.has_single(side, false)
+                    && let Some(value) = cx.state().get(key)?
+                {
+                    unmatched.extend(
+                        Some((side, Stored::decode(Vec::new(), &value)?)).filter(|(_, one)| one.matches == 0),
+                    );
+                }
+                cx.state().delete(key.clone());
+            }
+            let out = unmatched
+                .iter()
+                .flat_map(|(side, one)| (0..one.copies).map(|_| pair(*side, &one.row, None, 1)));
+            self.pairs.emit(&out.collect::<Vec<_>>(), cx)?;
+        }
+        Ok(())
+    }
+
+    fn waits_for_watermark(&self) -> bool {
+        self.timers.has_entries()
+    }
+}

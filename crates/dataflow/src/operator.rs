@@ -1,0 +1,69 @@
+//! What an operator with state does, and what it may ask of its dataflow.
+
+use crate::changes::Changes;
+use crate::state::State;
+use crate::timers::{Timer, Timers};
+use arrow::array::BooleanArray;
+use datafusion_common::Result;
+use datafusion_physical_expr::PhysicalExprRef;
+
+/// An operator that remembers something.
+pub trait Stateful {
+    /// Processes changes of its first or second input.
+    ///
+    /// # Errors
+    /// If it cannot continue.
+    fn push(&mut self, side: usize, changes: &Changes, cx: &mut dyn Context) -> Result<()>;
+
+    /// Emits what it has held back and what the watermark completes, and writes its caches to the state.
+    ///
+    /// # Errors
+    /// If it cannot continue.
+    fn flush(&mut self, cx: &mut dyn Context) -> Result<()>;
+
+    /// After a flush, whether a later watermark would make it emit or forget something.
+    fn waits_for_watermark(&self) -> bool {
+        false
+    }
+
+    /// Whether more input cannot change its output.
+    fn is_satisfied(&self) -> bool {
+        false
+    }
+}
+
+/// The dataflow around an operator.
+pub trait Context {
+    /// The state of all operators.
+    fn state(&mut self) -> &mut State;
+
+    /// Passes changes on.
+    ///
+    /// # Errors
+    /// If an operator above fails.
+    fn emit(&mut self, changes: Changes) -> Result<()>;
+
+    /// Removes and returns the next entries that the watermark has reached. None may mean that this flush has done its share.
+    ///
+    /// # Errors
+    /// If the store fails.
+    fn take_due(&mut self, timers: &mut Timers) -> Result<Vec<Timer>>;
+
+    /// Whether nothing follows this flush, so that caches need not be written to the state.
+    fn is_last_flush(&self) -> bool;
+
+    /// The watermark at the arrival of a row.
+    fn watermark_of(&self, changes: &Changes, row: usize) -> i64;
+
+    /// Reports a row that is left out because it is late.
+    ///
+    /// # Errors
+    /// If the caller does not accept that.
+    fn reject_late(&mut self, row: Changes) -> Result<()>;
+
+    /// Evaluates a predicate. Where errors are tolerated, a row that fails is reported, and the predicate is false for it.
+    ///
+    /// # Errors
+    /// If it fails and errors are not tolerated.
+    fn test(&mut self, predicate: &PhysicalExprRef, changes: &Changes) -> Result<BooleanArray>;
+}

@@ -1,0 +1,216 @@
+//! Describes and changes the jobs of a cluster.
+
+use crate::status::{State, Status};
+use base::Span;
+use client::core::Target;
+use client::{Admin, AdminError, CallError, ErrorCode, Transport};
+use std::collections::{BTreeMap, BTreeSet};
+use wire::alter_sql_job::AlterSqlJobRequest;
+use wire::describe_sql_jobs::{DescribeSqlJobsRequest, DescribedSqlJob};
+
+/// How long a node may take to report the status of its jobs.
+const STATUS_TIMEOUT: Span = Span::from_secs(5);
+/// How often, and after which pause, a change is sent again to a broker that is not the controller.
+const ATTEMPTS: usize = 50;
+const PAUSE: Span = Span::from_millis(100);
+
+/// A change of a job. The numbers are those of the wire.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    /// Creates it.
+    Create = 0,
+    /// Gives it another definition, and the caller as its owner.
+    Replace = 1,
+    /// Stops it.
+    Pause = 2,
+    /// Starts it anew.
+    Resume = 3,
+    /// Deletes it and its state.
+    Delete = 4,
+}
+
+/// A job that the caller may see.
+#[derive(Clone, Debug)]
+pub struct Job {
+    /// Its name.
+    pub name: String,
+    /// The principal with whose permissions it runs.
+    pub owner: String,
+    /// What its worker plans, as JSON.
+    pub definition: String,
+    /// The topics that it reads.
+    pub inputs: Vec<String>,
+    /// The topic that it writes, or a description of its connector.
+    pub output: String,
+    /// Whether it writes to another system.
+    pub is_connector: bool,
+    /// Whether it has created its output topic.
+    pub is_creator: bool,
+    /// It grows with each change.
+    pub revision: i64,
+    /// The broker that runs it.
+    pub node: Option<i32>,
+    /// What it is doing.
+    pub status: Status,
+}
+
+impl Job {
+    /// The statements that define it, without secrets.
+    #[must_use]
+    pub fn sql(&self) -> String {
+        let definition: serde_json::Value = serde_json::from_str(&self.definition).unwrap_or_default();
+        let statements =
+            definition["relations"].as_array().into_iter().flatten().chain([&definition["statement"]]);
+        statements
+            .filter_map(|statement| Some(format!("{};", statement.as_str()?)))
+            .collect::<Vec<_>>()
+            .join("\n")
+    }
+
+    /// The fields of `ottla job describe --output json`, and of the console.
+    #[must_use]
+    pub fn to_json(&self) -> serde_json::Value {
+        let mut json = serde_json::json!({
+            "name": self.name, "owner": self.owner, "node": self.node, "inputs": self.inputs, "output": self.output,
+            "is_connector": self.is_connector, "sql": self.sql(),
+        });
+        if let (Some(own), Ok(serde_json::Value::Object(status))) =
+            (json.as_object_mut(), serde_json::to_value(&self.status))
+        {
+            own.extend(status);
+        }
+        json
+    }
+}
+
+async fn ask<T: Transport>(
+    admin: &Admin<T>,
+    target: Target,
+    name: Option<&str>,
+) -> Result<Vec<DescribedSqlJob>, CallError> {
+    let request = DescribeSqlJobsRequest {
+        names: name.map(|name| vec![name.into()]),
+        ..DescribeSqlJobsRequest::default()
+    };
+    let response = match target {
+        Target::Broker(_) => {
+            admin.transport().send(target, 0..=0, request, STATUS_TIMEOUT).await.map_err(Into::into)
+        }
+        Target::Any | Target::Controller | Target::Coordinator(_) => admin.call(target, 0..=0, request).await,
+    };
+    Ok(response?.jobs)
+}
+
+fn explained(error: CallError) -> AdminError {
+    if !matches!(error, CallError::UnsupportedVersion { .. }) {
+        return AdminError::Call(error);
+    }
+    let message = Some("this cluster runs no SQL jobs: it is not Ottla, or of an earlier release".to_owned());
+    AdminError::Refused { code: ErrorCode::UnsupportedVersion, subject: "jobs".to_owned(), message }
+}
+
+/// The columns of the topics that jobs have created, as `CREATE TABLE` statements by topic. A cluster without jobs has none.
+///
+/// # Errors
+/// If no broker responds.
+pub async fn declarations<T: Transport>(admin: &Admin<T>) -> Result<BTreeMap<String, String>, AdminError> {
+    match ask(admin, Target::Any, None).await {
+        Err(CallError::UnsupportedVersion { .. }) => Ok(BTreeMap::new()),
+        jobs => Ok(jobs?
+            .into_iter()
+            .filter_map(|job| Some((job.output.to_string(), job.declaration?.to_string())))
+            .collect()),
+    }
+}
+
+/// All jobs that the caller may see, or the one with a name. The state of those whose node does not respond is unknown.
+///
+/// # Errors
+/// If no broker responds.
+pub async fn describe<T: Transport>(admin: &Admin<T>, name: Option<&str>) -> Result<Vec<Job>, AdminError> {
+    let mut jobs = ask(admin, Target::Any, name).await.map_err(explained)?;
+    jobs.retain(|job| job.definition.is_some());
+    let nodes: BTreeSet<i32> =
+        jobs.iter().filter(|job| job.node_id >= 0 && job.status.is_none()).map(|job| job.node_id).collect();
+    let mut reports = BTreeMap::new();
+    if !nodes.is_empty() {
+        // Brokers are reached by id only once the metadata is known.
+        admin.cluster_id().await?;
+    }
+    for node in nodes {
+        reports.insert(node, ask(admin, Target::Broker(node), name).await);
+    }
+    let described = |job: DescribedSqlJob| {
+        let own = reports
+            .get(&job.node_id)
+            .map(|report| report.as_ref().map(|all| all.iter().find(|one| one.name == job.name)));
+        let status = match own {
+            Some(Err(error)) => Status::default()
+                .stopped(State::Unknown, Some(format!("broker {} does not respond: {error}", job.node_id))),
+            Some(Ok(own)) => status(&job, own.and_then(|own| own.status.as_deref())),
+            None => status(&job, job.status.as_deref()),
+        };
+        Job {
+            name: job.name.to_string(),
+            owner: job.owner.to_string(),
+            definition: job.definition.unwrap_or_default().to_string(),
+            inputs: job.inputs.iter().map(ToString::to_string).collect(),
+            output: job.output.to_string(),
+            is_connector: job.is_connector,
+            is_creator: job.declaration.is_some(),
+            revision: job.revision,
+            node: (job.node_id >= 0).then_some(job.node_id),
+            status,
+        }
+    };
+    Ok(jobs.into_iter().map(described).collect())
+}
+
+fn status(job: &DescribedSqlJob, reported: Option<&str>) -> Status {
+    let stopped = |state, detail: &str| Status::default().stopped(state, Some(detail.to_owned()));
+    match reported.and_then(Status::from_json).filter(|status| status.revision >= job.revision) {
+        _ if !job.has_state_topic => {
+            stopped(State::Failed, "its state topic was deleted: delete the job, and create it again")
+        }
+        _ if job.node_id < 0 => stopped(State::Waiting, "its state topic has no leader"),
+        Some(status) => status,
+        None => Status::default(),
+    }
+}
+
+/// The job with a name.
+///
+/// # Errors
+/// `RESOURCE_NOT_FOUND` if the caller sees none.
+pub async fn describe_one<T: Transport>(admin: &Admin<T>, name: &str) -> Result<Job, AdminError> {
+    describe(admin, Some(name)).await?.pop().ok_or_else(|| AdminError::Refused {
+        code: ErrorCode::ResourceNotFound,
+        subject: name.to_owned(),
+        message: Some("there is no such job, or it belongs to another user".to_owned()),
+    })
+}
+
+/// Changes a job. Only to create or replace one does the request need more than its name.
+///
+/// # Errors
+/// What the controller refuses.
+pub async fn alter<T: Transport>(
+    admin: &Admin<T>,
+    action: Action,
+    request: AlterSqlJobRequest,
+) -> Result<(), AdminError> {
+    let (request, mut attempts) = (AlterSqlJobRequest { action: action as i8, ..request }, 1..ATTEMPTS);
+    loop {
+        let response = admin.call(Target::Controller, 0..=0, request.clone()).await.map_err(explained)?;
+        let code = ErrorCode::from_code(response.error_code);
+        if code == ErrorCode::None {
+            return Ok(());
+        }
+        if code != ErrorCode::NotController || attempts.next().is_none() {
+            let message = response.error_message.map(|message| message.to_string());
+            return Err(AdminError::Refused { code, subject: request.name.to_string(), message });
+        }
+        admin.transport().refresh();
+        admin.transport().sleep(PAUSE).await;
+    }
+}

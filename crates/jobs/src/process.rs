@@ -1,0 +1,143 @@
+//! The process `ottla-sql`, as its parent sees it.
+
+use crate::protocol::Request;
+use serde::Serialize;
+use std::path::PathBuf;
+use std::process::Stdio;
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
+
+/// The name of the program.
+pub const PROGRAM: &str = "ottla-sql";
+/// The longest line of a worker, and the most that is kept of what it prints when it crashes.
+const LINE_BYTES_MAX: u64 = 64 << 20;
+const CRASH_BYTES_MAX: usize = 2_000;
+
+/// A running worker. It is killed when this is dropped.
+pub struct Worker {
+    child: Child,
+    requests: ChildStdin,
+    events: BufReader<ChildStdout>,
+    errors: ChildStderr,
+    crash: Vec<u8>,
+    line: Vec<u8>,
+}
+
+/// Why a worker has ended without an error event.
+#[derive(Debug)]
+pub enum Crash {
+    /// It has exceeded its memory limit.
+    Memory,
+    /// Anything else, for people.
+    Other(String),
+}
+
+/// The program beside this one.
+///
+/// # Errors
+/// Says how to get it.
+pub fn program() -> Result<PathBuf, String> {
+    let program = std::env::current_exe().map_err(|error| error.to_string())?.with_file_name(PROGRAM);
+    if program.is_file() {
+        return Ok(program);
+    }
+    Err(format!(
+        "SQL needs the program {PROGRAM} beside ottla, at {}. In a checkout, `cargo install --locked --path crates/worker` \
+         installs it, and `cargo build --release --manifest-path crates/worker/Cargo.toml --target-dir target` builds it",
+        program.display()
+    ))
+}
+
+impl Worker {
+    /// Starts a worker. That of a node gets only the variables that name certificate authorities, because others may be secrets.
+    ///
+    /// # Errors
+    /// If the program is missing, or cannot be started.
+    pub async fn start(request: &Request) -> Result<Self, String> {
+        let program = program()?;
+        let mut command = Command::new(&program);
+        if request.cluster.as_ref().is_some_and(|cluster| cluster.socket.is_some()) {
+            let kept = ["SSL_CERT_FILE", "SSL_CERT_DIR", "LD_LIBRARY_PATH"]
+                .map(|name| Some((name, std::env::var_os(name)?)));
+            command.env_clear().envs(kept.into_iter().flatten());
+        }
+        // In a process group of its own, it does not get the terminal's Ctrl-C before its parent has handled that.
+        command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .process_group(0)
+            .kill_on_drop(true);
+        let mut child = command.spawn().map_err(|error| format!("{}: {error}", program.display()))?;
+        let pipes = child.stdin.take().zip(child.stdout.take()).zip(child.stderr.take());
+        let ((requests, events), errors) = pipes.ok_or("the worker has no pipes")?;
+        let events = BufReader::with_capacity(64 << 10, events);
+        let mut worker = Self { child, requests, events, errors, crash: Vec::new(), line: Vec::new() };
+        worker.send(request).await;
+        Ok(worker)
+    }
+
+    /// Its process id, while it runs.
+    #[must_use]
+    pub fn id(&self) -> Option<u32> {
+        self.child.id()
+    }
+
+    /// Sends a line. A worker that has ended is noticed when its output ends.
+    pub async fn send(&mut self, message: &impl Serialize) {
+        let line = serde_json::to_string(message).unwrap_or_default() + "\n";
+        let _ended = self.requests.write_all(line.as_bytes()).await;
+    }
+
+    /// The next line with its line end, or `None` when the worker has ended. Dropping the future loses nothing.
+    pub async fn next(&mut self) -> Option<Vec<u8>> {
+        let (mut buffer, mut is_open) = ([0; 512], true);
+        loop {
+            let mut events = (&mut self.events).take(LINE_BYTES_MAX.saturating_sub(self.line.len() as u64));
+            tokio::select! {
+                // A worker that crashes may leave half a line.
+                _ = events.read_until(b'\n', &mut self.line) => return self.line.ends_with(b"\n").then(|| std::mem::take(&mut self.line)),
+                read = self.errors.read(&mut buffer), if is_open => {
+                    let read = &buffer[..read.unwrap_or(0)];
+                    self.crash.extend(read.iter().take(CRASH_BYTES_MAX.saturating_sub(self.crash.len())));
+                    is_open = !read.is_empty();
+                }
+            }
+        }
+    }
+
+    /// Whether the next line has arrived, at least in part.
+    #[must_use]
+    pub fn has_more(&self) -> bool {
+        !self.events.buffer().is_empty()
+    }
+
+    /// Waits for the end of a worker whose lines have ended.
+    ///
+    /// # Errors
+    /// If it has not succeeded.
+    pub async fn finish(mut self) -> Result<(), Crash> {
+        if self.line.len() as u64 >= LINE_BYTES_MAX {
+            return Err(Crash::Other(format!(
+                "a row of the result has more than {} MiB",
+                LINE_BYTES_MAX >> 20
+            )));
+        }
+        let _closed = self.errors.take(CRASH_BYTES_MAX as u64).read_to_end(&mut self.crash).await;
+        let status = self.child.wait().await.map_err(|error| Crash::Other(error.to_string()))?;
+        let output = String::from_utf8_lossy(&self.crash);
+        match status.success() {
+            true => Ok(()),
+            false
+                if ["memory allocation of", "capacity overflow"].iter().any(|text| output.contains(text)) =>
+            {
+                Err(Crash::Memory)
+            }
+            false => Err(Crash::Other(
+                format!("{PROGRAM} has ended unexpectedly ({status}) {}", output.trim())
+                    .trim_end()
+                    .to_owned(),
+            )),
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! What a job is doing.
+
+use serde::{Deserialize, Serialize};
+
+/// The state of a job.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum State {
+    /// Its worker starts, or restores its state.
+    #[default]
+    Starting,
+    /// It processes what arrives.
+    Running,
+    /// Something that it needs is unavailable. It continues by itself.
+    Waiting,
+    /// A user has paused it.
+    Paused,
+    /// It has processed all of its bounded input.
+    Finished,
+    /// It has stopped after an error, until it is resumed or replaced.
+    Failed,
+    /// Its node does not respond.
+    #[serde(other)]
+    Unknown,
+}
+
+/// The next offset that a job reads in a partition.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Position {
+    /// The topic.
+    pub topic: String,
+    /// The partition.
+    pub partition: i32,
+    /// The offset.
+    pub offset: i64,
+}
+
+/// The status of a job as of its last commit. `None` is unknown. Nodes of two releases exchange it, so fields are only added.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Status {
+    /// Its state.
+    pub state: State,
+    /// What it waits for, or why it has failed.
+    pub detail: Option<String>,
+    /// The revision of the job that this describes.
+    pub revision: i64,
+    /// The offsets between its positions and the ends of its inputs.
+    pub lag: Option<i64>,
+    /// Whether it, and each job or mirror before it, has lately been at the end of its input.
+    pub is_current: bool,
+    /// Its watermark, in milliseconds since 1970.
+    pub watermark_ms: Option<i64>,
+    /// The size of its local store.
+    pub state_bytes: Option<u64>,
+    /// The private memory of its worker.
+    pub memory_bytes: Option<u64>,
+    /// The records that it has read.
+    pub records_in: Option<u64>,
+    /// The rows and deletions that it has written.
+    pub rows_out: Option<u64>,
+    /// The records and rows that it has rejected.
+    pub dead_letters: Option<u64>,
+    /// How often its worker was restarted on this node.
+    pub restarts: u64,
+    /// All results of the records before these are written. Empty if unknown.
+    pub positions: Vec<Position>,
+}
+
+impl State {
+    /// Its name in tables and JSON.
+    #[must_use]
+    pub fn name(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
+}
+
+impl Status {
+    /// The same figures, of a job that is not processing.
+    #[must_use]
+    pub fn stopped(self, state: State, detail: Option<String>) -> Self {
+        Self { state, detail, lag: None, is_current: false, memory_bytes: None, ..self }
+    }
+
+    /// As a broker holds it.
+    #[must_use]
+    pub fn to_json(&self) -> String {
+        serde_json::to_string(self).unwrap_or_default()
+    }
+
+    /// The inverse of [`Status::to_json`].
+    #[must_use]
+    pub fn from_json(json: &str) -> Option<Self> {
+        serde_json::from_str(json).ok()
+    }
+}

@@ -1,0 +1,222 @@
+//! Keeps the worker of one job running, and publishes its status.
+
+use super::upstream;
+use super::worker::{Node, Worker};
+use broker::loggers::NODE;
+use broker::{Action, CLUSTER_NAME, Caller, Operation, Principal, ResourceType};
+use cluster::config::{JobOwner, SqlJob};
+use jobs::protocol::{Event, Request, Task};
+use jobs::{State, Status};
+use std::convert::Infallible;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use tokio::sync::Semaphore;
+use tokio::time::{sleep, timeout};
+
+/// After so many crashes without progress the job has failed.
+const CRASHES_MAX: u32 = 5;
+/// The pause before the first restart, which doubles up to the longest one.
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// After this time without a status a worker is reported as silent, and after so many such times it is killed.
+const SILENCE: Duration = Duration::from_secs(10);
+const SILENCES_MAX: u32 = 12;
+const UPSTREAM_EVERY: Duration = Duration::from_secs(1);
+
+/// How a worker has ended.
+enum End {
+    /// The job is paused or finished.
+    Done,
+    Retry(String),
+    Crash(String),
+    Fail(String),
+}
+
+/// A job that runs on this node.
+pub(super) struct Runner {
+    pub(super) node: Node,
+    pub(super) job: SqlJob,
+    /// Where its local store is.
+    pub(super) directory: PathBuf,
+    pub(super) status: Status,
+}
+
+impl Runner {
+    /// Returns when the job is paused, finished or failed.
+    pub(super) async fn run(mut self, workers: Arc<Semaphore>) {
+        let limit = self.node.view().node.config.sql.workers_max;
+        let full = (workers.available_permits() == 0)
+            .then(|| format!("this node runs at most {limit} jobs (ottla.sql.workers.max)"));
+        self.stop(if full.is_some() { self.waiting() } else { State::Starting }, full);
+        let _turn = workers.acquire().await;
+        let (mut crashes, mut pause) = (0, PAUSE_MIN);
+        loop {
+            let (end, has_progressed) = self.attempt().await;
+            if has_progressed {
+                (crashes, pause) = (0, PAUSE_MIN);
+            }
+            let cause = match end {
+                End::Done => return,
+                End::Retry(cause) => cause,
+                End::Crash(cause) if crashes + 1 < CRASHES_MAX => {
+                    crashes += 1;
+                    // The local store is only a cache, and may be the cause.
+                    if crashes == CRASHES_MAX - 1 {
+                        let directory = self.directory.clone();
+                        let _missing =
+                            tokio::task::spawn_blocking(|| std::fs::remove_dir_all(directory)).await;
+                    }
+                    cause
+                }
+                End::Crash(cause) | End::Fail(cause) => return self.fail(cause).await,
+            };
+            if pause == PAUSE_MIN {
+                tracing::warn!(target: NODE, job = self.job.name, cause, "a SQL job restarts");
+            }
+            self.status.restarts += 1;
+            self.stop(self.waiting(), Some(cause));
+            sleep(pause).await;
+            pause = (pause * 2).min(PAUSE_MAX);
+        }
+    }
+
+    const fn waiting(&self) -> State {
+        if self.job.is_paused { State::Paused } else { State::Waiting }
+    }
+
+    async fn fail(&mut self, cause: String) {
+        tracing::error!(target: NODE, job = self.job.name, cause, "a SQL job has failed");
+        self.stop(if self.job.is_paused { State::Paused } else { State::Failed }, Some(cause));
+        end_transaction(&self.node, &self.job.name).await;
+    }
+
+    fn stop(&mut self, state: State, detail: Option<String>) {
+        self.publish(self.status.clone().stopped(state, detail));
+    }
+
+    fn publish(&mut self, status: Status) {
+        self.status = Status { revision: self.job.revision, restarts: self.status.restarts, ..status };
+        self.node.shared.sql_jobs.set(&self.job.name, self.status.to_json());
+    }
+
+    /// Runs one worker. Also returns whether it has committed any input.
+    async fn attempt(&mut self) -> (End, bool) {
+        let caller = Arc::new(Caller::of_worker(
+            principal(&self.job.owner),
+            self.job.owner.host,
+            Some(&self.job.name),
+        ));
+        let worker = match self.task(&caller) {
+            Ok(task) => self.node.start(caller, Request { job: Some(task), ..Request::default() }).await,
+            Err(cause) => Err(cause),
+        };
+        let worker = match worker {
+            Ok(worker) => worker,
+            Err(cause) => return (End::Retry(cause), false),
+        };
+        let (node, inputs) = (self.node.clone(), self.job.inputs.clone());
+        let (behind, mut has_progressed) = (Mutex::new(upstream::written(&node.view(), &inputs)), false);
+        let end = tokio::select! {
+            end = self.converse(worker, &behind, &mut has_progressed) => end,
+            never = watch_upstream(&node, &inputs, &behind) => match never {},
+        };
+        (end, has_progressed)
+    }
+
+    async fn converse(
+        &mut self,
+        mut worker: Worker,
+        behind: &Mutex<Vec<String>>,
+        has_progressed: &mut bool,
+    ) -> End {
+        let (mut end, mut first_read) = (None, None);
+        while let Some(line) = self.next(&mut worker).await {
+            let Ok(line) = line else { return End::Crash("its worker has stopped responding".to_owned()) };
+            match Event::parse(&line) {
+                Some(Event::Status(status)) => {
+                    *has_progressed |=
+                        status.records_in.is_some_and(|read| *first_read.get_or_insert(read) != read);
+                    // Until a worker has restored its state, the cause of its restart and the last figures stay.
+                    if status.records_in.is_some() || status.detail.is_some() {
+                        self.publish(*status);
+                    }
+                    let behind = behind.lock().unwrap_or_else(PoisonError::into_inner).clone();
+                    worker.process.send(&behind).await;
+                }
+                Some(Event::Retry(cause)) => end = Some(End::Retry(cause)),
+                Some(Event::Error { message, .. }) => end = Some(End::Fail(message)),
+                Some(
+                    Event::Result { .. }
+                    | Event::Current {}
+                    | Event::Done { .. }
+                    | Event::Notice(_)
+                    | Event::Warning(_)
+                    | Event::Schema(_),
+                )
+                | None => {}
+            }
+        }
+        let finished = worker.finish().await;
+        end.unwrap_or_else(|| finished.map_or_else(End::Crash, |()| End::Done))
+    }
+
+    /// The next line of a worker, or an error if it stays silent.
+    async fn next(&mut self, worker: &mut Worker) -> Option<Result<Vec<u8>, ()>> {
+        let mut next = std::pin::pin!(worker.next());
+        for _ in 0..SILENCES_MAX {
+            match timeout(SILENCE, &mut next).await {
+                Ok(line) => return line.map(Ok),
+                Err(_) => {
+                    self.stop(self.waiting(), Some("its worker is busy, or does not respond".to_owned()))
+                }
+            }
+        }
+        Some(Err(()))
+    }
+
+    fn task(&self, owner: &Caller) -> Result<Task, String> {
+        let (view, job) = (self.node.view(), &self.job);
+        let decrypt =
+            |stored: &String| view.node.encryption.decrypt(&SqlJob::secrets_place(&job.name), stored);
+        let secrets =
+            job.secrets.as_ref().map(decrypt).transpose()?.map(|secrets| secrets.expose_text().to_owned());
+        let mut may_alter = [false];
+        let action =
+            Action { operation: Operation::Alter, resource: ResourceType::Cluster, name: Some(CLUSTER_NAME) };
+        view.node.authorizer.authorize(&view.image, owner, &[action], &mut may_alter);
+        let config = &view.node.config.sql;
+        Ok(Task {
+            name: job.name.clone(),
+            definition: job.definition.clone(),
+            secrets,
+            client_name: SqlJob::client_name(&job.name),
+            state_topic: SqlJob::state_topic_name(&job.name),
+            state_topic_id: job.state_topic_id.clone(),
+            directory: self.directory.display().to_string(),
+            state_bytes_max: config.state_bytes_max,
+            allowed_targets: (job.is_connector && may_alter == [true])
+                .then(|| config.allowed_targets.clone()),
+            is_paused: job.is_paused,
+        })
+    }
+}
+
+async fn watch_upstream(node: &Node, inputs: &[String], behind: &Mutex<Vec<String>>) -> Infallible {
+    loop {
+        let set = |topics| *behind.lock().unwrap_or_else(PoisonError::into_inner) = topics;
+        let found = timeout(UPSTREAM_EVERY * 2, upstream::behind(node, inputs)).await;
+        set(found.unwrap_or_else(|_| upstream::written(&node.view(), inputs)));
+        sleep(UPSTREAM_EVERY).await;
+    }
+}
+
+/// Aborts what a worker that gets no successor has left open. Until its timeout, that would hold back the readers of its output.
+pub(super) async fn end_transaction(node: &Node, job: &str) {
+    let _times_out = node.admin().fence_producer(&SqlJob::client_name(job)).await;
+}
+
+fn principal(JobOwner { principal, groups, .. }: &JobOwner) -> Principal {
+    let (kind, name) = principal.split_once(':').unwrap_or(("User", principal));
+    Principal { kind: kind.into(), ..Principal::with_groups(name, groups.clone()) }
+}

@@ -1,0 +1,116 @@
+//! The thread that runs the jobs whose state topics this node leads. So jobs fail over, and move off a draining node, with those.
+
+use super::job::{Runner, end_transaction};
+use super::worker::Node;
+use crate::router::End;
+use crate::thread;
+use base::PartitionIndex;
+use broker::View;
+use cluster::config::SqlJob;
+use jobs::Status;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Semaphore;
+use tokio::sync::mpsc::UnboundedSender;
+use tokio::task::JoinHandle;
+
+/// How often the metadata is looked at.
+const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// The folder of the data directory with a local store for each state topic, by its id.
+const STORES: &str = "sql";
+
+/// Starts the thread.
+pub(crate) fn start(node: Node, end: UnboundedSender<End>) -> std::io::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let config = node.view().node.config.clone();
+    let stores = std::path::absolute(Path::new(&config.log.dir).join(STORES))?;
+    let supervisor = Supervisor {
+        node,
+        stores,
+        workers: Arc::new(Semaphore::new(config.sql.workers_max)),
+        running: BTreeMap::new(),
+    };
+    thread::start("sql", end, move || runtime.block_on(supervisor.run())).map(drop)
+}
+
+struct Supervisor {
+    node: Node,
+    stores: PathBuf,
+    workers: Arc<Semaphore>,
+    running: BTreeMap<String, (i64, JoinHandle<()>)>,
+}
+
+impl Supervisor {
+    async fn run(mut self) {
+        let (mut seen, mut kept) = (None, None);
+        loop {
+            let view = self.node.view();
+            if seen.replace(view.image.index) != Some(view.image.index) {
+                let needed = self.follow(&view).await;
+                if kept.as_ref() != Some(&needed) {
+                    let (stores, all) = (self.stores.clone(), needed.clone());
+                    let removed =
+                        tokio::task::spawn_blocking(move || remove_other_stores(&stores, &all)).await;
+                    (seen, kept) = if removed.unwrap_or(false) { (seen, Some(needed)) } else { (None, None) };
+                }
+            }
+            drop(view);
+            tokio::time::sleep(LOOK_EVERY).await;
+        }
+    }
+
+    /// Starts and stops jobs. Returns the state topics that have a replica here, whose stores are kept for a failover.
+    async fn follow(&mut self, view: &View) -> BTreeSet<String> {
+        let (own, mut led, mut needed) = (view.node.config.node_id, BTreeMap::new(), BTreeSet::new());
+        for job in SqlJob::all(&view.image) {
+            let Some(state) =
+                job.state_topic(&view.image).and_then(|topic| topic.partition(PartitionIndex(0)))
+            else {
+                continue;
+            };
+            needed.extend(state.is_on(own).then(|| job.state_topic_id.clone()));
+            led.extend((state.leader == Some(own)).then(|| (job.name.clone(), job)));
+        }
+        let is_outdated = |name: &String, (revision, _): &mut (i64, JoinHandle<()>)| {
+            led.get(name).is_none_or(|job: &SqlJob| job.revision != *revision)
+        };
+        for (name, (_, task)) in self.running.extract_if(.., is_outdated).collect::<Vec<_>>() {
+            task.abort();
+            let _aborted = task.await;
+            self.node.shared.sql_jobs.remove(&name);
+            if SqlJob::of(&view.image, &name).is_none_or(|job| job.state_topic(&view.image).is_none()) {
+                let node = self.node.clone();
+                tokio::spawn(async move {
+                    end_transaction(&node, &name).await;
+                    // The group only shows the lag.
+                    let _expires = node.admin().delete_group(&SqlJob::client_name(&name)).await;
+                });
+            }
+        }
+        for (name, job) in led {
+            self.running.entry(name).or_insert_with(|| {
+                let (revision, directory) = (job.revision, self.stores.join(&job.state_topic_id));
+                let runner = Runner { node: self.node.clone(), job, directory, status: Status::default() };
+                (revision, tokio::spawn(runner.run(self.workers.clone())))
+            });
+        }
+        needed
+    }
+}
+
+/// Returns whether all are gone. A worker that was just killed may still write.
+fn remove_other_stores(stores: &Path, needed: &BTreeSet<String>) -> bool {
+    let entries = std::fs::read_dir(stores).into_iter().flatten().flatten();
+    let others = entries.filter(|entry| {
+        entry.file_name().to_str().is_some_and(|id| !needed.contains(id) && id.parse::<base::Uuid>().is_ok())
+    });
+    others
+        .filter(|entry| {
+            std::fs::remove_dir_all(entry.path())
+                .is_err_and(|error| error.kind() == std::io::ErrorKind::DirectoryNotEmpty)
+        })
+        .count()
+        == 0
+}

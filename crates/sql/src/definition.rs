@@ -1,0 +1,66 @@
+//! The definition of a job, as the cluster stores it: its statement, and all that planning it needs.
+
+use crate::connector::is_secret;
+use crate::parser::{Kind, Write, parse_one};
+use crate::plan::{Job, Planner, Relations};
+use crate::session::{Catalog, Mode, OnError, Topic};
+use crate::{Error, Result};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The secret options of a job's target.
+pub type Secrets = BTreeMap<String, String>;
+
+/// It has no secrets. Fields are only added, with a default.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Definition {
+    /// `CREATE TABLE … AS` or `INSERT INTO`.
+    pub statement: String,
+    /// The statements that define the tables and views that it uses.
+    pub relations: Vec<String>,
+    /// The columns that the topics had when the job was created, as `CREATE TABLE` statements by name.
+    pub topics: BTreeMap<String, String>,
+    /// What happens to bad records.
+    pub on_error: OnError,
+    /// `table.exec.state.ttl`.
+    pub ttl_millis: Option<i64>,
+    /// Counts rebuilds. The state of another generation is discarded.
+    pub generation: u32,
+}
+
+impl Definition {
+    /// Plans the job.
+    ///
+    /// # Errors
+    /// If the definition is invalid.
+    pub fn plan(&self, secrets: &Secrets) -> Result<Job> {
+        let (relations, write) = self.parse()?;
+        let mut job = Planner::new(&relations, self, Mode::Follow).job(&write)?;
+        for (key, value) in job.target.options.iter_mut().filter(|(key, _)| is_secret(key)) {
+            *value = secrets.get(key).cloned().unwrap_or_default();
+        }
+        Ok(job)
+    }
+
+    pub(crate) fn parse(&self) -> Result<(Relations, Write)> {
+        let (mut relations, invalid) =
+            (Relations::new(), || Error::new("the definition of the job is invalid"));
+        for text in &self.relations {
+            let Kind::Create { name, definition, .. } = parse_one(text)?.kind else { return Err(invalid()) };
+            relations.insert(name.value, (definition, text.clone()));
+        }
+        let Kind::Write(write, _) = parse_one(&self.statement)?.kind else { return Err(invalid()) };
+        Ok((relations, write))
+    }
+}
+
+impl Catalog for Definition {
+    fn names(&self) -> Result<Vec<String>> {
+        Ok(self.topics.keys().cloned().collect())
+    }
+
+    fn topic(&self, name: &str) -> Result<Option<Topic>> {
+        Ok(self.topics.get(name).cloned().map(Topic::Declared))
+    }
+}

@@ -1,0 +1,118 @@
+//! What the planner decides about jobs: their keys, their errors, whether one continues another, and their secrets.
+
+use crate::rig::outcome;
+use ottla_planner::{Export, Job, Key, Mode, NewJob, Outcome};
+
+fn define(sql: &str) -> Result<NewJob, String> {
+    let Outcome::Job(job) = outcome(sql, Mode::Follow).map_err(|error| error.message)? else {
+        panic!("{sql}")
+    };
+    Ok(job)
+}
+
+fn plan(sql: &str) -> Job {
+    let job = define(sql).unwrap();
+    job.definition.plan(&job.secrets).unwrap()
+}
+
+#[test]
+fn the_key_of_a_result_follows_from_its_query() {
+    let counts = "(SELECT k, COUNT(*) AS n FROM e GROUP BY k)";
+    let cases = [
+        ("SELECT v FROM e".to_owned(), Key::None),
+        ("SELECT COUNT(*) AS n, v, k FROM e GROUP BY k, v".to_owned(), Key::Columns(vec![2, 1])),
+        ("SELECT MAX(v) AS m FROM e".to_owned(), Key::Columns(vec![])),
+        (format!("SELECT r.n, l.k FROM {counts} l LEFT JOIN {counts} r ON l.n = r.k"), Key::Columns(vec![1])),
+        (format!("SELECT l.k, r.k AS other FROM {counts} l JOIN {counts} r ON l.n = r.n"), Key::Columns(vec![0, 1])),
+        ("SELECT v, rn, k FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY v) AS rn FROM f) WHERE rn < 4".to_owned(), Key::Columns(vec![2, 1])),
+    ];
+    for (query, key) in cases {
+        assert_eq!(plan(&format!("CREATE TABLE t AS {query}")).key, key, "{query}");
+    }
+}
+
+#[test]
+fn what_a_job_cannot_do_is_refused_with_a_remedy() {
+    let http =
+        "CREATE TABLE t (k BIGINT, n BIGINT) WITH ('connector' = 'http', 'url' = 'http://localhost/');";
+    let window = |time: &str, table: &str| {
+        format!("CREATE TABLE t AS SELECT v FROM TUMBLE(TABLE {table}, DESCRIPTOR({time}), INTERVAL '1' DAY)")
+    };
+    let cases = [
+        (
+            "CREATE TABLE t AS SELECT COUNT(*) AS n FROM e GROUP BY k".to_owned(),
+            "none of its columns is known to be a key",
+        ),
+        ("CREATE TABLE t AS SELECT e.k FROM e LEFT JOIN f ON e.k = f.k".to_owned(), "PRIMARY KEY"),
+        ("CREATE TABLE t AS SELECT k FROM e LIMIT 3".to_owned(), "ROW_NUMBER() gives a Top-N"),
+        ("CREATE TABLE t AS SELECT k FROM e ORDER BY k".to_owned(), "ORDER BY in a job"),
+        ("CREATE TABLE t AS SELECT $offset FROM e".to_owned(), "rename it with AS"),
+        ("CREATE TABLE t AS SELECT NULL AS n FROM e".to_owned(), "use CAST"),
+        (
+            "CREATE TABLE t AS SELECT ROW_NUMBER() OVER (ORDER BY v) AS n FROM e".to_owned(),
+            "needs an outer query",
+        ),
+        (
+            "CREATE TABLE t AS SELECT k, PROCTIME() AS p FROM a".to_owned(),
+            "PROCTIME() of rows that can change",
+        ),
+        ("CREATE TABLE t WITH ('topic' = 'e') AS SELECT k FROM e".to_owned(), "would read the topic e"),
+        ("INSERT INTO f SELECT k, v FROM e".to_owned(), "takes 3 different columns"),
+        ("INSERT INTO f (k) SELECT 'x' FROM e".to_owned(), "is BIGINT, and the query gives STRING"),
+        (
+            "INSERT INTO f (k, v) SELECT k, COUNT(*) FROM e GROUP BY k".to_owned(),
+            "its target needs a PRIMARY KEY",
+        ),
+        (window("$rowtime", "e"), "has no watermark"),
+        (window("p", "e"), "by processing time"),
+        (window("$rowtime", "a"), "needs an input without updates"),
+        (format!("{http} INSERT INTO t SELECT k, COUNT(*) FROM e GROUP BY k"), "takes no updates"),
+        (format!("{http} CREATE TABLE u AS SELECT * FROM t"), "only writes"),
+        (http.replace("//", "//me:secret@"), "is not stored encrypted"),
+    ];
+    for (sql, expected) in cases {
+        let error = define(&sql).err().unwrap_or_default();
+        assert!(error.contains(expected), "{sql}: {error}");
+    }
+}
+
+#[test]
+fn a_job_continues_another_that_is_equal_up_to_its_last_state() {
+    let old = plan("CREATE TABLE t AS SELECT k, SUM(v) AS s FROM e WHERE v > 0 GROUP BY k");
+    let cases = [
+        ("SELECT k, SUM(v) * 2 AS twice FROM e WHERE v > 0 GROUP BY k HAVING SUM(v) > 3", true),
+        ("SELECT k, SUM(v) AS s FROM e WHERE v > 1 GROUP BY k", false),
+        ("SELECT k, MAX(v) AS s FROM e WHERE v > 0 GROUP BY k", false),
+        ("SELECT k AS id, SUM(v) AS s FROM e WHERE v > 0 GROUP BY k", false),
+        ("SELECT k, SUM(v) AS s FROM f WHERE v > 0 GROUP BY k", false),
+    ];
+    for (query, continues) in cases {
+        assert_eq!(
+            plan(&format!("CREATE OR REPLACE TABLE t AS {query}")).continues(&old),
+            continues,
+            "{query}"
+        );
+    }
+}
+
+#[test]
+fn secrets_are_in_no_definition_and_no_export() {
+    let job = define(
+        "CREATE TABLE t (k BIGINT) WITH ('connector' = 'http', 'url' = 'http://localhost/', 'username' = 'é',
+           'password' = 'hun''ter2', 'http.sink.header.X-Api-Key' = 'hunter3');
+         CREATE VIEW user AS SELECT k AS views FROM e; INSERT INTO t SELECT user.views FROM user",
+    )
+    .unwrap();
+    let positions = [(("e".to_owned(), 0), 7)].into();
+    let (script, _) =
+        Export { name: "t", servers: "localhost:9092", positions }.script(&job.definition).unwrap();
+    assert!(!format!("{:?} {script}", job.definition).contains("hun"), "{script}");
+    assert_eq!(job.definition.plan(&job.secrets).unwrap().target.options["password"], "hun'ter2");
+    for part in [
+        "CREATE VIEW `user` AS SELECT `k` AS `views` FROM `e`;",
+        "SELECT `user`.`views` FROM `user`;",
+        "'partition:0,offset:7'",
+    ] {
+        assert!(script.contains(part), "{script}");
+    }
+}

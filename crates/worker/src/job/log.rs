@@ -1,0 +1,156 @@
+//! The transactions of a job, and its state topic.
+//!
+//! Results, dead letters, changed state and the checkpoint are committed together, and only then written to the local store.
+//! A new worker first fences the old one, and then replays what the store lacks. After any failed commit the worker ends.
+
+use super::report::Reporter;
+use super::store::{Mark, Place, Store};
+use crate::clock;
+use crate::cluster::Cluster;
+use crate::source::{Reader as _, Topic};
+use crate::stop::Stop;
+use base::Span;
+use bytes::Bytes;
+use client::{
+    ErrorCode, OffsetSpec, ProduceError, ProducerRecord, ProducerSettings, TransactionError,
+    TransactionSettings, TransactionalProducer,
+};
+use jobs::State;
+use jobs::protocol::Task;
+use std::collections::BTreeMap;
+
+/// The largest record: the `max.message.bytes` of state topics and dead-letter topics.
+pub(super) const RECORD_BYTES_MAX: usize = 16 << 20;
+/// Half of the `delete.retention.ms` of state topics. A store that is further behind may miss a deletion.
+const STALE_AFTER_MILLIS: i64 = 12 * 3_600_000;
+const WAITS: &str = "its transaction: a leader or the transaction coordinator is unavailable, or too few replicas are in sync";
+
+pub(super) struct Log<'a> {
+    cluster: &'a Cluster,
+    topic: client::Str,
+    producer: TransactionalProducer,
+    pub(super) store: Store,
+}
+
+impl<'a> Log<'a> {
+    /// Batches have at most `batch_bytes`, unless they have one record.
+    pub(super) fn open(
+        task: &Task,
+        place: &Place,
+        cluster: &'a Cluster,
+        batch_bytes: usize,
+        reporter: &mut Reporter<'_>,
+    ) -> Result<Self, Stop> {
+        let settings = ProducerSettings {
+            cluster: cluster.settings.clone(),
+            batch_bytes,
+            request_bytes_max: RECORD_BYTES_MAX,
+            // A commit sends what it has at once.
+            linger: Span::from_secs(1),
+            ..ProducerSettings::new(Vec::new())
+        };
+        let producer = TransactionalProducer::init(settings, TransactionSettings::new(&task.client_name));
+        let producer = reporter.during(cluster, WAITS, producer)?.map_err(failed)?;
+        if cluster.describe(&task.state_topic)?.id.to_string() != task.state_topic_id {
+            return Err(Stop::Retry("its state topic was replaced".to_owned()));
+        }
+        let store = restore(&task.state_topic, place, cluster, reporter)?;
+        Ok(Self { cluster, topic: task.state_topic.as_str().into(), producer, store })
+    }
+
+    /// The state has a change.
+    pub(super) fn commit(
+        &mut self,
+        records: Vec<ProducerRecord>,
+        state: &mut dataflow::State,
+        reporter: &mut Reporter<'_>,
+    ) -> Result<(), Stop> {
+        let (millis, changes) = (clock::now_millis(), state.take_changes().into_iter());
+        let changes: Vec<(Bytes, Option<Bytes>)> =
+            changes.map(|(key, value)| (key.into(), value.map(Bytes::from))).collect();
+        let of_state = changes.iter().map(|(key, value)| ProducerRecord {
+            topic: self.topic.clone(),
+            partition: Some(0),
+            key: Some(key.clone()),
+            value: value.clone(),
+            ..ProducerRecord::default()
+        });
+        let transaction = async {
+            let mut last = None;
+            for record in records.into_iter().chain(of_state) {
+                last = Some(self.producer.send(record).await?);
+            }
+            self.producer.commit().await?;
+            let Some(last) = last else { return Ok(None) };
+            Ok(last.await.ok().and_then(|delivered| delivered.offset))
+        };
+        let last = reporter.during(self.cluster, WAITS, transaction)?.map_err(failed)?;
+        let last = last.ok_or_else(|| Stop::Retry("the offset of its checkpoint is unknown".to_owned()))?;
+        Ok(self.store.write(changes, Mark { offset: last.0 + 1, millis })?)
+    }
+}
+
+/// A topic that rejects a record would do so again, unless a permission is missing.
+fn failed(error: TransactionError) -> Stop {
+    let is_final = |code: &ErrorCode| {
+        [
+            ErrorCode::InvalidRecord,
+            ErrorCode::MessageTooLarge,
+            ErrorCode::RecordListTooLarge,
+            ErrorCode::InvalidTimestamp,
+            ErrorCode::InvalidTopicException,
+        ]
+        .contains(code)
+    };
+    if matches!(&error, TransactionError::Aborted(ProduceError::Refused { code, .. }) if is_final(code)) {
+        return Stop::fail(format!("a topic rejects its records: {error}"));
+    }
+    if matches!(error, TransactionError::Send(_)) {
+        return Stop::fail(format!("an entry of its state or a dead letter is larger than 16 MiB: {error}"));
+    }
+    Stop::Retry(error.to_string())
+}
+
+/// The store with all that is committed. The previous worker is fenced, so no transaction is open below the high watermark.
+fn restore(
+    topic: &str,
+    place: &Place,
+    cluster: &Cluster,
+    reporter: &mut Reporter<'_>,
+) -> Result<Store, Stop> {
+    let offset = |spec| Ok::<_, Stop>(cluster.offsets(topic, spec)?.get(&0).copied().unwrap_or(0));
+    let (now, start, end) = (clock::now_millis(), offset(OffsetSpec::Earliest)?, offset(OffsetSpec::Latest)?);
+    if start > 0 {
+        return Err(Stop::fail(format!(
+            "records of its state topic {topic} were deleted: delete the job, and create it again"
+        )));
+    }
+    // After the last record there is only the marker of its transaction.
+    let is_usable = |mark: &Mark| {
+        mark.offset <= end
+            && (end - mark.offset <= 1 || (0..STALE_AFTER_MILLIS).contains(&(now - mark.millis)))
+    };
+    let store = place.open()?;
+    let (store, mut mark) = match store.mark() {
+        Ok(None) => (store, Mark { offset: 0, millis: now }),
+        Ok(Some(mark)) if is_usable(&mark) => (store, mark),
+        Ok(Some(_)) | Err(_) => (place.replace(Some(store))?, Mark { offset: 0, millis: now }),
+    };
+    let mut records = Topic::range(cluster, topic, mark.offset..end)?;
+    while let Some(batch) = records.next()? {
+        let Some(last) = batch.last() else { continue };
+        mark.offset = last.offset + 1;
+        let latest: BTreeMap<Bytes, Option<Bytes>> = batch
+            .into_iter()
+            .filter_map(|record| Some((record.key.filter(|key| !key.is_empty())?, record.value)))
+            .collect();
+        store.write(latest, mark).map_err(|error| Stop::Retry(error.to_string()))?;
+        if reporter.is_due() {
+            reporter.send(
+                State::Starting,
+                Some(format!("restoring its state: offset {} of {end}", mark.offset)),
+            )?;
+        }
+    }
+    Ok(store)
+}

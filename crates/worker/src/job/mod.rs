@@ -1,0 +1,156 @@
+//! Runs a job: restores its state, and then reads, computes and commits until it is stopped.
+
+mod checkpoint;
+mod log;
+mod outbox;
+mod output;
+mod report;
+mod running;
+mod store;
+mod topic_target;
+
+use crate::cluster::Cluster;
+use crate::parent::Parent;
+use crate::pipeline::Pipeline;
+use crate::schemas::Schemas;
+use crate::source::{Extent, Reader as _, Streams, Topic, stable_ends};
+use crate::stop::Stop;
+use crate::{clock, manage, sink};
+use checkpoint::Checkpoint;
+use dataflow::State;
+use jobs::protocol::Task;
+use log::Log;
+use outbox::Outbox;
+use output::Output;
+use report::Reporter;
+use running::{COMMIT_BYTES, Running, Target};
+use sql::{Definition, Job, Key};
+use std::collections::BTreeSet;
+use store::Place;
+use topic_target::TopicTarget;
+
+/// The most bytes in a batch of several records.
+const BATCH_BYTES: usize = 512 << 10;
+/// How many entries of the state a rebuild deletes in one commit.
+const CLEARED_MAX: usize = 50_000;
+const REBUILD: &str = "To start over from what the inputs have now, run its statement with --rebuild";
+
+pub(crate) fn run(task: &Task, cluster: &Cluster, parent: &Parent, memory_bytes: u64) -> Result<(), Stop> {
+    let secrets =
+        task.secrets.as_deref().and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default();
+    let definition = manage::definition(&task.definition)?;
+    let job = definition.plan(&secrets)?;
+    let inputs: BTreeSet<String> =
+        job.query.sources.iter().filter_map(|source| Some(source.table.as_ref()?.topic.clone())).collect();
+    let inputs = Vec::from_iter(inputs);
+    let topic = (job.target.connector.is_topic() && !task.is_paused)
+        .then(|| TopicTarget::open(&job, &inputs, cluster))
+        .transpose()?;
+    let batch_bytes =
+        topic.as_ref().map_or(BATCH_BYTES, |topic| (topic.message_bytes_max / 2).min(BATCH_BYTES));
+    let (place, mut reporter) =
+        (Place { directory: task.directory.clone().into(), memory_bytes }, Reporter::new(parent));
+    let log = Log::open(task, &place, cluster, batch_bytes, &mut reporter)?;
+    let is_damaged = log.store.is_damaged.clone();
+    let start = Start { task, cluster, definition, inputs, log, reporter };
+    match start.run(job, topic, &Schemas::new(parent)) {
+        Err(stop) if is_damaged.get() => {
+            place.discard();
+            Err(Stop::Retry(sql::Error::from(stop).message))
+        }
+        Err(Stop::Fail(error)) if error.message.contains("was deleted") => {
+            Err(Stop::fail(format!("{error}. {REBUILD}")))
+        }
+        outcome => outcome,
+    }
+}
+
+/// A job whose store has all that is committed.
+struct Start<'a> {
+    task: &'a Task,
+    cluster: &'a Cluster,
+    definition: Definition,
+    /// The topics that it reads, by name.
+    inputs: Vec<String>,
+    log: Log<'a>,
+    reporter: Reporter<'a>,
+}
+
+impl<'a> Start<'a> {
+    fn run(mut self, job: Job, topic: Option<TopicTarget>, schemas: &'a Schemas<'a>) -> Result<(), Stop> {
+        let mut state = State::new(Box::new(self.log.store.clone()), self.definition.ttl_millis);
+        state.set_time(clock::now_millis());
+        let (stored, generation) = (Checkpoint::read(&state)?, self.definition.generation);
+        self.reporter.status.state_bytes = Some(self.log.store.bytes());
+        let is_new = stored.as_ref().is_none_or(|stored| stored.generation != generation);
+        let checkpoint = match stored {
+            Some(checkpoint) if checkpoint.generation == generation => checkpoint,
+            Some(_) | None if self.task.is_paused || (stored.is_none() && generation == 0) => {
+                Checkpoint::new(generation)
+            }
+            Some(_) | None => self.rebuild(&job, &mut state)?,
+        };
+        if self.task.is_paused {
+            self.reporter.note(&checkpoint, state.prefixed(&checkpoint::OUTBOX.key(&[])).next().is_none());
+            return self.reporter.send(jobs::State::Paused, None);
+        }
+        let mut output = Output::new(&job, self.definition.on_error, self.inputs.clone());
+        let Job { mut query, target: table, key, .. } = job;
+        (query.dataflow.state, query.dataflow.tolerates_errors) = (state, true);
+        let mut pipeline = Pipeline::new(query.dataflow, query.sources, schemas, false, checkpoint.watermark);
+        checkpoint.lanes.iter().for_each(|&(source, partition, watermark)| {
+            pipeline.watermarks.advance((source, partition), watermark)
+        });
+        if is_new {
+            pipeline.push_single_rows(&mut output)?;
+        }
+        let streams = Streams::open(self.cluster, &pipeline.tables(), checkpoint.topics.clone())?;
+        if checkpoint.is_finished && !streams.is_finished() && pipeline.dataflow.waits_for_watermark() {
+            return Err(Stop::fail(format!("it has finished, and closed all its windows. {REBUILD}")));
+        }
+        let target = match topic {
+            Some(topic) => Target::Topic(topic),
+            None => {
+                let ids = self
+                    .inputs
+                    .iter()
+                    .map(|topic| streams.progress[topic].id.clone())
+                    .chain([self.task.state_topic_id.clone()]);
+                Target::Connector(Outbox::new(
+                    sink::open(&table, &query.schema, key != Key::None, self.task)?,
+                    ids.collect(),
+                ))
+            }
+        };
+        let Self { task, cluster, log, reporter, .. } = self;
+        Running::new((task, cluster), (pipeline, streams), (output, target), (log, checkpoint), reporter)
+            .run()
+    }
+
+    /// Discards the state of an earlier generation, and notes the keys that the target has. The old checkpoint stays until all
+    /// of that is committed, so that a crash repeats it.
+    fn rebuild(&mut self, job: &Job, state: &mut State) -> Result<Checkpoint, Stop> {
+        let (key, mut checkpoint) = (Checkpoint::key(), Checkpoint::new(self.definition.generation));
+        while state.clear(CLEARED_MAX, |own| own == key)? > 0 {
+            self.commit_rebuild(state)?;
+        }
+        if job.key == Key::None || !job.target.connector.is_topic() {
+            return Ok(checkpoint);
+        }
+        let mut target = Topic::open(self.cluster, &job.target.topic, Extent::default())?;
+        while let Some(records) = target.as_mut().map_or(Ok(None), Topic::next)? {
+            records.iter().for_each(|record| topic_target::mark_stale(record, state));
+            if state.changed_bytes() >= COMMIT_BYTES {
+                self.commit_rebuild(state)?;
+            }
+        }
+        let ends = self.inputs.iter().map(|topic| Ok((topic.clone(), stable_ends(self.cluster, topic)?)));
+        checkpoint.rebuilds_until = Some(ends.collect::<Result<_, Stop>>()?);
+        Ok(checkpoint)
+    }
+
+    fn commit_rebuild(&mut self, state: &mut State) -> Result<(), Stop> {
+        self.log.commit(Vec::new(), state, &mut self.reporter)?;
+        self.reporter.send(jobs::State::Starting, Some("discarding its state for a rebuild".to_owned()))
+    }
+}

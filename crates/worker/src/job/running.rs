@@ -1,0 +1,398 @@
+//! The loop of a job.
+
+use super::checkpoint::Checkpoint;
+use super::log::{Log, RECORD_BYTES_MAX};
+use super::outbox::Outbox;
+use super::output::{DeadLetter, Output, Row};
+use super::report::Reporter;
+use super::topic_target::{TopicTarget, mark_fresh};
+use crate::clock;
+use crate::cluster::Cluster;
+use crate::pipeline::Pipeline;
+use crate::sink::{Message, Sent};
+use crate::source::Streams;
+use crate::stop::Stop;
+use base::EndOffset;
+use client::{Admin, GroupOffset, NewTopic, ProducerRecord};
+use dataflow::END;
+use jobs::State;
+use jobs::protocol::Task;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::task::JoinHandle;
+
+/// A job commits so often if anything has changed, and earlier once it has about so many bytes to write.
+const COMMIT_EVERY: Duration = Duration::from_millis(100);
+pub(super) const COMMIT_BYTES: usize = 8 << 20;
+/// How long it waits for records while it has nothing to commit.
+const IDLE_POLL: Duration = Duration::from_millis(250);
+/// How often it commits a watermark that has only advanced with the clock, while windows are open.
+const WATERMARK_EVERY: Duration = Duration::from_secs(60);
+/// How often it shows its positions in its group, checks the disk and looks for expired state.
+const UPKEEP_EVERY: Duration = Duration::from_secs(1);
+const SWEPT_MAX: usize = 20_000;
+const STALE_MAX: usize = 20_000;
+/// After this time without reaching the end of its inputs a job is behind, and after it without a fetch it waits.
+const GRACE: Duration = Duration::from_secs(2);
+/// The pause after a connector has failed, which doubles up to the longest one.
+const PAUSE_MIN: Duration = Duration::from_millis(200);
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+/// A job waits while less of the disk is free than this or a twentieth, whichever is lower.
+const RESERVE_BYTES: u64 = 2 << 30;
+
+pub(super) enum Target {
+    Topic(TopicTarget),
+    Connector(Outbox),
+}
+
+/// When things have last happened.
+struct Times {
+    flush: Instant,
+    commit: Instant,
+    upkeep: Instant,
+    /// No input had committed records left.
+    current: Option<Instant>,
+    /// All inputs could be read.
+    reachable: Instant,
+}
+
+pub(super) struct Running<'a> {
+    task: &'a Task,
+    cluster: &'a Cluster,
+    pipeline: Pipeline<'a>,
+    streams: Streams<'a>,
+    output: Output,
+    target: Target,
+    log: Log<'a>,
+    /// That of the last commit.
+    checkpoint: Checkpoint,
+    reporter: Reporter<'a>,
+    /// The records since then.
+    read: u64,
+    /// Whether all results for the positions are committed.
+    is_complete: bool,
+    has_dead_letter_topic: bool,
+    last: Times,
+    group: Group,
+}
+
+/// Shows the positions as the offsets of a group, so that tools for lag work. They are never read.
+struct Group {
+    admin: Arc<Admin>,
+    shown: Vec<GroupOffset>,
+    request: Option<JoinHandle<bool>>,
+}
+
+impl<'a> Running<'a> {
+    pub(super) fn new(
+        (task, cluster): (&'a Task, &'a Cluster),
+        (pipeline, streams): (Pipeline<'a>, Streams<'a>),
+        (output, target): (Output, Target),
+        (log, checkpoint): (Log<'a>, Checkpoint),
+        reporter: Reporter<'a>,
+    ) -> Self {
+        let (now, admin) = (
+            clock::now(),
+            cluster.runtime.block_on(async { Arc::new(Admin::new(cluster.settings.clone())) }),
+        );
+        let last = Times { flush: now, commit: now, upkeep: now, current: None, reachable: now };
+        let group = Group { admin, shown: Vec::new(), request: None };
+        Self {
+            task,
+            cluster,
+            pipeline,
+            streams,
+            output,
+            target,
+            log,
+            checkpoint,
+            reporter,
+            read: 0,
+            is_complete: false,
+            has_dead_letter_topic: false,
+            last,
+            group,
+        }
+    }
+
+    /// Returns when all input is bounded and processed.
+    pub(super) fn run(mut self) -> Result<(), Stop> {
+        loop {
+            let has_changed = self.read > 0 || self.streams.progress != self.checkpoint.topics;
+            let is_due = clock::now() - self.last.flush >= COMMIT_EVERY
+                || self.output.bytes + self.pipeline.dataflow.state.changed_bytes() >= COMMIT_BYTES;
+            if is_due || !self.is_complete || self.streams.is_finished() {
+                self.commit(false)?;
+                self.deliver()?;
+                self.reporter
+                    .note(&self.checkpoint, self.is_complete && self.checkpoint.rebuilds_until.is_none());
+                self.upkeep()?;
+                if self.checkpoint.is_finished {
+                    return self.finish();
+                }
+                self.report()?;
+                if !self.is_complete || self.streams.is_finished() {
+                    continue;
+                }
+            }
+            let wait = if has_changed {
+                COMMIT_EVERY.saturating_sub(clock::now() - self.last.flush)
+            } else {
+                IDLE_POLL
+            };
+            self.pipeline.dataflow.state.set_time(clock::now_millis());
+            self.read += self.pipeline.follow(&mut self.streams, wait, &mut self.output)?;
+        }
+    }
+
+    /// Flushes the dataflow, and commits if anything has changed.
+    fn commit(&mut self, is_forced: bool) -> Result<(), Stop> {
+        let (now, is_finished) = (clock::now(), self.streams.is_finished());
+        let watermark = if is_finished { END } else { self.pipeline.watermarks.current() };
+        (self.is_complete, self.last.flush) = (self.pipeline.flush(watermark, &mut self.output)?, now);
+        let mut next = Checkpoint { topics: self.streams.progress.clone(), ..self.checkpoint.clone() };
+        let mut records = self.results(&mut next)?;
+        next.counts.records_in += std::mem::take(&mut self.read);
+        next.counts.dead_letters += std::mem::take(&mut self.output.rejected);
+        next.is_finished = is_finished && self.is_complete;
+        records.extend(self.dead_letters()?);
+        let dataflow = &mut self.pipeline.dataflow;
+        let saves_watermark = watermark != next.watermark
+            && dataflow.waits_for_watermark()
+            && now - self.last.commit >= WATERMARK_EVERY;
+        if !is_forced
+            && !saves_watermark
+            && next == self.checkpoint
+            && records.is_empty()
+            && dataflow.state.changed_bytes() == 0
+        {
+            return Ok(());
+        }
+        next.lanes = self
+            .pipeline
+            .watermarks
+            .lanes()
+            .map(|((source, partition), watermark)| (source, partition, watermark))
+            .collect();
+        next.watermark = if next.lanes.is_empty() { dataflow::START } else { watermark };
+        next.write(&mut dataflow.state);
+        self.log.commit(records, &mut dataflow.state, &mut self.reporter)?;
+        (self.checkpoint, self.last.commit) = (next, now);
+        Ok(())
+    }
+
+    /// The records for the rows since the last commit. Those for a connector go to the state.
+    fn results(&mut self, next: &mut Checkpoint) -> Result<Vec<ProducerRecord>, Stop> {
+        let (rows, state) = (self.output.take_rows(), &mut self.pipeline.dataflow.state);
+        let topic = match &mut self.target {
+            Target::Topic(topic) => topic,
+            Target::Connector(outbox) => {
+                next.counts.rows_out += rows.len() as u64;
+                outbox.add(rows, &mut next.version, state);
+                return Ok(Vec::new());
+            }
+        };
+        let mut records = Vec::with_capacity(rows.len());
+        for row in rows {
+            if !topic.accepts(&row) {
+                self.output
+                    .reject_row(row, format!("it is larger than the max.message.bytes of {}", topic.name))?;
+                continue;
+            }
+            row.key.iter().filter(|_| next.rebuilds_until.is_some()).for_each(|key| mark_fresh(key, state));
+            records.push(topic.record(row));
+        }
+        let has_reached = |(name, ends): (&String, &crate::cluster::Offsets)| {
+            let own = &next.topics[name];
+            ends.iter().all(|(index, end)| {
+                own.positions.get(index).is_none_or(|at| {
+                    at >= end || own.ends.as_ref().is_some_and(|bound| Some(at) >= bound.get(index))
+                })
+            })
+        };
+        if self.is_complete && next.rebuilds_until.as_ref().is_some_and(|until| until.iter().all(has_reached))
+        {
+            let stale = topic.take_stale(state, STALE_MAX)?;
+            self.is_complete = stale.len() < STALE_MAX;
+            next.rebuilds_until.take_if(|_| self.is_complete);
+            records.extend(stale);
+        }
+        next.counts.rows_out += records.len() as u64;
+        Ok(records)
+    }
+
+    fn dead_letters(&mut self) -> Result<Vec<ProducerRecord>, Stop> {
+        let (letters, name) =
+            (std::mem::take(&mut self.output.dead_letters), jobs::dead_letter_topic(&self.task.name));
+        if !letters.is_empty() && !std::mem::replace(&mut self.has_dead_letter_topic, true) {
+            let configs = [
+                ("cleanup.policy", "delete".to_owned()),
+                ("max.message.bytes", RECORD_BYTES_MAX.to_string()),
+            ];
+            let new = NewTopic {
+                partitions: Some(1),
+                configs: configs.map(|(key, value)| (key.to_owned(), value)).into(),
+                ..NewTopic::named(&name)
+            };
+            let created = self
+                .cluster
+                .find(&name)
+                .and_then(|found| found.map_or_else(|| self.cluster.create(new), |_| Ok(())));
+            created.map_err(|stop| {
+                Stop::Retry(format!(
+                    "it has a dead letter, and needs the permissions Create and Write for it: {}",
+                    sql::Error::from(stop)
+                ))
+            })?;
+        }
+        let record = |letter: DeadLetter| {
+            let headers = letter.headers(&self.task.name);
+            ProducerRecord {
+                topic: name.as_str().into(),
+                partition: Some(0),
+                key: letter.record.key,
+                value: letter.record.value,
+                headers,
+                timestamp: None,
+            }
+        };
+        Ok(letters.into_iter().map(record).collect())
+    }
+
+    /// Sends the committed rows to the connector, for as long as that takes. No input is read meanwhile.
+    fn deliver(&mut self) -> Result<(), Stop> {
+        let mut pause = PAUSE_MIN;
+        while let Target::Connector(outbox) = &mut self.target
+            && let Some(((version, rest), sink)) = outbox.next(&mut self.pipeline.dataflow.state)?
+        {
+            match sink.send(rest.make_contiguous(), *version)? {
+                // A worker that has been fenced ends here, before it overwrites the rows of its successor.
+                Sent::Connected => self.commit(true)?,
+                Sent::Done { count, rejected } => {
+                    let done: Vec<Message> = rest.drain(..count).collect();
+                    for (index, cause) in rejected {
+                        let Message { key, value, .. } = done[index].clone();
+                        self.output.reject_row(
+                            Row { key: Some(key).filter(|key| !key.is_empty()), value, origin: None },
+                            cause,
+                        )?;
+                    }
+                    pause = PAUSE_MIN;
+                    if clock::now() - self.last.flush >= UPKEEP_EVERY {
+                        self.commit(false)?;
+                        self.reporter.note(&self.checkpoint, false);
+                    }
+                    self.report()?;
+                }
+                Sent::Unavailable(cause) => {
+                    self.reporter.send(State::Waiting, Some(cause))?;
+                    self.cluster.sleep(pause);
+                    pause = (pause * 2).min(PAUSE_MAX);
+                }
+            }
+        }
+        // Rejected rows count before the positions are reported.
+        if self.output.rejected > 0
+            || (self.checkpoint.is_finished && self.pipeline.dataflow.state.changed_bytes() > 0)
+        {
+            self.commit(false)?;
+        }
+        Ok(())
+    }
+
+    fn upkeep(&mut self) -> Result<(), Stop> {
+        if clock::now() - self.last.upkeep < UPKEEP_EVERY {
+            return Ok(());
+        }
+        self.last.upkeep = clock::now();
+        self.pipeline.dataflow.state.sweep(SWEPT_MAX)?;
+        self.show_positions();
+        let (bytes, limit) = (self.log.store.bytes(), self.task.state_bytes_max);
+        if bytes > limit {
+            return Err(Stop::fail(format!(
+                "its state has {bytes} bytes, and ottla.sql.state.bytes.max is {limit}: raise that, SET 'table.exec.state.ttl', or export the job"
+            )));
+        }
+        while let Ok(disk) = rustix::fs::statvfs(&self.task.directory)
+            && disk.f_bavail * disk.f_frsize < (disk.f_blocks * disk.f_frsize / 20).min(RESERVE_BYTES)
+        {
+            self.reporter.send(State::Waiting, Some("the disk of its node is almost full".to_owned()))?;
+            self.cluster.sleep(UPKEEP_EVERY);
+        }
+        Ok(())
+    }
+
+    fn show_positions(&mut self) {
+        let Group { admin, shown, request } = &mut self.group;
+        if request
+            .take_if(|request| request.is_finished())
+            .is_some_and(|done| !self.cluster.runtime.block_on(done).unwrap_or(false))
+        {
+            shown.clear();
+        }
+        let offset = |at: &jobs::Position| GroupOffset {
+            topic: at.topic.clone(),
+            partition: at.partition,
+            offset: EndOffset(at.offset),
+            metadata: String::new(),
+        };
+        let offsets: Vec<_> = self.reporter.status.positions.iter().map(offset).collect();
+        if request.is_none() && offsets != *shown {
+            shown.clone_from(&offsets);
+            let (admin, group) = (admin.clone(), self.task.client_name.clone());
+            *request = Some(
+                self.cluster
+                    .runtime
+                    .spawn(async move { admin.set_group_offsets(&group, &offsets).await.is_ok() }),
+            );
+        }
+    }
+
+    fn report(&mut self) -> Result<(), Stop> {
+        let (now, streams) = (clock::now(), &self.streams);
+        if streams.partitions().all(|(topic, index, _)| {
+            streams.backlog(topic, index).is_some_and(|(_, has_records)| !has_records)
+        }) {
+            self.last.current = Some(now);
+        }
+        if !self.reporter.is_due() {
+            return Ok(());
+        }
+        // The job itself does not fetch while it waits for its connector.
+        let outage = streams.outage().filter(|_| now - self.last.flush < GRACE);
+        if outage.is_none() {
+            self.last.reachable = now;
+        }
+        let status = &mut self.reporter.status;
+        (status.lag, status.state_bytes) = (streams.lag(), Some(self.log.store.bytes()));
+        status.is_current = self.is_complete
+            && streams.behind.is_empty()
+            && self.last.current.is_some_and(|at| now - at < GRACE);
+        let held = streams.behind.first().filter(|_| self.pipeline.dataflow.waits_for_watermark());
+        match outage.filter(|_| now - self.last.reachable >= GRACE) {
+            Some(outage) => self.reporter.send(State::Waiting, Some(outage))?,
+            None => self.reporter.send(
+                State::Running,
+                held.map(|topic| {
+                    format!("its watermark waits for the job or the mirror that writes {topic}")
+                }),
+            )?,
+        }
+        self.streams.behind.clone_from(&self.reporter.behind);
+        Ok(())
+    }
+
+    fn finish(mut self) -> Result<(), Stop> {
+        for _ in 0..2 {
+            self.show_positions();
+            self.group
+                .request
+                .take()
+                .map(|request| self.reporter.during(self.cluster, "the group coordinator", request))
+                .transpose()?;
+        }
+        (self.reporter.status.lag, self.reporter.status.state_bytes) =
+            (Some(0), Some(self.log.store.bytes()));
+        self.reporter.send(State::Finished, None)
+    }
+}

@@ -1,0 +1,148 @@
+//! The local copy of a job's state topic, in fjall. It is only a cache: whatever happens to it, the topic can fill another.
+
+use crate::clock;
+use crate::stop::Stop;
+use dataflow::Entry;
+use dataflow::encoding::{Reader, put_int};
+use datafusion_common::{DataFusionError, Result};
+use fjall::config::{PartitioningPolicy, PinningPolicy};
+use fjall::{Database, Keyspace, KeyspaceCreateOptions};
+use std::cell::Cell;
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::time::Duration;
+
+/// The key of the [`Mark`]. Those of the state are lower.
+const MARK: [u8; 1] = [u8::MAX];
+/// How often, and after which pause, a store is opened while the previous worker still has it.
+const ATTEMPTS: usize = 100;
+const PAUSE: Duration = Duration::from_millis(20);
+
+/// How much of the state topic a store has.
+#[derive(Clone, Copy)]
+pub(super) struct Mark {
+    /// The next offset to replay.
+    pub(super) offset: i64,
+    /// No record from that offset on was written before this time.
+    pub(super) millis: i64,
+}
+
+#[derive(Clone)]
+pub(super) struct Store {
+    database: Database,
+    entries: Keyspace,
+    /// Whether it has failed, and should be discarded.
+    pub(super) is_damaged: Rc<Cell<bool>>,
+}
+
+/// Where a store is, and how much memory it may use.
+pub(super) struct Place {
+    pub(super) directory: PathBuf,
+    pub(super) memory_bytes: u64,
+}
+
+impl Place {
+    /// Opens the store, or a new one in place of one that cannot be opened.
+    pub(super) fn open(&self) -> Result<Store, Stop> {
+        for _ in 0..ATTEMPTS {
+            match self.try_open() {
+                Ok(store) => return Ok(store),
+                Err(fjall::Error::Locked) => clock::sleep(PAUSE),
+                Err(_) => return self.replace(None),
+            }
+        }
+        Err(Stop::Retry(format!("another process uses {}", self.directory.display())))
+    }
+
+    pub(super) fn replace(&self, old: Option<Store>) -> Result<Store, Stop> {
+        drop(old);
+        self.discard();
+        self.try_open().map_err(|error| {
+            Stop::Retry(format!("the local store in {} cannot be created: {error}", self.directory.display()))
+        })
+    }
+
+    pub(super) fn discard(&self) {
+        let _missing = std::fs::remove_dir_all(&self.directory);
+    }
+
+    /// Filters and indexes are read through the cache, so that memory does not grow with the state.
+    fn try_open(&self) -> fjall::Result<Store> {
+        let builder = Database::builder(&self.directory)
+            .cache_size(self.memory_bytes / 8)
+            .worker_threads(1)
+            .max_cached_files(Some(128));
+        let database = builder.open()?;
+        let options = || {
+            KeyspaceCreateOptions::default()
+                .max_memtable_size(8 << 20)
+                .filter_block_pinning_policy(PinningPolicy::new([true, false]))
+                .index_block_pinning_policy(PinningPolicy::new([true, false]))
+                .filter_block_partitioning_policy(PartitioningPolicy::new([false, true]))
+                .index_block_partitioning_policy(PartitioningPolicy::new([false, true]))
+        };
+        Ok(Store { entries: database.keyspace("state", options)?, database, is_damaged: Rc::default() })
+    }
+}
+
+impl Store {
+    fn failed(&self, error: &fjall::Error) -> DataFusionError {
+        self.is_damaged.set(true);
+        DataFusionError::Execution(format!(
+            "the local store has failed, and is restored from the state topic: {error}"
+        ))
+    }
+
+    /// `None` if it is empty.
+    pub(super) fn mark(&self) -> Result<Option<Mark>> {
+        let read = |value: Vec<u8>| {
+            let mut reader = Reader(&value);
+            Ok(Mark { offset: reader.int()?, millis: reader.int()? })
+        };
+        dataflow::Store::get(self, &MARK)?.map(read).transpose()
+    }
+
+    /// Applies changes that are committed, all or none. Each key occurs once.
+    pub(super) fn write<B: AsRef<[u8]>>(
+        &self,
+        changes: impl IntoIterator<Item = (B, Option<B>)>,
+        mark: Mark,
+    ) -> Result<()> {
+        let (mut batch, mut value) = (self.database.batch(), Vec::new());
+        for (key, value) in changes {
+            match value {
+                Some(value) => batch.insert(&self.entries, key.as_ref(), value.as_ref()),
+                None => batch.remove(&self.entries, key.as_ref()),
+            }
+        }
+        [mark.offset, mark.millis].into_iter().for_each(|number| put_int(&mut value, number));
+        batch.insert(&self.entries, MARK, value);
+        batch.commit().map_err(|error| self.failed(&error))
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.entries.disk_space() + self.database.write_buffer_size()
+    }
+}
+
+impl dataflow::Store for Store {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>> {
+        Ok(self.entries.get(key).map_err(|error| self.failed(&error))?.map(|value| value.to_vec()))
+    }
+
+    fn range(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        is_reversed: bool,
+    ) -> Box<dyn Iterator<Item = Result<Entry>> + '_> {
+        let read = |guard: fjall::Guard| {
+            guard
+                .into_inner()
+                .map(|(key, value)| (key.to_vec(), value.to_vec()))
+                .map_err(|error| self.failed(&error))
+        };
+        let entries = self.entries.range(from..to);
+        if is_reversed { Box::new(entries.rev().map(read)) } else { Box::new(entries.map(read)) }
+    }
+}

@@ -1,0 +1,111 @@
+//! The records with which a job writes its result to a topic, and the keys that a rebuild leaves over.
+
+use super::checkpoint::STALE;
+use super::log::RECORD_BYTES_MAX;
+use super::output::Row;
+use crate::cluster::Cluster;
+use crate::source::Record;
+use crate::stop::Stop;
+use base::Timestamp;
+use bytes::Bytes;
+use client::ProducerRecord;
+use dataflow::State;
+use dataflow::encoding::{Reader, bounded, put_int};
+use sql::{Format, Job, Key};
+use std::time::Duration;
+
+/// The `max.message.bytes` of a topic whose settings the owner may not see.
+const MESSAGE_BYTES: usize = 1 << 20;
+/// What a batch needs besides the key and the value of its only record.
+const OVERHEAD_BYTES: usize = 100;
+/// The statement that creates a job creates its topic a moment later.
+const ATTEMPTS: usize = 40;
+const PAUSE: Duration = Duration::from_millis(25);
+
+pub(super) struct TopicTarget {
+    pub(super) name: client::Str,
+    partitions: i32,
+    pub(super) message_bytes_max: usize,
+    /// Whether a row goes to the partition of its record, also if it has a key.
+    keeps_partitions: bool,
+    /// Whether rows have no key, and yet their order matters.
+    is_ordered: bool,
+    keeps_records: bool,
+}
+
+impl TopicTarget {
+    pub(super) fn open(job: &Job, inputs: &[String], cluster: &Cluster) -> Result<Self, Stop> {
+        let name = &job.target.topic;
+        let found = (0..ATTEMPTS).find_map(|_| {
+            cluster.find(name).transpose().or_else(|| {
+                cluster.sleep(PAUSE);
+                None
+            })
+        });
+        let partitions =
+            found.ok_or_else(|| Stop::Retry(format!("the topic {name} does not exist")))??.partitions.len();
+        let keeps_records = !matches!(job.key, Key::Columns(_));
+        let keeps_partitions = match inputs {
+            [only] if keeps_records && !job.is_stateful() => {
+                cluster.find(only)?.is_some_and(|input| input.partitions.len() == partitions)
+            }
+            _ => false,
+        };
+        let limit = cluster.config(name, "max.message.bytes")?.and_then(|limit| limit.parse().ok());
+        Ok(Self {
+            name: name.as_str().into(),
+            partitions: i32::try_from(partitions).unwrap_or(1).max(1),
+            message_bytes_max: limit.unwrap_or(MESSAGE_BYTES).min(RECORD_BYTES_MAX),
+            keeps_partitions,
+            is_ordered: job.target.format == Format::Debezium && job.key == Key::None,
+            keeps_records,
+        })
+    }
+
+    pub(super) fn accepts(&self, row: &Row) -> bool {
+        [&row.key, &row.value].into_iter().flatten().map(Bytes::len).sum::<usize>() + OVERHEAD_BYTES
+            <= self.message_bytes_max
+    }
+
+    pub(super) fn record(&self, Row { key, value, origin }: Row) -> ProducerRecord {
+        let origin = origin.filter(|_| self.keeps_records);
+        let kept = origin
+            .as_ref()
+            .filter(|_| self.keeps_partitions || key.is_none())
+            .map(|origin| origin.partition % self.partitions);
+        let (partition, timestamp) = (
+            if self.is_ordered { Some(0) } else { kept },
+            origin.and_then(|origin| origin.timestamp).map(Timestamp),
+        );
+        ProducerRecord { topic: self.name.clone(), partition, key, value, timestamp, headers: Vec::new() }
+    }
+
+    /// Removes some of the stale keys from the state, and returns their tombstones.
+    pub(super) fn take_stale(&self, state: &mut State, count: usize) -> Result<Vec<ProducerRecord>, Stop> {
+        let entries: Vec<_> = state.prefixed(&STALE.key(&[])).take(count).collect::<Result<_, _>>()?;
+        let tombstone = |(entry, value): (Vec<u8>, Vec<u8>)| {
+            let mut reader = Reader(&value);
+            state.delete(entry);
+            let (partition, key) = (Some(reader.int()?), Some(Bytes::copy_from_slice(reader.0)));
+            Ok(ProducerRecord { topic: self.name.clone(), partition, key, ..ProducerRecord::default() })
+        };
+        entries.into_iter().map(tombstone).collect()
+    }
+}
+
+/// Notes a record that the target had before a rebuild. Its key is deleted afterwards, unless it is written again.
+pub(super) fn mark_stale(record: &Record, state: &mut State) {
+    let Some(key) = &record.key else { return };
+    let mut value = Vec::new();
+    put_int(&mut value, record.partition);
+    value.extend_from_slice(key);
+    if record.value.is_some() {
+        state.put(STALE.key(&[&bounded(key)]), value)
+    } else {
+        mark_fresh(key, state)
+    }
+}
+
+pub(super) fn mark_fresh(key: &[u8], state: &mut State) {
+    state.delete(STALE.key(&[&bounded(key)]));
+}

@@ -1,0 +1,290 @@
+//! What statements do to jobs: creates the target of a new one, replaces, drops, lists, exports, and waits for them.
+
+use crate::cluster::Cluster;
+use crate::parent::Parent;
+use crate::source::stable_ends;
+use crate::stop::Stop;
+use crate::{clock, sink};
+use client::{NewTopic, OffsetSpec};
+use jobs::protocol::{Event, Request};
+use jobs::{Action, AlterSqlJobRequest, State, Status};
+use sql::{Connector, Definition, Error, Export, IfExists, Job, Key, NewJob, Result, Secrets};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+const POLL: Duration = Duration::from_millis(50);
+/// How long a statement waits for its job to run, unless it waits for the input too.
+const START_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(crate) struct Manager<'a> {
+    pub(crate) cluster: &'a Cluster,
+    pub(crate) parent: &'a Parent,
+    pub(crate) request: &'a Request,
+}
+
+pub(crate) fn definition(json: &str) -> Result<Definition> {
+    serde_json::from_str(json).map_err(|error| {
+        Error::new(format!("the definition of the job is invalid, or of a later release: {error}"))
+    })
+}
+
+fn inputs(job: &Job) -> BTreeSet<&str> {
+    job.query.sources.iter().filter_map(|source| Some(source.table.as_ref()?.topic.as_str())).collect()
+}
+
+impl Manager<'_> {
+    fn find(&self, name: Option<&str>) -> Result<Vec<jobs::Job>, Stop> {
+        Ok(self.cluster.ask(async |admin| jobs::describe(admin, name).await)?)
+    }
+
+    fn alter(&self, action: Action, request: AlterSqlJobRequest) -> Result<(), Stop> {
+        Ok(self.cluster.ask(async |admin| jobs::alter(admin, action, request).await)?)
+    }
+
+    fn require_changes(&self) -> Result<()> {
+        if self.request.read_only {
+            Err(Error::new("the console of this broker is read only"))
+        } else {
+            Ok(())
+        }
+    }
+
+    fn notice(&self, text: String) -> Result<()> {
+        self.parent.send(&Event::Notice(text)).and_then(|()| self.parent.flush())
+    }
+
+    pub(crate) fn list(&self) -> Result<Vec<Vec<String>>> {
+        let row = |job: jobs::Job| {
+            vec![job.name, job.status.state.name(), job.output, job.status.detail.unwrap_or_default()]
+        };
+        Ok(self.find(None)?.into_iter().map(row).collect())
+    }
+
+    /// Deletes the job that has created a table. False if there is none.
+    pub(crate) fn drop_table(&self, table: &str) -> Result<bool> {
+        let declared = self.cluster.ask(jobs::declarations).map_err(Stop::from)?;
+        let is_creator = |job: &jobs::Job| job.is_creator && (job.output == table || job.name == table);
+        let all = if declared.is_empty() { Vec::new() } else { self.find(None)? };
+        let Some(job) = all.into_iter().find(is_creator) else { return Ok(false) };
+        self.require_changes()?;
+        self.alter(
+            Action::Delete,
+            AlterSqlJobRequest { name: job.name.as_str().into(), ..AlterSqlJobRequest::default() },
+        )?;
+        self.notice(format!("job {} deleted; the topic {} stays", job.name, job.output)).map(|()| true)
+    }
+
+    pub(crate) fn start(&self, NewJob { name, mut definition, secrets, if_exists }: NewJob) -> Result<()> {
+        self.require_changes()?;
+        let (job, old) = (definition.plan(&secrets)?, self.find(Some(&name))?.pop());
+        let request = AlterSqlJobRequest {
+            name: name.as_str().into(),
+            revision: old.as_ref().map_or(-1, |old| old.revision),
+            secrets: (!secrets.is_empty()).then(|| serde_json::json!(secrets).to_string().into()),
+            inputs: inputs(&job).into_iter().map(Into::into).collect(),
+            output: if job.target.connector.is_topic() {
+                job.target.topic.clone()
+            } else {
+                sink::describe(&job.target)?
+            }
+            .into(),
+            is_connector: !job.target.connector.is_topic(),
+            declaration: (job.creates_target && job.target.connector.is_topic())
+                .then(|| job.target.declaration().into()),
+            ..AlterSqlJobRequest::default()
+        };
+        let done = match &old {
+            None => "created",
+            Some(_) if if_exists == IfExists::Keep => {
+                self.notice(format!("job {name} exists, and stays as it is"))?;
+                return if self.request.wait { self.wait(&name, -1) } else { Ok(()) };
+            }
+            // INSERT INTO has no OR REPLACE, so it replaces the job that writes the same target.
+            Some(old)
+                if if_exists == IfExists::Replace
+                    || self.request.rebuild
+                    || (!job.creates_target && !old.is_creator && *old.output == *request.output) =>
+            {
+                self.prepare_replacement(&job, &mut definition, old)?
+            }
+            Some(_) => {
+                return Err(Error::new(format!(
+                    "the job {name} exists: use CREATE OR REPLACE TABLE, or SET 'pipeline.name' to another name"
+                )));
+            }
+        };
+        let topic =
+            self.target_topic(&job, old.as_ref().is_some_and(|old| *old.output == *request.output))?;
+        let request =
+            AlterSqlJobRequest { definition: serde_json::json!(definition).to_string().into(), ..request };
+        let (action, revision) =
+            (if old.is_some() { Action::Replace } else { Action::Create }, request.revision);
+        // The job comes first, because it is the more likely to be refused. It waits for its topic.
+        self.alter(action, request)?;
+        if let Some(Err(refused)) = topic.map(|topic| self.cluster.create(topic)) {
+            let undone = old.is_none()
+                && self
+                    .alter(
+                        Action::Delete,
+                        AlterSqlJobRequest { name: name.as_str().into(), ..AlterSqlJobRequest::default() },
+                    )
+                    .is_ok();
+            return Err(Error::new(format!(
+                "{}{}",
+                Error::from(refused),
+                if undone { "" } else { ". The job waits for it" }
+            )));
+        }
+        self.notice(format!("job {name} {done}"))?;
+        self.wait(&name, revision)
+    }
+
+    fn prepare_replacement(&self, job: &Job, new: &mut Definition, old: &jobs::Job) -> Result<&'static str> {
+        let before = definition(&old.definition)?;
+        new.generation = before.generation + u32::from(self.request.rebuild);
+        if self.request.rebuild {
+            let stays = match job.key {
+                Key::None => Some("what the job has written stays, so its results are written a second time"),
+                Key::OfRecord | Key::Columns(_) if !job.target.connector.is_topic() => {
+                    Some("rows that the new query lacks stay in the other system")
+                }
+                Key::OfRecord | Key::Columns(_) => None,
+            };
+            return stays
+                .map_or(Ok(()), |warning| self.parent.warn_once(warning.to_owned()))
+                .map(|()| "rebuilt");
+        }
+        if *new != before && !before.plan(&Secrets::new()).is_ok_and(|before| job.continues(&before)) {
+            return Err(Error::new(format!(
+                "the state of the job {} does not fit the new query, which differs in its inputs, its key or before its last stateful step: --rebuild recomputes it",
+                old.name
+            )));
+        }
+        Ok("replaced; it keeps its state and positions")
+    }
+
+    /// Checks the topics of a job, and returns the one to create.
+    fn target_topic(&self, job: &Job, is_written_already: bool) -> Result<Option<NewTopic>, Stop> {
+        let (name, mut partitions) = (&job.target.topic, None);
+        for topic in inputs(job) {
+            let described = self
+                .cluster
+                .find(topic)?
+                .ok_or_else(|| Stop::fail(format!("the topic {topic} does not exist")))?;
+            partitions = i32::try_from(described.partitions.len())
+                .ok()
+                .filter(|_| !job.is_stateful() && inputs(job).len() == 1);
+        }
+        let is_upsert = job.target.connector == Connector::UpsertKafka;
+        if !job.target.connector.is_topic() {
+            return Ok(None);
+        }
+        if self.cluster.find(name)?.is_none() {
+            if job.infers_target && !job.creates_target {
+                return Err(Stop::fail(format!("the topic {name} does not exist: use CREATE TABLE … AS")));
+            }
+            let configs =
+                vec![("cleanup.policy".to_owned(), if is_upsert { "compact" } else { "delete" }.to_owned())];
+            return Ok(Some(NewTopic { partitions, configs, ..NewTopic::named(name) }));
+        }
+        if job.creates_target
+            && !is_written_already
+            && self.cluster.offsets(name, OffsetSpec::Latest)?.values().any(|end| *end > 0)
+        {
+            return Err(Stop::fail(format!(
+                "the topic {name} has records: delete it, or add to it with INSERT INTO"
+            )));
+        }
+        match self.cluster.is_compacted(name)? {
+            Some(false) if is_upsert && job.infers_target => {
+                Err(Stop::fail(format!("the query updates rows, so the topic {name} has to be compacted")))
+            }
+            Some(true) if job.key == Key::None && job.is_stateful() => {
+                Err(Stop::fail(format!("the topic {name} is compacted, so its table needs a PRIMARY KEY")))
+            }
+            Some(_) | None => Ok(None),
+        }
+    }
+
+    /// Waits until a revision after `before` runs, and on request until it has committed the present input.
+    fn wait(&self, name: &str, before: i64) -> Result<()> {
+        let (deadline, mut ends) = (clock::now() + START_TIMEOUT, None);
+        loop {
+            let job = self.find(Some(name))?.pop().filter(|job| job.revision > before);
+            let (inputs, status) = job.map(|job| (job.inputs, job.status)).unwrap_or_default();
+            let detail = status.detail.as_deref().unwrap_or("it has not reported yet");
+            let is_late = clock::now() >= deadline;
+            match status.state {
+                State::Failed => return Err(Error::new(format!("the job {name} has failed: {detail}"))),
+                State::Paused if self.request.wait => {
+                    return Err(Error::new(format!("the job {name} is paused: ottla job resume {name}")));
+                }
+                State::Paused => {
+                    return self
+                        .parent
+                        .warn_once(format!("the job {name} is paused: ottla job resume {name}"));
+                }
+                State::Finished => return self.report_rejected(name, &status),
+                State::Running if !self.request.wait => return Ok(()),
+                State::Running => {
+                    let ends = match &mut ends {
+                        Some(ends) => ends,
+                        None => ends.insert(
+                            inputs
+                                .into_iter()
+                                .map(|topic| Ok((stable_ends(self.cluster, &topic)?, topic)))
+                                .collect::<Result<Vec<_>, Stop>>()?,
+                        ),
+                    };
+                    let has_reached = |topic: &str, (partition, end): (&i32, &i64)| {
+                        *end == 0
+                            || status.positions.iter().any(|at| {
+                                at.topic == topic && at.partition == *partition && at.offset >= *end
+                            })
+                    };
+                    if !status.positions.is_empty()
+                        && ends.iter().all(|(ends, topic)| ends.iter().all(|end| has_reached(topic, end)))
+                    {
+                        return self.report_rejected(name, &status);
+                    }
+                }
+                State::Starting | State::Waiting | State::Unknown
+                    if is_late && status.revision == 0 && inputs.is_empty() =>
+                {
+                    return Err(Error::new(format!("the job {name} was deleted")));
+                }
+                State::Starting | State::Waiting | State::Unknown if is_late => {
+                    self.parent.warn_once(format!("the job {name} is not running yet: {detail}"))?;
+                    self.parent.flush()?;
+                    if !self.request.wait {
+                        return Ok(());
+                    }
+                }
+                State::Starting | State::Waiting | State::Unknown => {}
+            }
+            self.cluster.sleep(POLL);
+        }
+    }
+
+    fn report_rejected(&self, name: &str, status: &Status) -> Result<()> {
+        let rejected = status.dead_letters.filter(|count| *count > 0);
+        rejected.map_or(Ok(()), |count| {
+            self.parent
+                .warn_once(format!("the job {name} has rejected {count} records: ottla job describe {name}"))
+        })
+    }
+}
+
+/// Sends the script with which Flink runs a job.
+pub(crate) fn export(name: &str, cluster: &Cluster, parent: &Parent) -> Result<()> {
+    let job = cluster.ask(async |admin| jobs::describe_one(admin, name).await).map_err(Stop::from)?;
+    let servers: Vec<_> = cluster.settings.bootstrap.iter().map(ToString::to_string).collect();
+    let positions: BTreeMap<_, _> =
+        job.status.positions.into_iter().map(|at| ((at.topic, at.partition), at.offset)).collect();
+    let (script, warnings) =
+        Export { name, servers: &servers.join(","), positions }.script(&definition(&job.definition)?)?;
+    let is_running = !matches!(job.status.state, State::Paused | State::Finished);
+    let running = is_running.then(|| format!("the job is not paused, so Flink would repeat its results: ottla job pause {name}, and export it again"));
+    running.into_iter().chain(warnings).try_for_each(|warning| parent.warn_once(warning))?;
+    parent.send(&Event::Notice(script))
+}

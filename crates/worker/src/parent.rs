@@ -1,0 +1,74 @@
+//! The process that has started this one. [`jobs::protocol`] describes what they exchange.
+
+use jobs::Status;
+use jobs::protocol::{Event, Request, SchemaReply, VERSION};
+use sql::{Error, Result};
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::io::{self, BufWriter, StdoutLock, Write as _};
+
+pub(crate) struct Parent {
+    out: RefCell<BufWriter<StdoutLock<'static>>>,
+    warnings: RefCell<BTreeSet<String>>,
+}
+
+impl Parent {
+    pub(crate) fn new() -> Self {
+        Self {
+            out: RefCell::new(BufWriter::with_capacity(64 << 10, io::stdout().lock())),
+            warnings: RefCell::default(),
+        }
+    }
+
+    pub(crate) fn request(&self) -> Result<Request> {
+        let request = self.receive::<Request>().ok().filter(|request| request.version == VERSION);
+        request.ok_or_else(|| {
+            Error::new(format!("ottla-sql {VERSION} is started by `ottla` of the same version: install both with `cargo xtask install`"))
+        })
+    }
+
+    pub(crate) fn schema(&self, path: String) -> Result<SchemaReply> {
+        self.ask(&Event::Schema(path))
+    }
+
+    /// Returns the input topics whose writers are behind.
+    pub(crate) fn report(&self, status: Status) -> Result<BTreeSet<String>> {
+        self.ask(&Event::Status(Box::new(status)))
+    }
+
+    pub(crate) fn send(&self, event: &Event) -> Result<()> {
+        self.out.borrow_mut().write_all(event.to_line().as_bytes()).map_err(broken)
+    }
+
+    /// Sends a warning, unless this script has had it.
+    pub(crate) fn warn_once(&self, text: String) -> Result<()> {
+        let is_new = self.warnings.borrow_mut().insert(text.clone());
+        if is_new { self.send(&Event::Warning(text)) } else { Ok(()) }
+    }
+
+    /// `values` is a JSON array.
+    pub(crate) fn send_row(&self, is_insert: bool, values: &str) -> Result<()> {
+        writeln!(self.out.borrow_mut(), r#"{{"{}":{values}}}"#, if is_insert { "insert" } else { "delete" })
+            .map_err(broken)
+    }
+
+    pub(crate) fn flush(&self) -> Result<()> {
+        self.out.borrow_mut().flush().map_err(broken)
+    }
+
+    fn ask<T: serde::de::DeserializeOwned>(&self, event: &Event) -> Result<T> {
+        self.send(event)?;
+        self.flush()?;
+        self.receive()
+    }
+
+    fn receive<T: serde::de::DeserializeOwned>(&self) -> Result<T> {
+        let mut line = String::new();
+        io::stdin().read_line(&mut line).map_err(broken)?;
+        serde_json::from_str(&line).map_err(broken)
+    }
+}
+
+fn broken(error: impl std::fmt::Display) -> Error {
+    Error::new(format!("the connection to ottla has failed: {error}"))
+}

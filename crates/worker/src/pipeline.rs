@@ -1,0 +1,313 @@
+//! Passes records through a dataflow: resolves updates, decodes, and finds the records that fail. Queries and jobs share it.
+
+use crate::clock;
+use crate::decode::Decoder;
+use crate::schemas::Schemas;
+use crate::source::{Record, Streams, Upserts};
+use crate::stop::Stop;
+use arrow::array::Int8Array;
+use dataflow::{Changes, Dataflow, END, Lane, NodeId, Output, START, Times, Watermarks};
+use sql::{Error, Reading, Result, Source, Table};
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+/// How far an event time may be ahead of the clock.
+const AHEAD_MILLIS_MAX: i64 = 3_600_000;
+/// A partition is paused while its watermark is further ahead of one with a backlog, because its windows would pile up.
+const DRIFT_MILLIS_MAX: i64 = 60_000;
+/// About the most bytes of state whose windows one flush closes.
+const CLOSED_BYTES_MAX: usize = 8 << 20;
+const LATE: &str = "it is late: the watermark has passed its event time";
+
+/// What is left out of the result.
+pub(crate) struct Rejected<'a> {
+    pub(crate) subject: Subject<'a>,
+    pub(crate) cause: String,
+    pub(crate) is_late: bool,
+}
+
+pub(crate) enum Subject<'a> {
+    /// A record, and its topic or file.
+    Record(&'a Record, &'a str),
+    /// A row that comes from state.
+    Row(&'a Changes),
+}
+
+/// Where the output of a pipeline goes.
+pub(crate) trait Receiver {
+    /// The origins of the changes are positions in the records, which are of the topic.
+    fn changes(&mut self, changes: &Changes, records: (&[Record], &str)) -> Result<()>;
+
+    fn reject(&mut self, rejected: Rejected<'_>) -> Result<()>;
+}
+
+/// A source that reads a table.
+pub(crate) struct Input {
+    pub(crate) node: NodeId,
+    pub(crate) table: Table,
+    pub(crate) decoder: Decoder,
+    pub(crate) upserts: Option<Upserts>,
+    pub(crate) reading: Reading,
+    is_timed: bool,
+}
+
+pub(crate) struct Pipeline<'a> {
+    pub(crate) dataflow: Dataflow,
+    pub(crate) inputs: Vec<Input>,
+    pub(crate) watermarks: Watermarks,
+    /// The sources without a table, which have one row each.
+    single_rows: Vec<Source>,
+    schemas: &'a Schemas<'a>,
+    observed_at: Instant,
+    /// Whether the tables for lookups have been read to their end.
+    has_loaded: bool,
+}
+
+impl Rejected<'_> {
+    /// The cause, after where the record is.
+    pub(crate) fn describe(&self) -> String {
+        match self.subject {
+            Subject::Record(record, name) => format!("{}: {}", record.place(name), self.cause),
+            Subject::Row(_) => format!("a row of an intermediate result: {}", self.cause),
+        }
+    }
+}
+
+impl<'a> Pipeline<'a> {
+    /// Begins at a watermark.
+    pub(crate) fn new(
+        dataflow: Dataflow,
+        sources: Vec<Source>,
+        schemas: &'a Schemas<'a>,
+        are_files: bool,
+        watermark: i64,
+    ) -> Self {
+        let (sources, single_rows): (Vec<_>, Vec<_>) =
+            sources.into_iter().partition(|source| source.table.is_some());
+        let input = |(number, Source { node, table, schema, is_timed, reading }): (u16, Source)| {
+            let table = table?;
+            let upserts = table.is_updating().then(|| Upserts::new(number, &table, reading));
+            Some(Input {
+                node,
+                decoder: Decoder::new(&schema, &table, are_files),
+                upserts,
+                table,
+                reading,
+                is_timed,
+            })
+        };
+        let inputs: Vec<Input> = (0..).zip(sources).filter_map(input).collect();
+        let watermarks = Watermarks::new(
+            watermark,
+            inputs.iter().all(|input| !input.is_timed || input.table.advances_when_idle),
+        );
+        Self {
+            dataflow,
+            inputs,
+            watermarks,
+            single_rows,
+            schemas,
+            observed_at: clock::now(),
+            has_loaded: false,
+        }
+    }
+
+    pub(crate) fn tables(&self) -> Vec<&Table> {
+        self.inputs.iter().map(|input| &input.table).collect()
+    }
+
+    pub(crate) fn push_single_rows(&mut self, receiver: &mut dyn Receiver) -> Result<()> {
+        for Source { node, schema, .. } in std::mem::take(&mut self.single_rows) {
+            let row = Changes::new(schema, Vec::new(), Int8Array::from(vec![1]))?;
+            let evaluated = self.dataflow.evaluate(node, row, Times { watermark: START, latest: END })?;
+            self.dataflow.apply(evaluated, &mut |output| Ok(forward(output, (&[], ""), receiver)?))?;
+        }
+        Ok(())
+    }
+
+    /// The deletions and insertions that some records of an input mean. A tombstone of a table without updates means none.
+    pub(crate) fn resolve(
+        &mut self,
+        index: usize,
+        (records, name): (&[Record], &str),
+        receiver: &mut dyn Receiver,
+    ) -> Result<Vec<Record>, Stop> {
+        let Input { decoder, upserts, .. } = &self.inputs[index];
+        if decoder.parses_values {
+            self.schemas.fetch(records.iter())?;
+        }
+        let Some(upserts) = upserts else {
+            return Ok(records.iter().filter(|record| record.value.is_some()).cloned().collect());
+        };
+        let mut changes = Vec::with_capacity(records.len());
+        for record in records {
+            if let Some(error) =
+                upserts.apply(record, self.schemas, &mut self.dataflow.state, &mut changes)?
+            {
+                receiver.reject(Rejected {
+                    subject: Subject::Record(record, name),
+                    cause: error.message,
+                    is_late: false,
+                })?;
+            }
+        }
+        // A replaced record may have a schema that this process has not seen.
+        if decoder.parses_values {
+            self.schemas.fetch(changes.iter().filter(|record| !record.is_insert))?;
+        }
+        Ok(changes)
+    }
+
+    /// Processes changes of an input. If operators wait for its watermark, they are of one partition.
+    pub(crate) fn push(
+        &mut self,
+        index: usize,
+        (changes, name): (&[Record], &str),
+        receiver: &mut dyn Receiver,
+    ) -> Result<()> {
+        let rows = self.dataflow.batch_rows(self.inputs[index].node);
+        changes.chunks(rows).try_for_each(|chunk| self.process(index, (chunk, name), receiver))
+    }
+
+    /// One bad record fails a whole batch before any state has changed, so the halves are tried until it is found.
+    fn process(
+        &mut self,
+        index: usize,
+        batch @ (records, name): (&[Record], &str),
+        receiver: &mut dyn Receiver,
+    ) -> Result<()> {
+        let (input, lane) = (&self.inputs[index], (index, records[0].partition));
+        if self.dataflow.is_satisfied(input.node) {
+            return Ok(());
+        }
+        let times =
+            Times { watermark: self.watermarks.of(lane), latest: clock::now_millis() + AHEAD_MILLIS_MAX };
+        let decoded = input.decoder.changes(records, self.schemas);
+        let misfits =
+            !input.table.is_declared && decoded.as_ref().is_err_and(|error| error.message.starts_with('`'));
+        match (decoded.and_then(|changes| Ok(self.dataflow.evaluate(input.node, changes, times)?)), records) {
+            (Ok(evaluated), _) => {
+                if input.is_timed {
+                    self.watermarks.advance(lane, evaluated.watermark());
+                }
+                Ok(self.dataflow.apply(evaluated, &mut |output| Ok(forward(output, batch, receiver)?))?)
+            }
+            // A record that was rejected is not rejected again when it is replaced.
+            (Err(_), [record]) if !record.is_insert => Ok(()),
+            (Err(error), [record]) => {
+                let remedy = if misfits {
+                    "; this type is inferred from a sample, and CREATE TABLE can declare another"
+                } else {
+                    ""
+                };
+                receiver.reject(Rejected {
+                    subject: Subject::Record(record, name),
+                    cause: format!("{error}{remedy}"),
+                    is_late: false,
+                })
+            }
+            (Err(_), _) => records
+                .chunks(records.len().div_ceil(2))
+                .try_for_each(|half| self.process(index, (half, name), receiver)),
+        }
+    }
+
+    /// Processes the next records of the topics, and advances the watermark. Returns their number.
+    pub(crate) fn follow(
+        &mut self,
+        streams: &mut Streams<'_>,
+        wait: Duration,
+        receiver: &mut dyn Receiver,
+    ) -> Result<u64, Stop> {
+        streams.pause(self.held_back(streams));
+        let (batches, mut count) = (streams.poll(wait)?, 0);
+        for batch in &batches {
+            for index in 0..self.inputs.len() {
+                if self.inputs[index].table.topic == batch.topic {
+                    let changes = self.resolve(index, (&batch.records, &batch.topic), receiver)?;
+                    self.push(index, (&changes, &batch.topic), receiver)?;
+                }
+            }
+            count += batch.records.len() as u64;
+        }
+        let known: BTreeSet<Lane> = self.watermarks.lanes().map(|(lane, _)| lane).collect();
+        for (index, input) in self.inputs.iter().enumerate().filter(|(_, input)| input.is_timed) {
+            let own =
+                streams.progress[&input.table.topic].positions.keys().map(|partition| (index, *partition));
+            let is_active = |lane: &Lane| {
+                batches
+                    .iter()
+                    .any(|batch| batch.topic == input.table.topic && batch.records[0].partition == lane.1)
+            };
+            own.filter(|lane| !known.contains(lane) || is_active(lane))
+                .for_each(|lane| self.watermarks.advance(lane, START));
+        }
+        let elapsed =
+            Duration::from_millis(u64::try_from((clock::now() - self.observed_at).as_millis()).unwrap_or(0));
+        self.observed_at += elapsed;
+        let observe = |(index, partition): Lane| streams.observe(&self.inputs[index].table.topic, partition);
+        self.watermarks.observe(i64::try_from(elapsed.as_millis()).unwrap_or(0), observe);
+        Ok(count)
+    }
+
+    /// The partitions that wait for a table for lookups, or for partitions with earlier event times.
+    fn held_back(&mut self, streams: &Streams<'_>) -> BTreeSet<(String, i32)> {
+        let is_lookup = |topic: &str| {
+            self.inputs.iter().any(|input| input.reading == Reading::Lookup && input.table.topic == topic)
+        };
+        let is_read = |topic: &str, index| {
+            streams.backlog(topic, index).is_some_and(|(_, has_records)| !has_records)
+                && !streams.behind.contains(topic)
+        };
+        self.has_loaded = self.has_loaded
+            || streams.partitions().all(|(topic, index, _)| !is_lookup(topic) || is_read(topic, index));
+        if !self.has_loaded {
+            return streams
+                .partitions()
+                .filter(|(topic, ..)| !is_lookup(topic))
+                .map(|(topic, index, _)| (topic.to_owned(), index))
+                .collect();
+        }
+        let lanes = || {
+            self.watermarks.lanes().map(|((index, partition), watermark)| {
+                ((&self.inputs[index].table.topic, partition), watermark)
+            })
+        };
+        let has_backlog = |(topic, partition): (&String, i32)| {
+            streams.backlog(topic, partition).is_some_and(|(_, has_records)| has_records)
+        };
+        let Some((slowest, lowest)) =
+            lanes().filter(|(lane, _)| has_backlog(*lane)).min_by_key(|(_, watermark)| *watermark)
+        else {
+            return BTreeSet::new();
+        };
+        let ahead = lanes().filter(|(lane, watermark)| {
+            *lane != slowest && *watermark > lowest.saturating_add(DRIFT_MILLIS_MAX)
+        });
+        ahead.map(|((topic, partition), _)| (topic.clone(), partition)).collect()
+    }
+
+    /// Outputs what has changed, and some of the windows that a watermark closes. Returns whether those were all.
+    pub(crate) fn flush(&mut self, watermark: i64, receiver: &mut dyn Receiver) -> Result<bool> {
+        Ok(self
+            .dataflow
+            .flush(watermark, CLOSED_BYTES_MAX, &mut |output| Ok(forward(output, (&[], ""), receiver)?))?)
+    }
+}
+
+fn forward(
+    output: Output,
+    batch @ (records, name): (&[Record], &str),
+    receiver: &mut dyn Receiver,
+) -> Result<()> {
+    let (row, cause, is_late) = match output {
+        Output::Changes(changes) => return receiver.changes(&changes, batch),
+        Output::Late(row) => (row, LATE.to_owned(), true),
+        Output::Failed(row, error) => (row, Error::from(error).message, false),
+    };
+    let subject = row
+        .origin(0)
+        .and_then(|at| records.get(at))
+        .map_or(Subject::Row(&row), |record| Subject::Record(record, name));
+    receiver.reject(Rejected { subject, cause, is_late })
+}

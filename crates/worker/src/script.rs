@@ -1,0 +1,61 @@
+//! Runs the statements of a script.
+
+use crate::catalog::Tables;
+use crate::cluster::Cluster;
+use crate::manage::Manager;
+use crate::parent::Parent;
+use crate::{clock, query};
+use jobs::protocol::{Column, Event, Request};
+use sql::{Error, Mode, Outcome, Result, Session};
+
+/// Runs the statements until one fails. A syntax error anywhere runs none.
+pub(crate) fn run(request: &Request, cluster: Option<&Cluster>, parent: &Parent) -> Result<()> {
+    let mut session = Session::new(cluster.is_some());
+    for earlier in &request.session {
+        sql::parse(&earlier.sql)?
+            .into_iter()
+            .take(earlier.succeeded)
+            .for_each(|statement| session.restore(statement));
+    }
+    let (statements, tables) = (sql::parse(&request.sql)?, Tables::new(request, cluster, parent));
+    let manager = || {
+        cluster
+            .map(|cluster| Manager { cluster, parent, request })
+            .ok_or_else(|| Error::new("jobs need a cluster"))
+    };
+    let mut has_job = false;
+    for statement in statements {
+        let mode = if request.follow { Mode::Follow } else { Mode::Snapshot { now: clock::now_millis() } };
+        let outcome = session.run(statement, &tables, mode);
+        session.take_warnings().into_iter().try_for_each(|warning| parent.warn_once(warning))?;
+        let rows = match outcome? {
+            Outcome::Defined => None,
+            Outcome::Listing { columns, rows } => Some(list(parent, columns, &rows)?),
+            Outcome::Query(query) => Some(query::run(query, &tables, parent, mode, session.on_error())?),
+            Outcome::Job(job) => {
+                has_job = true;
+                manager()?.start(job).map(|()| None)?
+            }
+            Outcome::DropJob { table, missing } => {
+                let is_dropped = cluster.is_some() && manager()?.drop_table(&table)?;
+                missing.filter(|_| !is_dropped).map_or(Ok(None), Err)?
+            }
+            Outcome::ShowJobs => {
+                Some(list(parent, &["name", "state", "output", "detail"], &manager()?.list()?)?)
+            }
+        };
+        parent.send(&Event::Done { rows })?;
+        parent.flush()?;
+    }
+    if (request.wait || request.rebuild) && !has_job {
+        parent.warn_once("--wait and --rebuild apply only to statements that start a job".to_owned())?;
+    }
+    Ok(())
+}
+
+fn list(parent: &Parent, columns: &[&str], rows: &[Vec<String>]) -> Result<u64> {
+    let columns = columns.iter().map(|name| Column { name: (*name).to_owned(), r#type: "STRING".to_owned() });
+    parent.send(&Event::Result { columns: columns.collect(), updating: false })?;
+    rows.iter().try_for_each(|row| parent.send_row(true, &serde_json::json!(row).to_string()))?;
+    Ok(rows.len() as u64)
+}
