@@ -9,6 +9,7 @@ import { readFile } from 'node:fs/promises';
 import { extname, join, normalize } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { cluster, STATES } from './invented.mjs';
+import { script } from './jobs.mjs';
 
 const ASSETS = fileURLToPath(new URL('../assets/', import.meta.url));
 const TYPES = {
@@ -27,11 +28,18 @@ const json = (answer, status, body) => {
   answer.writeHead(status, { 'Content-Type': 'application/json', 'Cache-Control': 'no-store', 'Ottla-Version': VERSION });
   answer.end(JSON.stringify(body));
 };
-const body = async (request) => {
-  let text = '';
-  for await (const part of request) text += part;
-  return text ? JSON.parse(text) : {};
-};
+const text = async (request) => Buffer.concat(await request.toArray()).toString();
+const body = async (request) => JSON.parse((await text(request)) || '{}');
+
+async function sql(request, answer, follow) {
+  const events = script(await text(request), follow);
+  answer.writeHead(200, { 'Content-Type': 'application/x-ndjson' });
+  for await (const event of events) {
+    if (answer.destroyed) break;
+    answer.write(`${typeof event === 'string' ? event : JSON.stringify(event)}\n`);
+  }
+  answer.end();
+}
 
 async function asset(answer, path) {
   const file = normalize(path).replace(/^\/ui\/a\/[^/]+\//, '');
@@ -57,7 +65,7 @@ function pass(request, answer, broker) {
   const headers = { ...request.headers, host, ...(request.headers.origin ? { origin } : {}) };
   const onward = forward(new URL(request.url, broker), { method: request.method, headers }, (said) => {
     answer.writeHead(said.statusCode, said.headers);
-    said.pipe(answer);
+    said.on('error', () => answer.destroy()).pipe(answer);
   });
   onward.on('error', () => answer.destroy());
   answer.on('close', () => onward.destroy());
@@ -71,11 +79,13 @@ export async function serve({ port = 0, state = 'lost', topics, brokers, broker 
   const server = createServer(async (request, answer) => {
     const url = new URL(request.url, 'http://localhost');
     if (url.pathname === '/') return answer.writeHead(302, { Location: '/ui/' }).end();
-    if (!url.pathname.startsWith('/ui/api/')) return asset(answer, url.pathname);
+    const isSql = ['/sql', '/ui/api/sql'].includes(url.pathname);
+    if (!isSql && !url.pathname.startsWith('/ui/api/')) return asset(answer, url.pathname);
     if (broker) return pass(request, answer, broker);
     if (state === 'slow') await sleep(1500);
     if (request.method !== 'GET' && request.headers['ottla-console'] !== '1')
       return json(answer, 403, { error: { name: 'FORBIDDEN', says: 'The header Ottla-Console is missing' } });
+    if (isSql) return sql(request, answer, url.searchParams.has('follow'));
     const parts = url.pathname.slice('/ui/api/'.length).split('/').map(decodeURIComponent);
     try {
       const said = await data.answer(

@@ -4,13 +4,14 @@ import { imported, lines, matches, record, words } from './records.mjs';
 import { moves } from './moves.mjs';
 import { logs } from './logs.mjs';
 import { producers } from './producers.mjs';
+import { jobs } from './jobs.mjs';
 import { mirrors } from './mirrors.mjs';
 import { registry } from './registry.mjs';
 import { rnd, text, wave } from './random.mjs';
 
 export const STATES = {
   lost: 'one broker gone, a group stands still',
-  healthy: 'nothing wrong',
+  healthy: 'nothing wrong with brokers and groups; 200 jobs',
   refused: 'two brokers gone, writes refused',
   empty: 'a new cluster without topics',
   small: 'three brokers, ten partitions',
@@ -347,6 +348,7 @@ export function cluster({ state, topics: wanted, brokers: many }) {
   let user = state === 'login' ? null : 'User:jana';
   const schemas = registry();
   const copies = mirrors(may);
+  const running = jobs({ empty: 0, healthy: 200 }[state] ?? 5);
 
   const CONFIGS = [
     ['cleanup.policy', 'delete', 'delete removes old segments; compact keeps the newest record of each key'],
@@ -558,6 +560,7 @@ export function cluster({ state, topics: wanted, brokers: many }) {
       };
     if (what === 'logs') return state === 'forbidden' ? forbidden('DescribeConfigs', 'Cluster', 'kafka-cluster') : { body: logs(query) };
     if (what === 'links' || what === 'mirrors') return copies.answer(method, parts, query, body);
+    if (what === 'jobs') return running.answer(method, parts, body);
     if (what === 'registry') return schemas.answer(method, parts.slice(1), query, body);
     return refuse(404, { name: 'NOT_FOUND', says: `Nothing answers ${parts.join('/')}` });
   }

@@ -32,6 +32,14 @@ const choose = async (page, name, text) => {
   await page.waitForFunction(() => !document.querySelector('dialog .lead')?.textContent.startsWith('Checking'));
 };
 
+/** Runs a script, and waits for what it shows. */
+const execute = (script, selector) => async (page) => {
+  await page.fill('textarea', script);
+  await page.keyboard.press('Control+Enter');
+  await page.waitForSelector(selector);
+};
+const rates = (page) => page.waitForSelector('.node.job:has-text("0 out/s")');
+
 /** name, state of the invented cluster, address, messages of the browser that belong to the state, what is done first */
 const INVENTED = [
   ['overview', 'lost', '/ui/'],
@@ -111,6 +119,19 @@ const INVENTED = [
   ['schemas', 'lost', '/ui/schemas'],
   ['subject', 'lost', '/ui/schemas/payments.authorized-value'],
   ['subject-try', 'lost', '/ui/schemas/payments.authorized-value?try=1'],
+  ['sql', 'lost', '/ui/sql'],
+  ['sql-link', 'readonly', '/ui/sql?q=SHOW+JOBS'],
+  ['sql-rows', 'lost', '/ui/sql', [], execute('CREATE TABLE paid_orders AS SELECT * FROM payments;\nSELECT * FROM payments', 'text=12,000 rows')],
+  ['sql-error', 'lost', '/ui/sql', [], execute('SELECT city,\n  nope\nFROM payments', '.failure')],
+  ['sql-follow', 'lost', '/ui/sql?follow=1', [], execute('SELECT city, COUNT(*) AS n FROM payments GROUP BY city', 'tr.changed')],
+  ['sql-bars', 'lost', '/ui/sql?view=chart', [], execute('SELECT city, COUNT(*) AS n FROM payments GROUP BY city', '.plot')],
+  ['sql-lines', 'lost', '/ui/sql?view=chart', [], execute('SELECT window_start, city, n, balance FROM per_minute', '.plot')],
+  ['sql-no-chart', 'lost', '/ui/sql?view=chart', [], execute('SELECT city FROM payments', 'text=cannot be charted')],
+  ['jobs', 'lost', '/ui/jobs', [], rates],
+  ['jobs-empty', 'empty', '/ui/jobs'],
+  ['jobs-many', 'healthy', '/ui/jobs', [], rates],
+  ['jobs-one', 'readonly', '/ui/jobs?at=revenue_report'],
+  ['jobs-delete', 'lost', '/ui/jobs?at=speeding&delete=1'],
   ['transactions', 'lost', '/ui/transactions'],
   ['mirrors', 'lost', '/ui/mirrors?at=east'],
   [
@@ -156,6 +177,8 @@ async function found() {
     ['groups', 'groups'],
     ['brokers', 'brokers'],
     ['broker', 'brokers?at=1'],
+    ['sql', 'sql'],
+    ['jobs', 'jobs'],
     ['transactions', 'transactions'],
     ['mirrors', 'mirrors'],
     ['access', 'access'],

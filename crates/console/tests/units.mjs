@@ -2,8 +2,12 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { consume, produce } from '../assets/js/command.js';
+import { consume, produce, sql } from '../assets/js/command.js';
 import { bytes, duration, isNested, parseJson, parseSpan, parseTime, shell, visible, writeJson } from '../assets/js/format.js';
+import { layout, ratesOf, withSample } from '../assets/js/flow.js';
+import { CHARACTERS_MAX, Outcome, ROWS_MAX, cellsOf, offsetOf, sorted, textOf } from '../assets/js/results.js';
+import { plan, ticks } from '../assets/js/series.js';
+import { jobs } from './jobs.mjs';
 import { pieces } from '../assets/js/pieces.js';
 import { fitRange } from '../assets/js/range.js';
 import { diff, distance, fold, linesOf } from '../assets/js/lines.js';
@@ -170,4 +174,83 @@ test('decimals keep their digits', { skip: !JSON.rawJSON }, () => {
   const text = '{"amount":100000000000000000001.10}';
   const value = parseJson(text);
   assert.deepEqual([writeJson(value), isNested(value), isNested(value.amount)], [text, true, false]);
+});
+
+const columnsOf = (...types) => types.map((type, i) => ({ name: `c${i}`, type }));
+const rowsOf = (...texts) => texts.map((text, id) => ({ id, text }));
+/** A result, and a function that applies changes such as `+1` and `-1` to it and returns its rows. */
+function resultOf({ updating = false, follow = false }) {
+  const outcome = new Outcome('', follow);
+  outcome.read(JSON.stringify({ result: { columns: columnsOf('INT'), updating } }));
+  const apply = (...changes) => {
+    for (const change of changes) outcome.read(change === '.' ? '{"current":{}}' : `{"${change[0] === '+' ? 'insert' : 'delete'}":[${change.slice(1)}]}`);
+    outcome.publish();
+    return outcome.results[0].rows.map((row) => row.text);
+  };
+  return [outcome.results[0], apply];
+}
+
+test('values of a result keep their digits, and sort by them', () => {
+  const [row] = rowsOf('9007199254740993,1.10,"a,\\"]\\\\",[1,{"b":"}"}],null');
+  assert.deepEqual(cellsOf(row).map(textOf), ['9007199254740993', '1.10', 'a,"]\\', '[1,{"b":"}"}]', 'NULL']);
+  const order = ['-9007199254740993', '-9007199254740992', '9', '10', '9007199254740992', '9007199254740993', 'null'];
+  assert.deepEqual(sorted(rowsOf(...order.toReversed()), 0, columnsOf('BIGINT')[0], false).map((r) => r.text), order);
+});
+
+test('an updating result changes in place, and only when it is current', () => {
+  const [result, apply] = resultOf({ updating: true, follow: true });
+  assert.deepEqual(apply('+1', '+2', '+2', '+3', '.'), ['1', '2', '2', '3']);
+  assert.deepEqual(apply('-2', '-1'), ['1', '2', '2', '3']);
+  assert.deepEqual(apply('+7', '.'), ['7', '2', '3']);
+  assert.deepEqual(apply('+8', '-7', '+9', '-9', '.'), ['2', '3', '8']);
+  assert.equal(result.total, 3);
+});
+
+test('results are bounded, and count what they leave out', () => {
+  const many = Array.from({ length: ROWS_MAX + 2 }, (_, i) => `+${i}`);
+  for (const [how, first] of [[{}, '0'], [{ follow: true }, '2'], [{ follow: true, updating: true }, '0']]) {
+    const [result, apply] = resultOf(how);
+    assert.deepEqual([apply(...many, '.')[0], result.rows.length, result.total], [first, ROWS_MAX, ROWS_MAX + 2]);
+    if (how.updating) assert.deepEqual([apply(`-${ROWS_MAX}`, '-0', '+-1', '.')[0], result.total], ['-1', ROWS_MAX + 1]);
+  }
+  const large = `+"${'x'.repeat(CHARACTERS_MAX)}"`;
+  assert.deepEqual(resultOf({})[1]('+1', large, '+2'), ['1']);
+  assert.deepEqual(resultOf({ follow: true })[1]('+1', large, '+2'), ['1', '2']);
+});
+
+test('a script has its command line, and its errors their place', () => {
+  assert.equal(sql("SELECT 'a'", true), `ottla sql --follow "SELECT 'a'"`);
+  assert.equal(sql('-- `a`\nSELECT $rowtime', false), "ottla sql -- '-- `a`\nSELECT $rowtime'");
+  assert.deepEqual([offsetOf('a\n😀bc', 2, 2), offsetOf('a\nb', 1, 9), offsetOf('a', 5, 5)], [4, 1, 1]);
+});
+
+test('a chart has time or a category on its x axis', () => {
+  const columns = columnsOf('STRING', 'TIMESTAMP(3)', 'BIGINT');
+  const rows = rowsOf('"b","2026-12-17 14:01:00.000",1', '"a","2026-12-17 14:01:00.000",2', '"b","2026-12-17 14:00:00.000",3', '"b",null,4');
+  const lines = plan(columns, rows).lines.map(({ name, points }) => `${name} ${points.map((p) => p.cells[2])}`);
+  assert.deepEqual(lines, ['a 2', 'b 3,1']);
+  assert.equal(plan(columns, rows.slice(0, 2)).x, 0, 'a single time is no axis');
+  assert.match(plan(columnsOf('STRING', 'INTERVAL DAY'), rows), /no numeric column/);
+  assert.match(plan(columnsOf('INT'), rowsOf('1')), /no time or category/);
+  assert.deepEqual(ticks(30000, 150000, 3), [[60000, '00:01'], [120000, '00:02']]);
+});
+
+test('the rate of a job is unknown until its worker has reported twice', () => {
+  const rate = (...reports) => {
+    const responses = reports.map((fields, i) => ({ now: i * 2000, rows: [{ name: 'a', revision: 1, restarts: 0, ...fields }] }));
+    return ratesOf(responses.reduce(withSample, []), 'a').in;
+  };
+  assert.equal(rate({ records_in: 5 }), null);
+  assert.equal(rate({ records_in: 5 }, { records_in: 5 }), 0);
+  assert.equal(rate({ records_in: 90 }, { records_in: 0 }, { records_in: 0 }, { records_in: 40 }), 10);
+  for (const last of [{ records_in: null }, { records_in: 1 }, { records_in: 9, restarts: 1 }]) assert.equal(rate({ records_in: 5 }, last), null);
+  assert.equal(rate({ records_in: null }, { records_in: 5 }), null);
+});
+
+test('each node of the graph has a place of its own, also in a cycle', () => {
+  const { rows } = jobs(200).answer('GET', []).body;
+  const { nodes, edges } = layout([...rows, { name: 'self', inputs: ['t'], output: 't' }, { name: 'values', inputs: [], output: 'clicks' }]);
+  assert.equal(new Set(nodes.map((node) => `${node.row} ${node.column}`)).size, nodes.length);
+  assert.ok(nodes.every((node) => node.row >= 0 && node.column % 2 === Number(node.kind === 'job')));
+  assert.equal(edges.filter((edge) => edge.to.column < edge.from.column).length, 2);
 });

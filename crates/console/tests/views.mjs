@@ -20,6 +20,8 @@ export const views = (topic, group) => [
   ['brokers', 'brokers?at=1', 'a.row'],
   ['schemas', 'schemas', 'a.row'],
   ['subject', `schemas/${topic}-value`, 'main .changes'],
+  ['sql', 'sql', 'main .starters li'],
+  ['jobs', 'jobs', ROW_OR_NONE],
   ['transactions', 'transactions', ROW_OR_NONE],
   ['mirrors', 'mirrors', ROW_OR_NONE],
   ['access', 'access', ROW],

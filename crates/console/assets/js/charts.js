@@ -137,8 +137,8 @@ export function Balance({ value, most }) {
 
 // ---- a chart over time ---------------------------------------------------------------------------------------------
 
-/** The next round figure that is at least `v`. */
-const roundUp = (v) => {
+/** The next round figure that is at least `v`. @param {number} v */
+export const roundUp = (v) => {
   const e = 10 ** Math.floor(Math.log10(v || 1));
   return ([1, 2, 5].find((s) => s * e >= v * 0.9999) ?? 10) * e;
 };

@@ -1,4 +1,4 @@
-// The command lines that do the same as reading and writing records here. Nothing here touches the page.
+// The command lines that do the same as reading, writing and querying records here. Nothing here touches the page.
 
 import { shell } from './format.js';
 
@@ -80,4 +80,12 @@ export function produce({ topic, key, value, headers, schema }) {
     schema && `--schema ${shell(schema)}`,
   ];
   return parts.filter(Boolean).join(' ');
+}
+
+/** A SQL script. A long one is read from a file. @param {string} script @param {boolean} follow */
+export function sql(script, follow) {
+  // Double quotes leave the string literals of SQL readable.
+  const quoted = /["$`\\!]/.test(script) ? shell(script) : `"${script}"`;
+  const source = script.length > 4000 ? '-f script.sql' : `${script.startsWith('-') ? '-- ' : ''}${quoted}`;
+  return `ottla sql ${follow ? '--follow ' : ''}${source}`;
 }

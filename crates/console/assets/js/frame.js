@@ -19,6 +19,10 @@ const PLACES = [
     ['schemas', 'Schemas', 's', 'schemas'],
   ],
   [
+    ['sql', 'SQL', 'q'],
+    ['jobs', 'Jobs', 'j'],
+  ],
+  [
     ['transactions', 'Transactions', 'x', 'transactions'],
     ['mirrors', 'Mirrors', 'm'],
   ],
@@ -46,7 +50,8 @@ function pageOf({ parts: [place = '', name, tab = 'messages'], query }) {
       : ['group', `groups/${encodeURIComponent(name)}`];
   if (place === 'schemas') return name === undefined ? ['schemas', null] : ['subject', null];
   if (place === 'mirrors') return name === undefined ? ['mirrors', 'links'] : null;
-  return ['brokers', 'transactions', 'access', 'quotas', 'logs'].includes(place) && name === undefined ? [place, place] : null;
+  if (place === 'sql') return name === undefined ? ['sql', null] : null;
+  return ['brokers', 'jobs', 'transactions', 'access', 'quotas', 'logs'].includes(place) && name === undefined ? [place, place] : null;
 }
 
 // ---- theme -----------------------------------------------------------------------------------------------------------

@@ -1,0 +1,147 @@
+// The pages SQL and Jobs on a real node: `node sql.mjs [DIRECTORY] [--source]`. The directory gets the log of the node and pictures.
+// With `--source`, the pages are those in ../assets instead of those in the program.
+
+import assert from 'node:assert/strict';
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { closeSync, openSync } from 'node:fs';
+import { mkdir, mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { promisify } from 'node:util';
+import { browser, findings, open } from './browser.mjs';
+import { ottla, until } from './cluster.mjs';
+import { serve } from './fake.mjs';
+
+const PATIENCE = 20000;
+const data = await mkdtemp(join(tmpdir(), 'ottla-console-'));
+const results = process.argv.slice(2).find((word) => word !== '--source') ?? data;
+await mkdir(results, { recursive: true });
+const log = openSync(join(results, 'node-sql.log'), 'w');
+const words = ['dev', '--listen', '127.0.0.1:0', '--http', '127.0.0.1:0', '--data-dir', join(data, 'node')];
+const node = spawn(ottla, words, { stdio: ['ignore', 'pipe', log] });
+closeSync(log);
+process.on('exit', () => node.kill('SIGKILL'));
+
+let [kafka, site, chrome, source, page, wrong] = [];
+const shell = async (line) => {
+  const env = { ...process.env, OTTLA: ottla, OTTLA_BOOTSTRAP_SERVER: kafka };
+  return (await promisify(execFile)('/bin/sh', ['-ec', `ottla() { "$OTTLA" "$@"; }\n${line}`], { env, timeout: PATIENCE })).stdout;
+};
+const click = async (...pages) => {
+  const body = pages.map((name) => JSON.stringify({ page: name })).join('\n');
+  assert.equal((await fetch(`${site}/topics/clicks`, { method: 'POST', body })).status, 200);
+};
+const says = (text, where = 'main') => page.locator(where).filter({ hasText: text }).first().waitFor();
+const press = (name) => page.getByRole('button', { name, exact: true }).click();
+const execute = async (script) => {
+  await page.fill('textarea', script);
+  await page.press('textarea', 'Control+Enter');
+};
+const table = () => page.$$eval('tbody tr[data-row]', (rows) => rows.map((row) => row.innerText.trim().replace(/\s+/g, ' ')));
+const shows = (...rows) => until(`the table is ${rows.join('; ')}`, async () => assert.deepEqual(await table(), rows) ?? true, PATIENCE);
+/** Checks the page, and resolves to what the command at its foot prints. */
+const check = async (picture) => {
+  await page.screenshot({ path: join(results, `chromium-${picture}.png`) });
+  assert.deepEqual(await findings(page), []);
+  return shell(await page.textContent('#foot .command code'));
+};
+
+async function start() {
+  for await (const line of createInterface(node.stdout)) {
+    kafka ??= /^kafka=(.*)/.exec(line)?.[1];
+    if (line.startsWith('http=')) site = `http://${line.slice('http='.length)}`;
+    if (kafka && site) break;
+  }
+  assert.ok(site, 'the node does not start');
+  node.stdout.resume();
+  await shell('ottla topic create clicks -p 1');
+  await click('a', 'b', 'a', '<b>c</b>');
+}
+
+async function query() {
+  await says('This script is from a link');
+  assert.equal(await page.inputValue('textarea'), 'SHOW JOBS');
+  assert.ok(await page.evaluate(() => !document.querySelector('.results') && document.querySelector('.bar [role=status]').textContent === ''), 'a link runs nothing');
+  await execute('SELECT 9007199254740993 AS id, 12345678901234567890.10 AS amount, CAST(NULL AS INT) AS nothing');
+  await shows('9007199254740993 12345678901234567890.10 NULL');
+  await execute("-- All but one\nSELECT page, COUNT(*) AS n FROM clicks WHERE page <> 'b' GROUP BY page ORDER BY n");
+  await shows('<b>c</b> 1', 'a 2');
+  assert.match(await check('sql-table'), /^a +2$/m);
+}
+
+async function chart() {
+  await page.getByText('Chart', { exact: true }).click();
+  await says('n by page', 'figcaption');
+  assert.equal((await page.getAttribute('.plot .bars', 'd')).match(/M/g).length, 2);
+  await execute('SELECT $rowtime, CHAR_LENGTH(page) AS letters FROM clicks');
+  await says('letters by $rowtime', 'figcaption');
+  await execute('SELECT page FROM clicks');
+  await says('It has no numeric column');
+  await page.getByText('Table', { exact: true }).click();
+}
+
+async function error() {
+  const script = "SELECT page,\n  '😀', nope FROM clicks";
+  await execute(script);
+  await says('Line 2, column 8: unknown column `nope`', '[role=alert]');
+  await page.waitForFunction((at) => document.activeElement.selectionStart === at, script.indexOf('nope'));
+  await page.reload();
+  assert.equal(await page.inputValue('textarea'), script);
+}
+
+async function follow() {
+  await page.getByRole('switch', { name: 'Follow' }).check();
+  await execute('SELECT page, COUNT(*) AS n FROM clicks GROUP BY page');
+  await shows('a 2', 'b 1', '<b>c</b> 1');
+  await click('d', 'b', 'a');
+  await shows('a 3', 'b 2', '<b>c</b> 1', 'd 1');
+  await press('Cancel');
+  await says('No longer following');
+  await page.getByRole('switch', { name: 'Follow' }).uncheck();
+}
+
+async function job() {
+  const isIn = (state) => says(state, '.graph .job');
+  await execute('CREATE TABLE totals AS SELECT page, COUNT(*) AS n FROM clicks GROUP BY page');
+  await says('Warning: the job keeps state');
+  await page.getByRole('link', { name: 'totals' }).click();
+  await isIn('running');
+  assert.deepEqual(await page.locator('.graph .topic').allTextContents(), ['clicks', 'totals']);
+  await says('GROUP BY page', 'aside pre');
+  await says(/Records in7/, 'aside');
+  assert.match(await check('jobs-one'), /running/);
+  await press('Pause');
+  await isIn('paused');
+  assert.match(await shell('ottla job list'), /paused/);
+  await press('Resume');
+  await isIn('running');
+  await press('Delete job …');
+  await says('The topic totals stays', 'dialog');
+  await press('Delete job');
+  await says('No jobs');
+  assert.doesNotMatch(await shell('ottla job list'), /totals/);
+}
+
+try {
+  const launched = browser().then((started) => (chrome = started));
+  await start().finally(() => launched);
+  if (process.argv.includes('--source')) source = await serve({ broker: site });
+  ({ page, wrong } = await open(chrome, `${source?.url ?? site}/ui/sql?q=SHOW+JOBS`));
+  page.setDefaultTimeout(PATIENCE);
+  for (const step of [query, chart, error, follow, job]) {
+    await step();
+    console.log(`ok     ${step.name} (after ${(performance.now() / 1000).toFixed(1)} s)`);
+  }
+  assert.deepEqual(wrong, []);
+} catch (failure) {
+  await page?.screenshot({ path: join(results, 'sql-failed.png') });
+  console.error(`FAILED with this page: ${await page?.innerText('main')}\n${wrong?.join('\n')}`);
+  throw failure;
+} finally {
+  await chrome?.close();
+  await source?.close();
+  if (node.kill('SIGKILL')) await once(node, 'exit');
+  await rm(data, { recursive: true, force: true, maxRetries: 5 });
+}
