@@ -61,8 +61,13 @@ impl Job {
         let definition: serde_json::Value = serde_json::from_str(&self.definition).unwrap_or_default();
         let statements =
             definition["relations"].as_array().into_iter().flatten().chain([&definition["statement"]]);
-        statements
-            .filter_map(|statement| Some(format!("{};", statement.as_str()?)))
+        let on_error = definition["on_error"].as_str().filter(|mode| *mode != "dead-letter");
+        let on_error = on_error.map(|mode| format!("SET 'ottla.on-error' = '{mode}';"));
+        let ttl = definition["ttl_millis"]
+            .as_i64()
+            .map(|millis| format!("SET 'table.exec.state.ttl' = '{millis} ms';"));
+        (on_error.into_iter().chain(ttl))
+            .chain(statements.filter_map(|statement| Some(format!("{};", statement.as_str()?))))
             .collect::<Vec<_>>()
             .join("\n")
     }

@@ -49,6 +49,8 @@ pub(super) const fn client_error(code: ErrorCode) -> ErrorCode {
     if matches!(
         code,
         ErrorCode::UnknownTopicOrPartition | ErrorCode::NotEnoughReplicas | ErrorCode::RequestTimedOut
+        // The marker of the producer's previous transaction is on its way, or has gone to this coordinator's successor.
+        | ErrorCode::InvalidTxnState
     ) {
         ErrorCode::CoordinatorNotAvailable
     } else if matches!(code, ErrorCode::NotLeaderOrFollower | ErrorCode::KafkaStorageError) {

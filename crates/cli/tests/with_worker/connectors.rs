@@ -3,6 +3,7 @@
 use super::node::{Node, free_address};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
+use std::process::Command;
 
 struct Server(TcpListener);
 
@@ -89,7 +90,7 @@ fn a_row_is_posted_with_the_same_key_until_it_is_accepted_or_rejected() {
 fn a_connector_reaches_only_allowed_targets_and_keeps_its_secrets() {
     let directory = tempfile::tempdir().unwrap();
     let key = directory.path().join("key");
-    std::fs::write(&key, "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=").unwrap();
+    assert_eq!(crate::run(Command::new(crate::OTTLA).args(["secure", "key"]).arg(&key), "").0, 0);
     let (server, url, node) = Server::new(&[&format!("ottla.secrets.key.file={}", key.display())]);
     node.say("produce t", r#"{"n":1}"#);
     let (exit, said) = node.script(&webhook(&format!("http://{}", free_address()), ""), &[]);
@@ -101,7 +102,7 @@ fn a_connector_reaches_only_allowed_targets_and_keeps_its_secrets() {
     request.answer(307, "");
     node.becomes("hook", "waiting", "redirects are not followed");
     assert!(!node.say("job describe hook", "").contains("hunter2"));
-    let mut search = std::process::Command::new("grep");
+    let mut search = Command::new("grep");
     assert_eq!(search.args(["-rq", "hunter2"]).arg(node.data.path()).status().unwrap().code(), Some(1));
 }
 

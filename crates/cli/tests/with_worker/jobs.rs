@@ -92,6 +92,7 @@ fn a_bad_record_is_a_dead_letter_is_skipped_or_fails_the_job() {
         assert_eq!(node.job(name)["dead_letters"], 2);
         assert_eq!(node.say("topic list", "").contains(&format!("dlq.sql.{name}")), letters);
     }
+    assert!(node.job("skipped")["sql"].as_str().unwrap().starts_with("SET 'ottla.on-error' = 'skip';"));
     node.start(&job("kept", "(n + 1)"));
     node.say("redrive sql.kept", "");
     node.shows("SELECT * FROM kept", "a,4 c,2 b,8");
@@ -183,7 +184,7 @@ fn a_job_fails_if_it_has_missed_records() {
     );
     node.start(&sql);
     node.say("job pause total", "");
-    node.say("topic delete clicks --yes", "");
+    node.say("topic delete clicks", "");
     node.say("produce clicks", &clicks(&[("b", 2), ("b", 3)]));
     run(&mut node.command(&["job", "resume", "total"]), "");
     node.becomes("total", "failed", "--rebuild");

@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from '../vendor/hooks.js';
 import { login } from './data.js';
 import { Outcome } from './results.js';
 
-const ADDRESS = '/sql';
+const ADDRESS = '/ui/api/sql';
 const DRAW_EVERY = 100;
 const LOST = 'The connection to the broker is lost';
 

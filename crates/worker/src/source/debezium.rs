@@ -18,6 +18,15 @@ const UNCHANGED: [&str; 2] =
 pub(super) struct Event {
     pub(super) before: Option<String>,
     pub(super) after: Option<String>,
+    /// Whether it updates or deletes a row.
+    pub(super) has_predecessor: bool,
+}
+
+/// The values of some columns of a row, or `None` if it lacks one.
+pub(super) fn key_of(row: &str, columns: &[String]) -> Option<String> {
+    let row = JsonText::parse(row).ok()?;
+    let values = columns.iter().map(|name| member(row, name).map(|value| value.raw()));
+    Some(values.collect::<Option<Vec<_>>>()?.join(","))
 }
 
 fn member<'a>(object: JsonText<'a>, name: &str) -> Option<JsonText<'a>> {
@@ -38,9 +47,9 @@ pub(super) fn parse(json: &str) -> Result<Event> {
     let event = payload.unwrap_or(whole);
     let row = |name: &str| member(event, name).map(|row| with_logical_types(row, field(&schema, name)));
     match (member(event, "op").and_then(JsonText::string).as_deref(), row("after")) {
-        (Some("c" | "r"), after @ Some(_)) => Ok(Event { before: None, after }),
-        (Some("u"), after @ Some(_)) => Ok(Event { before: row("before"), after }),
-        (Some("d"), _) => Ok(Event { before: row("before"), after: None }),
+        (Some("c" | "r"), after @ Some(_)) => Ok(Event { before: None, after, has_predecessor: false }),
+        (Some("u"), after @ Some(_)) => Ok(Event { before: row("before"), after, has_predecessor: true }),
+        (Some("d"), _) => Ok(Event { before: row("before"), after: None, has_predecessor: true }),
         (Some("t"), _) => Err(Error::new("the source table was truncated, and its rows stay here")),
         _ => Err(Error::new("expected a change event of Debezium, with `op` and `after`")),
     }

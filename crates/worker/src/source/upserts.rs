@@ -10,13 +10,15 @@ use dataflow::encoding::{Reader, bounded, put_bytes, put_int};
 use dataflow::{Space, State};
 use sql::{Error, Format, Reading, Result, Table};
 
-/// After the partition in a key of the state: a record's key, or the row of a change event that has none.
+/// After the partition in a key of the state: a record's key or a primary key, or the row of a change event that has neither.
 const BY_KEY: &[u8] = &[0];
 const BY_ROW: &[u8] = &[1];
 
 pub(crate) struct Upserts {
     space: Space,
     is_debezium: bool,
+    /// The primary key, which stands in for the key of a change event that has none.
+    key: Vec<String>,
     reading: Reading,
 }
 
@@ -29,6 +31,7 @@ impl Upserts {
         Self {
             space: Space::of_caller(number + 1, 0),
             is_debezium: table.format == Format::Debezium,
+            key: table.key.clone(),
             reading,
         }
     }
@@ -52,7 +55,23 @@ impl Upserts {
         let key =
             |kind: &[u8], rest: &[u8], last: &[u8]| self.space.key(&[&partition, kind, &bounded(rest), last]);
         let (old_key, new_key, value) = match (event, &record.key) {
-            (Some(Event { before, after }), None) => {
+            (Some(Event { before, after, .. }), None) if !self.key.is_empty() => {
+                let [old, new] = [&before, &after].map(|row| {
+                    Some(key(BY_KEY, debezium::key_of(row.as_ref()?, &self.key)?.as_bytes(), &[]))
+                });
+                if new.is_none() && (after.is_some() || old.is_none()) {
+                    return Ok(Some(Error::new(
+                        "the event has no key, and lacks a column of the PRIMARY KEY",
+                    )));
+                }
+                (old.or_else(|| new.clone()), new, after.map(Bytes::from))
+            }
+            (Some(Event { before: None, has_predecessor: true, .. }), None) => {
+                return Ok(Some(Error::new(
+                    "the event has neither a key nor `before`: declare a PRIMARY KEY",
+                )));
+            }
+            (Some(Event { before, after, .. }), None) => {
                 let stored = before
                     .map(|row| state.prefixed(&key(BY_ROW, row.as_bytes(), &[])).next().transpose())
                     .transpose()?;

@@ -11,6 +11,7 @@ const RESULTS: &str = "target/lanes/console";
 
 pub(super) fn run(_: Extent) -> Result<(), String> {
     unit::compile()?;
+    super::sql::compile()?;
     crate::shell::run("node", &["--test", "crates/console/tests/units.mjs"])?;
     let (tests, results) = (packages::console()?, root().join(RESULTS));
     let failed = |error: std::io::Error| format!("{RESULTS}: {error}");
@@ -18,7 +19,7 @@ pub(super) fn run(_: Extent) -> Result<(), String> {
         std::fs::remove_dir_all(&results).map_err(failed)?;
     }
     std::fs::create_dir_all(&results).map_err(failed)?;
-    ["logins.mjs", "real.mjs"].iter().try_for_each(|name| run_script(&tests.join(name), &results))
+    ["logins.mjs", "real.mjs", "sql.mjs"].iter().try_for_each(|name| run_script(&tests.join(name), &results))
 }
 
 fn run_script(script: &Path, results: &Path) -> Result<(), String> {

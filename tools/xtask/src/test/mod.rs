@@ -163,9 +163,9 @@ const LANES: &[Lane] = &[
     },
     Lane {
         name: "sql",
-        what: "SQL against Flink's recorded answers, and on topics and files; in long runs against Flink itself",
+        what: "SQL against Flink's recorded answers, queries and jobs on real nodes; in long runs against Flink itself and PostgreSQL",
         needs: &[("java", "default-jdk-headless"), ("mvn", "maven")],
-        minutes: 1,
+        minutes: 3,
         schedule: Schedule::Computing,
         run: sql::lane,
     },

@@ -8,10 +8,9 @@ const WORKSPACE: [&str; 5] =
     ["--quiet", "--locked", "--workspace", "--manifest-path=crates/worker/Cargo.toml", "--target-dir=target"];
 
 pub(super) fn lane(extent: Extent) -> Result<(), String> {
-    let cargo = |command: &str, more: &[&str]| run("cargo", &[&[command], &WORKSPACE[..], more].concat());
-    cargo("test", &[])?;
+    run("cargo", &[&["test"], &WORKSPACE[..]].concat())?;
     unit::with_worker()?;
-    if extent.is_long { ask_flink() } else { Ok(()) }
+    if extent.is_long { ask_flink().and_then(|()| ask_postgres()) } else { Ok(()) }
 }
 
 /// Formats, lints and compiles the engine, for the lane `build`.
@@ -19,6 +18,11 @@ pub(super) fn build() -> Result<(), String> {
     let packages = ["--package=ottla-dataflow", "--package=ottla-planner", "--package=ottla-sql"];
     run("cargo", &[&["fmt", "--check", WORKSPACE[3]], &packages[..]].concat())?;
     run("cargo", &[&["clippy"], &WORKSPACE[..], &["--all-targets", "--", "-D", "warnings"]].concat())?;
+    compile()
+}
+
+/// Compiles the worker and its tests.
+pub(super) fn compile() -> Result<(), String> {
     run("cargo", &[&["build"], &WORKSPACE[..], &["--all-targets"]].concat())
 }
 
@@ -29,4 +33,14 @@ fn ask_flink() -> Result<(), String> {
         "java",
         &["-cp", &jars, "tests/interop/flink/FlinkOracle.java", "--check", "crates/worker/tests/flink"],
     )
+}
+
+/// Runs the tests that need PostgreSQL.
+fn ask_postgres() -> Result<(), String> {
+    let ignored = ["--", "--ignored", "postgres"];
+    let with_postgres = |cargo: &[&str]| {
+        run("tests/interop/postgres/with-postgres", &[&["cargo", "test"], cargo, &ignored].concat())
+    };
+    with_postgres(&WORKSPACE)?;
+    with_postgres(&["--quiet", "--locked", "--workspace", unit::FEATURES, "--test=sql"])
 }

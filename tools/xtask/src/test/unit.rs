@@ -4,7 +4,7 @@ use super::Extent;
 use crate::shell::run;
 
 /// What the tests have beyond the usual binary.
-const FEATURES: &str = "--features=ottla-cli/gssapi";
+pub(super) const FEATURES: &str = "--features=ottla-cli/gssapi";
 
 /// Compiles every program, test and example of the workspace in the form that all lanes share: other selections of crates
 /// would have other features, and be compiled again.
