@@ -301,8 +301,11 @@ impl<'d> Recovery<'d> {
         }
         let file = &*segment.file;
         let mut header_scan = HeaderScan::new(file, damage.position, segment.size, self.end);
-        while let Ok(Some(_)) = header_scan.next() {
-            match ChecksumScan::new(file, header_scan.position(), segment.size, self.end, Order::Increasing)
+        while let Ok(Some(LocatedBatch { header, .. })) = header_scan.next() {
+            // The checksum does not cover the base offset, so a torn write can lower that of a valid batch. The next batch
+            // must follow the records of this one. Their count is the bound, because damage may have raised the last offset.
+            let least = header.base_offset + i64::from(header.record_count.max(1));
+            match ChecksumScan::new(file, header_scan.position(), segment.size, least, Order::Increasing)
                 .next()
             {
                 Ok(next) => return Ok(next.filter(|next| next.header.base_offset <= start)),

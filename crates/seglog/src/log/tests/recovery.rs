@@ -492,6 +492,42 @@ fn damage_in_a_deleted_part_does_not_affect_later_batches() {
     }
 }
 
+/// Writes a log of one segment and returns the segment's path. The start offset is recorded, the flush point is not.
+fn trimmed(disk: &MemDisk, batches: &[Vec<u8>], start: i64) -> String {
+    let mut log = create_with(disk, LogConfig::default());
+    for batch in batches {
+        append(&mut log, batch).unwrap();
+    }
+    flush(&mut log);
+    log.delete_records(EndOffset(start), log.end()).unwrap().unwrap().run().unwrap();
+    format!("t-0/{}", files(disk).into_iter().find(|file| file.ends_with(".log")).unwrap())
+}
+
+#[test]
+fn a_torn_base_offset_after_a_deleted_batch_is_cut_off() {
+    // A lost sector ends within the base offset of the second batch: 3 becomes 0, and 300 becomes 44.
+    for (records, lost_bytes, start) in [(3, 8, 1), (300, 7, 45)] {
+        let disk = MemDisk::new();
+        let path = trimmed(&disk, &[plain(records), plain(5)], start);
+        let file = disk.open(&path, OpenMode::Write).unwrap();
+        let zeros = vec![0; 10 + lost_bytes];
+        file.write_at(&mut [std::io::IoSlice::new(&zeros)], plain(records).len() as u64 - 10).unwrap();
+        let (log, _) = open_with(&crashed(&disk, 1, 100), LogConfig::default()).unwrap();
+        assert_eq!((log.start(), log.end()), (EndOffset(start), EndOffset(start)), "{records} records");
+    }
+}
+
+#[test]
+fn a_raised_last_offset_in_a_deleted_batch_is_reported_and_cuts_no_later_batch() {
+    /// The lowest byte of `last_offset_delta`.
+    const DELTA_AT: u64 = 26;
+    let disk = MemDisk::new();
+    let path = trimmed(&disk, &[plain(3), plain(3)], 3);
+    disk.flip_bit(&path, DELTA_AT * 8 + 6).unwrap();
+    let opened = open_with(&crashed(&disk, 1, 0), LogConfig::default());
+    assert!(matches!(opened, Err(OpenLogError::Damaged(_))));
+}
+
 #[test]
 fn a_torn_tail_is_cut_though_the_log_begins_behind_it() {
     let big = || LogConfig { segment_bytes: 1 << 20, ..small() };
