@@ -8,6 +8,11 @@ use seglog::text::decode_partition_metadata;
 use std::collections::BTreeMap;
 use wire::record::parse_batches;
 
+/// The simulated disk tears writes at multiples of this.
+const SECTOR_BYTES: u64 = 512;
+/// A batch begins with its base offset and its length. With any more of it lost, it cannot be parsed.
+const PREFIX_BYTES: u64 = 12;
+
 /// A batch as it lies in a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Stored {
@@ -57,24 +62,32 @@ fn read_log(disk: &MemDisk, dir: &str) -> Option<LogOnDisk> {
     files.sort_unstable();
     let (mut batches, mut is_whole) = (Vec::new(), true);
     for file in files {
-        let bytes = content(disk, &format!("{dir}/{file}"))?;
-        for batch in parse_batches(&bytes) {
-            let Ok(batch) = batch else {
-                is_whole = false;
-                break;
-            };
-            if batch.check_crc().is_err() {
-                // A start passes damage in deleted records, and what follows it counts.
-                is_whole = false;
-                continue;
-            }
-            let header = batch.header();
-            let last = header.base_offset + i64::from(header.last_offset_delta);
-            let (base, epoch) = (header.base_offset, header.partition_leader_epoch);
-            batches.push(Stored { base, last, epoch, crc: header.crc });
-        }
+        is_whole &= read_segment(&content(disk, &format!("{dir}/{file}"))?, &mut batches);
     }
     Some(LogOnDisk { topic, name: name.to_owned(), index: index.parse().ok()?, batches, is_whole })
+}
+
+/// Adds the undamaged batches of a segment to `batches`. Returns true if it has no others.
+fn read_segment(bytes: &[u8], batches: &mut Vec<Stored>) -> bool {
+    let (mut position, mut previous_last, mut is_whole) = (0, i64::MIN, true);
+    for batch in parse_batches(bytes) {
+        let Ok(batch) = batch else { return false };
+        let header = batch.header();
+        let (base, epoch) = (header.base_offset, header.partition_leader_epoch);
+        let last = base + i64::from(header.last_offset_delta);
+        // The CRC does not cover the base offset. If the sector that ends with it is lost, the batch has a valid CRC and
+        // too low an offset until the log is recovered.
+        let is_torn = base <= previous_last && SECTOR_BYTES - position % SECTOR_BYTES < PREFIX_BYTES;
+        if is_torn || batch.check_crc().is_err() {
+            // A start passes damage in deleted records, and what follows it counts.
+            is_whole = false;
+        } else {
+            batches.push(Stored { base, last, epoch, crc: header.crc });
+        }
+        position += header.total_bytes();
+        previous_last = last;
+    }
+    is_whole
 }
 
 fn content(disk: &MemDisk, path: &str) -> Option<Vec<u8>> {
@@ -133,6 +146,19 @@ pub(crate) fn difference(one: &LogOnDisk, other: &LogOnDisk, read: &Range<i64>) 
 mod tests {
     use super::*;
     use base::Uuid;
+    use wire::record::{BatchBuilder, BatchMeta, RecordFields};
+
+    /// A batch of one record that has `bytes` bytes in all.
+    fn batch(base: i64, bytes: usize) -> Vec<u8> {
+        let with_value = |length| {
+            let mut builder = BatchBuilder::new(BatchMeta::default());
+            builder.push(&RecordFields { value: Some(&vec![1; length]), ..RecordFields::default() });
+            builder.finish()
+        };
+        let mut batch = (0..bytes).map(with_value).find(|batch| batch.len() == bytes).unwrap();
+        batch[..8].copy_from_slice(&base.to_be_bytes());
+        batch
+    }
 
     fn log(batches: &[(i64, i64, i32, u32)]) -> LogOnDisk {
         let stored = |&(base, last, epoch, crc): &_| Stored { base, last, epoch, crc };
@@ -147,6 +173,20 @@ mod tests {
         contents.compare(&log(&[(0, 4, 1, 7), (5, 5, 2, 9)])).unwrap();
         assert!(contents.compare(&log(&[(5, 5, 1, 9)])).is_err());
         assert!(contents.compare(&log(&[(3, 3, 1, 7)])).is_err(), "part of another batch");
+    }
+
+    #[test]
+    fn a_base_offset_counts_as_torn_only_if_it_is_too_low_and_at_the_end_of_a_sector() {
+        let read = |position, base| {
+            let mut batches = Vec::new();
+            let segment = [batch(51, position), batch(base, 100), batch(53, 100)].concat();
+            let is_whole = read_segment(&segment, &mut batches);
+            (batches.iter().map(|batch| batch.base).collect::<Vec<_>>(), is_whole)
+        };
+        assert_eq!(read(504, 0), (vec![51, 53], false));
+        assert_eq!(read(504, 52), (vec![51, 52, 53], true));
+        assert_eq!(read(500, 0), (vec![51, 0, 53], true));
+        assert_eq!(read(512, 0), (vec![51, 0, 53], true));
     }
 
     #[test]
