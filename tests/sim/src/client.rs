@@ -162,6 +162,18 @@ impl Client {
         }
     }
 
+    /// Its state as a participant of a group, if it is one.
+    pub(crate) fn as_participant(&mut self) -> Option<&mut Participant> {
+        match &mut self.role {
+            Role::Group(participant) => Some(participant),
+            Role::Admin(_)
+            | Role::Producer { .. }
+            | Role::Consumer { .. }
+            | Role::Operator(_)
+            | Role::Transactor(_) => None,
+        }
+    }
+
     /// True while it looks for the node to send its requests to.
     pub(crate) const fn is_looking(&self) -> bool {
         self.route.is_lost() && !matches!(self.role, Role::Admin(_) | Role::Operator(_))

@@ -5,7 +5,7 @@ mod calls;
 
 use crate::client::{Route, body, encode, version};
 use crate::promises::{KnownOffset, NONE, Promises};
-use base::Rng;
+use base::{Rng, hit};
 use bytes::Bytes;
 use calls::Call;
 use std::collections::BTreeMap;
@@ -94,9 +94,17 @@ enum SentRequest {
     Heartbeat,
     Leave,
     Commit { offsets: Vec<(i32, i64)> },
-    Fetch { known: Vec<(i32, KnownOffset)> },
+    Fetch(SentFetch),
     List { must_exist: bool },
     Delete,
+}
+
+#[derive(Clone, Debug)]
+struct SentFetch {
+    known: Vec<(i32, KnownOffset)>,
+    /// It has reached a coordinator that was replaced and does not have that metadata yet. The offsets in the response
+    /// may be outdated ("Not guaranteed" in `docs/promises.md`).
+    is_at_replaced_coordinator: bool,
 }
 
 /// A request on its way: its version and its frame.
@@ -146,6 +154,17 @@ impl Participant {
     /// True once an auditor has its response.
     pub(crate) const fn is_done(&self) -> bool {
         matches!(self.kind, Kind::Auditor { is_done: true })
+    }
+
+    pub(crate) fn group(&self) -> &str {
+        &self.group
+    }
+
+    /// The request under way has reached a coordinator that was replaced and does not have that metadata yet.
+    pub(crate) const fn reached_replaced_coordinator(&mut self) {
+        if let SentRequest::Fetch(fetch) = &mut self.sent {
+            fetch.is_at_replaced_coordinator = true;
+        }
     }
 
     /// The connection is closed, and the response is lost.
@@ -242,9 +261,9 @@ impl Participant {
                 let committed = body::<OffsetCommitRequest>(reader, correlation, version)?;
                 reply.committed(&committed, &offsets, promises)?
             }
-            SentRequest::Fetch { known } => {
+            SentRequest::Fetch(sent) => {
                 let fetched = body::<OffsetFetchRequest>(reader, correlation, version)?;
-                self.fetched(&reply, &fetched, &known, promises)?
+                self.fetched(&reply, &fetched, &sent, promises)?
             }
             SentRequest::List { must_exist } => {
                 let listed = body::<ListGroupsRequest>(reader, correlation, version)?;
@@ -311,7 +330,7 @@ impl Participant {
         &mut self,
         reply: &Received,
         fetched: &OffsetFetchResponse,
-        known: &[(i32, KnownOffset)],
+        sent: &SentFetch,
         promises: &mut Promises,
     ) -> Result<Verdict, String> {
         let code = fetched.groups.first().map_or(fetched.error_code, |group| group.error_code);
@@ -325,16 +344,23 @@ impl Participant {
         if verdict != Verdict::Good {
             return Ok(verdict);
         }
-        for (partition, known) in known {
+        for (partition, known) in &sent.known {
             let found = all.iter().find(|(index, _, _)| index == partition);
-            let offset = found.ok_or("an offset was asked for and is not in the answer")?.1;
-            promises.saw((&self.group, *partition), *known, offset)?;
+            let mut offset = found.ok_or("an offset was asked for and is not in the answer")?.1;
+            if sent.is_at_replaced_coordinator {
+                hit!(offset_from_replaced_coordinator);
+                promises.check_sent((&self.group, *partition), offset)?;
+                // The checks require that members never commit a lower offset.
+                offset = known.at_least(offset);
+            } else {
+                promises.saw((&self.group, *partition), *known, offset)?;
+            }
             match &mut self.kind {
                 Kind::Member(Member { phase: Phase::Stable { next, .. }, .. }) => {
                     next.insert(*partition, offset.max(NONE) + 1);
                 }
                 Kind::Member(_) | Kind::Committer { .. } => {}
-                Kind::Auditor { is_done } => *is_done = true,
+                Kind::Auditor { is_done } => *is_done = !sent.is_at_replaced_coordinator,
             }
         }
         Ok(Verdict::Good)

@@ -14,6 +14,13 @@ pub(crate) struct KnownOffset {
     is_in_doubt: bool,
 }
 
+impl KnownOffset {
+    /// `offset`, or the known offset if that is higher.
+    pub(crate) fn at_least(self, offset: i64) -> i64 {
+        self.floor.max(offset)
+    }
+}
+
 impl Default for KnownOffset {
     fn default() -> Self {
         Self { floor: NONE, is_in_doubt: false }
@@ -118,12 +125,19 @@ impl Promises {
                 known.floor
             ));
         }
-        if offset != NONE && !self.sent.get(&key).is_some_and(|sent| sent.contains(&offset)) {
-            return Err(format!("group {group}, partition {partition}: nobody committed {offset}"));
-        }
+        self.check_sent((group, partition), offset)?;
         let now = self.known.entry(key).or_default();
         let floor = if is_gone { NONE } else { now.floor.max(offset) };
         *now = KnownOffset { floor, is_in_doubt: self.abandoned.contains(group) };
+        Ok(())
+    }
+
+    /// Checks that an offset in a response was in a commit, acknowledged or not.
+    pub(crate) fn check_sent(&self, (group, partition): (&str, i32), offset: i64) -> Result<(), String> {
+        let sent = self.sent.get(&(group.to_owned(), partition));
+        if offset != NONE && !sent.is_some_and(|sent| sent.contains(&offset)) {
+            return Err(format!("group {group}, partition {partition}: nobody committed {offset}"));
+        }
         Ok(())
     }
 

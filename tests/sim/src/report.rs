@@ -228,6 +228,7 @@ pub const NOT_DEMANDED: &[(&str, &str)] = &[
     ("moved_partition_swept", SELDOM),
     ("no_member_rejoined", SELDOM),
     ("null_key_refused", NO_CLIENT),
+    ("offset_from_replaced_coordinator", SELDOM),
     ("offsets_verified_again", SELDOM),
     ("own_snapshot_outdated", SELDOM),
     ("partition_moved_away", MEMBERSHIP),

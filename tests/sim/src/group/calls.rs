@@ -174,7 +174,11 @@ impl Call {
             };
             OffsetFetchRequest { groups: vec![group], ..Default::default() }
         };
-        self.frame(version, &request, SentRequest::Fetch { known })
+        self.frame(
+            version,
+            &request,
+            SentRequest::Fetch(SentFetch { known, is_at_replaced_coordinator: false }),
+        )
     }
 
     pub(super) fn list(&self, rng: &mut Rng, promises: &Promises) -> (Frame, SentRequest) {

@@ -52,6 +52,9 @@ impl World {
             return Ok(());
         }
         self.trace.event(self.now.as_nanos(), "input", || describe_input(owner_id, &input));
+        if owner_id.owner == Owner::Groups {
+            self.watch_group_coordinator(owner_id, &input);
+        }
         self.maybe_arm_crash(owner_id.node, 12);
         let now = self.node_now(owner_id.node);
         let node = &mut self.nodes[owner_id.node];

@@ -1,14 +1,18 @@
 //! Invariants of the cluster as a whole, whatever the views of its nodes.
 
 use super::World;
+use super::queue::OwnerId;
+use crate::client::Client;
 use crate::history::base_name;
 use crate::logs::{Contents, LogOnDisk, difference, read_logs};
 use crate::node::SimNode;
 use base::{BrokerId, PartitionIndex, TopicId, Uuid};
+use broker::{Booted, Input, Mail};
 use cluster::record_codec::encode_entry;
-use cluster::{Image, PartitionState, Record};
+use cluster::{Image, OFFSETS_TOPIC, PartitionState, Record};
 use core::ops::Range;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// What was seen of the cluster so far.
 #[derive(Debug, Default)]
@@ -20,12 +24,26 @@ pub(super) struct Oracle {
     /// The index that was checked last, per start of a node.
     looked: BTreeMap<(usize, u64), u64>,
     leaders: BTreeMap<(TopicId, i32, i32), BrokerId>,
+    /// The metadata that the groups owner has received last, per start of a node.
+    coordinators: BTreeMap<(usize, u64), Arc<Image>>,
     /// All partition states that any node had, for the trace.
     states: BTreeSet<(TopicId, i32, i32, i32)>,
     contents: Contents,
     pub(super) safety: super::safety::Safety,
     /// What a crash has brought to light.
     pub(super) wrong: Option<String>,
+}
+
+impl Oracle {
+    /// True if a groups owner leads `shard` according to its own metadata, and a later epoch has a leader.
+    fn is_replaced_coordinator(&self, owner_id: OwnerId, shard: PartitionIndex) -> bool {
+        let image = self.coordinators.get(&(owner_id.node, owner_id.incarnation));
+        let Some(topic) = image.and_then(|image| image.topic(OFFSETS_TOPIC)) else { return false };
+        let Some(state) = topic.partition(shard) else { return false };
+        let later = (topic.id, shard.0, state.leader_epoch.0 + 1)..=(topic.id, shard.0, i32::MAX);
+        state.leader.is_some_and(|leader| i32::try_from(owner_id.node + 1) == Ok(leader.0))
+            && self.leaders.range(later).next().is_some()
+    }
 }
 
 impl World {
@@ -66,6 +84,21 @@ impl World {
             }
         }
         Ok(())
+    }
+
+    /// Follows the inputs of a groups owner, and marks the requests that it receives as a replaced coordinator.
+    pub(super) fn watch_group_coordinator(&mut self, owner_id: OwnerId, input: &Input) {
+        if let Input::Mail(Mail::View(view)) = input {
+            self.oracle.coordinators.insert((owner_id.node, owner_id.incarnation), view.image.clone());
+        } else if let Input::Mail(Mail::Request(request)) = input
+            && let Some(name) = self.client_of(request.token.conn)
+            && let Some(participant) = self.clients.get_mut(&name).and_then(Client::as_participant)
+            && let Some(view) = self.nodes[owner_id.node].booted().map(Booted::view)
+            && let Some((shard, _)) = view.group_partition(participant.group())
+            && self.oracle.is_replaced_coordinator(owner_id, shard)
+        {
+            participant.reached_replaced_coordinator();
+        }
     }
 
     /// Checks the logs on a disk against all logs that were ever on any disk.
@@ -229,7 +262,7 @@ impl World {
 }
 
 /// The metadata of a node.
-pub(super) fn image_of(node: &SimNode) -> Option<std::sync::Arc<Image>> {
+pub(super) fn image_of(node: &SimNode) -> Option<Arc<Image>> {
     node.booted().map(|booted| booted.metadata.view().image.clone())
 }
 
