@@ -325,6 +325,8 @@ impl OwnerLoop for Metadata {
 }
 
 #[cfg(test)]
+mod snapshot_tests;
+#[cfg(test)]
 mod tests;
 #[cfg(test)]
 mod topology_tests;

@@ -28,6 +28,8 @@ pub(super) enum Side {
     Poll(BrokerId),
     /// This broker tries the listener of another one.
     Probe(BrokerId),
+    /// This member fetches a snapshot from another one.
+    Snapshot(BrokerId),
 }
 
 /// The other members and their links.
@@ -160,7 +162,7 @@ impl Metadata {
         }
         for gone in self.peers.links.targets().filter(|node| !wanted.contains(node)).collect::<Vec<_>>() {
             self.peers.links.close(gone, fx);
-            self.fetch_failed_from(gone);
+            self.fetch_failed_from(gone, fx);
         }
         for node in wanted {
             self.peers.want(node, fx);
@@ -203,6 +205,7 @@ impl Metadata {
                 let _down = self.peers.side_links.reconnect(now.mono, to, fx);
             }
             (Side::Probe(_), _) => {}
+            (Side::Snapshot(node), _) => self.fetch_event(now, node, event, fx),
         }
     }
 
@@ -255,10 +258,8 @@ impl Metadata {
                     self.process_ended(now, to, fx);
                 }
             }
-            LinkEvent::Response { to, number, version, body } => {
-                if let Some(body) = self.take_piece(now, to, number, body, fx) {
-                    self.controller_response(now, number, version, body, fx);
-                }
+            LinkEvent::Response { number, version, body, .. } => {
+                self.controller_response(now, number, version, body, fx);
             }
         }
     }
@@ -272,7 +273,7 @@ impl Metadata {
     }
 
     fn link_gone(&mut self, now: Now, to: BrokerId, fx: &mut Effects) {
-        self.fetch_failed_from(to);
+        self.fetch_failed_from(to, fx);
         self.link_to_controller_lost(now, to, fx);
     }
 

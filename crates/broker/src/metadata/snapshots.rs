@@ -1,8 +1,13 @@
 //! Snapshots between nodes: a member that is too far behind for the log fetches the file in pieces.
+//!
+//! The fetch has a link of its own. Responses leave a connection in order, and the link to the controller may have a request
+//! that waits for a commit, which in turn may wait for this member to catch up.
 
 use super::Metadata;
+use super::peers::Side;
 use crate::node::effects::{Effects, Level};
 use crate::node::raft_store::StoreError;
+use crate::peer::LinkEvent;
 use base::{BrokerId, Instant, Now, Span, hit};
 use bytes::{Bytes, BytesMut};
 use quorum::{SnapshotOffer, SnapshotPoint};
@@ -22,8 +27,7 @@ pub(super) struct Fetching {
     point: SnapshotPoint,
     from: BrokerId,
     file: BytesMut,
-    /// The correlation id of the request in flight, and its deadline.
-    number: i32,
+    /// The deadline for the link to be up, or for the request in flight.
     until: Instant,
 }
 
@@ -45,52 +49,51 @@ impl Metadata {
         SnapshotOffer { from, point }: SnapshotOffer,
         fx: &mut Effects,
     ) {
-        let node = self.peers.nodes.node(from);
-        let sent = node.and_then(|node| Some((node, self.ask_piece(node, &point, 0, fx)?)));
-        match sent {
-            Some((from, number)) => {
-                let until = now.mono + PIECE_TIMEOUT;
-                self.fetching = Some(Fetching { point, from, file: BytesMut::new(), number, until });
-            }
+        let nodes = &self.peers.nodes;
+        let Some((from, address)) = nodes.node(from).and_then(|node| Some((node, nodes.address(node)?)))
+        else {
             // It will be offered again.
-            None => self.quorum.fetched(false),
+            return self.quorum.fetched(false);
+        };
+        self.peers.side_links.ensure(Side::Snapshot(from), address, fx);
+        self.fetching =
+            Some(Fetching { point, from, file: BytesMut::new(), until: now.mono + PIECE_TIMEOUT });
+    }
+
+    /// Handles an event of the link that the snapshot is fetched over. It has at most one request in flight.
+    pub(super) fn fetch_event(&mut self, now: Now, node: BrokerId, event: LinkEvent<Side>, fx: &mut Effects) {
+        let Some(fetching) = self.fetching.take_if(|fetching| fetching.from == node) else { return };
+        match event {
+            LinkEvent::Up { peer, .. } if peer.node == node => self.ask_piece(now, fetching, fx),
+            LinkEvent::Up { .. } | LinkEvent::Down { .. } => {
+                hit!(snapshot_fetch_failed);
+                self.end_fetch(node, false, fx);
+            }
+            LinkEvent::Response { body, .. } => self.take_piece(now, fetching, body, fx),
         }
     }
 
-    fn ask_piece(
-        &mut self,
-        node: BrokerId,
-        point: &SnapshotPoint,
-        position: u64,
-        fx: &mut Effects,
-    ) -> Option<i32> {
+    fn ask_piece(&mut self, now: Now, fetching: Fetching, fx: &mut Effects) {
         let number = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
         let request = PeerSnapshotRequest {
-            index: number(point.index),
-            term: number(point.term),
-            position: number(position),
+            index: number(fetching.point.index),
+            term: number(fetching.point.term),
+            position: number(fetching.file.len() as u64),
             max_bytes: PIECE_BYTES,
             ..PeerSnapshotRequest::default()
         };
-        self.peers.links.send_request(node, &request, fx)
+        match self.peers.side_links.send_request(Side::Snapshot(fetching.from), &request, fx) {
+            Some(_) => self.fetching = Some(Fetching { until: now.mono + PIECE_TIMEOUT, ..fetching }),
+            None => self.end_fetch(fetching.from, false, fx),
+        }
     }
 
-    /// Handles a response if it is the expected piece; otherwise returns it.
-    pub(super) fn take_piece(
-        &mut self,
-        now: Now,
-        from: BrokerId,
-        number: i32,
-        mut body: Reader,
-        fx: &mut Effects,
-    ) -> Option<Reader> {
-        let is_it = |fetching: &Fetching| fetching.from == from && fetching.number == number;
-        let Some(mut fetching) = self.fetching.take_if(|fetching| is_it(fetching)) else { return Some(body) };
+    fn take_piece(&mut self, now: Now, mut fetching: Fetching, mut body: Reader, fx: &mut Effects) {
+        let from = fetching.from;
         let piece = PeerSnapshotResponse::decode(&mut body, 0).ok().filter(|piece| piece.error_code == 0);
         let Some(piece) = piece else {
             hit!(snapshot_fetch_refused);
-            self.quorum.fetched(false);
-            return None;
+            return self.end_fetch(from, false, fx);
         };
         fetching.file.extend_from_slice(&piece.chunk);
         let size = u64::try_from(piece.size).unwrap_or(0);
@@ -99,21 +102,10 @@ impl Metadata {
                 "The metadata's snapshot has {size} bytes: more than {SNAPSHOT_BYTES_MAX} are not fetched"
             );
             fx.log(Level::Error, text);
-            self.quorum.fetched(false);
-            return None;
+            return self.end_fetch(from, false, fx);
         }
-        let have = fetching.file.len() as u64;
-        if have < size && !piece.chunk.is_empty() {
-            let Fetching { point, from, .. } = &fetching;
-            let (point, from) = (point.clone(), *from);
-            match self.ask_piece(from, &point, have, fx) {
-                Some(number) => {
-                    let until = now.mono + PIECE_TIMEOUT;
-                    self.fetching = Some(Fetching { number, until, ..fetching });
-                }
-                None => self.quorum.fetched(false),
-            }
-            return None;
+        if (fetching.file.len() as u64) < size && !piece.chunk.is_empty() {
+            return self.ask_piece(now, fetching, fx);
         }
         let well = self.store.take_file(&fetching.point, fetching.file.freeze());
         if !well {
@@ -122,8 +114,7 @@ impl Metadata {
                 format!("A snapshot of the metadata from node {from} was damaged on its way"),
             );
         }
-        self.quorum.fetched(well);
-        None
+        self.end_fetch(from, well, fx);
     }
 
     /// Cancels the fetch if the node does not respond in time.
@@ -131,17 +122,22 @@ impl Metadata {
         let Some(Fetching { from, until, .. }) = &self.fetching else { return };
         let (from, until) = (*from, *until);
         if until <= now.mono {
-            self.fetch_failed_from(from);
+            self.fetch_failed_from(from, fx);
         } else {
             fx.wake(until);
         }
     }
 
     /// Cancels the fetch if it is from this node, whose link is lost.
-    pub(super) fn fetch_failed_from(&mut self, node: BrokerId) {
+    pub(super) fn fetch_failed_from(&mut self, node: BrokerId, fx: &mut Effects) {
         if self.fetching.take_if(|fetching| fetching.from == node).is_some() {
             hit!(snapshot_fetch_failed);
-            self.quorum.fetched(false);
+            self.end_fetch(node, false, fx);
         }
+    }
+
+    fn end_fetch(&mut self, from: BrokerId, well: bool, fx: &mut Effects) {
+        self.peers.side_links.close(Side::Snapshot(from), fx);
+        self.quorum.fetched(well);
     }
 }
