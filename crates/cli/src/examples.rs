@@ -23,6 +23,13 @@ ottla consume orders --group billing
 ottla sql "SELECT * FROM logs WHERE level = 'err' LIMIT 10"
 ottla sql "SELECT page, COUNT(*) AS n FROM clicks GROUP BY page" --follow
 ottla sql -f report.sql --input clicks=clicks.jsonl --format json
+ottla sql "CREATE TABLE totals AS SELECT page, COUNT(*) AS n FROM clicks GROUP BY page" --wait
+ottla job list
+ottla job describe totals
+ottla job pause totals
+ottla job resume totals
+ottla job export totals > totals.sql
+ottla job delete totals
 ottla redrive orders --dry-run
 ottla group list
 ottla group describe billing   # committed offset, log end offset and lag of each partition

@@ -327,6 +327,6 @@ impl OwnerLoop for Metadata {
 #[cfg(test)]
 mod snapshot_tests;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 #[cfg(test)]
 mod topology_tests;

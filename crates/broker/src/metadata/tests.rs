@@ -18,7 +18,7 @@ use wire::metadata::MetadataRequest;
 use wire::remove_raft_voter::RemoveRaftVoterRequest;
 use wire::unregister_controller::UnregisterControllerRequest;
 
-pub(super) fn create(cluster: &mut TestCluster, through: usize, name: &str) -> i16 {
+pub(crate) fn create(cluster: &mut TestCluster, through: usize, name: &str) -> i16 {
     create_with(cluster, through, name, 1)
 }
 

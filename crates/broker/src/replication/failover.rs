@@ -417,3 +417,38 @@ fn a_restarted_preferred_leader_is_elected_again_after_a_while() {
     cluster.run(4_000);
     assert_eq!(leader(&mut cluster, other), first, "{:#?}", cluster.log);
 }
+
+#[test]
+fn a_restarted_broker_deletes_nothing_before_it_knows_the_current_retention() {
+    let mut cluster = TestCluster::new(
+        3,
+        &[
+            ("log.retention.check.interval.ms", "100"),
+            ("log.retention.ms", "-1"),
+            ("ottla.metadata.snapshot.entries", "8"),
+        ],
+    );
+    cluster.all_serve();
+    create(&mut cluster, 3);
+    let first = leader(&mut cluster, 1);
+    assert_eq!(produce(&mut cluster, first, "v"), (0, 0));
+    // A node without a quorum opens the partitions of its snapshot.
+    (0..10).for_each(|number| {
+        assert_eq!(crate::metadata::tests::create(&mut cluster, 1, &format!("u{number}")), 0)
+    });
+    cluster.run(70_000);
+    // Retention needs the high watermark, which only a clean shutdown keeps.
+    let node = cluster.node(first).unwrap();
+    node.shared.data_dir.close(&node.view().replicas.values().cloned().collect::<Vec<_>>(), -1);
+    (1..=3).for_each(|id| cluster.kill(id, 100));
+    cluster.edit_file(first, "log.retention.bytes", "0");
+    let start = |cluster: &TestCluster| {
+        let view = cluster.node(first).unwrap().view();
+        view.replicas.values().find(|replica| &*replica.name == "t").unwrap().extent().0.0
+    };
+    cluster.start(first);
+    cluster.run(5_000);
+    assert_eq!(start(&cluster), 0);
+    (1..=3).filter(|id| *id != first).for_each(|id| cluster.start(id));
+    cluster.wait("retention applies", |cluster| start(cluster) == 1);
+}

@@ -75,8 +75,11 @@ impl OwnerLoop for Storage {
         self.report_damage(now, fx);
         self.open_when_due(now, fx);
         self.run_postponed(now, fx);
-        self.apply_retention(now, fx);
-        self.maintain_partitions(now, fx);
+        // Until then, topics may have settings that were replaced long ago, and that keep fewer records.
+        if self.local.has_roles {
+            self.apply_retention(now, fx);
+            self.maintain_partitions(now, fx);
+        }
         self.report_progress(fx);
     }
 }

@@ -2,7 +2,7 @@
 
 use super::requests::{Told, latest};
 use super::*;
-use wire::alter_sql_job::AlterSqlJobRequest;
+use wire::alter_sql_job::{AlterSqlJobRequest, AlterSqlJobResponse};
 use wire::describe_sql_jobs::DescribeSqlJobsRequest;
 
 fn job(is_connector: bool) -> AlterSqlJobRequest {
@@ -12,6 +12,7 @@ fn job(is_connector: bool) -> AlterSqlJobRequest {
         inputs: vec!["t".into()],
         output: "out".into(),
         is_connector,
+        secrets: None,
         declaration: Some("(a INT)".into()),
         ..Default::default()
     }
@@ -32,7 +33,9 @@ pub(super) fn describe(guarded: &mut Guarded) -> Told {
         RequestHead { api_key: ApiKey::AlterSqlJob.code(), version: 0, correlation_id: 1, client_id: None };
     let envelope = alice.envelop(&head, &job(false).to_bytes(0).unwrap().bytes).unwrap();
     let sent = guarded.node.send_on(guarded.peer, 0, &envelope);
-    assert_eq!(guarded.node.reply::<EnvelopeRequest>(sent).unwrap().error_code, 0);
+    let mut reader = Reader::new(guarded.node.reply::<EnvelopeRequest>(sent).unwrap().response_data.unwrap());
+    wire::decode_response_head(&mut reader, ApiKey::AlterSqlJob, 0).unwrap();
+    assert_eq!(AlterSqlJobResponse::decode(&mut reader, 0).unwrap().error_message, None);
     if guarded.need.right.1 == ResourceType::Topic {
         guarded.rules.deny([Right(Operation::Describe, ResourceType::Cluster)]);
     }
