@@ -5,6 +5,7 @@ use crate::definition::{Definition, Secrets};
 use crate::parser::{self, Kind, Relation, literal, quote, with_quoted_names};
 use crate::plan::{DEFAULT_WATERMARK, Job, Reading, declared_table, published};
 use crate::{Error, Hidden, Result, Table};
+use arrow::datatypes::{DataType, FieldRef};
 use datafusion_sql::sqlparser::ast::Ident;
 use std::collections::BTreeMap;
 
@@ -97,7 +98,30 @@ impl Export<'_> {
             .iter()
             .filter_map(|source| source.table.as_ref())
             .any(|table| table.format == Format::Avro);
+        let sources = || job.query.sources.iter().filter_map(|source| source.table.as_ref());
+        let times = |table: &Table| {
+            let is_time = |field: &&FieldRef| matches!(field.data_type(), DataType::Timestamp(..));
+            table.fields().iter().filter(is_time).map(|field| field.name().clone()).collect::<Vec<_>>()
+        };
         let all = [
+            (
+                !self.continues(job)
+                    && (job.target.format == Format::Debezium
+                        || times(&job.target).iter().any(|time| job.target.key.contains(time))),
+                "Flink's rows would not replace those that the job has written: give the sink an empty topic",
+            ),
+            (
+                sources().any(|table| !table.has_iso_times && !times(table).is_empty()),
+                "for timestamps with a T, Flink's sources need 'value.json.timestamp-format.standard' = 'ISO-8601'",
+            ),
+            (
+                sources().any(|table| table.connector == Connector::UpsertKafka && !table.key.is_empty()),
+                "for record keys that are not JSON objects, Flink's sources need 'key.format' = 'raw'",
+            ),
+            (
+                job.query.sources.iter().any(|source| source.is_timed),
+                "Flink does not close the last window of a quiet topic",
+            ),
             (!self.continues(job), "Flink reads the inputs from their start, and writes all results again"),
             (
                 !job.target.connector.is_topic(),
@@ -238,7 +262,13 @@ impl Export<'_> {
             ("sink.transactional-id-prefix", &format!("flink.{}", self.name)),
             ("properties.transaction.timeout.ms", "900000"),
         ];
-        self.topic_options(table).into_iter().chain(transactions.map(option)).collect()
+        // Keys are compared as bytes, and Flink would write 10 as 1E+1.
+        let plain = (table.connector == Connector::UpsertKafka)
+            .then_some(("key.json.encode.decimal-as-plain-number", "true"));
+        self.topic_options(table)
+            .into_iter()
+            .chain(transactions.into_iter().chain(plain).map(option))
+            .collect()
     }
 }
 

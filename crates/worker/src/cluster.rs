@@ -125,6 +125,22 @@ impl Cluster {
         }
     }
 
+    /// The highest one of some topics, unless that is 1, where the cluster's default applies.
+    pub(crate) fn replication_factor<'a>(
+        &self,
+        topics: impl IntoIterator<Item = &'a str>,
+    ) -> Result<Option<i16>, Stop> {
+        let mut highest = 0;
+        for topic in topics {
+            highest = highest.max(
+                self.find(topic)?
+                    .and_then(|found| Some(found.partitions.first()?.replicas.len()))
+                    .unwrap_or(0),
+            );
+        }
+        Ok(i16::try_from(highest).ok().filter(|count| *count > 1))
+    }
+
     /// Creates a topic, unless it exists, and waits until the metadata has it.
     pub(crate) fn create(&self, topic: NewTopic) -> Result<(), Stop> {
         const ATTEMPTS: usize = 100;

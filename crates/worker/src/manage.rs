@@ -156,7 +156,7 @@ impl Manager<'_> {
         }
         if *new != before && !before.plan(&Secrets::new()).is_ok_and(|before| job.continues(&before)) {
             return Err(Error::new(format!(
-                "the state of the job {} does not fit the new query, which differs in its inputs, its key or before its last stateful step: --rebuild recomputes it",
+                "the state of the job {} does not fit the new query, which differs in its inputs, its key, the rows that it deletes, or before its last stateful step: --rebuild recomputes it",
                 old.name
             )));
         }
@@ -183,9 +183,17 @@ impl Manager<'_> {
             if job.infers_target && !job.creates_target {
                 return Err(Stop::fail(format!("the topic {name} does not exist: use CREATE TABLE … AS")));
             }
-            let configs =
-                vec![("cleanup.policy".to_owned(), if is_upsert { "compact" } else { "delete" }.to_owned())];
-            return Ok(Some(NewTopic { partitions, configs, ..NewTopic::named(name) }));
+            let policy =
+                ("cleanup.policy".to_owned(), if is_upsert { "compact" } else { "delete" }.to_owned());
+            let retention = self
+                .retention(job)?
+                .filter(|_| !is_upsert)
+                .map(|millis| ("retention.ms".to_owned(), millis.to_string()));
+            let (configs, replication_factor) = (
+                [policy].into_iter().chain(retention).collect(),
+                self.cluster.replication_factor(inputs(job))?,
+            );
+            return Ok(Some(NewTopic { partitions, replication_factor, configs, ..NewTopic::named(name) }));
         }
         if job.creates_target
             && !is_written_already
@@ -204,6 +212,21 @@ impl Manager<'_> {
             }
             Some(_) | None => Ok(None),
         }
+    }
+
+    /// The rows of a stateless job keep the timestamps of their records, so they need the longest retention of its inputs.
+    fn retention(&self, job: &Job) -> Result<Option<i64>, Stop> {
+        let mut all = Vec::new();
+        for topic in inputs(job).into_iter().filter(|_| !job.is_stateful()) {
+            let expires =
+                self.cluster.config(topic, "cleanup.policy")?.is_none_or(|policy| policy.contains("delete"));
+            all.extend(if expires {
+                self.cluster.config(topic, "retention.ms")?.and_then(|millis| millis.parse().ok())
+            } else {
+                Some(-1)
+            });
+        }
+        Ok(all.into_iter().max_by_key(|millis: &i64| millis.cast_unsigned()))
     }
 
     /// Waits until a revision after `before` runs, and on request until it has committed the present input.

@@ -6,7 +6,8 @@ use crate::manage::Manager;
 use crate::parent::Parent;
 use crate::{clock, query};
 use jobs::protocol::{Column, Event, Request};
-use sql::{Error, Mode, Outcome, Result, Session};
+use sql::{Error, IfExists, Mode, Outcome, Result, Session};
+use std::collections::BTreeSet;
 
 /// Runs the statements until one fails. A syntax error anywhere runs none.
 pub(crate) fn run(request: &Request, cluster: Option<&Cluster>, parent: &Parent) -> Result<()> {
@@ -23,7 +24,7 @@ pub(crate) fn run(request: &Request, cluster: Option<&Cluster>, parent: &Parent)
             .map(|cluster| Manager { cluster, parent, request })
             .ok_or_else(|| Error::new("jobs need a cluster"))
     };
-    let mut has_job = false;
+    let mut started = BTreeSet::new();
     for statement in statements {
         let mode = if request.follow { Mode::Follow } else { Mode::Snapshot { now: clock::now_millis() } };
         let outcome = session.run(statement, &tables, mode);
@@ -33,7 +34,14 @@ pub(crate) fn run(request: &Request, cluster: Option<&Cluster>, parent: &Parent)
             Outcome::Listing { columns, rows } => Some(list(parent, columns, &rows)?),
             Outcome::Query(query) => Some(query::run(query, &tables, parent, mode, session.on_error())?),
             Outcome::Job(job) => {
-                has_job = true;
+                if !started.insert(job.name.clone())
+                    && ![IfExists::Replace, IfExists::Keep].contains(&job.if_exists)
+                {
+                    return Err(Error::new(format!(
+                        "this script has started the job {} already: SET 'pipeline.name' to another name",
+                        job.name
+                    )));
+                }
                 manager()?.start(job).map(|()| None)?
             }
             Outcome::DropJob { table, missing } => {
@@ -47,7 +55,7 @@ pub(crate) fn run(request: &Request, cluster: Option<&Cluster>, parent: &Parent)
         parent.send(&Event::Done { rows })?;
         parent.flush()?;
     }
-    if (request.wait || request.rebuild) && !has_job {
+    if (request.wait || request.rebuild) && started.is_empty() {
         parent.warn_once("--wait and --rebuild apply only to statements that start a job".to_owned())?;
     }
     Ok(())

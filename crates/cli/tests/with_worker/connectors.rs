@@ -84,6 +84,10 @@ fn a_row_is_posted_with_the_same_key_until_it_is_accepted_or_rejected() {
     }
     node.shows("SELECT n FROM `dlq.sql.hook`", "2");
     node.becomes("hook", "running", "");
+    node.script(&format!("CREATE TABLE t (n BIGINT); {}", webhook(&url, "")), &["--rebuild"]);
+    let rebuilt = server.next();
+    assert_eq!(rebuilt.body, first.body);
+    assert_ne!(header(&rebuilt.head, "idempotency-key"), header(&first.head, "idempotency-key"));
 }
 
 #[test]

@@ -191,3 +191,37 @@ fn a_job_fails_if_it_has_missed_records() {
     assert_eq!(node.script(&sql, &["--rebuild", "--wait"]).0, 0);
     assert_eq!(node.query("SELECT * FROM total"), "b,5");
 }
+
+#[test]
+fn a_primary_key_stands_in_for_a_missing_record_key_in_one_partition() {
+    let node = Node::new(&[]);
+    node.say("topic create t -p 2", "");
+    node.say("produce t -p 0", &clicks(&[("a", 1), ("b", 2), ("a", 4)]));
+    let sum = "CREATE TABLE t (page STRING, n INT, PRIMARY KEY (page) NOT ENFORCED); SELECT SUM(n) FROM t";
+    assert_eq!(node.query(sum), "6");
+    node.say("produce t -p 1", &clicks(&[("a", 8)]));
+    assert!(node.query(sum).contains("needs a key"));
+}
+
+#[test]
+fn rows_with_old_timestamps_get_the_retention_of_their_input() {
+    let node = Node::new(&[]);
+    node.say("topic create old --config retention.ms=-1", "");
+    node.say("produce old -f %T|%v", "1700000000000|{\"n\":1}");
+    node.start("CREATE TABLE copy AS SELECT n FROM old; CREATE TABLE pairs AS SELECT a.n FROM old a JOIN old b ON a.n = b.n");
+    assert!(node.say("topic describe copy", "").contains("retention.ms=-1"));
+    assert_eq!(node.say("consume copy -e -f %T", ""), "1700000000000");
+    assert!(node.say("consume pairs -e -f %T", "").parse::<i64>().unwrap() > 1_700_000_000_000);
+}
+
+#[test]
+fn a_script_does_not_replace_its_own_job_by_mistake() {
+    let node = Node::new(&[]);
+    node.say("produce t", r#"{"n":1}"#);
+    let (exit, said) = node.script(
+        "CREATE TABLE u (n BIGINT); INSERT INTO u SELECT n FROM t; INSERT INTO u SELECT -n FROM t",
+        &[],
+    );
+    assert!(exit == 1 && said.contains("pipeline.name"), "{said}");
+    node.shows("SELECT * FROM u", "1");
+}

@@ -48,6 +48,8 @@ fn a_table_follows_a_query() {
     psql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'ottla-sql'");
     write(&node, &[("a'); DROP TABLE x; --", -1), ("b", 1)]);
     node.restart(|_| {});
+    psql("ALTER TABLE \"Sums\" DROP CONSTRAINT \"Sums_pkey\", ALTER k DROP NOT NULL, ADD UNIQUE (k)");
+    node.say("produce t --timeout 90", r#"{"k":null,"n":1}"#);
     write(&node, &[("c", 4)]);
     has("b|6 c|4");
 }

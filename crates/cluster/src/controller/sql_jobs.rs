@@ -78,7 +78,7 @@ pub(super) fn alter(
     let mut decided = Vec::new();
     let job = match (SqlJob::of(image, &name), action) {
         (None, JobAction::Create(job)) => {
-            Some(SqlJob { state_topic_id: create_state_topic(image, soft, &name, &mut decided)?, ..*job })
+            Some(SqlJob { state_topic_id: create_state_topic(image, soft, &job, &mut decided)?, ..*job })
         }
         (Some(_), JobAction::Create(_)) => {
             return Err(Refusal::new(ErrorCode::DuplicateResource, format!("The job {name} exists.")));
@@ -127,10 +127,10 @@ pub(super) fn alter(
 fn create_state_topic(
     image: &Image,
     soft: &mut VolatileState,
-    job: &str,
+    job: &SqlJob,
     records: &mut Vec<Record>,
 ) -> Outcome<String> {
-    let name = SqlJob::state_topic_name(job);
+    let name = SqlJob::state_topic_name(&job.name);
     if image.configs_of(ResourceKind::SqlJob).count() >= JOBS_MAX {
         return Err(Refusal::new(ErrorCode::PolicyViolation, format!("There are {JOBS_MAX} jobs already.")));
     }
@@ -141,7 +141,15 @@ fn create_state_topic(
         return Err(Refusal::new(ErrorCode::TopicAlreadyExists, message));
     }
     let configs = STATE_CONFIGS.iter().map(|(key, value)| ((*key).into(), Some((*value).into()))).collect();
-    let topic = NewTopic { name, partitions: 1, replication_factor: -1, assignments: Vec::new(), configs };
+    // The job is as available as its inputs.
+    let replicas = job
+        .inputs
+        .iter()
+        .filter_map(|input| Some(image.topic(input)?.partitions.first()?.replicas.len()))
+        .max();
+    let replication_factor =
+        replicas.filter(|count| *count > 1).and_then(|count| i16::try_from(count).ok()).unwrap_or(-1);
+    let topic = NewTopic { name, partitions: 1, replication_factor, assignments: Vec::new(), configs };
     let Reply::Created(mut created) = topics::create(image, soft, vec![topic], false, records) else {
         return Err(ErrorCode::UnknownServerError.into());
     };

@@ -11,7 +11,7 @@ use crate::parser::{Definition, Origin, Relation, Write};
 use crate::{Error, Hidden, Result, Table, types};
 use arrow::datatypes::{DataType, Field};
 use datafusion_common::ScalarValue;
-use datafusion_common::tree_node::TreeNode as _;
+use datafusion_common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion_expr::{Expr, LogicalPlan, LogicalPlanBuilder, lit};
 use datafusion_sql::sqlparser::ast::Ident;
 
@@ -38,6 +38,8 @@ pub struct Job {
     pub infers_target: bool,
     /// With a key, a row replaces the previous one.
     pub key: Key,
+    /// The parts of its plan that decide whether a deletion matches a row that it has written.
+    deletions: Vec<String>,
 }
 
 impl Job {
@@ -63,6 +65,7 @@ impl Job {
                 .collect::<Vec<_>>()
         };
         self.query.stateful == other.query.stateful
+            && self.deletions == other.deletions
             && sources(self) == sources(other)
             && (place(&self.target), key(self)) == (place(&other.target), key(other))
     }
@@ -127,7 +130,13 @@ impl Planner<'_> {
                 .map(|column| target.fields()[*column].name().clone())
                 .collect();
         }
-        Ok(Job { query, target, creates_target: write.created.is_some(), infers_target, key })
+        let mut deletions = Vec::new();
+        plan.apply(|step| {
+            let decides = key == Key::None || matches!(step, LogicalPlan::Filter(_));
+            deletions.extend((is_updating && decides).then(|| step.display_indent().to_string()));
+            Ok(if decides { TreeNodeRecursion::Jump } else { TreeNodeRecursion::Continue })
+        })?;
+        Ok(Job { deletions, query, target, creates_target: write.created.is_some(), infers_target, key })
     }
 }
 

@@ -80,7 +80,8 @@ fn what_a_job_cannot_do_is_refused_with_a_remedy() {
 fn a_job_continues_another_that_is_equal_up_to_its_last_state() {
     let old = plan("CREATE TABLE t AS SELECT k, SUM(v) AS s FROM e WHERE v > 0 GROUP BY k");
     let cases = [
-        ("SELECT k, SUM(v) * 2 AS twice FROM e WHERE v > 0 GROUP BY k HAVING SUM(v) > 3", true),
+        ("SELECT k, SUM(v) * 2 AS twice FROM e WHERE v > 0 GROUP BY k", true),
+        ("SELECT k, SUM(v) AS s FROM e WHERE v > 0 GROUP BY k HAVING SUM(v) > 3", false),
         ("SELECT k, SUM(v) AS s FROM e WHERE v > 1 GROUP BY k", false),
         ("SELECT k, MAX(v) AS s FROM e WHERE v > 0 GROUP BY k", false),
         ("SELECT k AS id, SUM(v) AS s FROM e WHERE v > 0 GROUP BY k", false),
@@ -93,6 +94,14 @@ fn a_job_continues_another_that_is_equal_up_to_its_last_state() {
             "{query}"
         );
     }
+    let events = |sum| {
+        plan(&format!(
+            "CREATE TABLE t WITH ('format' = 'debezium-json') AS SELECT k, {sum} AS s FROM e GROUP BY k"
+        ))
+    };
+    assert!(
+        events("SUM(v)").continues(&events("SUM(v)")) && !events("SUM(v) * 2").continues(&events("SUM(v)"))
+    );
 }
 
 #[test]

@@ -111,10 +111,16 @@ impl<'a> Start<'a> {
         let target = match topic {
             Some(topic) => Target::Topic(topic),
             None => {
+                // A document of a rebuilt job replaces its predecessor, and a request is a new one.
+                let job = if table.connector == sql::Connector::Http {
+                    format!("{}-{generation}", self.task.state_topic_id)
+                } else {
+                    self.task.name.clone()
+                };
                 let ids = self
                     .inputs
                     .iter()
-                    .map(|topic| streams.progress[topic].id.clone())
+                    .map(|topic| format!("{job}-{}", streams.progress[topic].id))
                     .chain([self.task.state_topic_id.clone()]);
                 Target::Connector(Outbox::new(
                     sink::open(&table, &query.schema, key != Key::None, self.task)?,

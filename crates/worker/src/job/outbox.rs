@@ -24,7 +24,7 @@ pub(super) struct Outbox {
     entries: Timers,
     /// What is left of the entry that is being sent.
     sending: Option<Entry>,
-    /// The ids of the input topics, and then that of the state topic.
+    /// What the ids of rows begin with: for each input topic, and then for rows that come from state.
     topic_ids: Vec<String>,
 }
 

@@ -231,6 +231,7 @@ impl<'a> Running<'a> {
             ];
             let new = NewTopic {
                 partitions: Some(1),
+                replication_factor: self.cluster.replication_factor([self.task.state_topic.as_str()])?,
                 configs: configs.map(|(key, value)| (key.to_owned(), value)).into(),
                 ..NewTopic::named(&name)
             };

@@ -31,6 +31,7 @@ pub(super) struct TopicTarget {
     /// Whether rows have no key, and yet their order matters.
     is_ordered: bool,
     keeps_records: bool,
+    keeps_timestamps: bool,
 }
 
 impl TopicTarget {
@@ -59,6 +60,7 @@ impl TopicTarget {
             keeps_partitions,
             is_ordered: job.target.format == Format::Debezium && job.key == Key::None,
             keeps_records,
+            keeps_timestamps: !job.is_stateful(),
         })
     }
 
@@ -75,7 +77,7 @@ impl TopicTarget {
             .map(|origin| origin.partition % self.partitions);
         let (partition, timestamp) = (
             if self.is_ordered { Some(0) } else { kept },
-            origin.and_then(|origin| origin.timestamp).map(Timestamp),
+            origin.and_then(|origin| origin.timestamp).filter(|_| self.keeps_timestamps).map(Timestamp),
         );
         ProducerRecord { topic: self.name.clone(), partition, key, value, timestamp, headers: Vec::new() }
     }

@@ -4,6 +4,7 @@ use super::targets::Targets;
 use super::{Message, Sent, Sink, excerpt, option};
 use crate::stop::Stop;
 use arrow::datatypes::{DataType, Schema};
+use formats::json_text::JsonText;
 use sql::{Error, Result, Table};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -48,6 +49,11 @@ struct Connection {
 
 fn quote(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
+}
+
+fn has_null(object: &[u8]) -> bool {
+    let members = std::str::from_utf8(object).ok().and_then(|text| JsonText::parse(text).ok()?.members());
+    members.into_iter().flatten().any(|(_, value)| value.is_null())
 }
 
 /// The server's own message, or else that of the connection.
@@ -265,7 +271,13 @@ impl Connection {
 }
 
 impl Sink for PostgresSink {
-    fn send(&mut self, messages: &[Message], _: i64) -> Result<Sent, Stop> {
+    fn send(&mut self, mut messages: &[Message], _: i64) -> Result<Sent, Stop> {
+        // NULL conflicts with nothing, so each update would add a row.
+        match messages.iter().position(|message| !self.key.is_empty() && has_null(&message.key)) {
+            Some(0) => return Ok(Sent::Done { count: 1, rejected: vec![(0, "its key is NULL".to_owned())] }),
+            Some(first) => messages = &messages[..first],
+            None => {}
+        }
         let (Destination { host, port, .. }, mut connection) = (&self.destination, self.connection.take());
         let addresses = connection.is_none().then(|| self.targets.addresses(host, *port)).transpose()?;
         let attempt = async {

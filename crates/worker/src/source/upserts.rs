@@ -14,13 +14,18 @@ use sql::{Error, Format, Reading, Result, Table};
 const BY_KEY: &[u8] = &[0];
 const BY_ROW: &[u8] = &[1];
 
+const NO_KEY: &str = "a record of an upsert table needs a key; only with one partition can the PRIMARY KEY of its value stand in";
+
 pub(crate) struct Upserts {
     space: Space,
     is_debezium: bool,
-    /// The primary key, which stands in for the key of a change event that has none.
+    /// The primary key, which stands in for the key of a record that has none.
     key: Vec<String>,
     reading: Reading,
 }
+
+/// The keys in the state that a record replaces and writes, and its row.
+type Change = (Option<Vec<u8>>, Option<Vec<u8>>, Option<Bytes>);
 
 /// Why a record is not applied.
 pub(crate) type Rejection = Error;
@@ -44,56 +49,9 @@ impl Upserts {
         state: &mut State,
         changes: &mut Vec<Record>,
     ) -> Result<Option<Rejection>> {
-        let event = match record.value.as_ref().filter(|_| self.is_debezium) {
-            Some(_) => match schemas.json(record).and_then(|json| debezium::parse(&json)) {
-                Ok(event) => Some(event),
-                Err(error) => return Ok(Some(error)),
-            },
-            None => None,
-        };
-        let partition = record.partition.to_be_bytes();
-        let key =
-            |kind: &[u8], rest: &[u8], last: &[u8]| self.space.key(&[&partition, kind, &bounded(rest), last]);
-        let (old_key, new_key, value) = match (event, &record.key) {
-            (Some(Event { before, after, .. }), None) if !self.key.is_empty() => {
-                let [old, new] = [&before, &after].map(|row| {
-                    Some(key(BY_KEY, debezium::key_of(row.as_ref()?, &self.key)?.as_bytes(), &[]))
-                });
-                if new.is_none() && (after.is_some() || old.is_none()) {
-                    return Ok(Some(Error::new(
-                        "the event has no key, and lacks a column of the PRIMARY KEY",
-                    )));
-                }
-                (old.or_else(|| new.clone()), new, after.map(Bytes::from))
-            }
-            (Some(Event { before: None, has_predecessor: true, .. }), None) => {
-                return Ok(Some(Error::new(
-                    "the event has neither a key nor `before`: declare a PRIMARY KEY",
-                )));
-            }
-            (Some(Event { before, after, .. }), None) => {
-                let stored = before
-                    .map(|row| state.prefixed(&key(BY_ROW, row.as_bytes(), &[])).next().transpose())
-                    .transpose()?;
-                if stored.as_ref().is_some_and(Option::is_none) {
-                    return Ok(Some(Error::new(
-                        "the event has no key, and changes a row that no earlier event has inserted",
-                    )));
-                }
-                (
-                    stored.flatten().map(|(key, _)| key),
-                    after.as_ref().map(|row| key(BY_ROW, row.as_bytes(), &record.offset.to_be_bytes())),
-                    after.map(Bytes::from),
-                )
-            }
-            (event, own) => {
-                let own = key(BY_KEY, own.as_deref().unwrap_or_default(), &[]);
-                (
-                    Some(own.clone()),
-                    Some(own),
-                    event.map_or_else(|| record.value.clone(), |event| event.after.map(Bytes::from)),
-                )
-            }
+        let (old_key, new_key, value) = match self.change(record, schemas, state)? {
+            Ok(change) => change,
+            Err(rejection) => return Ok(Some(rejection)),
         };
         let old = old_key
             .as_ref()
@@ -127,6 +85,74 @@ impl Upserts {
             };
         changes.extend(deleted.into_iter().chain(new.value.is_some().then_some(new)));
         Ok(None)
+    }
+
+    fn change(
+        &self,
+        record: &Record,
+        schemas: &Schemas<'_>,
+        state: &State,
+    ) -> Result<Result<Change, Rejection>> {
+        let event = match record.value.as_ref().filter(|_| self.is_debezium) {
+            Some(_) => match schemas.json(record).and_then(|json| debezium::parse(&json)) {
+                Ok(event) => Some(event),
+                Err(error) => return Ok(Err(error)),
+            },
+            None => None,
+        };
+        let partition = record.partition.to_be_bytes();
+        let key =
+            |kind: &[u8], rest: &[u8], last: &[u8]| self.space.key(&[&partition, kind, &bounded(rest), last]);
+        Ok(Ok(match (event, &record.key) {
+            (Some(Event { before, after, .. }), None) if !self.key.is_empty() => {
+                let [old, new] = [&before, &after].map(|row| {
+                    Some(key(BY_KEY, debezium::key_of(row.as_ref()?, &self.key)?.as_bytes(), &[]))
+                });
+                if new.is_none() && (after.is_some() || old.is_none()) {
+                    return Ok(Err(Error::new(
+                        "the event has no key, and lacks a column of the PRIMARY KEY",
+                    )));
+                }
+                (old.or_else(|| new.clone()), new, after.map(Bytes::from))
+            }
+            (Some(Event { before: None, has_predecessor: true, .. }), None) => {
+                return Ok(Err(Error::new(
+                    "the event has neither a key nor `before`: declare a PRIMARY KEY",
+                )));
+            }
+            (Some(Event { before, after, .. }), None) => {
+                let stored = before
+                    .map(|row| state.prefixed(&key(BY_ROW, row.as_bytes(), &[])).next().transpose())
+                    .transpose()?;
+                if stored.as_ref().is_some_and(Option::is_none) {
+                    return Ok(Err(Error::new(
+                        "the event has no key, and changes a row that no earlier event has inserted",
+                    )));
+                }
+                (
+                    stored.flatten().map(|(key, _)| key),
+                    after.as_ref().map(|row| key(BY_ROW, row.as_bytes(), &record.offset.to_be_bytes())),
+                    after.map(Bytes::from),
+                )
+            }
+            (None, None) => {
+                // In other partitions, records with the same primary key would not meet.
+                let row = schemas.json(record).ok().filter(|_| record.partition == 0 && !self.key.is_empty());
+                let Some(own) = row.and_then(|row| debezium::key_of(&row, &self.key)) else {
+                    return Ok(Err(Error::new(NO_KEY)));
+                };
+                let own = key(BY_KEY, own.as_bytes(), &[]);
+                (Some(own.clone()), Some(own), record.value.clone())
+            }
+            (event, Some(own)) => {
+                let own = key(BY_KEY, own, &[]);
+                (
+                    Some(own.clone()),
+                    Some(own),
+                    event.map_or_else(|| record.value.clone(), |event| event.after.map(Bytes::from)),
+                )
+            }
+        }))
     }
 
     /// Removes some of the latest records, and returns them.
