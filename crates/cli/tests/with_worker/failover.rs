@@ -13,7 +13,7 @@ fn a_job_continues_exactly_when_its_node_is_killed_or_frozen() {
     let sql = |sql: &str| nodes.say(&["sql", sql, "--wait", "--format", "csv", "--timeout", "90"]);
     let job = || {
         let arguments =
-            ["job", "describe", "sums", "--output", "json", "--timeout", "5", "-b", &nodes.brokers];
+            ["job", "describe", "sums", "--output", "json", "--timeout", "30", "-b", &nodes.brokers];
         serde_json::from_slice(&Command::new(OTTLA).args(arguments).output().unwrap().stdout)
             .unwrap_or(Value::Null)
     };
@@ -43,7 +43,7 @@ fn a_job_continues_exactly_when_its_node_is_killed_or_frozen() {
             eventually(
                 || nodes.say(&["topic", "describe", "__sql.sums", "--output", "json"]),
                 |described| {
-                    serde_json::from_str::<Value>(described).unwrap()["partitions"][0]["isr"][2].is_u64()
+                    serde_json::from_str::<Value>(described).unwrap()[0]["partitions"][0]["isr"][2].is_u64()
                 },
             );
         }
