@@ -153,7 +153,10 @@ fn what_is_not_supported_is_rejected_by_name_and_position() {
         ("SELECT * FROM t JOIN t u USING (a)", "USING"),
         ("SELECT * FROM t, UNNEST(a) u", "UNNEST takes an ARRAY or a MAP"),
         ("SELECT * FROM t FOR SYSTEM_TIME AS OF a", "FOR SYSTEM_TIME AS OF a is not supported"),
-        ("SELECT * FROM TUMBLE(TABLE t, DESCRIPTOR(a), INTERVAL '1' DAY)", "TIMESTAMP"),
+        (
+            "SELECT * FROM TUMBLE(TABLE t, DESCRIPTOR(a), INTERVAL '1' DAY)",
+            "1:42 the time of a window has to be a timestamp",
+        ),
         ("SELECT COUNT(*) OVER () FROM t", "1:8 OVER is not supported"),
         ("SELECT * FROM t WHERE a = (SELECT 1)", "a subquery"),
         ("SELECT a FROM t EXCEPT SELECT 1", "1:24 EXCEPT is not supported"),
