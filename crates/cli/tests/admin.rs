@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
 
+mod addresses;
 mod dev;
 
 use base::EndOffset;
@@ -10,7 +11,7 @@ use client::core::parse_addresses;
 use client::{Admin, ClusterSettings, ConfigResource, GroupOffset};
 use serde_json::{Value, json};
 use std::io::{Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -51,10 +52,7 @@ impl Nodes {
 
     /// A broker for each rack, from id 1 on. The first one is the controller.
     fn in_racks(racks: &[&str]) -> Self {
-        let held: Vec<_> =
-            racks.iter().map(|_| [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap())).collect();
-        let addresses: Vec<_> =
-            held.into_iter().map(|all| all.map(|one| one.local_addr().unwrap().to_string())).collect();
+        let addresses: Vec<_> = racks.iter().map(|_| [(); 3].map(|()| addresses::free_address())).collect();
         let [kafka, controller, http] = addresses[0].clone();
         let mut nodes = Self { processes: Vec::new(), kafka, http, data: tempfile::tempdir().unwrap() };
         for (id, (rack, [kafka, peers, http])) in (1..).zip(racks.iter().zip(&addresses)) {

@@ -2,6 +2,8 @@
 
 #![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
 
+mod addresses;
+#[expect(dead_code, reason = "these nodes restart, so they choose their addresses")]
 mod dev;
 mod eventually;
 mod with_worker {

@@ -1,6 +1,7 @@
 //! The connectors `http` and `opensearch`, against a scripted server.
 
-use super::node::{Node, free_address};
+use super::node::Node;
+use crate::addresses::free_address;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::process::Command;

@@ -1,10 +1,11 @@
 //! A node, and what the tests do with it.
 
+use crate::addresses::free_address;
 use crate::eventually::eventually;
 use crate::{OTTLA, dev, run};
 use serde_json::Value;
 use std::io::{Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::process::{Child, Command};
 
 const SECURE: [&str; 5] = [
@@ -24,18 +25,15 @@ pub(super) struct Node {
     settings: Vec<String>,
 }
 
-/// An address where nothing listens.
-pub(super) fn free_address() -> String {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string()
-}
-
 impl Node {
     pub(super) fn new(settings: &[&str]) -> Self {
         let registry = format!("http://{}", free_address());
         let listener = format!("ottla.schema.registry.listeners={registry}");
         let own = [&listener, "transaction.state.log.num.partitions=1", "offsets.topic.num.partitions=1"];
         let settings = [&own, settings].concat();
-        let (process, data, [kafka, http]) = dev::start(&settings);
+        let data = tempfile::tempdir().unwrap();
+        let (process, [kafka, http]) =
+            dev::start_in(data.path(), [&free_address(), &free_address()], &settings);
         Self {
             process,
             data,

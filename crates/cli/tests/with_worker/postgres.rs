@@ -13,7 +13,7 @@ fn psql(sql: &str) -> String {
 
 #[test]
 #[ignore = "needs PostgreSQL, which long runs start"]
-#[expect(clippy::disallowed_methods, reason = "whoever starts the database says where it is")]
+#[expect(clippy::disallowed_methods, reason = "the address of the database is in the environment")]
 fn a_table_follows_a_query() {
     let [host, port, user, database] =
         ["PGHOST", "PGPORT", "PGUSER", "PGDATABASE"].map(|name| std::env::var(name).unwrap());
