@@ -2,11 +2,13 @@
 
 #![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
 
+mod addresses;
 mod eventually;
 mod with_worker {
     mod failover;
 }
 
+use addresses::free_address;
 use std::io::{BufRead as _, BufReader, Lines};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
@@ -30,7 +32,16 @@ impl Nodes {
     fn start() -> Self {
         let data = tempfile::tempdir().unwrap();
         let mut process = Command::new(OTTLA)
-            .args(["dev", "--brokers", "3", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--data-dir"])
+            .args([
+                "dev",
+                "--brokers",
+                "3",
+                "--listen",
+                &free_address(),
+                "--http",
+                &free_address(),
+                "--data-dir",
+            ])
             .arg(data.path())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -42,7 +53,7 @@ impl Nodes {
         #[expect(clippy::disallowed_methods, reason = "a test is its own shell")]
         std::thread::spawn(move || errors.map_while(Result::ok).try_for_each(|line| tell.send(line)));
         let mut output = BufReader::new(process.stdout.take().unwrap()).lines();
-        let first = output.next().expect("the cluster says where it listens").unwrap();
+        let first = output.next().unwrap_or_else(|| panic!("{:?}", told.iter().collect::<Vec<_>>())).unwrap();
         let brokers = first.strip_prefix("kafka=").unwrap().to_owned();
         let rows = output.by_ref().map_while(Result::ok).skip_while(|line| !line.starts_with("NODE"));
         let pid = |line: String| line.split_whitespace().nth(1).unwrap().parse().unwrap();

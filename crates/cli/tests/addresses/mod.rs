@@ -2,10 +2,10 @@
 
 use std::sync::atomic::{AtomicU16, Ordering};
 
-/// A new port below the ephemeral range, on a loopback address that only this process uses.
+/// A free port on a loopback address that only this process uses. So are the 209 after it, for a cluster.
 pub(crate) fn free_address() -> String {
-    static NEXT: AtomicU16 = AtomicU16::new(11_000);
+    static NEXT: AtomicU16 = AtomicU16::new(10_000);
     // Process ids have at most 22 bits.
     let [_, high, middle, low] = std::process::id().to_be_bytes();
-    format!("127.{}.{middle}.{low}:{}", high + 64, NEXT.fetch_add(1, Ordering::Relaxed))
+    format!("127.{}.{middle}.{low}:{}", high + 64, NEXT.fetch_add(210, Ordering::Relaxed))
 }
