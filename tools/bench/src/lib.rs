@@ -8,6 +8,7 @@
 //! waits for a node of a cluster to come back, `load elect` moves leaders to where they should be.
 //! `load transactions` commits small transactions, `load commits` offsets, and `load rebalance` forms a group.
 //! `load members` is a group of very many, and `load failover` waits for the coordinators of very many groups.
+//! `load sql` writes the inputs of SQL jobs and reads their results.
 
 mod admin;
 mod consumer;
@@ -18,7 +19,9 @@ mod members;
 mod process;
 mod producer;
 mod raw;
+mod reader;
 mod reservoir;
+mod sql;
 mod standstill;
 mod steady;
 mod transactions;
@@ -51,7 +54,8 @@ const USAGE: &str = "usage: load produce KEY=VALUE...
   load steady TOPIC PARTITIONS RATE KEY=VALUE...
   load change TOPIC HOST:PORT...
   load elect HOST:PORT TOPIC PARTITIONS
-  load up OTHER_HOST:PORT HOST:PORT ID TOPIC";
+  load up OTHER_HOST:PORT HOST:PORT ID TOPIC
+  load sql ARGUMENT...";
 
 /// Runs the load that the arguments of the process name.
 pub fn run() -> Done {
@@ -78,6 +82,7 @@ pub fn run() -> Done {
         ["change", topic, nodes @ ..] => admin::change(topic, nodes),
         ["elect", node, topic, partitions] => admin::elect(node, topic, partitions.parse()?),
         ["up", other, node, id, topic] => admin::up(other, node, id.parse()?, topic),
+        ["sql", args @ ..] => sql::run(args),
         _ => Err(USAGE.into()),
     }
 }

@@ -1,9 +1,9 @@
-//! librdkafka's producer, called as its own performance tool calls it. With `consumer` the only place with `unsafe`.
+//! librdkafka's producer, called as its own performance tool calls it.
 
 use rdkafka_sys as rd;
 use std::collections::BTreeMap;
 use std::ffi::{CStr, CString, c_void};
-use std::ptr::null_mut;
+use std::ptr::{null, null_mut};
 
 /// A producer of one topic.
 pub struct Producer {
@@ -77,10 +77,7 @@ impl Producer {
 
     /// Waits for all records, and commits them. Returns how many were acknowledged meanwhile.
     pub fn commit(&mut self) -> Result<u64, String> {
-        let mut acked = 0;
-        while self.unacked > 0 {
-            acked += self.poll(100, |_| {})?;
-        }
+        let acked = self.flush()?;
         // SAFETY: the client lives as long as `self`.
         unsafe { check(rd::rd_kafka_commit_transaction(self.client, TRANSACTION_MS)) }?;
         Ok(acked)
@@ -108,6 +105,44 @@ impl Producer {
         }
         self.unacked += sent as u64;
         Ok(sent)
+    }
+
+    /// Copies a record into the queue of partition 0, and waits while that is full. The timestamp 0 means now.
+    pub fn send(&mut self, key: Option<&str>, value: &str, timestamp: i64) -> Result<(), String> {
+        use rd::rd_kafka_vtype_t as Tag;
+        let (key, key_len) = key.map_or((null(), 0), |key| (key.as_ptr(), key.len()));
+        loop {
+            // SAFETY: each tag is followed by the arguments that librdkafka documents for it; the bytes are copied.
+            #[rustfmt::skip]
+            let error = unsafe {
+                rd::rd_kafka_producev(
+                    self.client,
+                    Tag::RD_KAFKA_VTYPE_RKT, self.topic,
+                    Tag::RD_KAFKA_VTYPE_PARTITION, 0_i32,
+                    Tag::RD_KAFKA_VTYPE_MSGFLAGS, rd::RD_KAFKA_MSG_F_COPY,
+                    Tag::RD_KAFKA_VTYPE_KEY, key, key_len,
+                    Tag::RD_KAFKA_VTYPE_VALUE, value.as_ptr(), value.len(),
+                    Tag::RD_KAFKA_VTYPE_TIMESTAMP, timestamp,
+                    Tag::RD_KAFKA_VTYPE_END,
+                )
+            };
+            match error {
+                rd::rd_kafka_resp_err_t::RD_KAFKA_RESP_ERR_NO_ERROR => break,
+                rd::rd_kafka_resp_err_t::RD_KAFKA_RESP_ERR__QUEUE_FULL => self.poll(100, |_| {})?,
+                other => return Err(format!("librdkafka refuses a record: {other:?}")),
+            };
+        }
+        self.unacked += 1;
+        Ok(())
+    }
+
+    /// Waits for all records. Returns how many were acknowledged meanwhile.
+    pub fn flush(&mut self) -> Result<u64, String> {
+        let mut acked = 0;
+        while self.unacked > 0 {
+            acked += self.poll(100, |_| {})?;
+        }
+        Ok(acked)
     }
 
     /// Waits this long for acknowledgements; returns their number, and calls `note` with the partition of each.

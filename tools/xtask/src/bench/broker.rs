@@ -54,22 +54,24 @@ pub(crate) fn fetch() -> Result<(), String> {
         ("tests/interop/java/tools.xml", "tools"),
         ("tools/bench/mirror-maker.xml", "mirror-maker"),
     ];
-    for (project, target) in all {
-        let target = jars(target);
-        if target.is_dir() {
-            continue;
-        }
-        let output = format!("-DoutputDirectory={}", target.display());
-        run("mvn", &["-q", "-B", "-f", project, "dependency:copy-dependencies", &output])?;
+    all.into_iter().try_for_each(|(project, name)| fetch_jars(project, name))
+}
+
+/// Fetches the dependencies of a Maven project for the class path `name`, unless they are there.
+pub(crate) fn fetch_jars(project: &str, name: &str) -> Result<(), String> {
+    let target = jars(name);
+    if target.is_dir() {
+        return Ok(());
     }
-    Ok(())
+    let output = format!("-DoutputDirectory={}", target.display());
+    run("mvn", &["-q", "-B", "-f", project, "dependency:copy-dependencies", &output])
 }
 
 fn jars(name: &str) -> PathBuf {
     root().join("target/bench/jars").join(name)
 }
 
-/// A class path of `kafka` (the broker), `tools` or `mirror-maker`.
+/// A class path of `kafka` (the broker), `tools`, `mirror-maker`, `flink` or `streams`.
 pub(crate) fn class_path(name: &str) -> String {
     format!("{}/*", jars(name).display())
 }
@@ -177,13 +179,26 @@ impl Drop for Broker {
 
 /// User and system time of a process so far, in seconds.
 pub(crate) fn cpu_of(pid: u32) -> Result<f64, String> {
+    Ok((stat_field(pid, 14)? + stat_field(pid, 15)?) / 100.0)
+}
+
+/// The same of the children that it has waited for.
+pub(crate) fn cpu_of_children(pid: u32) -> Result<f64, String> {
+    Ok((stat_field(pid, 16)? + stat_field(pid, 17)?) / 100.0)
+}
+
+/// The processes whose parent this is.
+pub(crate) fn children(parent: u32) -> Vec<u32> {
+    let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    pids.filter(|pid| stat_field(*pid, 4) == Ok(parent.into())).collect()
+}
+
+/// A field of `/proc/PID/stat` after the name, by its number in proc(5).
+fn stat_field(pid: u32, number: usize) -> Result<f64, String> {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).map_err(|e| e.to_string())?;
-    let rest = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
-    let ticks = |n: usize| rest.split_whitespace().nth(n).and_then(|ticks| ticks.parse::<f64>().ok());
-    let (Some(user), Some(system)) = (ticks(11), ticks(12)) else {
-        return Err("a stat file without times".into());
-    };
-    Ok((user + system) / 100.0)
+    let field = stat.rsplit_once(')').and_then(|(_, rest)| rest.split_whitespace().nth(number - 3));
+    field.and_then(|field| field.parse().ok()).ok_or_else(|| format!("a stat file without field {number}"))
 }
 
 /// Resident memory of a process in MiB: now (`VmRSS`) or at most so far (`VmHWM`).

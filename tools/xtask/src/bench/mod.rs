@@ -16,6 +16,7 @@ mod report;
 mod rows;
 mod secure;
 mod series;
+mod sql;
 
 use crate::clock::sleep;
 use crate::shell::{capture, root, run, say};
@@ -24,18 +25,21 @@ pub(crate) use broker::memory_of;
 use cluster::Nodes;
 use rows::{ROWS, Row};
 use std::path::PathBuf;
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
 use std::time::Duration;
 
-const USAGE: &str = "usage: cargo xtask bench [cluster | ROW]... [--blocks N] [--seconds S] [--kills N] [--rest S] \
-                     [--now PROGRAM] [--before PROGRAM] [--report]";
+const USAGE: &str = "usage: cargo xtask bench [cluster | sql | ROW]... [--blocks N] [--seconds S] [--kills N] [--rest S] \
+                     [--now PROGRAM] [--before PROGRAM] [--data DIR] [--report] \
+                     [--queries Q,...] [--events N] [--alone]";
 /// A build of `ottla` that is measured instead of a new one.
 static NOW: OnceLock<PathBuf> = OnceLock::new();
 /// An earlier build of `ottla` that is measured in Kafka's place.
 static BEFORE: OnceLock<PathBuf> = OnceLock::new();
 /// What the rows of clusters are called together; their names begin so.
 const CLUSTER: &str = "cluster";
+/// The same for the rows of SQL jobs.
+const SQL: &str = "sql";
 /// Default number of measured blocks.
 const BLOCKS: usize = 3;
 /// The longest that one load is measured.
@@ -61,14 +65,15 @@ pub(crate) struct Bench {
     pub(crate) rest: Duration,
     /// Where brokers keep their data; emptied at the beginning and the end.
     pub(crate) data: PathBuf,
+    sql: sql::Options,
     ours: Option<Broker>,
     kafka: Option<Broker>,
     floor: Option<Broker>,
     our_nodes: Option<Nodes>,
     kafka_nodes: Option<Nodes>,
     topics: u32,
-    reservoir: Child,
-    _reservoir_input: Option<ChildStdin>,
+    /// It ends when its input is closed. The rows of SQL jobs have none: they do not measure the page cache.
+    reservoir: Option<Child>,
 }
 
 pub(crate) fn main(args: &[&str]) -> Result<(), String> {
@@ -76,7 +81,8 @@ pub(crate) fn main(args: &[&str]) -> Result<(), String> {
     if selection.report {
         return report::show();
     }
-    build()?;
+    build(&selection)?;
+    let is_kept = BEFORE.get().is_none() && selection.sql == sql::Options::default();
     let mut bench = Bench::start(&selection)?;
     for row in selection.rows {
         say(&format!("\n## {}", row.title));
@@ -84,13 +90,13 @@ pub(crate) fn main(args: &[&str]) -> Result<(), String> {
             say(&format!("`kafka` is {} in this run", before.display()));
         }
         let finding = row.measure(&mut bench)?;
-        if BEFORE.get().is_none() {
+        if is_kept {
             report::keep(&finding)?;
         }
         say(&report::row(&finding));
     }
     bench.end();
-    if BEFORE.get().is_some() { Ok(()) } else { report::show() }
+    if is_kept { report::show() } else { Ok(()) }
 }
 
 struct Selection {
@@ -100,12 +106,16 @@ struct Selection {
     kills: usize,
     rest: u32,
     report: bool,
+    /// The folder in which `data` is made.
+    parent: PathBuf,
+    sql: sql::Options,
 }
 
 impl Selection {
     fn parse(args: &[&str]) -> Result<Self, String> {
         let (rows, blocks, seconds, kills, rest, report) = (Vec::new(), BLOCKS, SECONDS, KILLS, REST, false);
-        let mut selection = Self { rows, blocks, seconds, kills, rest, report };
+        let (parent, sql) = (root().join("target/bench"), sql::Options::default());
+        let mut selection = Self { rows, blocks, seconds, kills, rest, report, parent, sql };
         let mut args = args.iter();
         while let Some(arg) = args.next() {
             if let Some((_, program)) =
@@ -121,7 +131,11 @@ impl Selection {
                 "--seconds" => selection.seconds = number()?.max(1),
                 "--kills" => selection.kills = number()?.max(1) as usize,
                 "--rest" => selection.rest = number()?,
-                CLUSTER => selection.rows.extend(ROWS.iter().filter(|row| row.name.starts_with(CLUSTER))),
+                "--events" => selection.sql.events = Some(number()?.max(1)),
+                "--queries" => selection.sql.queries = Some((*args.next().ok_or(USAGE)?).to_owned()),
+                "--alone" => selection.sql.is_alone = true,
+                "--data" => selection.parent = root().join(args.next().ok_or(USAGE)?),
+                CLUSTER | SQL => selection.rows.extend(ROWS.iter().filter(|row| row.name.starts_with(arg))),
                 "--report" => selection.report = true,
                 name => selection.rows.push(rows::find(name).ok_or_else(|| {
                     let names: Vec<_> = ROWS.iter().map(|row| row.name).collect();
@@ -130,22 +144,35 @@ impl Selection {
             }
         }
         if selection.rows.is_empty() {
-            selection.rows = ROWS.iter().filter(|row| !row.name.starts_with(CLUSTER)).collect();
+            let is_grouped = |row: &Row| [CLUSTER, SQL].iter().any(|group| row.name.starts_with(group));
+            selection.rows = ROWS.iter().filter(|row| !is_grouped(row)).collect();
         }
         Ok(selection)
+    }
+
+    fn has_sql_rows(&self) -> bool {
+        self.rows.iter().any(|row| row.name.starts_with(SQL))
+    }
+
+    fn has_broker_rows(&self) -> bool {
+        self.rows.iter().any(|row| !row.name.starts_with(SQL))
     }
 }
 
 /// Builds what is measured and what measures, and fetches Kafka.
-fn build() -> Result<(), String> {
+fn build(selection: &Selection) -> Result<(), String> {
     if NOW.get().is_none() {
         run("cargo", &["build", "--quiet", "--locked", "--profile", "dist", "--package", "ottla-cli"])?;
+        if selection.has_sql_rows() {
+            let worker = ["--manifest-path=crates/worker/Cargo.toml", "--target-dir=target"];
+            run("cargo", &[&["build", "--quiet", "--locked", "--profile", "dist"], &worker[..]].concat())?;
+        }
     }
     run(
         "cargo",
         &["build", "--quiet", "--locked", "--release", "--manifest-path", "tools/bench/Cargo.toml"],
     )?;
-    broker::fetch()
+    if selection.has_broker_rows() { broker::fetch() } else { Ok(()) }
 }
 
 /// A program of `tools/bench`.
@@ -159,21 +186,16 @@ fn ottla() -> PathBuf {
 
 impl Bench {
     fn start(selection: &Selection) -> Result<Self, String> {
-        let data = root().join("target/bench/data");
+        let data = selection.parent.join("data");
         empty(&data)?;
-        say("$ load reservoir");
-        let mut reservoir = Command::new(program("load"))
-            .arg("reservoir")
-            .stdin(Stdio::piped())
-            .spawn()
-            .map_err(|error| format!("the reservoir cannot be started: {error}"))?;
-        let input = reservoir.stdin.take();
+        let reservoir = selection.has_broker_rows().then(reservoir).transpose()?;
         Ok(Self {
             blocks: selection.blocks,
             seconds: selection.seconds,
             kills: selection.kills,
             rest: Duration::from_secs(selection.rest.into()),
             data,
+            sql: selection.sql.clone(),
             ours: None,
             kafka: None,
             floor: None,
@@ -181,7 +203,6 @@ impl Bench {
             kafka_nodes: None,
             topics: 0,
             reservoir,
-            _reservoir_input: input,
         })
     }
 
@@ -205,9 +226,11 @@ impl Bench {
     /// Ends brokers and removes what they wrote.
     fn end(mut self) {
         self.stop_all();
-        // Both fail only if it has ended already.
-        let _ = self.reservoir.kill();
-        let _ = self.reservoir.wait();
+        if let Some(reservoir) = &mut self.reservoir {
+            // Both fail only if it has ended already.
+            let _ = reservoir.kill();
+            let _ = reservoir.wait();
+        }
         // What is left lies in a folder for such things.
         let _ = empty(&self.data);
     }
@@ -217,6 +240,12 @@ impl Bench {
         (self.ours, self.kafka, self.floor) = (None, None, None);
         (self.our_nodes, self.kafka_nodes) = (None, None);
     }
+}
+
+fn reservoir() -> Result<Child, String> {
+    say("$ load reservoir");
+    let child = Command::new(program("load")).arg("reservoir").stdin(Stdio::piped()).spawn();
+    child.map_err(|error| format!("the reservoir cannot be started: {error}"))
 }
 
 fn empty(dir: &std::path::Path) -> Result<(), String> {

@@ -163,7 +163,7 @@ pub(super) fn rounds(
     Ok(series)
 }
 
-fn brief(sample: &Sample) -> String {
+pub(super) fn brief(sample: &Sample) -> String {
     let figures: Vec<_> = sample.iter().map(|(name, value)| format!("{name}={value:.3}")).collect();
     figures.join(" ")
 }

@@ -1,7 +1,9 @@
 //! The rows, what each shows, and its goals.
 
 use super::series::{Series, Spread};
-use super::{BEFORE, Bench, cluster, coordinators, fetching, latency, lifecycle, mirror, produce, secure};
+use super::{
+    BEFORE, Bench, cluster, coordinators, fetching, latency, lifecycle, mirror, produce, secure, sql,
+};
 use crate::bench::report::{Finding, GoalResult};
 
 /// A row of the benchmark.
@@ -67,6 +69,20 @@ const STABLE: Figure = ("stable_s", "s until stable");
 const READ_CPU: Figure = ("read_cpu_per_gb", "CPU-s/GB read");
 const LOGINS: Figure = ("logins_per_s", "connections/s");
 const LOGIN_CPU: Figure = ("cpu_ms", "ms CPU per connection");
+const EVENTS: Figure = ("events_per_cpu_s", "events/CPU-s");
+const FLINK_EVENTS: Figure = ("flink_events_per_cpu_s", "on Flink");
+const BROKER_CPU: Figure = ("broker_cpu_s", "CPU-s of the broker");
+const FLINK_BROKER_CPU: Figure = ("flink_broker_cpu_s", "with Flink");
+const LOWEST: Figure = ("lowest_ratio", "× at least");
+const EQUAL: Figure = ("equal_results", "results equal Flink's");
+const PEAK: Figure = ("peak_mib", "MiB resident at most");
+const FIRST_MS: Figure = ("first_ms", "ms until the next result");
+const STATE: Figure = ("state_gib", "GiB of state");
+const PRIVATE: Figure = ("private_mib", "MiB private");
+const RESIDENT: Figure = ("resident_mib", "MiB resident");
+const WRITTEN: Figure = ("written_bytes", "bytes written");
+const RESTORED: Figure = ("restored_s", "s until the next result");
+const RESTORE_CPU: Figure = ("cpu_s", "CPU-s");
 const THIRD: f64 = 1.0 / 3.0;
 
 /// Our figure as it is.
@@ -363,6 +379,70 @@ pub(crate) const ROWS: &[Row] = &[
         "start of a killed node with 1,000 partitions of three segments and more",
         &[UP, WHOLE, SEGMENTS],
         &[goal("s until it serves", UP, AtMost(1.0))],
+    ),
+    row(
+        "sql-nexmark",
+        sql::nexmark,
+        "20 Nexmark queries as jobs and on Flink with RocksDB; `ours` and `flink` are geometric means",
+        &[EVENTS, FLINK_EVENTS, BROKER_CPU, FLINK_BROKER_CPU, EQUAL],
+        &[
+            goal("equal results", EQUAL, AtLeast(20.0)),
+            ratio("events per CPU-s, Flink", "ours", "flink", EVENTS, AtLeast(2.0)),
+            goal("the lowest ratio of a query", LOWEST, AtLeast(1.0)),
+        ],
+    ),
+    row(
+        "sql-window",
+        sql::window,
+        "clicks per page and minute, as a job and with Kafka Streams",
+        &[EVENTS, PEAK, BROKER_CPU],
+        &[
+            ratio("events per CPU-s, Kafka Streams", "ours", "streams", EVENTS, AtLeast(3.0)),
+            ratio("memory, Kafka Streams", "ours", "streams", PEAK, AtMost(0.25)),
+        ],
+    ),
+    row(
+        "sql-latency",
+        sql::latency,
+        "from an input record to its committed count, at 1,000 records/s",
+        &[P50_MS, P99_MS, MAX_MS],
+        &[goal("ms, p99", P99_MS, AtMost(250.0))],
+    ),
+    row(
+        "sql-kill",
+        sql::kill,
+        "kill -9 of the worker under that load",
+        &[FIRST_MS],
+        &[goal("ms", FIRST_MS, AtMost(1_000.0))],
+    ),
+    row(
+        "sql-restore",
+        sql::restore,
+        "a start without the local store, with 1 GiB of state, as a job and with Kafka Streams",
+        &[RESTORED, RESTORE_CPU],
+        &[ratio("time, Kafka Streams", "ours", "streams", RESTORED, AtMost(0.5))],
+    ),
+    row(
+        "sql-state",
+        sql::large_state,
+        "a job with 5 GiB of state in keys of 1 KiB, under the default memory limit",
+        &[STATE, PEAK, EVENTS, RECORDS],
+        &[goal("MiB", PEAK, AtMost(512.0))],
+    ),
+    row(
+        "sql-idle",
+        sql::idle,
+        "a node without jobs, and a job without new input",
+        &[PRIVATE, RESIDENT, WRITTEN, CORE],
+        // The goal is 15 MB.
+        &[goal("MiB private", PRIVATE, AtMost(14.3)), goal("bytes written", WRITTEN, AtMost(0.0))],
+    ),
+    row(
+        "sql-runaway",
+        sql::runaway,
+        "a producer of 5,000 records/s, acks=all, beside a job with an exploding join and without it",
+        &[P50, P99, CORE],
+        &[ratio("p99, beside : without", "beside", "without", P99, AtMost(2.0))],
     ),
 ];
 
