@@ -1,0 +1,1 @@
+"""The examples of Ottla. README.md says how to run them."""

@@ -1,0 +1,63 @@
+"""Notifications: events -> one digest per recipient and window -> a mail service -> an SMTP server."""
+
+import email
+import email.policy
+import random
+import sys
+from datetime import UTC, datetime
+from email.message import EmailMessage
+from pathlib import Path
+
+from examples.stack import Node, Row, Stack, announce, free_address, main, need, render
+
+HERE = Path(__file__).parent
+PEOPLE = ["ana", "ben", "chloé", "dev", "eun-ji"]
+COMMENTS = ["Nice photo!", "Where is this?", 'I would call it "überfällig".', "See you on Friday 🎉"]
+
+
+class Notifications:
+    def __init__(self, stack: Stack) -> None:
+        aiosmtpd = need("aiosmtpd", "apt-get install python3-aiosmtpd, or pip install aiosmtpd")
+        smtp, mailer = free_address(), free_address()
+        self.maildir = stack.directory / "maildir"
+        command = [aiosmtpd, "--nosetuid", f"--listen={smtp}", "--class=aiosmtpd.handlers.Mailbox", self.maildir]
+        self.smtp = stack.start("smtp", command, smtp)
+        command = [sys.executable, HERE / "mailer.py", str(mailer.port), str(smtp.port), "sent.db"]
+        self.mailer = stack.start("mailer", command, mailer)
+
+        self.node = Node(stack, {"ottla.sql.allowed.targets": mailer})
+        self.node.cli("topic", "create", "activity")
+        self.node.sql(render(HERE / "notifications.sql", mailer=mailer))
+
+    def mails(self) -> dict[Path, EmailMessage]:
+        files = sorted(self.maildir.glob("new/*"))
+        return {file: email.message_from_bytes(file.read_bytes(), policy=email.policy.default) for file in files}
+
+
+def random_event(recipient: str, happened: datetime) -> Row:
+    text = random.choice([None, None, random.choice(COMMENTS)])
+    return {
+        "recipient": recipient,
+        "actor": random.choice(PEOPLE),
+        "kind": "comment" if text else "like",
+        "text": text,
+        "happened": happened.isoformat(timespec="milliseconds"),
+    }
+
+
+def example(stack: Stack) -> None:
+    notifications = Notifications(stack)
+    node = notifications.node
+    announce({"events": node.hint("SELECT * FROM activity"), "mails": notifications.maildir, "console": node.url})
+    shown: set[Path] = set()
+    for _ in stack.ticks(0.5):
+        recipient = random.choice(["kim", "lou", "max"]) + "@example.com"
+        node.produce("activity", [random_event(recipient, datetime.now(UTC))])
+        for file, mail in notifications.mails().items():
+            if file not in shown:
+                shown.add(file)
+                print(mail["To"], mail["Subject"], mail.get_content().strip(), sep=" | ", flush=True)
+
+
+if __name__ == "__main__":
+    main(example)
