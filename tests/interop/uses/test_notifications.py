@@ -1,0 +1,81 @@
+import random
+from collections import defaultdict
+from datetime import datetime, timedelta
+
+from faults import START, UseTest, await_job, freeze, kill, restart, thaw, window_start
+
+from examples.notifications.run import Notifications, random_event
+from examples.stack import wait_for
+
+RECIPIENTS = [f"user-{number}@example.com" for number in range(8)]
+# The watermark of an idle topic advances with the clock. It does not get this far during the test.
+ROUND = timedelta(hours=1)
+
+
+class NotificationsTest(UseTest):
+    def test_each_digest_is_mailed_once_after_kills_of_the_node_the_mailer_and_the_smtp_server(self):
+        self.run_in_stack(self.scenario)
+
+    def scenario(self, stack):
+        use = Notifications(stack)
+        node, mailer, smtp = use.node, use.mailer, use.smtp
+        events = []
+
+        def logged(word):
+            return mailer.log.read_text().count(f"] {word}")
+
+        def produce_round(number):
+            """Its last event closes three windows, and is in the first window of the next round."""
+            times = [START + number * ROUND + timedelta(seconds=step / 4) for step in range(120)]
+            times.append(START + (number + 1) * ROUND)
+            batch = [random_event(random.choice(RECIPIENTS), time) for time in times]
+            events.extend(batch)
+            node.produce("activity", batch)
+
+        def interrupt_round(number):
+            """Returns while the mailer waits for the SMTP server, and further digests wait for the mailer."""
+            expected = len(digests(events[:-1]))
+            wait_for("the mails of the closed windows", lambda: logged("sent") == expected)
+            attempts = logged("sending")
+            freeze(smtp)
+            produce_round(number)
+            wait_for("a mail in transit", lambda: logged("sending") > attempts)
+
+        produce_round(0)
+
+        interrupt_round(1)
+        kill(node.process)
+        thaw(smtp)
+        restart(node.process)
+        wait_for("the repeated request", lambda: logged("duplicate"))
+
+        interrupt_round(2)
+        kill(smtp)
+        await_job(node, "digests", "waiting")
+        restart(smtp)
+
+        interrupt_round(3)
+        kill(mailer)
+        thaw(smtp)
+        restart(mailer)
+
+        def mails():
+            return [(mail["To"], mail["Subject"], mail.get_content().strip()) for mail in use.mails().values()]
+
+        self.assert_becomes("mails", mails, digests(events))
+        self.assert_no_dead_letters(node)
+        print(f"notifications: {len(events)} events, {len(mails())} equal mails, {logged('duplicate')} duplicates")
+
+
+def digests(events):
+    groups = defaultdict(list)
+    for event in events:
+        groups[event["recipient"], window_start(datetime.fromisoformat(event["happened"]), 10)].append(event)
+    return [mail(recipient, group) for (recipient, _), group in groups.items()]
+
+
+def mail(recipient, events):
+    comments = [f"{event['actor']}: {event['text']}" for event in events if event["kind"] == "comment"]
+    people = {event["actor"] for event in events}
+    subject = f"Likes: {len(events) - len(comments)}, comments: {len(comments)}, people: {len(people)}"
+    return recipient, subject, comments[-1] if comments else "No comments."
