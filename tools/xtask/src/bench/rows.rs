@@ -409,6 +409,13 @@ pub(crate) const ROWS: &[Row] = &[
         &[goal("ms, p99", P99_MS, AtMost(250.0))],
     ),
     row(
+        "sql-lookup",
+        sql::lookup,
+        "`SELECT` by key with `POST /sql`, in a job's result with a million keys",
+        &[P50_MS, P99_MS, COUNT],
+        &[goal("ms, p99", P99_MS, AtMost(10.0))],
+    ),
+    row(
         "sql-kill",
         sql::kill,
         "kill -9 of the worker under that load",

@@ -2,6 +2,7 @@
 
 mod isolation;
 mod latency;
+mod lookup;
 mod nexmark;
 mod node;
 mod peer;
@@ -10,6 +11,7 @@ mod window;
 
 pub(super) use isolation::{idle, runaway};
 pub(super) use latency::{kill, latency};
+pub(super) use lookup::lookup;
 pub(super) use nexmark::nexmark;
 pub(super) use state::{large_state, restore};
 pub(super) use window::window;
