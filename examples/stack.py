@@ -130,8 +130,8 @@ class Stack(contextlib.ExitStack):
     def _print_logs(self, _kind: object, error: BaseException | None, _traceback: object) -> None:
         if isinstance(error, Exception):
             for process in self.processes:
-                lines = process.log.read_text(errors="replace").splitlines()[-20:]
-                print(f"--- {process.log.name}", *lines, sep="\n", file=sys.stderr)
+                if lines := process.log.read_text(errors="replace").splitlines()[-20:]:
+                    print(f"--- {process.log.name}", *lines, sep="\n", file=sys.stderr)
 
 
 class Node:

@@ -36,7 +36,8 @@ class Logs:
             run([*command, "-N1"])
         except Failure as failure:
             raise Failure(f"{failure}If omkafka is missing, install it with: {INSTALL_RSYSLOG}") from None
-        self.rsyslog = stack.start("rsyslog", command, self.syslog)
+        stack.start("rsyslog", command, self.syslog)
+        self.connection = stack.enter_context(socket.create_connection(self.syslog))
 
         command = [*stack.java(HERE / "pom.xml"), HERE / "SingleNode.java", "opensearch", str(opensearch.port)]
         self.opensearch = stack.start("opensearch", command, opensearch)
@@ -48,8 +49,7 @@ class Logs:
         """Sends lines to rsyslog, as an application does."""
         layout = "<{priority}>1 {logged} {host} {app} - - - {message}\n"
         text = "".join(layout.format(priority=PRIORITIES[line["level"]], **line) for line in lines)
-        with socket.create_connection(self.syslog) as connection:
-            connection.sendall(text.encode())
+        self.connection.sendall(text.encode())
 
 
 def random_line(logged: datetime) -> Row:

@@ -16,7 +16,7 @@ from datetime import UTC, datetime
 from examples.stack import Failure, Stack, wait_for
 
 # Event times are in the past, and tests choose when they pass the end of a window.
-START = datetime(2026, 1, 1, tzinfo=UTC)
+START = datetime(2020, 1, 1, tzinfo=UTC)
 
 
 class UseTest(unittest.TestCase):

@@ -24,24 +24,16 @@ class NotificationsTest(UseTest):
         def logged(word):
             return mailer.log.read_text().count(f"] {word}")
 
-        def produce_round(number):
-            """Its last event closes three windows, and is in the first window of the next round."""
+        def interrupt_round(number):
+            """Returns while a mail is in transit, further digests wait for it, and a window is open."""
+            wait_for("the mails of the earlier rounds", lambda: logged("sent") >= len(digests(events)))
+            attempts = logged("sending")
+            freeze(smtp)
             times = [START + number * ROUND + timedelta(seconds=step / 4) for step in range(120)]
-            times.append(START + (number + 1) * ROUND)
             batch = [random_event(random.choice(RECIPIENTS), time) for time in times]
             events.extend(batch)
             node.produce("activity", batch)
-
-        def interrupt_round(number):
-            """Returns while the mailer waits for the SMTP server, and further digests wait for the mailer."""
-            expected = len(digests(events[:-1]))
-            wait_for("the mails of the closed windows", lambda: logged("sent") == expected)
-            attempts = logged("sending")
-            freeze(smtp)
-            produce_round(number)
             wait_for("a mail in transit", lambda: logged("sending") > attempts)
-
-        produce_round(0)
 
         interrupt_round(1)
         kill(node.process)
