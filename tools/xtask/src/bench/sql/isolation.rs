@@ -8,8 +8,10 @@ use crate::bench::{Bench, load};
 use crate::clock::{now, sleep};
 use std::time::Duration;
 
-/// The time after a start, or after the last input, before anything is measured. The row `memory` waits as long.
+/// The time after a start before anything is measured. The row `memory` waits as long.
 const SETTLE: Duration = Duration::from_secs(3);
+/// The time after the last input. The node writes indexes and snapshots of its partitions some seconds later.
+const QUIET: Duration = Duration::from_secs(20);
 const IDLE_PAGES: u32 = 1_000;
 /// The join has to test 10⁹ pairs of these.
 const RUNAWAY_CLICKS: u32 = 100_000;
@@ -33,7 +35,7 @@ fn idle_job(node: &Node, seconds: u32) -> Result<Sample, String> {
     node.broker.create("input", 1, &[])?;
     node.click("input", IDLE_PAGES, IDLE_PAGES, 0)?;
     node.run(&totals("input", "totals"))?;
-    sleep(SETTLE);
+    sleep(QUIET);
     let worker = node.worker()?;
     let written = || Ok::<_, String>(written_by(worker)? + written_by(node.broker.pid())?);
     let (bytes, cpu) = (written()?, cpu_of(worker)?);

@@ -1,4 +1,4 @@
-//! The rows of SQL jobs. Each starts a node with default settings, which holds the topics of the peers too.
+//! The rows of SQL jobs. Each starts a node, which holds the topics of the peers too.
 
 mod isolation;
 mod latency;

@@ -21,7 +21,8 @@ impl Node {
     /// Starts a node on an empty directory. That deletes the data of the row before.
     pub(super) fn start(bench: &mut Bench) -> Result<Self, String> {
         bench.stop_all();
-        Ok(Self { broker: Broker::start(On::Ours, &bench.fresh_dir("sql")?, &[])? })
+        // Event times are fixed, and older than the default retention.
+        Ok(Self { broker: Broker::start(On::Ours, &bench.fresh_dir("sql")?, &["log.retention.ms=-1"])? })
     }
 
     /// Runs `load sql COMMAND` on a topic.
