@@ -27,6 +27,7 @@ mod sql;
 mod starved;
 mod streams;
 mod unit;
+mod uses;
 
 use crate::shell::{has, run, say};
 use lanes::{Lane, LaneResult, Schedule};
@@ -146,6 +147,14 @@ const LANES: &[Lane] = &[
         run: console::run,
     },
     Lane {
+        name: uses::NAME,
+        what: "the examples with their real peers, while nodes and peers are killed; in long runs also those with a JVM",
+        needs: uses::NEEDS,
+        minutes: 1,
+        schedule: Schedule::Waiting,
+        run: uses::run,
+    },
+    Lane {
         name: "mirrors",
         what: "topics copied from Apache Kafka, byte for byte, while our node is killed",
         needs: &[("kcat", "kcat"), ("java", "default-jdk-headless"), ("mvn", "maven")],
@@ -214,7 +223,7 @@ const LANES: &[Lane] = &[
 /// Runs the lanes that the arguments name, or all.
 pub(crate) fn main(arguments: &[&str]) -> Result<(), String> {
     let selection = Selection::parse(arguments)?;
-    provide(&selection.lanes, selection.installs)?;
+    provide(&selection)?;
     let ended = match selection.lanes.as_slice() {
         [lane] => vec![lane.run_here(selection.extent)],
         lanes => lanes::run_all(lanes, selection.extent),
@@ -256,6 +265,12 @@ impl Selection {
         }
         Ok(selection)
     }
+
+    fn needs(&self) -> impl Iterator<Item = &'static (&'static str, &'static str)> {
+        let has_jvm_peers = self.extent.is_long && self.lanes.iter().any(|lane| lane.name == uses::NAME);
+        let of_lanes = self.lanes.iter().flat_map(|lane| lane.needs);
+        COMPILER_NEEDS.iter().chain(of_lanes).chain(if has_jvm_peers { uses::LONG_NEEDS } else { &[] })
+    }
 }
 
 fn find(name: &str) -> Result<&'static Lane, String> {
@@ -265,8 +280,8 @@ fn find(name: &str) -> Result<&'static Lane, String> {
 }
 
 /// Makes sure that the lanes have the programs they need; a lane is never skipped because one is missing.
-fn provide(lanes: &[&Lane], install: bool) -> Result<(), String> {
-    let needs = COMPILER_NEEDS.iter().chain(lanes.iter().flat_map(|lane| lane.needs));
+fn provide(selection: &Selection) -> Result<(), String> {
+    let needs = selection.needs();
     let mut missing: Vec<&str> =
         needs.filter(|(program, _)| !has(program)).map(|(_, package)| *package).collect();
     missing.sort_unstable();
@@ -275,7 +290,7 @@ fn provide(lanes: &[&Lane], install: bool) -> Result<(), String> {
         return Ok(());
     }
     let packages = missing.join(" ");
-    if !install {
+    if !selection.installs {
         return Err(format!(
             "the tests need more programs: run `apt-get install {packages}`, or `cargo xtask test --install` as root"
         ));
