@@ -113,6 +113,10 @@ bugs! {
     F7 Cluster "Truncate a compacted partition in a failback instead of copying it again.",
     F8 Cluster "Promote a mirror topic without copying the group offsets once more.",
     F9 Cluster "Ignore the log start offset of a mirror topic's source.",
+    G1 Node "Write a job's local store before its transaction has committed.",
+    G2 Node "Replay a job's state topic before the previous worker is fenced.",
+    G3 Node "Start a job without the watermarks of its checkpoint.",
+    G4 Node "Count an unreachable partition as idle.",
 }
 
 #[cfg(feature = "sim")]

@@ -140,7 +140,12 @@ impl Describe {
             ("memory bytes", known(*memory_bytes)),
             ("restarts", restarts.to_string()),
         ];
-        rows.iter().try_for_each(|(name, value)| say(&format!("{name:<13} {}", visible(value))))?;
+        let slots = job.status.slots.iter().map(|slot| {
+            let bytes = slot.retained_bytes.map_or_else(String::new, |bytes| format!(" {bytes} bytes of"));
+            ("slot", format!("{}, which retains{bytes} WAL", slot.name))
+        });
+        let mut rows = rows.into_iter().chain(slots);
+        rows.try_for_each(|(name, value)| say(&format!("{name:<13} {}", visible(&value))))?;
         say("")?;
         job.sql().lines().try_for_each(|line| say(&visible(&line.replace('\t', "    "))))
     }

@@ -8,11 +8,14 @@ mod dev;
 mod eventually;
 mod with_worker {
     mod connectors;
+    mod driven;
+    mod faults;
     mod files;
     mod http;
     mod jobs;
     mod node;
     mod postgres;
+    mod postgres_cdc;
     mod recovery;
     mod topics;
 }

@@ -37,7 +37,7 @@ function row([name, inputs, output, state, rate, share, detail = null], i) {
     dead_letters: i % 50 === 2 ? 17 : 0,
   };
   return {
-    ...{ name, owner: 'User:jana', node: 3, inputs, output, is_connector: output === TARGET, state, detail, revision: 1, restarts: 0 },
+    ...{ name, owner: 'User:jana', node: 3, inputs, output, is_connector: output === TARGET, state, detail, revision: 1, restarts: 0, slots: [] },
     sql: `CREATE TABLE ${name} AS\nSELECT merchant, SUM(amount) AS amount\nFROM \`${inputs[0]}\`\nWHERE amount > 0\nGROUP BY merchant;`,
     ...Object.fromEntries(Object.entries(figures).map(([key, value]) => [key, isKnown ? value : null])),
   };

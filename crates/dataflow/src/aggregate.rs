@@ -231,6 +231,11 @@ impl Stateful for Aggregate {
         Ok(())
     }
 
+    fn cached_bytes(&self) -> usize {
+        let key = self.changed.last().map_or(0, |group| group.key.len());
+        self.changed.len() * (size_of::<Group>() + key + self.aggregators.len() * size_of::<Accumulator>())
+    }
+
     fn waits_for_watermark(&self) -> bool {
         self.windows.as_ref().is_some_and(|(_, timers)| timers.has_entries())
     }

@@ -52,6 +52,11 @@ pub struct Evaluated {
 }
 
 impl Evaluated {
+    /// The positions of the records that have rows.
+    pub fn origins(&self) -> impl Iterator<Item = usize> {
+        (0..self.changes.len()).filter_map(|row| self.changes.origin(row))
+    }
+
     /// The watermark of the partition after these records.
     #[must_use]
     pub const fn watermark(&self) -> i64 {
@@ -165,6 +170,22 @@ impl Dataflow {
         self.nodes
             .iter()
             .any(|node| matches!(&node.operator, Operator::Stateful(one) if one.waits_for_watermark()))
+    }
+
+    /// About the size of the changes to the state since they were last taken, with those that the next flush adds.
+    #[must_use]
+    pub fn changed_bytes(&self) -> usize {
+        let cached =
+            |node: &Node| if let Operator::Stateful(one) = &node.operator { one.cached_bytes() } else { 0 };
+        self.state.changed_bytes() + self.nodes.iter().map(cached).sum::<usize>()
+    }
+
+    /// Whether a filter is among the stateless operators above a source.
+    #[must_use]
+    pub fn filters(&self, source: NodeId) -> bool {
+        path(&self.nodes, Some(Edge(source, 0)))
+            .take_while(|step| matches!(step, Operator::Stateless(_)))
+            .any(|step| matches!(step, Operator::Stateless(Stateless::Filter(_))))
     }
 
     /// Whether more input from a source cannot change the result, because a `LIMIT` above it is reached.

@@ -26,6 +26,11 @@ pub trait Stateful {
         false
     }
 
+    /// About the size of what its next flush writes to the state.
+    fn cached_bytes(&self) -> usize {
+        0
+    }
+
     /// Whether more input cannot change its output.
     fn is_satisfied(&self) -> bool {
         false

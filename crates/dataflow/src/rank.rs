@@ -232,6 +232,13 @@ impl Stateful for Rank {
         Ok(())
     }
 
+    fn cached_bytes(&self) -> usize {
+        let size = |(key, one): (&Vec<u8>, &Partition)| {
+            size_of::<Partition>() + key.len() + one.candidates.first().map_or(0, |row| row.columns.len())
+        };
+        self.changed.len() * self.changed.last_key_value().map_or(0, size)
+    }
+
     fn waits_for_watermark(&self) -> bool {
         self.ranking.window_end.is_some() && self.windows.has_entries()
     }

@@ -9,7 +9,8 @@ use crate::{BATCH_ROWS, window};
 use arrow::array::Int8Array;
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion_common::Result;
-use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, VecDeque};
 
 /// A session that has not been emitted.
 struct Window {
@@ -56,6 +57,7 @@ impl Session {
         })
     }
 
+    /// By their ends.
     fn load(&self, key: &[u8], state: &State) -> Result<Vec<Window>> {
         let value = state.get(&self.windows.key(&[key]))?.unwrap_or_default();
         let (mut reader, mut windows) = (Reader(&value), Vec::new());
@@ -64,6 +66,7 @@ impl Session {
             let parts = (0..reader.int::<usize>()?).map(|_| reader.int()).collect::<Result<_>>()?;
             windows.push(Window { start, end, parts });
         }
+        windows.sort_by_key(|window| window.end);
         Ok(windows)
     }
 
@@ -89,9 +92,8 @@ impl Session {
 /// Adds a time to the sessions of a key, and returns the part for its row. `None` if it is late.
 fn merge(windows: &mut Vec<Window>, mut merged: Window, watermark: i64) -> Option<i64> {
     let (start, end, new_part) = (merged.start, merged.end, merged.parts.pop());
-    for other in
-        windows.extract_if(.., |other| other.end - 1 > watermark && other.start <= end && start <= other.end)
-    {
+    let first = windows.partition_point(|other| other.end < start || other.end - 1 <= watermark);
+    for other in windows.extract_if(first.., |other| other.start <= end) {
         (merged.start, merged.end) = (merged.start.min(other.start), merged.end.max(other.end));
         merged.parts.extend(other.parts);
     }
@@ -101,7 +103,7 @@ fn merge(windows: &mut Vec<Window>, mut merged: Window, watermark: i64) -> Optio
     merged.parts.extend(new_part.filter(|_| merged.parts.is_empty()));
     merged.parts.sort_unstable();
     let part = merged.parts.last().copied();
-    windows.push(merged);
+    windows.insert(windows.partition_point(|other| other.end <= merged.end), merged);
     part
 }
 
@@ -142,10 +144,14 @@ impl Stateful for Session {
         }
         let mut rows = Vec::new();
         while let due @ [_, ..] = &cx.take_due(&mut self.timers)?[..] {
+            let mut open: BTreeMap<&[u8], VecDeque<Window>> = BTreeMap::new();
             for timer in due {
-                let mut windows = self.load(&timer.name, cx.state())?;
-                let closed: Vec<_> = windows.extract_if(.., |window| window.end - 1 == timer.time).collect();
-                self.store(&timer.name, &windows, cx.state());
+                let windows = match open.entry(&timer.name) {
+                    Entry::Occupied(known) => known.into_mut(),
+                    Entry::Vacant(new) => new.insert(self.load(&timer.name, cx.state())?.into()),
+                };
+                let count = windows.partition_point(|window| window.end - 1 <= timer.time);
+                let closed: Vec<_> = windows.drain(..count).collect();
                 for (window, part) in
                     closed.iter().flat_map(|window| window.parts.iter().map(move |part| (window, part)))
                 {
@@ -160,6 +166,7 @@ impl Stateful for Session {
                     self.emit(&mut rows, cx)?;
                 }
             }
+            open.into_iter().for_each(|(key, mut left)| self.store(key, left.make_contiguous(), cx.state()));
         }
         self.emit(&mut rows, cx)
     }

@@ -139,7 +139,12 @@ impl State {
 
     /// The entries whose keys begin with a prefix, in ascending order.
     pub fn prefixed(&self, prefix: &[u8]) -> impl Iterator<Item = Result<Entry>> + use<'_> {
-        self.range(prefix, &after(prefix), false)
+        self.prefixed_from(prefix, &[])
+    }
+
+    /// Those of them from a key on.
+    pub fn prefixed_from(&self, prefix: &[u8], from: &[u8]) -> impl Iterator<Item = Result<Entry>> + use<'_> {
+        self.range(from.max(prefix), &after(prefix), false)
     }
 
     /// The entries from a key up to and without another.

@@ -38,7 +38,7 @@ pub struct Job {
     pub owner: String,
     /// What its worker plans, as JSON.
     pub definition: String,
-    /// The topics that it reads.
+    /// The topics that it reads, and the URLs of tables in other systems.
     pub inputs: Vec<String>,
     /// The topic that it writes, or a description of its connector.
     pub output: String,

@@ -9,7 +9,7 @@ pub mod protocol;
 mod status;
 
 pub use admin::{Action, Job, alter, declarations, describe, describe_one};
-pub use status::{Position, State, Status};
+pub use status::{Position, Slot, State, Status};
 pub use wire::alter_sql_job::AlterSqlJobRequest;
 
 /// The name of a job's dead-letter topic.

@@ -9,8 +9,10 @@ use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
 
 /// The name of the program.
 pub const PROGRAM: &str = "ottla-sql";
-/// The longest line of a worker, and the most that is kept of what it prints when it crashes.
+/// The longest line of a worker, and of one that a node has started, which holds it in its own memory.
 const LINE_BYTES_MAX: u64 = 64 << 20;
+const NODE_LINE_BYTES_MAX: u64 = 8 << 20;
+/// The most that is kept of what a worker prints when it crashes.
 const CRASH_BYTES_MAX: usize = 2_000;
 
 /// A running worker. It is killed when this is dropped.
@@ -21,6 +23,7 @@ pub struct Worker {
     errors: ChildStderr,
     crash: Vec<u8>,
     line: Vec<u8>,
+    line_bytes_max: u64,
 }
 
 /// Why a worker has ended without an error event.
@@ -56,7 +59,8 @@ impl Worker {
     pub async fn start(request: &Request) -> Result<Self, String> {
         let program = program()?;
         let mut command = Command::new(&program);
-        if request.cluster.as_ref().is_some_and(|cluster| cluster.socket.is_some()) {
+        let is_of_node = request.cluster.as_ref().is_some_and(|cluster| cluster.socket.is_some());
+        if is_of_node {
             let kept = ["SSL_CERT_FILE", "SSL_CERT_DIR", "LD_LIBRARY_PATH"]
                 .map(|name| Some((name, std::env::var_os(name)?)));
             command.env_clear().envs(kept.into_iter().flatten());
@@ -72,7 +76,9 @@ impl Worker {
         let pipes = child.stdin.take().zip(child.stdout.take()).zip(child.stderr.take());
         let ((requests, events), errors) = pipes.ok_or("the worker has no pipes")?;
         let events = BufReader::with_capacity(64 << 10, events);
-        let mut worker = Self { child, requests, events, errors, crash: Vec::new(), line: Vec::new() };
+        let line_bytes_max = if is_of_node { NODE_LINE_BYTES_MAX } else { LINE_BYTES_MAX };
+        let mut worker =
+            Self { child, requests, events, errors, crash: Vec::new(), line: Vec::new(), line_bytes_max };
         worker.send(request).await;
         Ok(worker)
     }
@@ -93,7 +99,8 @@ impl Worker {
     pub async fn next(&mut self) -> Option<Vec<u8>> {
         let (mut buffer, mut is_open) = ([0; 512], true);
         loop {
-            let mut events = (&mut self.events).take(LINE_BYTES_MAX.saturating_sub(self.line.len() as u64));
+            let mut events =
+                (&mut self.events).take(self.line_bytes_max.saturating_sub(self.line.len() as u64));
             tokio::select! {
                 // A worker that crashes may leave half a line.
                 _ = events.read_until(b'\n', &mut self.line) => return self.line.ends_with(b"\n").then(|| std::mem::take(&mut self.line)),
@@ -117,10 +124,10 @@ impl Worker {
     /// # Errors
     /// If it has not succeeded.
     pub async fn finish(mut self) -> Result<(), Crash> {
-        if self.line.len() as u64 >= LINE_BYTES_MAX {
+        if self.line.len() as u64 >= self.line_bytes_max {
             return Err(Crash::Other(format!(
                 "a row of the result has more than {} MiB",
-                LINE_BYTES_MAX >> 20
+                self.line_bytes_max >> 20
             )));
         }
         let _closed = self.errors.take(CRASH_BYTES_MAX as u64).read_to_end(&mut self.crash).await;

@@ -87,6 +87,8 @@ pub struct Task {
     pub allowed_targets: Option<Vec<(String, u16)>>,
     /// Whether the worker only ends the last transaction, and reports the status.
     pub is_paused: bool,
+    /// Inputs that the job no longer has. If there are any, the worker only drops their replication slots.
+    pub released: Vec<String>,
 }
 
 /// What a worker tells its parent.

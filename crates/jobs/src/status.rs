@@ -35,6 +35,20 @@ pub struct Position {
     pub offset: i64,
 }
 
+/// A replication slot from which a job reads the changes of a PostgreSQL table.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Slot {
+    /// Its name in PostgreSQL.
+    pub name: String,
+    /// The WAL that PostgreSQL retains for it.
+    pub retained_bytes: Option<u64>,
+    /// When the job last asked for the end of the WAL, in milliseconds since 1970.
+    pub checked_ms: Option<i64>,
+    /// The results of all changes before this time are written.
+    pub complete_ms: Option<i64>,
+}
+
 /// The status of a job as of its last commit. `None` is unknown. Nodes of two releases exchange it, so fields are only added.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -65,6 +79,8 @@ pub struct Status {
     pub restarts: u64,
     /// All results of the records before these are written. Empty if unknown.
     pub positions: Vec<Position>,
+    /// One for each table that it reads from PostgreSQL.
+    pub slots: Vec<Slot>,
 }
 
 impl State {
@@ -79,7 +95,8 @@ impl Status {
     /// The same figures, of a job that is not processing.
     #[must_use]
     pub fn stopped(self, state: State, detail: Option<String>) -> Self {
-        Self { state, detail, lag: None, is_current: false, memory_bytes: None, ..self }
+        let slots = self.slots.into_iter().map(|slot| Slot { retained_bytes: None, ..slot }).collect();
+        Self { state, detail, lag: None, is_current: false, memory_bytes: None, slots, ..self }
     }
 
     /// As a broker holds it.

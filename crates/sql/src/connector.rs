@@ -16,6 +16,8 @@ pub enum Connector {
     OpenSearch,
     /// They are written to a table of PostgreSQL.
     Jdbc,
+    /// They are read from a table of PostgreSQL, and follow its changes.
+    PostgresCdc,
 }
 
 /// How a row is the value of a record.
@@ -34,13 +36,14 @@ pub enum Format {
 /// The prefix of the options with the headers of an HTTP sink.
 pub const HEADER_PREFIX: &str = "http.sink.header.";
 
-const CONNECTORS: [(&str, Connector); 6] = [
+const CONNECTORS: [(&str, Connector); 7] = [
     ("kafka", Connector::Kafka),
     ("upsert-kafka", Connector::UpsertKafka),
     ("http", Connector::Http),
     ("opensearch", Connector::OpenSearch),
     ("opensearch-2", Connector::OpenSearch),
     ("jdbc", Connector::Jdbc),
+    ("postgres-cdc", Connector::PostgresCdc),
 ];
 const FORMATS: [(&str, Format); 4] = [
     ("json", Format::Json),
@@ -69,6 +72,7 @@ impl Connector {
             Self::Http => &["url"],
             Self::OpenSearch => &["hosts", "index"],
             Self::Jdbc => &["url", "table-name", "username"],
+            Self::PostgresCdc => &["hostname", "username", "database-name", "table-name"],
         }
     }
 }
@@ -88,7 +92,7 @@ pub(crate) fn is_secret(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
     let has = |words: &[&str]| words.iter().any(|word| key.contains(word));
     match key.strip_prefix(HEADER_PREFIX) {
-        Some(_) => has(&["auth", "key", "token", "secret", "password", "cookie"]),
+        Some(_) => has(&["auth", "key", "token", "secret", "password", "cookie", "sign", "credential"]),
         None => {
             key == "password"
                 || (key.contains('.')
@@ -99,7 +103,7 @@ pub(crate) fn is_secret(key: &str) -> bool {
 }
 
 impl Setting {
-    fn choose<T: Copy>(&self, allowed: &[(&str, T)]) -> Result<T> {
+    pub(crate) fn choose<T: Copy>(&self, allowed: &[(&str, T)]) -> Result<T> {
         let Self { key, value, span } = self;
         allowed.iter().find(|(name, _)| name == value).map(|(_, chosen)| *chosen).ok_or_else(|| {
             let names: Vec<_> = allowed.iter().map(|(name, _)| *name).collect();
@@ -119,6 +123,8 @@ impl Table {
         for option in options.iter().filter(|option| option.key != "connector") {
             warnings.extend(if self.connector.is_topic() {
                 self.topic_option(option)?
+            } else if self.connector == Connector::PostgresCdc {
+                self.capture_option(option)?
             } else {
                 self.sink_option(option)?
             });
@@ -130,6 +136,7 @@ impl Table {
             )));
         }
         match (chosen, self.format) {
+            (Some(Connector::PostgresCdc), _) => self.complete_capture().map(|()| warnings),
             (Some(Connector::UpsertKafka), Format::Debezium) => {
                 Err(Error::new("debezium-json needs the connector kafka"))
             }
@@ -212,6 +219,7 @@ impl Table {
             .at(*span));
         }
         self.options.insert(key.clone(), value.clone());
-        Ok(None)
+        let has_query = self.connector == Connector::Http && key == "url" && value.contains('?');
+        Ok(has_query.then(|| "the 'url' is stored and shown as it is: put a token into a header".to_owned()))
     }
 }

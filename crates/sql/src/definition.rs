@@ -1,6 +1,5 @@
 //! The definition of a job, as the cluster stores it: its statement, and all that planning it needs.
 
-use crate::connector::is_secret;
 use crate::parser::{Kind, Write, parse_one};
 use crate::plan::{Job, Planner, Relations};
 use crate::session::{Catalog, Mode, OnError, Topic};
@@ -8,7 +7,7 @@ use crate::{Error, Result};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The secret options of a job's target.
+/// The secret options of a job's connectors.
 pub type Secrets = BTreeMap<String, String>;
 
 /// It has no secrets. Fields are only added, with a default.
@@ -37,8 +36,8 @@ impl Definition {
     pub fn plan(&self, secrets: &Secrets) -> Result<Job> {
         let (relations, write) = self.parse()?;
         let mut job = Planner::new(&relations, self, Mode::Follow).job(&write)?;
-        for (key, value) in job.target.options.iter_mut().filter(|(key, _)| is_secret(key)) {
-            *value = secrets.get(key).cloned().unwrap_or_default();
+        for (key, value) in job.secrets() {
+            *value = secrets.get(&key).cloned().unwrap_or_default();
         }
         Ok(job)
     }

@@ -273,6 +273,11 @@ impl Export<'_> {
 }
 
 fn refuse(job: &Job, text: &str) -> Result<()> {
+    if job.inputs().any(|table| table.connector == Connector::PostgresCdc) {
+        return Err(Error::new(
+            "a job with postgres-cdc cannot be exported: copy the table to a topic, and export a job that reads that",
+        ));
+    }
     let lacks = [
         (
             job.query.sources.iter().any(|source| source.reading == Reading::Lookup),

@@ -4,6 +4,7 @@
 //! from DataFusion's, so every operator and function is typed in [`functions`], and anything else is rejected by name.
 #![forbid(unsafe_code)]
 
+mod capture;
 mod connector;
 mod definition;
 mod error;

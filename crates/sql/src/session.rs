@@ -1,6 +1,6 @@
 //! Runs statements, and remembers the tables, views and settings that they define.
 
-use crate::connector::{Format, is_secret};
+use crate::connector::Format;
 use crate::definition::{Definition, Secrets};
 use crate::parser::{IfExists, Kind, Relation, Setting, Statement, Write};
 use crate::plan::{Planner, Query, Relations};
@@ -233,7 +233,7 @@ impl Session {
         (write, statement): (&Write, String),
         if_exists: IfExists,
     ) -> Result<NewJob> {
-        let job = planner.job(write)?;
+        let mut job = planner.job(write)?;
         if job.query.is_unbounded && self.ttl_millis.is_none() {
             planner.warnings.push(UNBOUNDED.to_owned());
         }
@@ -249,7 +249,7 @@ impl Session {
             ttl_millis: self.ttl_millis,
             generation: 0,
         };
-        let secrets = job.target.options.into_iter().filter(|(key, _)| is_secret(key)).collect();
+        let secrets = job.secrets().map(|(key, value)| (key, value.clone())).collect();
         Ok(NewJob {
             name: self.job_name.clone().unwrap_or_else(|| write.target.value.clone()),
             definition,

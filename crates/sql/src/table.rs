@@ -76,7 +76,7 @@ impl Hidden {
 pub struct Table {
     /// Its name in SQL.
     pub name: String,
-    /// The topic with its records.
+    /// The topic with its records, or the URL of a table in another system.
     pub topic: String,
     /// Whether a `CREATE TABLE` has declared it. Otherwise its columns are inferred.
     pub is_declared: bool,
@@ -90,6 +90,8 @@ pub struct Table {
     pub key: Vec<String>,
     /// The options of a connector that is not a topic.
     pub options: BTreeMap<String, String>,
+    /// Whether it declares a `WATERMARK`.
+    pub(crate) has_watermark: bool,
     /// Whether its watermark advances with the wall clock while it is idle.
     pub advances_when_idle: bool,
     /// `scan.startup.mode` is `latest-offset`.
@@ -115,6 +117,7 @@ impl Table {
             has_iso_times: false,
             key: Vec::new(),
             options: BTreeMap::new(),
+            has_watermark: false,
             advances_when_idle: false,
             starts_at_end: false,
             is_bounded: false,
@@ -129,14 +132,22 @@ impl Table {
     }
 
     /// The columns that are not hidden.
-    pub(crate) fn fields(&self) -> &[FieldRef] {
+    #[must_use]
+    pub fn fields(&self) -> &[FieldRef] {
         &self.schema.fields()[..self.field_count()]
+    }
+
+    /// The value of an option of its connector. Empty if that is not set.
+    #[must_use]
+    pub fn option(&self, key: &str) -> &str {
+        self.options.get(key).map_or("", String::as_str)
     }
 
     /// Whether its rows can be updated and deleted.
     #[must_use]
     pub fn is_updating(&self) -> bool {
-        self.connector == Connector::UpsertKafka || self.format == Format::Debezium
+        matches!(self.connector, Connector::UpsertKafka | Connector::PostgresCdc)
+            || self.format == Format::Debezium
     }
 
     /// The `CREATE TABLE` that gives a topic with its name these columns, this key and this format.

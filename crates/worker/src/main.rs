@@ -9,17 +9,20 @@ mod cluster;
 mod decode;
 mod editor;
 mod encode;
+mod goal;
 mod infer;
 mod job;
 mod manage;
 mod parent;
 mod pipeline;
+mod postgres;
 mod query;
 mod schemas;
 mod script;
 mod sink;
 mod source;
 mod stop;
+mod targets;
 
 use cluster::Cluster;
 use jobs::protocol::{Event, Request};
@@ -38,6 +41,8 @@ fn main() -> ExitCode {
         return editor::run().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
     }
     let thread = std::thread::Builder::new().name("sql".to_owned()).stack_size(STACK_BYTES).spawn(|| {
+        #[cfg(feature = "planted")]
+        plant();
         let parent = Parent::new();
         let outcome = parent.request().map_err(Stop::from).and_then(|request| run(&parent, &request));
         let has_succeeded = outcome.map_err(|stop| parent.send(&Event::from(stop))).is_ok();
@@ -48,6 +53,13 @@ fn main() -> ExitCode {
     } else {
         ExitCode::FAILURE
     }
+}
+
+#[cfg(feature = "planted")]
+#[expect(clippy::disallowed_methods, reason = "a test sets it")]
+fn plant() {
+    let name = std::env::var("OTTLA_PLANTED").unwrap_or_default();
+    base::plant::arm(base::plant::Bug::ALL.iter().copied().find(|bug| format!("{bug:?}") == name));
 }
 
 fn run(parent: &Parent, request: &Request) -> Result<(), Stop> {

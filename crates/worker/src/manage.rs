@@ -1,8 +1,9 @@
 //! What statements do to jobs: creates the target of a new one, replaces, drops, lists, exports, and waits for them.
 
 use crate::cluster::Cluster;
+use crate::goal::Goal;
 use crate::parent::Parent;
-use crate::source::stable_ends;
+use crate::source::{Extent, Reader as _, Topic};
 use crate::stop::Stop;
 use crate::{clock, sink};
 use client::{NewTopic, OffsetSpec};
@@ -28,8 +29,9 @@ pub(crate) fn definition(json: &str) -> Result<Definition> {
     })
 }
 
+/// The topics that a job reads.
 fn inputs(job: &Job) -> BTreeSet<&str> {
-    job.query.sources.iter().filter_map(|source| Some(source.table.as_ref()?.topic.as_str())).collect()
+    job.inputs().filter(|table| table.connector.is_topic()).map(|table| table.topic.as_str()).collect()
 }
 
 impl Manager<'_> {
@@ -81,7 +83,10 @@ impl Manager<'_> {
             name: name.as_str().into(),
             revision: old.as_ref().map_or(-1, |old| old.revision),
             secrets: (!secrets.is_empty()).then(|| serde_json::json!(secrets).to_string().into()),
-            inputs: inputs(&job).into_iter().map(Into::into).collect(),
+            inputs: BTreeSet::from_iter(job.inputs().map(|table| &*table.topic))
+                .into_iter()
+                .map(Into::into)
+                .collect(),
             output: if job.target.connector.is_topic() {
                 job.target.topic.clone()
             } else {
@@ -95,9 +100,13 @@ impl Manager<'_> {
         };
         let done = match &old {
             None => "created",
-            Some(_) if if_exists == IfExists::Keep => {
+            Some(old) if if_exists == IfExists::Keep => {
                 self.notice(format!("job {name} exists, and stays as it is"))?;
-                return if self.request.wait { self.wait(&name, -1) } else { Ok(()) };
+                return if self.request.wait {
+                    self.wait(&name, &self::definition(&old.definition)?.plan(&Secrets::new())?, -1)
+                } else {
+                    Ok(())
+                };
             }
             // INSERT INTO has no OR REPLACE, so it replaces the job that writes the same target.
             Some(old)
@@ -136,13 +145,16 @@ impl Manager<'_> {
             )));
         }
         self.notice(format!("job {name} {done}"))?;
-        self.wait(&name, revision)
+        self.wait(&name, &job, revision)
     }
 
     fn prepare_replacement(&self, job: &Job, new: &mut Definition, old: &jobs::Job) -> Result<&'static str> {
         let before = definition(&old.definition)?;
         new.generation = before.generation + u32::from(self.request.rebuild);
         if self.request.rebuild {
+            if job.key != Key::None && job.target.connector.is_topic() {
+                self.check_rebuilt_target(&job.target.topic, &old.name)?;
+            }
             let stays = match job.key {
                 Key::None => Some("what the job has written stays, so its results are written a second time"),
                 Key::OfRecord | Key::Columns(_) if !job.target.connector.is_topic() => {
@@ -156,11 +168,28 @@ impl Manager<'_> {
         }
         if *new != before && !before.plan(&Secrets::new()).is_ok_and(|before| job.continues(&before)) {
             return Err(Error::new(format!(
-                "the state of the job {} does not fit the new query, which differs in its inputs, its key, the rows that it deletes, or before its last stateful step: --rebuild recomputes it",
+                "the state of the job {} does not fit the new query, which differs in its inputs, its key, the rows that it deletes, the names of a connector's columns, or before its last stateful step: --rebuild recomputes it",
                 old.name
             )));
         }
         Ok("replaced; it keeps its state and positions")
+    }
+
+    /// A rebuild reads the keys of its target, and deletes those that it does not write again.
+    fn check_rebuilt_target(&self, topic: &str, job: &str) -> Result<(), Stop> {
+        let is_other_writer =
+            |other: &jobs::Job| other.name != job && !other.is_connector && other.output == topic;
+        if let Some(other) = self.find(None)?.into_iter().find(is_other_writer) {
+            return Err(Stop::fail(format!(
+                "a rebuild would delete the rows that the job {} writes to {topic}: delete this job, and create it again",
+                other.name
+            )));
+        }
+        let last = Extent { last: Some(1), ..Extent::default() };
+        let read = Topic::open(self.cluster, topic, last)
+            .and_then(|found| found.map(|mut own| own.take(1)).transpose());
+        read.map(drop)
+            .map_err(|stop| Stop::fail(format!("a rebuild has to read {topic}: {}", Error::from(stop))))
     }
 
     /// Checks the topics of a job, and returns the one to create.
@@ -230,11 +259,11 @@ impl Manager<'_> {
     }
 
     /// Waits until a revision after `before` runs, and on request until it has committed the present input.
-    fn wait(&self, name: &str, before: i64) -> Result<()> {
-        let (deadline, mut ends) = (clock::now() + START_TIMEOUT, None);
+    fn wait(&self, name: &str, plan: &Job, before: i64) -> Result<()> {
+        let (deadline, mut goal) = (clock::now() + START_TIMEOUT, None);
         loop {
             let job = self.find(Some(name))?.pop().filter(|job| job.revision > before);
-            let (inputs, status) = job.map(|job| (job.inputs, job.status)).unwrap_or_default();
+            let (exists, status) = (job.is_some(), job.map(|job| job.status).unwrap_or_default());
             let detail = status.detail.as_deref().unwrap_or("it has not reported yet");
             let is_late = clock::now() >= deadline;
             match status.state {
@@ -250,30 +279,14 @@ impl Manager<'_> {
                 State::Finished => return self.report_rejected(name, &status),
                 State::Running if !self.request.wait => return Ok(()),
                 State::Running => {
-                    let ends = match &mut ends {
-                        Some(ends) => ends,
-                        None => ends.insert(
-                            inputs
-                                .into_iter()
-                                .map(|topic| Ok((stable_ends(self.cluster, &topic)?, topic)))
-                                .collect::<Result<Vec<_>, Stop>>()?,
-                        ),
-                    };
-                    let has_reached = |topic: &str, (partition, end): (&i32, &i64)| {
-                        *end == 0
-                            || status.positions.iter().any(|at| {
-                                at.topic == topic && at.partition == *partition && at.offset >= *end
-                            })
-                    };
-                    if !status.positions.is_empty()
-                        && ends.iter().all(|(ends, topic)| ends.iter().all(|end| has_reached(topic, end)))
-                    {
+                    if goal.is_none() {
+                        goal = Goal::now(self.cluster, inputs(plan), &status)?;
+                    }
+                    if goal.as_ref().is_some_and(|goal| goal.is_reached(&status)) {
                         return self.report_rejected(name, &status);
                     }
                 }
-                State::Starting | State::Waiting | State::Unknown
-                    if is_late && status.revision == 0 && inputs.is_empty() =>
-                {
+                State::Starting | State::Waiting | State::Unknown if is_late && !exists => {
                     return Err(Error::new(format!("the job {name} was deleted")));
                 }
                 State::Starting | State::Waiting | State::Unknown if is_late => {

@@ -3,11 +3,11 @@
 use crate::clock;
 use crate::decode::Decoder;
 use crate::schemas::Schemas;
-use crate::source::{Record, Streams, Upserts};
+use crate::source::{Record, Stored, Streams, Upserts};
 use crate::stop::Stop;
 use arrow::array::Int8Array;
 use dataflow::{Changes, Dataflow, END, Lane, NodeId, Output, START, Times, Watermarks};
-use sql::{Error, Reading, Result, Source, Table};
+use sql::{Error, Format, Reading, Result, Source, Table};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -60,7 +60,7 @@ pub(crate) struct Pipeline<'a> {
     schemas: &'a Schemas<'a>,
     observed_at: Instant,
     /// Whether the tables for lookups have been read to their end.
-    has_loaded: bool,
+    pub(crate) has_loaded: bool,
 }
 
 impl Rejected<'_> {
@@ -158,6 +158,30 @@ impl<'a> Pipeline<'a> {
         Ok(changes)
     }
 
+    /// Makes tombstones of the records of an upsert table that its filter drops, so that only matching rows are kept.
+    pub(crate) fn drop_filtered(&self, index: usize, records: &mut [Record]) -> Result<(), Stop> {
+        let Input { node, table, decoder, .. } = &self.inputs[index];
+        if table.format == Format::Debezium || !self.dataflow.filters(*node) {
+            return Ok(());
+        }
+        if decoder.parses_values {
+            self.schemas.fetch(records.iter())?;
+        }
+        let mut rows: Vec<_> =
+            records.iter_mut().filter(|record| record.key.is_some() && record.value.is_some()).collect();
+        for chunk in rows.chunks_mut(self.dataflow.batch_rows(*node)) {
+            let copies: Vec<Record> = chunk.iter().map(|record| Record::clone(record)).collect();
+            let times = Times { watermark: START, latest: END };
+            // A record that fails counts only if it is the latest of its key.
+            let Ok(changes) = decoder.changes(&copies, self.schemas) else { continue };
+            let Ok(evaluated) = self.dataflow.evaluate(*node, changes, times) else { continue };
+            let kept: BTreeSet<usize> = evaluated.origins().collect();
+            let dropped = chunk.iter_mut().enumerate().filter(|(at, _)| !kept.contains(at));
+            dropped.for_each(|(_, record)| record.value = None);
+        }
+        Ok(())
+    }
+
     /// Processes changes of an input. If operators wait for its watermark, they are of one partition.
     pub(crate) fn push(
         &mut self,
@@ -220,7 +244,12 @@ impl<'a> Pipeline<'a> {
         receiver: &mut dyn Receiver,
     ) -> Result<u64, Stop> {
         streams.pause(self.held_back(streams));
-        let (batches, mut count) = (streams.poll(wait)?, 0);
+        self.schemas.forget_missing();
+        let stored = |name: &str| {
+            let input = self.inputs.iter().find(|input| input.table.topic == name)?;
+            Some(Stored(input.upserts.as_ref()?, &self.dataflow.state))
+        };
+        let (batches, mut count) = (streams.poll(wait, stored)?, 0);
         for batch in &batches {
             for index in 0..self.inputs.len() {
                 if self.inputs[index].table.topic == batch.topic {

@@ -36,6 +36,14 @@ pub(crate) fn run(
     on_error: OnError,
 ) -> Result<u64> {
     let Query { mut dataflow, sources, schema, is_updating, .. } = query;
+    let mut inputs = sources.iter().filter_map(|source| source.table.as_ref());
+    if let Some(table) = inputs.find(|table| tables.cluster.is_some() && !table.connector.is_topic()) {
+        return Err(Error::new(format!(
+            "only a job reads the connector {}: CREATE TABLE name AS SELECT * FROM `{}`, and query that",
+            table.connector.name(),
+            table.name
+        )));
+    }
     dataflow.tolerates_errors = on_error == OnError::Skip;
     let mut pipeline = Pipeline::new(dataflow, sources, &tables.schemas, tables.cluster.is_none(), START);
     let mut output = Output { parent, on_error, rows: 0, skipped: 0, has_changed: true };
@@ -80,8 +88,11 @@ fn read(
         let waits_for_end =
             pipeline.inputs[index].upserts.is_some() && pipeline.inputs[index].reading == Reading::Changes;
         while !pipeline.dataflow.is_satisfied(node)
-            && let Some(records) = reader.next()?
+            && let Some(mut records) = reader.next()?
         {
+            if waits_for_end {
+                pipeline.drop_filtered(index, &mut records)?;
+            }
             let changes = pipeline.resolve(index, (&records, &name), output)?;
             if !waits_for_end {
                 pipeline.push(index, (&changes, &name), output)?;

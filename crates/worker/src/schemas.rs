@@ -1,5 +1,6 @@
 //! Turns the value of a record into JSON, by the schema that it names.
 
+use crate::clock;
 use crate::parent::Parent;
 use crate::source::Record;
 use crate::stop::Stop;
@@ -11,17 +12,21 @@ use schema_registry::parsed::Parsed;
 use serde_json::Value;
 use sql::{Error, Result};
 use std::borrow::Cow;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::time::{Duration, Instant};
 
 /// The most schemas that one script looks up. Binary values without a schema can name any number.
 const SCHEMAS_MAX: usize = 1_000;
+const MISSING_FOR: Duration = Duration::from_secs(1);
 
 /// The schemas that records have named so far.
 pub(crate) struct Schemas<'a> {
     parent: &'a Parent,
     known: RefCell<BTreeMap<SchemaRef, Result<Rc<Parsed>>>>,
+    /// When missing schemas were last forgotten.
+    forgotten_at: Cell<Option<Instant>>,
 }
 
 impl<'a> Schemas<'a> {
@@ -29,7 +34,18 @@ impl<'a> Schemas<'a> {
     pub(crate) const HEADER: &'static [u8] = b"__value_schema_id";
 
     pub(crate) const fn new(parent: &'a Parent) -> Self {
-        Self { parent, known: RefCell::new(BTreeMap::new()) }
+        Self { parent, known: RefCell::new(BTreeMap::new()), forgotten_at: Cell::new(None) }
+    }
+
+    /// Missing schemas may be registered later. From the first call on, they do not count for the limit.
+    pub(crate) fn forget_missing(&self) {
+        let mut known = self.known.borrow_mut();
+        if known.len() >= SCHEMAS_MAX
+            || self.forgotten_at.get().is_none_or(|at| clock::now() - at >= MISSING_FOR)
+        {
+            known.retain(|_, parsed| parsed.is_ok());
+            self.forgotten_at.set(Some(clock::now()));
+        }
     }
 
     /// Looks up the schemas of some records. It fails if the registry does, which says nothing about the records.
@@ -39,7 +55,8 @@ impl<'a> Schemas<'a> {
             if known.contains_key(&schema) {
                 continue;
             }
-            if known.len() >= SCHEMAS_MAX {
+            let counts = |parsed: &&Result<_>| parsed.is_ok() || self.forgotten_at.get().is_none();
+            if known.len() >= SCHEMAS_MAX && known.values().filter(counts).count() >= SCHEMAS_MAX {
                 return Err(Stop::Retry(format!("the records name more than {SCHEMAS_MAX} schemas")));
             }
             let path = match schema {

@@ -64,13 +64,14 @@ fn job(cx: &ViewContext<'_>, request: &AlterSqlJobRequest) -> Outcome<Box<SqlJob
         code,
         message: format!("{principal} lacks the permission {permission}."),
     };
-    for topic in &request.inputs {
+    for topic in request.inputs.iter().filter(|input| SqlJob::is_topic(input)) {
         check_topic_name(topic)?;
         access.topic(topic).map_err(|code| lacks(code, format!("Read on the topic {topic}")))?;
     }
-    if request.is_connector {
+    if request.is_connector || !request.inputs.iter().all(|input| SqlJob::is_topic(input)) {
         access.cluster().map_err(|code| lacks(code, "Alter on the cluster, which connectors need".into()))?;
-    } else if !access.topic_for(Operation::Write, &request.output) {
+    }
+    if !request.is_connector && !access.topic_for(Operation::Write, &request.output) {
         return Err(lacks(
             ErrorCode::TopicAuthorizationFailed,
             format!("Write on the topic {}", request.output),

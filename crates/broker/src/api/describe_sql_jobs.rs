@@ -3,6 +3,7 @@
 use super::{Api, Denial, Handled, Need, OnView, Operation, ResourceType, ViewContext};
 use base::PartitionIndex;
 use cluster::config::SqlJob;
+use std::collections::BTreeSet;
 use wire::describe_sql_jobs::{DescribeSqlJobsRequest, DescribeSqlJobsResponse, DescribedSqlJob};
 
 pub(super) struct DescribeSqlJobs;
@@ -23,10 +24,13 @@ impl OnView for DescribeSqlJobs {
     fn handle(cx: &ViewContext<'_>, request: DescribeSqlJobsRequest) -> Handled<DescribeSqlJobsResponse> {
         let (access, principal) = (cx.access::<Self>().silent(), cx.caller.principal.to_string());
         let sees_all = access.cluster().is_ok();
-        let is_wanted = |job: &SqlJob| {
-            request.names.as_ref().is_none_or(|names| names.iter().any(|name| **name == *job.name))
+        let names =
+            request.names.as_ref().map(|names| names.iter().map(|name| &**name).collect::<BTreeSet<_>>());
+        let wanted: Vec<_> = match names {
+            Some(names) => names.into_iter().filter_map(|name| SqlJob::of(&cx.view.image, name)).collect(),
+            None => SqlJob::all(&cx.view.image).collect(),
         };
-        let jobs = SqlJob::all(&cx.view.image).filter(is_wanted).filter_map(|job| {
+        let jobs = wanted.into_iter().filter_map(|job| {
             let output = DescribedSqlJob {
                 name: job.name.as_str().into(),
                 output: job.output.as_str().into(),

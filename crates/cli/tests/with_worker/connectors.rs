@@ -151,3 +151,16 @@ fn documents_are_indexed_and_deleted_with_growing_versions() {
     let (deletion, later) = bulk(&[r#"{"delete":{"status":200}}"#.to_owned()]);
     assert!(deletion == r#"delete "c""# && later > version);
 }
+
+#[test]
+fn all_rows_of_a_record_have_different_keys() {
+    let (server, url, node) = Server::new(&[]);
+    node.say("produce t", "{\"n\":1}\n{\"n\":2}");
+    node.script(&format!("{} UNION ALL SELECT -n FROM t", webhook(&url, "")), &[]);
+    let key = |_| {
+        let request = server.next();
+        request.answer(200, "");
+        header(&request.head, "idempotency-key").to_owned()
+    };
+    assert_eq!((0..4).map(key).collect::<std::collections::BTreeSet<_>>().len(), 4);
+}

@@ -199,6 +199,8 @@ fn a_primary_key_stands_in_for_a_missing_record_key_in_one_partition() {
     node.say("produce t -p 0", &clicks(&[("a", 1), ("b", 2), ("a", 4)]));
     let sum = "CREATE TABLE t (page STRING, n INT, PRIMARY KEY (page) NOT ENFORCED); SELECT SUM(n) FROM t";
     assert_eq!(node.query(sum), "6");
+    node.start(&sum.replace("SELECT SUM(n)", "CREATE TABLE copy AS SELECT *"));
+    assert_eq!(node.query("SELECT * FROM copy ORDER BY page"), "a,4 b,2");
     node.say("produce t -p 1", &clicks(&[("a", 8)]));
     assert!(node.query(sum).contains("needs a key"));
 }
@@ -224,4 +226,61 @@ fn a_script_does_not_replace_its_own_job_by_mistake() {
     );
     assert!(exit == 1 && said.contains("pipeline.name"), "{said}");
     node.shows("SELECT * FROM u", "1");
+}
+
+#[test]
+fn a_key_stays_in_its_partition_until_a_rebuild() {
+    let node = Node::new(&[]);
+    let pages: Vec<_> = ["a", "b", "c", "d", "e", "f"].map(|page| (page, 1)).into();
+    let sql = format!(
+        "{CLICKS} CREATE OR REPLACE TABLE totals AS SELECT page, SUM(n) AS n FROM clicks GROUP BY page"
+    );
+    node.say("produce clicks", &clicks(&pages));
+    node.start(&sql);
+    node.say("topic alter totals -p 5", "");
+    node.say("produce clicks", &clicks(&pages));
+    node.start(&sql);
+    let rows = "SELECT COUNT(*), SUM(n), MAX($partition) > 0 FROM totals";
+    assert_eq!(node.query(rows), "6,12,false");
+    assert_eq!(node.script(&sql, &["--rebuild", "--wait"]).0, 0);
+    assert_eq!(node.query(rows), "6,12,true");
+
+    let other = "SET 'pipeline.name' = 'other'; INSERT INTO totals SELECT UPPER(page), SUM(n) FROM clicks GROUP BY UPPER(page)";
+    node.start(&format!("{CLICKS} {other}"));
+    assert!(node.script(&sql, &["--rebuild"]).1.contains("would delete the rows that the job other writes"));
+}
+
+#[test]
+fn a_filter_or_a_lookup_matches_only_the_latest_row_of_a_key() {
+    let node = Node::new(&[]);
+    node.say("topic create users --config cleanup.policy=compact", "");
+    let user = |id: i32, tier: &str| format!("{id}|{{\"id\":{id},\"tier\":\"{tier}\"}}\n");
+    node.say(
+        "produce users -K |",
+        &[user(1, "gold"), user(2, "basic"), user(1, "basic"), user(2, "gold")].concat(),
+    );
+    assert_eq!(node.query("SELECT id FROM users WHERE tier = 'gold'"), "2");
+    node.say("produce orders", "{\"buyer\":1,\"paid\":\"gold\"}\n{\"buyer\":2,\"paid\":\"gold\"}");
+    let keyed = "CREATE TABLE users (id BIGINT, tier STRING, PRIMARY KEY (id) NOT ENFORCED);";
+    for (table, time) in
+        [("", "PROCTIME()"), ("", "o.$rowtime"), (keyed, "PROCTIME()"), (keyed, "o.$rowtime")]
+    {
+        let join = format!(
+            "{table} SELECT buyer FROM orders o JOIN users FOR SYSTEM_TIME AS OF {time} ON paid = tier"
+        );
+        assert_eq!(node.query(&format!("{join} AND buyer = id")), "2", "{join}");
+        assert_eq!(node.query(&join).contains("the whole PRIMARY KEY"), !table.is_empty(), "{join}");
+    }
+}
+
+#[test]
+fn many_rows_of_few_records_are_committed_in_parts() {
+    let node = Node::new(&["ottla.sql.memory.bytes=268435456"]);
+    let page = "p".repeat(500);
+    node.say("produce clicks", &clicks(&(0..1_500).map(|n| (&*page, n)).collect::<Vec<_>>()));
+    let copies = (0..200).map(|n| n.to_string()).collect::<Vec<_>>().join(", ");
+    let query = format!("SELECT page FROM clicks CROSS JOIN UNNEST(ARRAY[{copies}]) AS c (copy)");
+    node.start(&format!("{CLICKS} CREATE TABLE wide AS {query}"));
+    let job = node.job("wide");
+    assert_eq!((job["rows_out"].as_i64(), job["restarts"].as_i64()), (Some(300_000), Some(0)));
 }

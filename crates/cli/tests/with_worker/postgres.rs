@@ -5,18 +5,22 @@ use crate::eventually::eventually;
 use crate::run;
 use std::process::Command;
 
-fn psql(sql: &str) -> String {
+/// The host, the port, the user and the database.
+#[expect(clippy::disallowed_methods, reason = "the address of the database is in the environment")]
+pub(super) fn address() -> [String; 4] {
+    ["PGHOST", "PGPORT", "PGUSER", "PGDATABASE"].map(|name| std::env::var(name).unwrap())
+}
+
+pub(super) fn psql(sql: &str) -> String {
     let (exit, output, error) = run(Command::new("psql").args(["-XqAt", "-v", "ON_ERROR_STOP=1"]), sql);
     assert_eq!(exit, 0, "{error}");
     output.lines().collect::<Vec<_>>().join(" ")
 }
 
 #[test]
-#[ignore = "needs PostgreSQL, which long runs start"]
-#[expect(clippy::disallowed_methods, reason = "the address of the database is in the environment")]
+#[ignore = "needs PostgreSQL, which the lane sql starts"]
 fn a_table_follows_a_query() {
-    let [host, port, user, database] =
-        ["PGHOST", "PGPORT", "PGUSER", "PGDATABASE"].map(|name| std::env::var(name).unwrap());
+    let [host, port, user, database] = address();
     let mut node = Node::new(&[&format!("ottla.sql.allowed.targets={host}:{port}")]);
     let write = |node: &Node, rows: &[(&str, i32)]| {
         let line = |(k, n): &(&str, i32)| serde_json::json!({ "k": k, "n": n }).to_string() + "\n";

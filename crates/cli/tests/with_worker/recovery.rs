@@ -29,7 +29,10 @@ fn results_are_exact_after_crashes_and_the_loss_of_the_local_state() {
         // The second job has begun this round, and at least one of them is likely to be within a transaction.
         eventually(|| node.job("sums")["records_in"].as_i64(), |read| *read > Some((round - 1) * ROUND));
         match round % 3 {
-            0 => drop(Command::new("kill").arg("-9").args(workers(&node)).status().unwrap()),
+            0 => {
+                let both = eventually(|| workers(&node), |all| all.len() == 2);
+                assert!(Command::new("kill").arg("-9").args(both).status().unwrap().success());
+            }
             1 => node.restart(|_| {}),
             _ => node.restart(|node| {
                 eventually(|| std::fs::remove_dir_all(node.data.path().join("sql")), Result::is_ok).unwrap();

@@ -100,10 +100,16 @@ impl PartitionChoice<'_> {
     }
 }
 
+/// The partition that Kafka's clients choose for a key.
+#[must_use]
+pub fn partition_of_key(key: &[u8], partitions: i32) -> i32 {
+    (murmur2(key) & 0x7fff_ffff).cast_signed() % partitions
+}
+
 impl Partitioner for DefaultPartitioner {
     fn partition(&mut self, choice: &PartitionChoice<'_>) -> i32 {
         match choice.key {
-            Some(key) => (murmur2(key) & 0x7fff_ffff).cast_signed() % choice.partitions,
+            Some(key) => partition_of_key(key, choice.partitions),
             None => self.keyless(choice),
         }
     }

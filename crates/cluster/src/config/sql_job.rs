@@ -34,7 +34,7 @@ pub struct SqlJob {
     pub definition: String,
     /// The encrypted secrets of its connector.
     pub secrets: Option<String>,
-    /// The topics that it reads.
+    /// The topics that it reads, and the URLs of tables in other systems.
     pub inputs: Vec<String>,
     /// The topic that it writes, or a description of its connector.
     pub output: String,
@@ -65,6 +65,13 @@ impl SqlJob {
         image.configs_of(ResourceKind::SqlJob).filter_map(|(resource, set)| Self::read(&resource.name, set))
     }
 
+    /// The names of the jobs that write a topic.
+    pub fn writers<'a>(image: &'a Image, topic: &'a str) -> impl Iterator<Item = &'a str> {
+        let all = image.configs_of(ResourceKind::SqlJob);
+        all.filter(move |(_, set)| set.get("output.topic").is_some_and(|output| output == topic))
+            .map(|(resource, _)| &*resource.name)
+    }
+
     /// The name of the topic with a job's state. The job runs on the leader of its only partition.
     #[must_use]
     pub fn state_topic_name(name: &str) -> String {
@@ -75,6 +82,12 @@ impl SqlJob {
     #[must_use]
     pub fn client_name(name: &str) -> String {
         format!("sql.{name}")
+    }
+
+    /// Whether an input is a topic, whose name cannot be a URL.
+    #[must_use]
+    pub fn is_topic(input: &str) -> bool {
+        !input.contains("://") || input.contains(char::is_control)
     }
 
     /// Where a job's secrets are stored. They cannot be decrypted in another place.

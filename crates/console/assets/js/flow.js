@@ -5,7 +5,7 @@
  * @typedef {{name: string, owner: string, node: number | null, inputs: string[], output: string, is_connector: boolean, sql: string,
  *   state: string, detail: string | null, revision: number, lag: number | null, is_current: boolean, watermark_ms: number | null,
  *   state_bytes: number | null, memory_bytes: number | null, records_in: number | null, rows_out: number | null,
- *   dead_letters: number | null, restarts: number}} Job
+ *   dead_letters: number | null, restarts: number, slots: {name: string, retained_bytes: number | null}[]}} Job
  */
 
 // ---- rates -------------------------------------------------------------------------------------------------------------
@@ -43,10 +43,13 @@ export function ratesOf(samples, name) {
 // ---- layout ------------------------------------------------------------------------------------------------------------
 
 /**
- * Topics and connector targets are in even columns, and jobs in odd ones.
+ * Topics and connectors are in even columns, and jobs in odd ones.
  * @typedef {{id: string, kind: 'topic' | 'job' | 'target', name: string, from: Node[], to: Node[], column: number, row: number}} Node
  */
 /** `lane` is the row along which it crosses other columns, or the gap between two rows. @typedef {{from: Node, to: Node, lane: number}} Edge */
+
+/** Other inputs are URLs. @param {string} input */
+export const isTopic = (input) => !input.includes('://');
 
 /** @param {Job[]} jobs @returns {Node[]} */
 function connect(jobs) {
@@ -64,7 +67,7 @@ function connect(jobs) {
     to.from.push(from);
   };
   for (const job of jobs.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
-    for (const input of new Set(job.inputs)) link(node('topic', input), node('job', job.name));
+    for (const input of new Set(job.inputs)) link(node(isTopic(input) ? 'topic' : 'target', input), node('job', job.name));
     link(node('job', job.name), node(job.is_connector ? 'target' : 'topic', job.output));
   }
   return [...nodes.values()];

@@ -4,7 +4,7 @@ import { useEffect, useMemo, useRef, useState } from '../vendor/hooks.js';
 import { here, settle, to, withQuery } from '../js/address.js';
 import { filtered } from '../js/command.js';
 import { ask, me, useData } from '../js/data.js';
-import { layout, ratesOf, withSample } from '../js/flow.js';
+import { isTopic, layout, ratesOf, withSample } from '../js/flow.js';
 import { bytes, count, plural, shell, visible } from '../js/format.js';
 import { Table } from '../js/table.js';
 import {
@@ -239,7 +239,7 @@ function One({ job, done }) {
   const counter = (total, rate) => html`${known(total)}${rate !== null && html`<span class="soft">, ${perSecond(rate)}/s</span>`}`;
   const facts = [
     ['State', html`<${State} job=${job} />`],
-    ['Reads', job.inputs.length > 0 ? job.inputs.map((input, i) => html`${i > 0 && ', '}${topicLink(input)}`) : 'no topic'],
+    ['Reads', job.inputs.length > 0 ? job.inputs.map((input, i) => html`${i > 0 && ', '}${isTopic(input) ? topicLink(input) : visible(input)}`) : 'no topic'],
     ['Writes', job.is_connector ? visible(job.output) : topicLink(job.output)],
     ['Lag', known(job.lag, (n) => plural(n, 'record'))],
     ['Records in', counter(job.records_in, rates.in)],
@@ -247,6 +247,7 @@ function One({ job, done }) {
     ['Dead letters', html`${known(job.dead_letters)}${job.dead_letters > 0 && html` in ${topicLink(`dlq.sql.${name}`)}`}`],
     ['Watermark', html`<${Time} t=${job.watermark_ms} />`],
     ['State size', known(job.state_bytes, bytes)],
+    ...job.slots.map((slot) => ['Retained WAL', `${known(slot.retained_bytes, bytes)} in ${slot.name}`]),
     ['Memory', known(job.memory_bytes, bytes)],
     ['Broker', job.node === null ? '–' : html`<a href=${to(['brokers'], { at: job.node })}>${job.node}</a>`],
     job.restarts > 0 && ['Restarts', count(job.restarts)],

@@ -7,7 +7,7 @@ use std::fmt;
 
 type Figure = (&'static str, &'static str, fn(&Status) -> Option<u64>);
 
-const GAUGES: [Figure; 6] = [
+const GAUGES: [Figure; 7] = [
     ("up", "1 if the job is running or finished", |job| {
         Some(u64::from(matches!(job.state, State::Running | State::Finished)))
     }),
@@ -18,6 +18,9 @@ const GAUGES: [Figure; 6] = [
     }),
     ("state_bytes", "Size of the job's local store", |job| job.state_bytes),
     ("memory_bytes", "Private memory of the job's worker", |job| job.memory_bytes),
+    ("retained_wal_bytes", "The most WAL that PostgreSQL retains for a slot of the job", |job| {
+        job.slots.iter().map(|slot| slot.retained_bytes).collect::<Option<Vec<_>>>()?.into_iter().max()
+    }),
 ];
 
 const COUNTERS: [Figure; 4] = [

@@ -22,6 +22,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// After this time without a status a worker is reported as silent, and after so many such times it is killed.
 const SILENCE: Duration = Duration::from_secs(10);
 const SILENCES_MAX: u32 = 12;
+/// How often it tries to drop a replication slot.
+const RELEASES_MAX: u32 = 30;
 const UPSTREAM_EVERY: Duration = Duration::from_secs(1);
 
 /// How a worker has ended.
@@ -100,18 +102,39 @@ impl Runner {
         self.node.shared.sql_jobs.set(&self.job.name, self.status.to_json());
     }
 
+    async fn start(&self, released: Vec<String>) -> Result<Worker, String> {
+        let SqlJob { name, owner, .. } = &self.job;
+        let caller = Arc::new(Caller::of_worker(principal(owner), owner.host, Some(name)));
+        let task = self.task(&caller, released)?;
+        self.node.start(caller, Request { job: Some(task), ..Request::default() }).await
+    }
+
+    /// Drops the replication slots of inputs that the job no longer has, because PostgreSQL would retain WAL for ever.
+    pub(super) async fn release(self, inputs: Vec<String>) {
+        let mut cause = String::new();
+        for _ in 0..RELEASES_MAX {
+            let attempt = async {
+                let (mut worker, mut said) = (self.start(inputs.clone()).await?, None);
+                while let Some(line) = worker.next().await {
+                    if let Some(Event::Retry(message) | Event::Error { message, .. }) = Event::parse(&line) {
+                        said = Some(message);
+                    }
+                }
+                worker.finish().await.map_err(|crash| said.unwrap_or(crash))
+            };
+            match timeout(SILENCE * SILENCES_MAX, attempt).await {
+                Ok(Ok(())) => return,
+                Ok(Err(failure)) => cause = failure,
+                Err(_) => "PostgreSQL does not respond".clone_into(&mut cause),
+            }
+            sleep(PAUSE_MAX).await;
+        }
+        tracing::error!(target: NODE, job = self.job.name, cause, "a replication slot stays, and retains WAL: drop it in PostgreSQL");
+    }
+
     /// Runs one worker. Also returns whether it has committed any input.
     async fn attempt(&mut self) -> (End, bool) {
-        let caller = Arc::new(Caller::of_worker(
-            principal(&self.job.owner),
-            self.job.owner.host,
-            Some(&self.job.name),
-        ));
-        let worker = match self.task(&caller) {
-            Ok(task) => self.node.start(caller, Request { job: Some(task), ..Request::default() }).await,
-            Err(cause) => Err(cause),
-        };
-        let worker = match worker {
+        let worker = match self.start(Vec::new()).await {
             Ok(worker) => worker,
             Err(cause) => return (End::Retry(cause), false),
         };
@@ -131,9 +154,13 @@ impl Runner {
         has_progressed: &mut bool,
     ) -> End {
         let (mut end, mut first_read) = (None, None);
+        let may_connect = self.has_connector() && self.may_connect(&worker.caller);
         while let Some(line) = self.next(&mut worker).await {
             let Ok(line) = line else { return End::Crash("its worker has stopped responding".to_owned()) };
             match Event::parse(&line) {
+                Some(Event::Status(_)) if may_connect && !self.may_connect(&worker.caller) => {
+                    return End::Retry("its owner has lost the permission Alter on the cluster".to_owned());
+                }
                 Some(Event::Status(status)) => {
                     *has_progressed |=
                         status.records_in.is_some_and(|read| *first_read.get_or_insert(read) != read);
@@ -175,16 +202,24 @@ impl Runner {
         Some(Err(()))
     }
 
-    fn task(&self, owner: &Caller) -> Result<Task, String> {
+    fn may_connect(&self, owner: &Caller) -> bool {
+        let (view, mut may_alter) = (self.node.view(), [false]);
+        let action =
+            Action { operation: Operation::Alter, resource: ResourceType::Cluster, name: Some(CLUSTER_NAME) };
+        view.node.authorizer.authorize(&view.image, owner, &[action], &mut may_alter);
+        may_alter == [true]
+    }
+
+    fn has_connector(&self) -> bool {
+        self.job.is_connector || !self.job.inputs.iter().all(|input| SqlJob::is_topic(input))
+    }
+
+    fn task(&self, owner: &Caller, released: Vec<String>) -> Result<Task, String> {
         let (view, job) = (self.node.view(), &self.job);
         let decrypt =
             |stored: &String| view.node.encryption.decrypt(&SqlJob::secrets_place(&job.name), stored);
         let secrets =
             job.secrets.as_ref().map(decrypt).transpose()?.map(|secrets| secrets.expose_text().to_owned());
-        let mut may_alter = [false];
-        let action =
-            Action { operation: Operation::Alter, resource: ResourceType::Cluster, name: Some(CLUSTER_NAME) };
-        view.node.authorizer.authorize(&view.image, owner, &[action], &mut may_alter);
         let config = &view.node.config.sql;
         Ok(Task {
             name: job.name.clone(),
@@ -195,9 +230,10 @@ impl Runner {
             state_topic_id: job.state_topic_id.clone(),
             directory: self.directory.display().to_string(),
             state_bytes_max: config.state_bytes_max,
-            allowed_targets: (job.is_connector && may_alter == [true])
+            allowed_targets: (self.has_connector() && self.may_connect(owner))
                 .then(|| config.allowed_targets.clone()),
             is_paused: job.is_paused,
+            released,
         })
     }
 }

@@ -58,7 +58,10 @@ async fn stream(mut worker: Worker, sender: &Sender<Bytes>) -> Result<(), String
         has_failed |= line.starts_with(b"{\"error\"");
         part.extend(line);
         if part.len() >= PART_BYTES || !worker.process.has_more() {
-            let _gone = sender.send(std::mem::take(&mut part).into()).await;
+            // The parts outlive the script if its client does not read, so they must be small.
+            for piece in std::mem::take(&mut part).chunks(2 * PART_BYTES) {
+                let _gone = sender.send(Bytes::copy_from_slice(piece)).await;
+            }
         }
     }
     let _gone = sender.send(part.into()).await;

@@ -39,7 +39,7 @@ struct Supervisor {
     node: Node,
     stores: PathBuf,
     workers: Arc<Semaphore>,
-    running: BTreeMap<String, (i64, JoinHandle<()>)>,
+    running: BTreeMap<String, (SqlJob, JoinHandle<()>)>,
 }
 
 impl Supervisor {
@@ -73,14 +73,25 @@ impl Supervisor {
             needed.extend(state.is_on(own).then(|| job.state_topic_id.clone()));
             led.extend((state.leader == Some(own)).then(|| (job.name.clone(), job)));
         }
-        let is_outdated = |name: &String, (revision, _): &mut (i64, JoinHandle<()>)| {
-            led.get(name).is_none_or(|job: &SqlJob| job.revision != *revision)
+        let is_outdated = |name: &String, (old, _): &mut (SqlJob, JoinHandle<()>)| {
+            led.get(name).is_none_or(|job: &SqlJob| job.revision != old.revision)
         };
-        for (name, (_, task)) in self.running.extract_if(.., is_outdated).collect::<Vec<_>>() {
+        for (name, (old, task)) in self.running.extract_if(.., is_outdated).collect::<Vec<_>>() {
             task.abort();
             let _aborted = task.await;
             self.node.shared.sql_jobs.remove(&name);
-            if SqlJob::of(&view.image, &name).is_none_or(|job| job.state_topic(&view.image).is_none()) {
+            let new = SqlJob::of(&view.image, &name);
+            let is_kept = |input: &String| {
+                SqlJob::is_topic(input)
+                    || new.as_ref().is_some_and(|new| {
+                        new.state_topic_id == old.state_topic_id && new.inputs.contains(input)
+                    })
+            };
+            let released: Vec<_> = old.inputs.iter().filter(|input| !is_kept(input)).cloned().collect();
+            if !released.is_empty() {
+                tokio::spawn(self.runner(old).release(released));
+            }
+            if new.is_none_or(|job| job.state_topic(&view.image).is_none()) {
                 let node = self.node.clone();
                 tokio::spawn(async move {
                     end_transaction(&node, &name).await;
@@ -89,14 +100,17 @@ impl Supervisor {
                 });
             }
         }
+        led.retain(|name, _| !self.running.contains_key(name));
         for (name, job) in led {
-            self.running.entry(name).or_insert_with(|| {
-                let (revision, directory) = (job.revision, self.stores.join(&job.state_topic_id));
-                let runner = Runner { node: self.node.clone(), job, directory, status: Status::default() };
-                (revision, tokio::spawn(runner.run(self.workers.clone())))
-            });
+            let task = tokio::spawn(self.runner(job.clone()).run(self.workers.clone()));
+            self.running.insert(name, (job, task));
         }
         needed
+    }
+
+    fn runner(&self, job: SqlJob) -> Runner {
+        let directory = self.stores.join(&job.state_topic_id);
+        Runner { node: self.node.clone(), job, directory, status: Status::default() }
     }
 }
 

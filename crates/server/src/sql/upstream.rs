@@ -11,9 +11,9 @@ use wire::describe_mirror_links::DescribeMirrorLinksRequest;
 
 /// The inputs that have such a writer.
 pub(super) fn written(view: &View, inputs: &[String]) -> Vec<String> {
-    let outputs: BTreeSet<String> =
-        SqlJob::all(&view.image).filter(|job| !job.is_connector).map(|job| job.output).collect();
-    inputs.iter().filter(|topic| outputs.contains(*topic) || is_mirrored(view, topic)).cloned().collect()
+    let has_writer =
+        |topic: &&String| SqlJob::writers(&view.image, topic).next().is_some() || is_mirrored(view, topic);
+    inputs.iter().filter(has_writer).cloned().collect()
 }
 
 /// A writer whose state is unknown is behind.
@@ -21,11 +21,8 @@ pub(super) async fn behind(node: &Node, inputs: &[String]) -> Vec<String> {
     let (view, admin, mut behind) = (node.view(), node.admin(), Vec::new());
     for topic in written(&view, inputs) {
         let mut is_current = !is_mirrored(&view, &topic) || is_copied(&admin, &view, &topic).await;
-        for writer in SqlJob::all(&view.image)
-            .filter(|job| !job.is_connector && job.output == topic)
-            .collect::<Vec<_>>()
-        {
-            let status = jobs::describe_one(&admin, &writer.name).await.map(|job| job.status);
+        for writer in SqlJob::writers(&view.image, &topic).collect::<Vec<_>>() {
+            let status = jobs::describe_one(&admin, writer).await.map(|job| job.status);
             is_current &= status.is_ok_and(|status| status.is_current || status.state == State::Finished);
         }
         behind.extend((!is_current).then_some(topic));

@@ -33,7 +33,7 @@ pub(crate) struct Node {
 pub(super) struct Worker {
     pub(super) process: process::Worker,
     node: Node,
-    caller: Arc<Caller>,
+    pub(super) caller: Arc<Caller>,
     _socket: JoinSet<()>,
 }
 

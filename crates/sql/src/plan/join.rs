@@ -1,8 +1,8 @@
 //! The conditions of joins: where each is evaluated, which are keys, and how they bound time.
 
-use super::properties::{Properties, Role, column_of};
-use crate::Result;
+use super::properties::{Properties, Role, column_of, table};
 use crate::functions::{arguments_of, can_fail, conjunction, conjuncts, shifted};
+use crate::{Error, Result};
 use datafusion_common::tree_node::{Transformed, TreeNode as _};
 use datafusion_common::{Column, DFSchema};
 use datafusion_expr::{BinaryExpr, Expr, Join, JoinType, LogicalPlan, LogicalPlanBuilder, Operator, lit};
@@ -160,4 +160,39 @@ fn interval(bounds: &[([usize; 2], Operator, i64)]) -> Option<Timing> {
     };
     let least = distances([Operator::Lt, Operator::LtEq, Operator::Eq]).max()?;
     Some(Timing::Interval(times, [least, distances([Operator::Gt, Operator::GtEq, Operator::Eq]).min()?]))
+}
+
+impl Condition {
+    /// A temporal join stores the versions of a row under its keys, so these have to be the same in all of them.
+    pub(super) fn by_version(mut self, right: &LogicalPlan, properties: &Properties) -> Result<Self> {
+        let mut scan = right;
+        while let Some(input) = scan.inputs().first() {
+            scan = input;
+        }
+        let (Timing::Temporal(times), LogicalPlan::TableScan(scan)) = (self.timing, scan) else {
+            return Ok(self);
+        };
+        let Some(table) = table(scan).filter(|table| table.is_updating()) else { return Ok(self) };
+        let unkeyed = || {
+            Error::new(format!(
+                "FOR SYSTEM_TIME AS OF needs the whole PRIMARY KEY of `{}` in the equalities of ON",
+                table.name
+            ))
+        };
+        if table.key.is_empty() {
+            return if times.is_some() && table.has_watermark { Err(unkeyed()) } else { Ok(self) };
+        }
+        let key = properties.keys.first().ok_or_else(unkeyed)?;
+        let columns = |[_, own]: &[Expr; 2]| -> Vec<usize> {
+            own.column_refs()
+                .into_iter()
+                .filter_map(|column| right.schema().maybe_index_of_column(column))
+                .collect()
+        };
+        let others =
+            self.keys.extract_if(.., |pair| !columns(pair).iter().all(|column| key.contains(column)));
+        self.rest.extend(others.map(|[left, right]| left.eq(right)));
+        let is_covered = key.iter().all(|column| self.keys.iter().any(|pair| columns(pair).contains(column)));
+        if is_covered { Ok(self) } else { Err(unkeyed()) }
+    }
 }

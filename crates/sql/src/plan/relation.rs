@@ -107,7 +107,8 @@ impl Planner<'_> {
             }
             all.push(named(value));
         }
-        table.advances_when_idle |= definition.watermark.is_none();
+        table.has_watermark = definition.watermark.is_some();
+        table.advances_when_idle |= !table.has_watermark;
         let mut input = scan(table)?;
         for mut items in [stored, all] {
             items.extend(Hidden::ALL.map(|hidden| SelectItem::UnnamedExpr(column(hidden))));

@@ -5,7 +5,7 @@ use super::physical::Query;
 use super::properties::Properties;
 use super::relation::declared_table;
 use super::step::{Action, Step};
-use crate::connector::{Connector, Format};
+use crate::connector::{Connector, Format, is_secret};
 use crate::functions::cast::cast;
 use crate::parser::{Definition, Origin, Relation, Write};
 use crate::{Error, Hidden, Result, Table, types};
@@ -49,12 +49,29 @@ impl Job {
         !self.query.stateful.is_empty()
     }
 
+    /// The tables that it reads.
+    pub fn inputs(&self) -> impl Iterator<Item = &Table> {
+        self.query.sources.iter().filter_map(|source| source.table.as_ref())
+    }
+
+    /// Its secret options. The name of one that belongs to an input begins with that of its table.
+    pub(crate) fn secrets(&mut self) -> impl Iterator<Item = (String, &mut String)> {
+        let inputs = self.query.sources.iter_mut().filter_map(|source| source.table.as_mut());
+        let inputs = inputs.map(|table| (format!("{} ", table.name), table));
+        inputs.chain([(String::new(), &mut self.target)]).flat_map(|(prefix, table)| {
+            let secret = table.options.iter_mut().filter(|(key, _)| is_secret(key));
+            secret.map(move |(key, value)| (format!("{prefix}{key}"), value))
+        })
+    }
+
     /// Whether it can continue with the state and the positions of another job.
     #[must_use]
     pub fn continues(&self, other: &Self) -> bool {
         let place = |table: &Table| (table.topic.clone(), table.connector, table.format, table.starts_at_end);
         let sources = |job: &Self| {
-            job.query.sources.iter().map(|source| source.table.as_ref().map(place)).collect::<Vec<_>>()
+            // The key of a table with updates is that of its rows in the state.
+            let input = |table: &Table| (place(table), table.key.clone());
+            job.query.sources.iter().map(|source| source.table.as_ref().map(input)).collect::<Vec<_>>()
         };
         let key = |job: &Self| {
             job.target
@@ -64,7 +81,12 @@ impl Job {
                 .cloned()
                 .collect::<Vec<_>>()
         };
+        // Rows that wait for a connector have the old names of their columns.
+        let has_all = |one: &Self, of: &Self| {
+            of.target.fields().iter().all(|field| one.target.fields().contains(field))
+        };
         self.query.stateful == other.query.stateful
+            && (self.target.connector.is_topic() || has_all(self, other) || has_all(other, self))
             && self.deletions == other.deletions
             && sources(self) == sources(other)
             && (place(&self.target), key(self)) == (place(&other.target), key(other))
@@ -130,7 +152,8 @@ impl Planner<'_> {
                 .map(|column| target.fields()[*column].name().clone())
                 .collect();
         }
-        let mut deletions = Vec::new();
+        let names = keys.iter().flatten().map(|column| target.fields()[*column].name().clone());
+        let mut deletions: Vec<_> = names.filter(|_| is_updating).collect();
         plan.apply(|step| {
             let decides = key == Key::None || matches!(step, LogicalPlan::Filter(_));
             deletions.extend((is_updating && decides).then(|| step.display_indent().to_string()));
@@ -175,12 +198,19 @@ fn keeps_record_keys(query: &Query) -> bool {
 }
 
 fn check(target: &Table, query: &Query, is_updating: bool) -> Result<()> {
-    let mut inputs = query.sources.iter().filter_map(|source| source.table.as_ref()).peekable();
-    if inputs.peek().is_none() {
+    let inputs = || query.sources.iter().filter_map(|source| source.table.as_ref());
+    let is_twin = |one: &Table| inputs().any(|other| other.topic == one.topic && other.name != one.name);
+    if let Some(Table { topic, .. }) = inputs().find(|one| !one.connector.is_topic() && is_twin(one)) {
+        return Err(Error::new(format!("two tables of the job read {topic}: use one of them twice")));
+    }
+    if inputs().next().is_none() {
         return Err(Error::new("a job has to read a table; `ottla produce` writes single records"));
     }
-    if target.connector.is_topic() && inputs.any(|input| input.topic == target.topic) {
+    if target.connector.is_topic() && inputs().any(|input| input.topic == target.topic) {
         return Err(Error::new(format!("the job would read the topic {} that it writes", target.topic)));
+    }
+    if target.connector == Connector::PostgresCdc {
+        return Err(Error::new("the connector postgres-cdc only reads: use jdbc to write"));
     }
     if target.format == Format::Avro {
         return Err(Error::new("writing avro-confluent is not supported: use json"));

@@ -94,6 +94,15 @@ fn a_job_continues_another_that_is_equal_up_to_its_last_state() {
             "{query}"
         );
     }
+    let pairs = |keys| plan(&format!("CREATE TABLE t AS SELECT {keys}, COUNT(*) AS n FROM e GROUP BY k, v"));
+    assert!(!pairs("v AS x, k AS y").continues(&pairs("k AS x, v AS y")));
+    let hook = |columns: &str, values| {
+        let table =
+            format!("CREATE TABLE t ({columns}) WITH ('connector' = 'http', 'url' = 'http://localhost/')");
+        plan(&format!("{table}; INSERT INTO t SELECT {values} FROM e"))
+    };
+    assert!(hook("a BIGINT, b BIGINT", "k, v").continues(&hook("a BIGINT", "k")));
+    assert!(!hook("b BIGINT", "k").continues(&hook("a BIGINT", "k")));
     let events = |sum| {
         plan(&format!(
             "CREATE TABLE t WITH ('format' = 'debezium-json') AS SELECT k, {sum} AS s FROM e GROUP BY k"
@@ -123,5 +132,25 @@ fn secrets_are_in_no_definition_and_no_export() {
         "'partition:0,offset:7'",
     ] {
         assert!(script.contains(part), "{script}");
+    }
+}
+
+#[test]
+fn a_captured_table_keeps_its_password_and_is_only_read() {
+    let table = "CREATE TABLE s (k BIGINT, PRIMARY KEY (k) NOT ENFORCED) WITH ('connector' = 'postgres-cdc', 'hostname' = 'db',
+        'username' = 'u', 'password' = 'hunter2', 'database-name' = 'd', 'table-name' = 't');";
+    let copy = format!("{table} CREATE TABLE t AS SELECT * FROM s");
+    let job = define(&copy).unwrap();
+    assert!(!format!("{:?}", job.definition).contains("hunter2"));
+    let planned = job.definition.plan(&job.secrets).unwrap();
+    let input = planned.inputs().next().unwrap();
+    assert_eq!((&*input.topic, input.option("password")), ("postgresql://db:5432/d/public.t", "hunter2"));
+    for (sql, expected) in [
+        (format!("{table} INSERT INTO s SELECT k FROM e"), "only reads"),
+        (copy.replace(", PRIMARY KEY (k) NOT ENFORCED", ""), "needs a PRIMARY KEY"),
+        (copy.replace("'db'", "'db port=1'"), "one host name"),
+        (copy.replace("'username'", "'scan.startup.mode' = 'latest-offset', 'username'"), "expected initial"),
+    ] {
+        assert!(define(&sql).err().unwrap().contains(expected), "{sql}");
     }
 }

@@ -1,5 +1,6 @@
 //! The entry of a job's state that says which input the state includes.
 
+use super::topic_target::Placement;
 use crate::cluster::Offsets;
 use crate::source::Progress;
 use crate::stop::Stop;
@@ -30,6 +31,9 @@ pub(super) struct Checkpoint {
     /// That of the latest rows for a connector.
     pub(super) version: i64,
     pub(super) is_finished: bool,
+    /// Of a target that is a topic.
+    #[serde(default)]
+    pub(super) placement: Option<Placement>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,6 +56,7 @@ impl Checkpoint {
             rebuilds_until: None,
             version: 0,
             is_finished: false,
+            placement: None,
         }
     }
 

@@ -4,12 +4,13 @@
 //! A new worker first fences the old one, and then replays what the store lacks. After any failed commit the worker ends.
 
 use super::report::Reporter;
+use super::room;
 use super::store::{Mark, Place, Store};
 use crate::clock;
 use crate::cluster::Cluster;
 use crate::source::{Reader as _, Topic};
 use crate::stop::Stop;
-use base::Span;
+use base::{Span, planted};
 use bytes::Bytes;
 use client::{
     ErrorCode, OffsetSpec, ProduceError, ProducerRecord, ProducerSettings, TransactionError,
@@ -49,12 +50,13 @@ impl<'a> Log<'a> {
             linger: Span::from_secs(1),
             ..ProducerSettings::new(Vec::new())
         };
+        let early = planted!(G2).then(|| restore(task, place, cluster, reporter)).transpose()?;
         let producer = TransactionalProducer::init(settings, TransactionSettings::new(&task.client_name));
         let producer = reporter.during(cluster, WAITS, producer)?.map_err(failed)?;
         if cluster.describe(&task.state_topic)?.id.to_string() != task.state_topic_id {
             return Err(Stop::Retry("its state topic was replaced".to_owned()));
         }
-        let store = restore(&task.state_topic, place, cluster, reporter)?;
+        let store = early.map_or_else(|| restore(task, place, cluster, reporter), Ok)?;
         Ok(Self { cluster, topic: task.state_topic.as_str().into(), producer, store })
     }
 
@@ -68,6 +70,9 @@ impl<'a> Log<'a> {
         let (millis, changes) = (clock::now_millis(), state.take_changes().into_iter());
         let changes: Vec<(Bytes, Option<Bytes>)> =
             changes.map(|(key, value)| (key.into(), value.map(Bytes::from))).collect();
+        if planted!(G1) {
+            self.store.write(changes.clone(), self.store.mark()?.unwrap_or(Mark { offset: 0, millis }))?;
+        }
         let of_state = changes.iter().map(|(key, value)| ProducerRecord {
             topic: self.topic.clone(),
             partition: Some(0),
@@ -113,11 +118,12 @@ fn failed(error: TransactionError) -> Stop {
 
 /// The store with all that is committed. The previous worker is fenced, so no transaction is open below the high watermark.
 fn restore(
-    topic: &str,
+    task: &Task,
     place: &Place,
     cluster: &Cluster,
     reporter: &mut Reporter<'_>,
 ) -> Result<Store, Stop> {
+    let topic = &task.state_topic;
     let offset = |spec| Ok::<_, Stop>(cluster.offsets(topic, spec)?.get(&0).copied().unwrap_or(0));
     let (now, start, end) = (clock::now_millis(), offset(OffsetSpec::Earliest)?, offset(OffsetSpec::Latest)?);
     if start > 0 {
@@ -146,6 +152,7 @@ fn restore(
             .collect();
         store.write(latest, mark).map_err(|error| Stop::Retry(error.to_string()))?;
         if reporter.is_due() {
+            room::require(&store, task, cluster, reporter)?;
             reporter.send(
                 State::Starting,
                 Some(format!("restoring its state: offset {} of {end}", mark.offset)),

@@ -5,6 +5,7 @@ mod log;
 mod outbox;
 mod output;
 mod report;
+mod room;
 mod running;
 mod store;
 mod topic_target;
@@ -13,11 +14,13 @@ use crate::cluster::Cluster;
 use crate::parent::Parent;
 use crate::pipeline::Pipeline;
 use crate::schemas::Schemas;
-use crate::source::{Extent, Reader as _, Streams, Topic, stable_ends};
+use crate::source::{Capture, Extent, Reader as _, Streams, Topic, stable_ends};
 use crate::stop::Stop;
 use crate::{clock, manage, sink};
+use base::planted;
 use checkpoint::Checkpoint;
 use dataflow::State;
+use jobs::Slot;
 use jobs::protocol::Task;
 use log::Log;
 use outbox::Outbox;
@@ -40,8 +43,11 @@ pub(crate) fn run(task: &Task, cluster: &Cluster, parent: &Parent, memory_bytes:
         task.secrets.as_deref().and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default();
     let definition = manage::definition(&task.definition)?;
     let job = definition.plan(&secrets)?;
-    let inputs: BTreeSet<String> =
-        job.query.sources.iter().filter_map(|source| Some(source.table.as_ref()?.topic.clone())).collect();
+    if !task.released.is_empty() {
+        let mut released = job.inputs().filter(|table| task.released.contains(&table.topic));
+        return released.try_for_each(|table| Capture::release(table, task));
+    }
+    let inputs: BTreeSet<String> = job.inputs().map(|table| table.topic.clone()).collect();
     let inputs = Vec::from_iter(inputs);
     let topic = (job.target.connector.is_topic() && !task.is_paused)
         .then(|| TopicTarget::open(&job, &inputs, cluster))
@@ -83,16 +89,28 @@ impl<'a> Start<'a> {
         let (stored, generation) = (Checkpoint::read(&state)?, self.definition.generation);
         self.reporter.status.state_bytes = Some(self.log.store.bytes());
         let is_new = stored.as_ref().is_none_or(|stored| stored.generation != generation);
-        let checkpoint = match stored {
+        let mut checkpoint = match stored {
             Some(checkpoint) if checkpoint.generation == generation => checkpoint,
+            Some(checkpoint) if checkpoint.generation > generation => {
+                return Err(Stop::Retry(
+                    "it has been rebuilt, and this node has its old definition".to_owned(),
+                ));
+            }
             Some(_) | None if self.task.is_paused || (stored.is_none() && generation == 0) => {
                 Checkpoint::new(generation)
             }
             Some(_) | None => self.rebuild(&job, &mut state)?,
         };
         if self.task.is_paused {
+            let captured = job.inputs().filter(|table| !table.connector.is_topic());
+            let names: BTreeSet<_> = captured.map(|table| Capture::slot_name(table, self.task)).collect();
+            self.reporter.status.slots =
+                names.into_iter().map(|name| Slot { name, ..Slot::default() }).collect();
             self.reporter.note(&checkpoint, state.prefixed(&checkpoint::OUTBOX.key(&[])).next().is_none());
             return self.reporter.send(jobs::State::Paused, None);
+        }
+        if planted!(G3) {
+            (checkpoint.watermark, checkpoint.lanes) = (dataflow::START, Vec::new());
         }
         let mut output = Output::new(&job, self.definition.on_error, self.inputs.clone());
         let Job { mut query, target: table, key, .. } = job;
@@ -104,7 +122,8 @@ impl<'a> Start<'a> {
         if is_new {
             pipeline.push_single_rows(&mut output)?;
         }
-        let streams = Streams::open(self.cluster, &pipeline.tables(), checkpoint.topics.clone())?;
+        let mut streams = Streams::open(self.cluster, &pipeline.tables(), checkpoint.topics.clone())?;
+        streams.capture(&pipeline.tables(), self.task)?;
         if checkpoint.is_finished && !streams.is_finished() && pipeline.dataflow.waits_for_watermark() {
             return Err(Stop::fail(format!("it has finished, and closed all its windows. {REBUILD}")));
         }
@@ -150,7 +169,8 @@ impl<'a> Start<'a> {
                 self.commit_rebuild(state)?;
             }
         }
-        let ends = self.inputs.iter().map(|topic| Ok((topic.clone(), stable_ends(self.cluster, topic)?)));
+        let topics = job.inputs().filter(|table| table.connector.is_topic()).map(|table| &table.topic);
+        let ends = topics.map(|topic| Ok((topic.clone(), stable_ends(self.cluster, topic)?)));
         checkpoint.rebuilds_until = Some(ends.collect::<Result<_, Stop>>()?);
         Ok(checkpoint)
     }

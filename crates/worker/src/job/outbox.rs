@@ -2,14 +2,14 @@
 //! committed rows, at least once, and with the same ids each time.
 
 use super::checkpoint::OUTBOX;
-use super::output::Row;
+use super::output::{Origin, Row};
 use crate::clock;
 use crate::sink::{Message, Sink};
 use crate::stop::Stop;
 use bytes::Bytes;
 use dataflow::encoding::{Reader, put_bytes, put_int};
 use dataflow::{END, State, Timer, Timers};
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 
 /// About the most rows and bytes in one entry, which is sent again as a whole after a crash.
 const ENTRY_ROWS: usize = 1_000;
@@ -35,7 +35,7 @@ impl Outbox {
 
     /// Versions follow the clock, so that those of a job that is created again are higher too.
     pub(super) fn add(&mut self, rows: Vec<Row>, version: &mut i64, state: &mut State) {
-        let (mut rows, mut previous) = (rows.into_iter().peekable(), (String::new(), 0));
+        let (mut rows, mut counts) = (rows.into_iter().peekable(), HashMap::new());
         while rows.peek().is_some() {
             *version = (*version + 1).max(clock::now_millis() * 1_000);
             let (mut entry, mut numbers) = (Vec::new(), 0..ENTRY_ROWS);
@@ -44,17 +44,14 @@ impl Outbox {
                 && let Some(Row { key, value, origin }) = rows.next()
             {
                 let id = match origin {
-                    Some(origin) => {
-                        format!("{}-{}-{}", self.topic_ids[origin.topic], origin.partition, origin.offset)
+                    Some(Origin { topic, partition, offset, .. }) => {
+                        // All rows of one record are in one commit.
+                        let earlier =
+                            counts.entry((topic, partition, offset)).and_modify(|n| *n += 1).or_insert(0);
+                        let suffix = if *earlier == 0 { String::new() } else { format!("-{earlier}") };
+                        format!("{}-{partition}-{offset}{suffix}", self.topic_ids[topic])
                     }
                     None => format!("{}-{version}-{number}", self.topic_ids[self.topic_ids.len() - 1]),
-                };
-                // The rows of one record are adjacent.
-                previous = if previous.0 == id { (id, previous.1 + 1) } else { (id, 0) };
-                let id = if previous.1 == 0 {
-                    previous.0.clone()
-                } else {
-                    format!("{}-{}", previous.0, previous.1)
                 };
                 put_int(&mut entry, value.is_some());
                 [id.as_bytes(), &key.unwrap_or_default(), &value.unwrap_or_default()]

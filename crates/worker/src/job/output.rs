@@ -117,6 +117,12 @@ impl Output {
         Ok(())
     }
 
+    /// `None` if the target has no primary key.
+    fn key_columns(&self) -> Option<impl Iterator<Item = usize>> {
+        let position = |name| self.target.fields().iter().position(|field| field.name() == name);
+        (!self.target.key.is_empty()).then(|| self.target.key.iter().filter_map(position))
+    }
+
     fn add_keyed(&mut self, mut row: Row, sign: i64) {
         let partition =
             row.origin.as_ref().filter(|_| self.key == Key::OfRecord).map_or(0, |origin| origin.partition);
@@ -167,13 +173,20 @@ impl Receiver for Output {
                 }
                 (None, _) => Some(objects.whole(index)),
             };
+            let own_key = record
+                .filter(|_| !matches!(self.key, Key::Columns(_)))
+                .and_then(|record| record.key.as_deref())
+                .map(Bytes::copy_from_slice);
             let key = match &self.key {
                 Key::Columns(columns) => Some(objects.part(index, columns.iter().copied()).into()),
                 Key::None if self.target.format == Format::Debezium => None,
-                Key::None | Key::OfRecord => {
-                    record.and_then(|record| record.key.as_deref()).map(Bytes::copy_from_slice)
-                }
+                Key::None => own_key,
+                // The primary key stands in, as it does in the input.
+                Key::OfRecord => own_key.or_else(|| Some(objects.part(index, self.key_columns()?).into())),
             };
+            if key.is_none() && self.key == Key::OfRecord {
+                return Err(Error::new("a record has no key: select the columns of its table's PRIMARY KEY"));
+            }
             let origin = record.map(|record| Origin {
                 topic,
                 partition: record.partition,

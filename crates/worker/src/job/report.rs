@@ -6,7 +6,7 @@ use crate::cluster::Cluster;
 use crate::parent::Parent;
 use crate::stop::Stop;
 use dataflow::{END, START};
-use jobs::{Position, State, Status};
+use jobs::{Position, Slot, State, Status};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -58,6 +58,7 @@ impl<'a> Reporter<'a> {
             let all = checkpoint
                 .topics
                 .iter()
+                .filter(|(_, own)| own.captured.is_none())
                 .flat_map(|(topic, own)| own.positions.iter().map(move |at| (topic, at)));
             *positions = all
                 .map(|(topic, (partition, offset))| Position {
@@ -67,6 +68,14 @@ impl<'a> Reporter<'a> {
                 })
                 .collect();
         }
+    }
+
+    /// How far a slot is read also counts only once the results are written.
+    pub(super) fn note_slots(&mut self, mut slots: Vec<Slot>, is_written: bool) {
+        for (at, slot) in slots.iter_mut().enumerate().filter(|_| !is_written) {
+            slot.complete_ms = self.status.slots.get(at).and_then(|known| known.complete_ms);
+        }
+        self.status.slots = slots;
     }
 
     /// Waits for something, and reports that if it takes long.

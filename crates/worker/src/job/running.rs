@@ -5,6 +5,7 @@ use super::log::{Log, RECORD_BYTES_MAX};
 use super::outbox::Outbox;
 use super::output::{DeadLetter, Output, Row};
 use super::report::Reporter;
+use super::room;
 use super::topic_target::{TopicTarget, mark_fresh};
 use crate::clock;
 use crate::cluster::Cluster;
@@ -37,8 +38,6 @@ const GRACE: Duration = Duration::from_secs(2);
 /// The pause after a connector has failed, which doubles up to the longest one.
 const PAUSE_MIN: Duration = Duration::from_millis(200);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
-/// A job waits while less of the disk is free than this or a twentieth, whichever is lower.
-const RESERVE_BYTES: u64 = 2 << 30;
 
 pub(super) enum Target {
     Topic(TopicTarget),
@@ -119,13 +118,15 @@ impl<'a> Running<'a> {
     pub(super) fn run(mut self) -> Result<(), Stop> {
         loop {
             let has_changed = self.read > 0 || self.streams.progress != self.checkpoint.topics;
-            let is_due = clock::now() - self.last.flush >= COMMIT_EVERY
-                || self.output.bytes + self.pipeline.dataflow.state.changed_bytes() >= COMMIT_BYTES;
+            let is_due =
+                clock::now() - self.last.flush >= COMMIT_EVERY || self.uncommitted_bytes() >= COMMIT_BYTES;
             if is_due || !self.is_complete || self.streams.is_finished() {
                 self.commit(false)?;
+                self.streams.confirm(&self.checkpoint.topics);
                 self.deliver()?;
-                self.reporter
-                    .note(&self.checkpoint, self.is_complete && self.checkpoint.rebuilds_until.is_none());
+                let is_written = self.is_complete && self.checkpoint.rebuilds_until.is_none();
+                self.reporter.note(&self.checkpoint, is_written);
+                self.reporter.note_slots(self.streams.slots(), is_written);
                 self.upkeep()?;
                 if self.checkpoint.is_finished {
                     return self.finish();
@@ -141,8 +142,18 @@ impl<'a> Running<'a> {
                 IDLE_POLL
             };
             self.pipeline.dataflow.state.set_time(clock::now_millis());
-            self.read += self.pipeline.follow(&mut self.streams, wait, &mut self.output)?;
+            let before = self.uncommitted_bytes();
+            let count = self.pipeline.follow(&mut self.streams, wait, &mut self.output)?;
+            self.read += count;
+            // A poll is committed as a whole, and a join or a hopping window makes many rows of one record.
+            if let Some(each) = (self.uncommitted_bytes().saturating_sub(before) as u64).checked_div(count) {
+                self.streams.limit_polls(COMMIT_BYTES / usize::try_from(each).unwrap_or(usize::MAX).max(1));
+            }
         }
+    }
+
+    fn uncommitted_bytes(&self) -> usize {
+        self.output.bytes + self.pipeline.dataflow.changed_bytes()
     }
 
     /// Flushes the dataflow, and commits if anything has changed.
@@ -192,6 +203,7 @@ impl<'a> Running<'a> {
                 return Ok(Vec::new());
             }
         };
+        next.placement = Some(topic.place_as(next.placement));
         let mut records = Vec::with_capacity(rows.len());
         for row in rows {
             if !topic.accepts(&row) {
@@ -199,8 +211,11 @@ impl<'a> Running<'a> {
                     .reject_row(row, format!("it is larger than the max.message.bytes of {}", topic.name))?;
                 continue;
             }
-            row.key.iter().filter(|_| next.rebuilds_until.is_some()).for_each(|key| mark_fresh(key, state));
-            records.push(topic.record(row));
+            let record = topic.record(row);
+            if next.rebuilds_until.is_some() {
+                mark_fresh(&record, state);
+            }
+            records.push(record);
         }
         let has_reached = |(name, ends): (&String, &crate::cluster::Offsets)| {
             let own = &next.topics[name];
@@ -210,7 +225,11 @@ impl<'a> Running<'a> {
                 })
             })
         };
-        if self.is_complete && next.rebuilds_until.as_ref().is_some_and(|until| until.iter().all(has_reached))
+        let is_loaded =
+            next.topics.values().filter_map(|own| own.captured.as_ref()).all(|one| one.is_loaded());
+        if self.is_complete
+            && is_loaded
+            && next.rebuilds_until.as_ref().is_some_and(|until| until.iter().all(has_reached))
         {
             let stale = topic.take_stale(state, STALE_MAX)?;
             self.is_complete = stale.len() < STALE_MAX;
@@ -286,6 +305,7 @@ impl<'a> Running<'a> {
                     self.report()?;
                 }
                 Sent::Unavailable(cause) => {
+                    self.reporter.note_slots(self.streams.slots(), false);
                     self.reporter.send(State::Waiting, Some(cause))?;
                     self.cluster.sleep(pause);
                     pause = (pause * 2).min(PAUSE_MAX);
@@ -308,19 +328,7 @@ impl<'a> Running<'a> {
         self.last.upkeep = clock::now();
         self.pipeline.dataflow.state.sweep(SWEPT_MAX)?;
         self.show_positions();
-        let (bytes, limit) = (self.log.store.bytes(), self.task.state_bytes_max);
-        if bytes > limit {
-            return Err(Stop::fail(format!(
-                "its state has {bytes} bytes, and ottla.sql.state.bytes.max is {limit}: raise that, SET 'table.exec.state.ttl', or export the job"
-            )));
-        }
-        while let Ok(disk) = rustix::fs::statvfs(&self.task.directory)
-            && disk.f_bavail * disk.f_frsize < (disk.f_blocks * disk.f_frsize / 20).min(RESERVE_BYTES)
-        {
-            self.reporter.send(State::Waiting, Some("the disk of its node is almost full".to_owned()))?;
-            self.cluster.sleep(UPKEEP_EVERY);
-        }
-        Ok(())
+        room::require(&self.log.store, self.task, self.cluster, &mut self.reporter)
     }
 
     fn show_positions(&mut self) {
@@ -369,15 +377,19 @@ impl<'a> Running<'a> {
         status.is_current = self.is_complete
             && streams.behind.is_empty()
             && self.last.current.is_some_and(|at| now - at < GRACE);
-        let held = streams.behind.first().filter(|_| self.pipeline.dataflow.waits_for_watermark());
-        match outage.filter(|_| now - self.last.reachable >= GRACE) {
-            Some(outage) => self.reporter.send(State::Waiting, Some(outage))?,
-            None => self.reporter.send(
-                State::Running,
-                held.map(|topic| {
-                    format!("its watermark waits for the job or the mirror that writes {topic}")
-                }),
-            )?,
+        let waiter = match () {
+            () if !self.pipeline.has_loaded => Some("lookup join"),
+            () => self.pipeline.dataflow.waits_for_watermark().then_some("watermark"),
+        };
+        let held = waiter.zip(streams.behind.first());
+        let held = held
+            .map(|(what, topic)| format!("its {what} waits for the job or the mirror that writes {topic}"));
+        match (outage.filter(|_| now - self.last.reachable >= GRACE), streams.activity()) {
+            (Some(outage), _) => self.reporter.send(State::Waiting, Some(outage))?,
+            (None, Some((activity, false))) => self.reporter.send(State::Starting, Some(activity))?,
+            (None, activity) => {
+                self.reporter.send(State::Running, activity.map(|(text, _)| text).or(held))?
+            }
         }
         self.streams.behind.clone_from(&self.reporter.behind);
         Ok(())

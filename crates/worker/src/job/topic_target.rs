@@ -9,8 +9,10 @@ use crate::stop::Stop;
 use base::Timestamp;
 use bytes::Bytes;
 use client::ProducerRecord;
+use client::core::partitioner::partition_of_key;
 use dataflow::State;
 use dataflow::encoding::{Reader, bounded, put_int};
+use serde::{Deserialize, Serialize};
 use sql::{Format, Job, Key};
 use std::time::Duration;
 
@@ -22,12 +24,19 @@ const OVERHEAD_BYTES: usize = 100;
 const ATTEMPTS: usize = 40;
 const PAUSE: Duration = Duration::from_millis(25);
 
+/// Which partition a key goes to. It is part of the checkpoint, because a key that moved would leave its old row behind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Placement {
+    partitions: i32,
+    /// Whether a row goes to the partition of its record.
+    keeps_partitions: bool,
+}
+
 pub(super) struct TopicTarget {
     pub(super) name: client::Str,
     partitions: i32,
     pub(super) message_bytes_max: usize,
-    /// Whether a row goes to the partition of its record, also if it has a key.
-    keeps_partitions: bool,
+    placement: Placement,
     /// Whether rows have no key, and yet their order matters.
     is_ordered: bool,
     keeps_records: bool,
@@ -47,21 +56,33 @@ impl TopicTarget {
             found.ok_or_else(|| Stop::Retry(format!("the topic {name} does not exist")))??.partitions.len();
         let keeps_records = !matches!(job.key, Key::Columns(_));
         let keeps_partitions = match inputs {
-            [only] if keeps_records && !job.is_stateful() => {
+            [only]
+                if keeps_records
+                    && !job.is_stateful()
+                    && job.inputs().all(|table| table.connector.is_topic()) =>
+            {
                 cluster.find(only)?.is_some_and(|input| input.partitions.len() == partitions)
             }
             _ => false,
         };
         let limit = cluster.config(name, "max.message.bytes")?.and_then(|limit| limit.parse().ok());
+        let partitions = i32::try_from(partitions).unwrap_or(1).max(1);
         Ok(Self {
             name: name.as_str().into(),
-            partitions: i32::try_from(partitions).unwrap_or(1).max(1),
+            partitions,
             message_bytes_max: limit.unwrap_or(MESSAGE_BYTES).min(RECORD_BYTES_MAX),
-            keeps_partitions,
+            placement: Placement { partitions, keeps_partitions },
             is_ordered: job.target.format == Format::Debezium && job.key == Key::None,
             keeps_records,
             keeps_timestamps: !job.is_stateful(),
         })
+    }
+
+    /// Keeps the placement of earlier commits, and returns the one that applies.
+    pub(super) fn place_as(&mut self, earlier: Option<Placement>) -> Placement {
+        self.placement =
+            earlier.filter(|earlier| earlier.partitions <= self.partitions).unwrap_or(self.placement);
+        self.placement
     }
 
     pub(super) fn accepts(&self, row: &Row) -> bool {
@@ -71,14 +92,15 @@ impl TopicTarget {
 
     pub(super) fn record(&self, Row { key, value, origin }: Row) -> ProducerRecord {
         let origin = origin.filter(|_| self.keeps_records);
-        let kept = origin
-            .as_ref()
-            .filter(|_| self.keeps_partitions || key.is_none())
-            .map(|origin| origin.partition % self.partitions);
-        let (partition, timestamp) = (
-            if self.is_ordered { Some(0) } else { kept },
-            origin.and_then(|origin| origin.timestamp).filter(|_| self.keeps_timestamps).map(Timestamp),
-        );
+        let Placement { partitions, keeps_partitions } = self.placement;
+        let partition = match (&origin, &key) {
+            _ if self.is_ordered => Some(0),
+            (Some(origin), None) => Some(origin.partition % self.partitions),
+            (Some(origin), Some(_)) if keeps_partitions => Some(origin.partition % partitions),
+            (_, key) => key.as_ref().map(|key| partition_of_key(key, partitions)),
+        };
+        let timestamp =
+            origin.and_then(|origin| origin.timestamp).filter(|_| self.keeps_timestamps).map(Timestamp);
         ProducerRecord { topic: self.name.clone(), partition, key, value, timestamp, headers: Vec::new() }
     }
 
@@ -102,12 +124,18 @@ pub(super) fn mark_stale(record: &Record, state: &mut State) {
     put_int(&mut value, record.partition);
     value.extend_from_slice(key);
     if record.value.is_some() {
-        state.put(STALE.key(&[&bounded(key)]), value)
+        state.put(stale_key(key, record.partition), value)
     } else {
-        mark_fresh(key, state)
+        state.delete(stale_key(key, record.partition))
     }
 }
 
-pub(super) fn mark_fresh(key: &[u8], state: &mut State) {
-    state.delete(STALE.key(&[&bounded(key)]));
+pub(super) fn mark_fresh(record: &ProducerRecord, state: &mut State) {
+    if let (Some(key), Some(partition)) = (&record.key, record.partition) {
+        state.delete(stale_key(key, partition));
+    }
+}
+
+fn stale_key(key: &[u8], partition: i32) -> Vec<u8> {
+    STALE.key(&[&partition.to_be_bytes(), &bounded(key)])
 }

@@ -1,9 +1,9 @@
 //! The connector `http`: one POST per row.
 
-use super::targets::Targets;
 use super::web::{Address, Client, is_rejection};
-use super::{Message, Sent, Sink, option};
+use super::{Message, Sent, Sink};
 use crate::stop::Stop;
+use crate::targets::Targets;
 use sql::{Result, Table};
 
 pub(super) struct Endpoint(Address);
@@ -12,7 +12,7 @@ pub(super) struct HttpSink(Client);
 
 impl Endpoint {
     pub(super) fn new(table: &Table) -> Result<Self> {
-        Address::new(option(table, "url"), table, "application/json").map(Self)
+        Address::new(table.option("url"), table, "application/json").map(Self)
     }
 
     pub(super) fn describe(&self) -> String {

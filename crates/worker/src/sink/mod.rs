@@ -3,15 +3,14 @@
 mod http;
 mod opensearch;
 mod postgres;
-mod targets;
 mod web;
 
 use crate::stop::Stop;
+use crate::targets::Targets;
 use arrow::datatypes::Schema;
 use bytes::Bytes;
 use jobs::protocol::Task;
-use sql::{Connector, Error, Result, Table};
-use targets::Targets;
+use sql::{Connector, Result, Table};
 
 /// A committed row, or the deletion of a key.
 #[derive(Clone)]
@@ -43,17 +42,13 @@ pub(crate) trait Sink {
     fn send(&mut self, messages: &[Message], version: i64) -> Result<Sent, Stop>;
 }
 
-fn option<'a>(table: &'a Table, key: &str) -> &'a str {
-    table.options.get(key).map_or("", String::as_str)
-}
-
 /// Checks the options of a connector, and says where it writes.
 pub(crate) fn describe(table: &Table) -> Result<String> {
     match table.connector {
         Connector::Http => http::Endpoint::new(table).map(|endpoint| endpoint.describe()),
         Connector::OpenSearch => opensearch::Index::new(table).map(|index| index.describe()),
         Connector::Jdbc => postgres::Destination::new(table).map(|destination| destination.describe()),
-        Connector::Kafka | Connector::UpsertKafka => Ok(table.topic.clone()),
+        Connector::Kafka | Connector::UpsertKafka | Connector::PostgresCdc => Ok(table.topic.clone()),
     }
 }
 
@@ -63,10 +58,7 @@ pub(crate) fn open(
     has_key: bool,
     task: &Task,
 ) -> Result<Box<dyn Sink>, Stop> {
-    let allowed = task.allowed_targets.clone().ok_or_else(|| {
-        Error::new("its owner lacks the permission Alter on the cluster, which connectors need")
-    })?;
-    let targets = Targets(allowed);
+    let targets = Targets::of(task)?;
     Ok(match table.connector {
         Connector::Http => Box::new(http::Endpoint::new(table)?.open(&targets)?),
         Connector::OpenSearch => Box::new(opensearch::Index::new(table)?.open(has_key, &targets)?),
@@ -75,7 +67,9 @@ pub(crate) fn open(
             &task.state_topic_id,
             targets,
         )?),
-        Connector::Kafka | Connector::UpsertKafka => return Err(Stop::fail("a topic needs no connector")),
+        Connector::Kafka | Connector::UpsertKafka | Connector::PostgresCdc => {
+            return Err(Stop::fail("this table is no sink"));
+        }
     })
 }
 

@@ -1,9 +1,9 @@
 //! The connector `opensearch`: `_bulk` requests with external versions, so that a repeated or a delayed one changes nothing.
 
-use super::targets::Targets;
 use super::web::{Address, Client};
-use super::{Message, Sent, Sink, excerpt, option};
+use super::{Message, Sent, Sink, excerpt};
 use crate::stop::Stop;
+use crate::targets::Targets;
 use formats::json_text::JsonText;
 use serde_json::{Value, json};
 use sql::{Error, Result, Table};
@@ -26,7 +26,7 @@ pub(super) struct OpenSearchSink {
 
 impl Index {
     pub(super) fn new(table: &Table) -> Result<Self> {
-        let (hosts, name) = (option(table, "hosts"), option(table, "index"));
+        let (hosts, name) = (table.option("hosts"), table.option("index"));
         if hosts.contains(';') {
             return Err(Error::new("several 'hosts' are not supported: name one, or a load balancer"));
         }

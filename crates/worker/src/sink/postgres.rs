@@ -1,8 +1,9 @@
 //! The connector `jdbc`, for PostgreSQL: upserts and deletions by key. The rows of a statement are one JSON parameter.
 
-use super::targets::Targets;
-use super::{Message, Sent, Sink, excerpt, option};
+use super::{Message, Sent, Sink, excerpt};
+use crate::postgres::{SESSION, quote};
 use crate::stop::Stop;
+use crate::targets::Targets;
 use arrow::datatypes::{DataType, Schema};
 use formats::json_text::JsonText;
 use sql::{Error, Result, Table};
@@ -16,8 +17,6 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 use ureq::http::Uri;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// The server notices within a minute that a worker's machine is gone, and frees its lock.
-const SESSION: &str = "SET TIME ZONE 'UTC'; SET tcp_keepalives_idle = 30; SET tcp_keepalives_interval = 10; SET tcp_keepalives_count = 3";
 /// Without a length or a precision, so that a cast cuts nothing off, and the column rejects what does not fit.
 const TYPES: &str = "SELECT attname::text, format_type(atttypid, -1) FROM pg_attribute WHERE attrelid = $1::text::regclass AND attnum > 0 AND NOT attisdropped";
 
@@ -47,10 +46,6 @@ struct Connection {
     delete: Option<Statement>,
 }
 
-fn quote(name: &str) -> String {
-    format!("\"{}\"", name.replace('"', "\"\""))
-}
-
 fn has_null(object: &[u8]) -> bool {
     let members = std::str::from_utf8(object).ok().and_then(|text| JsonText::parse(text).ok()?.members());
     members.into_iter().flatten().any(|(_, value)| value.is_null())
@@ -64,7 +59,7 @@ fn explain(error: &tokio_postgres::Error) -> String {
 
 impl Destination {
     pub(super) fn new(table: &Table) -> Result<Self> {
-        let url = option(table, "url").strip_prefix("jdbc:").and_then(|url| url.parse::<Uri>().ok());
+        let url = table.option("url").strip_prefix("jdbc:").and_then(|url| url.parse::<Uri>().ok());
         let url = url.filter(|url| {
             url.scheme_str() == Some("postgresql") && url.host().is_some() && url.path().len() > 1
         });
@@ -87,7 +82,7 @@ impl Destination {
         let mut config = Config::new();
         config
             .dbname(&url.path()[1..])
-            .user(option(table, "username"))
+            .user(table.option("username"))
             .application_name("ottla-sql")
             .ssl_mode(mode)
             .port(port);
@@ -98,7 +93,7 @@ impl Destination {
             host,
             port,
             config,
-            table: option(table, "table-name").splitn(2, '.').map(quote).collect::<Vec<_>>().join("."),
+            table: table.option("table-name").splitn(2, '.').map(quote).collect::<Vec<_>>().join("."),
         })
     }
 

@@ -1,8 +1,8 @@
 //! POST requests to an allowed target, without proxies and redirects.
 
-use super::targets::Targets;
-use super::{excerpt, option};
+use super::excerpt;
 use crate::stop::Stop;
+use crate::targets::Targets;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use sql::{Error, HEADER_PREFIX, Result, Table};
@@ -64,7 +64,7 @@ impl Address {
         let mut headers =
             HeaderMap::from_iter([(header::CONTENT_TYPE, HeaderValue::from_static(content_type))]);
         let login = table.options.get("username").map(|user| {
-            format!("Basic {}", BASE64_STANDARD.encode(format!("{user}:{}", option(table, "password"))))
+            format!("Basic {}", BASE64_STANDARD.encode(format!("{user}:{}", table.option("password"))))
         });
         let given =
             table.options.iter().filter_map(|(key, value)| Some((key.strip_prefix(HEADER_PREFIX)?, value)));

@@ -1,5 +1,6 @@
 //! Where the records of a table come from.
 
+mod capture;
 mod debezium;
 mod file;
 mod poller;
@@ -8,6 +9,7 @@ mod topic;
 mod upserts;
 mod watch;
 
+pub(crate) use capture::{Capture, Stored};
 pub(crate) use file::File;
 pub(crate) use streams::{Progress, Streams};
 pub(crate) use topic::{Extent, Topic, stable_ends};

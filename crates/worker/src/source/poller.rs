@@ -8,7 +8,9 @@ use client::{
     ConsumeError, Consumer, ConsumerEvent, ConsumerRecord, ConsumerSettings, Isolation, OffsetReset, Polled,
     Seek, TopicPartition,
 };
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::Notify;
 
 /// How often positions are checked while they are looked up.
 const LOOKUP_POLL: Duration = Duration::from_millis(1);
@@ -24,7 +26,9 @@ pub(super) struct Poller<'a> {
     /// The latest retriable error in that time.
     pub(super) problem: Option<String>,
     /// How many records make a batch, by the size of the last ones.
-    batch_records: usize,
+    pub(super) batch_records: usize,
+    /// Ends the wait for records.
+    pub(super) wake: Arc<Notify>,
 }
 
 pub(super) fn partition(topic: &str, partition: i32) -> TopicPartition {
@@ -44,7 +48,14 @@ impl<'a> Poller<'a> {
             ..ConsumerSettings::new(Vec::new())
         };
         let consumer = cluster.runtime.block_on(async { Consumer::new(settings) });
-        Self { cluster, consumer, stalled: Duration::ZERO, problem: None, batch_records: 16 }
+        Self {
+            cluster,
+            consumer,
+            stalled: Duration::ZERO,
+            problem: None,
+            batch_records: 16,
+            wake: Arc::default(),
+        }
     }
 
     /// The last stable offset of some partitions, which become the assignment, and are paused.
@@ -68,10 +79,13 @@ impl<'a> Poller<'a> {
     }
 
     pub(super) fn poll(&mut self, wait: Duration) -> Result<Vec<ConsumerRecord>, Stop> {
-        let polled = self
-            .cluster
-            .runtime
-            .block_on(async { tokio::time::timeout(wait, self.consumer.poll(self.batch_records)).await });
+        let polled = self.cluster.runtime.block_on(async {
+            tokio::select! {
+                biased;
+                polled = tokio::time::timeout(wait, self.consumer.poll(self.batch_records)) => polled,
+                () = self.wake.notified() => Ok(Polled::default()),
+            }
+        });
         match &polled {
             Ok(polled) if polled.events.iter().all(|event| matches!(event, ConsumerEvent::End(_))) => {
                 self.stalled = Duration::ZERO

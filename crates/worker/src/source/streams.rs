@@ -1,17 +1,21 @@
-//! Follows the topics of a query or a job, and knows how far each partition is read.
+//! Follows the topics and the captured tables of a query or a job, and knows how far each partition is read.
 
 use super::Record;
+use super::capture::{Capture, Captured, Stored};
 use super::poller::{Poller, partition};
 use super::topic::stable_ends;
 use super::watch::Watch;
 use crate::clock;
 use crate::cluster::{Cluster, Offsets};
 use crate::stop::Stop;
-use base::{EndOffset, Span};
+use base::{EndOffset, Span, planted};
 use client::{OffsetSpec, Seek};
 use dataflow::Observed;
+use jobs::Slot;
+use jobs::protocol::Task;
 use serde::{Deserialize, Serialize};
 use sql::Table;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -22,13 +26,16 @@ const FRESH: Span = Span::from_secs(2);
 const DESCRIBE_EVERY: Duration = Duration::from_secs(2);
 
 /// How far a topic is read. It is part of a job's checkpoint.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Progress {
     pub(crate) id: String,
     /// The next offset of each partition.
     pub(crate) positions: Offsets,
     /// Where a bounded table ends.
     pub(crate) ends: Option<Offsets>,
+    /// Of a table in PostgreSQL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) captured: Option<Captured>,
 }
 
 /// Records of one partition.
@@ -41,6 +48,7 @@ pub(crate) struct Streams<'a> {
     poller: Poller<'a>,
     pub(crate) progress: BTreeMap<String, Progress>,
     watches: BTreeMap<String, Watch>,
+    captures: BTreeMap<String, Capture>,
     described_at: Instant,
     paused: BTreeSet<(String, i32)>,
     /// The topics whose writers are behind.
@@ -54,14 +62,15 @@ impl Progress {
 }
 
 impl<'a> Streams<'a> {
-    /// Continues at `progress`, and begins the other tables where their options say.
+    /// Continues at `progress`, and begins the other tables where their options say. It leaves out those that are no topics.
     pub(crate) fn open(
         cluster: &'a Cluster,
         tables: &[&Table],
         mut progress: BTreeMap<String, Progress>,
     ) -> Result<Self, Stop> {
         let mut watches = BTreeMap::new();
-        for Table { topic, name, starts_at_end, is_bounded, .. } in tables {
+        let topics = tables.iter().filter(|table| table.connector.is_topic());
+        for Table { topic, name, starts_at_end, is_bounded, .. } in topics {
             if tables.iter().any(|other| {
                 other.topic == *topic
                     && (other.starts_at_end, other.is_bounded) != (*starts_at_end, *is_bounded)
@@ -84,7 +93,7 @@ impl<'a> Streams<'a> {
                     .clone()
                     .filter(|_| *starts_at_end)
                     .map_or_else(|| cluster.offsets(topic, OffsetSpec::Earliest), Ok)?;
-                progress.insert(topic.clone(), Progress { id, positions, ends: None });
+                progress.insert(topic.clone(), Progress { id, positions, ..Progress::default() });
             }
             if let Some(own) = progress.get_mut(topic) {
                 own.ends = is_bounded
@@ -99,12 +108,44 @@ impl<'a> Streams<'a> {
             poller,
             progress,
             watches,
+            captures: BTreeMap::new(),
             described_at: clock::now(),
             paused: BTreeSet::new(),
             behind: BTreeSet::new(),
         };
         streams.assign();
         Ok(streams)
+    }
+
+    /// Adds the tables that a job reads from PostgreSQL.
+    pub(crate) fn capture(&mut self, tables: &[&Table], task: &Task) -> Result<(), Stop> {
+        for table in tables.iter().filter(|table| !table.connector.is_topic()) {
+            if let Entry::Vacant(entry) = self.captures.entry(table.topic.clone()) {
+                let own = self.progress.entry(table.topic.clone()).or_default();
+                let place = (&mut own.captured, *own.positions.entry(0).or_default());
+                entry.insert(Capture::open((table, task), place, self.poller.wake.clone())?);
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes the progress that is committed.
+    pub(crate) fn confirm(&self, committed: &BTreeMap<String, Progress>) {
+        for (name, capture) in &self.captures {
+            committed.get(name).and_then(|own| own.captured.as_ref()).inspect(|at| capture.confirm(at));
+        }
+    }
+
+    pub(crate) fn slots(&self) -> Vec<Slot> {
+        self.captures.values().map(Capture::slot).collect()
+    }
+
+    /// What a captured table does before its changes arrive, and whether it has rows already.
+    pub(crate) fn activity(&self) -> Option<(String, bool)> {
+        let all = self.captures.iter().filter_map(|(name, capture)| {
+            capture.activity().map(|(activity, has_rows)| (format!("{name}: {activity}"), has_rows))
+        });
+        all.min_by_key(|(_, has_rows)| *has_rows)
     }
 
     /// Each partition, with its position.
@@ -121,12 +162,32 @@ impl<'a> Streams<'a> {
     fn assign(&self) {
         let all = self
             .open_partitions()
+            .filter(|(topic, ..)| self.watches.contains_key(*topic))
             .map(|(topic, index, offset)| (partition(topic, index), Seek::Offset(EndOffset(offset))));
         self.poller.consumer.assign(&all.collect::<Vec<_>>());
     }
 
     /// The next records. The positions are those after them.
-    pub(crate) fn poll(&mut self, wait: Duration) -> Result<Vec<Batch>, Stop> {
+    pub(crate) fn poll<'s>(
+        &mut self,
+        wait: Duration,
+        stored: impl Fn(&str) -> Option<Stored<'s>>,
+    ) -> Result<Vec<Batch>, Stop> {
+        let mut batches = self.poll_topics(wait)?;
+        for (name, capture) in &mut self.captures {
+            if let Some(Progress { positions, captured: Some(captured), .. }) = self.progress.get_mut(name)
+                && let Some(stored) = stored(name).filter(|_| !self.paused.contains(&(name.clone(), 0)))
+                && let Some(records) = capture.poll((captured, positions.entry(0).or_default()), stored)?
+            {
+                // There may be more.
+                self.poller.wake.notify_one();
+                batches.extend((!records.is_empty()).then(|| Batch { topic: name.clone(), records }));
+            }
+        }
+        Ok(batches)
+    }
+
+    fn poll_topics(&mut self, wait: Duration) -> Result<Vec<Batch>, Stop> {
         let mut batches: Vec<Batch> = Vec::new();
         for record in self.poller.poll(wait)? {
             let ends = self.progress.get(&*record.topic).and_then(|own| own.ends.as_ref());
@@ -154,7 +215,8 @@ impl<'a> Streams<'a> {
             }
         }
         if clock::now() - self.described_at >= DESCRIBE_EVERY {
-            for ((topic, watch), own) in self.watches.iter_mut().zip(self.progress.values_mut()) {
+            for (topic, own) in &mut self.progress {
+                let Some(watch) = self.watches.get_mut(topic) else { continue };
                 has_more |=
                     own.add_partitions(watch.update(self.poller.cluster.describe(topic))?.into_iter());
             }
@@ -164,6 +226,11 @@ impl<'a> Streams<'a> {
             self.assign();
         }
         Ok(batches)
+    }
+
+    /// The next poll returns at most so many records of topics.
+    pub(crate) fn limit_polls(&mut self, records: usize) {
+        self.poller.batch_records = self.poller.batch_records.min(records).max(1);
     }
 
     /// Stops reading these partitions, and reads all others.
@@ -182,6 +249,10 @@ impl<'a> Streams<'a> {
     /// no recent fetch has shown that.
     pub(crate) fn backlog(&self, topic: &str, index: i32) -> Option<(i64, bool)> {
         let own = self.progress.get(topic)?;
+        if let Some((capture, captured)) = self.captures.get(topic).zip(own.captured.as_ref()) {
+            let is_behind = !capture.is_current(captured);
+            return Some((is_behind.into(), is_behind));
+        }
         let position = *own.positions.get(&index)?;
         if let Some(end) = own.ends.as_ref().and_then(|ends| ends.get(&index)) {
             return Some(((end - position).max(0), position < *end));
@@ -196,12 +267,17 @@ impl<'a> Streams<'a> {
         match self.backlog(topic, index) {
             _ if self.progress[topic].is_finished(index) => Observed::Finished,
             Some((0, _)) if !is_held() => Observed::AtEnd,
+            None if planted!(G4) => Observed::AtEnd,
             Some(_) | None => Observed::Busy,
         }
     }
 
+    /// The changes of a captured table cannot be counted before they are read.
     pub(crate) fn lag(&self) -> Option<i64> {
-        self.partitions().map(|(topic, index, _)| Some(self.backlog(topic, index)?.0)).sum()
+        let lag = |(topic, index, _)| {
+            Some(self.backlog(topic, index)?.0).filter(|lag| *lag == 0 || !self.captures.contains_key(topic))
+        };
+        self.partitions().map(lag).sum()
     }
 
     /// A partition that cannot be read at the moment, and why.

@@ -2,7 +2,7 @@
 //! it. The latest records are in the state of the dataflow.
 
 use super::debezium::{self, Event};
-use super::{BATCH_RECORDS, Record};
+use super::{BATCH_BYTES, BATCH_RECORDS, Record};
 use crate::schemas::Schemas;
 use bytes::Bytes;
 use client::Header;
@@ -58,7 +58,7 @@ impl Upserts {
             .map_or(Ok(None), |key| state.get(key))?
             .map(|stored| decode(record.partition, &stored))
             .transpose()?;
-        let mut new = Record { value, ..record.clone() };
+        let (mut new, has_other_key) = (Record { value, ..record.clone() }, old_key != new_key);
         if self.is_debezium {
             new.headers.retain(|header| header.key != Schemas::HEADER);
             match new
@@ -76,13 +76,14 @@ impl Upserts {
             .filter(|_| new.value.is_some())
             .into_iter()
             .for_each(|key| state.set(key, encode(&new), false));
-        let deleted =
-            match self.reading {
-                Reading::Changes => old,
-                Reading::Versions | Reading::Lookup => old
-                    .filter(|_| new.value.is_none())
-                    .map(|old| Record { timestamp: new.timestamp, offset: new.offset, ..old }),
-            };
+        // An update may change the columns that a temporal join compares, unless they are the primary key.
+        let may_move = self.reading == Reading::Lookup || self.key.is_empty() || has_other_key;
+        let deleted = match self.reading {
+            Reading::Changes => old,
+            Reading::Versions | Reading::Lookup => old
+                .filter(|_| new.value.is_none() || may_move)
+                .map(|old| Record { timestamp: new.timestamp, offset: new.offset, ..old }),
+        };
         changes.extend(deleted.into_iter().chain(new.value.is_some().then_some(new)));
         Ok(None)
     }
@@ -155,16 +156,32 @@ impl Upserts {
         }))
     }
 
+    /// The latest record with a key in the first partition.
+    pub(crate) fn latest(&self, key: &[u8], state: &State) -> Result<Option<Record>> {
+        let stored = state.get(&self.space.key(&[&0i32.to_be_bytes(), BY_KEY, &bounded(key)]))?;
+        stored.map(|stored| decode(0, &stored)).transpose()
+    }
+
+    /// Some of the latest records, each with its place in the state, from such a place on.
+    pub(crate) fn latest_from(&self, from: &[u8], state: &State) -> Result<Vec<(Vec<u8>, Record)>> {
+        let (prefix, mut bytes) = (self.space.key(&[]), 0);
+        let entries = state.prefixed_from(&prefix, from).take(BATCH_RECORDS).take_while(|entry| {
+            let has_room = bytes < BATCH_BYTES;
+            bytes += entry.as_ref().map_or(0, |(_, stored)| stored.len());
+            has_room
+        });
+        let read = |(key, stored): (Vec<u8>, Vec<u8>)| {
+            let partition = key[prefix.len()..].first_chunk().map_or(0, |bytes| i32::from_be_bytes(*bytes));
+            Ok((key, Record { is_insert: true, ..decode(partition, &stored)? }))
+        };
+        entries.map(|entry| read(entry?)).collect()
+    }
+
     /// Removes some of the latest records, and returns them.
     pub(crate) fn take_latest(&self, state: &mut State) -> Result<Vec<Record>> {
-        let prefix = self.space.key(&[]);
-        let entries: Vec<_> = state.prefixed(&prefix).take(BATCH_RECORDS).collect::<Result<_, _>>()?;
-        let take = |(key, stored): (Vec<u8>, Vec<u8>)| {
-            let partition = key[prefix.len()..].first_chunk().map_or(0, |bytes| i32::from_be_bytes(*bytes));
-            state.delete(key);
-            Ok(Record { is_insert: true, ..decode(partition, &stored)? })
-        };
-        entries.into_iter().map(take).collect()
+        let (keys, records): (Vec<_>, _) = self.latest_from(&[], state)?.into_iter().unzip();
+        keys.into_iter().for_each(|key| state.delete(key));
+        Ok(records)
     }
 }
 

@@ -10,11 +10,11 @@ pub(super) const PAGE_AT: &str = "docs/planted.md";
 const HEAD: &str = "# Planted bugs
 
 Generated from `tests/sim/planted.txt` (`ottla-sim --record-bugs N`). Each rule that prevents data loss is broken on purpose, at
-run time and only in the simulator's build, and a test must detect it. That test is a simulation with a recorded seed, which passes
+run time and only in builds for tests, and a test must detect it. That test is a simulation with a recorded seed, which passes
 without the bug, or a named test where no seed is known. The `sim` lane replays all of them and fails if a bug goes undetected.
 
 This page defines the rule ids that the code cites. The letter is the area: A replication and leadership, B storage, C producers and
-transactions, D consumer groups, E controller and metadata, F mirroring. The numbers are not consecutive.
+transactions, D consumer groups, E controller and metadata, F mirroring, G SQL jobs. The numbers are not consecutive.
 
 | rule | planted bug | detected by |
 |---|---|---|

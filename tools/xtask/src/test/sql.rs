@@ -4,13 +4,20 @@ use super::{Extent, packages, unit};
 use crate::shell::run;
 
 /// The worker is built beside `ottla`, where `ottla sql` expects it.
-const WORKSPACE: [&str; 5] =
-    ["--quiet", "--locked", "--workspace", "--manifest-path=crates/worker/Cargo.toml", "--target-dir=target"];
+const WORKSPACE: [&str; 6] = [
+    "--quiet",
+    "--locked",
+    "--workspace",
+    "--manifest-path=crates/worker/Cargo.toml",
+    "--target-dir=target",
+    "--features=ottla-sql/planted",
+];
 
 pub(super) fn lane(extent: Extent) -> Result<(), String> {
     run("cargo", &[&["test"], &WORKSPACE[..]].concat())?;
     unit::with_worker()?;
-    if extent.is_long { ask_flink().and_then(|()| ask_postgres()) } else { Ok(()) }
+    with_postgres(&["--quiet", "--locked", "--workspace", unit::FEATURES, "--test=sql"])?;
+    if extent.is_long { ask_flink().and_then(|()| with_postgres(&WORKSPACE)) } else { Ok(()) }
 }
 
 /// Formats, lints and compiles the engine, for the lane `build`.
@@ -35,12 +42,8 @@ fn ask_flink() -> Result<(), String> {
     )
 }
 
-/// Runs the tests that need PostgreSQL.
-fn ask_postgres() -> Result<(), String> {
-    let ignored = ["--", "--ignored", "postgres"];
-    let with_postgres = |cargo: &[&str]| {
-        run("tests/interop/postgres/with-postgres", &[&["cargo", "test"], cargo, &ignored].concat())
-    };
-    with_postgres(&WORKSPACE)?;
-    with_postgres(&["--quiet", "--locked", "--workspace", unit::FEATURES, "--test=sql"])
+/// Runs those of some tests that need PostgreSQL.
+fn with_postgres(cargo: &[&str]) -> Result<(), String> {
+    let arguments = [&["cargo", "test"], cargo, &["--", "--ignored", "postgres"]].concat();
+    run("tests/interop/postgres/with-postgres", &arguments)
 }

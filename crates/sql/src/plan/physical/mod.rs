@@ -7,7 +7,7 @@ use super::properties::{Properties, Role, column_of, table};
 use super::step::{Action, Step};
 use crate::functions::{arguments_of, clock::PROCTIME};
 use crate::session::Mode;
-use crate::{Error, Result, Table, types};
+use crate::{Connector, Error, Result, Table, types};
 use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use dataflow::{Dataflow, Edge, Limit, NodeId, Operator, Sort, Stateful, Stateless};
@@ -156,7 +156,9 @@ impl Builder {
         parent: Option<Edge>,
         needs: Needs,
     ) -> Result<()> {
-        if let Some(sink) = table.filter(|table| !table.connector.is_topic()) {
+        if let Some(sink) =
+            table.filter(|table| !table.connector.is_topic() && table.connector != Connector::PostgresCdc)
+        {
             return Err(Error::new(format!(
                 "`{}` cannot be read: the connector {} only writes",
                 sink.name,

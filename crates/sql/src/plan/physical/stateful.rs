@@ -200,7 +200,8 @@ impl Builder {
     ) -> Result<()> {
         let inputs = [&*node.left, &*node.right];
         let [left, right] = inputs.map(|input| Properties::of(input, self.mode));
-        let Condition { keys, rest, timing } = Condition::of(node, [&left, &right]);
+        let Condition { keys, rest, timing } =
+            Condition::of(node, [&left, &right]).by_version(inputs[1], &right)?;
         let late = |side: usize| match timing {
             _ if self.mode != Mode::Follow => None,
             Timing::Window(ends) => Some((ends[side], CLOSED)),

@@ -1,0 +1,129 @@
+//! Turns the messages of pgoutput into changes, and knows the position after them. It has no clock and no I/O.
+
+use super::Position;
+use super::row::{Change, Layout, Value};
+use bytes::Bytes;
+use pg_walstream::{ColumnData, LogicalReplicationMessage as Decoded, LogicalReplicationParser, TupleData};
+
+/// PostgreSQL counts microseconds from 2000.
+const EPOCH_MILLIS: i64 = 946_684_800_000;
+
+/// What a message means for the table.
+pub(super) enum Step {
+    Nothing,
+    Change(Change),
+    Truncate,
+}
+
+struct Transaction {
+    commit_lsn: u64,
+    millis: i64,
+    /// The changes of the table so far, and how many of them an earlier worker has read.
+    seen: u64,
+    skipped: u64,
+}
+
+pub(super) struct Changes {
+    pub(super) position: Position,
+    parser: LogicalReplicationParser,
+    layout: Layout,
+    /// The name of each declared column, and its place in the tuples.
+    columns: Vec<(String, usize)>,
+    transaction: Option<Transaction>,
+}
+
+impl Changes {
+    pub(super) fn new(position: Position, layout: Layout, columns: Vec<String>) -> Self {
+        let columns = columns.into_iter().map(|name| (name, usize::MAX)).collect();
+        let parser = LogicalReplicationParser::with_protocol_version(1);
+        Self { position, parser, layout, columns, transaction: None }
+    }
+
+    /// The server has sent all transactions that have committed before this LSN, unless it is within one.
+    pub(super) fn reach(&mut self, lsn: u64) {
+        if self.transaction.is_none() {
+            self.position.lsn = self.position.lsn.max(lsn);
+        }
+    }
+
+    /// An error means that the changes no longer fit the declaration.
+    pub(super) fn next(&mut self, message: Bytes) -> Result<Step, String> {
+        let oid = self.position.table_oid;
+        #[expect(
+            clippy::wildcard_enum_match_arm,
+            reason = "the others are about other tables, or of later protocols"
+        )]
+        match self.parser.parse_wal_message_bytes(message).map_err(|error| error.to_string())?.message {
+            Decoded::Begin { final_lsn, timestamp, .. } => {
+                let partial = self.position.partial.filter(|(lsn, _)| *lsn == final_lsn);
+                self.transaction = Some(Transaction {
+                    commit_lsn: final_lsn,
+                    millis: timestamp / 1_000 + EPOCH_MILLIS,
+                    seen: 0,
+                    skipped: partial.map_or(0, |(_, count)| count),
+                });
+            }
+            Decoded::Commit { end_lsn, .. } => {
+                self.transaction = None;
+                self.position.partial.take_if(|(lsn, _)| *lsn < end_lsn);
+                self.reach(end_lsn);
+            }
+            Decoded::Relation { relation_id, columns, .. } if relation_id == oid => {
+                for (name, place) in &mut self.columns {
+                    let found = columns.iter().position(|column| *column.name == **name);
+                    *place = found.ok_or_else(|| format!("its changes lack the column {name}"))?;
+                }
+            }
+            Decoded::Insert { relation_id, tuple } if relation_id == oid => {
+                return self.change(None, Some(&tuple));
+            }
+            Decoded::Update { relation_id, old_tuple, new_tuple, .. } if relation_id == oid => {
+                return self.change(old_tuple.as_ref(), Some(&new_tuple));
+            }
+            Decoded::Delete { relation_id, old_tuple, .. } if relation_id == oid => {
+                return self.change(Some(&old_tuple), None);
+            }
+            Decoded::Truncate { relation_ids, .. } if relation_ids.contains(&oid) => {
+                return self.change(None, None);
+            }
+            _ => {}
+        }
+        Ok(Step::Nothing)
+    }
+
+    fn change(&mut self, old: Option<&TupleData>, new: Option<&TupleData>) -> Result<Step, String> {
+        let transaction = self.transaction.as_mut().ok_or("a change is outside of a transaction")?;
+        transaction.seen += 1;
+        if transaction.seen <= transaction.skipped {
+            return Ok(Step::Nothing);
+        }
+        self.position.partial = Some((transaction.commit_lsn, transaction.seen));
+        let millis = transaction.millis;
+        let (old, new) = (old.map(|old| self.values(old)), new.map(|new| self.values(new)));
+        let old_key = old.as_ref().map(|old| self.layout.key(old));
+        if old.as_ref().is_some_and(|old| !self.layout.has_key(old)) {
+            return Err("its replica identity is no longer the declared PRIMARY KEY".to_owned());
+        }
+        let Some(mut new) = new else {
+            let deletion = |key| Change { key, old_key: None, row: None, unchanged: Vec::new(), millis };
+            return Ok(old_key.map(deletion).map_or(Step::Truncate, Step::Change));
+        };
+        // The old tuple has the key, and with REPLICA IDENTITY FULL all values.
+        for (value, before) in new.iter_mut().zip(old.into_iter().flatten()) {
+            if matches!((*value, before), (Value::Unchanged, Value::Text(_))) {
+                *value = before;
+            }
+        }
+        let change = self.layout.row(&new, millis);
+        Ok(Step::Change(Change { old_key: old_key.filter(|old| *old != change.key), ..change }))
+    }
+
+    fn values<'a>(&self, tuple: &'a TupleData) -> Vec<Value<'a>> {
+        let value = |column: &'a ColumnData| match () {
+            () if column.is_text() => Value::Text(column.as_bytes()),
+            () if column.is_unchanged() => Value::Unchanged,
+            () => Value::Null,
+        };
+        self.columns.iter().map(|(_, place)| tuple.get_column(*place).map_or(Value::Null, value)).collect()
+    }
+}
