@@ -61,6 +61,12 @@ impl fmt::Display for Guid {
     }
 }
 
+/// The payload with the id of its schema before the data.
+#[must_use]
+pub fn with_id(id: i32, data: &[u8]) -> Vec<u8> {
+    [&[ID_FOLLOWS][..], &id.to_be_bytes(), data].concat()
+}
+
 /// The schema of a payload, and its data. The header has priority, as for clients.
 #[must_use]
 pub fn split<'a>(payload: &'a [u8], header: Option<&[u8]>) -> Option<(SchemaRef, Cow<'a, [u8]>)> {

@@ -115,6 +115,13 @@ pub enum Event {
     Warning(String),
     /// Asks for a schema, by `ids/ID` or `guids/GUID`. The response is a [`SchemaReply`].
     Schema(String),
+    /// Registers the schema of the values that a job writes. The response is a [`SchemaReply`] with its `id`.
+    Register {
+        /// The topic.
+        topic: String,
+        /// That of the request to the registry.
+        body: String,
+    },
     /// The status of a job. The response is an array of the input topics that a job or a mirror is behind in writing.
     Status(Box<Status>),
     /// The last event of a job that may succeed when it is started again.

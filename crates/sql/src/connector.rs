@@ -25,7 +25,7 @@ pub enum Connector {
 pub enum Format {
     /// A JSON object. For reading, also a value with a schema.
     Json,
-    /// The same for reading. It is not written.
+    /// The same for reading. It is written with a schema of the registry.
     Avro,
     /// A change event of Debezium.
     Debezium,
@@ -187,7 +187,7 @@ impl Table {
             }
             _ if key.starts_with("properties.") || key.ends_with("avro-confluent.url") => {
                 return Ok(Some(format!(
-                    "the option '{key}' has no effect: tables are read from this cluster, as the current user"
+                    "the option '{key}' has no effect: tables and schemas are those of this cluster, with the current user"
                 )));
             }
             _ => return Err(Error::unsupported(format!("the option '{key}'")).at(*span)),

@@ -92,13 +92,8 @@ impl Export<'_> {
     }
 
     fn warnings(&self, job: &Job) -> Vec<String> {
-        let has_schemas = job
-            .query
-            .sources
-            .iter()
-            .filter_map(|source| source.table.as_ref())
-            .any(|table| table.format == Format::Avro);
-        let sources = || job.query.sources.iter().filter_map(|source| source.table.as_ref());
+        let has_schemas = job.inputs().chain([&job.target]).any(|table| table.format == Format::Avro);
+        let sources = || job.inputs();
         let times = |table: &Table| {
             let is_time = |field: &&FieldRef| matches!(field.data_type(), DataType::Timestamp(..));
             table.fields().iter().filter(is_time).map(|field| field.name().clone()).collect::<Vec<_>>()

@@ -4,6 +4,7 @@
 //! from DataFusion's, so every operator and function is typed in [`functions`], and anything else is rejected by name.
 #![forbid(unsafe_code)]
 
+mod avro;
 mod capture;
 mod connector;
 mod definition;
@@ -17,6 +18,7 @@ mod table;
 pub mod text;
 pub mod types;
 
+pub use avro::avro_type;
 pub use connector::{Connector, Format, HEADER_PREFIX};
 pub use definition::{Definition, Secrets};
 pub use error::{Error, Position, Result};

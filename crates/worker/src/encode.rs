@@ -2,7 +2,8 @@
 
 use arrow::array::{Array as _, ArrayRef, AsArray as _};
 use arrow::buffer::OffsetBuffer;
-use arrow::datatypes::{DataType, Fields};
+use arrow::compute::cast;
+use arrow::datatypes::{DataType, Fields, Int64Type, TimeUnit};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use sql::Result;
@@ -14,6 +15,8 @@ pub(crate) enum Style {
     Sql,
     /// With a `T`.
     Iso,
+    /// As numbers, in Avro's JSON encoding, where each value names its type.
+    Avro,
 }
 
 /// The columns of some rows as the members of JSON objects.
@@ -60,13 +63,26 @@ pub(crate) fn values(array: &ArrayRef, style: Style) -> Result<Vec<String>> {
     } else if let Some(lists) = array.as_list_opt::<i32>() {
         enclose(&values(lists.values())?, lists.offsets(), ['[', ']'])
     } else if let Some(maps) = array.as_map_opt() {
-        let entries = values(maps.keys())?
+        let entries = self::values(maps.keys(), Style::Sql)?
             .into_iter()
             .zip(values(maps.values())?)
             .map(|(key, value)| format!("{key}:{value}"));
         enclose(&entries.collect::<Vec<_>>(), maps.offsets(), ['{', '}'])
     } else if let Some(bytes) = array.as_binary_opt::<i32>() {
-        bytes.iter().map(|bytes| quoted(&BASE64_STANDARD.encode(bytes.unwrap_or_default()))).collect()
+        let text = |bytes: &[u8]| match style {
+            Style::Avro => bytes.iter().copied().map(char::from).collect(),
+            Style::Sql | Style::Iso => BASE64_STANDARD.encode(bytes),
+        };
+        bytes.iter().map(|bytes| quoted(&text(bytes.unwrap_or_default()))).collect()
+    } else if style == Style::Avro && data_type.is_temporal() {
+        let per_tick = if matches!(data_type, DataType::Timestamp(TimeUnit::Second, _)) { 1_000 } else { 1 };
+        let ticks = cast(array, &DataType::Int64)?;
+        ticks
+            .as_primitive::<Int64Type>()
+            .values()
+            .iter()
+            .map(|ticks| (i128::from(*ticks) * per_tick).to_string())
+            .collect()
     } else {
         sql::print(array)?
             .as_string::<i32>()
@@ -75,8 +91,11 @@ pub(crate) fn values(array: &ArrayRef, style: Style) -> Result<Vec<String>> {
             .collect()
     };
     let nulls = array.logical_nulls();
-    let or_null = |(row, json)| {
-        if nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) { "null".to_owned() } else { json }
+    let name = sql::avro_type(data_type).filter(|_| style == Style::Avro);
+    let or_null = |(row, json)| match name {
+        _ if nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) => "null".to_owned(),
+        Some(name) => format!("{{\"{name}\":{json}}}"),
+        None => json,
     };
     Ok(encoded.into_iter().enumerate().map(or_null).collect())
 }

@@ -3,7 +3,7 @@
 use super::registry::{Registry, escaped};
 use crate::connect::{Done, Failure};
 use bytes::Bytes;
-use formats::schema_id::{Guid, ID_FOLLOWS, SchemaRef, split};
+use formats::schema_id::{Guid, SchemaRef, split, with_id};
 use schema_registry::parsed::Parsed;
 use schema_registry::schema::{Referenced, SchemaType};
 use serde::Deserialize;
@@ -33,10 +33,7 @@ impl Encoder {
     /// A payload from a line of JSON.
     pub(crate) fn encode(&self, line: &[u8]) -> Result<Bytes, String> {
         let data = self.schema.encode_json(line).map_err(|error| error.to_string())?;
-        let mut payload = vec![ID_FOLLOWS];
-        payload.extend_from_slice(&self.id.to_be_bytes());
-        payload.extend_from_slice(&data);
-        Ok(payload.into())
+        Ok(with_id(self.id, &data).into())
     }
 }
 

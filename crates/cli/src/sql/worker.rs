@@ -140,7 +140,7 @@ impl<'a> Session<'a> {
                     progress.has_defined |= rows.is_none();
                     rows.map(|rows| printer.end(rows)).transpose()?;
                 }
-                Event::Status(_) | Event::Retry(_) => return Err(malformed()),
+                Event::Status(_) | Event::Retry(_) | Event::Register { .. } => return Err(malformed()),
             }
         }
         Ok(())

@@ -284,3 +284,22 @@ fn many_rows_of_few_records_are_committed_in_parts() {
     let job = node.job("wide");
     assert_eq!((job["rows_out"].as_i64(), job["restarts"].as_i64()), (Some(300_000), Some(0)));
 }
+
+#[test]
+fn rows_are_written_as_avro_with_a_registered_schema() {
+    let node = Node::new(&[]);
+    let row = r#"{"k":"a","n":-2,"x":"NaN","price":10.50,"born":"1969-12-31","seen":"2026-01-01 00:00:01","bytes":"/wA=","tags":{"map":[1,null]},"pair":{"ok":true}}"#;
+    node.say("produce t", &format!("{row}\n{{\"k\":\"b\"}}"));
+    node.start(
+        "CREATE TABLE t (k VARCHAR(1) NOT NULL, n SMALLINT, x DOUBLE, price DECIMAL(9, 2), born DATE, seen TIMESTAMP(0), bytes BYTES,
+           tags MAP<STRING, ARRAY<INT>>, pair ROW<ok BOOLEAN>);
+         CREATE TABLE latest (PRIMARY KEY (k) NOT ENFORCED) WITH ('format' = 'avro-confluent') AS SELECT * FROM t WHERE NOW() > seen OR seen IS NULL",
+    );
+    let (_, rows) = node.script("SELECT * FROM latest WHERE k = 'a'", &["--format", "json"]);
+    assert_eq!(rows.trim(), row);
+    assert_eq!(node.query("SELECT $key, n IS NULL FROM latest WHERE k = 'b'"), r#""{""k"":""b""}",true"#);
+    assert!(node.say("schema get latest-value", "").contains("timestamp-millis"));
+    let (_, said) =
+        node.script("CREATE TABLE u WITH ('format' = 'avro-confluent') AS SELECT UPPER(k) FROM t", &[]);
+    assert!(said.contains("is not a valid name in Avro"), "{said}");
+}

@@ -138,15 +138,12 @@ fn a_compacted_topic_is_an_upsert_table_and_its_aggregates_follow_it() {
     node.say("topic alter users --partitions 3", "");
     node.say("produce users -p 2 -k d", r#"{"city":"Rome","age":50}"#);
     follower.until(&["Oslo,1,30", "Rome,2,50"]);
-    for rejected in
-        ["SELECT * FROM users ORDER BY age", "SELECT * FROM users LIMIT 1", "SELECT NOW() FROM users"]
-    {
-        assert!(
-            run(&mut node.command(&["sql", rejected, "--follow"]), "")
-                .2
-                .contains("follows its input is not supported"),
-            "{rejected}"
-        );
+    for (rejected, cause) in [
+        ("SELECT * FROM users ORDER BY age", "follows its input is not supported"),
+        ("SELECT * FROM users LIMIT 1", "follows its input is not supported"),
+        ("SELECT NOW() FROM users", "of rows that can change is not supported"),
+    ] {
+        assert!(run(&mut node.command(&["sql", rejected, "--follow"]), "").2.contains(cause), "{rejected}");
     }
     node.say("topic delete users", "");
     follower.hear("the topic users was deleted");

@@ -79,9 +79,9 @@ impl HttpState {
     pub(crate) fn sql_node(self: &Arc<Self>) -> Option<sql::Node> {
         let (node, schemas) = (self.node.get()?.clone(), schemas::SchemaService::new(self.clone()));
         let State { router, shared, view, .. } = node.clone();
-        let registry: sql::Registry = Arc::new(move |caller, path| {
+        let registry: sql::Registry = Arc::new(move |caller, path, body| {
             let (node, schemas) = (node.clone(), schemas.clone());
-            Box::pin(async move { schemas.for_worker(&node, &caller, path).await })
+            Box::pin(async move { schemas.for_worker(&node, &caller, path, body).await })
         });
         Some(sql::Node { router, shared, view, registry })
     }

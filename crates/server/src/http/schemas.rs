@@ -101,16 +101,25 @@ impl SchemaService {
         Ok(response)
     }
 
-    /// A schema for a SQL worker. Looking does not create the registry's topic.
-    pub(super) async fn for_worker(&self, node: &State, caller: &Caller, path: String) -> SchemaReply {
-        if node.view().image.topic(cluster::SCHEMAS_TOPIC).is_none() {
+    /// Looks up or registers a schema for a SQL worker. Looking does not create the registry's topic.
+    pub(super) async fn for_worker(
+        &self,
+        node: &State,
+        caller: &Caller,
+        path: String,
+        body: Option<String>,
+    ) -> SchemaReply {
+        if body.is_none() && node.view().image.topic(cluster::SCHEMAS_TOPIC).is_none() {
             return SchemaReply::Missing("no schema is registered in this cluster".to_owned());
         }
-        let request = api::Request { method: Method::Get, path, query: String::new(), body: Vec::new() };
+        let (method, permission) =
+            if body.is_some() { (Method::Post, "Write") } else { (Method::Get, "Describe") };
+        let request =
+            api::Request { method, path, query: String::new(), body: body.unwrap_or_default().into_bytes() };
         match self.answer_for(node, caller, request).await {
             Ok(response) => SchemaReply::of_response(response.status, &response.body),
             Err(_) => SchemaReply::Failed(format!(
-                "{} lacks the permission Describe on its topic",
+                "{} lacks the permission {permission} on its topic",
                 caller.principal
             )),
         }

@@ -179,7 +179,8 @@ impl Runner {
                     | Event::Done { .. }
                     | Event::Notice(_)
                     | Event::Warning(_)
-                    | Event::Schema(_),
+                    | Event::Schema(_)
+                    | Event::Register { .. },
                 )
                 | None => {}
             }

@@ -16,9 +16,12 @@ use tokio::task::JoinSet;
 /// How long a broker may take to respond to a worker.
 const TIMEOUT: Span = Span::from_secs(30);
 
-/// Looks up a path of the schema registry as a client.
-pub(crate) type Registry =
-    Arc<dyn Fn(Arc<Caller>, String) -> Pin<Box<dyn Future<Output = SchemaReply> + Send>> + Send + Sync>;
+/// Gets a path of the schema registry as a client, or posts a body to it.
+pub(crate) type Registry = Arc<
+    dyn Fn(Arc<Caller>, String, Option<String>) -> Pin<Box<dyn Future<Output = SchemaReply> + Send>>
+        + Send
+        + Sync,
+>;
 
 /// The node as its workers need it.
 #[derive(Clone)]
@@ -72,12 +75,15 @@ impl Worker {
     pub(super) async fn next(&mut self) -> Option<Vec<u8>> {
         loop {
             let line = self.process.next().await?;
-            let Some(Event::Schema(path)) =
-                line.starts_with(b"{\"schema\"").then(|| Event::parse(&line)).flatten()
-            else {
-                return Some(line);
+            let is_request = line.starts_with(b"{\"schema\"") || line.starts_with(b"{\"register\"");
+            let (path, body) = match is_request.then(|| Event::parse(&line)).flatten() {
+                Some(Event::Schema(path)) => (format!("/schemas/{path}/resolved"), None),
+                Some(Event::Register { topic, body }) => {
+                    (format!("/subjects/{topic}-value/versions"), Some(body))
+                }
+                Some(_) | None => return Some(line),
             };
-            let reply = (self.node.registry)(self.caller.clone(), format!("/schemas/{path}/resolved")).await;
+            let reply = (self.node.registry)(self.caller.clone(), path, body).await;
             self.process.send(&reply).await;
         }
     }

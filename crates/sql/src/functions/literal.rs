@@ -6,7 +6,7 @@ use datafusion_common::ScalarValue;
 use datafusion_sql::sqlparser::ast::{self, Expr, Interval, TimezoneInfo, TypedString, UnaryOperator, Value};
 
 /// The functions of the current time.
-pub(super) const CURRENT: [&str; 4] = ["NOW", "CURRENT_TIMESTAMP", "LOCALTIMESTAMP", "CURRENT_DATE"];
+pub(crate) const CURRENT: [&str; 4] = ["NOW", "CURRENT_TIMESTAMP", "LOCALTIMESTAMP", "CURRENT_DATE"];
 
 /// The value of one of [`CURRENT`].
 pub(crate) fn current(name: &str, now: i64) -> Option<ScalarValue> {

@@ -14,6 +14,18 @@ pub(crate) fn parse_name(name: &str) -> crate::Result<DataType> {
     Ok(parse(&mut Parser::new(&Flink).try_with_sql(name)?, 0)?)
 }
 
+/// The type of a declared column. As in Flink by default, a length does not restrict its values.
+pub(super) fn parse_column(parser: &mut Parser<'_>) -> Parsed<DataType> {
+    for (name, data_type) in
+        [("VARCHAR", DataType::Utf8), ("CHAR", DataType::Utf8), ("VARBINARY", DataType::Binary)]
+    {
+        if words(parser, &[name]) {
+            return parameters(parser).map(|_| data_type);
+        }
+    }
+    parse(parser, 0)
+}
+
 /// Parses a type that is nested in `depth` others.
 pub(super) fn parse(parser: &mut Parser<'_>, depth: usize) -> Parsed<DataType> {
     let (data_type, closed) = parse_nested(parser, depth)?;

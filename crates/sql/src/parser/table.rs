@@ -19,6 +19,7 @@ pub(crate) struct Definition {
     /// The columns of its primary key.
     pub(crate) key: Vec<Ident>,
     pub(crate) options: Vec<Setting>,
+    pub(crate) has_not_null: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -89,7 +90,8 @@ fn element(parser: &mut Parser<'_>, table: &mut Definition) -> Result<()> {
         return Err(Error::new(format!("the column `{}` is declared twice", name.value)).at(name.span));
     }
     let (origin, span) = (origin(parser, &name)?, span_since(start, parser));
-    reject(parser, &["NOT", "NULL"], "NOT NULL")?;
+    table.has_not_null |= words(parser, &["NOT", "NULL"]);
+    words(parser, &["NULL"]);
     if words(parser, &["PRIMARY", "KEY"]) {
         primary_key(parser, table, vec![name.clone()])?;
     }
@@ -110,17 +112,12 @@ fn origin(parser: &mut Parser<'_>, name: &Ident) -> Result<Origin> {
     if words(parser, &["AS"]) {
         return Ok(Origin::Computed(Box::new(parser.parse_expr()?)));
     }
-    let data_type = data_type::parse(parser, 0)?;
+    let data_type = data_type::parse_column(parser)?;
     if !words(parser, &["METADATA"]) {
         return Ok(Origin::Field(data_type));
     }
     let key = if words(parser, &["FROM"]) { text(parser)? } else { name.value.clone() };
     Ok(Origin::Metadata(data_type, key, words(parser, &["VIRTUAL"])))
-}
-
-fn reject(parser: &mut Parser<'_>, next: &[&str], what: &str) -> Result<()> {
-    let span = parser.peek_token_ref().span;
-    if words(parser, next) { Err(Error::unsupported(what).at(span)) } else { Ok(()) }
 }
 
 fn comment(parser: &mut Parser<'_>) -> Result<()> {

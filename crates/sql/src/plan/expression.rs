@@ -3,11 +3,10 @@
 
 use super::scope::Input;
 use super::sites::Site;
-use crate::functions::{self, literal};
-use crate::parser::call;
+use crate::functions::{self, clock::PROCTIME, literal};
+use crate::parser::{CAST, call};
 use crate::session::Mode;
-use crate::{Error, Result};
-use datafusion_common::ScalarValue;
+use crate::{Error, Result, types};
 use datafusion_sql::sqlparser::ast::{
     AccessExpr, CeilFloorKind, DuplicateTreatment, Expr, Function, FunctionArg, FunctionArgExpr,
     FunctionArguments, Ident, Spanned as _, Subscript, TrimWhereField, UnaryOperator, Value,
@@ -59,7 +58,19 @@ impl<'a> Lowering<'a> {
     }
 
     fn lowered(&mut self, expression: Expr, span: Span) -> Result<Expr> {
-        if let Some(value) = self.constant(&expression)? {
+        let constant = match (Self::clock_name(&expression), self.mode) {
+            (None, _) => literal::value(&expression)?,
+            (Some(name), Mode::Snapshot { now }) => literal::current(&name, now),
+            (Some(name), Mode::Follow) => {
+                let data_type = literal::current(&name, 0).map(|value| types::name(&value.data_type()));
+                let arguments = vec![
+                    call(Ident::with_span(span, PROCTIME), Vec::new()),
+                    text(data_type.unwrap_or_default()),
+                ];
+                return self.lowered(call(Ident::with_span(span, CAST), arguments), span);
+            }
+        };
+        if let Some(value) = constant {
             return Ok(call(self.site(Site::Literal(value), span), Vec::new()));
         }
         let (name, mut arguments) = if let Expr::Nested(mut inner) = expression {
@@ -120,25 +131,18 @@ impl<'a> Lowering<'a> {
         Ident::with_span(span, format!("${}", self.sites.len() - 1))
     }
 
-    /// The value of a literal, or of a function that is the same for all rows.
+    /// The name of a function such as `NOW()`.
     #[expect(clippy::wildcard_enum_match_arm, reason = "all other expressions are alike here")]
-    fn constant(&self, expression: &Expr) -> Result<Option<ScalarValue>> {
+    fn clock_name(expression: &Expr) -> Option<String> {
         let name = match expression {
             Expr::Function(function) if arguments(function).is_ok_and(|all| all.is_empty()) => {
                 function.name.to_string()
             }
             Expr::Identifier(name) if name.quote_style.is_none() => name.value.clone(),
-            other => return literal::value(other),
+            _ => return None,
         };
-        let is_call = matches!(expression, Expr::Function(_));
-        match (name.to_uppercase().as_str(), self.mode) {
-            ("NOW", _) if !is_call => Ok(None),
-            ("NOW" | "CURRENT_TIMESTAMP" | "LOCALTIMESTAMP" | "CURRENT_DATE", Mode::Follow) => {
-                Err(Error::unsupported(format!("{name} in a job or a query that follows its input")))
-            }
-            (name, Mode::Snapshot { now }) => Ok(literal::current(name, now)),
-            (_, Mode::Follow) => Ok(None),
-        }
+        let (name, is_call) = (name.to_uppercase(), matches!(expression, Expr::Function(_)));
+        Some(name).filter(|name| literal::CURRENT.contains(&&**name) && (is_call || name != "NOW"))
     }
 
     fn aggregate(

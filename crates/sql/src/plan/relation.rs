@@ -168,7 +168,8 @@ pub(crate) fn declared_table(
         }
         table.key.push(key.value.clone());
     }
-    let warnings = table.configure(&definition.options)?;
+    let mut warnings = table.configure(&definition.options)?;
+    warnings.extend(definition.has_not_null.then(|| format!("NOT NULL is not enforced in `{name}`")));
     if table.format == Format::Raw && !matches!(table.fields(), [only] if *only.data_type() == DataType::Utf8)
     {
         return Err(Error::new("the format raw needs exactly one column, of the type STRING"));

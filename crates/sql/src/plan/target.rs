@@ -213,7 +213,7 @@ fn check(target: &Table, query: &Query, is_updating: bool) -> Result<()> {
         return Err(Error::new("the connector postgres-cdc only reads: use jdbc to write"));
     }
     if target.format == Format::Avro {
-        return Err(Error::new("writing avro-confluent is not supported: use json"));
+        target.avro_schema()?;
     }
     if target.connector == Connector::Http && (is_updating || !target.key.is_empty()) {
         return Err(Error::new(

@@ -1,5 +1,6 @@
 //! Runs a job: restores its state, and then reads, computes and commits until it is stopped.
 
+mod avro;
 mod checkpoint;
 mod log;
 mod outbox;
@@ -50,7 +51,7 @@ pub(crate) fn run(task: &Task, cluster: &Cluster, parent: &Parent, memory_bytes:
     let inputs: BTreeSet<String> = job.inputs().map(|table| table.topic.clone()).collect();
     let inputs = Vec::from_iter(inputs);
     let topic = (job.target.connector.is_topic() && !task.is_paused)
-        .then(|| TopicTarget::open(&job, &inputs, cluster))
+        .then(|| TopicTarget::open(&job, &inputs, cluster, parent))
         .transpose()?;
     let batch_bytes =
         topic.as_ref().map_or(BATCH_BYTES, |topic| (topic.message_bytes_max / 2).min(BATCH_BYTES));

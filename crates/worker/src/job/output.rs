@@ -93,6 +93,10 @@ impl Output {
         std::mem::take(&mut self.rows).into_iter().chain(keyed.map(net)).collect()
     }
 
+    pub(super) fn is_keyed(&self) -> bool {
+        self.key != Key::None
+    }
+
     /// Rejects a row that the target does not take.
     pub(super) fn reject_row(&mut self, row: Row, cause: String) -> Result<()> {
         let record = Record { key: row.key, value: row.value, ..Record::default() };
@@ -154,11 +158,17 @@ impl Receiver for Output {
     fn changes(&mut self, changes: &Changes, (records, topic): (&[Record], &str)) -> Result<()> {
         let is_iso = self.target.has_iso_times
             || matches!(self.target.connector, Connector::Http | Connector::OpenSearch);
+        let key_style = if is_iso { Style::Iso } else { Style::Sql };
         let objects = Objects::new(
             changes.rows.schema_ref().fields(),
             changes.rows.columns(),
-            if is_iso { Style::Iso } else { Style::Sql },
+            if self.target.format == Format::Avro { Style::Avro } else { key_style },
         )?;
+        // Keys are JSON in every format.
+        let plain = (self.target.format == Format::Avro && self.key != Key::None)
+            .then(|| Objects::new(changes.rows.schema_ref().fields(), changes.rows.columns(), key_style))
+            .transpose()?;
+        let keys = plain.as_ref().unwrap_or(&objects);
         let raw = (self.target.format == Format::Raw).then(|| changes.rows.column(0).as_string::<i32>());
         let topic = self.topics.iter().position(|one| one == topic).unwrap_or_default();
         for (index, sign) in changes.signs.values().iter().map(|sign| i64::from(*sign)).enumerate() {
@@ -178,11 +188,11 @@ impl Receiver for Output {
                 .and_then(|record| record.key.as_deref())
                 .map(Bytes::copy_from_slice);
             let key = match &self.key {
-                Key::Columns(columns) => Some(objects.part(index, columns.iter().copied()).into()),
+                Key::Columns(columns) => Some(keys.part(index, columns.iter().copied()).into()),
                 Key::None if self.target.format == Format::Debezium => None,
                 Key::None => own_key,
                 // The primary key stands in, as it does in the input.
-                Key::OfRecord => own_key.or_else(|| Some(objects.part(index, self.key_columns()?).into())),
+                Key::OfRecord => own_key.or_else(|| Some(keys.part(index, self.key_columns()?).into())),
             };
             if key.is_none() && self.key == Key::OfRecord {
                 return Err(Error::new("a record has no key: select the columns of its table's PRIMARY KEY"));

@@ -206,12 +206,16 @@ impl<'a> Running<'a> {
         next.placement = Some(topic.place_as(next.placement));
         let mut records = Vec::with_capacity(rows.len());
         for row in rows {
-            if !topic.accepts(&row) {
-                self.output
-                    .reject_row(row, format!("it is larger than the max.message.bytes of {}", topic.name))?;
-                continue;
-            }
-            let record = topic.record(row);
+            let record = match topic.value(&row) {
+                Ok(value) => topic.record(Row { value, ..row }),
+                Err(cause) => {
+                    // The previous row of its key no longer holds.
+                    let deletion = self.output.is_keyed().then(|| Row { value: None, ..row.clone() });
+                    self.output.reject_row(row, cause)?;
+                    let Some(deletion) = deletion.filter(|row| topic.value(row).is_ok()) else { continue };
+                    topic.record(deletion)
+                }
+            };
             if next.rebuilds_until.is_some() {
                 mark_fresh(&record, state);
             }

@@ -1,9 +1,11 @@
 //! The records with which a job writes its result to a topic, and the keys that a rebuild leaves over.
 
+use super::avro::Avro;
 use super::checkpoint::STALE;
 use super::log::RECORD_BYTES_MAX;
 use super::output::Row;
 use crate::cluster::Cluster;
+use crate::parent::Parent;
 use crate::source::Record;
 use crate::stop::Stop;
 use base::Timestamp;
@@ -41,10 +43,16 @@ pub(super) struct TopicTarget {
     is_ordered: bool,
     keeps_records: bool,
     keeps_timestamps: bool,
+    avro: Option<Avro>,
 }
 
 impl TopicTarget {
-    pub(super) fn open(job: &Job, inputs: &[String], cluster: &Cluster) -> Result<Self, Stop> {
+    pub(super) fn open(
+        job: &Job,
+        inputs: &[String],
+        cluster: &Cluster,
+        parent: &Parent,
+    ) -> Result<Self, Stop> {
         let name = &job.target.topic;
         let found = (0..ATTEMPTS).find_map(|_| {
             cluster.find(name).transpose().or_else(|| {
@@ -75,6 +83,9 @@ impl TopicTarget {
             is_ordered: job.target.format == Format::Debezium && job.key == Key::None,
             keeps_records,
             keeps_timestamps: !job.is_stateful(),
+            avro: (job.target.format == Format::Avro)
+                .then(|| Avro::register(&job.target, parent))
+                .transpose()?,
         })
     }
 
@@ -85,9 +96,17 @@ impl TopicTarget {
         self.placement
     }
 
-    pub(super) fn accepts(&self, row: &Row) -> bool {
-        [&row.key, &row.value].into_iter().flatten().map(Bytes::len).sum::<usize>() + OVERHEAD_BYTES
-            <= self.message_bytes_max
+    /// The value of the record for a row, or why the topic cannot have it.
+    pub(super) fn value(&self, row: &Row) -> Result<Option<Bytes>, String> {
+        let value = match (&self.avro, &row.value) {
+            (Some(avro), Some(json)) => Some(avro.encode(json).map_err(|error| error.message)?),
+            (_, value) => value.clone(),
+        };
+        let bytes = [&row.key, &value].into_iter().flatten().map(Bytes::len).sum::<usize>() + OVERHEAD_BYTES;
+        if bytes > self.message_bytes_max {
+            return Err(format!("it is larger than the max.message.bytes of {}", self.name));
+        }
+        Ok(value)
     }
 
     pub(super) fn record(&self, Row { key, value, origin }: Row) -> ProducerRecord {

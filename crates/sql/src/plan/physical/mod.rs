@@ -249,13 +249,18 @@ impl Builder {
     }
 
     /// The deletion of a row has to give the same values as its insertion.
-    fn compile_all(&self, expressions: &[Expr], input: &LogicalPlan) -> Result<Vec<PhysicalExprRef>> {
+    fn refuse_clock(&self, expressions: &[Expr], input: &LogicalPlan) -> Result<()> {
         let reads_clock = |expression: &Expr| {
             expression.exists(|part| Ok(arguments_of(part, PROCTIME).is_some())).unwrap_or(true)
         };
         if expressions.iter().any(reads_clock) && Properties::of(input, self.mode).is_updating {
-            return Err(Error::unsupported("PROCTIME() of rows that can change"));
+            return Err(Error::unsupported("NOW() or PROCTIME() of rows that can change"));
         }
+        Ok(())
+    }
+
+    fn compile_all(&self, expressions: &[Expr], input: &LogicalPlan) -> Result<Vec<PhysicalExprRef>> {
+        self.refuse_clock(expressions, input)?;
         expressions.iter().map(|expression| compile(expression, input.schema())).collect()
     }
 }

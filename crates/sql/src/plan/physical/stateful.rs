@@ -212,6 +212,7 @@ impl Builder {
         let feeds = [0, 1].map(|side| {
             Feed::with_all(inputs[side], keys.iter().map(|key| key[side].clone()).collect(), late(side))
         });
+        self.refuse_clock(&rest, plan)?;
         let both = node.left.schema().join(node.right.schema())?;
         let shape = JoinShape {
             kind: kind(node.join_type)?,

@@ -1,0 +1,76 @@
+//! The Avro schema with which a job writes its rows. Every field may be null.
+
+use crate::{Error, Result, Table, types};
+use arrow::datatypes::{DataType, FieldRef, TimeUnit};
+use serde_json::{Value, json};
+
+impl Table {
+    /// The schema of its rows.
+    ///
+    /// # Errors
+    /// If Avro does not allow the name of a column.
+    pub fn avro_schema(&self) -> Result<String> {
+        Ok(record(self.fields(), &mut 0)?.to_string())
+    }
+}
+
+/// The name of the type that values of a column have, unless that is a record.
+#[must_use]
+#[expect(clippy::wildcard_enum_match_arm, reason = "tables have no other types")]
+pub const fn avro_type(data_type: &DataType) -> Option<&'static str> {
+    Some(match data_type {
+        DataType::Struct(_) => return None,
+        DataType::Boolean => "boolean",
+        DataType::Int8 | DataType::Int16 | DataType::Int32 | DataType::Date32 => "int",
+        DataType::Int64 | DataType::Timestamp(..) => "long",
+        DataType::Float32 => "float",
+        DataType::Float64 => "double",
+        DataType::Binary | DataType::Decimal128(..) => "bytes",
+        DataType::List(_) => "array",
+        DataType::Map(..) => "map",
+        _ => "string",
+    })
+}
+
+/// Records are numbered, because each needs a name of its own.
+fn record(fields: &[FieldRef], count: &mut usize) -> Result<Value> {
+    let name = if *count == 0 { "ottla.sql.Row".to_owned() } else { format!("ottla.sql.Row{count}") };
+    *count += 1;
+    let field = |field: &FieldRef| {
+        let name = field.name();
+        let is_valid = name.starts_with(|c: char| !c.is_ascii_digit())
+            && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')
+            && name != "null";
+        if !is_valid {
+            return Err(Error::new(format!("`{name}` is not a valid name in Avro: rename it with AS")));
+        }
+        Ok(json!({ "name": name, "type": nullable(field.data_type(), count)?, "default": null }))
+    };
+    Ok(
+        json!({ "type": "record", "name": name, "fields": fields.iter().map(field).collect::<Result<Vec<_>>>()? }),
+    )
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others are primitive types")]
+fn nullable(data_type: &DataType, count: &mut usize) -> Result<Value> {
+    let base = avro_type(data_type);
+    let own = match (data_type, types::map_value(data_type)) {
+        (_, Some(value)) => json!({ "type": base, "values": nullable(value, count)? }),
+        (own, None) => match own {
+            DataType::Struct(fields) => record(fields, count)?,
+            DataType::List(element) => {
+                json!({ "type": base, "items": nullable(element.data_type(), count)? })
+            }
+            DataType::Date32 => json!({ "type": base, "logicalType": "date" }),
+            DataType::Timestamp(TimeUnit::Microsecond, _) => {
+                json!({ "type": base, "logicalType": "timestamp-micros" })
+            }
+            DataType::Timestamp(..) => json!({ "type": base, "logicalType": "timestamp-millis" }),
+            DataType::Decimal128(precision, scale) => {
+                json!({ "type": base, "logicalType": "decimal", "precision": precision, "scale": scale })
+            }
+            _ => json!(base),
+        },
+    };
+    Ok(json!(["null", own]))
+}
