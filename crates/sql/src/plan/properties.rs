@@ -124,6 +124,15 @@ impl Properties {
         }
     }
 
+    /// Whether a step above these rows keeps the one with the earliest event time of each key.
+    pub(super) fn keeps_earliest(&self, step: &Step) -> bool {
+        let roles = self.project(&step.expressions, step.input.schema()).roles;
+        matches!(&step.action, Action::Rank { order, limit: Some(1) } if matches!(order[..], [(false, _)]))
+            && roles.last() == Some(&Some(Role::EventTime))
+            && !roles.contains(&Some(Role::WindowEnd))
+            && !self.is_updating
+    }
+
     fn after(mut self, step: &Step) -> Self {
         const OF_WINDOWS: [Option<Role>; 3] =
             [Some(Role::WindowStart), Some(Role::WindowEnd), Some(Role::EventTime)];
@@ -144,7 +153,7 @@ impl Properties {
                 let is_windowed = self.project(keys, schema).window_end().is_some();
                 let by_arrival =
                     self.project(sort_keys, schema).roles == [Some(Role::Proctime)] && !order[0].0;
-                if !is_windowed && !by_arrival {
+                if !is_windowed && !by_arrival && !self.keeps_earliest(step) {
                     (self.is_updating, self.roles) = (true, Vec::new());
                 }
                 let key: Option<Vec<_>> = keys.iter().map(|key| column_of(key, schema)).collect();

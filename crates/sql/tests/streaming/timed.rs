@@ -6,7 +6,7 @@ use dataflow::END;
 use std::collections::BTreeMap;
 
 /// Abbreviations: `~N` is an interval of N ms, `W` the bounds of a window, and `@` the time column.
-const QUERIES: [&str; 17] = [
+const QUERIES: [&str; 18] = [
     "SELECT k, W, COUNT(*), SUM(v), COUNT(DISTINCT v), MIN(v) FROM TUMBLE(TABLE e, @, ~20) GROUP BY k, W",
     "SELECT W, MAX(v) FROM HOP(TABLE e, @, ~5, ~20, ~3) WHERE k > 0 GROUP BY W",
     "SELECT k, W, SUM(v) FROM CUMULATE(TABLE e, @, ~10, ~40) GROUP BY k, W",
@@ -23,6 +23,7 @@ const QUERIES: [&str; 17] = [
     "SELECT l.v, r.v, l.window_end FROM TUMBLE(TABLE e, @, ~10) l FULL JOIN TUMBLE(TABLE f, @, ~10) r ON l.k = r.k AND l.window_start = r.window_start AND l.window_end = r.window_end",
     "SELECT l.window_end, COUNT(r.v) FROM TUMBLE(TABLE e, @, ~10) l LEFT JOIN TUMBLE(TABLE f, @, ~10) r ON l.k = r.k AND l.window_start = r.window_start AND l.window_end = r.window_end GROUP BY l.window_start, l.window_end",
     "SELECT e.v, e.ts, f.ts FROM e LEFT JOIN f FOR SYSTEM_TIME AS OF e.ts ON e.k = f.k AND e.v > 0",
+    "SELECT W, COUNT(*) FROM TUMBLE((SELECT ts FROM (SELECT ts, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts) AS first_row FROM e) WHERE first_row = 1), @, ~20) GROUP BY W",
     "SELECT W, COUNT(*) FROM TUMBLE((SELECT e.ts FROM e JOIN f FOR SYSTEM_TIME AS OF e.ts ON e.k = f.k), @, ~20) GROUP BY W",
 ];
 
@@ -85,8 +86,10 @@ fn results_are_those_of_a_select_and_leave_no_state() {
             (false, 0, 0),
             "seed {seed}: {sql}"
         );
-        // A sequence stays, and the latest version of each key.
-        let left = usize::from(sql.contains("SESSION")) + 4 * usize::from(sql.contains("SYSTEM_TIME"));
+        // A sequence stays, and the latest version of each key, or that it has had its first row.
+        let left = [("SESSION", 1), ("SYSTEM_TIME", 4), ("first_row", 5)]
+            .map(|(word, count)| count * usize::from(sql.contains(word)));
+        let left: usize = left.iter().sum();
         assert!(rig.store.0.borrow().len() <= left, "seed {seed}: {sql}");
     }
 }
@@ -155,15 +158,16 @@ fn a_temporal_join_takes_the_version_of_the_event_and_a_lookup_the_current_one()
 #[test]
 fn deduplication_keeps_the_first_or_the_last_of_equal_times() {
     for (order, expected, is_updating) in
-        [("p", 1, false), ("p DESC", 4, true), ("ts", 2, true), ("ts DESC", 3, true)]
+        [("p", 1, false), ("p DESC", 4, true), ("ts", 2, false), ("ts DESC", 3, true)]
     {
         let mut rig = Rig::new(&format!(
             "SELECT v FROM (SELECT v, ROW_NUMBER() OVER (PARTITION BY k ORDER BY {order}) AS rn FROM e) WHERE rn = 1"
         ));
         for batch in [&[[0, 1, 5], [0, 2, 4]], &[[0, 3, 5], [0, 4, 4]]] {
             rig.push("e", 0, &inserts(batch));
-            rig.commit(END, usize::MAX);
+            rig.commit(rig.watermarks.current(), usize::MAX);
         }
+        rig.commit(END, usize::MAX);
         assert_eq!((&rig.results.rows, rig.query.is_updating), (&bag(&[[expected]]), is_updating), "{order}");
     }
 }

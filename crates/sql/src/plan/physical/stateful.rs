@@ -10,8 +10,8 @@ use crate::{Error, Result};
 use arrow::compute::SortOptions;
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use dataflow::{
-    Aggregate, Call, Edge, Expiry, Function, Join, JoinKind, JoinShape, NodeId, Operator, Rank, Ranking,
-    Session, Stateful, Stateless, Temporal,
+    Aggregate, Call, Edge, Expiry, First, Function, Join, JoinKind, JoinShape, NodeId, Operator, Rank,
+    Ranking, Session, Stateful, Stateless, Temporal,
 };
 use datafusion_common::ScalarValue;
 use datafusion_expr::{Expr, ExprSchemable as _, JoinType, LogicalPlan, lit, when};
@@ -147,6 +147,16 @@ impl Builder {
         self.feed(&feed, Edge(node, 0), Needs { is_timed: true, ..needs })
     }
 
+    fn first(&mut self, plan: &LogicalPlan, step: &Step, parent: Option<Edge>, needs: Needs) -> Result<()> {
+        let key_count = step.expressions.len() - 1;
+        let time = column_of(&step.expressions[key_count], step.input.schema()).unwrap_or_default();
+        self.query.is_unbounded |= key_count > 0;
+        let feed = Feed::with_all(&step.input, step.expressions.clone(), Some((time, PASSED)));
+        let operator = First::new(self.next_number(), key_count, &*feed.schema()?, nullable(plan.schema()))?;
+        let node = self.stateful(plan, operator, parent, needs);
+        self.feed(&feed, Edge(node, 0), needs)
+    }
+
     pub(super) fn rank(
         &mut self,
         plan: &LogicalPlan,
@@ -161,6 +171,9 @@ impl Builder {
         }
         let (input, key_count) =
             (Properties::of(&step.input, self.mode), step.expressions.len() - order.len());
+        if self.mode == Mode::Follow && input.keeps_earliest(step) {
+            return self.first(plan, step, parent, needs);
+        }
         let (keys, sort_keys) = step.expressions.split_at(key_count);
         let (window, roles) =
             (self.window_of(keys, &step.input), input.project(sort_keys, step.input.schema()).roles);
