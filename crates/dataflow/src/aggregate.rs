@@ -10,6 +10,7 @@ use crate::timers::{Timer, Timers};
 use arrow::array::Int8Array;
 use arrow::datatypes::{Schema, SchemaRef};
 use datafusion_common::Result;
+use foldhash::fast::RandomState;
 use std::collections::HashMap;
 use std::rc::Rc;
 
@@ -45,7 +46,7 @@ pub struct Aggregate {
     occurrences: Space,
     /// In the order of their first change.
     changed: Vec<Group>,
-    positions: HashMap<Rc<[u8]>, usize>,
+    positions: HashMap<Rc<[u8]>, usize, RandomState>,
     /// Without keys there is one group, even if it has no rows. Whether it may not have been emitted yet.
     lacks_only_group: bool,
 }
@@ -74,7 +75,7 @@ impl Aggregate {
             groups: space(0),
             occurrences: space(1),
             changed: Vec::new(),
-            positions: HashMap::new(),
+            positions: HashMap::default(),
             lacks_only_group: key_count == 0,
             output,
         })
@@ -213,7 +214,7 @@ impl Stateful for Aggregate {
         {
             self.change(&[], None, cx.state())?;
         }
-        self.positions = HashMap::new();
+        self.positions = HashMap::default();
         let mut changed = std::mem::take(&mut self.changed).into_iter();
         while let groups @ [_, ..] = &changed.by_ref().take(BATCH_ROWS / 2).collect::<Vec<_>>()[..] {
             if !cx.is_last_flush() || self.windows.is_some() {

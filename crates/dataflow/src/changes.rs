@@ -70,7 +70,9 @@ impl Changes {
         Ok(Self { origins, ..Self::new(schema.clone(), columns, signs)? })
     }
 
-    pub(crate) fn slice(&self, offset: usize, length: usize) -> Self {
+    /// Some adjacent rows.
+    #[must_use]
+    pub fn slice(&self, offset: usize, length: usize) -> Self {
         let origins = self.origins.as_ref().map(|origins| origins.slice(offset, length));
         Self { rows: self.rows.slice(offset, length), signs: self.signs.slice(offset, length), origins }
     }

@@ -8,6 +8,7 @@ use crate::state::{Space, State};
 use crate::timers::Timers;
 use crate::{BATCH_ROWS, END};
 use datafusion_common::Result;
+use foldhash::fast::RandomState;
 use std::collections::HashMap;
 use std::ops::Range;
 
@@ -33,7 +34,7 @@ struct Stored {
 #[derive(Default)]
 struct Chunk<'a> {
     others: Vec<Stored>,
-    by_key: HashMap<&'a [u8], Range<usize>>,
+    by_key: HashMap<&'a [u8], Range<usize>, RandomState>,
     rows: Vec<(usize, Range<usize>)>,
     pair_count: usize,
 }

@@ -24,12 +24,14 @@ impl<'a> JsonText<'a> {
 
     /// Whether the value is `null`.
     #[must_use]
+    #[inline]
     pub fn is_null(self) -> bool {
         self.0 == "null"
     }
 
     /// The content of a string. `None` for other values, and for a string with half a surrogate pair.
     #[must_use]
+    #[inline]
     pub fn string(self) -> Option<Cow<'a, str>> {
         let inner = self.0.strip_prefix('"')?.strip_suffix('"')?;
         if inner.contains('\\') {
@@ -73,17 +75,13 @@ pub(crate) fn tokens(mut text: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || take_token(&mut text))
 }
 
+#[inline]
 fn take_token<'a>(rest: &mut &'a str) -> Option<&'a str> {
     let text = rest.trim_ascii_start();
     let (bytes, mut end) = (text.as_bytes(), 1);
     match bytes.first()? {
         b'[' | b']' | b'{' | b'}' | b',' | b':' => {}
-        b'"' => {
-            while end < bytes.len() && bytes[end] != b'"' {
-                end += if bytes[end] == b'\\' { 2 } else { 1 };
-            }
-            end += 1;
-        }
+        b'"' => end = string_end(bytes, 1),
         _ => {
             while end < bytes.len() && !matches!(bytes[end], b',' | b']' | b'}' | ..=b' ') {
                 end += 1;
@@ -95,22 +93,60 @@ fn take_token<'a>(rest: &mut &'a str) -> Option<&'a str> {
     Some(token)
 }
 
+/// The position after the quote that ends a string, from a position inside it.
+fn string_end(bytes: &[u8], mut at: usize) -> usize {
+    const ONES: u64 = u64::MAX / 255;
+    // The lowest set bit is in the first byte that equals the wanted one.
+    let find = |word: u64, wanted: u8| {
+        let differences = word ^ (ONES * u64::from(wanted));
+        differences.wrapping_sub(ONES) & !differences & (ONES << 7)
+    };
+    loop {
+        while let Some(word) =
+            bytes.get(at..).and_then(<[u8]>::first_chunk).map(|eight| u64::from_le_bytes(*eight))
+        {
+            let found = find(word, b'"') | find(word, b'\\');
+            at += found.trailing_zeros() as usize / 8;
+            if found != 0 {
+                break;
+            }
+        }
+        match bytes.get(at) {
+            Some(b'"') | None => return at + 1,
+            Some(b'\\') => at += 2,
+            Some(_) => at += 1,
+        }
+    }
+}
+
+/// The position after the array or the object that begins the bytes.
+fn nested_end(bytes: &[u8]) -> Option<usize> {
+    let (mut at, mut depth) = (0, 0_usize);
+    loop {
+        at += 1;
+        match bytes.get(at - 1)? {
+            b'"' => at = string_end(bytes, at),
+            b'[' | b'{' => depth += 1,
+            b']' | b'}' if depth == 1 => return Some(at),
+            b']' | b'}' => depth -= 1,
+            _ => {}
+        }
+    }
+}
+
 /// The values and names that follow an opening bracket, up to the closing one.
 fn children(mut rest: &str) -> impl Iterator<Item = JsonText<'_>> {
     std::iter::from_fn(move || {
-        let (start, mut depth) = (rest.trim_ascii_start(), 0_usize);
-        loop {
-            match take_token(&mut rest)?.as_bytes() {
-                [b'[' | b'{'] => depth += 1,
-                [b']' | b'}'] => depth = depth.checked_sub(1)?,
-                _ => {}
-            }
-            if depth == 0 {
-                let value = &start[..start.len() - rest.len()];
-                let _separator = take_token(&mut rest);
-                return Some(JsonText(value));
-            }
+        rest = rest.trim_ascii_start();
+        let value;
+        match rest.as_bytes().first()? {
+            b']' | b'}' => return None,
+            b'[' | b'{' => (value, rest) = rest.split_at_checked(nested_end(rest.as_bytes())?)?,
+            _ => value = take_token(&mut rest)?,
         }
+        rest = rest.trim_ascii_start();
+        rest = rest.strip_prefix([',', ':']).unwrap_or(rest);
+        Some(JsonText(value))
     })
 }
 

@@ -65,6 +65,8 @@ impl Worker {
                 .map(|name| Some((name, std::env::var_os(name)?)));
             command.env_clear().envs(kept.into_iter().flatten());
         }
+        // A commit frees many small blocks at once, and glibc's fast bins would merge them at each large allocation.
+        command.env("GLIBC_TUNABLES", "glibc.malloc.mxfast=0");
         // In a process group of its own, it does not get the terminal's Ctrl-C before its parent has handled that.
         command
             .stdin(Stdio::piped())

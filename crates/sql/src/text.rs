@@ -2,7 +2,7 @@
 
 use crate::types::fraction_digits;
 use arrow::datatypes::{TimeUnit, i256};
-use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, Timelike as _};
+use chrono::{DateTime, Datelike as _, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, Timelike as _};
 use std::fmt::{Display, LowerExp};
 
 /// A number as Java prints it: `1.0`, `1.0E7`, `NaN`.
@@ -98,6 +98,33 @@ pub fn parse_sql_timestamp(text: &str) -> Option<NaiveDateTime> {
 /// Reads a date with an optional time, which follows a space or a `T`. A time with a UTC offset is converted to UTC.
 #[must_use]
 pub fn parse_timestamp(text: &str) -> Option<NaiveDateTime> {
+    parse_usual_timestamp(text.as_bytes()).or_else(|| parse_any_timestamp(text))
+}
+
+/// `2026-12-26 10:00:00.123Z` with all its digits, without the cost of a pattern.
+fn parse_usual_timestamp(text: &[u8]) -> Option<NaiveDateTime> {
+    let (head, rest) = text.strip_suffix(b"Z").unwrap_or(text).split_first_chunk::<19>()?;
+    let number = |digits: &[u8]| {
+        digits.iter().try_fold(0u32, |number, digit| Some(number * 10 + char::from(*digit).to_digit(10)?))
+    };
+    let nanos = match rest {
+        [] => 0,
+        [b'.', digits @ ..] if (1..=9).contains(&digits.len()) => {
+            number(digits)? * 10u32.pow(9 - u32::try_from(digits.len()).ok()?)
+        }
+        _ => return None,
+    };
+    let [b'-', b'-', b' ' | b'T', b':', b':'] = [4, 7, 10, 13, 16].map(|at| head[at]) else { return None };
+    let two = |at: usize| number(&head[at..at + 2]);
+    NaiveDate::from_ymd_opt(number(&head[..4])?.cast_signed(), two(5)?, two(8)?)?.and_hms_nano_opt(
+        two(11)?,
+        two(14)?,
+        two(17)?,
+        nanos,
+    )
+}
+
+fn parse_any_timestamp(text: &str) -> Option<NaiveDateTime> {
     let (date, rest) = NaiveDate::parse_and_remainder(text.trim(), "%Y-%m-%d").ok()?;
     let Some(rest) = rest.strip_prefix([' ', 'T']) else { return rest.is_empty().then(|| date.into()) };
     let (time, zone) = NaiveTime::parse_and_remainder(rest, "%H:%M:%S%.f").ok()?;
@@ -112,10 +139,27 @@ pub fn parse_timestamp(text: &str) -> Option<NaiveDateTime> {
 /// `2026-12-26 10:00:00.000`, with the digits of the unit.
 #[must_use]
 pub fn timestamp(time: NaiveDateTime, unit: TimeUnit) -> String {
-    let digits = fraction_digits(unit);
-    let seconds = time.format("%Y-%m-%d %H:%M:%S");
-    let fraction = time.nanosecond() / 10u32.pow(9 - digits);
-    if digits == 0 { seconds.to_string() } else { format!("{seconds}.{fraction:00$}", digits as usize) }
+    let (digits, mut text) = (fraction_digits(unit), String::with_capacity(32));
+    let year = u32::try_from(time.year()).ok().filter(|year| *year <= 9_999);
+    text.extend(year.is_none().then(|| time.format("%Y").to_string()));
+    let fields = [
+        ("", year.unwrap_or(0), if year.is_some() { 4 } else { 0 }),
+        ("-", time.month(), 2),
+        ("-", time.day(), 2),
+        (" ", time.hour(), 2),
+        (":", time.minute(), 2),
+        (":", time.second(), 2),
+        (if digits > 0 { "." } else { "" }, time.nanosecond() / 10u32.pow(9 - digits), digits),
+    ];
+    for (before, mut number, width) in fields {
+        let mut digits = [b'0'; 9];
+        for digit in digits[..width as usize].iter_mut().rev() {
+            (*digit, number) = (b'0' + (number % 10) as u8, number / 10);
+        }
+        text.push_str(before);
+        text.extend(digits[..width as usize].iter().copied().map(char::from));
+    }
+    text
 }
 
 /// The time that a TIMESTAMP of this unit stores as `ticks`.
@@ -132,4 +176,35 @@ pub fn to_ticks(time: NaiveDateTime, unit: TimeUnit) -> Option<i64> {
     let per_second = 10i64.pow(fraction_digits(unit));
     let fraction = i64::from(time.nanosecond()) / (1_000_000_000 / per_second);
     time.and_utc().timestamp().checked_mul(per_second)?.checked_add(fraction)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn usual_timestamps_are_read_and_written_as_by_a_pattern() {
+        for text in [
+            "2026-12-26 10:00:09",
+            "0001-01-02T03:04:05.6Z",
+            "9999-12-31 23:59:59.123456789",
+            "2024-02-29 00:00:00.000",
+        ] {
+            let time = parse_usual_timestamp(text.as_bytes());
+            assert!(time.is_some() && time == parse_any_timestamp(text), "{text}");
+        }
+        for text in
+            ["2026-02-29 10:00:00", "2026-12-26 10:00:60", "2026-12-26 10:00:00.", "2026-12-26 1a:00:00"]
+        {
+            assert_eq!(parse_timestamp(text), None, "{text}");
+        }
+        for micros in [0, -1, 1_790_000_000_000_050, -70_000_000_000_000_000, 300_000_000_000_000_000] {
+            let time = from_ticks(micros, TimeUnit::Microsecond).expect("it is in range");
+            assert_eq!(
+                timestamp(time, TimeUnit::Microsecond),
+                time.format("%Y-%m-%d %H:%M:%S%.6f").to_string()
+            );
+            assert_eq!(timestamp(time, TimeUnit::Second), time.format("%Y-%m-%d %H:%M:%S").to_string());
+        }
+    }
 }

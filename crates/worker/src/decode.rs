@@ -8,7 +8,7 @@ use arrow::array::{
 };
 use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::compute::cast;
-use arrow::datatypes::{DataType, FieldRef, SchemaRef};
+use arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use dataflow::Changes;
@@ -67,6 +67,24 @@ impl Decoder {
             fields,
             inferred: (!table.is_declared).then(Inferred::default),
         }
+    }
+
+    /// One with the columns of several. `None` if one of them accepts records that another does not check.
+    pub(crate) fn of_all<'a>(all: impl Iterator<Item = &'a Self> + Clone, table: &Table) -> Option<Self> {
+        let mut fields: Vec<FieldRef> =
+            all.clone().flat_map(|one| one.schema.fields().iter().cloned()).collect();
+        fields.sort_by_key(|field| {
+            (table.fields().iter().position(|own| own.name() == field.name()), field.name().clone())
+        });
+        fields.dedup_by_key(|field| field.name().clone());
+        let shared = Self::new(&Arc::new(Schema::new(fields)), table, false);
+        all.into_iter().all(|one| one.parses_values == shared.parses_values).then_some(shared)
+    }
+
+    /// Its columns of those that [`Decoder::of_all`] has decoded.
+    pub(crate) fn project(&self, all: &Changes) -> Option<Changes> {
+        let columns = self.schema.fields().iter().map(|field| all.rows.column_by_name(field.name()).cloned());
+        Changes::new(self.schema.clone(), columns.collect::<Option<_>>()?, all.signs.clone()).ok()
     }
 
     /// Where the inferred columns of this table have not matched the records so far.
@@ -130,11 +148,17 @@ fn members(
     inferred: Option<&Inferred>,
 ) -> Result<Vec<ArrayRef>> {
     let mut columns: Vec<Values<'_>> = vec![vec![None; objects.len()]; fields.len()];
+    let has_escapes = fields.iter().any(|field| field.name().contains('\\'));
     for (row, object) in objects.iter().enumerate() {
         let Some(object) = *object else { continue };
         // Members mostly come in the order of the fields.
         let mut next = 0;
         for (key, value) in object.members().ok_or_else(|| misfit(object, "ROW"))? {
+            let is_next = |field: &FieldRef| key.raw().get(1..key.raw().len() - 1) == Some(field.name());
+            if fields.get(next).is_some_and(|field| is_next(field) && !has_escapes) {
+                (columns[next][row], next) = (present(value), next + 1);
+                continue;
+            }
             let Some(key) = key.string() else { continue };
             if let Some(at) = (next..fields.len()).chain(0..next).find(|at| *fields[*at].name() == key) {
                 (columns[at][row], next) = (present(value), at + 1);
@@ -258,14 +282,19 @@ fn scalars(values: &Values<'_>, data_type: &DataType) -> Result<ArrayRef> {
     } else {
         sql::try_cast(&(Arc::new(texts.collect::<StringArray>()) as ArrayRef), data_type)?
     };
+    if decoded.null_count() == values.iter().filter(|value| value.is_none()).count() {
+        return Ok(decoded);
+    }
     let lost = values.iter().enumerate().find_map(|(row, value)| value.filter(|_| decoded.is_null(row)));
     lost.map_or(Ok(decoded), |value| Err(misfit(value, &types::name(data_type))))
 }
 
 /// Unlike a cast, this drops no fraction but zeros.
 fn integer(text: &str) -> Option<i64> {
-    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
-    whole.parse().ok().filter(|_| fraction.bytes().all(|digit| digit == b'0'))
+    text.parse().ok().or_else(|| {
+        let (whole, fraction) = text.split_once('.')?;
+        whole.parse().ok().filter(|_| fraction.bytes().all(|digit| digit == b'0'))
+    })
 }
 
 fn metadata(records: &[Record], hidden: Hidden, data_type: &DataType) -> Result<ArrayRef> {

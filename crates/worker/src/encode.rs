@@ -19,109 +19,150 @@ pub(crate) enum Style {
     Avro,
 }
 
+/// Appends the JSON of a row's value.
+type Write = Box<dyn Fn(usize, &mut String)>;
+
+/// The values of one column.
+pub(crate) struct Values(Write);
+
 /// The columns of some rows as the members of JSON objects.
 pub(crate) struct Objects {
-    names: Vec<String>,
-    columns: Vec<Vec<String>>,
+    /// Each name is in quotes, and ends with its colon.
+    members: Vec<(String, Values)>,
 }
 
 impl Objects {
     pub(crate) fn new(fields: &Fields, columns: &[ArrayRef], style: Style) -> Result<Self> {
-        let names = fields.iter().map(|field| quoted(field.name())).collect();
-        Ok(Self {
-            names,
-            columns: columns.iter().map(|column| values(column, style)).collect::<Result<_>>()?,
-        })
-    }
-
-    /// The object with these columns of a row.
-    pub(crate) fn part(&self, row: usize, columns: impl Iterator<Item = usize>) -> String {
-        let mut object = String::from('{');
-        for column in columns {
-            object.extend([
-                if object.len() > 1 { "," } else { "" },
-                &self.names[column],
-                ":",
-                &self.columns[column][row],
-            ]);
-        }
-        object + "}"
-    }
-
-    pub(crate) fn whole(&self, row: usize) -> String {
-        self.part(row, 0..self.names.len())
-    }
-}
-
-/// The JSON of each value.
-pub(crate) fn values(array: &ArrayRef, style: Style) -> Result<Vec<String>> {
-    let values = |array| values(array, style);
-    let data_type = array.data_type();
-    let encoded: Vec<String> = if let Some(rows) = array.as_struct_opt() {
-        let objects = Objects::new(rows.fields(), rows.columns(), style)?;
-        (0..rows.len()).map(|row| objects.whole(row)).collect()
-    } else if let Some(lists) = array.as_list_opt::<i32>() {
-        enclose(&values(lists.values())?, lists.offsets(), ['[', ']'])
-    } else if let Some(maps) = array.as_map_opt() {
-        let entries = self::values(maps.keys(), Style::Sql)?
-            .into_iter()
-            .zip(values(maps.values())?)
-            .map(|(key, value)| format!("{key}:{value}"));
-        enclose(&entries.collect::<Vec<_>>(), maps.offsets(), ['{', '}'])
-    } else if let Some(bytes) = array.as_binary_opt::<i32>() {
-        let text = |bytes: &[u8]| match style {
-            Style::Avro => bytes.iter().copied().map(char::from).collect(),
-            Style::Sql | Style::Iso => BASE64_STANDARD.encode(bytes),
+        let member = |(field, column): (&arrow::datatypes::FieldRef, _)| {
+            let mut name = String::new();
+            quote(field.name(), &mut name);
+            Ok((name + ":", Values::new(column, style)?))
         };
-        bytes.iter().map(|bytes| quoted(&text(bytes.unwrap_or_default()))).collect()
-    } else if style == Style::Avro && data_type.is_temporal() {
-        let per_tick = if matches!(data_type, DataType::Timestamp(TimeUnit::Second, _)) { 1_000 } else { 1 };
-        let ticks = cast(array, &DataType::Int64)?;
-        ticks
-            .as_primitive::<Int64Type>()
-            .values()
-            .iter()
-            .map(|ticks| (i128::from(*ticks) * per_tick).to_string())
-            .collect()
-    } else {
-        sql::print(array)?
-            .as_string::<i32>()
-            .iter()
-            .map(|text| scalar(text.unwrap_or_default(), data_type, style))
-            .collect()
-    };
-    let nulls = array.logical_nulls();
-    let name = sql::avro_type(data_type).filter(|_| style == Style::Avro);
-    let or_null = |(row, json)| match name {
-        _ if nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) => "null".to_owned(),
-        Some(name) => format!("{{\"{name}\":{json}}}"),
-        None => json,
-    };
-    Ok(encoded.into_iter().enumerate().map(or_null).collect())
+        Ok(Self { members: fields.iter().zip(columns).map(member).collect::<Result<_>>()? })
+    }
+
+    /// Appends the object with these columns of a row.
+    pub(crate) fn write_part(&self, row: usize, columns: impl Iterator<Item = usize>, out: &mut String) {
+        enclose(['{', '}'], columns, out, |column, out| {
+            let (name, values) = &self.members[column];
+            out.push_str(name);
+            values.write(row, out);
+        });
+    }
+
+    pub(crate) fn write(&self, row: usize, out: &mut String) {
+        self.write_part(row, 0..self.members.len(), out);
+    }
 }
 
-fn enclose(parts: &[String], offsets: &OffsetBuffer<i32>, [open, close]: [char; 2]) -> Vec<String> {
-    let at = |offset: i32| usize::try_from(offset).unwrap_or(0);
-    offsets
-        .windows(2)
-        .map(|ends| format!("{open}{}{close}", parts[at(ends[0])..at(ends[1])].join(",")))
-        .collect()
+impl Values {
+    pub(crate) fn new(array: &ArrayRef, style: Style) -> Result<Self> {
+        let (write, nulls) = (present(array, style)?, array.logical_nulls());
+        let name = sql::avro_type(array.data_type()).filter(|_| style == Style::Avro);
+        if nulls.is_none() && name.is_none() {
+            return Ok(Self(write));
+        }
+        Ok(Self(Box::new(move |row, out| match name {
+            _ if nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) => out.push_str("null"),
+            Some(name) => {
+                out.extend(["{\"", name, "\":"]);
+                write(row, out);
+                out.push('}');
+            }
+            None => write(row, out),
+        })))
+    }
+
+    pub(crate) fn write(&self, row: usize, out: &mut String) {
+        self.0(row, out);
+    }
+}
+
+/// Writes the values that are not NULL.
+fn present(array: &ArrayRef, style: Style) -> Result<Write> {
+    let data_type = array.data_type().clone();
+    Ok(if let Some(rows) = array.as_struct_opt() {
+        let objects = Objects::new(rows.fields(), rows.columns(), style)?;
+        Box::new(move |row, out| objects.write(row, out))
+    } else if let Some(lists) = array.as_list_opt::<i32>() {
+        let (items, offsets) = (Values::new(lists.values(), style)?, lists.offsets().clone());
+        Box::new(move |row, out| {
+            enclose(['[', ']'], children(&offsets, row), out, |at, out| items.write(at, out))
+        })
+    } else if let Some(maps) = array.as_map_opt() {
+        let (keys, values) = (Values::new(maps.keys(), Style::Sql)?, Values::new(maps.values(), style)?);
+        let offsets = maps.offsets().clone();
+        Box::new(move |row, out| {
+            enclose(['{', '}'], children(&offsets, row), out, |at, out| {
+                keys.write(at, out);
+                out.push(':');
+                values.write(at, out);
+            });
+        })
+    } else if let Some(bytes) = array.as_binary_opt::<i32>().cloned() {
+        Box::new(move |row, out| match style {
+            Style::Avro => quote(&bytes.value(row).iter().copied().map(char::from).collect::<String>(), out),
+            Style::Sql | Style::Iso => quote(&BASE64_STANDARD.encode(bytes.value(row)), out),
+        })
+    } else if data_type.is_integer() || (style == Style::Avro && data_type.is_temporal()) {
+        let numbers = cast(array, &DataType::Int64)?.as_primitive::<Int64Type>().clone();
+        let factor = if matches!(data_type, DataType::Timestamp(TimeUnit::Second, _)) { 1_000 } else { 1 };
+        Box::new(move |row, out| {
+            out.push_str(itoa::Buffer::new().format(numbers.value(row).saturating_mul(factor)))
+        })
+    } else {
+        let texts = sql::print(array)?.as_string::<i32>().clone();
+        Box::new(move |row, out| scalar(texts.value(row), &data_type, style, out))
+    })
+}
+
+fn children(offsets: &OffsetBuffer<i32>, row: usize) -> std::ops::Range<usize> {
+    let at = |index: usize| usize::try_from(offsets[index]).unwrap_or(0);
+    at(row)..at(row + 1)
+}
+
+/// Writes items between brackets, with commas.
+pub(crate) fn enclose<T>(
+    [open, close]: [char; 2],
+    items: impl Iterator<Item = T>,
+    out: &mut String,
+    write: impl Fn(T, &mut String),
+) {
+    out.push(open);
+    for (at, item) in items.enumerate() {
+        if at > 0 {
+            out.push(',');
+        }
+        write(item, out);
+    }
+    out.push(close);
 }
 
 /// JSON has no NaN and no infinity, so these are text.
-fn scalar(text: &str, data_type: &DataType, style: Style) -> String {
+fn scalar(text: &str, data_type: &DataType, style: Style, out: &mut String) {
     if *data_type == DataType::Boolean {
-        text.to_ascii_lowercase()
+        out.push_str(if text == "TRUE" { "true" } else { "false" });
     } else if data_type.is_numeric() && text.ends_with(|c: char| c.is_ascii_digit()) {
-        text.to_owned()
-    } else if let DataType::Timestamp(_, zone) = data_type {
-        let text = text.replacen(' ', if style == Style::Iso { "T" } else { " " }, 1);
-        format!("\"{text}{}\"", if zone.is_some() { "Z" } else { "" })
+        out.push_str(text);
+    } else if let DataType::Timestamp(_, zone) = data_type
+        && let Some((date, time)) = text.split_once(' ')
+    {
+        let (separator, end) =
+            (if style == Style::Iso { "T" } else { " " }, if zone.is_some() { "Z\"" } else { "\"" });
+        out.extend(["\"", date, separator, time, end]);
     } else {
-        quoted(text)
+        quote(text, out);
     }
 }
 
-fn quoted(text: &str) -> String {
-    serde_json::to_string(text).unwrap_or_default()
+fn quote(text: &str, out: &mut String) {
+    // Without an early exit, this is vectorized.
+    if text
+        .bytes()
+        .fold(false, |needs_escape, byte| needs_escape | (byte < b' ') | (byte == b'"') | (byte == b'\\'))
+    {
+        out.push_str(&serde_json::to_string(text).unwrap_or_default());
+    } else {
+        out.extend(["\"", text, "\""]);
+    }
 }

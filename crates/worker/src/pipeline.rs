@@ -8,7 +8,9 @@ use crate::stop::Stop;
 use arrow::array::Int8Array;
 use dataflow::{Changes, Dataflow, END, Lane, NodeId, Output, START, Times, Watermarks};
 use sql::{Error, Format, Reading, Result, Source, Table};
-use std::collections::BTreeSet;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 /// How far an event time may be ahead of the clock.
@@ -46,6 +48,8 @@ pub(crate) struct Input {
     pub(crate) node: NodeId,
     pub(crate) table: Table,
     pub(crate) decoder: Decoder,
+    /// Decodes the columns of all sources that read its table.
+    shared: Option<Rc<Decoder>>,
     pub(crate) upserts: Option<Upserts>,
     pub(crate) reading: Reading,
     is_timed: bool,
@@ -90,13 +94,15 @@ impl<'a> Pipeline<'a> {
             Some(Input {
                 node,
                 decoder: Decoder::new(&schema, &table, are_files),
+                shared: None,
                 upserts,
                 table,
                 reading,
                 is_timed,
             })
         };
-        let inputs: Vec<Input> = (0..).zip(sources).filter_map(input).collect();
+        let mut inputs: Vec<Input> = (0..).zip(sources).filter_map(input).collect();
+        share_decoders(&mut inputs);
         let watermarks = Watermarks::new(
             watermark,
             inputs.iter().all(|input| !input.is_timed || input.table.advances_when_idle),
@@ -126,18 +132,23 @@ impl<'a> Pipeline<'a> {
     }
 
     /// The deletions and insertions that some records of an input mean. A tombstone of a table without updates means none.
-    pub(crate) fn resolve(
+    pub(crate) fn resolve<'r>(
         &mut self,
         index: usize,
-        (records, name): (&[Record], &str),
+        (records, name): (&'r [Record], &str),
         receiver: &mut dyn Receiver,
-    ) -> Result<Vec<Record>, Stop> {
+    ) -> Result<Cow<'r, [Record]>, Stop> {
         let Input { decoder, upserts, .. } = &self.inputs[index];
         if decoder.parses_values {
             self.schemas.fetch(records.iter())?;
         }
         let Some(upserts) = upserts else {
-            return Ok(records.iter().filter(|record| record.value.is_some()).cloned().collect());
+            let rows = records.iter().filter(|record| record.value.is_some());
+            return Ok(if rows.clone().count() == records.len() {
+                records.into()
+            } else {
+                rows.cloned().collect()
+            });
         };
         let mut changes = Vec::with_capacity(records.len());
         for record in records {
@@ -155,7 +166,7 @@ impl<'a> Pipeline<'a> {
         if decoder.parses_values {
             self.schemas.fetch(changes.iter().filter(|record| !record.is_insert))?;
         }
-        Ok(changes)
+        Ok(changes.into())
     }
 
     /// Makes tombstones of the records of an upsert table that its filter drops, so that only matching rows are kept.
@@ -189,8 +200,36 @@ impl<'a> Pipeline<'a> {
         (changes, name): (&[Record], &str),
         receiver: &mut dyn Receiver,
     ) -> Result<()> {
+        self.push_decoded(index, (changes, name), None, receiver)
+    }
+
+    fn push_decoded(
+        &mut self,
+        index: usize,
+        (changes, name): (&[Record], &str),
+        decoded: Option<Changes>,
+        receiver: &mut dyn Receiver,
+    ) -> Result<()> {
         let rows = self.dataflow.batch_rows(self.inputs[index].node);
-        changes.chunks(rows).try_for_each(|chunk| self.process(index, (chunk, name), receiver))
+        changes.chunks(rows).enumerate().try_for_each(|(at, chunk)| {
+            let decoded = decoded.as_ref().map(|all| all.slice(at * rows, chunk.len()));
+            self.process(index, (chunk, name), decoded, receiver)
+        })
+    }
+
+    /// The columns of an input, if it shares a decoder with others and no record fails in that.
+    fn decode_shared(
+        &self,
+        index: usize,
+        records: &[Record],
+        decoded: &mut Option<(Rc<Decoder>, Option<Changes>)>,
+    ) -> Option<Changes> {
+        let Input { decoder, shared, .. } = &self.inputs[index];
+        let shared = shared.as_ref()?;
+        decoded.take_if(|(by, _)| !Rc::ptr_eq(by, shared));
+        let (_, all) =
+            decoded.get_or_insert_with(|| (shared.clone(), shared.changes(records, self.schemas).ok()));
+        decoder.project(all.as_ref()?)
     }
 
     /// One bad record fails a whole batch before any state has changed, so the halves are tried until it is found.
@@ -198,6 +237,7 @@ impl<'a> Pipeline<'a> {
         &mut self,
         index: usize,
         batch @ (records, name): (&[Record], &str),
+        decoded: Option<Changes>,
         receiver: &mut dyn Receiver,
     ) -> Result<()> {
         let (input, lane) = (&self.inputs[index], (index, records[0].partition));
@@ -206,7 +246,7 @@ impl<'a> Pipeline<'a> {
         }
         let times =
             Times { watermark: self.watermarks.of(lane), latest: clock::now_millis() + AHEAD_MILLIS_MAX };
-        let decoded = input.decoder.changes(records, self.schemas);
+        let decoded = decoded.map_or_else(|| input.decoder.changes(records, self.schemas), Ok);
         let misfits =
             !input.table.is_declared && decoded.as_ref().is_err_and(|error| error.message.starts_with('`'));
         match (decoded.and_then(|changes| Ok(self.dataflow.evaluate(input.node, changes, times)?)), records) {
@@ -232,7 +272,7 @@ impl<'a> Pipeline<'a> {
             }
             (Err(_), _) => records
                 .chunks(records.len().div_ceil(2))
-                .try_for_each(|half| self.process(index, (half, name), receiver)),
+                .try_for_each(|half| self.process(index, (half, name), None, receiver)),
         }
     }
 
@@ -251,10 +291,12 @@ impl<'a> Pipeline<'a> {
         };
         let (batches, mut count) = (streams.poll(wait, stored)?, 0);
         for batch in &batches {
+            let mut shared = None;
             for index in 0..self.inputs.len() {
                 if self.inputs[index].table.topic == batch.topic {
                     let changes = self.resolve(index, (&batch.records, &batch.topic), receiver)?;
-                    self.push(index, (&changes, &batch.topic), receiver)?;
+                    let decoded = self.decode_shared(index, &changes, &mut shared);
+                    self.push_decoded(index, (&changes, &batch.topic), decoded, receiver)?;
                 }
             }
             count += batch.records.len() as u64;
@@ -321,6 +363,19 @@ impl<'a> Pipeline<'a> {
         Ok(self
             .dataflow
             .flush(watermark, CLOSED_BYTES_MAX, &mut |output| Ok(forward(output, (&[], ""), receiver)?))?)
+    }
+}
+
+/// Changes of a table with updates depend on the source, and inferred columns have warnings of their own.
+fn share_decoders(inputs: &mut [Input]) {
+    let mut tables: BTreeMap<String, Vec<&mut Input>> = BTreeMap::new();
+    for input in inputs.iter_mut().filter(|input| input.upserts.is_none() && input.table.is_declared) {
+        tables.entry(input.table.name.clone()).or_default().push(input);
+    }
+    for readers in tables.into_values().filter(|readers| readers.len() > 1) {
+        let shared =
+            Decoder::of_all(readers.iter().map(|input| &input.decoder), &readers[0].table).map(Rc::new);
+        readers.into_iter().for_each(|input| input.shared.clone_from(&shared));
     }
 }
 

@@ -2,7 +2,7 @@
 
 use crate::catalog::Tables;
 use crate::clock;
-use crate::encode::{self, Style};
+use crate::encode::{Style, Values, enclose};
 use crate::parent::Parent;
 use crate::pipeline::{Pipeline, Receiver, Rejected};
 use crate::source::{Reader, Record, Streams};
@@ -150,11 +150,12 @@ impl Receiver for Output<'_> {
             .rows
             .columns()
             .iter()
-            .map(|column| encode::values(column, Style::Sql))
+            .map(|column| Values::new(column, Style::Sql))
             .collect::<Result<Vec<_>>>()?;
         for (row, sign) in changes.signs.values().iter().enumerate() {
-            let values: Vec<&str> = columns.iter().map(|column| column[row].as_str()).collect();
-            self.parent.send_row(*sign > 0, &format!("[{}]", values.join(",")))?;
+            let mut line = String::new();
+            enclose(['[', ']'], columns.iter(), &mut line, |column, out| column.write(row, out));
+            self.parent.send_row(*sign > 0, &line)?;
             self.rows = self.rows.saturating_add_signed((*sign).into());
         }
         self.has_changed = true;

@@ -128,6 +128,7 @@ impl Job {
     }
 
     /// Starts a worker with the local store of this name.
+    #[expect(clippy::disallowed_methods, reason = "the relay and the parent run beside the test")]
     pub(super) fn start(&self, store: &str, trap: Option<Trap>) -> Driven {
         let (shared, unique) = (Arc::<Shared>::default(), tempfile::tempdir().unwrap());
         shared.change(|seen| seen.trap = trap);

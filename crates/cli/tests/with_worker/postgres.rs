@@ -20,13 +20,13 @@ pub(super) fn psql(sql: &str) -> String {
 #[test]
 #[ignore = "needs PostgreSQL, which the lane sql starts"]
 fn a_table_follows_a_query() {
-    let [host, port, user, database] = address();
+    let ([host, port, _, database], user) = (address(), "writer");
+    psql("CREATE ROLE writer LOGIN SUPERUSER");
     let mut node = Node::new(&[&format!("ottla.sql.allowed.targets={host}:{port}")]);
     let write = |node: &Node, rows: &[(&str, i32)]| {
         let line = |(k, n): &(&str, i32)| serde_json::json!({ "k": k, "n": n }).to_string() + "\n";
         node.say("produce t --timeout 90", &rows.iter().map(line).collect::<String>());
     };
-    psql("DROP TABLE IF EXISTS \"Sums\"");
     write(&node, &[("a'); DROP TABLE x; --", 1), ("b", 2), ("b", 3), ("large", 70_000)]);
     node.script(
         &format!(
@@ -50,7 +50,7 @@ fn a_table_follows_a_query() {
         "1.25|1.500000|\\xc3a9|x,y"
     );
     node.shows("SELECT k FROM `dlq.sql.sums`", "large");
-    psql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'ottla-sql'");
+    psql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'writer'");
     write(&node, &[("a'); DROP TABLE x; --", -1), ("b", 1)]);
     node.restart(|_| {});
     psql("ALTER TABLE \"Sums\" DROP CONSTRAINT \"Sums_pkey\", ALTER k DROP NOT NULL, ADD UNIQUE (k)");

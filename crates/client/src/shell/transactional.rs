@@ -73,6 +73,34 @@ impl TransactionalProducer {
         self.driver.wait(send).await
     }
 
+    /// Adds records to the transaction as the buffer has room. This costs less than [`send`](Self::send), and gives no offsets.
+    ///
+    /// # Errors
+    /// As [`send`](Self::send). The records before the one that fails are part of the transaction.
+    pub async fn send_all(
+        &mut self,
+        records: impl IntoIterator<Item = ProducerRecord>,
+    ) -> Result<(), TransactionError> {
+        if self.ending.is_some() {
+            self.outcome().await?;
+        }
+        let (mut records, mut waiting) = (records.into_iter(), None);
+        let send = |core: &mut TransactionalCore, _: &mut Waiters, now| {
+            while let Some(record) = waiting.take().or_else(|| records.next()) {
+                match core.send(now, record) {
+                    Ok(_) => {}
+                    Err(TransactionError::Send(SendError::BufferFull(back))) => {
+                        waiting = Some(*back);
+                        return None;
+                    }
+                    Err(error) => return Some(Err(error)),
+                }
+            }
+            Some(Ok(()))
+        };
+        self.driver.wait(send).await
+    }
+
     /// Adds a group's offsets to the transaction, such as those of [`Consumer::poll_with_offsets`](crate::Consumer::poll_with_offsets).
     ///
     /// # Errors

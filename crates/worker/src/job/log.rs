@@ -73,7 +73,7 @@ impl<'a> Log<'a> {
         if planted!(G1) {
             self.store.write(changes.clone(), self.store.mark()?.unwrap_or(Mark { offset: 0, millis }))?;
         }
-        let of_state = changes.iter().map(|(key, value)| ProducerRecord {
+        let mut of_state = changes.iter().map(|(key, value)| ProducerRecord {
             topic: self.topic.clone(),
             partition: Some(0),
             key: Some(key.clone()),
@@ -81,10 +81,12 @@ impl<'a> Log<'a> {
             ..ProducerRecord::default()
         });
         let transaction = async {
-            let mut last = None;
-            for record in records.into_iter().chain(of_state) {
-                last = Some(self.producer.send(record).await?);
-            }
+            let last = of_state.next_back();
+            self.producer.send_all(records.into_iter().chain(of_state)).await?;
+            let last = match last {
+                Some(record) => Some(self.producer.send(record).await?),
+                None => None,
+            };
             self.producer.commit().await?;
             let Some(last) = last else { return Ok(None) };
             Ok(last.await.ok().and_then(|delivered| delivered.offset))

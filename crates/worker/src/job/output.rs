@@ -7,6 +7,7 @@ use arrow::array::{Array as _, AsArray as _};
 use bytes::Bytes;
 use client::Header;
 use dataflow::Changes;
+use foldhash::fast::RandomState;
 use sql::{Connector, Error, Format, Job, Key, OnError, Result, Table};
 use std::collections::HashMap;
 
@@ -47,6 +48,8 @@ struct Pending {
 pub(super) struct Output {
     target: Table,
     key: Key,
+    /// The primary key of the target.
+    key_columns: Vec<usize>,
     is_updating: bool,
     on_error: OnError,
     /// The names of the input topics.
@@ -55,7 +58,7 @@ pub(super) struct Output {
     /// In the order of their first change.
     keyed: Vec<Pending>,
     /// By key, and by partition for the keys of records.
-    positions: HashMap<(Option<Bytes>, i32), usize>,
+    positions: HashMap<(Option<Bytes>, i32), usize, RandomState>,
     pub(super) dead_letters: Vec<DeadLetter>,
     /// How many were rejected since the last commit, also without a dead letter.
     pub(super) rejected: u64,
@@ -67,7 +70,9 @@ impl Output {
     pub(super) fn new(job: &Job, on_error: OnError, topics: Vec<String>) -> Self {
         let (rows, keyed, positions, dead_letters) = Default::default();
         let (target, key, is_updating) = (job.target.clone(), job.key.clone(), job.query.is_updating);
+        let position = |name| target.fields().iter().position(|field| field.name() == name);
         Self {
+            key_columns: target.key.iter().filter_map(position).collect(),
             target,
             key,
             is_updating,
@@ -84,7 +89,7 @@ impl Output {
 
     /// At most one for each key.
     pub(super) fn take_rows(&mut self) -> Vec<Row> {
-        (self.bytes, self.positions) = (0, HashMap::new());
+        (self.bytes, self.positions) = (0, HashMap::default());
         let keyed = std::mem::take(&mut self.keyed).into_iter().filter(|pending| !pending.balance.is_empty());
         let net = |Pending { row, balance }| Row {
             value: balance.into_iter().rfind(|(_, count)| *count > 0).map(|(value, _)| value),
@@ -119,12 +124,6 @@ impl Output {
             OnError::Fail => return Err(Error::new(format!("{} ('ottla.on-error' is 'fail')", describe()))),
         }
         Ok(())
-    }
-
-    /// `None` if the target has no primary key.
-    fn key_columns(&self) -> Option<impl Iterator<Item = usize>> {
-        let position = |name| self.target.fields().iter().position(|field| field.name() == name);
-        (!self.target.key.is_empty()).then(|| self.target.key.iter().filter_map(position))
     }
 
     fn add_keyed(&mut self, mut row: Row, sign: i64) {
@@ -171,40 +170,51 @@ impl Receiver for Output {
         let keys = plain.as_ref().unwrap_or(&objects);
         let raw = (self.target.format == Format::Raw).then(|| changes.rows.column(0).as_string::<i32>());
         let topic = self.topics.iter().position(|one| one == topic).unwrap_or_default();
+        let mut json = String::new();
+        let mut written = |write: &dyn Fn(&mut String)| {
+            json.clear();
+            write(&mut json);
+            Bytes::copy_from_slice(json.as_bytes())
+        };
         for (index, sign) in changes.signs.values().iter().map(|sign| i64::from(*sign)).enumerate() {
             let record = changes.origin(index).and_then(|at| records.get(at));
-            let value = match (raw, self.target.format) {
-                (Some(text), _) => text.is_valid(index).then(|| text.value(index).to_owned()),
-                (None, Format::Debezium) if sign > 0 => {
-                    Some(format!(r#"{{"before":null,"after":{},"op":"c"}}"#, objects.whole(index)))
-                }
-                (None, Format::Debezium) => {
-                    Some(format!(r#"{{"before":{},"after":null,"op":"d"}}"#, objects.whole(index)))
-                }
-                (None, _) => Some(objects.whole(index)),
+            let (before, after) = match self.target.format {
+                Format::Debezium if sign > 0 => (r#"{"before":null,"after":"#, r#","op":"c"}"#),
+                Format::Debezium => (r#"{"before":"#, r#","after":null,"op":"d"}"#),
+                Format::Json | Format::Avro | Format::Raw => ("", ""),
             };
-            let own_key = record
-                .filter(|_| !matches!(self.key, Key::Columns(_)))
-                .and_then(|record| record.key.as_deref())
-                .map(Bytes::copy_from_slice);
-            let key = match &self.key {
-                Key::Columns(columns) => Some(keys.part(index, columns.iter().copied()).into()),
-                Key::None if self.target.format == Format::Debezium => None,
-                Key::None => own_key,
+            let value = match raw {
+                Some(text) => text.is_valid(index).then(|| written(&|out| out.push_str(text.value(index)))),
+                None => Some(written(&|out| {
+                    out.push_str(before);
+                    objects.write(index, out);
+                    out.push_str(after);
+                })),
+            };
+            let columns = match (&self.key, record.and_then(|record| record.key.as_ref())) {
+                (Key::Columns(columns), _) => Some(columns),
+                (Key::OfRecord, None) if self.key_columns.is_empty() => {
+                    return Err(Error::new(
+                        "a record has no key: select the columns of its table's PRIMARY KEY",
+                    ));
+                }
                 // The primary key stands in, as it does in the input.
-                Key::OfRecord => own_key.or_else(|| Some(keys.part(index, self.key_columns()?).into())),
+                (Key::OfRecord, None) => Some(&self.key_columns),
+                (Key::OfRecord | Key::None, _) => None,
             };
-            if key.is_none() && self.key == Key::OfRecord {
-                return Err(Error::new("a record has no key: select the columns of its table's PRIMARY KEY"));
-            }
+            let key = match columns {
+                Some(columns) => Some(written(&|out| keys.write_part(index, columns.iter().copied(), out))),
+                None if self.target.format == Format::Debezium => None,
+                None => record.and_then(|record| record.key.as_deref()).map(Bytes::copy_from_slice),
+            };
             let origin = record.map(|record| Origin {
                 topic,
                 partition: record.partition,
                 offset: record.offset,
                 timestamp: record.timestamp,
             });
-            self.bytes += size_of::<Pending>() + value.as_ref().map_or(0, String::len);
-            let row = Row { key, value: value.map(Bytes::from), origin };
+            self.bytes += size_of::<Pending>() + value.as_ref().map_or(0, Bytes::len);
+            let row = Row { key, value, origin };
             if self.key == Key::None { self.rows.push(row) } else { self.add_keyed(row, sign) }
         }
         Ok(())
@@ -214,8 +224,9 @@ impl Receiver for Output {
         let (topic, record) = match rejected.subject {
             Subject::Record(record, topic) => (Some(topic.to_owned()), record.clone()),
             Subject::Row(row) => {
-                let value =
-                    Objects::new(row.rows.schema_ref().fields(), row.rows.columns(), Style::Sql)?.whole(0);
+                let mut value = String::new();
+                Objects::new(row.rows.schema_ref().fields(), row.rows.columns(), Style::Sql)?
+                    .write(0, &mut value);
                 (None, Record { value: Some(value.into()), ..Record::default() })
             }
         };

@@ -24,6 +24,8 @@ use tokio::task::JoinHandle;
 
 /// A job commits so often if anything has changed, and earlier once it has about so many bytes to write.
 const COMMIT_EVERY: Duration = Duration::from_millis(100);
+/// While it has had a backlog for this long, it commits only so often, which merges more updates of its state.
+const CATCH_UP_EVERY: Duration = Duration::from_secs(1);
 pub(super) const COMMIT_BYTES: usize = 8 << 20;
 /// How long it waits for records while it has nothing to commit.
 const IDLE_POLL: Duration = Duration::from_millis(250);
@@ -118,8 +120,9 @@ impl<'a> Running<'a> {
     pub(super) fn run(mut self) -> Result<(), Stop> {
         loop {
             let has_changed = self.read > 0 || self.streams.progress != self.checkpoint.topics;
-            let is_due =
-                clock::now() - self.last.flush >= COMMIT_EVERY || self.uncommitted_bytes() >= COMMIT_BYTES;
+            let is_behind = self.last.current.is_none_or(|at| clock::now() - at >= CATCH_UP_EVERY);
+            let period = if is_behind && self.streams.has_records() { CATCH_UP_EVERY } else { COMMIT_EVERY };
+            let is_due = clock::now() - self.last.flush >= period || self.uncommitted_bytes() >= COMMIT_BYTES;
             if is_due || !self.is_complete || self.streams.is_finished() {
                 self.commit(false)?;
                 self.streams.confirm(&self.checkpoint.topics);
@@ -136,11 +139,8 @@ impl<'a> Running<'a> {
                     continue;
                 }
             }
-            let wait = if has_changed {
-                COMMIT_EVERY.saturating_sub(clock::now() - self.last.flush)
-            } else {
-                IDLE_POLL
-            };
+            let wait =
+                if has_changed { period.saturating_sub(clock::now() - self.last.flush) } else { IDLE_POLL };
             self.pipeline.dataflow.state.set_time(clock::now_millis());
             let before = self.uncommitted_bytes();
             let count = self.pipeline.follow(&mut self.streams, wait, &mut self.output)?;

@@ -262,6 +262,12 @@ impl<'a> Streams<'a> {
         (fetched.age <= FRESH || lag > 0).then_some((lag, position < fetched.end.0))
     }
 
+    /// Whether committed records are known to be waiting.
+    pub(crate) fn has_records(&self) -> bool {
+        self.partitions()
+            .any(|(topic, index, _)| self.backlog(topic, index).is_some_and(|(_, has_records)| has_records))
+    }
+
     pub(crate) fn observe(&self, topic: &str, index: i32) -> Observed {
         let is_held = || self.behind.contains(topic) || self.paused.contains(&(topic.to_owned(), index));
         match self.backlog(topic, index) {

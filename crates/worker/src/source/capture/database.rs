@@ -51,7 +51,8 @@ pub(super) fn failed(input: &str, error: &ReplicationError) -> Stop {
         .iter()
         .find_map(|prefix| Some(text.split_once(prefix)?.1))
         .unwrap_or(&text);
-    Stop::Retry(format!("{input}: {cause}"))
+    let lines: Vec<_> = cause.lines().filter(|line| !line.starts_with("ROUTINE:")).collect();
+    Stop::Retry(format!("{input}: {}", lines.join(" ")))
 }
 
 impl Database {
