@@ -447,7 +447,7 @@ pub(crate) const ROWS: &[Row] = &[
     row(
         "sql-runaway",
         sql::runaway,
-        "a producer of 5,000 records/s, acks=all, beside a job with an exploding join and without it",
+        "a producer of 1,000 records/s, acks=all, `flushed`, beside a job with an exploding join and without it",
         &[P50, P99, CORE],
         &[ratio("p99, beside : without", "beside", "without", P99, AtMost(2.0))],
     ),

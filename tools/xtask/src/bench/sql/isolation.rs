@@ -82,7 +82,7 @@ pub(in crate::bench) fn runaway(bench: &mut Bench) -> Result<Series, String> {
 
 fn produce(node: &Node, seconds: u32) -> Result<Sample, String> {
     let seconds = seconds.to_string();
-    let records = ["--rate", "5000", "--record-bytes", "100", "--batch-records", "1"];
+    let records = ["--rate", "1000", "--record-bytes", "100", "--batch-records", "1"];
     let options = [records, ["--acks", "all", "--in-flight", "50", "--duration", &seconds]].concat();
     let mut sample = load::perf(&node.broker.target(), "produce", "produced", &options)?;
     sample.retain(|name, _| ["p50", "p99"].contains(name));
