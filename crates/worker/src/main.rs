@@ -11,6 +11,7 @@ mod editor;
 mod encode;
 mod goal;
 mod infer;
+mod inputs;
 mod job;
 mod manage;
 mod parent;

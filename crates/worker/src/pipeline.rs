@@ -1,16 +1,15 @@
 //! Passes records through a dataflow: resolves updates, decodes, and finds the records that fail. Queries and jobs share it.
 
 use crate::clock;
-use crate::decode::Decoder;
+use crate::inputs::Input;
 use crate::schemas::Schemas;
-use crate::source::{Record, Stored, Streams, Upserts};
+use crate::source::{Record, Stored, Streams};
 use crate::stop::Stop;
 use arrow::array::Int8Array;
-use dataflow::{Changes, Dataflow, END, Lane, NodeId, Output, START, Times, Watermarks};
-use sql::{Error, Format, Reading, Result, Source, Table};
+use dataflow::{Changes, Dataflow, END, Lane, Output, START, Times, Watermarks};
+use sql::{Error, Reading, Result, Source, Table};
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 /// How far an event time may be ahead of the clock.
@@ -43,25 +42,13 @@ pub(crate) trait Receiver {
     fn reject(&mut self, rejected: Rejected<'_>) -> Result<()>;
 }
 
-/// A source that reads a table.
-pub(crate) struct Input {
-    pub(crate) node: NodeId,
-    pub(crate) table: Table,
-    pub(crate) decoder: Decoder,
-    /// Decodes the columns of all sources that read its table.
-    shared: Option<Rc<Decoder>>,
-    pub(crate) upserts: Option<Upserts>,
-    pub(crate) reading: Reading,
-    is_timed: bool,
-}
-
 pub(crate) struct Pipeline<'a> {
     pub(crate) dataflow: Dataflow,
     pub(crate) inputs: Vec<Input>,
     pub(crate) watermarks: Watermarks,
     /// The sources without a table, which have one row each.
     single_rows: Vec<Source>,
-    schemas: &'a Schemas<'a>,
+    pub(crate) schemas: &'a Schemas<'a>,
     observed_at: Instant,
     /// Whether the tables for lookups have been read to their end.
     pub(crate) has_loaded: bool,
@@ -88,21 +75,7 @@ impl<'a> Pipeline<'a> {
     ) -> Self {
         let (sources, single_rows): (Vec<_>, Vec<_>) =
             sources.into_iter().partition(|source| source.table.is_some());
-        let input = |(number, Source { node, table, schema, is_timed, reading }): (u16, Source)| {
-            let table = table?;
-            let upserts = table.is_updating().then(|| Upserts::new(number, &table, reading));
-            Some(Input {
-                node,
-                decoder: Decoder::new(&schema, &table, are_files),
-                shared: None,
-                upserts,
-                table,
-                reading,
-                is_timed,
-            })
-        };
-        let mut inputs: Vec<Input> = (0..).zip(sources).filter_map(input).collect();
-        share_decoders(&mut inputs);
+        let inputs = Input::all(sources, are_files);
         let watermarks = Watermarks::new(
             watermark,
             inputs.iter().all(|input| !input.is_timed || input.table.advances_when_idle),
@@ -169,30 +142,6 @@ impl<'a> Pipeline<'a> {
         Ok(changes.into())
     }
 
-    /// Makes tombstones of the records of an upsert table that its filter drops, so that only matching rows are kept.
-    pub(crate) fn drop_filtered(&self, index: usize, records: &mut [Record]) -> Result<(), Stop> {
-        let Input { node, table, decoder, .. } = &self.inputs[index];
-        if table.format == Format::Debezium || !self.dataflow.filters(*node) {
-            return Ok(());
-        }
-        if decoder.parses_values {
-            self.schemas.fetch(records.iter())?;
-        }
-        let mut rows: Vec<_> =
-            records.iter_mut().filter(|record| record.key.is_some() && record.value.is_some()).collect();
-        for chunk in rows.chunks_mut(self.dataflow.batch_rows(*node)) {
-            let copies: Vec<Record> = chunk.iter().map(|record| Record::clone(record)).collect();
-            let times = Times { watermark: START, latest: END };
-            // A record that fails counts only if it is the latest of its key.
-            let Ok(changes) = decoder.changes(&copies, self.schemas) else { continue };
-            let Ok(evaluated) = self.dataflow.evaluate(*node, changes, times) else { continue };
-            let kept: BTreeSet<usize> = evaluated.origins().collect();
-            let dropped = chunk.iter_mut().enumerate().filter(|(at, _)| !kept.contains(at));
-            dropped.for_each(|(_, record)| record.value = None);
-        }
-        Ok(())
-    }
-
     /// Processes changes of an input. If operators wait for its watermark, they are of one partition.
     pub(crate) fn push(
         &mut self,
@@ -215,21 +164,6 @@ impl<'a> Pipeline<'a> {
             let decoded = decoded.as_ref().map(|all| all.slice(at * rows, chunk.len()));
             self.process(index, (chunk, name), decoded, receiver)
         })
-    }
-
-    /// The columns of an input, if it shares a decoder with others and no record fails in that.
-    fn decode_shared(
-        &self,
-        index: usize,
-        records: &[Record],
-        decoded: &mut Option<(Rc<Decoder>, Option<Changes>)>,
-    ) -> Option<Changes> {
-        let Input { decoder, shared, .. } = &self.inputs[index];
-        let shared = shared.as_ref()?;
-        decoded.take_if(|(by, _)| !Rc::ptr_eq(by, shared));
-        let (_, all) =
-            decoded.get_or_insert_with(|| (shared.clone(), shared.changes(records, self.schemas).ok()));
-        decoder.project(all.as_ref()?)
     }
 
     /// One bad record fails a whole batch before any state has changed, so the halves are tried until it is found.
@@ -295,7 +229,7 @@ impl<'a> Pipeline<'a> {
             for index in 0..self.inputs.len() {
                 if self.inputs[index].table.topic == batch.topic {
                     let changes = self.resolve(index, (&batch.records, &batch.topic), receiver)?;
-                    let decoded = self.decode_shared(index, &changes, &mut shared);
+                    let decoded = self.inputs[index].decode_shared(&changes, self.schemas, &mut shared);
                     self.push_decoded(index, (&changes, &batch.topic), decoded, receiver)?;
                 }
             }
@@ -363,19 +297,6 @@ impl<'a> Pipeline<'a> {
         Ok(self
             .dataflow
             .flush(watermark, CLOSED_BYTES_MAX, &mut |output| Ok(forward(output, (&[], ""), receiver)?))?)
-    }
-}
-
-/// Changes of a table with updates depend on the source, and inferred columns have warnings of their own.
-fn share_decoders(inputs: &mut [Input]) {
-    let mut tables: BTreeMap<String, Vec<&mut Input>> = BTreeMap::new();
-    for input in inputs.iter_mut().filter(|input| input.upserts.is_none() && input.table.is_declared) {
-        tables.entry(input.table.name.clone()).or_default().push(input);
-    }
-    for readers in tables.into_values().filter(|readers| readers.len() > 1) {
-        let shared =
-            Decoder::of_all(readers.iter().map(|input| &input.decoder), &readers[0].table).map(Rc::new);
-        readers.into_iter().for_each(|input| input.shared.clone_from(&shared));
     }
 }
 

@@ -91,7 +91,7 @@ fn read(
             && let Some(mut records) = reader.next()?
         {
             if waits_for_end {
-                pipeline.drop_filtered(index, &mut records)?;
+                pipeline.inputs[index].drop_filtered(&mut records, &pipeline.dataflow, pipeline.schemas)?;
             }
             let changes = pipeline.resolve(index, (&records, &name), output)?;
             if !waits_for_end {

@@ -41,9 +41,9 @@ const USAGE: &str = "usage: cargo xtask CHORE
                       (docs/recipes/reproduce-a-seed.md)
   lint                only the lints and type checks of the lane `clients`: Python, JavaScript, Go
   tidy                the rules of the house: edges, fences, sizes
-  bench [cluster | ROW]... [--blocks N] [--seconds S] [--kills N] [--rest S] [--report]
+  bench [cluster | sql | ROW]... [--blocks N] [--seconds S] [--kills N] [--rest S] [--report]
                       this broker, Apache Kafka and the floor, interleaved; `cluster` are the rows of three brokers
-                      each; --report prints the last results
+                      each, and docs/performance.md has the options of `sql`; --report prints the last results
   licences            write docs/third-party.md
   tour [--file F] [--key-field N]
                       a real log through a broker, with consumer groups and kills; `-` is standard input

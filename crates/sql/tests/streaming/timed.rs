@@ -178,7 +178,10 @@ fn the_bytes_of_the_state_are_stable() {
     let updating = "SELECT l.k, MIN(r.v), SUM(CAST(l.v AS DOUBLE)), MAX(CAST(l.v AS STRING)) FROM e l LEFT JOIN \
         (SELECT * FROM (SELECT k, v, ROW_NUMBER() OVER (ORDER BY v) AS rn FROM a) WHERE rn < 3) r ON l.k = r.k GROUP BY l.k";
     let mut all = String::new();
-    for sql in [0, 3, 7, 10, 15].map(|index| expand(QUERIES[index])).into_iter().chain([updating.to_owned()])
+    for sql in [0, 3, 7, 10, 15]
+        .map(|index| expand(QUERIES[index]))
+        .into_iter()
+        .chain([updating.to_owned(), expand(QUERIES[16])])
     {
         let mut rig = Rig::new(&sql);
         ["a", "e", "f"].into_iter().for_each(|table| rig.push(table, 0, &inserts(&[[1, 2, 30]])));

@@ -2,6 +2,7 @@
 
 mod avro;
 mod checkpoint;
+mod group;
 mod log;
 mod outbox;
 mod output;

@@ -1,6 +1,7 @@
 //! The loop of a job.
 
 use super::checkpoint::Checkpoint;
+use super::group::Group;
 use super::log::{Log, RECORD_BYTES_MAX};
 use super::outbox::Outbox;
 use super::output::{DeadLetter, Output, Row};
@@ -13,14 +14,11 @@ use crate::pipeline::Pipeline;
 use crate::sink::{Message, Sent};
 use crate::source::Streams;
 use crate::stop::Stop;
-use base::EndOffset;
-use client::{Admin, GroupOffset, NewTopic, ProducerRecord};
+use client::{NewTopic, ProducerRecord};
 use dataflow::END;
 use jobs::State;
 use jobs::protocol::Task;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::task::JoinHandle;
 
 /// A job commits so often if anything has changed, and earlier once it has about so many bytes to write.
 const COMMIT_EVERY: Duration = Duration::from_millis(100);
@@ -77,13 +75,6 @@ pub(super) struct Running<'a> {
     group: Group,
 }
 
-/// Shows the positions as the offsets of a group, so that tools for lag work. They are never read.
-struct Group {
-    admin: Arc<Admin>,
-    shown: Vec<GroupOffset>,
-    request: Option<JoinHandle<bool>>,
-}
-
 impl<'a> Running<'a> {
     pub(super) fn new(
         (task, cluster): (&'a Task, &'a Cluster),
@@ -92,12 +83,9 @@ impl<'a> Running<'a> {
         (log, checkpoint): (Log<'a>, Checkpoint),
         reporter: Reporter<'a>,
     ) -> Self {
-        let (now, admin) = (
-            clock::now(),
-            cluster.runtime.block_on(async { Arc::new(Admin::new(cluster.settings.clone())) }),
-        );
+        let now = clock::now();
         let last = Times { flush: now, commit: now, upkeep: now, current: None, reachable: now };
-        let group = Group { admin, shown: Vec::new(), request: None };
+        let group = Group::new(cluster, &task.client_name);
         Self {
             task,
             cluster,
@@ -331,34 +319,8 @@ impl<'a> Running<'a> {
         }
         self.last.upkeep = clock::now();
         self.pipeline.dataflow.state.sweep(SWEPT_MAX)?;
-        self.show_positions();
+        self.group.show(self.cluster, &self.reporter.status.positions);
         room::require(&self.log.store, self.task, self.cluster, &mut self.reporter)
-    }
-
-    fn show_positions(&mut self) {
-        let Group { admin, shown, request } = &mut self.group;
-        if request
-            .take_if(|request| request.is_finished())
-            .is_some_and(|done| !self.cluster.runtime.block_on(done).unwrap_or(false))
-        {
-            shown.clear();
-        }
-        let offset = |at: &jobs::Position| GroupOffset {
-            topic: at.topic.clone(),
-            partition: at.partition,
-            offset: EndOffset(at.offset),
-            metadata: String::new(),
-        };
-        let offsets: Vec<_> = self.reporter.status.positions.iter().map(offset).collect();
-        if request.is_none() && offsets != *shown {
-            shown.clone_from(&offsets);
-            let (admin, group) = (admin.clone(), self.task.client_name.clone());
-            *request = Some(
-                self.cluster
-                    .runtime
-                    .spawn(async move { admin.set_group_offsets(&group, &offsets).await.is_ok() }),
-            );
-        }
     }
 
     fn report(&mut self) -> Result<(), Stop> {
@@ -400,14 +362,7 @@ impl<'a> Running<'a> {
     }
 
     fn finish(mut self) -> Result<(), Stop> {
-        for _ in 0..2 {
-            self.show_positions();
-            self.group
-                .request
-                .take()
-                .map(|request| self.reporter.during(self.cluster, "the group coordinator", request))
-                .transpose()?;
-        }
+        self.group.finish(self.cluster, &mut self.reporter)?;
         (self.reporter.status.lag, self.reporter.status.state_bytes) =
             (Some(0), Some(self.log.store.bytes()));
         self.reporter.send(State::Finished, None)
