@@ -10,6 +10,7 @@ use wire::describe_sql_jobs::{DescribeSqlJobsRequest, DescribedSqlJob};
 
 /// How long a node may take to report the status of its jobs.
 const STATUS_TIMEOUT: Span = Span::from_secs(5);
+const METADATA_TIMEOUT: Span = Span::from_secs(30);
 /// How often, and after which pause, a change is sent again to a broker that is not the controller.
 const ATTEMPTS: usize = 50;
 const PAUSE: Span = Span::from_millis(100);
@@ -140,7 +141,7 @@ pub async fn describe<T: Transport>(admin: &Admin<T>, name: Option<&str>) -> Res
     let mut reports = BTreeMap::new();
     if !nodes.is_empty() {
         // Brokers are reached by id only once the metadata is known.
-        admin.cluster_id().await?;
+        admin.transport().ready(METADATA_TIMEOUT).await?;
     }
     for node in nodes {
         reports.insert(node, ask(admin, Target::Broker(node), name).await);

@@ -152,7 +152,7 @@ pub struct Column {
 pub enum SchemaReply {
     /// The schema, as `/schemas/ids/ID/resolved` of the registry has it.
     Found(serde_json::Value),
-    /// The registry has no such schema.
+    /// The registry has no such schema, or rejects it.
     Missing(String),
     /// It is unknown whether the schema exists.
     Failed(String),
@@ -187,7 +187,7 @@ impl SchemaReply {
             || body["message"].as_str().unwrap_or("the registry has rejected the request").to_owned();
         match status {
             200 => Self::Found(body),
-            404 => Self::Missing(message()),
+            404 | 409 | 422 => Self::Missing(message()),
             _ => Self::Failed(message()),
         }
     }

@@ -10,7 +10,7 @@ impl Table {
     /// # Errors
     /// If Avro does not allow the name of a column.
     pub fn avro_schema(&self) -> Result<String> {
-        Ok(record(self.fields(), &mut 0)?.to_string())
+        Ok(record(self.fields(), "ottla.sql")?.to_string())
     }
 }
 
@@ -32,10 +32,9 @@ pub const fn avro_type(data_type: &DataType) -> Option<&'static str> {
     })
 }
 
-/// Records are numbered, because each needs a name of its own.
-fn record(fields: &[FieldRef], count: &mut usize) -> Result<Value> {
-    let name = if *count == 0 { "ottla.sql.Row".to_owned() } else { format!("ottla.sql.Row{count}") };
-    *count += 1;
+/// Each record needs a name of its own, which has to stay when fields are added: its namespace has the path to it.
+fn record(fields: &[FieldRef], namespace: &str) -> Result<Value> {
+    let name = format!("{namespace}.Row");
     let field = |field: &FieldRef| {
         let name = field.name();
         let is_valid = name.starts_with(|c: char| !c.is_ascii_digit())
@@ -44,7 +43,9 @@ fn record(fields: &[FieldRef], count: &mut usize) -> Result<Value> {
         if !is_valid {
             return Err(Error::new(format!("`{name}` is not a valid name in Avro: rename it with AS")));
         }
-        Ok(json!({ "name": name, "type": nullable(field.data_type(), count)?, "default": null }))
+        Ok(
+            json!({ "name": name, "type": nullable(field.data_type(), &format!("{namespace}.{name}"))?, "default": null }),
+        )
     };
     Ok(
         json!({ "type": "record", "name": name, "fields": fields.iter().map(field).collect::<Result<Vec<_>>>()? }),
@@ -52,14 +53,14 @@ fn record(fields: &[FieldRef], count: &mut usize) -> Result<Value> {
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "the others are primitive types")]
-fn nullable(data_type: &DataType, count: &mut usize) -> Result<Value> {
+fn nullable(data_type: &DataType, namespace: &str) -> Result<Value> {
     let base = avro_type(data_type);
     let own = match (data_type, types::map_value(data_type)) {
-        (_, Some(value)) => json!({ "type": base, "values": nullable(value, count)? }),
+        (_, Some(value)) => json!({ "type": base, "values": nullable(value, namespace)? }),
         (own, None) => match own {
-            DataType::Struct(fields) => record(fields, count)?,
+            DataType::Struct(fields) => record(fields, namespace)?,
             DataType::List(element) => {
-                json!({ "type": base, "items": nullable(element.data_type(), count)? })
+                json!({ "type": base, "items": nullable(element.data_type(), namespace)? })
             }
             DataType::Date32 => json!({ "type": base, "logicalType": "date" }),
             DataType::Timestamp(TimeUnit::Microsecond, _) => {

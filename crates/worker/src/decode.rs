@@ -222,7 +222,7 @@ fn column(
 }
 
 /// The digits after the point of a number, up to the last one that is not zero.
-fn scale_of(number: &str) -> i64 {
+pub(crate) fn scale_of(number: &str) -> i64 {
     let (digits, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
     let fraction = digits.split_once('.').map_or("", |(_, fraction)| fraction.trim_end_matches('0'));
     i64::try_from(fraction.len()).unwrap_or(i64::MAX).saturating_sub(exponent.parse().unwrap_or(0))

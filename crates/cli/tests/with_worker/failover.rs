@@ -32,6 +32,11 @@ fn a_job_continues_exactly_when_its_node_is_killed_or_frozen() {
     sql(
         "CREATE TABLE sums AS SELECT MOD(n, 7) AS k, COUNT(*) AS c, SUM(n) AS s FROM numbers GROUP BY MOD(n, 7)",
     );
+    for broker in nodes.brokers.split(',') {
+        let listed = Command::new(OTTLA).args(["job", "list", "-b", broker]).output().unwrap().stdout;
+        let listed = String::from_utf8(listed).unwrap();
+        assert!(listed.contains("sums") && !listed.contains("the cluster has no broker"), "{listed}");
+    }
     for (round, name) in [(1, "STOP"), (2, "KILL")] {
         let node = eventually(job, |job| job["state"] == "running")["node"].as_u64().unwrap();
         let pid = nodes.pids[usize::try_from(node).unwrap() - 1];

@@ -303,3 +303,16 @@ fn rows_are_written_as_avro_with_a_registered_schema() {
         node.script("CREATE TABLE u WITH ('format' = 'avro-confluent') AS SELECT UPPER(k) FROM t", &[]);
     assert!(said.contains("is not a valid name in Avro"), "{said}");
 }
+
+#[test]
+fn an_avro_schema_gains_columns_and_an_incompatible_one_fails_the_statement() {
+    let node = Node::new(&[]);
+    node.say("produce t", r#"{"n":1,"a":{"x":1},"b":{"y":"z"}}"#);
+    let job = |columns| {
+        format!("CREATE OR REPLACE TABLE u WITH ('format' = 'avro-confluent') AS SELECT {columns} FROM t")
+    };
+    node.start(&job("n, b"));
+    node.start(&job("n, a, b"));
+    let (exit, said) = node.script(&job("CAST(n AS STRING) AS n"), &["--wait"]);
+    assert!(exit == 1 && said.contains("u-value rejects its schema"), "{said}");
+}

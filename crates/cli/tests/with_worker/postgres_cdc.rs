@@ -136,6 +136,16 @@ fn lost_changes_fail_the_job_and_a_new_slot_repairs_its_result() {
         ("SELECT pg_replication_slot_advance('SLOT', pg_current_wal_lsn())", "another client has consumed"),
         ("ALTER PUBLICATION SLOT SET (publish = 'insert')", "has stopped publishing"),
         (
+            "ALTER PUBLICATION SLOT DROP TABLE lossy; ALTER PUBLICATION SLOT ADD TABLE lossy",
+            "publication was altered",
+        ),
+        ("ALTER PUBLICATION SLOT SET TABLE lossy (id)", "has stopped publishing"),
+        ("ALTER TABLE lossy DROP n, ADD n int", "column was renamed or replaced"),
+        (
+            "ALTER TABLE lossy DROP CONSTRAINT lossy_pkey, REPLICA IDENTITY NOTHING; INSERT INTO lossy VALUES (0, 0); ALTER TABLE lossy ADD PRIMARY KEY (id), REPLICA IDENTITY DEFAULT",
+            "no longer the declared PRIMARY KEY",
+        ),
+        (
             "ALTER TABLE lossy RENAME n TO m; UPDATE lossy SET m = 0; ALTER TABLE lossy RENAME m TO n",
             "lack the column n",
         ),
@@ -189,4 +199,25 @@ fn a_source_needs_an_allowed_target_and_the_permission_for_connectors() {
             .1
             .contains("is not among the ottla.sql.allowed.targets")
     );
+}
+
+#[test]
+#[ignore = "needs PostgreSQL, which the lane sql starts"]
+fn keys_are_not_rounded_and_a_renamed_table_is_not_followed() {
+    psql(
+        "CREATE TABLE swapped (id numeric PRIMARY KEY); INSERT INTO swapped VALUES (1.001), (1.002), (2.50)",
+    );
+    let node = node(&[]);
+    node.start(&format!(
+        "{} CREATE TABLE ids AS SELECT * FROM source",
+        source("swapped", "id DECIMAL(5, 1)", "")
+    ));
+    assert_eq!(
+        (node.query("SELECT * FROM ids"), node.job("ids")["dead_letters"].as_i64()),
+        ("2.5".to_owned(), Some(2))
+    );
+    psql(
+        "BEGIN; ALTER TABLE swapped RENAME TO former; CREATE TABLE swapped (LIKE former INCLUDING ALL); COMMIT",
+    );
+    node.becomes("ids", "failed", "renamed or replaced");
 }

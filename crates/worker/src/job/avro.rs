@@ -18,15 +18,14 @@ impl Avro {
     pub(super) fn register(table: &Table, parent: &Parent) -> Result<Self, Stop> {
         let text = table.avro_schema()?;
         let schema = Schema::parse(&text, &[], true).map_err(|error| Stop::fail(error.to_string()))?;
-        let refused = |cause: &str| {
-            Stop::Retry(format!("the subject {}-value rejects its schema: {cause}", table.topic))
-        };
+        let refused = |cause: &str| format!("the subject {}-value rejects its schema: {cause}", table.topic);
         match parent.register(&table.topic, &text)? {
             SchemaReply::Found(reply) => {
                 let id = reply["id"].as_i64().and_then(|id| i32::try_from(id).ok());
-                Ok(Self { schema, id: id.ok_or_else(|| refused("the response has no id"))? })
+                Ok(Self { schema, id: id.ok_or_else(|| Stop::Retry(refused("the response has no id")))? })
             }
-            SchemaReply::Missing(cause) | SchemaReply::Failed(cause) => Err(refused(&cause)),
+            SchemaReply::Missing(cause) => Err(Stop::fail(refused(&cause))),
+            SchemaReply::Failed(cause) => Err(Stop::Retry(refused(&cause))),
         }
     }
 

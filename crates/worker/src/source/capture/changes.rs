@@ -4,9 +4,13 @@ use super::Position;
 use super::row::{Change, Layout, Value};
 use bytes::Bytes;
 use pg_walstream::{ColumnData, LogicalReplicationMessage as Decoded, LogicalReplicationParser, TupleData};
+use std::collections::BTreeSet;
 
 /// PostgreSQL counts microseconds from 2000.
 const EPOCH_MILLIS: i64 = 946_684_800_000;
+/// `REPLICA IDENTITY FULL`.
+const FULL: u8 = b'f';
+const OTHER_KEY: &str = "its replica identity is no longer the declared PRIMARY KEY";
 
 /// What a message means for the table.
 pub(super) enum Step {
@@ -68,10 +72,16 @@ impl Changes {
                 self.position.partial.take_if(|(lsn, _)| *lsn < end_lsn);
                 self.reach(end_lsn);
             }
-            Decoded::Relation { relation_id, columns, .. } if relation_id == oid => {
+            Decoded::Relation { relation_id, columns, replica_identity, .. } if relation_id == oid => {
                 for (name, place) in &mut self.columns {
                     let found = columns.iter().position(|column| *column.name == **name);
                     *place = found.ok_or_else(|| format!("its changes lack the column {name}"))?;
+                }
+                let identity =
+                    (0..).zip(&columns).filter(|(_, column)| column.is_key()).map(|(place, _)| place);
+                let key = self.layout.key_columns().map(|column| self.columns[column].1);
+                if replica_identity != FULL && BTreeSet::from_iter(identity) != key.collect() {
+                    return Err(OTHER_KEY.to_owned());
                 }
             }
             Decoded::Insert { relation_id, tuple } if relation_id == oid => {
@@ -102,7 +112,7 @@ impl Changes {
         let (old, new) = (old.map(|old| self.values(old)), new.map(|new| self.values(new)));
         let old_key = old.as_ref().map(|old| self.layout.key(old));
         if old.as_ref().is_some_and(|old| !self.layout.has_key(old)) {
-            return Err("its replica identity is no longer the declared PRIMARY KEY".to_owned());
+            return Err(OTHER_KEY.to_owned());
         }
         let Some(mut new) = new else {
             let deletion = |key| Change { key, old_key: None, row: None, unchanged: Vec::new(), millis };

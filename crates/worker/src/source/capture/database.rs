@@ -28,15 +28,14 @@ pub(super) struct Session {
     input: String,
 }
 
-/// FNV-1a, because the names of slots have to be the same in every release.
+/// FNV-1a, because the names of slots and the checkpoints have to be the same in every release.
+pub(super) fn hash(text: &str) -> u64 {
+    text.bytes()
+        .fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3))
+}
+
 fn suffix(table: &Table, task: &Task) -> String {
-    let hash = |text: &str| {
-        text.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
-            (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3)
-        })
-    };
-    let job = hash(&task.state_topic_id);
-    format!("_{job:016x}_{:08x}", hash(&table.topic) & u64::from(u32::MAX))
+    format!("_{:016x}_{:08x}", hash(&task.state_topic_id), hash(&table.topic) & u64::from(u32::MAX))
 }
 
 pub(super) fn slot_name(table: &Table, task: &Task) -> String {

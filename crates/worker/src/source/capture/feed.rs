@@ -2,7 +2,7 @@
 
 use super::Position;
 use super::changes::Changes;
-use super::database::{Database, Session};
+use super::database::{Database, Session, hash};
 use super::pending::Pending;
 use super::row::{Change, Layout, Value};
 use super::table::Checked;
@@ -161,17 +161,24 @@ impl Reader {
             None => {
                 database.drop_slots(&mut session, Some(&database.publication))?;
                 database.publish(&mut session, &table)?;
-                database.check_published(&mut session, table.oid)?;
+                database.check_published(&mut session, &table)?;
             }
         }
-        self.probe(&mut probe, table.oid)?;
+        let facts = format!(
+            "SELECT pg_current_wal_flush_lsn(), (SELECT pg_current_wal_lsn() - restart_lsn FROM pg_replication_slots WHERE slot_name = {}), {}, {}",
+            literal(&database.slot),
+            database.is_published(&table),
+            database.shape(&table)
+        );
+        let shape = self.probe(&mut probe, &facts, position.map(|position| position.shape))?;
         self.spawn(move |reader| {
             loop {
                 clock::sleep(PROBE_EVERY);
-                reader.probe(&mut probe, table.oid)?;
+                reader.probe(&mut probe, &facts, Some(shape))?;
             }
         })?;
-        let position = position.map_or_else(|| self.snapshot(&mut session, &table), Ok)?;
+        let start = |lsn| Position { table_oid: table.oid, shape, lsn, partial: None };
+        let position = position.map_or_else(|| self.snapshot(&mut session, &table, start), Ok)?;
         let changes = Changes::new(position, Layout::new(&database.table), table.columns);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         runtime.map_err(|error| Stop::Retry(error.to_string()))?.block_on(self.stream(&mut session, changes))
@@ -198,29 +205,34 @@ impl Reader {
         Err(self.broken(&cause))
     }
 
-    /// Asks for the end of the WAL, and whether the table is still published.
-    fn probe(&self, session: &mut Session, oid: u32) -> Result<(), Stop> {
-        let sql = format!(
-            "SELECT pg_current_wal_flush_lsn(), (SELECT pg_current_wal_lsn() - restart_lsn FROM pg_replication_slots WHERE slot_name = {}), {}",
-            literal(&self.database.slot),
-            self.database.is_published(oid)
-        );
+    /// Asks for the end of the WAL, and checks that the table is as before. Returns its shape.
+    fn probe(&self, session: &mut Session, query: &str, before: Option<u64>) -> Result<u64, Stop> {
         let millis = clock::now_millis();
-        let [end, retained, is_published] = session.row(&sql)?.unwrap_or_default();
+        let [end, retained, is_published, shape] = session.row(query)?.unwrap_or_default();
         if is_published != "t" {
             let name = &self.database.publication;
             return Err(self.broken(&format!(
                 "the table was dropped, or the publication {name} has stopped publishing its changes"
             )));
         }
+        if before.is_some_and(|before| before != hash(&shape)) {
+            return Err(self.broken(
+                "the table or a declared column was renamed or replaced, a table inherits from it, or its publication was altered",
+            ));
+        }
         let mut facts = self.shared.facts();
         facts.retained_bytes = retained.parse().ok();
         facts.end = parse_lsn(&end).ok().map(|lsn| End { millis, lsn });
-        Ok(())
+        Ok(hash(&shape))
     }
 
     /// Creates the slot, and reads the rows as they are where its changes begin.
-    fn snapshot(&self, session: &mut Session, table: &Checked) -> Result<Position, Stop> {
+    fn snapshot(
+        &self,
+        session: &mut Session,
+        table: &Checked,
+        at: impl FnOnce(u64) -> Position,
+    ) -> Result<Position, Stop> {
         let columns: Vec<_> = table.columns.iter().map(|column| quote(column)).collect();
         let select = format!("SELECT {} FROM {}", columns.join(", "), table.relation);
         // Without the permission to read, no slot is left behind.
@@ -250,7 +262,7 @@ impl Reader {
             self.send(Message { changes, ..Message::default() })?;
         }
         session.run("COMMIT")?;
-        let position = Position { table_oid: table.oid, lsn, partial: None };
+        let position = at(lsn);
         let obsolete = Some(Obsolete::BeforeSnapshot);
         self.send(Message { position: Some(position), obsolete, ..Message::default() }).map(|()| position)
     }

@@ -43,8 +43,9 @@ pub(crate) struct Captured {
 /// A place in the changes of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Position {
-    /// Another table with the same name has another one.
     table_oid: u32,
+    /// A hash of what has to stay as it was at the snapshot.
+    shape: u64,
     /// The transactions that have committed before this are read.
     lsn: u64,
     /// The commit LSN of a transaction that is read in part, and the number of those changes.

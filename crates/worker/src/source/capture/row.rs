@@ -1,11 +1,12 @@
 //! Rows of PostgreSQL, whose values are text, as JSON objects with the declared columns.
 
+use crate::decode::scale_of;
 use arrow::datatypes::DataType;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use formats::json_text::JsonText;
-use sql::Table;
+use sql::{Table, types};
 
 /// The new version of a row.
 pub(super) struct Change {
@@ -59,6 +60,10 @@ impl Layout {
         object(self.0.iter().zip(values).filter(|(column, _)| column.is_key))
     }
 
+    pub(super) fn key_columns(&self) -> impl Iterator<Item = usize> {
+        (0..self.0.len()).filter(|column| self.0[*column].is_key)
+    }
+
     pub(super) fn has_key(&self, values: &[Value<'_>]) -> bool {
         self.0.iter().zip(values).all(|(column, value)| !column.is_key || matches!(value, Value::Text(_)))
     }
@@ -82,7 +87,12 @@ fn object<'a>(members: impl Iterator<Item = (&'a Column, &'a Value<'a>)>) -> Byt
         out.extend_from_slice(column.name.as_bytes());
         out.push(b':');
         match value {
-            Value::Text(text) => write(&String::from_utf8_lossy(text), &column.data_type, &mut out),
+            Value::Text(text) => match String::from_utf8_lossy(text) {
+                text if column.is_key && is_rounded(&text, &column.data_type) => {
+                    write_misfit("a key with more digits", &text, &mut out);
+                }
+                text => write(&text, &column.data_type, &mut out),
+            },
             Value::Null | Value::Unchanged => out.extend_from_slice(b"null"),
         }
     }
@@ -102,31 +112,52 @@ pub(super) fn completed(partial: &[u8], unchanged: &[String], previous: Option<&
     Some(row.into())
 }
 
+/// Whether other values would be equal to this one as a type.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other types reject what they cannot hold")]
+fn is_rounded(text: &str, data_type: &DataType) -> bool {
+    let digits = scale_of(text.trim_end_matches("+00"));
+    match data_type {
+        DataType::Decimal128(_, scale) => digits > i64::from(*scale),
+        DataType::Timestamp(unit, _) => digits > i64::from(types::fraction_digits(*unit)),
+        DataType::Date32 => text.contains(':'),
+        _ => false,
+    }
+}
+
+/// Writes text that the decoder rejects, and shows in the cause of the dead letter.
+fn write_misfit(why: &str, text: &str, out: &mut Vec<u8>) {
+    out.extend(serde_json::json!(format!("{why}: {text}")).to_string().bytes());
+}
+
 /// A value that does not fit its type stays text, and the decoder rejects its row.
 fn write(text: &str, data_type: &DataType, out: &mut Vec<u8>) {
+    if data_type.is_temporal() && text.ends_with(" BC") {
+        return write_misfit("before the year 1", text, out);
+    }
     let converted = if *data_type == DataType::Binary {
-        let bytes = text.strip_prefix("\\x").and_then(|digits| hex::decode(digits).ok());
-        Some(
-            format!("\"{}\"", BASE64_STANDARD.encode(bytes.as_deref().unwrap_or(text.as_bytes())))
-                .into_bytes(),
-        )
+        let Some(bytes) = text.strip_prefix("\\x").and_then(|digits| hex::decode(digits).ok()) else {
+            return write_misfit("not bytea", text, out);
+        };
+        Some(format!("\"{}\"", BASE64_STANDARD.encode(bytes)).into_bytes())
     } else if data_type.is_nested() {
         let is_json = || JsonText::parse(text).is_ok();
         array(text, data_type).or_else(|| is_json().then(|| text.as_bytes().to_vec()))
     } else {
         None
     };
-    let is_time = matches!(data_type, DataType::Timestamp(..));
+    let plain = text.strip_suffix("+00").filter(|_| data_type.is_temporal()).unwrap_or(text);
     match converted {
         Some(json) => out.extend(json),
-        None => {
-            drop(serde_json::to_writer(out, text.strip_suffix("+00").filter(|_| is_time).unwrap_or(text)))
-        }
+        None => drop(serde_json::to_writer(out, plain)),
     }
 }
 
 /// The JSON of an array such as `{1,NULL,"a b"}`, which may follow its bounds.
 fn array(text: &str, data_type: &DataType) -> Option<Vec<u8>> {
+    // The elements of box[] have commas without quotes.
+    if text.contains("),(") && text.chars().all(|c| c.is_ascii_digit() || "{}(),;.+-eNUL".contains(c)) {
+        return None;
+    }
     let is_bounds = |bounds: &str| bounds.chars().all(|c| c.is_ascii_digit() || "[]:-".contains(c));
     let mut rest =
         text.split_once('=').filter(|(bounds, _)| is_bounds(bounds)).map_or(text, |(_, rest)| rest);
@@ -180,6 +211,9 @@ mod tests {
             ("a\"b+00", DataType::Utf8, r#""a\"b+00""#),
             ("2026-01-02 03:04:05.6+00", time.clone(), r#""2026-01-02 03:04:05.6""#),
             ("\\xc3a9", DataType::Binary, r#""w6k=""#),
+            ("0101", DataType::Binary, r#""not bytea: 0101""#),
+            ("0001-01-01 BC", DataType::Date32, r#""before the year 1: 0001-01-01 BC""#),
+            ("{(1,1),(0,0)}", list(DataType::Utf8), r#""{(1,1),(0,0)}""#),
             ("{}", list(DataType::Int64), "[]"),
             (r#"{a,NULL,"NULL","x,\"y\\",""}"#, list(DataType::Utf8), r#"["a",null,"NULL","x,\"y\\",""]"#),
             ("[0:1][1:1]={{1},{2}}", list(list(DataType::Int64)), r#"[["1"],["2"]]"#),

@@ -4,6 +4,9 @@ use super::database::{Database, Session};
 use crate::postgres::{literal, quote};
 use crate::stop::Stop;
 
+/// Whether tables inherit from `c` that are not its partitions.
+const HAS_HEIRS: &str = "(relkind = 'r' AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = c.oid))";
+
 /// A table that can be captured.
 pub(super) struct Checked {
     pub(super) oid: u32,
@@ -25,12 +28,15 @@ impl Database {
         }
         let name = self.table_name();
         let class = format!(
-            "SELECT oid, relkind FROM pg_class WHERE oid = to_regclass({}) AND relkind IN ('r', 'p')",
+            "SELECT oid, relkind, {HAS_HEIRS} FROM pg_class c WHERE oid = to_regclass({}) AND relkind IN ('r', 'p')",
             literal(&name)
         );
-        let Some([oid, kind]) = session.row(&class)? else {
+        let Some([oid, kind, has_heirs]) = session.row(&class)? else {
             return Err(self.lacks("there is no such table; its name is case-sensitive"));
         };
+        if has_heirs == "t" {
+            return Err(self.lacks("other tables inherit from it, and their rows would be missing"));
+        }
         let columns = self.columns(session, &oid)?;
         self.check_key(session, &oid, &columns)?;
         let relation = if kind == "p" { name } else { format!("ONLY {name}") };
@@ -94,30 +100,47 @@ impl Database {
             table.relation
         );
         session.run(&create).map(drop).map_err(|stop| {
-            Stop::Retry(format!(
-                "{}. If the user may not create a publication, name one with 'debezium.publication.name'",
-                sql::Error::from(stop)
-            ))
+            let cause = sql::Error::from(stop).message;
+            let is_denied = cause.contains("SQLSTATE 42501");
+            let remedy = ". Name an existing publication with 'debezium.publication.name'";
+            Stop::Retry(cause + if is_denied { remedy } else { "" })
         })
     }
 
+    /// An expression whose text changes if another table or column takes a name, or the publication is altered for the table.
+    pub(super) fn shape(&self, table: &Checked) -> String {
+        let columns: Vec<_> = table.columns.iter().map(|column| literal(column)).collect();
+        format!(
+            "(SELECT concat_ws(' ', c.oid, {HAS_HEIRS},
+               (SELECT array_agg(attnum ORDER BY attname) FROM pg_attribute WHERE attrelid = c.oid AND attname IN ({})),
+               (SELECT concat_ws(' ', p.oid, p.xmin, r.oid) FROM pg_publication p
+                  LEFT JOIN pg_publication_rel r ON prpubid = p.oid AND prrelid = c.oid WHERE pubname = {}))
+             FROM pg_class c WHERE c.oid = to_regclass({}))",
+            columns.join(", "),
+            literal(&self.publication),
+            literal(&self.table_name())
+        )
+    }
+
     /// The condition that all changes of a table are published.
-    pub(super) fn is_published(&self, oid: u32) -> String {
+    pub(super) fn is_published(&self, table: &Checked) -> String {
+        let (oid, columns) = (table.oid, literal(&serde_json::json!(table.columns).to_string()));
         format!(
             "EXISTS (SELECT FROM pg_publication p JOIN pg_publication_tables t USING (pubname)
                WHERE pubname = {} AND pubinsert AND pubupdate AND pubdelete AND pubtruncate
-                 AND to_jsonb(t) ->> 'rowfilter' IS NULL AND (t.schemaname, t.tablename) = (
+                 AND to_jsonb(t) ->> 'rowfilter' IS NULL AND coalesce(to_jsonb(t) -> 'attnames' @> {columns}, true)
+                 AND (t.schemaname, t.tablename) = (
                    SELECT nspname, relname FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid = {oid}))",
             literal(&self.publication)
         )
     }
 
-    pub(super) fn check_published(&self, session: &mut Session, oid: u32) -> Result<(), Stop> {
-        if session.row(&format!("SELECT {}", self.is_published(oid)))?.is_some_and(|[is]| is == "t") {
+    pub(super) fn check_published(&self, session: &mut Session, table: &Checked) -> Result<(), Stop> {
+        if session.row(&format!("SELECT {}", self.is_published(table)))?.is_some_and(|[is]| is == "t") {
             return Ok(());
         }
         Err(self.lacks(&format!(
-            "the publication {} has to publish all changes of the table, without a row filter, and those of partitions via their root",
+            "the publication {} has to publish all changes of the declared columns, without a row filter, and those of partitions via their root",
             self.publication
         )))
     }
