@@ -26,11 +26,15 @@ LAST_CHANGES = """
 
 
 class CdcTest(UseTest):
-    def test_the_tables_are_equal_after_kills_of_the_node_debezium_and_both_databases(self):
-        self.run_in_stack(self.scenario)
+    """The tables are equal after kills of the node, of Debezium and of both databases."""
 
-    def scenario(self, stack):
-        use = Replication(stack)
+    def test_built_in(self):
+        self.run_in_stack(lambda stack: self.scenario(Replication(stack, with_debezium=False)))
+
+    def test_debezium(self):
+        self.run_in_stack(lambda stack: self.scenario(Replication(stack, with_debezium=True)))
+
+    def scenario(self, use):
         node, source, replica = use.node, use.source, use.replica
         self.assert_becomes("rows of the snapshot", lambda: contents(replica), contents(source))
         source.sql(EXTREMES)
@@ -48,7 +52,7 @@ class CdcTest(UseTest):
             wait_for("a new order in the replica", lambda: newest(replica) > before)
 
         with repeating(trade):
-            for process in (node.process, use.capture.process):
+            for process in [peer.process for peer in (node, use.debezium) if peer]:
                 await_new_orders()
                 kill(process)
                 await_progress("orders during the outage", lambda: newest(source) // 20)

@@ -68,6 +68,7 @@ def received(node):
 
 def traffic(records):
     groups = defaultdict(dict)
-    for time, view in records:
+    earliest = {view["id"]: (time, view) for time, view in sorted(records, key=lambda record: record[0], reverse=True)}
+    for time, view in earliest.values():
         groups[f"{window_start(time, 5):%F %T}", view["page"]][view["id"]] = view["visitor"]
     return [(*group, str(len(views)), str(len(set(views.values())))) for group, views in groups.items()]
