@@ -6,6 +6,7 @@ use crate::place::Place;
 use base::EndOffset;
 use clap::Args;
 use client::{Admin, ConsumerRecord, GroupOffset, Header, Producer, ProducerRecord, Seek, TopicPartition};
+use cluster::config::SqlJob;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -106,9 +107,9 @@ impl Redrive {
             let partition = header(&record, "partition").and_then(|index| index.parse().ok());
             // A job may have several inputs, and rejects rows of its result too, which come from none.
             let topic = match header(&record, "job") {
-                Some(job) => header(&record, "topic").ok_or_else(|| {
+                Some(job) => header(&record, "topic").filter(|input| SqlJob::is_topic(input)).ok_or_else(|| {
                     Failure::failed(format!(
-                        "offset {} is a result of the job {job}, not a record that can be sent again",
+                        "offset {} is a result of the job {job} or a row of its database, not a record that can be sent again",
                         record.offset
                     ))
                 })?,

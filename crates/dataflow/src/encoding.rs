@@ -75,6 +75,12 @@ pub(crate) fn digest(row: &[u8]) -> [u8; 16] {
     XxHash3_128::oneshot(row).to_be_bytes()
 }
 
+/// A hash that is the same in every release.
+#[must_use]
+pub fn hash(text: &str) -> u64 {
+    digest(text.as_bytes()).first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
+}
+
 /// Bytes as part of a key. The end of long ones is replaced by a digest.
 #[must_use]
 pub fn bounded(row: &[u8]) -> Cow<'_, [u8]> {

@@ -72,6 +72,8 @@ pub struct Dataflow {
     pub state: State,
     /// Whether a row that comes from state and fails is reported as [`Output::Failed`]. Otherwise it fails the dataflow.
     pub tolerates_errors: bool,
+    /// Whether a deletion that fails is reported too, because an earlier query may have output its row.
+    pub reports_deletions: bool,
     /// The watermark of the last complete flush.
     flushed: i64,
 }
@@ -81,6 +83,7 @@ struct Run<'a> {
     state: &'a mut State,
     receiver: Receiver<'a>,
     tolerates_errors: bool,
+    reports_deletions: bool,
     pass: Pass,
     watermark: i64,
     /// How many more bytes of due entries may be taken. `None` once some have been left.
@@ -96,7 +99,13 @@ struct Above<'a, 'r> {
 
 impl Default for Dataflow {
     fn default() -> Self {
-        Self { nodes: Vec::new(), state: State::default(), tolerates_errors: false, flushed: START }
+        Self {
+            nodes: Vec::new(),
+            state: State::default(),
+            tolerates_errors: false,
+            reports_deletions: false,
+            flushed: START,
+        }
     }
 }
 
@@ -133,9 +142,9 @@ impl Dataflow {
         Evaluated { next, changes, pass }: Evaluated,
         receiver: Receiver<'_>,
     ) -> Result<()> {
-        let Self { nodes, state, tolerates_errors, .. } = self;
+        let &mut Self { ref mut nodes, ref mut state, tolerates_errors, reports_deletions, .. } = self;
         let mut run =
-            Run { state, receiver, tolerates_errors: *tolerates_errors, pass, watermark: START, share: None };
+            Run { state, receiver, tolerates_errors, reports_deletions, pass, watermark: START, share: None };
         Above { nodes, parent: None, run: &mut run }.deliver(next, changes)
     }
 
@@ -147,9 +156,16 @@ impl Dataflow {
     /// # Errors
     /// If an operator or the receiver fails. The dataflow cannot continue.
     pub fn flush(&mut self, watermark: i64, share: usize, receiver: Receiver<'_>) -> Result<bool> {
-        let (pass, tolerates_errors) = (self.pass(), self.tolerates_errors);
-        let mut run =
-            Run { state: &mut self.state, receiver, tolerates_errors, pass, watermark, share: Some(share) };
+        let (pass, &mut Self { tolerates_errors, reports_deletions, .. }) = (self.pass(), &mut *self);
+        let mut run = Run {
+            state: &mut self.state,
+            receiver,
+            tolerates_errors,
+            reports_deletions,
+            pass,
+            watermark,
+            share: Some(share),
+        };
         let mut nodes = &mut self.nodes[..];
         while let Some((node, above)) = nodes.split_last_mut() {
             if let Operator::Stateful(operator) = &mut node.operator {
@@ -264,7 +280,7 @@ impl Above<'_, '_> {
         match changes.len() {
             _ if !self.run.tolerates_errors => Err(error),
             // Its deletion fails too, and is not reported again.
-            1 if changes.signs.value(0) < 0 => Ok(()),
+            1 if changes.signs.value(0) < 0 && !self.run.reports_deletions => Ok(()),
             1 => (self.run.receiver)(Output::Failed(changes.clone(), error)),
             rows => changes.chunks(rows.div_ceil(2)).try_for_each(|half| retry(self, half)),
         }

@@ -2,9 +2,9 @@
 
 use crate::BATCH_ROWS;
 use crate::changes::Changes;
-use crate::encoding::{Codec, Reader, bounded, digest, ordered, put_bytes, put_int};
+use crate::encoding::{Codec, Reader, bounded, digest, ordered, put_bytes, put_int, sortable};
 use crate::operator::{Context, Stateful};
-use crate::state::{Space, State};
+use crate::state::{Space, State, after};
 use crate::timers::Timers;
 use arrow::array::{Int8Array, Int64Array};
 use arrow::compute::SortOptions;
@@ -23,7 +23,7 @@ pub struct Ranking {
     pub order: Vec<SortOptions>,
     /// The number of rows per partition.
     pub limit: usize,
-    /// Whether the later of two rows with equal sort keys comes first. With deletions, their order is arbitrary.
+    /// Whether the later of two rows with equal sort keys comes first. With deletions, this holds only without sort keys.
     pub prefers_later: bool,
     /// Whether the input has deletions, so that all its rows are kept.
     pub has_deletions: bool,
@@ -55,6 +55,8 @@ pub struct Rank {
     output: SchemaRef,
     space: Space,
     windows: Timers,
+    /// With deletions and in the order of arrival: the numbers of each row's copies, and their sequence.
+    arrivals: [Space; 2],
     changed: BTreeMap<Vec<u8>, Partition>,
 }
 
@@ -70,7 +72,15 @@ impl Rank {
             Codec::sorted(sort_keys.iter().map(|key| key.data_type()).zip(ranking.order.iter().copied()))?;
         let space = Space::new(number, 0, ranking.window_end.is_none());
         let codecs = [Codec::new(keys)?, sort_keys, Codec::new(columns)?];
-        Ok(Self { ranking, codecs, output, space, windows: Timers::new(space), changed: BTreeMap::new() })
+        Ok(Self {
+            arrivals: [Space::new(number, 1, true), Space::new(number, 2, false)],
+            ranking,
+            codecs,
+            output,
+            space,
+            windows: Timers::new(space),
+            changed: BTreeMap::new(),
+        })
     }
 
     fn state_key(&self, key: &[u8], closes_at: Option<i64>) -> Vec<u8> {
@@ -94,6 +104,28 @@ impl Rank {
             ));
         }
         Ok(rows)
+    }
+
+    /// The sort key of a row in the order of arrival, the latest first. `None` for the deletion of one that has expired.
+    fn arrival(
+        &self,
+        (key, columns): (&[u8], &[u8]),
+        sign: i8,
+        state: &mut State,
+    ) -> Result<Option<Vec<u8>>> {
+        let [copies, sequence] = self.arrivals;
+        let prefix = copies.key(&[key, &digest(columns)]);
+        if sign > 0 {
+            let number = sortable(-state.reserve(sequence, 1)?);
+            state.set([&prefix, &number[..]].concat(), Vec::new(), false);
+            return Ok(Some(number.to_vec()));
+        }
+        let Some((earliest, _)) = state.range(&prefix, &after(&prefix), true).next().transpose()? else {
+            return Ok(None);
+        };
+        let number = earliest[prefix.len()..].to_vec();
+        state.delete(earliest);
+        Ok(Some(number))
     }
 
     /// Emits the changes from one list of rows to another.
@@ -182,7 +214,11 @@ impl Stateful for Rank {
                 self.ranking.as_arrived(&mut candidates);
                 self.changed.insert(key.to_vec(), Partition { closes_at, before, candidates });
             }
-            if self.ranking.has_deletions {
+            if self.ranking.has_deletions && self.ranking.prefers_later && self.ranking.order.is_empty() {
+                if let Some(number) = self.arrival((&key, columns), *sign, state)? {
+                    count(self.space.key(&[&key, &number]), columns, *sign, state)?;
+                }
+            } else if self.ranking.has_deletions {
                 count(self.space.key(&[&key, ordered(sort_key)?, &digest(columns)]), columns, *sign, state)?;
             } else if let Some(Partition { candidates, .. }) = self.changed.get_mut(&*key) {
                 candidates.push(Row { sort_key: sort_key.into(), columns: columns.into() });

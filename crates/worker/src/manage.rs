@@ -168,7 +168,7 @@ impl Manager<'_> {
         }
         if *new != before && !before.plan(&Secrets::new()).is_ok_and(|before| job.continues(&before)) {
             return Err(Error::new(format!(
-                "the state of the job {} does not fit the new query, which differs in its inputs, its key, the rows that it deletes, the names of a connector's columns, or before its last stateful step: --rebuild recomputes it",
+                "the state of the job {} does not fit the new query, which differs in its inputs or the types of their stored rows, its key, the rows that it deletes, the names of a connector's columns, or before its last stateful step: --rebuild recomputes it",
                 old.name
             )));
         }

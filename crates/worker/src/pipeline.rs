@@ -18,6 +18,8 @@ const AHEAD_MILLIS_MAX: i64 = 3_600_000;
 const DRIFT_MILLIS_MAX: i64 = 60_000;
 /// About the most bytes of state whose windows one flush closes.
 const CLOSED_BYTES_MAX: usize = 8 << 20;
+const UNDELETED: &str =
+    "; this is a deletion, so a row from before the job was replaced may remain: --rebuild removes it";
 const LATE: &str = "it is late: the watermark has passed its event time";
 
 /// What is left out of the result.
@@ -191,9 +193,11 @@ impl<'a> Pipeline<'a> {
                 Ok(self.dataflow.apply(evaluated, &mut |output| Ok(forward(output, batch, receiver)?))?)
             }
             // A record that was rejected is not rejected again when it is replaced.
-            (Err(_), [record]) if !record.is_insert => Ok(()),
+            (Err(_), [record]) if !record.is_insert && !self.dataflow.reports_deletions => Ok(()),
             (Err(error), [record]) => {
-                let remedy = if misfits {
+                let remedy = if !record.is_insert {
+                    UNDELETED
+                } else if misfits {
                     "; this type is inferred from a sample, and CREATE TABLE can declare another"
                 } else {
                     ""
@@ -308,7 +312,10 @@ fn forward(
     let (row, cause, is_late) = match output {
         Output::Changes(changes) => return receiver.changes(&changes, batch),
         Output::Late(row) => (row, LATE.to_owned(), true),
-        Output::Failed(row, error) => (row, Error::from(error).message, false),
+        Output::Failed(row, error) => {
+            let remedy = if row.signs.value(0) < 0 { UNDELETED } else { "" };
+            (row, Error::from(error).message + remedy, false)
+        }
     };
     let subject = row
         .origin(0)

@@ -189,7 +189,11 @@ fn explain(message: &str, position: Option<(u64, u64)>, script: &str) -> String 
         return message;
     };
     let skipped = (column - 1).saturating_sub(EXCERPT_CHARS);
-    let text = script.lines().nth(line - 1).unwrap_or_default().chars().skip(skipped).take(2 * EXCERPT_CHARS);
+    let text = script.lines().nth(line - 1).unwrap_or_default();
+    if ["password", "http.sink.header.", "secret"].iter().any(|option| text.to_lowercase().contains(option)) {
+        return format!("line {line}, column {column}: {message}");
+    }
+    let text = text.chars().skip(skipped).take(2 * EXCERPT_CHARS);
     let excerpt: String = text.map(|c| if c.is_control() { ' ' } else { c }).collect();
     format!("line {line}, column {column}: {message}\n  {excerpt}\n  {:>1$}", "^", column - skipped)
 }

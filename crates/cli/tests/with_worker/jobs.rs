@@ -316,3 +316,42 @@ fn an_avro_schema_gains_columns_and_an_incompatible_one_fails_the_statement() {
     let (exit, said) = node.script(&job("CAST(n AS STRING) AS n"), &["--wait"]);
     assert!(exit == 1 && said.contains("u-value rejects its schema"), "{said}");
 }
+
+#[test]
+fn of_rows_with_one_key_the_latest_that_exists_is_written() {
+    let node = Node::new(&[]);
+    node.say("topic create t --config cleanup.policy=compact", "");
+    let write = |lines: &str| drop(node.say("produce t -K | -Z", lines));
+    let job = "CREATE TABLE t (id INT, n INT, PRIMARY KEY (id) NOT ENFORCED);
+        CREATE OR REPLACE TABLE latest (PRIMARY KEY (k) NOT ENFORCED) AS SELECT 'k' AS k, n FROM t";
+    for (lines, n) in [
+        ("a|{\"n\":5}\nb|{\"n\":9}\nc|{\"n\":1}", "1"),
+        ("d|{\"n\":7}\nd|{\"n\":8}", "8"),
+        ("a|", "8"),
+        ("d|", "1"),
+    ] {
+        write(lines);
+        node.start(job);
+        assert_eq!(node.query("SELECT n FROM latest"), n);
+    }
+    assert!(node.script(&job.replace("n INT", "n BIGINT"), &[]).1.contains("the types of their stored rows"));
+}
+
+#[test]
+fn a_deletion_that_fails_after_a_replacement_is_a_dead_letter() {
+    let node = Node::new(&[]);
+    node.say("topic create t --config cleanup.policy=compact", "");
+    node.say("produce t -K |", "a|{\"k\":1,\"n\":0}");
+    let jobs = |value: &str| {
+        let sums = format!("SELECT k, {} AS q FROM t GROUP BY k", value.replace('n', "MIN(n)"));
+        format!("CREATE TABLE t (k INT, n INT) WITH ('connector' = 'upsert-kafka');
+            CREATE OR REPLACE TABLE plain AS SELECT k, {value} AS q FROM t; CREATE OR REPLACE TABLE grouped AS {sums}")
+    };
+    node.start(&jobs("n"));
+    node.start(&jobs("10 / n"));
+    node.say("produce t -K | -Z", "a|");
+    for job in ["plain", "grouped"] {
+        eventually(|| node.job(job)["dead_letters"].as_i64(), |count| *count == Some(1));
+        assert!(node.say(&format!("consume dlq.sql.{job} -e -f %h"), "").contains("--rebuild removes it"));
+    }
+}

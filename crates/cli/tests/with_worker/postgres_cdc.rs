@@ -51,21 +51,21 @@ fn slot(node: &Node, job: &str) -> String {
 fn a_copy_has_the_values_and_the_changes_of_its_table() {
     const COLUMNS: &str =
         "id BIGINT, body STRING, price DECIMAL(20, 4), ratio DOUBLE, ok BOOLEAN, seen TIMESTAMP_LTZ(6),
-        made TIMESTAMP(6), born DATE, bytes BYTES, tags ARRAY<STRING>, doc STRING, code STRING";
+        made TIMESTAMP(6), born DATE, bytes BYTES, tags ARRAY<STRING>, doc STRING, code STRING, blobs ARRAY<BYTES>";
     psql(
         r#"CREATE TABLE typed (id bigint PRIMARY KEY, body text, price numeric(20, 4), ratio float8, ok bool, seen timestamptz,
-             made timestamp, born date, bytes bytea, tags text[], doc jsonb, code uuid);
+             made timestamp, born date, bytes bytea, tags text[], doc jsonb, code uuid, blobs bytea[]);
            ALTER TABLE typed ALTER body SET STORAGE EXTERNAL;
            CREATE TABLE typed_copy (LIKE typed INCLUDING ALL);
            INSERT INTO typed VALUES (1, repeat('é"\', 5000), 1234567890123456.7891, 0.1, true, '2026-03-01 10:00:00.123456+02',
-             '1969-12-31 23:59:59.5', '0999-01-02', '\x00ff', '{"a,b",NULL,"NULL",""}', '{"a": [1]}', gen_random_uuid());
+             '1969-12-31 23:59:59.5', '0999-01-02', '\x00ff', '{"a,b",NULL,"NULL",""}', '{"a": [1]}', gen_random_uuid(), ARRAY['\x00ff'::bytea, NULL]);
            INSERT INTO typed (id) VALUES (2), (3)"#,
     );
     let node = node(&[]);
     node.start(&copy("typed", COLUMNS, ""));
     assert_eq!(differences("typed"), "");
     for change in [
-        "INSERT INTO typed SELECT 4, body, -price, 'NaN', false, seen, made, born, '', '{}', 'null', code FROM typed WHERE id = 1",
+        "INSERT INTO typed SELECT 4, body, -price, 'NaN', false, seen, made, born, '', '{}', 'null', code, '{}' FROM typed WHERE id = 1",
         // The large value is not part of these changes.
         "UPDATE typed SET price = 0 WHERE id = 1; UPDATE typed SET id = 5 WHERE id = 4",
         "BEGIN; UPDATE typed SET id = 6 WHERE id = 5; UPDATE typed SET ok = NULL WHERE id = 6; DELETE FROM typed WHERE id = 2; COMMIT",

@@ -9,7 +9,7 @@ use crate::connector::{Connector, Format, is_secret};
 use crate::functions::cast::cast;
 use crate::parser::{Definition, Origin, Relation, Write};
 use crate::{Error, Hidden, Result, Table, types};
-use arrow::datatypes::{DataType, Field};
+use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion_common::ScalarValue;
 use datafusion_common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion_expr::{Expr, LogicalPlan, LogicalPlanBuilder, lit};
@@ -38,6 +38,8 @@ pub struct Job {
     pub infers_target: bool,
     /// With a key, a row replaces the previous one.
     pub key: Key,
+    /// Its plan as text.
+    pub plan: String,
     /// The parts of its plan that decide whether a deletion matches a row that it has written.
     deletions: Vec<String>,
 }
@@ -85,7 +87,15 @@ impl Job {
         let has_all = |one: &Self, of: &Self| {
             of.target.fields().iter().all(|field| one.target.fields().contains(field))
         };
+        // The stored rows of a table with updates are decoded again when they are deleted.
+        let keeps_types = |(own, other): (&Table, &Table)| {
+            let is_retyped = |field: &FieldRef| {
+                other.fields().iter().any(|old| old.name() == field.name() && old != field)
+            };
+            !own.is_updating() || !own.fields().iter().any(is_retyped)
+        };
         self.query.stateful == other.query.stateful
+            && self.inputs().zip(other.inputs()).all(keeps_types)
             && (self.target.connector.is_topic() || has_all(self, other) || has_all(other, self))
             && self.deletions == other.deletions
             && sources(self) == sources(other)
@@ -154,12 +164,16 @@ impl Planner<'_> {
         }
         let names = keys.iter().flatten().map(|column| target.fields()[*column].name().clone());
         let mut deletions: Vec<_> = names.filter(|_| is_updating).collect();
-        plan.apply(|step| {
-            let decides = key == Key::None || matches!(step, LogicalPlan::Filter(_));
-            deletions.extend((is_updating && decides).then(|| step.display_indent().to_string()));
-            Ok(if decides { TreeNodeRecursion::Jump } else { TreeNodeRecursion::Continue })
-        })?;
-        Ok(Job { deletions, query, target, creates_target: write.created.is_some(), infers_target, key })
+        deletions.extend(if is_updating { deciding_steps(&plan, &key)? } else { Vec::new() });
+        Ok(Job {
+            plan: plan.display_indent().to_string(),
+            deletions,
+            query,
+            target,
+            creates_target: write.created.is_some(),
+            infers_target,
+            key,
+        })
     }
 }
 
@@ -189,6 +203,17 @@ impl<'a> Planner<'a> {
 
 const NO_KEY: &str = "the query updates rows, and none of its columns is known to be a key: select all columns of GROUP BY or \
     PARTITION BY, write CREATE TABLE name (PRIMARY KEY (…) NOT ENFORCED) AS …, or use the format debezium-json";
+
+/// The steps that decide whether a deletion matches a row that was written.
+fn deciding_steps(plan: &LogicalPlan, key: &Key) -> Result<Vec<String>> {
+    let mut steps = Vec::new();
+    plan.apply(|step| {
+        let decides = *key == Key::None || matches!(step, LogicalPlan::Filter(_));
+        steps.extend(decides.then(|| step.display_indent().to_string()));
+        Ok(if decides { TreeNodeRecursion::Jump } else { TreeNodeRecursion::Continue })
+    })?;
+    Ok(steps)
+}
 
 fn keeps_record_keys(query: &Query) -> bool {
     let is_upsert = |source: &super::Source| {
@@ -225,7 +250,7 @@ fn check(target: &Table, query: &Query, is_updating: bool) -> Result<()> {
 
 /// The columns of a table for the rows of a plan.
 fn fields_of(plan: &LogicalPlan) -> Result<Vec<Field>> {
-    let field = |field: &arrow::datatypes::FieldRef| match field.name() {
+    let field = |field: &FieldRef| match field.name() {
         name if Hidden::named(name).is_some() => {
             Err(Error::new(format!("a table cannot have the column `{name}`: rename it with AS")))
         }
@@ -291,7 +316,7 @@ fn is_assignable(from: &DataType, to: &DataType) -> bool {
         || matches!((from, to), (DataType::Timestamp(..), DataType::Timestamp(..)))
 }
 
-/// Of rows with the same key, one is in the result as long as any exists.
+/// Of the existing rows with the same key, the latest is in the result.
 fn one_per_key(plan: LogicalPlan, key: &[usize]) -> Result<LogicalPlan> {
     let columns: Vec<Expr> = plan.schema().columns().into_iter().map(Expr::Column).collect();
     let (action, keys) = (

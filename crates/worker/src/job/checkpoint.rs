@@ -34,6 +34,12 @@ pub(super) struct Checkpoint {
     /// Of a target that is a topic.
     #[serde(default)]
     pub(super) placement: Option<Placement>,
+    /// The hash of the plan with which this generation has begun.
+    #[serde(default)]
+    pub(super) first_plan: Option<u64>,
+    /// Whether another plan has run since.
+    #[serde(default)]
+    pub(super) is_replaced: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,6 +63,8 @@ impl Checkpoint {
             version: 0,
             is_finished: false,
             placement: None,
+            first_plan: None,
+            is_replaced: false,
         }
     }
 

@@ -114,9 +114,12 @@ impl<'a> Start<'a> {
         if planted!(G3) {
             (checkpoint.watermark, checkpoint.lanes) = (dataflow::START, Vec::new());
         }
+        let plan = dataflow::encoding::hash(&job.plan);
+        checkpoint.is_replaced |= *checkpoint.first_plan.get_or_insert(plan) != plan;
         let mut output = Output::new(&job, self.definition.on_error, self.inputs.clone());
         let Job { mut query, target: table, key, .. } = job;
         (query.dataflow.state, query.dataflow.tolerates_errors) = (state, true);
+        query.dataflow.reports_deletions = checkpoint.is_replaced;
         let mut pipeline = Pipeline::new(query.dataflow, query.sources, schemas, false, checkpoint.watermark);
         checkpoint.lanes.iter().for_each(|&(source, partition, watermark)| {
             pipeline.watermarks.advance((source, partition), watermark)

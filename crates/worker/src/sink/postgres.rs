@@ -185,13 +185,27 @@ impl PostgresSink {
             let (column, target) =
                 found.ok_or_else(|| format!("the table {} has no column {name}", self.destination.table))?;
             let field = format!("new.{}", quote(name));
+            let is_bytes_array = *data_type == sql::types::array(DataType::Binary) && target == "bytea[]";
+            if target == "bytea[]" && data_type.is_nested() && !is_bytes_array {
+                return Err(format!("the column {name} has to be ARRAY<BYTES>"));
+            }
             fields.push(format!(
                 "{} {}",
                 quote(name),
-                if [DataType::Utf8, DataType::Binary].contains(data_type) { "text" } else { target }
+                if [DataType::Utf8, DataType::Binary].contains(data_type) {
+                    "text"
+                } else if is_bytes_array {
+                    "text[]"
+                } else {
+                    target
+                }
             ));
             let value = if *data_type == DataType::Binary {
                 format!("decode({field}, 'base64')")
+            } else if is_bytes_array {
+                format!(
+                    "CASE WHEN {field} IS NOT NULL THEN ARRAY(SELECT decode(one, 'base64') FROM unnest({field}) one) END"
+                )
             } else {
                 format!("CAST({field} AS {target})")
             };

@@ -206,7 +206,7 @@ impl Builder {
             (Properties::of(plan, self.mode), plan.schema().field(column).name());
         if is_updating {
             let message = format!(
-                "{user} needs an input without updates; to read each record of a compacted topic, declare it with CREATE TABLE"
+                "{user} needs an input without updates; if it reads a compacted topic, declare that without a PRIMARY KEY to get each record"
             );
             return Err(Error::new(message));
         }

@@ -189,7 +189,7 @@ impl Builder {
             prefers_later: matches!(
                 (&roles[..], order),
                 ([Some(Role::EventTime | Role::Proctime)], [(true, _)])
-            ),
+            ) || (order.is_empty() && input.is_updating),
             has_deletions: input.is_updating,
             window_end: window.map(|(key, _)| key),
         };

@@ -10,6 +10,8 @@ use std::collections::BTreeSet;
 const EPOCH_MILLIS: i64 = 946_684_800_000;
 /// `REPLICA IDENTITY FULL`.
 const FULL: u8 = b'f';
+pub(super) const RESTORED: &str =
+    "PostgreSQL lacks changes that the job has read, as after a restore from a backup";
 const OTHER_KEY: &str = "its replica identity is no longer the declared PRIMARY KEY";
 
 /// What a message means for the table.
@@ -27,6 +29,13 @@ struct Transaction {
     skipped: u64,
 }
 
+/// The transactions between the slot's position and the job's are sent again. They have to end with the one that the job has
+/// read last: a server that was restored from a backup has others at the same LSNs.
+struct Replay {
+    expected: Option<(u64, i64)>,
+    last: Option<(u64, i64)>,
+}
+
 pub(super) struct Changes {
     pub(super) position: Position,
     parser: LogicalReplicationParser,
@@ -34,20 +43,36 @@ pub(super) struct Changes {
     /// The name of each declared column, and its place in the tuples.
     columns: Vec<(String, usize)>,
     transaction: Option<Transaction>,
+    replay: Option<Replay>,
 }
 
 impl Changes {
-    pub(super) fn new(position: Position, layout: Layout, columns: Vec<String>) -> Self {
+    /// The server sends the transactions from the LSN `confirmed` on.
+    pub(super) fn new(position: Position, confirmed: u64, layout: Layout, columns: Vec<String>) -> Self {
         let columns = columns.into_iter().map(|name| (name, usize::MAX)).collect();
         let parser = LogicalReplicationParser::with_protocol_version(1);
-        Self { position, parser, layout, columns, transaction: None }
+        let expected = position.last.filter(|(lsn, _)| *lsn >= confirmed);
+        let replay = (confirmed < position.lsn).then_some(Replay { expected, last: None });
+        Self { position, parser, layout, columns, transaction: None, replay }
+    }
+
+    /// Whether the server is not yet known to have what the job has read.
+    pub(super) const fn is_replaying(&self) -> bool {
+        self.replay.is_some()
     }
 
     /// The server has sent all transactions that have committed before this LSN, unless it is within one.
-    pub(super) fn reach(&mut self, lsn: u64) {
-        if self.transaction.is_none() {
-            self.position.lsn = self.position.lsn.max(lsn);
+    pub(super) fn reach(&mut self, lsn: u64) -> Result<(), String> {
+        if self.transaction.is_none() && lsn >= self.position.lsn {
+            self.end_replay()?;
+            self.position.lsn = lsn;
         }
+        Ok(())
+    }
+
+    fn end_replay(&mut self) -> Result<(), String> {
+        let differs = self.replay.take().is_some_and(|replay| replay.last != replay.expected);
+        if differs { Err(RESTORED.to_owned()) } else { Ok(()) }
     }
 
     /// An error means that the changes no longer fit the declaration.
@@ -60,17 +85,28 @@ impl Changes {
         match self.parser.parse_wal_message_bytes(message).map_err(|error| error.to_string())?.message {
             Decoded::Begin { final_lsn, timestamp, .. } => {
                 let partial = self.position.partial.filter(|(lsn, _)| *lsn == final_lsn);
+                if final_lsn >= self.position.lsn {
+                    self.end_replay()?;
+                }
                 self.transaction = Some(Transaction {
                     commit_lsn: final_lsn,
                     millis: timestamp / 1_000 + EPOCH_MILLIS,
                     seen: 0,
-                    skipped: partial.map_or(0, |(_, count)| count),
+                    skipped: if self.is_replaying() {
+                        u64::MAX
+                    } else {
+                        partial.map_or(0, |(_, count)| count)
+                    },
                 });
             }
-            Decoded::Commit { end_lsn, .. } => {
-                self.transaction = None;
+            Decoded::Commit { commit_lsn, end_lsn, timestamp, .. } => {
+                if self.transaction.take().is_some_and(|transaction| transaction.seen > 0) {
+                    let last =
+                        self.replay.as_mut().map_or(&mut self.position.last, |replay| &mut replay.last);
+                    *last = Some((commit_lsn, timestamp));
+                }
                 self.position.partial.take_if(|(lsn, _)| *lsn < end_lsn);
-                self.reach(end_lsn);
+                self.reach(end_lsn)?;
             }
             Decoded::Relation { relation_id, columns, replica_identity, .. } if relation_id == oid => {
                 for (name, place) in &mut self.columns {
@@ -135,5 +171,36 @@ impl Changes {
             () => Value::Null,
         };
         self.columns.iter().map(|(_, place)| tuple.get_column(*place).map_or(Value::Null, value)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use pg_walstream::encode_message_to_bytes;
+
+    /// Whether a job at LSN 50, whose last transaction has committed at 30, accepts these from a slot at 10.
+    fn accepts(commits: &[(u64, i64)]) -> bool {
+        let position = Position { table_oid: 1, shape: 0, lsn: 50, partial: None, last: Some((30, 7)) };
+        let mut changes = Changes::new(position, 10, Layout::default(), Vec::new());
+        let messages = commits.iter().flat_map(|&(lsn, timestamp)| {
+            [
+                Decoded::Begin { final_lsn: lsn, timestamp, xid: 1 },
+                Decoded::Truncate { relation_ids: vec![1], flags: 0 },
+                Decoded::Commit { flags: 0, commit_lsn: lsn, end_lsn: lsn + 1, timestamp },
+            ]
+        });
+        for message in messages {
+            assert!(matches!(changes.next(encode_message_to_bytes(&message, 1).freeze()), Ok(Step::Nothing)));
+        }
+        changes.reach(50).is_ok()
+    }
+
+    #[test]
+    fn what_a_slot_sends_again_is_skipped_and_has_to_end_as_before() {
+        assert!(accepts(&[(20, 5), (30, 7)]));
+        for restored in [&[(20, 5)][..], &[(30, 8)], &[(30, 7), (40, 9)], &[]] {
+            assert!(!accepts(restored), "{restored:?}");
+        }
     }
 }

@@ -3,6 +3,7 @@
 use crate::postgres::{SESSION, literal, quote};
 use crate::stop::Stop;
 use crate::targets::Targets;
+use dataflow::encoding::hash;
 use jobs::protocol::Task;
 use pg_walstream::{PgReplicationConnection, PgResult, ReplicationError};
 use sql::Table;
@@ -26,12 +27,6 @@ pub(super) struct Database {
 pub(super) struct Session {
     pub(super) connection: PgReplicationConnection,
     input: String,
-}
-
-/// FNV-1a, because the names of slots and the checkpoints have to be the same in every release.
-pub(super) fn hash(text: &str) -> u64 {
-    text.bytes()
-        .fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3))
 }
 
 fn suffix(table: &Table, task: &Task) -> String {

@@ -1,8 +1,8 @@
 //! The threads that read a snapshot of a table and then its changes. They keep their connections alive while the job is busy.
 
 use super::Position;
-use super::changes::Changes;
-use super::database::{Database, Session, hash};
+use super::changes::{Changes, RESTORED};
+use super::database::{Database, Session};
 use super::pending::Pending;
 use super::row::{Change, Layout, Value};
 use super::table::Checked;
@@ -10,7 +10,8 @@ use crate::clock;
 use crate::postgres::{literal, quote};
 use crate::source::BATCH_BYTES;
 use crate::stop::Stop;
-use pg_walstream::{CancellationToken, parse_lsn};
+use dataflow::encoding::hash;
+use pg_walstream::{CancellationToken, INVALID_XLOG_REC_PTR, parse_lsn};
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -22,6 +23,8 @@ use tokio::time::{MissedTickBehavior, interval};
 const PROBE_EVERY: Duration = Duration::from_secs(1);
 /// After this time without a response, the job connects again.
 const SILENCE_MILLIS: i64 = 30_000;
+/// A change with invalid UTF-8 would fail each time.
+const INVALID_TEXT: &str = "SQLSTATE 22021";
 const FETCH_ROWS_MAX: usize = 2_000;
 const SNAPSHOT: &str = "To take a new snapshot and keep the state, replace the job with another 'slot.name'";
 
@@ -156,14 +159,15 @@ impl Reader {
         let database = &self.database;
         let (mut session, mut probe) = (database.connect_exclusively()?, database.connect()?);
         let table = database.check(&mut session)?;
-        match position {
+        let confirmed = match position {
             Some(position) => self.check_slot(&mut session, &table, position)?,
             None => {
                 database.drop_slots(&mut session, Some(&database.publication))?;
                 database.publish(&mut session, &table)?;
                 database.check_published(&mut session, &table)?;
+                u64::MAX
             }
-        }
+        };
         let facts = format!(
             "SELECT pg_current_wal_flush_lsn(), (SELECT pg_current_wal_lsn() - restart_lsn FROM pg_replication_slots WHERE slot_name = {}), {}, {}",
             literal(&database.slot),
@@ -177,30 +181,31 @@ impl Reader {
                 reader.probe(&mut probe, &facts, Some(shape))?;
             }
         })?;
-        let start = |lsn| Position { table_oid: table.oid, shape, lsn, partial: None };
+        let start = |lsn| Position { table_oid: table.oid, shape, lsn, partial: None, last: None };
         let position = position.map_or_else(|| self.snapshot(&mut session, &table, start), Ok)?;
-        let changes = Changes::new(position, Layout::new(&database.table), table.columns);
+        let changes = Changes::new(position, confirmed, Layout::new(&database.table), table.columns);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         runtime.map_err(|error| Stop::Retry(error.to_string()))?.block_on(self.stream(&mut session, changes))
     }
 
-    /// The slot has all changes from the position on.
-    fn check_slot(&self, session: &mut Session, table: &Checked, position: Position) -> Result<(), Stop> {
+    /// Checks that the slot has all changes from the position on, and returns where its own begin.
+    fn check_slot(&self, session: &mut Session, table: &Checked, position: Position) -> Result<u64, Stop> {
         let slot = &self.database.slot;
         let sql = format!(
-            "SELECT confirmed_flush_lsn, wal_status FROM pg_replication_slots WHERE slot_name = {}",
+            "SELECT confirmed_flush_lsn, wal_status, pg_current_wal_flush_lsn() FROM pg_replication_slots WHERE slot_name = {}",
             literal(slot)
         );
         let cause = match session.row(&sql)? {
             _ if table.oid != position.table_oid => "the table was dropped and created again".to_owned(),
             None => format!("its replication slot {slot} is gone, so changes are lost"),
-            Some([_, status]) if status == "lost" => {
+            Some([_, status, _]) if status == "lost" => {
                 format!("PostgreSQL has removed WAL that the slot {slot} needs (max_slot_wal_keep_size)")
             }
-            Some([confirmed, _]) if parse_lsn(&confirmed).is_ok_and(|lsn| lsn <= position.lsn) => {
-                return Ok(());
-            }
-            Some(_) => format!("another client has consumed changes from the slot {slot}"),
+            Some([_, _, end]) if parse_lsn(&end).is_ok_and(|end| end < position.lsn) => RESTORED.to_owned(),
+            Some([confirmed, ..]) => match parse_lsn(&confirmed) {
+                Ok(lsn) if lsn <= position.lsn => return Ok(lsn),
+                Ok(_) | Err(_) => format!("another client has consumed changes from the slot {slot}"),
+            },
         };
         Err(self.broken(&cause))
     }
@@ -272,9 +277,10 @@ impl Reader {
     }
 
     async fn stream(&self, session: &mut Session, changes: Changes) -> Result<Infallible, Stop> {
-        let (position, publication) = (changes.position, quote(&self.database.publication));
+        let publication = quote(&self.database.publication);
         let options = [("proto_version", "1"), ("publication_names", &publication)];
-        let started = session.connection.start_replication(&self.database.slot, position.lsn, &options);
+        let started =
+            session.connection.start_replication(&self.database.slot, INVALID_XLOG_REC_PTR, &options);
         started.map_err(|error| session.failed(&error))?;
         self.shared.facts().phase = Phase::Streaming;
         let (mut next, never, mut ticks) =
@@ -286,12 +292,15 @@ impl Reader {
                 biased;
                 _ = ticks.tick() => {
                     // What is only received is not reported, because the server may take that for flushed.
-                    let lsn = self.shared.facts().committed_lsn;
+                    let lsn = if next.is_replaying() { INVALID_XLOG_REC_PTR } else { self.shared.facts().committed_lsn };
                     let sent = session.connection.send_standby_status_update(lsn, lsn, lsn, true).await;
                     sent.map_err(|error| session.failed(&error))?;
                 }
                 frame = session.connection.get_copy_data_async(&never), if !next.is_full() => {
-                    let frame = frame.map_err(|error| session.failed(&error))?;
+                    let frame = frame.map_err(|error| match session.failed(&error) {
+                        Stop::Retry(cause) if cause.contains(INVALID_TEXT) => Stop::fail(format!("{cause}. {SNAPSHOT}")),
+                        stop @ (Stop::Retry(_) | Stop::Fail(_)) => stop,
+                    })?;
                     next.add(&frame).map_err(|cause| self.broken(&cause))?;
                 }
                 permit = self.sender.reserve(), if next.is_due() => {

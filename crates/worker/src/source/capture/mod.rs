@@ -50,6 +50,8 @@ struct Position {
     lsn: u64,
     /// The commit LSN of a transaction that is read in part, and the number of those changes.
     partial: Option<(u64, u64)>,
+    /// The commit LSN and time of the last whole transaction that has changed the table.
+    last: Option<(u64, i64)>,
 }
 
 /// The latest records of a table.

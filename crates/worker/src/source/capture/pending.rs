@@ -35,7 +35,7 @@ impl Pending {
     pub(super) fn add(&mut self, frame: &bytes::Bytes) -> Result<(), String> {
         if frame.first() == Some(&b'k') {
             let keepalive = parse_keepalive_message(frame).map_err(|error| error.to_string())?;
-            self.changes.reach(keepalive.wal_end);
+            self.changes.reach(keepalive.wal_end)?;
             self.is_awaited |= keepalive.reply_requested;
             return Ok(());
         }
@@ -56,9 +56,15 @@ impl Pending {
         // The rows that a TRUNCATE removes are deleted after its message.
         let is_reached =
             |goal: &mut End| goal.lsn <= self.changes.position.lsn && self.message.obsolete.is_none();
-        if let Some(End { millis, .. }) = self.goal.take_if(is_reached) {
+        if let Some(End { millis, .. }) =
+            self.goal.take_if(|goal| !self.changes.is_replaying() && is_reached(goal))
+        {
             (self.reached_ms, self.message.complete_ms) = (millis, Some(millis));
         }
+    }
+
+    pub(super) const fn is_replaying(&self) -> bool {
+        self.changes.is_replaying()
     }
 
     pub(super) fn is_full(&self) -> bool {

@@ -30,6 +30,7 @@ pub(super) enum Value<'a> {
 }
 
 /// The declared columns.
+#[derive(Default)]
 pub(super) struct Layout(Vec<Column>);
 
 struct Column {

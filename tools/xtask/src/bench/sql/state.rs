@@ -60,7 +60,7 @@ pub(in crate::bench) fn restore(bench: &mut Bench) -> Result<Series, String> {
 fn resume_without_store(node: &Node) -> Result<(f64, f64), String> {
     empty(&node.broker.data.join("sql"))?;
     let start = now();
-    node.ottla(&["job", "resume", JOB])?;
+    node.ottla(&["job", "resume", JOB, "--timeout", "600"])?;
     node.run(&script(false))?;
     let cost = (start.elapsed().as_secs_f64(), cpu_of(node.worker()?)?);
     pause(node)?;
