@@ -14,6 +14,9 @@ use std::time::Duration;
 
 /// The key of the [`Mark`]. Those of the state are lower.
 const MARK: [u8; 1] = [u8::MAX];
+/// A memtable is flushed at this size, and a write waits while all of them have more than the second.
+const MEMTABLE_BYTES: u64 = 8 << 20;
+const BUFFERED_BYTES_MAX: u64 = 4 * MEMTABLE_BYTES;
 /// How often, and after which pause, a store is opened while the previous worker still has it.
 const ATTEMPTS: usize = 100;
 const PAUSE: Duration = Duration::from_millis(20);
@@ -75,7 +78,7 @@ impl Place {
         let database = builder.open()?;
         let options = || {
             KeyspaceCreateOptions::default()
-                .max_memtable_size(8 << 20)
+                .max_memtable_size(MEMTABLE_BYTES)
                 .filter_block_pinning_policy(PinningPolicy::new([true, false]))
                 .index_block_pinning_policy(PinningPolicy::new([true, false]))
                 .filter_block_partitioning_policy(PartitioningPolicy::new([false, true]))
@@ -117,7 +120,12 @@ impl Store {
         }
         [mark.offset, mark.millis].into_iter().for_each(|number| put_int(&mut value, number));
         batch.insert(&self.entries, MARK, value);
-        batch.commit().map_err(|error| self.failed(&error))
+        batch.commit().map_err(|error| self.failed(&error))?;
+        // fjall's memtable has no limit while its thread compacts.
+        while self.database.write_buffer_size() > BUFFERED_BYTES_MAX {
+            clock::sleep(PAUSE);
+        }
+        Ok(())
     }
 
     pub(super) fn bytes(&self) -> u64 {
@@ -144,5 +152,22 @@ impl dataflow::Store for Store {
         };
         let entries = self.entries.range(from..to);
         if is_reversed { Box::new(entries.rev().map(read)) } else { Box::new(entries.map(read)) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn writes_wait_until_memtables_are_flushed() {
+        let directory = tempfile::tempdir().expect("there is a temporary directory");
+        let place = Place { directory: directory.path().into(), memory_bytes: 64 << 20 };
+        let store = place.open().ok().expect("it is new");
+        for round in 0..3 {
+            let entries = (0..40).map(|key| (vec![key, round], Some(vec![key; 1 << 20])));
+            store.write(entries, Mark { offset: 0, millis: 0 }).expect("the disk has room");
+            assert!(store.database.write_buffer_size() <= BUFFERED_BYTES_MAX);
+        }
     }
 }
