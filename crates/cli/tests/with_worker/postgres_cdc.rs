@@ -221,3 +221,28 @@ fn keys_are_not_rounded_and_a_renamed_table_is_not_followed() {
     );
     node.becomes("ids", "failed", "renamed or replaced");
 }
+
+#[test]
+#[ignore = "needs PostgreSQL, which the lane sql starts"]
+fn the_schema_the_publication_and_tls_are_those_of_the_options() {
+    psql(
+        "CREATE SCHEMA shop; CREATE TABLE shop.twin (id int PRIMARY KEY); CREATE TABLE twin (id int PRIMARY KEY);
+         INSERT INTO shop.twin VALUES (1); INSERT INTO twin VALUES (-1); CREATE PUBLICATION shared FOR TABLE shop.twin",
+    );
+    let node = node(&[]);
+    let job = |name: &str, more: &str| {
+        let options = format!(", 'schema-name' = 'shop', 'debezium.publication.name' = 'shared'{more}");
+        format!("{} CREATE TABLE {name} AS SELECT * FROM source", source("twin", "id INT", &options))
+    };
+    node.start(&job("plain", ""));
+    psql("INSERT INTO shop.twin VALUES (2)");
+    node.shows("SELECT * FROM plain ORDER BY id", "1 2");
+    let slots = format!("SELECT 1 FROM pg_replication_slots WHERE slot_name = '{}'", slot(&node, "plain"));
+    node.say("job delete plain", "");
+    let publications = "SELECT pubname FROM pg_publication_tables WHERE tablename = 'twin'";
+    eventually(|| psql(&slots), String::is_empty);
+    assert_eq!(psql(publications), "shared");
+    // This server has no TLS, and the job does not continue without it.
+    node.script(&job("encrypted", ", 'debezium.database.sslmode' = 'verify-full'"), &[]);
+    node.becomes("encrypted", "waiting", "does not support SSL");
+}

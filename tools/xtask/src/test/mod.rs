@@ -172,8 +172,8 @@ const LANES: &[Lane] = &[
     },
     Lane {
         name: "sql",
-        what: "SQL against Flink's recorded answers, queries and jobs on real nodes; in long runs against Flink itself and PostgreSQL",
-        needs: &[("java", "default-jdk-headless"), ("mvn", "maven")],
+        what: "SQL against Flink's recorded answers, queries and jobs on real nodes and PostgreSQL; in long runs against Flink itself",
+        needs: &[("java", "default-jdk-headless"), ("mvn", "maven"), ("psql", "postgresql")],
         minutes: 3,
         schedule: Schedule::Computing,
         run: sql::lane,
