@@ -104,7 +104,7 @@ impl Acceptor {
         if !wait.is_zero() {
             tokio::time::sleep(wait).await;
         }
-        let admitted = match self.admission.admit(peer.ip(), &limits) {
+        let admitted = match self.admission.admit(peer.ip(), &limits, listener.has_handshake) {
             Ok(admitted) => admitted,
             // Dropping the stream closes it.
             Err(reason) => return tracing::warn!(target: NETWORK, %peer, "a connection is refused: {reason}"),

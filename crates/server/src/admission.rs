@@ -83,6 +83,7 @@ impl Admission {
         self: &Arc<Self>,
         ip: IpAddr,
         limits: &ConnectionLimits,
+        has_handshake: bool,
     ) -> Result<Admitted, &'static str> {
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         // Strangers on the listener for nodes have a bound of their own.
@@ -104,8 +105,11 @@ impl Admission {
             true => (self.room / 4).clamp(NODE_HANDSHAKES.0, NODE_HANDSHAKES.1),
             false => (self.room.min(limits.max) / 2).max(1),
         };
-        let unauthenticated = open.unauthenticated(is_for_nodes).add(ip, max as usize, Instant::now());
-        let unauthenticated = Some(unauthenticated.ok_or("too many clients have not authenticated yet")?);
+        let add = || {
+            let added = open.unauthenticated(is_for_nodes).add(ip, max as usize, Instant::now());
+            added.ok_or("too many clients have not authenticated yet")
+        };
+        let unauthenticated = has_handshake.then(add).transpose()?;
         let of_ip = open.per_ip.entry(ip).or_default();
         *of_ip += 1;
         open.all += 1;
@@ -160,7 +164,7 @@ mod tests {
         let limits =
             ConnectionLimits { max: 3, per_ip_max: 1, per_ip: BTreeMap::new(), per_second_max: u32::MAX };
         let admit = |ip| {
-            admission.admit(ip, &limits).map(|mut admitted| {
+            admission.admit(ip, &limits, true).map(|mut admitted| {
                 admitted.note_authenticated();
                 admitted
             })
@@ -175,6 +179,18 @@ mod tests {
     }
 
     #[test]
+    fn a_burst_of_clients_without_a_handshake_gets_all_connections() {
+        let limits =
+            ConnectionLimits { max: 6, per_ip_max: 6, per_ip: BTreeMap::new(), per_second_max: u32::MAX };
+        let burst = |has_handshake| {
+            let admission = Admission::new(10);
+            let all = [(); 9].map(|()| admission.admit(IpAddr::from([127, 0, 0, 1]), &limits, has_handshake));
+            all.iter().flatten().count()
+        };
+        assert_eq!((burst(false), burst(true)), (6, 3));
+    }
+
+    #[test]
     fn clients_leave_descriptors_to_files_and_nodes() {
         let admission = Admission::new(1);
         let clients = ConnectionLimits {
@@ -185,18 +201,18 @@ mod tests {
         };
         let nodes = ConnectionLimits { max: u32::MAX, ..clients.clone() };
         let ip = IpAddr::from([127, 0, 0, 1]);
-        let _first = admission.admit(ip, &clients).unwrap();
-        assert!(admission.admit(ip, &clients).unwrap_err().contains("LimitNOFILE"));
-        let mut silent: Vec<_> = (0..100).filter_map(|_| admission.admit(ip, &nodes).ok()).collect();
+        let _first = admission.admit(ip, &clients, true).unwrap();
+        assert!(admission.admit(ip, &clients, true).unwrap_err().contains("LimitNOFILE"));
+        let mut silent: Vec<_> = (0..100).filter_map(|_| admission.admit(ip, &nodes, true).ok()).collect();
         assert_eq!(silent.len(), NODE_HANDSHAKES.0 as usize);
         silent[0].note_logged_in(|| false);
-        assert!(admission.admit(ip, &nodes).is_err(), "a client is no node");
+        assert!(admission.admit(ip, &nodes, true).is_err(), "a client is no node");
         silent[0].note_logged_in(|| true);
-        assert!(admission.admit(ip, &nodes).is_ok());
+        assert!(admission.admit(ip, &nodes, true).is_ok());
 
         let admission = Admission::new(100);
-        let _silent: Vec<_> = (0..100).filter_map(|_| admission.admit(ip, &nodes).ok()).collect();
-        assert!(admission.admit(ip, &clients).is_ok(), "they do not count for max.connections");
+        let _silent: Vec<_> = (0..100).filter_map(|_| admission.admit(ip, &nodes, true).ok()).collect();
+        assert!(admission.admit(ip, &clients, true).is_ok(), "they do not count for max.connections");
     }
 
     #[test]

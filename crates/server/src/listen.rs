@@ -14,6 +14,8 @@ pub(crate) struct BoundListener {
     pub(crate) name: Arc<str>,
     /// For nodes alone.
     pub(crate) for_nodes: bool,
+    /// Whether a connection is served only after a TLS handshake, a login, or the identification of a node.
+    pub(crate) has_handshake: bool,
     pub(crate) tls: Option<Arc<ListenerTls>>,
     pub(crate) socket: TcpListener,
     pub(crate) address: SocketAddr,
@@ -24,12 +26,19 @@ pub(crate) struct BoundListener {
 pub(crate) struct Accepting {
     pub(crate) name: Arc<str>,
     pub(crate) for_nodes: bool,
+    pub(crate) has_handshake: bool,
     pub(crate) tls: Option<Arc<ListenerTls>>,
 }
 
 impl BoundListener {
     pub(crate) fn accepting(&self) -> Accepting {
-        Accepting { name: self.name.clone(), for_nodes: self.for_nodes, tls: self.tls.clone() }
+        let Self { name, for_nodes, has_handshake, tls, .. } = self;
+        Accepting {
+            name: name.clone(),
+            for_nodes: *for_nodes,
+            has_handshake: *has_handshake,
+            tls: tls.clone(),
+        }
     }
 }
 
@@ -65,7 +74,8 @@ pub(crate) fn open(node: &NodeConfig) -> Result<Vec<BoundListener>, String> {
         }
         let is_optional = is_for_peers && config.is_tls_optional;
         let tls = tls.transpose()?.map(|tls| Arc::new(tls.with_optional(is_optional)));
-        Ok(BoundListener { name, for_nodes, tls, socket, address })
+        let has_handshake = for_nodes || tls.is_some() || node.sasl.listener(&listener.name).is_some();
+        Ok(BoundListener { name, for_nodes, has_handshake, tls, socket, address })
     };
     config.all.iter().map(open).collect()
 }
