@@ -1,7 +1,7 @@
 //! Reassignment of replicas, and elections on request (KIP-455, KIP-460).
 //!
 //! While a partition is reassigned it has the old and the new replicas. When all new ones are in sync the old ones are
-//! removed. Until then the reassignment can be cancelled.
+//! removed, as soon as enough of the remaining ones have all committed records. Until then the reassignment can be cancelled.
 
 use super::state::PartitionState;
 use alloc::vec::Vec;
@@ -57,6 +57,11 @@ impl PartitionState {
             return self;
         }
         let replicas = self.target_replicas();
+        // Committed records must not be left with fewer copies than their acknowledgement has required.
+        let holders = || self.isr.iter().chain(&self.elr);
+        if holders().filter(stays).count() < min_isr.min(replicas.len()).min(holders().count()) {
+            return self;
+        }
         let next = Self { replicas, adding: Vec::new(), removing: Vec::new(), ..self };
         next.within_replicas(min_isr, is_alive)
     }
@@ -103,13 +108,17 @@ mod tests {
     }
 
     fn join(state: &PartitionState, isr: &[i32]) -> PartitionState {
+        change_isr(state, isr, 1)
+    }
+
+    fn change_isr(state: &PartitionState, isr: &[i32], min_isr: usize) -> PartitionState {
         let change = IsrChange {
             from: state.leader.unwrap(),
             leader_epoch: state.leader_epoch,
             partition_epoch: state.partition_epoch,
             isr: isr.iter().map(|id| (BrokerId(*id), -1)).collect(),
         };
-        state.change_isr(&change, 1, |_, _| true).unwrap()
+        state.change_isr(&change, min_isr, |_, _| true).unwrap()
     }
 
     #[test]
@@ -127,6 +136,27 @@ mod tests {
         );
         assert_eq!(done.leader, Some(BrokerId(3)));
         assert!(done.leader_epoch > before.leader_epoch);
+    }
+
+    #[test]
+    fn a_reassignment_keeps_an_old_replica_until_enough_others_have_all_records() {
+        let moving = PartitionState::new(ids(&[2, 1, 4])).move_to(&ids(&[1, 3, 4]), 2, |_| true);
+        let alone = change_isr(&change_isr(&moving, &[1, 2], 2), &[2], 2);
+        let copied = change_isr(&alone, &[2, 3], 2);
+        assert_eq!(
+            (&copied.isr, &copied.removing),
+            (&ids(&[3, 2]), &ids(&[2])),
+            "3 would have the only copy"
+        );
+        let done = change_isr(&copied, &[1, 2, 3], 2);
+        assert_eq!((done.replicas, done.isr), (ids(&[1, 3, 4]), ids(&[1, 3])));
+    }
+
+    #[test]
+    fn a_reassignment_replaces_one_of_two_failed_replicas() {
+        let alone = change_isr(&PartitionState::new(ids(&[3, 1, 2])), &[3], 3);
+        let done = change_isr(&alone.move_to(&ids(&[3, 1, 4]), 3, |_| true), &[3, 4], 3);
+        assert_eq!((done.is_moving(), done.isr, done.elr), (false, ids(&[3, 4]), ids(&[1])));
     }
 
     #[test]
