@@ -1,7 +1,7 @@
 """Runs the image, the Compose file and the Helm chart without a container engine: containers.py BINARY HELM
 
 A container is a process with the image's user, variables and directories, a read-only root directory, a host name and a network
-namespace. All of that is read from the files in packaging/. The binary is the given one, with the libraries that it needs.
+namespace. All of that is read from the files in packaging/. The binaries are the given one and those beside it, with their libraries.
 """
 
 import itertools
@@ -57,9 +57,11 @@ class Image:
         self.root = WORK / "image"
         run("sh", "-c", re.search("^RUN (mkdir .*)", build, re.M)[1].replace("/image", shlex.quote(str(self.root))))
         run("chown", "-R", re.search(r"--chown=(\S+) /image /$", last, re.M)[1], self.root)
-        shutil.copy(BINARY, self.root / "ottla")
-        for library in re.findall(r"(/\S+) \(0x", subprocess.run(["ldd", BINARY], capture_output=True, text=True).stdout):
-            run("cp", "--parents", "--dereference", library, self.root)
+        for name in re.search(r"^COPY --from=build ((?:/\S+ )+)/$", last, re.M)[1].split():
+            binary = shutil.copy(os.path.dirname(BINARY) + name, self.root)
+            needs = subprocess.run(["ldd", binary], capture_output=True, text=True).stdout
+            for library in re.findall(r"(/\S+) \(0x", needs):
+                run("cp", "--parents", "--dereference", library, self.root)
 
 
 class Container:
@@ -193,6 +195,9 @@ def the_image_runs_dev_and_keeps_its_volume():
     node = Container().configure(volumes=volumes).start(ports=same_ports())
     check_urls(node.printed("--set ottla.console=on"), 1)
     produce_and_consume(ottla, "127.0.0.1:9092")
+    node.ottla("produce", "numbers", input='{"n":1}\n{"n":2}\n')
+    job = "CREATE TABLE total AS SELECT SUM(n) AS n FROM numbers; SELECT * FROM total"
+    assert node.ottla("sql", "--wait", "--format=csv", job) == "n\n3\n"
     node.stop()
 
     node = Container().configure(volumes=volumes)

@@ -32,8 +32,9 @@ pub(crate) fn alone(arguments: &[&str]) -> Result<(), String> {
     if is_selected("cargo") { check(&["cargo"]) } else { Ok(()) }
 }
 
-/// The image, the Compose file and the Helm chart, with the binary that the lanes share.
+/// The image, the Compose file and the Helm chart, with the binaries that the lanes share.
 pub(crate) fn containers() -> Result<(), String> {
+    super::sql::compile()?;
     let [python, binary, helm] =
         [packages::environment("containers")?, root().join("target/debug/ottla"), helm()?]
             .map(|path| path.display().to_string());
