@@ -59,7 +59,7 @@ pub use node::quotas::QuotaUse;
 pub use node::recent_log::{RecentLine, RecentLog};
 pub use node::request::{ConnId, EncodedFrame, Fragment, RawRequest, Token};
 pub use node::shared::{Counters, LoadTimes, Shared};
-pub use node::sql_jobs::JobStatuses;
+pub use node::sql_jobs::{JobStatuses, KeyLookup};
 pub use node::telemetry::{PushedMetrics, Samples, Series, Telemetry};
 pub use node::throttles::{SharedThrottle, Throttles};
 pub use node::view::{Node, Replicas, View};

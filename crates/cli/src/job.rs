@@ -62,7 +62,7 @@ impl Job {
                 Self::Describe(describe) => describe.run().await,
                 Self::Pause(job) => job.alter(Action::Pause).await,
                 Self::Resume(job) => job.alter(Action::Resume).await,
-                Self::Delete(job) => job.alter(Action::Delete).await,
+                Self::Delete(job) => job.delete().await,
                 Self::Export(job) => export(&job.name, &job.connect).await,
             }
         })
@@ -152,6 +152,13 @@ impl Describe {
 }
 
 impl Named {
+    async fn delete(self) -> Done {
+        match jobs::delete(&self.connect.admin()?, &self.name).await? {
+            Some(left) => Err(Failure::failed(visible(&left))),
+            None => say(&format!("job {} deleted", self.name)),
+        }
+    }
+
     async fn alter(self, action: Action) -> Done {
         let (admin, name) = (self.connect.admin()?, &self.name);
         // A user with Alter on the cluster may be denied Describe.
@@ -162,9 +169,8 @@ impl Named {
             AlterSqlJobRequest { name: name.as_str().into(), ..AlterSqlJobRequest::default() },
         )
         .await?;
-        match before.filter(|_| action != Action::Delete) {
+        match before {
             Some(before) => self.await_effect(&admin, action, before.revision).await,
-            None if action == Action::Delete => say(&format!("job {name} deleted")),
             None => say(&format!("job {name} changed")),
         }
     }

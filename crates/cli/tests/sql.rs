@@ -13,6 +13,7 @@ mod with_worker {
     mod files;
     mod http;
     mod jobs;
+    mod lookups;
     mod node;
     mod postgres;
     mod postgres_cdc;

@@ -43,6 +43,13 @@ async fn alter<C: Cluster>(
     if is_plan {
         return Err(Problem::invalid("dry_run: changes of jobs have no plan"));
     }
+    if action == Action::Delete {
+        let left = jobs::delete(&session.admin(), name).await?;
+        return left.map_or_else(
+            || Ok(json!({})),
+            |left| Err(Problem::kafka(wire::ErrorCode::RequestTimedOut, Some(&left))),
+        );
+    }
     jobs::alter(
         &session.admin(),
         action,

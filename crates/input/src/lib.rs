@@ -2,6 +2,7 @@
 //!
 //! - [`text`] decodes whole files and [`Lines`] streams: byte order marks, UTF-16 and line ends.
 //! - [`size`] and [`rate`] read numbers of bytes.
+//! - [`sql_options`] recognizes the secrets in a SQL script.
 //! - With the feature `time`: `timestamp`, `date_time`, `duration`, `seconds` and `millis`.
 //!
 //! The readers of values can be used as a `value_parser` of clap. None reads a clock or the machine's time zone.
@@ -11,6 +12,7 @@ mod duration;
 mod encoding;
 mod lines;
 mod size;
+pub mod sql_options;
 pub mod text;
 #[cfg(feature = "time")]
 mod timestamp;

@@ -7,6 +7,7 @@ use client::{Admin, AdminError, CallError, ErrorCode, Transport};
 use std::collections::{BTreeMap, BTreeSet};
 use wire::alter_sql_job::AlterSqlJobRequest;
 use wire::describe_sql_jobs::{DescribeSqlJobsRequest, DescribedSqlJob};
+use wire::find_sql_keys::FindSqlKeysRequest;
 
 /// How long a node may take to report the status of its jobs.
 const STATUS_TIMEOUT: Span = Span::from_secs(5);
@@ -14,6 +15,8 @@ const METADATA_TIMEOUT: Span = Span::from_secs(30);
 /// How often, and after which pause, a change is sent again to a broker that is not the controller.
 const ATTEMPTS: usize = 50;
 const PAUSE: Span = Span::from_millis(100);
+/// How often, with that pause, a node is asked whether it has dropped the slots of a deleted job.
+const RELEASE_POLLS: usize = 300;
 
 /// A change of a job. The numbers are those of the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,6 +56,15 @@ pub struct Job {
     pub node: Option<i32>,
     /// What it is doing.
     pub status: Status,
+}
+
+/// A topic that a job has created.
+#[derive(Clone, Debug)]
+pub struct Output {
+    /// Its columns, as a `CREATE TABLE` statement.
+    pub declaration: String,
+    job: String,
+    node: Option<i32>,
 }
 
 impl Job {
@@ -115,18 +127,43 @@ fn explained(error: CallError) -> AdminError {
     AdminError::Refused { code: ErrorCode::UnsupportedVersion, subject: "jobs".to_owned(), message }
 }
 
-/// The columns of the topics that jobs have created, as `CREATE TABLE` statements by topic. A cluster without jobs has none.
+/// The topics that jobs have created, by name. A cluster without jobs has none.
 ///
 /// # Errors
 /// If no broker responds.
-pub async fn declarations<T: Transport>(admin: &Admin<T>) -> Result<BTreeMap<String, String>, AdminError> {
+pub async fn outputs<T: Transport>(admin: &Admin<T>) -> Result<BTreeMap<String, Output>, AdminError> {
+    let output = |DescribedSqlJob { name, output, declaration, node_id, .. }| {
+        let (declaration, node) = (declaration?.to_string(), (node_id >= 0).then_some(node_id));
+        Some((output.to_string(), Output { declaration, job: name.to_string(), node }))
+    };
     match ask(admin, Target::Any, None).await {
         Err(CallError::UnsupportedVersion { .. }) => Ok(BTreeMap::new()),
-        jobs => Ok(jobs?
-            .into_iter()
-            .filter_map(|job| Some((job.output.to_string(), job.declaration?.to_string())))
-            .collect()),
+        jobs => Ok(jobs?.into_iter().filter_map(output).collect()),
     }
+}
+
+/// The partitions and offsets of the latest records with some keys, and perhaps of others.
+///
+/// # Errors
+/// Why the index cannot be used at this time.
+pub async fn find_keys<T: Transport>(
+    admin: &Admin<T>,
+    output: &Output,
+    keys: &[String],
+) -> Result<Vec<(i32, i64)>, String> {
+    let node = output.node.ok_or("the state topic of its job has no leader")?;
+    let keys = keys.iter().map(|key| key.as_str().into()).collect();
+    let request =
+        FindSqlKeysRequest { job: output.job.as_str().into(), keys, ..FindSqlKeysRequest::default() };
+    admin.transport().ready(METADATA_TIMEOUT).await.map_err(|error| error.to_string())?;
+    let response = admin.transport().send(Target::Broker(node), 0..=0, request, STATUS_TIMEOUT).await;
+    let response = response.map_err(Into::<CallError>::into);
+    let response = response.map_err(|error| format!("broker {node} does not respond: {error}"))?;
+    let code = ErrorCode::from_code(response.error_code);
+    if code != ErrorCode::None {
+        return Err(response.error_message.map_or_else(|| code.to_string(), |cause| cause.to_string()));
+    }
+    Ok(response.records.iter().map(|record| (record.partition, record.offset)).collect())
 }
 
 /// All jobs that the caller may see, or the one with a name. The state of those whose node does not respond is unknown.
@@ -219,4 +256,48 @@ pub async fn alter<T: Transport>(
         admin.transport().refresh();
         admin.transport().sleep(PAUSE).await;
     }
+}
+
+/// Deletes a job, and waits until its node has dropped its replication slots. Returns what is left to do if that has failed.
+///
+/// # Errors
+/// If the job is not deleted.
+pub async fn delete<T: Transport>(admin: &Admin<T>, name: &str) -> Result<Option<String>, AdminError> {
+    // A user with Alter on the cluster may be denied Describe.
+    let before = describe(admin, Some(name)).await?.pop();
+    alter(admin, Action::Delete, AlterSqlJobRequest { name: name.into(), ..AlterSqlJobRequest::default() })
+        .await?;
+    let Some(job) = before.filter(|job| job.inputs.iter().any(|input| input.contains("://"))) else {
+        return Ok(None);
+    };
+    let Err(cause) = await_release(admin, &job).await else { return Ok(None) };
+    let slots: Vec<_> = job.status.slots.iter().map(|slot| slot.name.as_str()).collect();
+    Ok(Some(format!(
+        "the job {name} is deleted, but PostgreSQL may still retain WAL for it: {cause}. Unless its node succeeds within five minutes, \
+         drop {} with pg_drop_replication_slot, and any publication of that name",
+        if slots.is_empty() {
+            "its inactive slot".to_owned()
+        } else {
+            format!("the slot {}", slots.join(" and "))
+        }
+    )))
+}
+
+/// The node keeps a status for a deleted job until its slots are dropped. Its state is `Failed` after an attempt has failed.
+async fn await_release<T: Transport>(admin: &Admin<T>, job: &Job) -> Result<(), String> {
+    let node = job.node.ok_or("no node was running it")?;
+    admin.transport().ready(METADATA_TIMEOUT).await.map_err(|error| error.to_string())?;
+    for _ in 0..RELEASE_POLLS {
+        let reported = ask(admin, Target::Broker(node), Some(&job.name)).await;
+        let reported = reported.map_err(|error| format!("broker {node} does not respond: {error}"))?.pop();
+        let Some(reported) = reported.filter(|reported| reported.revision <= job.revision) else {
+            return Ok(());
+        };
+        let status = reported.status.as_deref().and_then(Status::from_json).unwrap_or_default();
+        if status.revision == Status::DELETED && status.state == State::Failed {
+            return Err(status.detail.unwrap_or_default());
+        }
+        admin.transport().sleep(PAUSE).await;
+    }
+    Err("its node is still dropping the slot".to_owned())
 }

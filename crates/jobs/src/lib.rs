@@ -8,7 +8,7 @@ pub mod process;
 pub mod protocol;
 mod status;
 
-pub use admin::{Action, Job, alter, declarations, describe, describe_one};
+pub use admin::{Action, Job, Output, alter, delete, describe, describe_one, find_keys, outputs};
 pub use status::{Position, Slot, State, Status};
 pub use wire::alter_sql_job::AlterSqlJobRequest;
 

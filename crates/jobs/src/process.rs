@@ -91,6 +91,11 @@ impl Worker {
         self.child.id()
     }
 
+    /// Whether it has not ended yet.
+    pub fn is_running(&mut self) -> bool {
+        matches!(self.child.try_wait(), Ok(None))
+    }
+
     /// Sends a line. A worker that has ended is noticed when its output ends.
     pub async fn send(&mut self, message: &impl Serialize) {
         let line = serde_json::to_string(message).unwrap_or_default() + "\n";

@@ -28,6 +28,8 @@ pub struct Request {
     pub rebuild: bool,
     /// Whether statements that change jobs are refused.
     pub read_only: bool,
+    /// Whether the worker takes another request after a script that has succeeded. It keeps its limit and its cluster.
+    pub stays: bool,
     /// The limit of the worker's memory.
     pub memory_bytes: u64,
     /// Files of JSON lines by table.
@@ -89,6 +91,9 @@ pub struct Task {
     pub is_paused: bool,
     /// Inputs that the job no longer has. If there are any, the worker only drops their replication slots.
     pub released: Vec<String>,
+    /// Whether the worker only indexes the topic that the job writes. Each further line of its input is an array of keys, to which
+    /// it responds with [`Event::Found`].
+    pub is_index: bool,
 }
 
 /// What a worker tells its parent.
@@ -124,6 +129,10 @@ pub enum Event {
     },
     /// The status of a job. The response is an array of the input topics that a job or a mirror is behind in writing.
     Status(Box<Status>),
+    /// The partitions and offsets of the latest records with some keys.
+    Found(Vec<(i32, i64)>),
+    /// A worker that [stays](Request::stays) waits for its next request.
+    Ready {},
     /// The last event of a job that may succeed when it is started again.
     Retry(String),
     /// The last event after an error.

@@ -92,6 +92,9 @@ impl State {
 }
 
 impl Status {
+    /// The revision of a deleted job whose replication slots are being dropped.
+    pub const DELETED: i64 = -1;
+
     /// The same figures, of a job that is not processing.
     #[must_use]
     pub fn stopped(self, state: State, detail: Option<String>) -> Self {

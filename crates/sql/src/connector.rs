@@ -2,6 +2,7 @@
 
 use crate::parser::Setting;
 use crate::{Error, Result, Table};
+use input::sql_options::{HEADER_PREFIX, is_secret};
 
 /// Where the rows of a table are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,9 +33,6 @@ pub enum Format {
     /// Its only column, as text.
     Raw,
 }
-
-/// The prefix of the options with the headers of an HTTP sink.
-pub const HEADER_PREFIX: &str = "http.sink.header.";
 
 const CONNECTORS: [(&str, Connector); 7] = [
     ("kafka", Connector::Kafka),
@@ -85,21 +83,6 @@ impl Format {
 
 fn name_of<T: PartialEq + Copy>(names: &[(&'static str, T)], wanted: T) -> &'static str {
     names.iter().find(|(_, one)| *one == wanted).map_or("", |(name, _)| name)
-}
-
-/// Whether the value of an option is never stored or shown as it is.
-pub(crate) fn is_secret(key: &str) -> bool {
-    let key = key.to_ascii_lowercase();
-    let has = |words: &[&str]| words.iter().any(|word| key.contains(word));
-    match key.strip_prefix(HEADER_PREFIX) {
-        Some(_) => has(&["auth", "key", "token", "secret", "password", "cookie", "sign", "credential"]),
-        None => {
-            key == "password"
-                || (key.contains('.')
-                    && !key.contains(' ')
-                    && has(&["password", "jaas", "secret", "user-info", "keystore.key", "auth.token"]))
-        }
-    }
 }
 
 impl Setting {

@@ -19,11 +19,12 @@ pub mod text;
 pub mod types;
 
 pub use avro::avro_type;
-pub use connector::{Connector, Format, HEADER_PREFIX};
+pub use connector::{Connector, Format};
 pub use definition::{Definition, Secrets};
 pub use error::{Error, Position, Result};
 pub use export::Export;
 pub use functions::cast::{lenient as try_cast, print};
+pub use input::sql_options::HEADER_PREFIX;
 pub use parser::{IfExists, Statement, parse};
 pub use plan::{Job, Key, Query, Reading, Source};
 pub use session::{Catalog, Mode, NewJob, OnError, Outcome, Session, Topic};

@@ -146,6 +146,7 @@ api_keys! {
         PeerPoll = 20011;
         AlterSqlJob = 20012;
         DescribeSqlJobs = 20013;
+        FindSqlKeys = 20014;
     }
 }
 

@@ -66,9 +66,9 @@ impl Catalog for Tables<'_> {
 
     fn topic(&self, name: &str) -> Result<Option<sql::Topic>> {
         let declared =
-            self.cluster.map(|cluster| cluster.ask(jobs::declarations)).transpose().map_err(Stop::from)?;
-        if let Some(declaration) = declared.and_then(|mut all| all.remove(name)) {
-            return Ok(Some(sql::Topic::Declared(declaration)));
+            self.cluster.map(|cluster| cluster.ask(jobs::outputs)).transpose().map_err(Stop::from)?;
+        if let Some(output) = declared.and_then(|mut all| all.remove(name)) {
+            return Ok(Some(sql::Topic::Declared(output.declaration)));
         }
         let Some(mut sample) = self.sample(name)? else { return Ok(None) };
         sample.retain(|record| record.value.is_some());

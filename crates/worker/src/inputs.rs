@@ -4,6 +4,7 @@ use crate::decode::Decoder;
 use crate::schemas::Schemas;
 use crate::source::{Record, Upserts};
 use crate::stop::Stop;
+use arrow::array::RecordBatch;
 use dataflow::{Changes, Dataflow, END, NodeId, START, Times};
 use sql::{Format, Reading, Source, Table};
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,11 +20,13 @@ pub(crate) struct Input {
     pub(crate) upserts: Option<Upserts>,
     pub(crate) reading: Reading,
     pub(crate) is_timed: bool,
+    /// The only keys that are needed.
+    pub(crate) keys: Option<RecordBatch>,
 }
 
 impl Input {
     pub(crate) fn all(sources: Vec<Source>, are_files: bool) -> Vec<Self> {
-        let input = |(number, Source { node, table, schema, is_timed, reading }): (u16, Source)| {
+        let input = |(number, Source { node, table, schema, is_timed, reading, keys }): (u16, Source)| {
             let table = table?;
             let upserts = table.is_updating().then(|| Upserts::new(number, &table, reading));
             Some(Self {
@@ -34,6 +37,7 @@ impl Input {
                 table,
                 reading,
                 is_timed,
+                keys,
             })
         };
         let mut inputs: Vec<Self> = (0..).zip(sources).filter_map(input).collect();

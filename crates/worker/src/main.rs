@@ -13,6 +13,7 @@ mod goal;
 mod infer;
 mod inputs;
 mod job;
+mod lookup;
 mod manage;
 mod parent;
 mod pipeline;
@@ -70,7 +71,17 @@ fn run(parent: &Parent, request: &Request) -> Result<(), Stop> {
     match (&cluster, &request.job, &request.export) {
         (Some(cluster), Some(task), _) => job::run(task, cluster, parent, request.memory_bytes),
         (Some(cluster), None, Some(job)) => Ok(manage::export(job, cluster, parent)?),
-        _ => Ok(script::run(request, cluster.as_ref(), parent)?),
+        _ => {
+            let mut next = Some(request.clone());
+            while let Some(request) = next.take() {
+                script::run(&request, cluster.as_ref(), parent)?;
+                if request.stays {
+                    parent.send(&Event::Ready {}).and_then(|()| parent.flush())?;
+                    next = Some(parent.request()?);
+                }
+            }
+            Ok(())
+        }
     }
 }
 

@@ -64,15 +64,16 @@ impl Manager<'_> {
 
     /// Deletes the job that has created a table. False if there is none.
     pub(crate) fn drop_table(&self, table: &str) -> Result<bool> {
-        let declared = self.cluster.ask(jobs::declarations).map_err(Stop::from)?;
+        let declared = self.cluster.ask(jobs::outputs).map_err(Stop::from)?;
         let is_creator = |job: &jobs::Job| job.is_creator && (job.output == table || job.name == table);
         let all = if declared.is_empty() { Vec::new() } else { self.find(None)? };
         let Some(job) = all.into_iter().find(is_creator) else { return Ok(false) };
         self.require_changes()?;
-        self.alter(
-            Action::Delete,
-            AlterSqlJobRequest { name: job.name.as_str().into(), ..AlterSqlJobRequest::default() },
-        )?;
+        if let Some(left) =
+            self.cluster.ask(async |admin| jobs::delete(admin, &job.name).await).map_err(Stop::from)?
+        {
+            return Err(Error::new(left));
+        }
         self.notice(format!("job {} deleted; the topic {} stays", job.name, job.output)).map(|()| true)
     }
 

@@ -21,10 +21,16 @@ impl Parent {
     }
 
     pub(crate) fn request(&self) -> Result<Request> {
+        self.warnings.take();
         let request = self.receive::<Request>().ok().filter(|request| request.version == VERSION);
         request.ok_or_else(|| {
             Error::new(format!("ottla-sql {VERSION} is started by `ottla` of the same version: install both with `cargo xtask install`"))
         })
+    }
+
+    /// Waits for the keys of the next lookup.
+    pub(crate) fn keys(&self) -> Result<Vec<String>> {
+        self.receive()
     }
 
     pub(crate) fn schema(&self, path: String) -> Result<SchemaReply> {

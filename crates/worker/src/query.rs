@@ -1,12 +1,12 @@
 //! Runs a query, and sends the changes to its result.
 
 use crate::catalog::Tables;
-use crate::clock;
 use crate::encode::{Style, Values, enclose};
 use crate::parent::Parent;
 use crate::pipeline::{Pipeline, Receiver, Rejected};
 use crate::source::{Reader, Record, Streams};
 use crate::stop::Stop;
+use crate::{clock, lookup};
 use dataflow::{Changes, END, START};
 use jobs::protocol::{Column, Event};
 use sql::{Error, Mode, OnError, Query, Reading, Result, types};
@@ -56,8 +56,10 @@ pub(crate) fn run(
         .inputs
         .iter()
         .filter(|_| streams.is_none())
-        .map(|input| tables.open(&input.table))
-        .collect::<Result<Vec<_>, _>>()?;
+        .map(|input| {
+            lookup::open(input, tables.cluster, parent)?.map_or_else(|| tables.open(&input.table), Ok)
+        })
+        .collect::<Result<Vec<_>, Stop>>()?;
     let columns = schema
         .fields()
         .iter()

@@ -1,7 +1,8 @@
 //! DescribeSqlJobs (20013, Ottla's own): the jobs of the cluster, with the status of those that run on this broker.
+//!
+//! A deleted job that is asked for by name has only a status, for as long as this broker is dropping its replication slots.
 
 use super::{Api, Denial, Handled, Need, OnView, Operation, ResourceType, ViewContext};
-use base::PartitionIndex;
 use cluster::config::SqlJob;
 use std::collections::BTreeSet;
 use wire::describe_sql_jobs::{DescribeSqlJobsRequest, DescribeSqlJobsResponse, DescribedSqlJob};
@@ -26,8 +27,8 @@ impl OnView for DescribeSqlJobs {
         let sees_all = access.cluster().is_ok();
         let names =
             request.names.as_ref().map(|names| names.iter().map(|name| &**name).collect::<BTreeSet<_>>());
-        let wanted: Vec<_> = match names {
-            Some(names) => names.into_iter().filter_map(|name| SqlJob::of(&cx.view.image, name)).collect(),
+        let wanted: Vec<_> = match &names {
+            Some(names) => names.iter().filter_map(|name| SqlJob::of(&cx.view.image, name)).collect(),
             None => SqlJob::all(&cx.view.image).collect(),
         };
         let jobs = wanted.into_iter().filter_map(|job| {
@@ -38,6 +39,7 @@ impl OnView for DescribeSqlJobs {
                 declaration: job.declaration.as_deref().map(Into::into),
                 definition: None,
                 status: None,
+                node_id: job.node(&cx.view.image).map_or(-1, |node| node.0),
                 ..DescribedSqlJob::default()
             };
             match sees_all || job.owner.principal == principal {
@@ -45,23 +47,34 @@ impl OnView for DescribeSqlJobs {
                 false => (job.declaration.is_some() && access.topic(&job.output).is_ok()).then_some(output),
             }
         });
+        let deleted =
+            names.iter().flatten().filter(|name| sees_all && SqlJob::of(&cx.view.image, name).is_none());
+        let deleted = deleted.filter_map(|name| {
+            let status = Some(cx.sql_jobs.get(name)?.into());
+            Some(DescribedSqlJob {
+                name: (*name).into(),
+                declaration: None,
+                definition: None,
+                status,
+                ..DescribedSqlJob::default()
+            })
+        });
         Handled::Response(DescribeSqlJobsResponse {
-            jobs: jobs.collect(),
+            jobs: jobs.chain(deleted).collect(),
             ..DescribeSqlJobsResponse::default()
         })
     }
 }
 
 fn described(cx: &ViewContext<'_>, job: SqlJob, output: DescribedSqlJob) -> DescribedSqlJob {
-    let state = job.state_topic(&cx.view.image).and_then(|topic| topic.partition(PartitionIndex(0)));
+    let has_state_topic = job.state_topic(&cx.view.image).is_some();
     DescribedSqlJob {
         definition: Some(job.definition.into()),
         owner: job.owner.principal.into(),
         inputs: job.inputs.into_iter().map(Into::into).collect(),
         revision: job.revision,
         is_paused: job.is_paused,
-        node_id: state.and_then(|state| state.leader).map_or(-1, |leader| leader.0),
-        has_state_topic: state.is_some(),
+        has_state_topic,
         status: cx.sql_jobs.get(&job.name).map(Into::into),
         ..output
     }

@@ -50,6 +50,7 @@ mod envelope;
 mod expire_delegation_token;
 mod fetch;
 mod find_coordinator;
+mod find_sql_keys;
 mod get_telemetry_subscriptions;
 mod group_commands;
 mod heartbeat;
@@ -207,6 +208,7 @@ pub const TABLE: &[Entry] = &[
     view::<describe_log_lines::DescribeLogLines>(),
     controller::<alter_sql_job::AlterSqlJob>(),
     view::<describe_sql_jobs::DescribeSqlJobs>(),
+    reactor::<find_sql_keys::FindSqlKeys>(find_sql_keys::handle),
 ];
 
 /// APIs between nodes, by key. They are not in ApiVersions responses.

@@ -1,15 +1,68 @@
-//! The status of the SQL jobs that run on this node.
+//! What the broker and the server exchange about the SQL jobs that run on this node: their status, and lookups by key.
 
+use crate::node::effects::Effects;
+use crate::node::request::{EncodedFrame, RawRequest};
+use crate::protocol::frame::encode_response;
+use cluster::config::SqlJob;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use wire::ErrorCode;
+use wire::find_sql_keys::{FindSqlKeysRequest, FindSqlKeysResponse, FoundSqlRecord};
+
+type Indexes = Box<dyn Fn(KeyLookup) + Send + Sync>;
 
 /// The latest status of each job, as JSON. The server writes it, and the broker only passes it on.
-#[derive(Debug, Default)]
-pub struct JobStatuses(Mutex<BTreeMap<String, String>>);
+#[derive(Default)]
+pub struct JobStatuses {
+    statuses: Mutex<BTreeMap<String, String>>,
+    indexes: OnceLock<Indexes>,
+}
+
+/// A FindSqlKeys request that its caller may make.
+#[derive(Debug)]
+pub struct KeyLookup {
+    /// It runs on this node.
+    pub job: SqlJob,
+    /// The keys to find in the topic that it writes.
+    pub keys: Vec<String>,
+    pub(crate) raw: RawRequest,
+}
+
+impl KeyLookup {
+    /// Responds with partitions and offsets, or with the reason why there is no index.
+    pub fn respond(self, found: Result<Vec<(i32, i64)>, String>, fx: &mut Effects) {
+        let record = |(partition, offset)| FoundSqlRecord { partition, offset, ..Default::default() };
+        let (code, error_message, records) = match found {
+            Ok(found) => (ErrorCode::None, None, found.into_iter().map(record).collect()),
+            Err(cause) => (ErrorCode::OffsetNotAvailable, Some(cause.into()), Vec::new()),
+        };
+        let response =
+            FindSqlKeysResponse { error_code: code.code(), error_message, records, ..Default::default() };
+        fx.respond(
+            self.raw.token,
+            encode_response::<FindSqlKeysRequest>(&self.raw, &response).map(EncodedFrame::bytes),
+        );
+    }
+}
+
+impl std::fmt::Debug for JobStatuses {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.statuses.fmt(f)
+    }
+}
 
 impl JobStatuses {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, String>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.statuses.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Sets what gets the lookups, once. It must not block.
+    pub fn serve_lookups(&self, indexes: impl Fn(KeyLookup) + Send + Sync + 'static) {
+        self.indexes.get_or_init(|| Box::new(indexes));
+    }
+
+    pub(crate) fn indexes(&self) -> Option<&Indexes> {
+        self.indexes.get()
     }
 
     /// Sets the status of a job.

@@ -140,7 +140,11 @@ impl<'a> Session<'a> {
                     progress.has_defined |= rows.is_none();
                     rows.map(|rows| printer.end(rows)).transpose()?;
                 }
-                Event::Status(_) | Event::Retry(_) | Event::Register { .. } => return Err(malformed()),
+                Event::Status(_)
+                | Event::Found(_)
+                | Event::Ready {}
+                | Event::Retry(_)
+                | Event::Register { .. } => return Err(malformed()),
             }
         }
         Ok(())
@@ -190,7 +194,7 @@ fn explain(message: &str, position: Option<(u64, u64)>, script: &str) -> String 
     };
     let skipped = (column - 1).saturating_sub(EXCERPT_CHARS);
     let text = script.lines().nth(line - 1).unwrap_or_default();
-    if ["password", "http.sink.header.", "secret"].iter().any(|option| text.to_lowercase().contains(option)) {
+    if text.split(['\'', '"', '`', ' ', '=', '(', ',']).any(input::sql_options::is_secret) {
         return format!("line {line}, column {column}: {message}");
     }
     let text = text.chars().skip(skipped).take(2 * EXCERPT_CHARS);

@@ -123,6 +123,7 @@ impl Job {
             allowed_targets: None,
             is_paused: false,
             released: Vec::new(),
+            is_index: false,
         };
         Self { node, task, bug }
     }

@@ -72,6 +72,18 @@ fn a_posted_script_has_the_permissions_of_its_user() {
 }
 
 #[test]
+fn a_posted_script_inherits_nothing_from_the_one_before() {
+    let node = Node::new(&[]);
+    node.say("produce t", "{\"n\":1}\nnot JSON");
+    let post = |sql| node.ask("POST /sql", MARKER, sql).1;
+    for _ in 0..2 {
+        let said = post("SET 'ottla.on-error' = 'skip'; CREATE VIEW v AS SELECT n FROM t; SELECT * FROM v");
+        assert!(said.contains(r#"{"insert":[1]}"#) && !said.contains("ready"), "{said}");
+    }
+    assert!(post("SELECT n FROM t").contains(r#"{"error""#));
+}
+
+#[test]
 fn a_posted_script_is_limited_in_time_and_memory() {
     let node = Node::new(&["ottla.sql.query.timeout.ms=1000"]);
     node.say("produce t", r#"{"n":1}"#);

@@ -88,7 +88,23 @@ fn a_copy_has_the_values_and_the_changes_of_its_table() {
     let left = format!(
         "SELECT slot_name FROM pg_replication_slots WHERE slot_name = '{name}' UNION SELECT pubname FROM pg_publication WHERE pubname = '{name}'"
     );
-    eventually(|| psql(&left), String::is_empty);
+    assert_eq!(psql(&left), "");
+}
+
+#[test]
+fn deleting_a_job_fails_if_its_slot_cannot_be_dropped() {
+    let closed = crate::addresses::free_address();
+    let (host, port) = closed.split_once(':').unwrap();
+    let node = Node::new(&[&format!("ottla.sql.allowed.targets={closed}")]);
+    let script = format!(
+        "CREATE TABLE source (id INT, PRIMARY KEY (id) NOT ENFORCED) WITH ('connector' = 'postgres-cdc', 'hostname' = '{host}',
+           'port' = '{port}', 'username' = 'u', 'database-name' = 'd', 'table-name' = 't');
+         CREATE TABLE copy AS SELECT * FROM source"
+    );
+    assert_eq!(node.script(&script, &[]).0, 0);
+    let (exit, _, error) = crate::run(&mut node.command(&["job", "delete", "copy"]), "");
+    assert!(exit == 1 && error.contains("pg_drop_replication_slot") && error.contains("refused"), "{error}");
+    assert!(!node.say("job list", "").contains("copy"));
 }
 
 #[test]

@@ -104,6 +104,12 @@ impl SqlJob {
             .filter(|topic| topic.id.0.to_string() == self.state_topic_id)
     }
 
+    /// The broker that runs it: the leader of its state topic.
+    #[must_use]
+    pub fn node(&self, image: &Image) -> Option<base::BrokerId> {
+        self.state_topic(image)?.partitions.first()?.leader
+    }
+
     fn read(name: &str, set: &Overrides) -> Option<Self> {
         let text = |key: &str| set.get(key).cloned();
         let list = |key: &str| {

@@ -8,7 +8,7 @@ use cluster::config::{JobOwner, SqlJob};
 use jobs::protocol::{Event, Request, Task};
 use jobs::{State, Status};
 use std::convert::Infallible;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -22,8 +22,6 @@ const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// After this time without a status a worker is reported as silent, and after so many such times it is killed.
 const SILENCE: Duration = Duration::from_secs(10);
 const SILENCES_MAX: u32 = 12;
-/// How often it tries to drop a replication slot.
-const RELEASES_MAX: u32 = 30;
 const UPSTREAM_EVERY: Duration = Duration::from_secs(1);
 
 /// How a worker has ended.
@@ -41,10 +39,14 @@ pub(super) struct Runner {
     pub(super) job: SqlJob,
     /// Where its local store is.
     pub(super) directory: PathBuf,
-    pub(super) status: Status,
+    status: Status,
 }
 
 impl Runner {
+    pub(super) fn new(node: Node, job: SqlJob, folder: &Path) -> Self {
+        Self { node, directory: folder.join(&job.state_topic_id), job, status: Status::default() }
+    }
+
     /// Returns when the job is paused, finished or failed.
     pub(super) async fn run(mut self, workers: Arc<Semaphore>) {
         let limit = self.node.view().node.config.sql.workers_max;
@@ -102,39 +104,17 @@ impl Runner {
         self.node.shared.sql_jobs.set(&self.job.name, self.status.to_json());
     }
 
-    async fn start(&self, released: Vec<String>) -> Result<Worker, String> {
+    /// Starts a worker with the permissions of the job's owner. `adapt` gives it another task than running the job.
+    pub(super) async fn start(&self, adapt: impl FnOnce(Task) -> Task) -> Result<Worker, String> {
         let SqlJob { name, owner, .. } = &self.job;
         let caller = Arc::new(Caller::of_worker(principal(owner), owner.host, Some(name)));
-        let task = self.task(&caller, released)?;
+        let task = adapt(self.task(&caller)?);
         self.node.start(caller, Request { job: Some(task), ..Request::default() }).await
-    }
-
-    /// Drops the replication slots of inputs that the job no longer has, because PostgreSQL would retain WAL for ever.
-    pub(super) async fn release(self, inputs: Vec<String>) {
-        let mut cause = String::new();
-        for _ in 0..RELEASES_MAX {
-            let attempt = async {
-                let (mut worker, mut said) = (self.start(inputs.clone()).await?, None);
-                while let Some(line) = worker.next().await {
-                    if let Some(Event::Retry(message) | Event::Error { message, .. }) = Event::parse(&line) {
-                        said = Some(message);
-                    }
-                }
-                worker.finish().await.map_err(|crash| said.unwrap_or(crash))
-            };
-            match timeout(SILENCE * SILENCES_MAX, attempt).await {
-                Ok(Ok(())) => return,
-                Ok(Err(failure)) => cause = failure,
-                Err(_) => "PostgreSQL does not respond".clone_into(&mut cause),
-            }
-            sleep(PAUSE_MAX).await;
-        }
-        tracing::error!(target: NODE, job = self.job.name, cause, "a replication slot stays, and retains WAL: drop it in PostgreSQL");
     }
 
     /// Runs one worker. Also returns whether it has committed any input.
     async fn attempt(&mut self) -> (End, bool) {
-        let worker = match self.start(Vec::new()).await {
+        let worker = match self.start(|task| task).await {
             Ok(worker) => worker,
             Err(cause) => return (End::Retry(cause), false),
         };
@@ -179,6 +159,8 @@ impl Runner {
                     | Event::Done { .. }
                     | Event::Notice(_)
                     | Event::Warning(_)
+                    | Event::Found(_)
+                    | Event::Ready {}
                     | Event::Schema(_)
                     | Event::Register { .. },
                 )
@@ -215,7 +197,7 @@ impl Runner {
         self.job.is_connector || !self.job.inputs.iter().all(|input| SqlJob::is_topic(input))
     }
 
-    fn task(&self, owner: &Caller, released: Vec<String>) -> Result<Task, String> {
+    fn task(&self, owner: &Caller) -> Result<Task, String> {
         let (view, job) = (self.node.view(), &self.job);
         let decrypt =
             |stored: &String| view.node.encryption.decrypt(&SqlJob::secrets_place(&job.name), stored);
@@ -234,7 +216,8 @@ impl Runner {
             allowed_targets: (self.has_connector() && self.may_connect(owner))
                 .then(|| config.allowed_targets.clone()),
             is_paused: job.is_paused,
-            released,
+            released: Vec::new(),
+            is_index: false,
         })
     }
 }

@@ -1,6 +1,8 @@
 //! The SQL workers of a node: a process for each job whose state topic it leads, and for each script that arrives by HTTP.
 
+mod indexes;
 mod job;
+mod release;
 mod script;
 mod socket;
 mod supervisor;

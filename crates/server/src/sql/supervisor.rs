@@ -1,13 +1,13 @@
 //! The thread that runs the jobs whose state topics this node leads. So jobs fail over, and move off a draining node, with those.
 
 use super::job::{Runner, end_transaction};
+use super::release::release;
 use super::worker::Node;
 use crate::router::End;
 use crate::thread;
 use base::PartitionIndex;
 use broker::View;
 use cluster::config::SqlJob;
-use jobs::Status;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -20,12 +20,15 @@ use tokio::task::JoinHandle;
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// The folder of the data directory with a local store for each state topic, by its id.
 const STORES: &str = "sql";
+/// The folder in that one with the indexes.
+const INDEXES: &str = "indexes";
 
 /// Starts the thread.
 pub(crate) fn start(node: Node, end: UnboundedSender<End>) -> std::io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let config = node.view().node.config.clone();
     let stores = std::path::absolute(Path::new(&config.log.dir).join(STORES))?;
+    runtime.spawn(super::indexes::serve(node.clone(), stores.join(INDEXES)));
     let supervisor = Supervisor {
         node,
         stores,
@@ -79,7 +82,6 @@ impl Supervisor {
         for (name, (old, task)) in self.running.extract_if(.., is_outdated).collect::<Vec<_>>() {
             task.abort();
             let _aborted = task.await;
-            self.node.shared.sql_jobs.remove(&name);
             let new = SqlJob::of(&view.image, &name);
             let is_kept = |input: &String| {
                 SqlJob::is_topic(input)
@@ -88,8 +90,11 @@ impl Supervisor {
                     })
             };
             let released: Vec<_> = old.inputs.iter().filter(|input| !is_kept(input)).cloned().collect();
+            if released.is_empty() || new.is_some() {
+                self.node.shared.sql_jobs.remove(&name);
+            }
             if !released.is_empty() {
-                tokio::spawn(self.runner(old).release(released));
+                tokio::spawn(release(self.runner(old), released));
             }
             if new.is_none_or(|job| job.state_topic(&view.image).is_none()) {
                 let node = self.node.clone();
@@ -109,8 +114,7 @@ impl Supervisor {
     }
 
     fn runner(&self, job: SqlJob) -> Runner {
-        let directory = self.stores.join(&job.state_topic_id);
-        Runner { node: self.node.clone(), job, directory, status: Status::default() }
+        Runner::new(self.node.clone(), job, &self.stores)
     }
 }
 

@@ -1,7 +1,7 @@
 //! The text of statements: cutting it from a script, and writing names and literals.
 
-use crate::connector::is_secret;
 use datafusion_sql::sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
+use input::sql_options::is_secret;
 
 /// What stands for a secret.
 const REDACTED: &str = "'******'";

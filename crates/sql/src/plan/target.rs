@@ -5,7 +5,7 @@ use super::physical::Query;
 use super::properties::Properties;
 use super::relation::declared_table;
 use super::step::{Action, Step};
-use crate::connector::{Connector, Format, is_secret};
+use crate::connector::{Connector, Format};
 use crate::functions::cast::cast;
 use crate::parser::{Definition, Origin, Relation, Write};
 use crate::{Error, Hidden, Result, Table, types};
@@ -14,6 +14,7 @@ use datafusion_common::ScalarValue;
 use datafusion_common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion_expr::{Expr, LogicalPlan, LogicalPlanBuilder, lit};
 use datafusion_sql::sqlparser::ast::Ident;
+use input::sql_options::is_secret;
 
 /// What identifies the rows that a job writes.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -48,6 +48,7 @@ pub mod envelope;
 pub mod expire_delegation_token;
 pub mod fetch;
 pub mod find_coordinator;
+pub mod find_sql_keys;
 pub mod get_telemetry_subscriptions;
 pub mod header;
 pub mod heartbeat;
@@ -186,6 +187,8 @@ pub mod messages {
     pub use super::fetch::FetchResponse;
     pub use super::find_coordinator::FindCoordinatorRequest;
     pub use super::find_coordinator::FindCoordinatorResponse;
+    pub use super::find_sql_keys::FindSqlKeysRequest;
+    pub use super::find_sql_keys::FindSqlKeysResponse;
     pub use super::get_telemetry_subscriptions::GetTelemetrySubscriptionsRequest;
     pub use super::get_telemetry_subscriptions::GetTelemetrySubscriptionsResponse;
     pub use super::heartbeat::HeartbeatRequest;
@@ -342,6 +345,7 @@ macro_rules! with_requests {
             describe_mirror_links, DescribeMirrorLinksRequest, DescribeMirrorLinksResponse;
             describe_scram_keys, DescribeScramKeysRequest, DescribeScramKeysResponse;
             describe_sql_jobs, DescribeSqlJobsRequest, DescribeSqlJobsResponse;
+            find_sql_keys, FindSqlKeysRequest, FindSqlKeysResponse;
             peer_form, PeerFormRequest, PeerFormResponse;
             peer_hello, PeerHelloRequest, PeerHelloResponse;
             peer_join, PeerJoinRequest, PeerJoinResponse;

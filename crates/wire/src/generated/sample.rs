@@ -2630,6 +2630,32 @@ mod find_coordinator {
     }
 }
 
+mod find_sql_keys {
+    use super::{Sample, Sampler};
+    use crate::find_sql_keys::*;
+    impl Sample for FindSqlKeysRequest {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { job: s.string(), keys: s.array(|s| s.string()), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for FindSqlKeysResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                throttle_time_ms: s.i32(),
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                records: s.array(|s| FoundSqlRecord::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for FoundSqlRecord {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { partition: s.i32(), offset: s.i64(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+}
+
 mod get_telemetry_subscriptions {
     use super::{Sample, Sampler};
     use crate::get_telemetry_subscriptions::*;

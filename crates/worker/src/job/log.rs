@@ -3,6 +3,7 @@
 //! Results, dead letters, changed state and the checkpoint are committed together, and only then written to the local store.
 //! A new worker first fences the old one, and then replays what the store lacks. After any failed commit the worker ends.
 
+use super::load::Load;
 use super::report::Reporter;
 use super::room;
 use super::store::{Mark, Place, Store};
@@ -16,9 +17,9 @@ use client::{
     ErrorCode, OffsetSpec, ProduceError, ProducerRecord, ProducerSettings, TransactionError,
     TransactionSettings, TransactionalProducer,
 };
+use datafusion_common::DataFusionError;
 use jobs::State;
 use jobs::protocol::Task;
-use std::collections::BTreeMap;
 
 /// The largest record: the `max.message.bytes` of state topics and dead-letter topics.
 pub(super) const RECORD_BYTES_MAX: usize = 16 << 20;
@@ -145,14 +146,16 @@ fn restore(
         Ok(Some(_)) | Err(_) => (place.replace(Some(store))?, Mark { offset: 0, millis: now }),
     };
     let mut records = Topic::range(cluster, topic, mark.offset..end)?;
+    let unusable = |error: DataFusionError| Stop::Retry(error.to_string());
+    let mut load = Load::new(&store, place.memory_bytes).map_err(unusable)?;
     while let Some(batch) = records.next()? {
         let Some(last) = batch.last() else { continue };
         mark.offset = last.offset + 1;
-        let latest: BTreeMap<Bytes, Option<Bytes>> = batch
-            .into_iter()
-            .filter_map(|record| Some((record.key.filter(|key| !key.is_empty())?, record.value)))
-            .collect();
-        store.write(latest, mark).map_err(|error| Stop::Retry(error.to_string()))?;
+        // Other keys are not those of a job.
+        let is_entry = |key: &Bytes| key.first().is_some_and(|first| *first < u8::MAX);
+        let changes =
+            batch.into_iter().filter_map(|record| Some((record.key.filter(is_entry)?, record.value)));
+        load.add(changes, mark).map_err(unusable)?;
         if reporter.is_due() {
             room::require(&store, task, cluster, reporter)?;
             reporter.send(
@@ -161,5 +164,6 @@ fn restore(
             )?;
         }
     }
+    load.flush().map_err(unusable)?;
     Ok(store)
 }

@@ -3,6 +3,8 @@
 mod avro;
 mod checkpoint;
 mod group;
+mod index;
+mod load;
 mod log;
 mod outbox;
 mod output;
@@ -49,6 +51,10 @@ pub(crate) fn run(task: &Task, cluster: &Cluster, parent: &Parent, memory_bytes:
         let mut released = job.inputs().filter(|table| task.released.contains(&table.topic));
         return released.try_for_each(|table| Capture::release(table, task));
     }
+    let place = Place { directory: task.directory.clone().into(), memory_bytes };
+    if task.is_index {
+        return index::run(&job, (task, &place), cluster, parent);
+    }
     let inputs: BTreeSet<String> = job.inputs().map(|table| table.topic.clone()).collect();
     let inputs = Vec::from_iter(inputs);
     let topic = (job.target.connector.is_topic() && !task.is_paused)
@@ -56,8 +62,7 @@ pub(crate) fn run(task: &Task, cluster: &Cluster, parent: &Parent, memory_bytes:
         .transpose()?;
     let batch_bytes =
         topic.as_ref().map_or(BATCH_BYTES, |topic| (topic.message_bytes_max / 2).min(BATCH_BYTES));
-    let (place, mut reporter) =
-        (Place { directory: task.directory.clone().into(), memory_bytes }, Reporter::new(parent));
+    let mut reporter = Reporter::new(parent);
     let log = Log::open(task, &place, cluster, batch_bytes, &mut reporter)?;
     let is_damaged = log.store.is_damaged.clone();
     let start = Start { task, cluster, definition, inputs, log, reporter };

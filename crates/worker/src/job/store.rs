@@ -6,7 +6,7 @@ use dataflow::Entry;
 use dataflow::encoding::{Reader, put_int};
 use datafusion_common::{DataFusionError, Result};
 use fjall::config::{PartitioningPolicy, PinningPolicy};
-use fjall::{Database, Keyspace, KeyspaceCreateOptions};
+use fjall::{Database, Keyspace, KeyspaceCreateOptions, Slice};
 use std::cell::Cell;
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -28,6 +28,14 @@ pub(super) struct Mark {
     pub(super) offset: i64,
     /// No record from that offset on was written before this time.
     pub(super) millis: i64,
+}
+
+impl Mark {
+    fn encode(self) -> Vec<u8> {
+        let mut value = Vec::new();
+        [self.offset, self.millis].into_iter().for_each(|number| put_int(&mut value, number));
+        value
+    }
 }
 
 #[derive(Clone)]
@@ -111,21 +119,40 @@ impl Store {
         changes: impl IntoIterator<Item = (B, Option<B>)>,
         mark: Mark,
     ) -> Result<()> {
-        let (mut batch, mut value) = (self.database.batch(), Vec::new());
+        let mut batch = self.database.batch();
         for (key, value) in changes {
             match value {
                 Some(value) => batch.insert(&self.entries, key.as_ref(), value.as_ref()),
                 None => batch.remove(&self.entries, key.as_ref()),
             }
         }
-        [mark.offset, mark.millis].into_iter().for_each(|number| put_int(&mut value, number));
-        batch.insert(&self.entries, MARK, value);
+        batch.insert(&self.entries, MARK, mark.encode());
         batch.commit().map_err(|error| self.failed(&error))?;
         // fjall's memtable has no limit while its thread compacts.
         while self.database.write_buffer_size() > BUFFERED_BYTES_MAX {
             clock::sleep(PAUSE);
         }
         Ok(())
+    }
+
+    /// Adds changes in the order of their keys as tables, all or none.
+    pub(super) fn ingest(
+        &self,
+        changes: impl Iterator<Item = (Slice, Option<Slice>)>,
+        mark: Mark,
+    ) -> Result<()> {
+        let ingest = || {
+            let mut tables = self.entries.start_ingestion()?;
+            for (key, value) in changes {
+                match value {
+                    Some(value) => tables.write(key, value)?,
+                    None => tables.write_tombstone(key)?,
+                }
+            }
+            tables.write(MARK, mark.encode())?;
+            tables.finish()
+        };
+        ingest().map_err(|error| self.failed(&error))
     }
 
     pub(super) fn bytes(&self) -> u64 {

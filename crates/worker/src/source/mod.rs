@@ -12,7 +12,7 @@ mod watch;
 pub(crate) use capture::{Capture, Stored};
 pub(crate) use file::File;
 pub(crate) use streams::{Progress, Streams};
-pub(crate) use topic::{Extent, Topic, stable_ends};
+pub(crate) use topic::{Extent, Topic, records_at, stable_ends};
 pub(crate) use upserts::Upserts;
 
 use crate::stop::Stop;

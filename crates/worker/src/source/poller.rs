@@ -38,14 +38,26 @@ pub(super) fn partition(topic: &str, partition: i32) -> TopicPartition {
 impl<'a> Poller<'a> {
     /// A broker holds a fetch for up to `fetch_wait` if it has no records.
     pub(super) fn new(cluster: &'a Cluster, fetch_wait: Span) -> Self {
+        Self::with(cluster, ConsumerSettings { fetch_wait, ..ConsumerSettings::new(Vec::new()) })
+    }
+
+    /// Fetches one batch at a time.
+    pub(super) fn of_single_batches(cluster: &'a Cluster) -> Self {
+        let fetch_wait = Span::ZERO;
+        Self::with(
+            cluster,
+            ConsumerSettings { fetch_wait, partition_bytes_max: 1, ..ConsumerSettings::new(Vec::new()) },
+        )
+    }
+
+    fn with(cluster: &'a Cluster, settings: ConsumerSettings) -> Self {
         let settings = ConsumerSettings {
             cluster: cluster.settings.clone(),
             isolation: Isolation::ReadCommitted,
             offset_reset: OffsetReset::None,
             fetch_bytes_max: FETCH_BYTES,
-            fetch_wait,
             decompressed_bytes_max: DECOMPRESSED_BYTES,
-            ..ConsumerSettings::new(Vec::new())
+            ..settings
         };
         let consumer = cluster.runtime.block_on(async { Consumer::new(settings) });
         Self {

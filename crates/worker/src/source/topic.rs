@@ -45,6 +45,32 @@ pub(crate) fn stable_ends(cluster: &Cluster, topic: &str) -> Result<Offsets, Sto
     Poller::new(cluster, FETCH_WAIT).stable_ends(topic, &partitions)
 }
 
+/// The records at some partitions and offsets. `None` if one of them no longer exists.
+pub(crate) fn records_at(
+    cluster: &Cluster,
+    topic: &str,
+    places: &[(i32, i64)],
+) -> Result<Option<Vec<Record>>, Stop> {
+    let (mut poller, mut records) = (None, Vec::new());
+    for &(index, offset) in places {
+        let poller = poller.get_or_insert_with(|| Poller::of_single_batches(cluster));
+        let (partition, seek) = (partition(topic, index), Seek::Offset(EndOffset(offset)));
+        poller.consumer.assign(&[(partition.clone(), seek)]);
+        poller.consumer.seek(&partition, seek);
+        let record = loop {
+            poller.batch_records = 1;
+            let record = poller.poll(POLL)?.into_iter().next();
+            poller.require_progress(topic)?;
+            if record.is_some() || poller.consumer.position(&partition).is_some_and(|at| at.0 > offset) {
+                break record.filter(|record| record.offset.0 == offset);
+            }
+        };
+        let Some(record) = record else { return Ok(None) };
+        records.push(record.into());
+    }
+    Ok(Some(records))
+}
+
 impl<'a> Topic<'a> {
     /// `None` if there is no such topic.
     pub(crate) fn open(cluster: &'a Cluster, name: &str, extent: Extent) -> Result<Option<Self>, Stop> {
@@ -89,6 +115,18 @@ impl<'a> Topic<'a> {
         self.poller.consumer.pause(&partition(&self.name, index), start >= end);
         self.open.extend((start < end).then_some((index, end)));
         self.ends.insert(index, end.max(start));
+    }
+
+    /// Continues to the present end, after the last one was reached.
+    pub(crate) fn extend(&mut self) -> Result<(), Stop> {
+        let latest = self.poller.cluster.offsets(&self.name, OffsetSpec::Latest)?;
+        if latest.len() != self.ends.len()
+            || latest.values().zip(self.ends.values()).any(|(new, old)| new < old)
+        {
+            return Err(Stop::Retry(format!("{} has new partitions, or was truncated", self.name)));
+        }
+        self.passes_left = (latest != self.ends).into();
+        Ok(())
     }
 
     /// Begins another pass over what was written during the last one, if the extent asks for it.

@@ -165,6 +165,7 @@ AlterSqlJob, Write on Topic: request 29
 AlterSqlJob, Alter on Cluster: request 31
 DescribeSqlJobs, Describe on Cluster: columns 0
 DescribeSqlJobs, Describe on Topic: nothing
+FindSqlKeys, Read on Topic: request 29
 ";
 
 #[test]

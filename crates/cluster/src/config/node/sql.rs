@@ -48,5 +48,5 @@ pub(in crate::config) const KEYS: &[ConfigKey] = &[
     row(MEMORY, Kind::Long, Some("536870912"), Valid::AtLeast(134_217_728), Update::ReadOnly, None, Effect::Used("The memory limit of each SQL job, and of each query that arrives by HTTP.")),
     row(TIMEOUT, Kind::Long, Some("600000"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("How long a SQL script that arrives by HTTP may run.")),
     row(STATE, Kind::Long, Some("21474836480"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("The size of a SQL job's local state at which the job fails.")),
-    row(WORKERS, Kind::Int, Some("32"), Valid::AtLeast(0), Update::ReadOnly, None, Effect::Used("The maximum number of SQL jobs that run on this node, and of queries that arrive by HTTP. Further jobs wait.")),
+    row(WORKERS, Kind::Int, Some("32"), Valid::AtLeast(0), Update::ReadOnly, None, Effect::Used("The maximum number of SQL jobs that run on this node, of indexes for lookups, and of queries that arrive by HTTP. Further jobs wait.")),
 ];

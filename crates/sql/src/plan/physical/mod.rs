@@ -1,5 +1,6 @@
 //! Turns a logical plan into the operators of a dataflow.
 
+mod lookup;
 mod stateful;
 
 use super::Planner;
@@ -8,6 +9,7 @@ use super::step::{Action, Step};
 use crate::functions::{arguments_of, clock::PROCTIME};
 use crate::session::Mode;
 use crate::{Connector, Error, Result, Table, types};
+use arrow::array::RecordBatch;
 use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use dataflow::{Dataflow, Edge, Limit, NodeId, Operator, Sort, Stateful, Stateless};
@@ -49,6 +51,8 @@ pub struct Source {
     pub is_timed: bool,
     /// What the query needs of its changes.
     pub reading: Reading,
+    /// The only primary keys of an upsert table that a query that ends needs, if its filter names them.
+    pub keys: Option<RecordBatch>,
 }
 
 /// What a query needs of the changes of a table.
@@ -142,7 +146,15 @@ impl Builder {
             (other, _) => return Err(Error::unsupported(other.display())),
         };
         let parent = Some(Edge(self.query.dataflow.add(operator, parent), 0));
-        inputs.into_iter().try_for_each(|input| self.add(input, parent, needs))
+        inputs.into_iter().try_for_each(|input| self.add(input, parent, needs))?;
+        if let LogicalPlan::Filter(filter) = plan
+            && self.mode != Mode::Follow
+            && needs.reading == Reading::Changes
+            && let Some((keys, source)) = lookup::keys(filter).zip(self.query.sources.last_mut())
+        {
+            source.keys = Some(keys);
+        }
+        Ok(())
     }
 
     fn stateless(&mut self, operator: Stateless, parent: Option<Edge>) -> Option<Edge> {
@@ -174,6 +186,7 @@ impl Builder {
             schema: nullable(plan.schema()),
             is_timed,
             reading,
+            keys: None,
         });
         Ok(())
     }

@@ -4,6 +4,7 @@ use super::requests::{Told, latest};
 use super::*;
 use wire::alter_sql_job::{AlterSqlJobRequest, AlterSqlJobResponse};
 use wire::describe_sql_jobs::DescribeSqlJobsRequest;
+use wire::find_sql_keys::FindSqlKeysRequest;
 
 fn job(is_connector: bool) -> AlterSqlJobRequest {
     AlterSqlJobRequest {
@@ -23,8 +24,7 @@ pub(super) fn alter(guarded: &mut Guarded) -> Told {
     latest(guarded, "request", &job(is_connector), |response| once(response.error_code))
 }
 
-/// A job of another user. For the need on its topic, the client cannot describe the cluster either.
-pub(super) fn describe(guarded: &mut Guarded) -> Told {
+fn create_as_another_user(guarded: &mut Guarded) {
     let alice = Caller {
         principal: Principal::user("alice"),
         ..Caller::new([10, 0, 0, 8].into(), "PLAINTEXT".into())
@@ -36,6 +36,19 @@ pub(super) fn describe(guarded: &mut Guarded) -> Told {
     let mut reader = Reader::new(guarded.node.reply::<EnvelopeRequest>(sent).unwrap().response_data.unwrap());
     wire::decode_response_head(&mut reader, ApiKey::AlterSqlJob, 0).unwrap();
     assert_eq!(AlterSqlJobResponse::decode(&mut reader, 0).unwrap().error_message, None);
+}
+
+pub(super) fn find_keys(guarded: &mut Guarded) -> Told {
+    let denied = core::mem::take(&mut *guarded.rules.denied.lock().unwrap());
+    create_as_another_user(guarded);
+    guarded.rules.deny(denied);
+    let request = FindSqlKeysRequest { job: "j".into(), ..Default::default() };
+    latest(guarded, "request", &request, |response| once(response.error_code))
+}
+
+/// For the need on its topic, the client cannot describe the cluster either.
+pub(super) fn describe(guarded: &mut Guarded) -> Told {
+    create_as_another_user(guarded);
     if guarded.need.right.1 == ResourceType::Topic {
         guarded.rules.deny([Right(Operation::Describe, ResourceType::Cluster)]);
     }

@@ -274,6 +274,7 @@ pub(super) const CASES: &[(ApiKey, Case)] = &[
     (ApiKey::CopyScramUsers, users::copy),
     (ApiKey::AlterSqlJob, jobs::alter),
     (ApiKey::DescribeSqlJobs, jobs::describe),
+    (ApiKey::FindSqlKeys, jobs::find_keys),
     (ApiKey::DescribeLogLines, |guarded| {
         let request = wire::describe_log_lines::DescribeLogLinesRequest::default();
         latest(guarded, "request", &request, |r| once(r.error_code))
