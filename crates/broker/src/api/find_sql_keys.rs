@@ -33,7 +33,7 @@ pub(super) fn handle(
     let refusal = match (admit(reactor, &raw, &request.job), reactor.shared.sql_jobs.indexes()) {
         (Ok(job), Some(indexes)) => {
             let keys = request.keys.iter().map(ToString::to_string).collect();
-            indexes(KeyLookup { job, keys, raw: raw.without_body() });
+            indexes(KeyLookup { job, keys, raw: raw.without_body(), encode: super::encode::<FindSqlKeys> });
             return Ok(());
         }
         (Ok(_), None) => ErrorCode::BrokerNotAvailable,

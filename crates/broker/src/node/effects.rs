@@ -185,6 +185,16 @@ impl Effects {
         self.mail.push((Owner::Reactor(id), Mail::Reactor(mail)));
     }
 
+    /// Responds to a lookup with partitions and offsets, or with the reason why there is no index.
+    pub fn respond_to_lookup(
+        &mut self,
+        lookup: super::sql_jobs::KeyLookup,
+        found: Result<Vec<(i32, i64)>, String>,
+    ) {
+        let (token, response) = lookup.response(found);
+        self.respond(token, response);
+    }
+
     /// Sends the response to a request, or closes its connection if there is none.
     pub(crate) fn respond(&mut self, token: Token, response: Result<EncodedFrame, impl std::fmt::Debug>) {
         match response {

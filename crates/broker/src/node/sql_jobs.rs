@@ -1,13 +1,11 @@
 //! What the broker and the server exchange about the SQL jobs that run on this node: their status, and lookups by key.
 
-use crate::node::effects::Effects;
-use crate::node::request::{EncodedFrame, RawRequest};
-use crate::protocol::frame::encode_response;
+use crate::node::request::{EncodedFrame, Malformed, RawRequest, Token};
 use cluster::config::SqlJob;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use wire::ErrorCode;
-use wire::find_sql_keys::{FindSqlKeysRequest, FindSqlKeysResponse, FoundSqlRecord};
+use wire::find_sql_keys::{FindSqlKeysResponse, FoundSqlRecord};
 
 type Indexes = Box<dyn Fn(KeyLookup) + Send + Sync>;
 
@@ -26,11 +24,15 @@ pub struct KeyLookup {
     /// The keys to find in the topic that it writes.
     pub keys: Vec<String>,
     pub(crate) raw: RawRequest,
+    pub(crate) encode: fn(&RawRequest, FindSqlKeysResponse) -> Result<bytes::Bytes, Malformed>,
 }
 
 impl KeyLookup {
-    /// Responds with partitions and offsets, or with the reason why there is no index.
-    pub fn respond(self, found: Result<Vec<(i32, i64)>, String>, fx: &mut Effects) {
+    /// The response with partitions and offsets, or with the reason why there is no index.
+    pub(crate) fn response(
+        self,
+        found: Result<Vec<(i32, i64)>, String>,
+    ) -> (Token, Result<EncodedFrame, Malformed>) {
         let record = |(partition, offset)| FoundSqlRecord { partition, offset, ..Default::default() };
         let (code, error_message, records) = match found {
             Ok(found) => (ErrorCode::None, None, found.into_iter().map(record).collect()),
@@ -38,10 +40,7 @@ impl KeyLookup {
         };
         let response =
             FindSqlKeysResponse { error_code: code.code(), error_message, records, ..Default::default() };
-        fx.respond(
-            self.raw.token,
-            encode_response::<FindSqlKeysRequest>(&self.raw, &response).map(EncodedFrame::bytes),
-        );
+        (self.raw.token, (self.encode)(&self.raw, response).map(EncodedFrame::bytes))
     }
 }
 

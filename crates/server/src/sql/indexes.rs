@@ -39,7 +39,7 @@ pub(super) async fn serve(node: Node, folder: PathBuf) {
         tokio::spawn(async move {
             let found = async { timeout(WAIT_MAX, asked?).await.ok().and_then(Result::ok).ok_or(BUSY)? };
             let mut effects = Effects::default();
-            lookup.respond(found.await, &mut effects);
+            effects.respond_to_lookup(lookup, found.await);
             effects.mail.into_iter().for_each(|(owner, mail)| router.mail(owner, mail));
         });
     }

@@ -1,13 +1,13 @@
 //! Fills a store with many changes.
 
-use super::store::{Mark, Store};
+use super::store::{Ingestion, Mark, Store};
 use bytes::Bytes;
 use datafusion_common::Result;
 use fjall::Slice;
 use std::collections::BTreeMap;
 
-/// The part of the memory limit that the changes of one table take.
-const MEMORY_SHARE: u64 = 6;
+/// The part of the memory limit that the changes of one table take. One is written while the next is collected.
+const MEMORY_SHARE: u64 = 8;
 /// What a change needs besides its bytes.
 const OVERHEAD_BYTES: usize = 96;
 
@@ -21,6 +21,7 @@ pub(super) struct Load<'a> {
     mark: Option<Mark>,
     bytes: usize,
     bytes_max: usize,
+    writing: Option<Ingestion>,
 }
 
 impl<'a> Load<'a> {
@@ -33,6 +34,7 @@ impl<'a> Load<'a> {
             mark: None,
             bytes: 0,
             bytes_max,
+            writing: None,
         })
     }
 
@@ -50,16 +52,27 @@ impl<'a> Load<'a> {
             self.changes.push((Slice::new(&key), value.as_deref().map(Slice::new)));
         }
         self.mark = Some(mark);
-        if self.bytes < self.bytes_max { Ok(()) } else { self.flush() }
+        if self.bytes < self.bytes_max { Ok(()) } else { self.begin_table() }
     }
 
+    /// Returns when the store has all changes.
     pub(super) fn flush(&mut self) -> Result<()> {
+        self.begin_table()?;
+        self.await_table()
+    }
+
+    fn await_table(&mut self) -> Result<()> {
+        self.writing.take().map_or(Ok(()), |ingestion| self.store.finish(ingestion))
+    }
+
+    fn begin_table(&mut self) -> Result<()> {
         let Some(mark) = self.mark.take() else { return Ok(()) };
         self.changes.reverse();
         self.changes.sort_by(|(one, _), (other, _)| one.cmp(other));
         self.changes.dedup_by(|(later, _), (first, _)| later == first);
-        self.bytes = 0;
-        self.store.ingest(self.changes.drain(..), mark)
+        self.await_table()?;
+        (self.bytes, self.writing) = (0, Some(self.store.ingest(std::mem::take(&mut self.changes), mark)?));
+        Ok(())
     }
 }
 

@@ -46,6 +46,9 @@ pub(super) struct Store {
     pub(super) is_damaged: Rc<Cell<bool>>,
 }
 
+/// Tables that a thread is writing.
+pub(super) struct Ingestion(std::thread::JoinHandle<fjall::Result<()>>);
+
 /// Where a store is, and how much memory it may use.
 pub(super) struct Place {
     pub(super) directory: PathBuf,
@@ -135,14 +138,11 @@ impl Store {
         Ok(())
     }
 
-    /// Adds changes in the order of their keys as tables, all or none.
-    pub(super) fn ingest(
-        &self,
-        changes: impl Iterator<Item = (Slice, Option<Slice>)>,
-        mark: Mark,
-    ) -> Result<()> {
-        let ingest = || {
-            let mut tables = self.entries.start_ingestion()?;
+    /// Begins to add changes in the order of their keys as tables, all or none.
+    pub(super) fn ingest(&self, changes: Vec<(Slice, Option<Slice>)>, mark: Mark) -> Result<Ingestion> {
+        let entries = self.entries.clone();
+        let ingest = move || {
+            let mut tables = entries.start_ingestion()?;
             for (key, value) in changes {
                 match value {
                     Some(value) => tables.write(key, value)?,
@@ -152,7 +152,11 @@ impl Store {
             tables.write(MARK, mark.encode())?;
             tables.finish()
         };
-        ingest().map_err(|error| self.failed(&error))
+        Ok(Ingestion(std::thread::Builder::new().name("ingest".to_owned()).spawn(ingest)?))
+    }
+
+    pub(super) fn finish(&self, Ingestion(thread): Ingestion) -> Result<()> {
+        thread.join().unwrap_or(Err(fjall::Error::Poisoned)).map_err(|error| self.failed(&error))
     }
 
     pub(super) fn bytes(&self) -> u64 {
