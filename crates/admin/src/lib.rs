@@ -6,10 +6,12 @@
 #![forbid(unsafe_code)]
 
 mod gateway;
+pub mod health;
 pub mod offset_reset;
 pub mod permissions;
 pub mod promotion;
 pub mod reassignment;
+pub mod tasks;
 pub mod throttle;
 pub mod transactions;
 

@@ -156,7 +156,10 @@ impl fmt::Display for BootError {
                 f,
                 "the data directory belongs to cluster {found}, and the settings name {wanted}: change or remove CLUSTER_ID (ottla.cluster.id), or use another directory"
             ),
-            Self::Metadata(error) => write!(f, "the metadata cannot be read: {error}"),
+            Self::Metadata(error) => write!(
+                f,
+                "the metadata cannot be read: {error}. `ottla storage verify DIR` names the damaged file and the remedy"
+            ),
             Self::Quorum(error) => write!(f, "the metadata log contradicts itself: {error}"),
             Self::Disk(error) => write!(f, "the data directory failed: {error}"),
             Self::Promised { cluster_id } => write!(

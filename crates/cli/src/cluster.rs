@@ -1,17 +1,20 @@
 //! `ottla cluster …`
 
+mod doctor;
 mod logs;
 mod upgrade;
 
-use crate::connect::{Connect, Done, block_on};
+use crate::connect::{Connect, Done, Failure, block_on};
 use crate::members::{Add, Drain, Remove};
 use crate::output::{Json, Output, list, show, table};
 use crate::throttle::Unthrottle;
+use admin::health::{Finding, Report, Severity};
 use clap::{Args, Subcommand};
 use client::core::PartitionMetadata;
 use client::{
     Admin, BrokerDescription, ClusterDescription, LogDir, QuorumDescription, QuorumMember, TopicDescription,
 };
+pub(crate) use doctor::Doctor;
 use logs::Logs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,7 +26,8 @@ const DISKS_MAX: Duration = Duration::from_secs(3);
 /// `ottla cluster …`
 #[derive(Debug, Subcommand)]
 pub(crate) enum Cluster {
-    /// Show the nodes, the controller quorum, and offline or under-replicated partitions.
+    /// Show the nodes, the controller quorum, and offline, damaged or under-replicated partitions. Exits with 4 if
+    /// the quorum is lost, a partition is offline, or a broker reports a fault.
     Info(Info),
     /// Show the latest log lines of the brokers.
     Logs(Logs),
@@ -67,12 +71,23 @@ impl Info {
         let admin = self.connect.admin()?;
         let cluster = admin.describe_cluster().await?;
         let topics = admin.describe_all_topics().await?;
+        let reports = doctor::reports(&admin, &cluster).await?;
+        let is_lost = reports.values().flat_map(Report::findings).any(Finding::is_lost_quorum);
         // Not every cluster has a quorum of its own, and one without a leader cannot tell of it.
-        let quorum = admin.describe_quorum().await.ok();
+        let quorum = if is_lost { None } else { Some(admin.describe_quorum().await) };
+        let is_silent = matches!(&quorum, Some(Err(error)) if error.code().is_retriable());
+        let mut responding = cluster.clone();
+        responding.brokers.retain(|broker| !matches!(reports.get(&broker.id), Some(Report::Silent(_))));
         let (bytes, levels) =
-            tokio::join!(bytes_on_disks(&admin, &cluster), Levels::read(&admin, &cluster, DISKS_MAX));
-        let picture = Picture { cluster, topics, quorum, bytes, levels };
-        show(self.output, || picture.text(), || picture.json())
+            tokio::join!(bytes_on_disks(&admin, &responding), Levels::read(&admin, &responding, DISKS_MAX));
+        let picture =
+            Picture { cluster, topics, quorum: quorum.and_then(Result::ok), bytes, levels, reports };
+        show(self.output, || picture.text(), || picture.json())?;
+        let has_fault = picture.findings().any(|finding| finding.severity == Severity::Fault);
+        if has_fault || is_silent || !picture.leaderless().is_empty() {
+            return Err(Failure::unhealthy("the cluster is not healthy; `ottla doctor` gives the remedies"));
+        }
+        Ok(())
     }
 }
 
@@ -96,6 +111,7 @@ struct Picture {
     quorum: Option<QuorumDescription>,
     bytes: BTreeMap<i32, i64>,
     levels: Levels,
+    reports: BTreeMap<i32, Report>,
 }
 
 /// A partition with the name of its topic.
@@ -105,7 +121,20 @@ impl Picture {
     /// The node that decides.
     fn controller(&self) -> Option<i32> {
         let leader = self.quorum.as_ref().and_then(|quorum| quorum.leader);
-        leader.or(self.cluster.controller)
+        leader.or(self.cluster.controller).filter(|_| !self.is_stale())
+    }
+
+    /// What the brokers report of themselves.
+    fn findings(&self) -> impl Iterator<Item = &Finding> {
+        self.reports
+            .values()
+            .filter(|report| matches!(report, Report::Findings(_)))
+            .flat_map(Report::findings)
+    }
+
+    /// Without a controller, the metadata shows no failure that has happened since.
+    fn is_stale(&self) -> bool {
+        self.findings().any(Finding::is_lost_quorum)
     }
 
     fn partitions(&self) -> impl Iterator<Item = Partition<'_>> {
@@ -140,6 +169,9 @@ impl Picture {
         let quorum = match (&self.quorum, self.controller()) {
             (Some(quorum), Some(id)) => format!("controller: node {id}, epoch {}", quorum.epoch),
             (Some(_), None) => "controller: none is elected".to_owned(),
+            (None, _) if self.is_stale() => {
+                "controller: none; the quorum is lost, and leaders and replicas are stale".to_owned()
+            }
             (None, _) => "controller: not known".to_owned(),
         };
         let columns = [
@@ -167,7 +199,8 @@ impl Picture {
                 text.push_str(&table(&columns, partitions.into_iter().map(partition_row)));
             }
         }
-        text
+        let findings: Vec<_> = self.findings().map(doctor::text).collect();
+        if findings.is_empty() { text } else { format!("{text}\n\n{}", findings.join("\n")) }
     }
 
     fn json(&self) -> Json {
@@ -183,6 +216,8 @@ impl Picture {
             ("leaderless", self.leaderless().into_iter().map(partition_json).collect()),
             ("upgrade_finalized", self.levels.is_finalized().into()),
             ("unfinalized_features", self.levels.unfinalized().into_iter().collect()),
+            ("stale", self.is_stale().into()),
+            ("findings", self.findings().map(doctor::json).collect()),
         ])
     }
 }
@@ -210,6 +245,10 @@ impl Node<'_> {
         }
     }
 
+    fn is_silent(&self) -> bool {
+        matches!(self.picture.reports.get(&self.id), Some(Report::Silent(_)))
+    }
+
     fn lag(&self) -> Option<i64> {
         let (_, member) = self.member()?;
         self.picture.quorum.as_ref()?.lag(member)
@@ -234,6 +273,7 @@ impl Node<'_> {
     fn row(&self) -> Vec<String> {
         let state = match self.broker {
             Some(broker) if broker.is_fenced => "fenced",
+            Some(_) if self.is_silent() => "no response",
             Some(_) => "serving",
             None => "no broker",
         };
@@ -344,6 +384,7 @@ mod tests {
             quorum: Some(quorum),
             bytes: BTreeMap::from([(1, 5)]),
             levels: Levels::default(),
+            reports: BTreeMap::new(),
         }
     }
 

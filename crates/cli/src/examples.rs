@@ -117,6 +117,10 @@ ottla cluster drain 3 --throttle 50M --wait
 ottla cluster remove 3 --wait
 ottla cluster unthrottle
 ottla cluster upgrade --finalize --dry-run
+ottla doctor
+ottla storage verify /var/lib/ottla
+ottla storage dump /var/lib/ottla orders-0 --from 1200
+ottla storage repair /var/lib/ottla --dry-run
 ottla completions bash > /etc/bash_completion.d/ottla
 ottla manual ~/.local/share/man/man1
 "#;

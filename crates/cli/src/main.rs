@@ -32,6 +32,7 @@ mod role;
 mod schema;
 mod secure;
 mod sql;
+mod storage;
 mod token;
 mod topic;
 mod txn;
@@ -125,6 +126,11 @@ enum Command {
     /// Inspect and manage the cluster.
     #[command(subcommand)]
     Cluster(cluster::Cluster),
+    /// Check a cluster, and print a remedy for each finding. Exits with 4 on a fault, and with 1 if a check could not be made.
+    Doctor(cluster::Doctor),
+    /// Verify, dump and repair the data directory of a stopped node.
+    #[command(subcommand)]
+    Storage(storage::Storage),
     /// Print a shell completion script.
     Completions(manual::Completions),
     /// Write a man page for each command.
@@ -181,6 +187,8 @@ impl Cli {
             Command::Profile(profile) => profile.run(),
             Command::Perf(perf) => perf.run(),
             Command::Cluster(cluster) => cluster.run(),
+            Command::Doctor(doctor) => doctor.run(),
+            Command::Storage(storage) => storage.run(),
             Command::Completions(completions) => completions.run(command()),
             Command::Manual(manual) => manual.run(command()),
         }

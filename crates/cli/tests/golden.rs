@@ -106,6 +106,8 @@ fn check_keys_of_cluster_info(node: &Node) {
         "leaderless",
         "upgrade_finalized",
         "unfinalized_features",
+        "stale",
+        "findings",
     ];
     assert_eq!(keys(&info), expected);
 }

@@ -4,6 +4,7 @@
 
 mod addresses;
 mod eventually;
+mod health;
 mod with_worker {
     mod failover;
 }
@@ -25,7 +26,7 @@ struct Nodes {
     told: Receiver<String>,
     brokers: String,
     pids: Vec<u32>,
-    _data: tempfile::TempDir,
+    data: tempfile::TempDir,
 }
 
 impl Nodes {
@@ -58,7 +59,7 @@ impl Nodes {
         let rows = output.by_ref().map_while(Result::ok).skip_while(|line| !line.starts_with("NODE"));
         let pid = |line: String| line.split_whitespace().nth(1).unwrap().parse().unwrap();
         let pids = rows.skip(1).take(3).map(pid).collect();
-        Self { process, output, told, brokers, pids, _data: data }
+        Self { process, output, told, brokers, pids, data }
     }
 
     /// What a command prints that must succeed.

@@ -2,6 +2,7 @@
 
 use admin::GatewayFailure;
 use base::{BrokerId, Now, Span};
+use broker::health::{Check, Finding};
 use broker::{Caller, Operation, ResourceType};
 use client::Transport;
 use cluster::Image;
@@ -31,6 +32,11 @@ pub trait Cluster: Clone + Send + Sync + 'static {
         servers: String,
         client_config: String,
     ) -> impl Future<Output = Result<(String, usize), String>> + Send;
+
+    /// What is wrong with this node.
+    fn findings(&self) -> Vec<(Check, Finding)> {
+        Vec::new()
+    }
 
     /// The latest metadata.
     fn image(&self) -> Arc<Image>;

@@ -12,6 +12,8 @@ use crate::session::Session;
 use base::{BrokerId, Instant, Span};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use broker::health::Check;
+use broker::{CLUSTER_NAME, Operation, ResourceType};
 use cluster::{Image, Topic};
 use serde_json::{Value, json};
 use std::collections::HashMap;
@@ -83,7 +85,9 @@ pub(crate) async fn health<C: Cluster>(session: &Session<C>) -> Result<Value, Pr
     let gone = image.brokers().filter(|broker| broker.fenced).map(|broker| broker.id);
     let gone: Vec<_> = gone.map(|id| (id, session.shared.changes.gone_since(id))).collect();
     let all = image.brokers().count();
-    let mut findings = of_partitions(partitions, &gone);
+    let mut findings = of_node(session);
+    let fault = findings.iter().find(|finding| finding.is_bad).map(|finding| finding.what.clone());
+    findings.extend(of_partitions(partitions, &gone));
     findings.extend(load.disks.iter().filter_map(|(id, disk)| of_disk(*id, *disk)));
     findings.extend(of_groups(&groups.all));
     // What is worst comes first. The pages of topics, groups and brokers have the rest.
@@ -104,12 +108,12 @@ pub(crate) async fn health<C: Cluster>(session: &Session<C>) -> Result<Value, Pr
     });
     let verdict = match (partitions.refusing, findings.is_empty()) {
         (0, true) => "healthy",
-        (0, false) => "degraded",
+        (0, false) if fault.is_none() => "degraded",
         _ => "bad",
     };
     Ok(json!({
         "verdict": verdict,
-        "says": says(partitions, gone.len(), all),
+        "says": fault.unwrap_or_else(|| says(partitions, gone.len(), all)),
         "findings": shown.collect::<Vec<_>>(),
         "counts": {
             "topics": topics.len(),
@@ -144,6 +148,29 @@ fn grouped(number: usize) -> String {
         text.push(digit);
     }
     text
+}
+
+/// The findings of the node that serves the console. The disks of all brokers have findings of their own.
+fn of_node<C: Cluster>(session: &Session<C>) -> Vec<Finding> {
+    let (id, mut all) = (session.cluster.node(), session.cluster.findings());
+    all.retain(|(check, finding)| *check != Check::Disk || finding.is_fault);
+    if !all.is_empty() && !session.may(Operation::Describe, ResourceType::Cluster, CLUSTER_NAME) {
+        return Vec::new();
+    }
+    let shown = |(check, finding): (Check, broker::health::Finding)| Finding {
+        is_bad: finding.is_fault,
+        kind: "node",
+        what: match check {
+            Check::Quorum => "The controller quorum is lost, so this page is stale".to_owned(),
+            Check::Damage | Check::Disk | Check::Files | Check::Certificates | Check::Settings => {
+                format!("Broker {id}: {}", finding.what)
+            }
+        },
+        why: if check == Check::Quorum { finding.to_string() } else { finding.remedy },
+        go: format!("/ui/brokers?at={id}"),
+        since: None,
+    };
+    all.into_iter().map(shown).collect()
 }
 
 fn of_partitions(partitions: Partitions, gone: &[(BrokerId, Option<i64>)]) -> Vec<Finding> {

@@ -16,6 +16,7 @@ mod names;
 pub mod producer;
 mod scan;
 mod segment;
+pub mod stopped;
 pub mod text;
 
 pub use aborted::AbortedTransaction;

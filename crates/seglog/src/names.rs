@@ -24,10 +24,16 @@ pub(crate) const FENCED: &str = "fenced";
 /// Format of the directory.
 pub(crate) const FORMAT: &str = "ottla-format";
 
+/// Has the bytes that a repair has set aside, in a directory for each partition.
+pub(crate) const DAMAGED: &str = "damaged";
+
 /// Identity of a partition directory, as Kafka names it.
 pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
 /// Where leader epochs begin, as Kafka names it.
 pub(crate) const LEADER_EPOCHS: &str = "leader-epoch-checkpoint";
+
+/// Kafka's name for the metadata log.
+pub(crate) const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// Longest topic name that Kafka allows.
 const TOPIC_BYTES_MAX: usize = 249;

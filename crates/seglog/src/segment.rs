@@ -124,14 +124,16 @@ impl Segment {
         }
     }
 
-    /// Prepares for an append that ends at `end`.
-    pub(crate) fn reserve(&mut self, end: u64) {
+    /// Prepares for an append that ends at `end`, if the disk has room for the bytes ahead.
+    pub(crate) fn reserve(&mut self, end: u64, has_room: impl FnOnce(u64) -> bool) {
         if end <= self.reserved || self.size < RESERVE_FROM {
             return;
         }
         let ahead = (self.size / 4).min(RESERVE_MAX);
-        self.file.reserve(self.size, end - self.size + ahead);
-        self.reserved = end + ahead;
+        if has_room(ahead) {
+            self.file.reserve(self.size, end - self.size + ahead);
+            self.reserved = end + ahead;
+        }
     }
 
     /// The segment will not grow any more.

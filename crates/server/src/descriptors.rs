@@ -1,7 +1,10 @@
 //! Open files: how many this process may have, how they are divided, and a warning before they run out.
 
+use broker::Shared;
+use broker::health::{Check, Finding};
 use broker::loggers::NODE;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Descriptors that are neither files of logs nor connections of clients: listeners, threads, links to other nodes.
@@ -69,19 +72,19 @@ pub(crate) fn open_max() -> u64 {
 }
 
 /// Warns when four fifths of the descriptors are in use, once until it is less than two thirds.
-pub(crate) async fn watch() {
+pub(crate) async fn watch(shared: Arc<Shared>) {
     let mut is_high = false;
     loop {
-        tokio::time::sleep(COUNT_EVERY).await;
         let (open, max) = (count_open(), open_max());
         let was_high = is_high;
         is_high = is_close(open, max, was_high);
-        if is_high && !was_high {
-            tracing::warn!(
-                target: NODE,
-                "{open} of {max} possible files are open: raise the limit (LimitNOFILE= in the systemd unit, ulimit -n)"
-            );
-        }
+        let finding = is_high.then(|| {
+            let remedy = "Raise the limit (LimitNOFILE= in the systemd unit, ulimit -n)";
+            Finding::warning(format!("{open} of {max} possible files are open"), remedy)
+        });
+        finding.iter().filter(|_| !was_high).for_each(|finding| tracing::warn!(target: NODE, "{finding}"));
+        shared.health.set(Check::Files, finding);
+        tokio::time::sleep(COUNT_EVERY).await;
     }
 }
 

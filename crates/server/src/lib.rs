@@ -29,6 +29,7 @@ mod router;
 mod run;
 pub mod settings;
 mod sql;
+pub mod stopped;
 mod thread;
 mod tls_files;
 mod transport;

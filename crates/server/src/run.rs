@@ -112,15 +112,13 @@ pub fn run(options: Options) -> Result<(), ServerError> {
         let mut lifecycle = Lifecycle { end: end_box, signals: Signals::catch().map_err(failed)? };
         let Some(booted) = process.open_directory(&boot, &mut lifecycle).await? else { return Ok(()) };
         booted.shared.loggers.start(logging.levels, Box::new(logging.filter), logging.recent);
-        let shared = booted.shared.clone();
+        booted.shared.keep_disk_reserve();
         let node = Running::start(*booted, &process)?;
         let encrypted = process.listening.iter().filter_map(|listening| listening.tls.clone());
         let encrypted: Vec<_> = encrypted.chain(http_tls).collect();
         process.http.show(node.http_state(encrypted.clone()));
         let mut accepting = JoinSet::new();
-        accepting.spawn(descriptors::watch());
-        accepting.spawn(disk_space::watch(shared));
-        accepting.spawn(tls_files::watch(encrypted.clone(), node.view.clone(), process.clock));
+        node.watch_resources(encrypted.clone(), &mut accepting);
         process.issuers.watch(&mut accepting);
         if let Some(key_file) = process.key_file.clone() {
             accepting.spawn(key_file.watch());
@@ -428,6 +426,13 @@ struct Running {
 }
 
 impl Running {
+    /// Keeps the findings about files, the disk and certificates current, and reloads the certificates.
+    fn watch_resources(&self, encrypted: Vec<Arc<ListenerTls>>, tasks: &mut JoinSet<()>) {
+        tasks.spawn(descriptors::watch(self.shared.clone()));
+        tasks.spawn(disk_space::watch(self.shared.clone()));
+        tasks.spawn(tls_files::watch(encrypted, self.view.clone(), self.shared.clone(), self.clock));
+    }
+
     fn start(booted: Booted, process: &Process) -> Result<Self, ServerError> {
         let Booted { shared, reactors, metadata, others, latest_view } = booted;
         let (clock, end) = (process.clock, process.end.clone());

@@ -5,6 +5,7 @@ use crate::clock::Clock;
 use auth::Secret;
 use base::Timestamp;
 use broker::View;
+use broker::health::{Check, Finding};
 use cluster::config::{ClientCertificates, NodeIdentities, StoreConfig, TlsConfig};
 use rustls::{ClientConfig, ServerConfig};
 use std::fs::Metadata;
@@ -121,30 +122,40 @@ impl ListenerTls {
         Ok(())
     }
 
-    /// Warns if the certificate expires soon.
-    fn warn(&self, now: Timestamp) {
-        let Some(expires) = self.expires() else { return };
-        let listener = &self.listener;
-        let days = (expires - now.0 / 1_000).div_euclid(24 * 3_600);
-        if days < 0 {
-            tracing::error!(target: broker::loggers::NETWORK, listener, "the certificate has expired: clients refuse it. {RENEW}");
-        } else if days < WARN_DAYS {
-            tracing::warn!(target: broker::loggers::NETWORK, listener, days, "the certificate expires soon. {RENEW}");
+    /// A finding if the certificate has expired, or expires soon.
+    fn expiry(&self, now: Timestamp) -> Option<Finding> {
+        let days = (self.expires()? - now.0 / 1_000).div_euclid(24 * 3_600);
+        let subject = format!("The certificate of the listener {}", self.listener);
+        match days {
+            ..0 => Some(Finding::fault(format!("{subject} has expired: clients refuse it"), RENEW)),
+            0..WARN_DAYS => Some(Finding::warning(format!("{subject} expires soon, in {days} days"), RENEW)),
+            WARN_DAYS.. => None,
         }
     }
 }
 
 /// Keeps the configurations of listeners up to date.
-pub(crate) async fn watch(listeners: Vec<Arc<ListenerTls>>, view: Arc<Mutex<Arc<View>>>, clock: Clock) {
+pub(crate) async fn watch(
+    listeners: Vec<Arc<ListenerTls>>,
+    view: Arc<Mutex<Arc<View>>>,
+    shared: Arc<broker::Shared>,
+    clock: Clock,
+) {
     const CHECKS_PER_DAY: u64 = 24 * 3_600 / CHECK_EVERY.as_secs();
     for check in 0_u64.. {
         for listener in &listeners {
-            if check.is_multiple_of(CHECKS_PER_DAY) {
-                listener.warn(clock.now().wall);
-            }
             let view = view.lock().unwrap_or_else(PoisonError::into_inner).clone();
             listener.refresh(&view);
         }
+        let findings: Vec<_> =
+            listeners.iter().filter_map(|listener| listener.expiry(clock.now().wall)).collect();
+        for finding in findings.iter().filter(|_| check.is_multiple_of(CHECKS_PER_DAY)) {
+            match finding.is_fault {
+                true => tracing::error!(target: broker::loggers::NETWORK, "{finding}"),
+                false => tracing::warn!(target: broker::loggers::NETWORK, "{finding}"),
+            }
+        }
+        shared.health.set(Check::Certificates, findings);
         if listeners.is_empty() {
             return;
         }

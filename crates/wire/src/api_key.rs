@@ -147,6 +147,7 @@ api_keys! {
         AlterSqlJob = 20012;
         DescribeSqlJobs = 20013;
         FindSqlKeys = 20014;
+        DescribeHealth = 20015;
     }
 }
 

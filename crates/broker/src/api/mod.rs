@@ -34,6 +34,7 @@ mod describe_cluster;
 mod describe_configs;
 mod describe_delegation_token;
 mod describe_groups;
+mod describe_health;
 mod describe_log_dirs;
 mod describe_log_lines;
 mod describe_mirror_links;
@@ -209,6 +210,7 @@ pub const TABLE: &[Entry] = &[
     controller::<alter_sql_job::AlterSqlJob>(),
     view::<describe_sql_jobs::DescribeSqlJobs>(),
     reactor::<find_sql_keys::FindSqlKeys>(find_sql_keys::handle),
+    view::<describe_health::DescribeHealth>(),
 ];
 
 /// APIs between nodes, by key. They are not in ApiVersions responses.

@@ -190,6 +190,7 @@ impl Metadata {
         self.drive(now, fx);
         self.serve_polls(now, fx);
         self.note_readiness();
+        self.watch_quorum(now, fx);
         self.retry_when_due(now, fx);
     }
 

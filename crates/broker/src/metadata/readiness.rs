@@ -2,16 +2,24 @@
 
 use super::Metadata;
 use crate::node::effects::{Effects, Level};
+use crate::node::health::{Check, Finding};
 use crate::node::routes::address_at_level;
+use base::{Instant, Now, Span};
 use cluster::config::INTER_BROKER_LEVEL;
 use cluster::controller::{FEATURES, OTTLA_VERSION};
 use std::sync::PoisonError;
+
+/// An election takes less than this.
+const ELECTION_MAX: Span = Span::from_secs(5);
 
 /// The warnings that are in the log already.
 #[derive(Debug, Default)]
 pub(super) struct Warned {
     of_growth: bool,
     of_replication: Option<String>,
+    /// Since when this node has served without a controller.
+    alone_since: Option<Instant>,
+    of_quorum: Option<Finding>,
 }
 
 impl Metadata {
@@ -22,23 +30,48 @@ impl Metadata {
         }
     }
 
+    /// Reports a serving node whose metadata can no longer change.
+    pub(super) fn watch_quorum(&mut self, now: Now, fx: &mut Effects) {
+        let is_alone = self.is_serving() && !self.has_controller();
+        self.warned.alone_since = is_alone.then(|| self.warned.alone_since.unwrap_or(now.mono));
+        let is_lost = self.warned.alone_since.is_some_and(|since| now.mono.since(since) >= ELECTION_MAX);
+        let finding = is_lost.then(|| {
+            let what = format!("The quorum is lost, so metadata is stale and no leader can be elected: this node waits for {}", self.awaited_controller());
+            Finding::fault(what, "Start the missing voters, or restore the network to them")
+        });
+        if finding != self.warned.of_quorum {
+            match &finding {
+                Some(finding) => fx.log(Level::Error, finding.to_string()),
+                None => fx.log(Level::Info, "The quorum has a controller again"),
+            }
+            self.shared.health.set(Check::Quorum, finding.clone());
+            self.warned.of_quorum = finding;
+        }
+    }
+
+    fn has_controller(&self) -> bool {
+        self.controller.is_active() || self.controller_node().is_some_and(|node| self.peers.links.is_up(node))
+    }
+
+    fn awaited_controller(&self) -> String {
+        let links = &self.peers.links;
+        let down = links.targets().filter(|node| !links.is_up(*node));
+        let down: Vec<String> = down.map(|node| format!("node {node} at {}", links.describe(node))).collect();
+        if down.is_empty() {
+            return "a controller to be elected and to reach this node".to_owned();
+        }
+        format!(
+            "a controller, which needs a majority of the voters; there is no connection to {}",
+            down.join(", ")
+        )
+    }
+
     /// What keeps this node from serving.
     pub(crate) fn waits_for(&self) -> String {
-        let links = &self.peers.links;
         if self.full.is_some() {
             "disk space for the metadata log".to_owned()
-        } else if !self.controller.is_active() && self.controller_node().is_none_or(|node| !links.is_up(node))
-        {
-            let down: Vec<String> =
-                links.targets().filter(|node| !links.is_up(*node)).map(|node| links.describe(node)).collect();
-            if down.is_empty() {
-                "a controller to be elected and to reach this node".to_owned()
-            } else {
-                format!(
-                    "a controller, which needs a majority of the voters; there is no connection to {}",
-                    down.join(", ")
-                )
-            }
+        } else if !self.has_controller() {
+            self.awaited_controller()
         } else if self.handover.is_opening() {
             "its partitions to be opened".to_owned()
         } else if self.lifecycle.epoch().is_none() {

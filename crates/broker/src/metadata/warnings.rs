@@ -2,10 +2,13 @@
 
 use super::Metadata;
 use crate::node::effects::{Effects, Level};
+use crate::node::health::{Check, Finding};
 use base::BrokerId;
 use cluster::config::{ResourceKind, why_ineffective};
 use cluster::{Delta, Image, Record, Resource};
 use std::collections::BTreeMap;
+
+const SAME_VALUE: &str = "Give all brokers the same value; docs/config.md says which one holds until then";
 
 impl Metadata {
     /// Reports the settings with which this node begins to serve.
@@ -13,6 +16,7 @@ impl Metadata {
         let empty = Image::new(self.committed.cluster_id);
         self.warn_of_ineffective(&empty, self.committed.configs().map(|(resource, _)| resource), fx);
         self.warn_of_disagreement(&empty, self.committed.brokers().map(|broker| broker.id), fx);
+        self.note_disagreement();
     }
 
     /// Reports what has changed since the last view.
@@ -22,7 +26,11 @@ impl Metadata {
         }
         let before = &self.view.image;
         self.warn_of_ineffective(before, delta.configs.iter(), fx);
-        if delta.configs.iter().any(|resource| resource.kind == ResourceKind::Broker) {
+        let has_broker_configs = delta.configs.iter().any(|resource| resource.kind == ResourceKind::Broker);
+        if has_broker_configs || !delta.brokers.is_empty() {
+            self.note_disagreement();
+        }
+        if has_broker_configs {
             self.warn_of_disagreement(before, self.committed.brokers().map(|broker| broker.id), fx);
         } else {
             let settings = |image: &Image, id| image.broker(id).and_then(|broker| broker.settings.clone());
@@ -54,6 +62,17 @@ impl Metadata {
         }
     }
 
+    /// Publishes the differences from the first later broker that has any, so that a pair is reported once.
+    fn note_disagreement(&self) {
+        let (own, fixed) = (self.node.config.node_id, &self.node.fixed);
+        let others = self.committed.brokers().filter(|other| other.id > own && self.node.config.roles.broker);
+        let mut found = others.map(|other| self.committed.disagreements(own, fixed, other.id));
+        let first = found.find(|sentences| !sentences.is_empty()).unwrap_or_default();
+        self.shared
+            .health
+            .set(Check::Settings, first.into_iter().map(|what| Finding::warning(what, SAME_VALUE)));
+    }
+
     /// Logs the new differences from the first broker that has any.
     fn warn_of_disagreement(&self, before: &Image, others: impl Iterator<Item = BrokerId>, fx: &mut Effects) {
         let (own, fixed) = (self.node.config.node_id, &self.node.fixed);
@@ -61,9 +80,7 @@ impl Metadata {
             let mut found = self.committed.disagreements(own, fixed, other);
             found.retain(|sentence| !before.disagreements(own, fixed, other).contains(sentence));
             if !found.is_empty() {
-                let remedy =
-                    "Give all brokers the same value; docs/config.md says which one holds until then";
-                return fx.log(Level::Warn, format!("{}. {remedy}", found.join("; ")));
+                return fx.log(Level::Warn, format!("{}. {SAME_VALUE}", found.join("; ")));
             }
         }
     }

@@ -8,6 +8,7 @@ pub(crate) mod connected;
 pub(crate) mod departures;
 pub(crate) mod effects;
 pub(crate) mod failed_logins;
+pub mod health;
 pub(crate) mod identity;
 pub(crate) mod job;
 pub(crate) mod key_stores;

@@ -3,6 +3,7 @@
 //! Entry `index` lies at offset `index − 1`, one batch per entry, its term as the batch's leader epoch.
 
 mod files;
+pub(crate) mod stopped;
 
 use base::{EndOffset, LeaderEpoch, Now, PartitionIndex, Span, TopicId, Uuid, hit, planted};
 use bytes::Bytes;
@@ -124,14 +125,14 @@ impl RaftStore {
         seed: u64,
         now: Now,
     ) -> Result<Stored, StoreError> {
-        let state = match read_state(dir)? {
+        let state = match read_state(&**dir.disk())? {
             Some(state) => state,
             None => {
                 let own = RaftId::of(directory);
                 found(dir, cluster_id, own, Membership::of_voters([own]))?
             }
         };
-        let (image, snapshot) = read_snapshot(dir)?;
+        let (image, snapshot) = read_snapshot(&**dir.disk())?;
         let name = PartitionName::new(METADATA_TOPIC, PartitionIndex(0))
             .ok_or(StoreError::Damaged(METADATA_TOPIC))?;
         let mut log = Log::create(dir, &name, TOPIC_ID, log_config(), now).map_err(StoreError::Open)?;
@@ -231,7 +232,7 @@ impl RaftStore {
             hit!(own_snapshot_outdated);
             return Ok(point);
         }
-        let point = write_snapshot(&self.dir, image, point)?;
+        let point = write_snapshot(&**self.dir.disk(), image, point)?;
         inner.snapshot = point.index;
         let covered = match planted!(E2) {
             true => inner.log.end(),
@@ -259,7 +260,7 @@ impl Inner {
             return Err(StoreError::Scan(format!("the snapshot up to {} was not fetched", point.index)));
         };
         hit!(snapshot_installed);
-        files::write_snapshot_file(dir, &fetched.file)?;
+        files::write_snapshot_file(&**dir.disk(), &fetched.file)?;
         self.snapshot = point.index;
         let after = EndOffset(offset_of(point.index).0 + 1);
         self.log.start_over_at(after, Now::default()).map_err(StoreError::Open)?;
@@ -277,7 +278,7 @@ impl Inner {
 
 /// True if the directory is a member's.
 pub(crate) fn is_member(dir: &LogDir) -> Result<bool, StoreError> {
-    Ok(read_state(dir)?.is_some())
+    Ok(read_state(&**dir.disk())?.is_some())
 }
 
 /// Creates a cluster: first a snapshot without metadata that names the founders, then the file that makes the directory
@@ -307,7 +308,7 @@ pub(crate) fn become_member(dir: &LogDir, cluster_id: Uuid, own: RaftId) -> Resu
 fn begin(dir: &LogDir, cluster_id: Uuid, point: SnapshotPoint, state: State) -> Result<State, StoreError> {
     let mut image = Image::new(cluster_id);
     (image.index, image.term) = (point.index, point.term);
-    write_snapshot(dir, &image, point)?;
+    write_snapshot(&**dir.disk(), &image, point)?;
     write_state(dir, &state)?;
     Ok(state)
 }

@@ -3,6 +3,7 @@
 use crate::node::connected::Connected;
 use crate::node::effects::Effects;
 use crate::node::failed_logins::FailedLogins;
+use crate::node::health::Health;
 use crate::node::job::JobDone;
 use crate::node::known_schemas::KnownSchemas;
 use crate::node::latency::Latencies;
@@ -50,6 +51,8 @@ pub struct Shared {
     pub sql_jobs: JobStatuses,
     /// The metrics that clients have pushed.
     pub telemetry: Telemetry,
+    /// What is wrong with the node.
+    pub health: Health,
     /// What the node waits for, until it serves.
     pub waits_for: Mutex<String>,
 }
@@ -85,6 +88,7 @@ impl Shared {
             mirrors: MirrorLinks::default(),
             sql_jobs: JobStatuses::default(),
             telemetry: Telemetry::new(rng),
+            health: Health::default(),
             waits_for: Mutex::default(),
         }
     }
@@ -93,6 +97,11 @@ impl Shared {
     #[must_use]
     pub fn disk_space(&self) -> Option<(u64, u64)> {
         self.disk.space().ok().map(|space| (space.free, space.total))
+    }
+
+    /// From now on, records leave a part of the file system free.
+    pub fn keep_disk_reserve(&self) {
+        self.data_dir.log_dir().keep_reserve();
     }
 
     /// True if the data directory was closed properly by the last process.

@@ -4,6 +4,7 @@ use super::access::Access;
 use super::{Malformed, Need, Operation, ResourceType, commands, refused};
 use crate::node::audit;
 use crate::node::caller::Caller;
+use crate::node::health::Health;
 use crate::node::loggers::Loggers;
 use crate::node::mirrors::MirrorLinks;
 use crate::node::owner::Owner;
@@ -33,6 +34,7 @@ pub(crate) struct ViewContext<'a> {
     pub(crate) mirrors: &'a MirrorLinks,
     pub(crate) sql_jobs: &'a JobStatuses,
     pub(crate) telemetry: &'a Telemetry,
+    pub(crate) health: &'a Health,
     /// The client that sent the request.
     pub(crate) caller: &'a Caller,
     /// True if the controller has already replied for this request.
@@ -45,7 +47,7 @@ pub(crate) struct ViewContext<'a> {
 impl<'a> ViewContext<'a> {
     /// The context of a new request for which the controller is not needed.
     pub(crate) fn new(view: &'a View, shared: &'a Shared, caller: &'a Caller, now: Instant) -> Self {
-        let Shared { producer_ids, disk, loggers, quotas, mirrors, sql_jobs, telemetry, .. } = shared;
+        let Shared { producer_ids, disk, loggers, quotas, mirrors, sql_jobs, telemetry, health, .. } = shared;
         Self {
             view,
             producer_ids,
@@ -55,6 +57,7 @@ impl<'a> ViewContext<'a> {
             mirrors,
             sql_jobs,
             telemetry,
+            health,
             caller,
             controller_replied: true,
             now,

@@ -73,6 +73,7 @@ impl OwnerLoop for Storage {
             }
         }
         self.report_damage(now, fx);
+        self.publish_damage();
         self.open_when_due(now, fx);
         self.run_postponed(now, fx);
         // Until then, topics may have settings that were replaced long ago, and that keep fewer records.

@@ -5,13 +5,14 @@
 use super::partitions::Remaining;
 use super::{FULL_RETRY, Storage, partitions};
 use crate::node::effects::{Effects, Level};
+use crate::node::health::{Check, Finding};
 use crate::node::job::Job;
 use crate::node::mail::MetadataMail;
 use crate::node::owner::Owner;
 use crate::node::view::{Replicas, ViewChanges};
 use base::{BrokerId, Instant, Now, PartitionIndex, Span, TopicId, Uuid, hit};
 use cluster::Image;
-use cluster::controller::{Assignment, Command, Refusal, Reply};
+use cluster::controller::{Assignment, Command, Reply};
 use replica::Replica;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -32,6 +33,8 @@ pub(super) struct Damage {
     unrecoverable: BTreeSet<Key>,
     /// The partitions in the current report.
     reported: Vec<Key>,
+    /// `partitions` and `unrecoverable`, as the node's health has them.
+    published: [BTreeSet<Key>; 2],
     /// When the next report is sent at the earliest.
     from: Instant,
 }
@@ -126,22 +129,49 @@ impl Storage {
             let Err(refusal) = outcome else { continue };
             if self.damage.unrecoverable.insert(key) {
                 hit!(damage_without_another_copy);
-                let name = self.image.topic_by_id(key.0).map_or("a deleted topic", |topic| &topic.name);
-                fx.log(
-                    Level::Error,
-                    format!("{name}-{} is damaged and not replaced: {}", key.1, why(refusal)),
-                );
+                let why = match refusal.code == ErrorCode::EligibleLeadersNotAvailable {
+                    true => format!(
+                        "no other broker is known to have all of its committed records. {}",
+                        self.remedy()
+                    ),
+                    false => refusal.message.clone(),
+                };
+                fx.log(Level::Error, format!("{} is damaged and not replaced: {why}", self.name_of(key)));
             }
         }
         fx.wake(self.damage.from);
     }
-}
 
-fn why(refusal: &Refusal) -> &str {
-    if refusal.code == ErrorCode::EligibleLeadersNotAvailable {
-        "no other broker is known to have all of its committed records. Restore its directory from a backup, or accept the loss of records \
-         by an unclean election"
-    } else {
-        &refusal.message
+    /// Makes the damaged partitions findings of the node's health.
+    pub(super) fn publish_damage(&mut self) {
+        let Damage { partitions, unrecoverable, published, .. } = &mut self.damage;
+        if [&*partitions, &*unrecoverable] == published.each_ref() {
+            return;
+        }
+        *published = [partitions.clone(), unrecoverable.clone()];
+        let finding = |key: &Key| match (self.name_of(*key), self.damage.unrecoverable.contains(key)) {
+            (name, true) => Finding::fault(
+                format!(
+                    "{name} is damaged, and no other replica is known to have all of its committed records"
+                ),
+                self.remedy(),
+            ),
+            (name, false) => Finding::warning(
+                format!("{name} is damaged, and waits to be copied from another replica"),
+                "Check the disk",
+            ),
+        };
+        self.shared.health.set(Check::Damage, self.damage.partitions.iter().map(finding));
+    }
+
+    fn name_of(&self, (topic, index): Key) -> String {
+        format!("{}-{index}", self.image.topic_by_id(topic).map_or("a deleted topic", |topic| &topic.name))
+    }
+
+    fn remedy(&self) -> String {
+        format!(
+            "Start any broker that has another replica. Otherwise stop this node, and run `ottla storage repair {}`",
+            self.node.directory
+        )
     }
 }

@@ -1,6 +1,7 @@
 //! Writing the copy: batch by batch, whole, thinned, emptied or not at all.
 
 use super::{CompactError, CompactionJob, Findings};
+use crate::dir::Priority;
 use crate::disk::{DiskError, OpenMode};
 use crate::index::{SegmentIndex, relative};
 use crate::log::{RecordCodec, read_batch, read_records};
@@ -249,6 +250,7 @@ impl<'j> Rewriter<'j> {
     /// Writes the buffer so that it ends at `end`.
     fn write_out_to(&mut self, end: u64) -> Result<(), DiskError> {
         let at = end - self.buffer.len() as u64;
+        self.job.dir.admit(&self.job.path, self.buffer.len() as u64, Priority::Records)?;
         self.segment.file.write_at(&mut [IoSlice::new(&self.buffer)], at)?;
         self.buffer.clear();
         Ok(())

@@ -7,6 +7,7 @@ mod fence;
 mod foreign;
 mod partition;
 mod points;
+mod reserve;
 mod round;
 mod settle;
 #[cfg(test)]
@@ -14,7 +15,10 @@ mod tests;
 
 pub use foreign::find_kafka_file;
 pub use partition::RemoveDirJob;
+pub(crate) use points::FlushPoints;
 pub use points::{FlushPoint, Indexed, PartitionKey};
+pub(crate) use reserve::Priority;
+pub use reserve::reserve_bytes;
 pub use round::{FlushJob, FlushOutcome, Flushed};
 
 use crate::disk::{Consequence, Disk, DiskError, DiskErrorKind, DiskFile};
@@ -23,7 +27,7 @@ use crate::names::{self, PartitionName};
 use crate::text::{self, DirIdentity, Offsets};
 use base::{EndOffset, planted};
 use fence::Fence;
-use points::FlushPoints;
+use reserve::Reserve;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -41,6 +45,7 @@ pub struct LogDir {
     disk: Arc<dyn Disk>,
     boot: Box<str>,
     fence: Fence,
+    reserve: Reserve,
     points: Mutex<FlushPoints>,
     /// How far each log has been compacted.
     cleaned: Mutex<Offsets>,
@@ -110,6 +115,7 @@ impl LogDir {
             disk,
             boot: boot.into(),
             fence: Fence::default(),
+            reserve: Reserve::default(),
             points: Mutex::new(points),
             cleaned: Mutex::new(cleaned),
             imported,
@@ -133,6 +139,27 @@ impl LogDir {
     #[must_use]
     pub const fn disk(&self) -> &Arc<dyn Disk> {
         &self.disk
+    }
+
+    /// From now on, records leave [`reserve_bytes`] of the file system free.
+    pub fn keep_reserve(&self) {
+        self.reserve.keep();
+    }
+
+    /// Fails like a full disk if so many bytes would take more of the reserve than they may.
+    pub(crate) fn admit(&self, path: &str, bytes: u64, priority: Priority) -> Result<(), DiskError> {
+        self.reserve.admit(&*self.disk, path, bytes, priority)
+    }
+
+    /// The same for a partition, unless it has a directory already.
+    pub(crate) fn admit_partition(&self, name: &PartitionName) -> Result<(), DiskError> {
+        /// A directory and its small files take a block each.
+        const BYTES: u64 = 32 << 10;
+        let path = name.to_string();
+        if !self.reserve.is_kept() || self.disk.length(&path).is_ok() {
+            return Ok(());
+        }
+        self.admit(&path, BYTES, Priority::of(name).raised())
     }
 
     /// True if the last process shut down cleanly, with everything flushed.
@@ -307,7 +334,7 @@ fn decode_if_there<T>(
 }
 
 /// If the directory bears our format already: whether it was Apache Kafka's before.
-fn check_format(disk: &dyn Disk) -> Result<Option<bool>, OpenDirError> {
+pub(crate) fn check_format(disk: &dyn Disk) -> Result<Option<bool>, OpenDirError> {
     let Some(sealed) = read_small(disk, names::FORMAT)? else { return Ok(None) };
     match unseal(FORMAT_MAGIC, &sealed) {
         Some((FORMAT_VERSION, body)) => Ok(Some(body == [WAS_KAFKAS])),

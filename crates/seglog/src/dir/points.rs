@@ -5,7 +5,7 @@
 //! file's torn end is dropped on load: an older, lower point only means more to scan.
 
 use crate::disk::{Disk, DiskError, DiskErrorKind, DiskFile, OpenMode};
-use crate::durable::{replace, sync_parent, write_small};
+use crate::durable::{read_small, replace, sync_parent, write_small};
 use crate::names::FLUSH_POINTS;
 use base::{EndOffset, PartitionIndex, TopicId, Uuid};
 use std::collections::BTreeMap;
@@ -102,6 +102,12 @@ impl FlushPoints {
             points.rewrite()?;
         }
         Ok(points)
+    }
+
+    /// The points in the file, which is not changed.
+    pub(crate) fn read(disk: &dyn Disk) -> Result<BTreeMap<PartitionKey, FlushPoint>, DiskError> {
+        let content = read_small(disk, FLUSH_POINTS)?.unwrap_or_default();
+        Ok(decode(&content).map(|(recorded, _)| recorded).unwrap_or_default())
     }
 
     /// The flush point of a partition.
@@ -280,14 +286,9 @@ fn load(file: &dyn DiskFile) -> Result<Loaded, DiskError> {
     let mut content = vec![0; usize::try_from(file.length()?).unwrap_or(0)];
     let read = file.read_at(&mut content, 0)?;
     content.truncate(read);
-    let mut recorded = BTreeMap::new();
-    let Some(mut rest) = content.strip_prefix(&file_head()[..]) else {
-        return Ok(Loaded { recorded, length: 0, allocated: 0 });
+    let Some((recorded, rest)) = decode(&content) else {
+        return Ok(Loaded { recorded: BTreeMap::new(), length: 0, allocated: 0 });
     };
-    while let Some((block, tail)) = decode_block(rest) {
-        recorded.extend(block);
-        rest = tail;
-    }
     let length = (content.len() - rest.len()) as u64;
     let mut allocated = content.len() as u64;
     if rest.iter().any(|byte| *byte != 0) {
@@ -296,6 +297,16 @@ fn load(file: &dyn DiskFile) -> Result<Loaded, DiskError> {
         allocated = length;
     }
     Ok(Loaded { recorded, length, allocated })
+}
+
+/// The points, and what follows the last whole block. `None` if the head is damaged.
+fn decode(content: &[u8]) -> Option<(BTreeMap<PartitionKey, FlushPoint>, &[u8])> {
+    let (mut recorded, mut rest) = (BTreeMap::new(), content.strip_prefix(&file_head()[..])?);
+    while let Some((block, tail)) = decode_block(rest) {
+        recorded.extend(block);
+        rest = tail;
+    }
+    Some((recorded, rest))
 }
 
 type Block<'a> = (Vec<(PartitionKey, FlushPoint)>, &'a [u8]);

@@ -2,6 +2,7 @@
 
 use super::open::remove_segment;
 use super::{AppendError, Log};
+use crate::dir::Priority;
 use crate::disk::DiskError;
 use crate::index::relative;
 use crate::producer::{ProducerBatch, Verdict};
@@ -212,12 +213,15 @@ impl Log {
     ) -> Result<u64, AppendError> {
         self.now = now;
         self.cut_torn_end()?;
-        let position = self.active.size;
-        self.active.reserve(position + batches.bytes().len() as u64);
+        let (position, bytes) = (self.active.size, batches.bytes().len() as u64);
+        let priority = Priority::of(&self.name);
+        let has_marker = headers.iter().any(|header| header.attributes.is_control());
+        self.dir.admit(&self.path, bytes, if has_marker { priority.raised() } else { priority })?;
+        self.active
+            .reserve(position + bytes, |ahead| self.dir.admit(&self.path, ahead, Priority::Records).is_ok());
         if let Err(error) = self.active.file.write_at(parts, position) {
             return Err(self.give_up(error));
         }
-        let bytes: u64 = headers.iter().map(BatchHeader::total_bytes).sum();
         self.active.size += bytes;
         self.active.modified = now.wall;
         self.checkpoint.note_appended(bytes);

@@ -84,6 +84,7 @@ impl Log {
         config: LogConfig,
         now: Now,
     ) -> Result<Unsettled, OpenLogError> {
+        dir.admit_partition(name)?;
         match dir.disk().create_dir(&name.to_string()) {
             Err(error) if error.kind == DiskErrorKind::AlreadyExists => {}
             other => other?,

@@ -77,6 +77,10 @@ impl Cluster for ConsoleNode {
         gateway::transport(self.state.router.clone(), self.state.view.clone(), caller.clone())
     }
 
+    fn findings(&self) -> Vec<(broker::health::Check, broker::health::Finding)> {
+        self.state.shared.health.findings()
+    }
+
     async fn registry(&self, caller: &Arc<Caller>, path: String) -> Result<String, String> {
         let view = self.state.view();
         if view.node.config.http.schema_registry.is_empty() {

@@ -59,6 +59,7 @@ impl Collector for Scrape {
         }
         self.state.certificates(&mut page)?;
         self.state.disk(&mut page)?;
+        self.state.health(&mut page)?;
         copies(&self.state.shared.mirrors.snapshot(), &mut page)?;
         job_metrics::write(&self.state.shared.sql_jobs, &mut page)?;
         let pushed = self.state.shared.telemetry.pushed(self.state.clock.now().mono);
@@ -75,6 +76,15 @@ impl State {
         });
         let help = "When the certificate of a listener expires, in seconds since 1970";
         page.gauges("ottla_tls_certificate_expires_seconds", help, rows)
+    }
+
+    fn health(&self, page: &mut Page<'_>) -> fmt::Result {
+        let findings = self.shared.health.findings();
+        let count =
+            |check| findings.iter().filter(|(own, finding)| *own == check && finding.is_fault).count() as u64;
+        let rows =
+            broker::health::Check::ALL.into_iter().map(|check| ([("check", check.name())], count(check)));
+        page.gauges("ottla_health_faults", "Faults of this node that `ottla doctor` describes", rows)
     }
 
     fn disk(&self, page: &mut Page<'_>) -> fmt::Result {

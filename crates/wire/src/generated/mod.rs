@@ -32,6 +32,7 @@ pub mod describe_cluster;
 pub mod describe_configs;
 pub mod describe_delegation_token;
 pub mod describe_groups;
+pub mod describe_health;
 pub mod describe_log_dirs;
 pub mod describe_log_lines;
 pub mod describe_mirror_links;
@@ -155,6 +156,8 @@ pub mod messages {
     pub use super::describe_delegation_token::DescribeDelegationTokenResponse;
     pub use super::describe_groups::DescribeGroupsRequest;
     pub use super::describe_groups::DescribeGroupsResponse;
+    pub use super::describe_health::DescribeHealthRequest;
+    pub use super::describe_health::DescribeHealthResponse;
     pub use super::describe_log_dirs::DescribeLogDirsRequest;
     pub use super::describe_log_dirs::DescribeLogDirsResponse;
     pub use super::describe_log_lines::DescribeLogLinesRequest;
@@ -341,6 +344,7 @@ macro_rules! with_requests {
             write_txn_markers, WriteTxnMarkersRequest, WriteTxnMarkersResponse;
             alter_sql_job, AlterSqlJobRequest, AlterSqlJobResponse;
             copy_scram_users, CopyScramUsersRequest, CopyScramUsersResponse;
+            describe_health, DescribeHealthRequest, DescribeHealthResponse;
             describe_log_lines, DescribeLogLinesRequest, DescribeLogLinesResponse;
             describe_mirror_links, DescribeMirrorLinksRequest, DescribeMirrorLinksResponse;
             describe_scram_keys, DescribeScramKeysRequest, DescribeScramKeysResponse;

@@ -1744,6 +1744,37 @@ mod describe_groups {
     }
 }
 
+mod describe_health {
+    use super::{Sample, Sampler};
+    use crate::describe_health::*;
+    impl Sample for DescribeHealthRequest {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for DescribeHealthResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                throttle_time_ms: s.i32(),
+                error_code: s.i16(),
+                findings: s.array(|s| DescribedFinding::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for DescribedFinding {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                check: s.string(),
+                is_fault: s.bool(),
+                what: s.string(),
+                remedy: s.string(),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+}
+
 mod describe_log_dirs {
     use super::{Sample, Sampler};
     use crate::describe_log_dirs::*;

@@ -4,6 +4,7 @@ pub(crate) mod clients;
 pub(crate) mod cluster;
 mod console;
 mod differential;
+mod full_disk;
 mod grow;
 pub(crate) mod install;
 mod kafka;

@@ -1,4 +1,4 @@
-//! Power loss and a full disk, on real files: the unmodified program on a file system of its own (ext4 in an
+//! Power loss, on real files: the unmodified program on a file system of its own (ext4 in an
 //! image), under real idempotent clients.
 //!
 //! Power failures, simulated by the file system's own shutdown call, which stops it at once without writing anything
@@ -7,7 +7,7 @@
 use super::Extent;
 use super::node::Node;
 use crate::clock::{now, sleep};
-use crate::shell::{capture, root, run, say};
+use crate::shell::{capture, root, say};
 use std::collections::HashSet;
 use std::io::Write;
 use std::path::PathBuf;
@@ -18,18 +18,10 @@ use std::time::Duration;
 const CUTS: [usize; 2] = [20, 200];
 /// Lines that are acknowledged before each cut.
 const LINES: usize = 40;
-/// Size of the volumes, in MiB.
+/// Size of the volume, in MiB.
 const POWER_MIB: u64 = 256;
-const FULL_MIB: u64 = 64;
-/// Lines of 1 KiB: what is deleted later, and what does not fit before.
-const VICTIM_LINES: usize = 24_000;
-const FULL_LINES: usize = 36_000;
-/// How often a client tries to write to a nearly full disk.
-const REFUSALS_MAX: usize = 20;
 /// How long another mount namespace may keep a volume.
 const RELEASE_PATIENCE: Duration = Duration::from_secs(300);
-/// librdkafka's message for KAFKA_STORAGE_ERROR.
-const STORAGE_ERROR: &str = "Disk error when trying to access log file on disk";
 /// Ends a file system: EXT4_IOC_SHUTDOWN, without flushing its journal.
 const SHUTDOWN: &str = "import fcntl,os,struct,sys
 d=os.open(sys.argv[1],os.O_RDONLY)
@@ -49,7 +41,7 @@ pub(super) fn run_all(extent: Extent) -> Result<(), String> {
     say(&format!(
         "{cuts} power losses: flushed 0 of {kept} acknowledged lines lost, replicated {replicated}"
     ));
-    fill_disk()
+    Ok(())
 }
 
 /// A file system in an image.
@@ -94,7 +86,7 @@ impl Volume {
         self.mount()
     }
 
-    fn free_bytes(&self) -> Result<u64, String> {
+    pub(super) fn free_bytes(&self) -> Result<u64, String> {
         let printed = capture("df", &["--output=avail", "-B1", &self.mount.to_string_lossy()])?;
         let free = printed.lines().last().and_then(|line| line.trim().parse().ok());
         free.ok_or_else(|| format!("df prints {printed:?}"))
@@ -168,7 +160,7 @@ impl Drop for Noise {
     }
 }
 
-fn producer(address: &str, topic: &str, more: &[&str]) -> Result<Child, String> {
+pub(super) fn producer(address: &str, topic: &str, more: &[&str]) -> Result<Child, String> {
     Command::new("kcat")
         .args(["-P", "-E", "-b", address, "-t", topic, "-p", "0", "-q", "-X", "enable.idempotence=true"])
         .args(more)
@@ -179,7 +171,7 @@ fn producer(address: &str, topic: &str, more: &[&str]) -> Result<Child, String> 
 }
 
 /// Hands lines to a producer.
-fn feed(producer: &mut Child, lines: &[String]) -> Result<(), String> {
+pub(super) fn feed(producer: &mut Child, lines: &[String]) -> Result<(), String> {
     let mut input = producer.stdin.take().ok_or("no input")?;
     let text: String = lines.iter().map(|line| format!("{line}\n")).collect();
     input.write_all(text.as_bytes()).map_err(|error| error.to_string())
@@ -199,71 +191,4 @@ pub(super) fn produce(address: &str, topic: &str, lines: &[String]) -> Result<()
 pub(super) fn consume(address: &str, topic: &str) -> Result<Vec<String>, String> {
     let found = capture("kcat", &["-C", "-b", address, "-t", topic, "-p", "0", "-e", "-q"])?;
     Ok(found.lines().map(str::to_owned).collect())
-}
-
-/// A full disk: producers get a retriable error, consumers and deletions continue to work, and writes succeed again
-/// once there is space.
-fn fill_disk() -> Result<(), String> {
-    let volume = Volume::create("full-disk", FULL_MIB)?;
-    let node = Node::start_in(volume.mount.join("data"), &["log.segment.bytes=1048576"])?;
-    let lines = |name: &str, count: usize| -> Vec<String> {
-        let padding = "x".repeat(1_000);
-        (0..count).map(|line| format!("{name}-{line}-{padding}")).collect()
-    };
-    produce(&node.address, "victim", &lines("victim", VICTIM_LINES))?;
-    let wanted = lines("full", FULL_LINES);
-    let mut writer = producer(&node.address, "full", &["-X", "message.timeout.ms=0"])?;
-    feed(&mut writer, &wanted)?;
-    let mut waits = 0;
-    while volume.free_bytes()? > 1 << 20 {
-        waits += 1;
-        if waits > 600 {
-            return Err("the disk does not become full".into());
-        }
-        sleep(Duration::from_millis(100));
-    }
-    // A while on the full disk: the writer is refused again and again.
-    sleep(Duration::from_secs(2));
-    if let Some(status) = writer.try_wait().map_err(|error| error.to_string())? {
-        return Err(format!("the writer gave up on a full disk: {status}"));
-    }
-    hear_why(&node.address, "victim")?;
-    let read = capture("kcat", &["-C", "-b", &node.address, "-t", "victim", "-p", "0", "-c", "100", "-q"])?;
-    if read.lines().count() != 100 {
-        return Err("reading does not go on while the disk is full".into());
-    }
-    node.cli(&["topic", "delete", "victim"])?;
-    let ended = writer.wait_with_output().map_err(|error| error.to_string())?;
-    if !ended.status.success() {
-        return Err(format!("the writer gave up: {}", String::from_utf8_lossy(&ended.stderr)));
-    }
-    if consume(&node.address, "full")? != wanted {
-        return Err("what was acknowledged before, on and after the full disk is not what is there".into());
-    }
-    say(&format!(
-        "a full disk: {FULL_LINES} lines acknowledged after all, 0 lost; reading and deleting went on"
-    ));
-    drop(node);
-    run("sync", &[])
-}
-
-/// A client without retries gets KAFKA_STORAGE_ERROR, after which others retry: Kafka treats it as retriable.
-fn hear_why(address: &str, topic: &str) -> Result<(), String> {
-    let mut last = String::new();
-    for _ in 0..REFUSALS_MAX {
-        let producer = Command::new("kcat")
-            .args(["-P", "-b", address, "-t", topic, "-p", "0", "-X", "retries=0"])
-            .stdin(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn();
-        let mut producer = producer.map_err(|error| format!("kcat cannot be started: {error}"))?;
-        // So much at once that what little room is left does not take it, or soon no more.
-        feed(&mut producer, &["x".repeat(900_000)])?;
-        let ended = producer.wait_with_output().map_err(|error| error.to_string())?;
-        last = String::from_utf8_lossy(&ended.stderr).into_owned();
-        if last.contains(STORAGE_ERROR) {
-            return Ok(());
-        }
-    }
-    Err(format!("who writes to a full disk is not told that it is the disk: {last}"))
 }

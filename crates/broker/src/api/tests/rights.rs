@@ -166,6 +166,7 @@ AlterSqlJob, Alter on Cluster: request 31
 DescribeSqlJobs, Describe on Cluster: columns 0
 DescribeSqlJobs, Describe on Topic: nothing
 FindSqlKeys, Read on Topic: request 29
+DescribeHealth, Describe on Cluster: request 31
 ";
 
 #[test]

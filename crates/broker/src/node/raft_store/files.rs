@@ -7,7 +7,7 @@ use cluster::record_codec::{decode_entry, encode_entry};
 use cluster::{Delta, Image, Record};
 use quorum::{HardState, Membership, RaftId, SnapshotPoint};
 use seglog::dir::LogDir;
-use seglog::disk::OpenMode;
+use seglog::disk::{Disk, OpenMode};
 use seglog::durable::{read_small, seal, unseal, write_small};
 use wire::record::crc32c;
 use wire::{Reader, Writer};
@@ -46,8 +46,8 @@ pub(super) fn write_state(dir: &LogDir, state: &State) -> Result<(), StoreError>
     Ok(())
 }
 
-pub(super) fn read_state(dir: &LogDir) -> Result<Option<State>, StoreError> {
-    let Some(sealed) = read_small(&**dir.disk(), STATE_FILE)? else { return Ok(None) };
+pub(super) fn read_state(disk: &dyn Disk) -> Result<Option<State>, StoreError> {
+    let Some(sealed) = read_small(disk, STATE_FILE)? else { return Ok(None) };
     let Some((VERSION, body)) = unseal(STATE_MAGIC, &sealed) else {
         return Err(StoreError::Damaged(STATE_FILE));
     };
@@ -63,22 +63,22 @@ pub(super) fn read_state(dir: &LogDir) -> Result<Option<State>, StoreError> {
 
 /// Writes the snapshot's file and returns its point with the seal, which identifies the file.
 pub(super) fn write_snapshot(
-    dir: &LogDir,
+    disk: &dyn Disk,
     image: &Image,
     point: SnapshotPoint,
 ) -> Result<SnapshotPoint, StoreError> {
     let sealed = seal(SNAPSHOT_MAGIC, VERSION, &encode_snapshot(image, &point)?);
-    write_snapshot_file(dir, &sealed)?;
+    write_snapshot_file(disk, &sealed)?;
     Ok(SnapshotPoint { seal: seal_of(&sealed), ..point })
 }
 
-pub(super) fn write_snapshot_file(dir: &LogDir, sealed: &[u8]) -> Result<(), StoreError> {
-    write_small(&**dir.disk(), SNAPSHOT_FILE, sealed)?;
+pub(super) fn write_snapshot_file(disk: &dyn Disk, sealed: &[u8]) -> Result<(), StoreError> {
+    write_small(disk, SNAPSHOT_FILE, sealed)?;
     Ok(())
 }
 
-pub(super) fn read_snapshot(dir: &LogDir) -> Result<(Image, SnapshotPoint), StoreError> {
-    let sealed = read_small(&**dir.disk(), SNAPSHOT_FILE)?.ok_or(StoreError::Damaged(SNAPSHOT_FILE))?;
+pub(super) fn read_snapshot(disk: &dyn Disk) -> Result<(Image, SnapshotPoint), StoreError> {
+    let sealed = read_small(disk, SNAPSHOT_FILE)?.ok_or(StoreError::Damaged(SNAPSHOT_FILE))?;
     parse_snapshot(&sealed).ok_or(StoreError::Damaged(SNAPSHOT_FILE))
 }
 

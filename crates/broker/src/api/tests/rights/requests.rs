@@ -275,6 +275,11 @@ pub(super) const CASES: &[(ApiKey, Case)] = &[
     (ApiKey::AlterSqlJob, jobs::alter),
     (ApiKey::DescribeSqlJobs, jobs::describe),
     (ApiKey::FindSqlKeys, jobs::find_keys),
+    (ApiKey::DescribeHealth, |guarded| {
+        latest(guarded, "request", &wire::describe_health::DescribeHealthRequest::default(), |r| {
+            once(r.error_code)
+        })
+    }),
     (ApiKey::DescribeLogLines, |guarded| {
         let request = wire::describe_log_lines::DescribeLogLinesRequest::default();
         latest(guarded, "request", &request, |r| once(r.error_code))

@@ -1,0 +1,157 @@
+//! `ottla doctor`: everything that is wrong with a cluster, each with a remedy.
+
+use super::upgrade::Levels;
+use crate::connect::{Connect, Done, Failure, block_on};
+use crate::output::{Json, Output, show};
+use crate::sql::visible;
+use admin::health::{self, Finding, Report, Severity, some_of};
+use admin::tasks;
+use admin::transactions::Plan;
+use clap::Args;
+use client::{Admin, ClusterDescription};
+use std::collections::BTreeMap;
+
+/// `ottla doctor`
+#[derive(Debug, Args)]
+pub(crate) struct Doctor {
+    #[arg(long, value_enum, default_value_t)]
+    output: Output,
+    #[command(flatten)]
+    connect: Connect,
+}
+
+type Checked = Result<Vec<Finding>, String>;
+
+impl Doctor {
+    pub(crate) fn run(self) -> Done {
+        let mut findings = block_on(async { examine(&self.connect.admin()?).await })?;
+        findings.sort();
+        let text = || match findings.is_empty() {
+            true => "no findings".to_owned(),
+            false => findings.iter().map(text).collect::<Vec<_>>().join("\n"),
+        };
+        show(self.output, text, || findings.iter().map(json).collect())?;
+        match findings.first().map(|worst| worst.severity) {
+            Some(Severity::Fault) => Err(Failure::unhealthy("the cluster has faults")),
+            Some(Severity::Unknown) => Err(Failure::failed("some checks could not be made")),
+            Some(Severity::Warning) | None => Ok(()),
+        }
+    }
+}
+
+/// The reports of the brokers that are not fenced, all asked at once.
+pub(super) async fn reports(admin: &Admin, cluster: &ClusterDescription) -> Done<BTreeMap<i32, Report>> {
+    admin.connect().await?;
+    let ids = cluster.brokers.iter().filter(|broker| !broker.is_fenced).map(|broker| broker.id);
+    let ask = |id| Box::pin(async move { (id, health::ask(admin, id).await) }) as tasks::Boxed<'_, _>;
+    Ok(tasks::all(ids.map(ask).collect()).await.into_iter().collect())
+}
+
+async fn examine(admin: &Admin) -> Done<Vec<Finding>> {
+    let (cluster, topics) = (admin.describe_cluster().await?, admin.describe_all_topics().await?);
+    let reports = reports(admin, &cluster).await?;
+    let mut findings: Vec<_> = reports.values().flat_map(Report::findings).cloned().collect();
+    findings.extend(health::of_metadata(&cluster, &topics));
+    let is_lost = findings.iter().any(Finding::is_lost_quorum);
+    let quorum = async {
+        if is_lost {
+            return Ok(Vec::new());
+        }
+        let quorum = admin.describe_quorum().await.map_err(|error| error.to_string())?;
+        Ok(Vec::from_iter(health::of_quorum(&quorum)))
+    };
+    let checked =
+        tokio::join!(quorum, transactions(admin), mirrors(admin), jobs(admin), upgrade(admin, &cluster));
+    for (check, checked) in ["quorum", "transactions", "mirrors", "jobs", "upgrade"]
+        .into_iter()
+        .zip(<[Checked; 5]>::from(checked))
+    {
+        let unknown = |cause| {
+            vec![Severity::Unknown.finding(
+                check,
+                format!("Not checked: {cause}"),
+                "Run this again when the cause is gone",
+            )]
+        };
+        findings.extend(checked.unwrap_or_else(unknown));
+    }
+    Ok(findings)
+}
+
+async fn transactions(admin: &Admin) -> Checked {
+    let hanging = Plan::find(admin, None).await.map_err(|error| error.to_string())?.hanging;
+    let names: Vec<_> = hanging.iter().map(|one| format!("{}-{}", one.topic, one.partition)).collect();
+    let what = format!("Hanging transactions block consumers with read_committed: {}", some_of(&names));
+    let finding =
+        Severity::Fault.finding("transactions", what, "Abort them with `ottla txn abort --hanging TOPIC`");
+    Ok(Vec::from_iter((!names.is_empty()).then_some(finding)))
+}
+
+async fn mirrors(admin: &Admin) -> Checked {
+    let links = mirror::admin::links(admin).await.map_err(|error| error.to_string())?;
+    let finding = |(name, link): (&String, &mirror::admin::LinkState)| {
+        let (severity, state) = match link.word() {
+            "failed" => (Severity::Fault, "has failed"),
+            "partly" => (Severity::Fault, "does not mirror all of its topics"),
+            "paused" => (Severity::Warning, "is paused"),
+            "connecting" => (Severity::Warning, "is not connected"),
+            _ => return None,
+        };
+        Some(severity.finding(
+            "mirrors",
+            format!("The link {name} {state}"),
+            format!("See `ottla mirror link describe {name}`"),
+        ))
+    };
+    Ok(links.iter().filter_map(finding).collect())
+}
+
+async fn jobs(admin: &Admin) -> Checked {
+    let finding = |jobs::Job { name, status, .. }| {
+        let (severity, state) = match status.state {
+            jobs::State::Failed => (Severity::Fault, "has failed"),
+            jobs::State::Waiting => (Severity::Warning, "waits"),
+            jobs::State::Unknown => (Severity::Unknown, "has an unknown state"),
+            jobs::State::Starting | jobs::State::Running | jobs::State::Paused | jobs::State::Finished => {
+                return None;
+            }
+        };
+        let what = format!("The job {name} {state}: {}", status.detail.unwrap_or_default());
+        Some(severity.finding("jobs", what, format!("See `ottla job describe {name}`")))
+    };
+    Ok(jobs::describe(admin, None)
+        .await
+        .map_err(|error| error.to_string())?
+        .into_iter()
+        .filter_map(finding)
+        .collect())
+}
+
+async fn upgrade(admin: &Admin, cluster: &ClusterDescription) -> Checked {
+    let levels = Levels::read(admin, cluster, super::DISKS_MAX).await;
+    let is_finalized = levels.is_finalized().ok_or("no broker reports its feature levels")?;
+    let what = format!("The upgrade is not finalized: {}", levels.unfinalized().join(", "));
+    Ok(Vec::from_iter(
+        (!is_finalized).then(|| Severity::Warning.finding("upgrade", what, "See `ottla cluster upgrade`")),
+    ))
+}
+
+pub(super) fn text(Finding { severity, check, broker, what, remedy }: &Finding) -> String {
+    let broker = broker.map(|id| format!(", broker {id}")).unwrap_or_default();
+    format!(
+        "{} ({check}{broker}): {}.\n  {}.",
+        severity.name(),
+        visible(what.trim_end_matches('.')),
+        visible(remedy)
+    )
+}
+
+pub(super) fn json(Finding { severity, check, broker, what, remedy }: &Finding) -> Json {
+    Json::Object(vec![
+        ("severity", severity.name().into()),
+        ("check", check.as_str().into()),
+        ("broker", (*broker).into()),
+        ("what", what.as_str().into()),
+        ("remedy", remedy.as_str().into()),
+    ])
+}

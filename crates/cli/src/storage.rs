@@ -1,0 +1,169 @@
+//! `ottla storage …`: the data directory of a stopped node.
+
+use crate::connect::{Done, Failure};
+use crate::output::{Json, Output, note, say, show};
+use clap::{Args, Subcommand};
+use indicatif::{ProgressBar, ProgressStyle};
+use server::ServerError;
+use server::stopped::{self, Examination, Progress, Step, StoppedNode};
+use std::path::PathBuf;
+
+/// `ottla storage …`
+#[derive(Debug, Subcommand)]
+pub(crate) enum Storage {
+    /// Check the CRC of every batch, the ends of the logs, and the metadata. Exits with 4 on damage.
+    Verify(Verify),
+    /// List the batches of a partition, or the entries of the metadata log.
+    Dump(Dump),
+    /// Set damaged bytes aside, so that all other records can be read again. Prints the offsets that are lost.
+    Repair(Repair),
+}
+
+/// The argument of all of them.
+#[derive(Debug, Args)]
+struct Directory {
+    /// The data directory (log.dirs).
+    #[arg(value_name = "DIR")]
+    path: PathBuf,
+}
+
+/// `ottla storage verify`
+#[derive(Debug, Args)]
+pub(crate) struct Verify {
+    #[command(flatten)]
+    directory: Directory,
+    #[arg(long, value_enum, default_value_t)]
+    output: Output,
+}
+
+/// `ottla storage dump`
+#[derive(Debug, Args)]
+pub(crate) struct Dump {
+    #[command(flatten)]
+    directory: Directory,
+    /// The directory of a partition, such as orders-0 or __cluster_metadata-0.
+    #[arg(value_name = "TOPIC-N")]
+    partition: String,
+    /// Leave out the batches before this offset.
+    #[arg(long, value_name = "OFFSET", default_value_t = 0)]
+    from: i64,
+}
+
+/// `ottla storage repair`
+#[derive(Debug, Args)]
+pub(crate) struct Repair {
+    #[command(flatten)]
+    directory: Directory,
+    /// Print what would be lost, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Also repair this partition, although it has other replicas: they are lost for good. May be repeated.
+    #[arg(long, value_name = "TOPIC-N")]
+    last_replica: Vec<String>,
+}
+
+impl Storage {
+    pub(crate) fn run(self) -> Done {
+        match self {
+            Self::Verify(verify) => verify.run(),
+            Self::Dump(dump) => dump.run(),
+            Self::Repair(repair) => repair.run(),
+        }
+    }
+}
+
+impl From<ServerError> for Failure {
+    fn from(error: ServerError) -> Self {
+        Self::failed(error.to_string())
+    }
+}
+
+impl Directory {
+    /// Fails unless it has these partitions.
+    fn open(&self, partitions: &[String]) -> Done<StoppedNode> {
+        let node = StoppedNode::open(&self.path)?;
+        let present = node.partitions()?;
+        match partitions.iter().find(|name| !present.contains(name)) {
+            Some(name) => Err(Failure::not_found(format!("{} has no partition {name}", self.path.display()))),
+            None => Ok(node),
+        }
+    }
+}
+
+fn examine(node: &StoppedNode) -> Done<Examination> {
+    let bar = ProgressBar::new_spinner();
+    ProgressStyle::with_template("{bytes} read, {msg}").into_iter().for_each(|style| bar.set_style(style));
+    let found = node.examine(|progress| match progress {
+        Progress::Partition(number, count) => bar.set_message(format!("partition {number} of {count}")),
+        Progress::Read(bytes) => bar.inc(bytes),
+    });
+    bar.finish_and_clear();
+    Ok(found?)
+}
+
+impl Verify {
+    fn run(self) -> Done {
+        let found = examine(&self.directory.open(&[])?)?;
+        let (damage, partitions, bytes) = (found.damage(), found.partitions(), found.bytes());
+        let text = || {
+            let lines: Vec<_> = damage.iter().map(|(place, what)| format!("{place}: {what}\n")).collect();
+            format!(
+                "{}{partitions} partitions and the metadata checked, {bytes} bytes; damage: {}",
+                lines.concat(),
+                damage.len()
+            )
+        };
+        let one = |(place, what): &(String, String)| {
+            Json::Object(vec![("path", place.as_str().into()), ("what", what.as_str().into())])
+        };
+        let json = || {
+            Json::Object(vec![
+                ("partitions", partitions.into()),
+                ("bytes", bytes.into()),
+                ("damage", damage.iter().map(one).collect()),
+            ])
+        };
+        show(self.output, text, json)?;
+        if damage.is_empty() {
+            return Ok(());
+        }
+        let path = self.directory.path.display();
+        Err(Failure::unhealthy(format!(
+            "{path} is damaged; `ottla storage repair {path} --dry-run` shows what can be done"
+        )))
+    }
+}
+
+impl Dump {
+    fn run(self) -> Done {
+        let (name, mut printed) = (self.partition.trim_end_matches('/').to_owned(), Ok(()));
+        let is_whole = self.directory.open(std::slice::from_ref(&name))?.dump(&name, self.from, |text| {
+            printed = std::mem::replace(&mut printed, Ok(())).and_then(|()| say(&text));
+        })?;
+        printed.and(if is_whole { Ok(()) } else { Err(Failure::unhealthy(format!("{name} is damaged"))) })
+    }
+}
+
+impl Repair {
+    fn run(self) -> Done {
+        let mut node = self.directory.open(&self.last_replica)?;
+        let how = stopped::Repair { is_dry_run: self.dry_run, last_replicas: &self.last_replica };
+        let (found, mut repaired, mut left) = (examine(&node)?, 0, 0);
+        node.repair(found, how, |step| {
+            let (count, text) = match step {
+                Step::Repairs(text) => (&mut repaired, text),
+                Step::Leaves(text) => (&mut left, text),
+                Step::Warning(text) => return note(&format!("warning: {text}")),
+            };
+            *count += 1;
+            // The last line fails too if nobody reads this one.
+            let _unread = say(&text);
+        })?;
+        say(&if self.dry_run {
+            format!("logs to repair: {repaired}; nothing was changed")
+        } else {
+            format!("logs repaired: {repaired}")
+        })?;
+        if left == 0 { Ok(()) } else { Err(Failure::unhealthy("some damage is left")) }
+    }
+}

@@ -1,0 +1,227 @@
+//! Follows the sections of `docs/recovery.md` about damage with a real node.
+
+#![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
+
+mod addresses;
+#[expect(dead_code, reason = "these nodes restart, so they choose their addresses")]
+mod dev;
+mod eventually;
+
+use eventually::eventually;
+use std::io::Write as _;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+
+const METADATA: &str = "__cluster_metadata-0";
+
+struct Node {
+    process: Option<Child>,
+    directory: tempfile::TempDir,
+    addresses: [String; 2],
+}
+
+impl Node {
+    fn new() -> Self {
+        let addresses = [(); 2].map(|()| addresses::free_address());
+        let mut node = Self { process: None, directory: tempfile::tempdir().unwrap(), addresses };
+        node.start();
+        node
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    fn start(&mut self) {
+        let addresses = self.addresses.each_ref().map(String::as_str);
+        self.process =
+            Some(dev::start_in(&self.path("data"), addresses, &["offsets.topic.num.partitions=1"]).0);
+    }
+
+    fn stop(&mut self) {
+        let mut process = self.process.take().unwrap();
+        assert!(Command::new("kill").arg(process.id().to_string()).status().unwrap().success());
+        assert!(process.wait().unwrap().success());
+    }
+
+    /// The exit code of a command, and all that it prints.
+    fn run(&self, command: &str, input: &str) -> (i32, String) {
+        let mut child = Command::new(env!("CARGO_BIN_EXE_ottla"))
+            .args(command.split(' '))
+            .env("OTTLA_BOOTSTRAP_SERVER", &self.addresses[0])
+            .current_dir(&self.directory)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
+        let output = child.wait_with_output().unwrap();
+        (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    }
+
+    #[track_caller]
+    fn says(&self, command: &str, exit: i32, text: &str) -> String {
+        let (code, said) = self.run(command, "");
+        assert!(code == exit && said.contains(text), "{command}: {code}, {said}");
+        said
+    }
+
+    /// Each record has its offset as its value. The producer is idempotent.
+    fn produce(&self, topic: &str, offsets: Range<i64>) {
+        let lines: Vec<_> = offsets.map(|offset| format!("{offset}\n")).collect();
+        assert_eq!(self.run(&format!("produce {topic} -p 0"), &lines.concat()).0, 0);
+    }
+
+    #[track_caller]
+    fn has(&self, topic: &str, ranges: &[Range<i64>]) {
+        let expected: Vec<_> =
+            ranges.iter().cloned().flatten().map(|offset| format!("{offset}={offset};")).collect();
+        assert_eq!(
+            self.run(&format!("consume {topic} -o beginning -e -f %o=%v;"), ""),
+            (0, expected.concat())
+        );
+    }
+
+    /// Flips a bit so many bytes into the batch that has an offset. Returns the offsets of that batch.
+    fn damage(&self, partition: &str, offset: i64, at: usize) -> Range<i64> {
+        let files = std::fs::read_dir(self.path(&format!("data/{partition}")))
+            .unwrap()
+            .map(|entry| entry.unwrap().path());
+        let file = files.filter(|file| file.extension().is_some_and(|kind| kind == "log")).max().unwrap();
+        let (mut bytes, mut position) = (std::fs::read(&file).unwrap(), 0);
+        loop {
+            let number = |field: Range<usize>| {
+                bytes[position..][field].iter().fold(0, |sum, byte| sum << 8 | i64::from(*byte))
+            };
+            let offsets = number(0..8)..number(0..8) + number(23..27) + 1;
+            if offsets.contains(&offset) {
+                bytes[position + at] ^= 4;
+                std::fs::write(file, bytes).unwrap();
+                return offsets;
+            }
+            position += 12 + usize::try_from(number(8..12)).unwrap();
+        }
+    }
+
+    /// The offset of the last entry of the metadata log whose dump has a text.
+    fn entry_with(&self, text: &str) -> i64 {
+        let dump = self.says(&format!("storage dump data {METADATA}"), 0, text);
+        let (_, line) = dump[..dump.rfind(text).unwrap()].rsplit_once("offset=").unwrap();
+        line.split(' ').next().unwrap().parse().unwrap()
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        for process in self.process.iter_mut() {
+            let _gone = (process.kill(), process.wait());
+        }
+    }
+}
+
+fn copy(from: &std::path::Path, to: &std::path::Path) {
+    let _absent = std::fs::remove_dir_all(to);
+    assert!(Command::new("cp").arg("-a").args([from, to]).status().unwrap().success());
+}
+
+#[test]
+fn a_damaged_batch_is_set_aside_and_all_others_are_read() {
+    const LENGTH: usize = 10;
+    const RECORD: usize = 64;
+    let mut node = Node::new();
+    (0..5).for_each(|round| node.produce("t", round * 10..round * 10 + 10));
+    node.says("doctor", 0, "");
+    node.says("storage repair data", 1, "stop the node first");
+    node.stop();
+    node.says("storage verify data", 0, "damage: 0");
+    let (second, first) = (node.damage("t-0", 49, RECORD), node.damage("t-0", 15, LENGTH));
+
+    node.start();
+    let said = eventually(|| node.run("cluster info", ""), |(exit, _)| *exit == 4).1;
+    assert!(said.contains("t-0 is damaged") && said.contains("ottla storage repair"), "{said}");
+    node.says("doctor --output json", 4, r#"{"severity":"fault","check":"damage","broker":1,"#);
+    node.stop();
+
+    node.says("storage verify data", 4, "damage: 2");
+    node.says("storage dump data t-0", 4, &format!("offsets={}-", first.end));
+    assert!(!node.says("storage dump data t-0 --from 20", 4, "offsets=20-").contains("offsets=0-"));
+    node.says("storage repair data --last-replica t-9", 3, "no partition t-9");
+    node.says("storage repair data --dry-run", 0, "t-0 loses offset");
+    node.says("storage verify data --output json", 4, r#""path":"t-0""#);
+    node.says("storage repair data", 0, "logs repaired: 1");
+    node.says("storage repair data", 0, "logs repaired: 0");
+    assert_eq!(std::fs::read_dir(node.path("data/damaged/t-0")).unwrap().count(), 2);
+    node.start();
+    node.produce("t", 50..60);
+    node.has("t", &[0..first.start, first.end..second.start, second.end..60]);
+    node.says("cluster info", 0, "0 without a leader");
+}
+
+#[test]
+fn an_older_copy_of_a_partition_is_accepted_and_no_offset_is_used_twice() {
+    let mut node = Node::new();
+    node.produce("t", 0..10);
+    node.stop();
+    copy(&node.path("data/t-0"), &node.path("backup"));
+    node.start();
+    node.produce("t", 10..20);
+    node.stop();
+    std::fs::remove_dir_all(node.path("data/t-0")).unwrap();
+    node.says("storage repair data", 4, "its directory is missing, with the offsets 0 to 19");
+    copy(&node.path("backup"), &node.path("data/t-0"));
+    node.says("storage repair data", 0, "t-0 loses offsets 10 to 19: missing");
+    node.start();
+    node.has("t", std::slice::from_ref(&(0..10)));
+    node.produce("t", 20..30);
+    node.has("t", &[0..10, 20..30]);
+}
+
+#[test]
+fn whichever_entry_of_the_metadata_is_damaged_all_records_are_read_and_new_ones_are_written() {
+    let mut node = Node::new();
+    for command in [
+        "topic create gone",
+        "topic create t",
+        "topic delete gone",
+        "topic create later -c retention.ms=77777777",
+    ] {
+        node.says(command, 0, "");
+    }
+    node.produce("t", 0..10);
+    node.stop();
+    node.start();
+    node.produce("t", 10..20);
+    node.says("topic alter t -p 2", 0, "");
+    node.stop();
+    copy(&node.path("data"), &node.path("whole"));
+    let cases = [
+        (node.entry_with("FeatureLevel"), ""),
+        (node.entry_with("RegisterBroker"), ""),
+        (node.entry_with(r#"name: "t", id"#), "topic t is adopted"),
+        (node.entry_with("ProducerIds"), "producer ids continue at 1001000"),
+        (node.entry_with("term="), "partition t-1 is adopted"),
+    ];
+    for (offset, text) in cases {
+        copy(&node.path("whole"), &node.path("data"));
+        node.damage(METADATA, offset, 62);
+        node.says(
+            &format!("dev --data-dir data --listen {} --http {}", node.addresses[0], node.addresses[1]),
+            1,
+            "ottla storage",
+        );
+        node.says("storage verify data", 4, &format!("{METADATA}: offset {offset}: "));
+        node.says("storage repair data --dry-run", 0, text);
+        node.says("storage repair data", 0, text);
+        node.says("storage verify data", 0, "damage: 0");
+        node.start();
+        node.produce("t", 20..30);
+        node.has("t", std::slice::from_ref(&(0..30)));
+        node.says("topic describe later", 0, "retention.ms=77777777");
+        node.says("topic describe gone", 3, "");
+        let described = node.says("topic describe t --output json", 0, r#""partition":1"#);
+        assert_eq!(described.contains("retention.ms"), text.starts_with("topic"), "{described}");
+        node.stop();
+    }
+}

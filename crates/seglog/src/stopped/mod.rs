@@ -1,0 +1,213 @@
+//! The data directory of a node that does not run: its logs are read without being recovered, and can be repaired.
+
+mod repair;
+#[cfg(test)]
+mod tests;
+mod walk;
+
+use crate::dir::{FlushPoint, FlushPoints, LogDir, OpenDirError, PartitionKey, check_format};
+use crate::disk::{Disk, DiskError, DiskFile};
+use crate::durable::read_small;
+use crate::names::{self, PartitionName};
+use crate::text::{self, DirIdentity};
+use base::TopicId;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Range;
+use std::sync::Arc;
+use wire::record::{BatchError, BatchHeader};
+
+/// A data directory that no node uses. None can start on it while this exists.
+#[derive(Debug)]
+pub struct StoppedDir {
+    disk: Arc<dyn Disk>,
+    identity: DirIdentity,
+    points: BTreeMap<PartitionKey, FlushPoint>,
+    was_kafkas: bool,
+    _lock: Arc<dyn DiskFile>,
+}
+
+/// Why a directory or a log cannot be read or repaired.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StoppedError {
+    /// No node of ours has written it.
+    Foreign,
+    /// It cannot be opened, or the disk has failed.
+    Directory(OpenDirError),
+    /// A compaction was interrupted, so the segments do not fit together.
+    Compacting,
+}
+
+/// A batch with a valid checksum.
+#[derive(Clone, Copy, Debug)]
+pub struct WholeBatch<'a> {
+    /// The base offset of its segment.
+    pub segment: i64,
+    /// Where it begins in that.
+    pub position: u64,
+    /// Its header.
+    pub header: BatchHeader,
+    file: &'a dyn DiskFile,
+}
+
+/// Durable records that cannot be read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Loss {
+    /// Their offsets. In a compacted log, some may have had no record.
+    pub offsets: Range<i64>,
+    /// The bytes in their place. `None` if the log lacks them.
+    pub damage: Option<DamagedBytes>,
+    /// The leader epoch of the batch before them.
+    epoch: i32,
+}
+
+/// Bytes of a segment that are not batches.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DamagedBytes {
+    /// The base offset of the segment.
+    pub segment: i64,
+    /// Where they are in it.
+    pub bytes: Range<u64>,
+    /// What is wrong with the first batch.
+    pub cause: BatchError,
+}
+
+/// What a walk of a log meets, in the order of the offsets.
+#[derive(Clone, Copy, Debug)]
+pub enum Piece<'a> {
+    /// A batch.
+    Batch(WholeBatch<'a>),
+    /// Something else.
+    Loss(&'a Loss),
+}
+
+/// What a walk of a whole log has found.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Verified {
+    /// The partition.
+    pub name: PartitionName,
+    /// Its topic, unless its directory has no readable `partition.metadata`.
+    pub topic: Option<TopicId>,
+    /// From the log start offset to the log end offset.
+    pub offsets: Range<i64>,
+    /// The bytes of its whole batches.
+    pub bytes: u64,
+    /// What cannot be read. The torn end that a crash leaves behind the flush point is not among it.
+    pub losses: Vec<Loss>,
+    /// The highest leader epoch of a batch.
+    pub epoch: i32,
+    /// The highest producer id of a batch, or -1.
+    pub producer_id: i64,
+    /// Whether a batch belongs to a transaction.
+    pub has_transactions: bool,
+}
+
+impl StoppedDir {
+    /// Locks the directory that is the root of `disk`, and changes nothing else.
+    ///
+    /// # Errors
+    /// If it is in use, or not a data directory of this release.
+    pub fn open(disk: Arc<dyn Disk>) -> Result<Self, StoppedError> {
+        let was_kafkas = check_format(&*disk)?.ok_or(StoppedError::Foreign)?;
+        let lock = disk.lock(names::LOCK)?;
+        let identity = LogDir::read_identity(&*disk)?.ok_or(StoppedError::Foreign)?;
+        Ok(Self { points: FlushPoints::read(&*disk)?, disk, identity, was_kafkas, _lock: lock })
+    }
+
+    /// The disk below.
+    #[must_use]
+    pub fn disk(&self) -> &dyn Disk {
+        &*self.disk
+    }
+
+    /// The contents of `meta.properties`.
+    #[must_use]
+    pub const fn identity(&self) -> &DirIdentity {
+        &self.identity
+    }
+
+    /// The partitions that have a directory here.
+    ///
+    /// # Errors
+    /// As the disk.
+    pub fn partitions(&self) -> Result<Vec<PartitionName>, DiskError> {
+        let dirs = self.disk.list("")?.into_iter().filter(|entry| entry.is_dir);
+        Ok(dirs.filter_map(|entry| PartitionName::parse(&entry.name)).collect())
+    }
+
+    /// The offsets that were durable in a partition, whether or not it has a directory.
+    #[must_use]
+    pub fn durable(&self, key: PartitionKey) -> Range<i64> {
+        self.points.get(&key).map_or(0..0, |point| point.start.0..point.end.0)
+    }
+
+    fn topic_of(&self, name: &PartitionName) -> Result<Option<TopicId>, DiskError> {
+        let text = read_small(&*self.disk, &format!("{name}/{}", names::PARTITION_METADATA))?;
+        Ok(text.and_then(|text| text::decode_partition_metadata(&text)))
+    }
+
+    /// A repair writes what it has read, and after a failed flush that may not be what the device has.
+    ///
+    /// # Errors
+    /// [`OpenDirError::Fenced`], or as the disk.
+    pub fn require_writable(&self) -> Result<(), StoppedError> {
+        read_small(&*self.disk, names::FENCED)?.map_or(Ok(()), |_| Err(OpenDirError::Fenced.into()))
+    }
+}
+
+impl WholeBatch<'_> {
+    /// All of its bytes.
+    ///
+    /// # Errors
+    /// As the disk.
+    pub fn read(&self) -> Result<Vec<u8>, DiskError> {
+        let mut bytes = vec![0; usize::try_from(self.header.total_bytes()).unwrap_or(0)];
+        self.file.read_at(&mut bytes, self.position).map(|_| bytes)
+    }
+}
+
+impl fmt::Display for Loss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.offsets.end - self.offsets.start {
+            ..=0 => f.write_str("no offset")?,
+            1 => write!(f, "offset {}", self.offsets.start)?,
+            2.. => write!(f, "offsets {} to {}", self.offsets.start, self.offsets.end - 1)?,
+        }
+        let Some(DamagedBytes { segment, bytes, cause }) = &self.damage else {
+            return f.write_str(": missing");
+        };
+        let file = names::segment_file(*segment, names::FileKind::Log, names::Stage::Live);
+        write!(
+            f,
+            ": {} bytes at position {} of {file} are damaged ({cause})",
+            bytes.end - bytes.start,
+            bytes.start
+        )
+    }
+}
+
+impl From<OpenDirError> for StoppedError {
+    fn from(error: OpenDirError) -> Self {
+        Self::Directory(error)
+    }
+}
+
+impl From<DiskError> for StoppedError {
+    fn from(error: DiskError) -> Self {
+        Self::Directory(error.into())
+    }
+}
+
+impl fmt::Display for StoppedError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Foreign => f.write_str("it is not the data directory of an Ottla node"),
+            Self::Directory(error) => error.fmt(f),
+            Self::Compacting => {
+                f.write_str("a compaction was interrupted: start and stop the node, which completes it")
+            }
+        }
+    }
+}
+
+impl std::error::Error for StoppedError {}

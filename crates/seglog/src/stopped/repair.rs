@@ -1,0 +1,197 @@
+//! Makes a damaged log whole. An empty batch takes the offsets of each loss, as after a compaction, so that no offset is used twice.
+//!
+//! Each step replaces one file, and damaged bytes are copied aside before it. An interrupted repair can be run again.
+
+use super::{Loss, StoppedDir, StoppedError, Verified};
+use crate::dir::{FlushPoint, FlushPoints, Indexed, PartitionKey};
+use crate::disk::{DiskError, DiskErrorKind, DiskFile, OpenMode};
+use crate::durable::remove_if_there;
+use crate::names::{DAMAGED, FileKind, PartitionName, Stage, segment_file};
+use crate::segment::path;
+use base::{EndOffset, Timestamp};
+use std::collections::BTreeMap;
+use std::io::IoSlice;
+use std::ops::Range;
+use wire::record::{BatchBuilder, BatchMeta};
+
+const COPY_BYTES: usize = 1 << 20;
+/// The most offsets of an empty batch and of its segment.
+const OFFSETS_MAX: i64 = 1 << 30;
+
+/// A part of a new file.
+enum Part<'f> {
+    Copy(&'f dyn DiskFile, Range<u64>),
+    Empty(Range<i64>, i32),
+}
+
+impl StoppedDir {
+    /// The directory for the bytes that are set aside from a partition.
+    #[must_use]
+    pub fn damaged_dir(name: &PartitionName) -> String {
+        format!("{DAMAGED}/{name}")
+    }
+
+    /// Gives up the losses that [`StoppedDir::verify`] has just found. Waits for the device.
+    ///
+    /// # Errors
+    /// [`StoppedError::Directory`].
+    pub fn repair(&mut self, log: &Verified) -> Result<(), StoppedError> {
+        self.require_writable()?;
+        let (dir, mut damaged) = (log.name.to_string(), BTreeMap::<i64, Vec<&Loss>>::new());
+        let bases = self.segments(&dir)?;
+        // Indexes are built again from the new segments.
+        self.set_point(log, |point| FlushPoint { indexed: Indexed::default(), ..point })?;
+        for loss in &log.losses {
+            let before = bases.iter().rfind(|base| **base <= loss.offsets.start);
+            match (&loss.damage, before) {
+                (Some(damage), _) => damaged.entry(damage.segment).or_default().push(loss),
+                (None, Some(before)) => self.fill(&dir, loss, *before)?,
+                (None, None) => {
+                    self.set_point(log, |point| FlushPoint { start: EndOffset(loss.offsets.end), ..point })?
+                }
+            }
+        }
+        damaged.iter().try_for_each(|(base, losses)| self.rewrite(&log.name, *base, losses))?;
+        Ok(())
+    }
+
+    /// Sets all segments of a log aside. It continues at its end. Waits for the device.
+    ///
+    /// # Errors
+    /// [`StoppedError::Directory`].
+    pub fn set_aside(&mut self, log: &Verified) -> Result<(), StoppedError> {
+        self.require_writable()?;
+        let dir = log.name.to_string();
+        let bases = self.segments(&dir)?;
+        for base in &bases {
+            let file = self.disk.open(&path(&dir, *base, FileKind::Log, Stage::Live), OpenMode::Read)?;
+            self.save(&log.name, *base, &*file, 0..file.length()?)?;
+        }
+        let end = EndOffset(log.offsets.end);
+        self.set_point(log, |_| FlushPoint { start: end, end, ..FlushPoint::default() })?;
+        for base in bases {
+            self.remove_indexes(&dir, base)?;
+            self.disk.remove(&path(&dir, base, FileKind::Log, Stage::Live))?;
+        }
+        Ok(self.disk.sync_dir(&dir)?)
+    }
+
+    fn set_point(
+        &mut self,
+        log: &Verified,
+        change: impl FnOnce(FlushPoint) -> FlushPoint,
+    ) -> Result<(), DiskError> {
+        let key = log.topic.map(|topic| PartitionKey { topic, partition: log.name.partition() });
+        let Some((key, point)) = key.and_then(|key| Some((key, self.points.get_mut(&key)?))) else {
+            return Ok(());
+        };
+        *point = change(*point);
+        FlushPoints::open(self.disk.clone())?.set(key, *point)
+    }
+
+    /// New segments for missing offsets. Retention takes them for as old as the one before.
+    fn fill(&self, dir: &str, loss: &Loss, before: i64) -> Result<(), DiskError> {
+        let modified =
+            self.disk.open(&path(dir, before, FileKind::Log, Stage::Live), OpenMode::Read)?.modified()?;
+        let mut base = loss.offsets.start;
+        while base < loss.offsets.end {
+            let end = loss.offsets.end.min(base.saturating_add(OFFSETS_MAX));
+            self.remove_indexes(dir, base)?;
+            self.write(
+                dir,
+                &segment_file(base, FileKind::Log, Stage::Live),
+                &[Part::Empty(base..end, loss.epoch)],
+                modified,
+            )?;
+            base = end;
+        }
+        Ok(())
+    }
+
+    fn rewrite(&self, name: &PartitionName, base: i64, losses: &[&Loss]) -> Result<(), DiskError> {
+        let dir = name.to_string();
+        let file = self.disk.open(&path(&dir, base, FileKind::Log, Stage::Live), OpenMode::Read)?;
+        let (mut parts, mut position) = (Vec::new(), 0);
+        for (loss, damage) in losses.iter().filter_map(|loss| Some((loss, loss.damage.as_ref()?))) {
+            self.save(name, loss.offsets.start, &*file, damage.bytes.clone())?;
+            parts.extend([
+                Part::Copy(&*file, position..damage.bytes.start),
+                Part::Empty(loss.offsets.clone(), loss.epoch),
+            ]);
+            position = damage.bytes.end;
+        }
+        parts.push(Part::Copy(&*file, position..file.length()?));
+        self.remove_indexes(&dir, base)?;
+        self.write(&dir, &segment_file(base, FileKind::Log, Stage::Live), &parts, file.modified()?)
+    }
+
+    /// Copies bytes to a file that is named by their first offset.
+    fn save(
+        &self,
+        name: &PartitionName,
+        offset: i64,
+        file: &dyn DiskFile,
+        bytes: Range<u64>,
+    ) -> Result<(), DiskError> {
+        let dir = Self::damaged_dir(name);
+        for (parent, dir) in [("", DAMAGED), (DAMAGED, &dir)] {
+            match self.disk.create_dir(dir) {
+                Err(error) if error.kind != DiskErrorKind::AlreadyExists => return Err(error),
+                Ok(()) | Err(_) => self.disk.sync_dir(parent)?,
+            }
+        }
+        let target = format!("{offset:020}.{}.bytes", bytes.end - bytes.start);
+        self.write(&dir, &target, &[Part::Copy(file, bytes)], file.modified()?)
+    }
+
+    fn remove_indexes(&self, dir: &str, base: i64) -> Result<(), DiskError> {
+        for kind in [FileKind::OffsetIndex, FileKind::TimeIndex] {
+            remove_if_there(&*self.disk, &path(dir, base, kind, Stage::Live))?;
+        }
+        self.disk.sync_dir(dir)
+    }
+
+    /// Replaces a file durably.
+    fn write(&self, dir: &str, name: &str, parts: &[Part<'_>], modified: Timestamp) -> Result<(), DiskError> {
+        let (target, temporary) = (format!("{dir}/{name}"), format!("{dir}/{name}.tmp"));
+        let file = self.disk.open(&temporary, OpenMode::Replace)?;
+        let written = parts.iter().try_fold(0, |at, part| part.write(&*file, at));
+        let flushed = written.and_then(|_| file.set_modified(modified)).and_then(|()| file.sync_data());
+        flushed.inspect_err(|_| drop(self.disk.remove(&temporary)))?;
+        self.disk.rename(&temporary, &target)?;
+        self.disk.sync_dir(dir)
+    }
+}
+
+impl Part<'_> {
+    /// Returns where it ends.
+    fn write(&self, target: &dyn DiskFile, mut at: u64) -> Result<u64, DiskError> {
+        let mut put = |bytes: &[u8]| {
+            at += bytes.len() as u64;
+            target.write_at(&mut [IoSlice::new(bytes)], at - bytes.len() as u64)
+        };
+        match self {
+            Self::Copy(source, bytes) => {
+                let mut buffer = vec![0; COPY_BYTES];
+                for from in bytes.clone().step_by(COPY_BYTES) {
+                    let wanted =
+                        usize::try_from(bytes.end - from).map_or(COPY_BYTES, |left| left.min(COPY_BYTES));
+                    let read = source.read_at(&mut buffer[..wanted], from)?;
+                    put(&buffer[..read])?;
+                }
+            }
+            Self::Empty(offsets, _) if offsets.is_empty() => {}
+            Self::Empty(offsets, epoch) => {
+                let meta = BatchMeta {
+                    base_offset: offsets.start,
+                    partition_leader_epoch: *epoch,
+                    ..BatchMeta::default()
+                };
+                let mut batch = BatchBuilder::new(meta);
+                batch.extend_to(i32::try_from(offsets.end - 1 - offsets.start).unwrap_or(i32::MAX));
+                put(&batch.finish())?;
+            }
+        }
+        Ok(at)
+    }
+}

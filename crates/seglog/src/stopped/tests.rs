@@ -1,0 +1,181 @@
+use super::*;
+use crate::disk::{MemDisk, OpenMode};
+use crate::{Log, LogConfig, Origin};
+use base::{EndOffset, LeaderEpoch, Now, PartitionIndex, Rng, Uuid};
+use std::io::IoSlice;
+use wire::record::{BatchBuilder, BatchMeta, CheckedBatches, RecordFields};
+
+const TOPIC: TopicId = TopicId(Uuid([7; 16]));
+/// Nine batches of two records, three in each segment.
+const END: i64 = 18;
+const BATCH_BYTES: u64 = 79;
+
+fn name() -> PartitionName {
+    PartitionName::new("t", PartitionIndex(0)).unwrap()
+}
+
+fn segment(base: i64) -> String {
+    format!("t-0/{base:020}.log")
+}
+
+fn open(disk: &MemDisk) -> (Arc<LogDir>, Log) {
+    let dir = LogDir::open(Arc::new(disk.clone()), "boot").unwrap();
+    let config = LogConfig { segment_bytes: 250, index_interval_bytes: 1, ..LogConfig::default() };
+    let log = Log::create(&dir, &name(), TOPIC, config, Now::default()).unwrap();
+    (dir, log)
+}
+
+fn append(log: &mut Log) -> i64 {
+    let mut batch = BatchBuilder::new(BatchMeta::default());
+    for value in [b"ab", b"cd"] {
+        batch.push(&RecordFields { value: Some(value), ..RecordFields::default() });
+    }
+    let bytes = batch.finish();
+    let batches = CheckedBatches::from_broker(&bytes).unwrap();
+    log.append(&batches, Origin::Broker, LeaderEpoch(3), Now::default()).unwrap().base.0
+}
+
+fn written() -> MemDisk {
+    let disk = MemDisk::new();
+    let (dir, mut log) = open(&disk);
+    dir.write_identity(&DirIdentity { cluster_id: "c".into(), node_id: 1, directory_id: Uuid([1; 16]) })
+        .unwrap();
+    while append(&mut log) + 2 < END {}
+    dir.flush_round(Vec::from_iter(log.flush_job())).unwrap();
+    dir.flush_round(Vec::new()).unwrap();
+    assert_eq!(disk.length(&segment(6)).unwrap(), 3 * BATCH_BYTES);
+    disk
+}
+
+fn verify(disk: &MemDisk) -> Verified {
+    StoppedDir::open(Arc::new(disk.clone())).unwrap().verify(&name(), |_| {}).unwrap()
+}
+
+fn repair(disk: &MemDisk) -> Result<(), StoppedError> {
+    let mut dir = StoppedDir::open(Arc::new(disk.clone()))?;
+    let log = dir.verify(&name(), |_| {})?;
+    dir.repair(&log)
+}
+
+fn lost(disk: &MemDisk) -> Vec<(i64, i64)> {
+    verify(disk).losses.iter().map(|loss| (loss.offsets.start, loss.offsets.end)).collect()
+}
+
+/// The log is whole, has all records but those, and continues at its old end.
+#[track_caller]
+fn has_all_but(disk: &MemDisk, lost: &[(i64, i64)]) {
+    let mut offsets = Vec::new();
+    let found = StoppedDir::open(Arc::new(disk.clone())).unwrap().verify(&name(), |piece| match piece {
+        Piece::Batch(WholeBatch { header, .. }) if header.record_count > 0 => {
+            offsets.extend(header.base_offset..header.end_offset().0)
+        }
+        Piece::Batch(_) => {}
+        Piece::Loss(loss) => panic!("{loss}"),
+    });
+    assert_eq!(
+        offsets,
+        Vec::from_iter((0..END).filter(|at| !lost.iter().any(|(from, to)| (from..to).contains(&at))))
+    );
+    assert_eq!(found.unwrap().offsets.end, END);
+    let (_dir, mut log) = open(disk);
+    for offset in offsets {
+        assert!(log.read(EndOffset(offset), 1, EndOffset(END), true).unwrap().is_some());
+    }
+    assert_eq!(append(&mut log), END);
+}
+
+#[test]
+fn any_flipped_bit_costs_only_its_batch() {
+    /// The leader epoch, which nothing covers.
+    const EPOCH: Range<u64> = 12..16;
+    let whole = written();
+    assert_eq!(lost(&whole), []);
+    for (base, bit) in
+        [0, 12].into_iter().flat_map(|base| (0..3 * BATCH_BYTES * 8).map(move |bit| (base, bit)))
+    {
+        if EPOCH.contains(&(bit / 8 % BATCH_BYTES)) {
+            continue;
+        }
+        let disk = whole.crash_clone(&mut Rng::new(1), 100);
+        disk.flip_bit(&segment(base), bit).unwrap();
+        let first = base + 2 * i64::try_from(bit / 8 / BATCH_BYTES).unwrap();
+        assert_eq!(lost(&disk), [(first, first + 2)], "bit {bit} of segment {base}");
+        repair(&disk).unwrap();
+        assert_eq!(disk.length(&format!("damaged/t-0/{first:020}.{BATCH_BYTES}.bytes")), Ok(BATCH_BYTES));
+        has_all_but(&disk, &[(first, first + 2)]);
+    }
+}
+
+#[test]
+fn missing_and_truncated_segments_keep_their_offsets() {
+    /// Segments with their new length, or without a file; and the offsets that are lost.
+    type Case = (&'static [(i64, Option<u64>)], &'static [(i64, i64)]);
+    let cases: [Case; 7] = [
+        (&[(0, None)], &[(0, 6)]),
+        (&[(6, None)], &[(6, 12)]),
+        (&[(12, None)], &[(12, 18)]),
+        (&[(6, Some(BATCH_BYTES)), (12, Some(0))], &[(8, 12), (12, 18)]),
+        (&[(12, Some(BATCH_BYTES + 30))], &[(14, 18)]),
+        (&[(0, Some(10)), (6, None)], &[(0, 12)]),
+        (&[(0, None), (6, None), (12, None)], &[(0, 18)]),
+    ];
+    for (changes, expected) in cases {
+        let disk = written();
+        for (base, length) in changes {
+            match length {
+                Some(length) => {
+                    disk.open(&segment(*base), OpenMode::Write).unwrap().truncate(*length).unwrap()
+                }
+                None => disk.remove(&segment(*base)).unwrap(),
+            }
+        }
+        assert_eq!(lost(&disk), expected);
+        repair(&disk).unwrap();
+        has_all_but(&disk, expected);
+    }
+}
+
+#[test]
+fn a_torn_end_behind_the_flush_point_is_no_damage() {
+    let disk = written();
+    disk.open(&segment(12), OpenMode::Write)
+        .unwrap()
+        .write_at(&mut [IoSlice::new(&[9; 70])], 3 * BATCH_BYTES)
+        .unwrap();
+    assert_eq!((lost(&disk), verify(&disk).offsets), (Vec::new(), 0..END));
+}
+
+#[test]
+fn a_repair_that_loses_power_at_any_step_can_be_run_again() {
+    let damaged = written();
+    damaged.flip_bit(&segment(0), 1_200).unwrap();
+    damaged.flip_bit(&segment(12), 600).unwrap();
+    damaged.remove(&segment(6)).unwrap();
+    damaged.sync_fs().unwrap();
+    for steps in 0.. {
+        let disk = damaged.crash_clone(&mut Rng::new(1), 100);
+        disk.fail_from(Some(disk.operations() + steps));
+        let is_done = repair(&disk).is_ok();
+        let disk = disk.crash_clone(&mut Rng::new(steps), 50);
+        assert!(!is_done || lost(&disk).is_empty());
+        repair(&disk).unwrap();
+        has_all_but(&disk, &[(2, 4), (6, 14)]);
+        assert_eq!(
+            disk.list("damaged/t-0").unwrap().iter().filter(|file| file.name.ends_with(".bytes")).count(),
+            2
+        );
+        if is_done {
+            break;
+        }
+    }
+}
+
+#[test]
+fn a_directory_in_use_or_of_another_program_is_refused() {
+    let disk = written();
+    let _running = open(&disk);
+    assert_eq!(StoppedDir::open(Arc::new(disk)).unwrap_err(), OpenDirError::Locked.into());
+    let foreign = MemDisk::new();
+    assert_eq!(StoppedDir::open(Arc::new(foreign.clone())).unwrap_err(), StoppedError::Foreign);
+    assert_eq!(foreign.list("").unwrap(), []);
+}

@@ -1,0 +1,248 @@
+//! Reads every batch of a log, and finds the next whole one after damage.
+
+use super::{DamagedBytes, Loss, Piece, StoppedDir, StoppedError, Verified, WholeBatch};
+use crate::dir::PartitionKey;
+use crate::disk::{DiskError, DiskFile, OpenMode};
+use crate::names::{FileKind, PartitionName, Stage, parse_segment_file};
+use crate::scan::{ChecksumScan, HeaderScan, LocatedBatch, Order, ScanError};
+use crate::segment::path;
+use std::ops::Range;
+use wire::record::{BatchError, BatchHeader, HEADER_BYTES};
+
+const SEARCH_BYTES: usize = 256 << 10;
+
+struct Walk<'v> {
+    /// Its end is the offset that comes next.
+    found: Verified,
+    /// `None` without a flush point.
+    flushed: Option<i64>,
+    /// That of the last batch.
+    epoch: i32,
+    visit: &'v mut dyn FnMut(Piece<'_>),
+}
+
+struct SegmentFile<'f> {
+    file: &'f dyn DiskFile,
+    base: i64,
+    size: u64,
+    /// The base offset of the next segment.
+    next: Option<i64>,
+}
+
+impl StoppedDir {
+    /// Compares the checksums of a partition's batches, and its offsets with its flush point.
+    ///
+    /// # Errors
+    /// [`StoppedError::Compacting`], or as the disk.
+    pub fn verify(
+        &self,
+        name: &PartitionName,
+        mut visit: impl FnMut(Piece<'_>),
+    ) -> Result<Verified, StoppedError> {
+        let (topic, dir) = (self.topic_of(name)?, name.to_string());
+        let point =
+            topic.and_then(|topic| self.points.get(&PartitionKey { topic, partition: name.partition() }));
+        let bases = self.segments(&dir)?;
+        let start = point.map_or_else(|| bases.first().copied().unwrap_or(0), |point| point.start.0);
+        // Earlier segments are deleted, although they may still exist.
+        let bases = &bases[bases.partition_point(|base| *base <= start).saturating_sub(1)..];
+        let offsets = start..bases.first().map_or(start, |first| start.min(*first));
+        let (name, losses) = (name.clone(), Vec::new());
+        let found = Verified {
+            name,
+            topic,
+            offsets,
+            bytes: 0,
+            losses,
+            epoch: 0,
+            producer_id: -1,
+            has_transactions: false,
+        };
+        let mut walk = Walk { found, flushed: point.map(|point| point.end.0), epoch: 0, visit: &mut visit };
+        for (at, &base) in bases.iter().enumerate() {
+            // Apache Kafka's cleaner leaves gaps between segments.
+            if base > walk.expected() && !(self.was_kafkas && at > 0) {
+                if !walk.is_durable() {
+                    break;
+                }
+                walk.lose(base, None);
+            }
+            walk.found.offsets.end = base;
+            let file = self.disk.open(&path(&dir, base, FileKind::Log, Stage::Live), OpenMode::Read)?;
+            let segment =
+                SegmentFile { file: &*file, base, size: file.length()?, next: bases.get(at + 1).copied() };
+            if !walk.segment(&segment)? {
+                break;
+            }
+        }
+        walk.flushed.into_iter().for_each(|flushed| walk.lose(flushed, None));
+        walk.found.offsets.end = walk.expected().max(start);
+        Ok(walk.found)
+    }
+
+    /// The base offsets, in order.
+    pub(super) fn segments(&self, dir: &str) -> Result<Vec<i64>, StoppedError> {
+        let mut bases = Vec::new();
+        for entry in self.disk.list(dir)? {
+            match parse_segment_file(&entry.name) {
+                Some((base, FileKind::Log, Stage::Live)) => bases.push(base),
+                Some((_, FileKind::Log, Stage::Swap)) => return Err(StoppedError::Compacting),
+                Some(_) | None => {}
+            }
+        }
+        Ok(bases)
+    }
+}
+
+impl Walk<'_> {
+    const fn expected(&self) -> i64 {
+        self.found.offsets.end
+    }
+
+    /// Whether the next offset was flushed, or may have been.
+    fn is_durable(&self) -> bool {
+        self.flushed.is_none_or(|flushed| self.expected() < flushed)
+    }
+
+    /// Continues at a later offset.
+    fn lose(&mut self, until: i64, damage: Option<DamagedBytes>) {
+        let offsets = self.expected()..until;
+        self.found.offsets.end = offsets.end.max(offsets.start);
+        if until > self.found.offsets.start && (damage.is_some() || !offsets.is_empty()) {
+            let loss = Loss { offsets, damage, epoch: self.epoch };
+            (self.visit)(Piece::Loss(&loss));
+            self.found.losses.push(loss);
+        }
+    }
+
+    /// False if the log ends in it, with bytes that were never flushed.
+    fn segment(&mut self, segment: &SegmentFile<'_>) -> Result<bool, DiskError> {
+        let mut position = 0;
+        while let Some((from, cause)) = self.batches(segment, position)? {
+            // A failed write may have left bytes behind the last batch of a closed segment.
+            if segment.next == Some(self.expected()) {
+                break;
+            }
+            let bound = self.bound(segment);
+            let next = if self.is_durable() {
+                segment.search(from, self.expected()..bound.unwrap_or(i64::MAX))?
+            } else {
+                None
+            };
+            let Some(until) =
+                next.map(|next| next.header.base_offset).or(bound).filter(|_| self.is_durable())
+            else {
+                return Ok(false);
+            };
+            position = next.map_or(segment.size, |next| next.position);
+            self.lose(until, Some(DamagedBytes { segment: segment.base, bytes: from..position, cause }));
+        }
+        Ok(true)
+    }
+
+    /// The offset beyond which the next batch cannot reach.
+    fn bound(&self, segment: &SegmentFile<'_>) -> Option<i64> {
+        segment.next.into_iter().chain(self.flushed.filter(|_| self.is_durable())).min()
+    }
+
+    /// Visits whole batches, and returns the position of the first other bytes and what is wrong with them.
+    fn batches(
+        &mut self,
+        segment: &SegmentFile<'_>,
+        from: u64,
+    ) -> Result<Option<(u64, BatchError)>, DiskError> {
+        let mut scan =
+            ChecksumScan::new(segment.file, from, segment.size, self.expected(), Order::Increasing);
+        loop {
+            let located = match scan.next() {
+                Ok(Some(located)) => located,
+                Ok(None) => return Ok(None),
+                Err(ScanError::Damaged(damage)) => return Ok(Some((damage.position, damage.cause))),
+                Err(ScanError::Disk(error)) => return Err(error),
+            };
+            let LocatedBatch { header, position } = located;
+            // The checksum does not cover the base offset, so a raised one shows only in what follows it.
+            if header.base_offset > self.expected() && !segment.fits(&located, self.bound(segment))? {
+                let cause =
+                    BatchError::OffsetsNotIncreasing { expected: self.expected(), found: header.base_offset };
+                return Ok(Some((position, cause)));
+            }
+            let found = &mut self.found;
+            (found.offsets.end, self.epoch) = (header.end_offset().0, header.partition_leader_epoch);
+            found.bytes += header.total_bytes();
+            found.epoch = found.epoch.max(header.partition_leader_epoch);
+            found.producer_id = found.producer_id.max(header.producer_id);
+            found.has_transactions |= header.attributes.is_transactional();
+            if found.offsets.end > found.offsets.start {
+                (self.visit)(Piece::Batch(WholeBatch {
+                    segment: segment.base,
+                    position,
+                    header,
+                    file: segment.file,
+                }));
+            }
+        }
+    }
+}
+
+impl SegmentFile<'_> {
+    /// Whether a batch ends within a bound, and before the batch after it.
+    fn fits(&self, batch: &LocatedBatch, bound: Option<i64>) -> Result<bool, DiskError> {
+        let end = batch.header.end_offset().0;
+        match HeaderScan::new(self.file, batch.end_position(), self.size, i64::MIN).next() {
+            Err(ScanError::Disk(error)) => Err(error),
+            Ok(Some(next)) if next.header.base_offset < end => Ok(false),
+            Ok(_) | Err(ScanError::Damaged(_)) => Ok(bound.is_none_or(|bound| end <= bound)),
+        }
+    }
+
+    /// The first whole batch after the damage at a position. It begins within `offsets`, or at their end.
+    fn search(&self, damaged: u64, offsets: Range<i64>) -> Result<Option<LocatedBatch>, DiskError> {
+        // A value may itself be a batch, so the records of a batch whose length holds are not searched.
+        let skipped = HeaderScan::new(self.file, damaged, self.size, i64::MIN).next().ok().flatten();
+        if let Some(end) = skipped.map(|batch| batch.end_position()) {
+            let next = self.whole_at(end, &offsets)?;
+            let follows = |next: &LocatedBatch| {
+                skipped.is_some_and(|batch| {
+                    next.header.base_offset - offsets.start <= i64::from(batch.header.last_offset_delta) + 1
+                })
+            };
+            if let Some(next) = next.filter(follows) {
+                return Ok(Some(next));
+            }
+        }
+        let (mut window, mut from) = (vec![0; SEARCH_BYTES + HEADER_BYTES], damaged + 1);
+        while from < self.size {
+            let read = self.file.read_at(&mut window, from)?;
+            for (position, head) in (from..).zip(window[..read].windows(HEADER_BYTES).take(SEARCH_BYTES)) {
+                if BatchHeader::decode(head).is_ok_and(|header| header.check().is_ok())
+                    && let Some(found) = self.whole_at(position, &offsets)?
+                {
+                    return Ok(Some(found));
+                }
+            }
+            from += SEARCH_BYTES as u64;
+        }
+        Ok(None)
+    }
+
+    /// The damaged bytes before it had at least one offset.
+    fn whole_at(&self, position: u64, offsets: &Range<i64>) -> Result<Option<LocatedBatch>, DiskError> {
+        let mut scan = ChecksumScan::new(
+            self.file,
+            position,
+            self.size,
+            offsets.start.saturating_add(1),
+            Order::Increasing,
+        );
+        match scan.next() {
+            Ok(Some(batch)) if batch.header.base_offset <= offsets.end => {
+                let bound =
+                    if batch.header.base_offset == offsets.end { self.next } else { Some(offsets.end) };
+                Ok(self.fits(&batch, bound)?.then_some(batch))
+            }
+            Ok(_) | Err(ScanError::Damaged(_)) => Ok(None),
+            Err(ScanError::Disk(error)) => Err(error),
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! Reads a whole data directory.
+
+use super::StoppedNode;
+use crate::ServerError;
+use base::{BrokerId, PartitionIndex};
+use broker::StoppedMetadata;
+use seglog::dir::PartitionKey;
+use seglog::stopped::{Piece, StoppedDir, Verified};
+use std::collections::BTreeSet;
+
+/// What a data directory has.
+#[derive(Debug)]
+pub struct Examination {
+    pub(super) node: BrokerId,
+    pub(super) metadata: Result<StoppedMetadata, String>,
+    /// The partitions, without the metadata log.
+    pub(super) logs: Vec<Verified>,
+    /// Partitions that cannot be examined, with the cause and the remedy.
+    pub(super) unusable: Vec<(String, String)>,
+}
+
+/// How far an examination is.
+#[derive(Clone, Copy, Debug)]
+pub enum Progress {
+    /// It begins the partition with the first number, of so many.
+    Partition(usize, usize),
+    /// It has read so many more bytes.
+    Read(u64),
+}
+
+impl StoppedNode {
+    /// Checks every batch, the ends of the logs, and the metadata.
+    ///
+    /// # Errors
+    /// If the directory cannot be listed.
+    pub fn examine(&self, mut progress: impl FnMut(Progress)) -> Result<Examination, ServerError> {
+        let (dir, names) = (&self.dir, self.dir.partitions().map_err(|error| self.failure(error))?);
+        let (node, metadata) =
+            (BrokerId(dir.identity().node_id), StoppedMetadata::read(dir).map_err(|error| error.to_string()));
+        let mut found = Examination { node, metadata, logs: Vec::new(), unusable: Vec::new() };
+        for (number, name) in (1..).zip(&names).filter(|(_, name)| !StoppedMetadata::is_log(name)) {
+            progress(Progress::Partition(number, names.len()));
+            let count = |piece: Piece<'_>| match piece {
+                Piece::Batch(batch) => progress(Progress::Read(batch.header.total_bytes())),
+                Piece::Loss(_) => {}
+            };
+            match dir.verify(name, count) {
+                Ok(log) => found.logs.push(log),
+                Err(error) => found.unusable.push((name.to_string(), error.to_string())),
+            }
+        }
+        found.compare_with_metadata(dir, &names.iter().map(ToString::to_string).collect());
+        Ok(found)
+    }
+}
+
+impl Examination {
+    /// Finds the partitions with durable records whose directory is missing, or does not name their topic.
+    fn compare_with_metadata(&mut self, dir: &StoppedDir, present: &BTreeSet<String>) {
+        let nameless: BTreeSet<_> =
+            self.logs.iter().filter(|log| log.topic.is_none()).map(|log| log.name.to_string()).collect();
+        for topic in self.metadata.iter().flat_map(|metadata| metadata.image.topics()) {
+            for (index, _) in (0..).zip(&topic.partitions).filter(|(_, state)| state.is_on(self.node)) {
+                let durable = dir.durable(PartitionKey { topic: topic.id, partition: PartitionIndex(index) });
+                let name = format!("{}-{index}", topic.name);
+                let cause = match (present.contains(&name), nameless.contains(&name)) {
+                    (false, _) => format!(
+                        "its directory is missing, with the offsets {} to {}: put it back from a backup, or delete the topic",
+                        durable.start,
+                        durable.end - 1
+                    ),
+                    (true, true) => format!(
+                        "partition.metadata is missing or damaged: write the lines `version: 0` and `topic_id: {}` into it",
+                        topic.id
+                    ),
+                    (true, false) => continue,
+                };
+                self.unusable.extend((!durable.is_empty()).then_some((name, cause)));
+            }
+        }
+    }
+
+    fn all_logs(&self) -> impl Iterator<Item = &Verified> {
+        self.metadata.iter().map(|metadata| &metadata.log).chain(&self.logs)
+    }
+
+    /// The number of partitions that were read.
+    #[must_use]
+    pub const fn partitions(&self) -> usize {
+        self.logs.len()
+    }
+
+    /// The bytes of all whole batches.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        self.all_logs().map(|log| log.bytes).sum()
+    }
+
+    /// Where something is wrong, and what.
+    #[must_use]
+    pub fn damage(&self) -> Vec<(String, String)> {
+        let unreadable = self.metadata.as_ref().err().map(|cause| ("the metadata".to_owned(), cause.clone()));
+        let losses = self
+            .all_logs()
+            .flat_map(|log| log.losses.iter().map(|loss| (log.name.to_string(), loss.to_string())));
+        unreadable.into_iter().chain(losses).chain(self.unusable.iter().cloned()).collect()
+    }
+}

@@ -1,0 +1,116 @@
+//! Decides which damage can be repaired on this node, and repairs it.
+
+use super::{Examination, StoppedNode};
+use crate::ServerError;
+use base::BrokerId;
+use broker::StoppedMetadata;
+use seglog::stopped::{StoppedDir, Verified};
+
+const REJOIN: &str = "Move the data directory away, and start the node with an empty one: it copies the metadata and its replicas from the \
+    other nodes. First check that those have another replica of each partition";
+const LOST_CHANGES: &str = "each lost offset of the metadata is a lost change. Check settings, ACLs, users and quotas; to do so before \
+    retention deletes anything, start the node with a long log.retention.check.interval.ms";
+
+/// How to repair a directory.
+#[derive(Clone, Copy, Debug)]
+pub struct Repair<'a> {
+    /// Whether nothing is changed.
+    pub is_dry_run: bool,
+    /// The partitions whose other replicas are lost for good.
+    pub last_replicas: &'a [String],
+}
+
+/// What a repair tells the operator, before it does so.
+#[derive(Clone, Debug)]
+pub enum Step {
+    /// It repairs a log, and this is the effect.
+    Repairs(String),
+    /// What the operator has to look at afterwards.
+    Warning(String),
+    /// It leaves damage, and this is the remedy.
+    Leaves(String),
+}
+
+impl StoppedNode {
+    /// Repairs what an examination has just found. Waits for the device.
+    ///
+    /// # Errors
+    /// If the metadata is damaged and cannot be repaired, or as the disk.
+    pub fn repair(
+        &mut self,
+        found: Examination,
+        how: Repair<'_>,
+        mut tell: impl FnMut(Step),
+    ) -> Result<(), ServerError> {
+        let Examination { node, metadata, logs, unusable } = found;
+        self.dir.require_writable().map_err(|error| self.failure(error))?;
+        let metadata = metadata.map_err(|cause| {
+            self.failure(format!("the metadata cannot be repaired: {cause}. On a single node, restore the directory from a backup. In a cluster: {REJOIN}"))
+        })?;
+        let is_damaged = !metadata.log.losses.is_empty();
+        if is_damaged && !metadata.is_alone() {
+            return Err(self
+                .failure(format!("the metadata log is damaged, and the cluster has other nodes. {REJOIN}")));
+        }
+        unusable.iter().for_each(|(name, why)| tell(Step::Leaves(format!("{name} is not repaired: {why}"))));
+        for log in logs.iter().filter(|log| !log.losses.is_empty()) {
+            let name = log.name.to_string();
+            if let Some(remedy) =
+                other_replicas(&metadata, node, log).filter(|_| !how.last_replicas.contains(&name))
+            {
+                tell(Step::Leaves(format!("{name} is not repaired: {remedy}")));
+                continue;
+            }
+            tell(Step::Repairs(self.losses(log).join("\n")));
+            if log.has_transactions {
+                tell(Step::Warning(format!(
+                    "{name} has transactions. If a marker is lost, consumers may get aborted records, skip committed ones, or stall: see `ottla txn list --hanging`"
+                )));
+            }
+            if !how.is_dry_run {
+                self.dir.repair(log).map_err(|error| self.failure(error))?;
+            }
+        }
+        if !is_damaged {
+            return Ok(());
+        }
+        let (mut lines, plan) = (self.losses(&metadata.log), metadata.plan(node, &logs));
+        lines.extend(plan.adopted_topics.iter().map(|topic| {
+            format!("topic {topic} is adopted from its directories; its settings are lost, and it keeps all records until you set them")
+        }));
+        lines.extend(
+            plan.adopted_partitions
+                .iter()
+                .map(|name| format!("partition {name} is adopted from its directory")),
+        );
+        lines.push(format!("producer ids continue at {}", plan.next_producer_id));
+        tell(Step::Repairs(lines.join("\n")));
+        tell(Step::Warning(LOST_CHANGES.to_owned()));
+        if how.is_dry_run { Ok(()) } else { plan.apply(&mut self.dir).map_err(|error| self.failure(error)) }
+    }
+
+    fn losses(&self, log: &Verified) -> Vec<String> {
+        let has_bytes = log.losses.iter().any(|loss| loss.damage.is_some());
+        let aside = has_bytes.then(|| {
+            format!(
+                "its damaged bytes go to {}",
+                self.path.join(StoppedDir::damaged_dir(&log.name)).display()
+            )
+        });
+        log.losses.iter().map(|loss| format!("{} loses {loss}", log.name)).chain(aside).collect()
+    }
+}
+
+/// Empty batches in one replica would hide records that another has.
+fn other_replicas(metadata: &StoppedMetadata, node: BrokerId, log: &Verified) -> Option<String> {
+    let state = metadata.image.topic_by_id(log.topic?)?.partition(log.name.partition())?;
+    let others: Vec<_> = state.replicas.iter().filter(|id| **id != node).map(ToString::to_string).collect();
+    (!others.is_empty()).then(|| {
+        format!(
+            "it has replicas on the brokers {}. If one of them is in sync, move the directory {1} away and start the node, which copies \
+             it again. If all are lost for good, add --last-replica {1}",
+            others.join(", "),
+            log.name
+        )
+    })
+}
