@@ -215,8 +215,15 @@ impl LoadTimes {
     }
 }
 
-/// API keys are small and dense.
-const API_KEYS: usize = 96;
+/// Kafka's API keys are small and dense, and so are our own from the first one on.
+const KAFKA_KEYS: usize = 96;
+const OWN_KEYS_FROM: usize = 20_000;
+const API_KEYS: usize = KAFKA_KEYS + 32;
+
+fn place_of(key: ApiKey) -> Option<usize> {
+    let code = usize::try_from(key.code()).ok()?;
+    Some(code.checked_sub(OWN_KEYS_FROM).map_or(code, |own| KAFKA_KEYS + own))
+}
 
 impl Default for Counters {
     fn default() -> Self {
@@ -239,7 +246,7 @@ impl Default for Counters {
 impl Counters {
     /// Counts a request.
     pub(crate) fn request(&self, key: ApiKey) {
-        if let Some(count) = usize::try_from(key.code()).ok().and_then(|key| self.requests.get(key)) {
+        if let Some(count) = place_of(key).and_then(|at| self.requests.get(at)) {
             count.fetch_add(1, Ordering::Relaxed);
         }
     }
@@ -264,7 +271,7 @@ impl Counters {
     /// The number of requests of an API.
     #[must_use]
     pub fn requests(&self, key: ApiKey) -> u64 {
-        let count = usize::try_from(key.code()).ok().and_then(|key| self.requests.get(key));
+        let count = place_of(key).and_then(|at| self.requests.get(at));
         count.map_or(0, |count| count.load(Ordering::Relaxed))
     }
 }

@@ -194,7 +194,8 @@ fn explain(message: &str, position: Option<(u64, u64)>, script: &str) -> String 
     };
     let skipped = (column - 1).saturating_sub(EXCERPT_CHARS);
     let text = script.lines().nth(line - 1).unwrap_or_default();
-    if text.split(['\'', '"', '`', ' ', '=', '(', ',']).any(input::sql_options::is_secret) {
+    let has_login = text.split_once("://").is_some_and(|(_, rest)| rest.contains('@'));
+    if has_login || text.split(['\'', '"', '`', ' ', '=', '(', ',']).any(input::sql_options::is_secret) {
         return format!("line {line}, column {column}: {message}");
     }
     let text = text.chars().skip(skipped).take(2 * EXCERPT_CHARS);

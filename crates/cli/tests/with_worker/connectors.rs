@@ -164,3 +164,49 @@ fn all_rows_of_a_record_have_different_keys() {
     };
     assert_eq!((0..4).map(key).collect::<std::collections::BTreeSet<_>>().len(), 4);
 }
+
+#[test]
+fn an_error_of_the_index_makes_the_job_wait_and_one_of_a_document_makes_a_dead_letter() {
+    let (server, url, node) = Server::new(&[]);
+    node.say("produce t", "{\"k\":null}\n{\"k\":\"null\"}");
+    let script = format!(
+        "CREATE TABLE copy (k STRING, PRIMARY KEY (k) NOT ENFORCED) WITH ('connector' = 'opensearch', 'hosts' = '{url}', 'index' = 'alias');
+         INSERT INTO copy SELECT k FROM t"
+    );
+    node.script(&script, &[]);
+    let fail = |status: u16, kind: &str, reason: &str| {
+        let (request, error) = (server.next(), serde_json::json!({ "type": kind, "reason": reason }));
+        assert!(
+            request.body.ends_with("{\"k\":\"null\"}\n") && request.body.lines().count() == 2,
+            "{}",
+            request.body
+        );
+        request.answer(
+            200,
+            &serde_json::json!({ "items": [{ "index": { "status": status, "error": error } }] }).to_string(),
+        );
+    };
+    fail(400, "illegal_argument_exception", "no write index is defined for alias [alias]");
+    node.becomes("copy", "waiting", "no write index");
+    fail(
+        409,
+        "version_conflict_engine_exception",
+        "[null]: version conflict, current version [9000000000000000000] is higher",
+    );
+    node.shows("SELECT COUNT(*), COUNT(k) FROM `dlq.sql.copy`", "2,1");
+}
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "the header is about real time")]
+fn a_request_is_not_repeated_before_its_retry_after() {
+    let (server, url, node) = Server::new(&[]);
+    node.say("produce t", "{\"n\":1}");
+    assert!(node.script(&webhook(&url, ", 'password' = 'p'"), &[]).1.contains("needs a 'username'"));
+    node.script(&webhook(&url, ""), &[]);
+    let (request, answered) = (server.next(), std::time::Instant::now());
+    (&request.socket)
+        .write_all(b"HTTP/1.1 429 X\r\nRetry-After: 2\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")
+        .unwrap();
+    server.next();
+    assert!(answered.elapsed().as_secs() >= 2);
+}

@@ -80,6 +80,7 @@ fn a_posted_script_inherits_nothing_from_the_one_before() {
         let said = post("SET 'ottla.on-error' = 'skip'; CREATE VIEW v AS SELECT n FROM t; SELECT * FROM v");
         assert!(said.contains(r#"{"insert":[1]}"#) && !said.contains("ready"), "{said}");
     }
+    assert!(post("SELECT -- a comment\r\n CHAR_LENGTH('a\r\nb')").contains(r#"{"insert":[4]}"#));
     assert!(post("SELECT n FROM t").contains(r#"{"error""#));
 }
 

@@ -120,3 +120,19 @@ fn a_lookup_needs_the_permission_read_of_its_own_user() {
     node.say("acl remove --user jana --operation read --topic totals --command-config admin", "");
     assert!(!post(jana).contains("insert"));
 }
+
+#[test]
+fn a_job_fails_until_it_is_rebuilt_if_its_result_is_deleted() {
+    let node = node(&[]);
+    finds(&node, "page = 'a' AND id = 0", "a,0,3");
+    let (_, metrics) = node.ask("GET /metrics", "", "");
+    assert!(
+        metrics.contains("{request=\"FindSqlKeys\"} ") && !metrics.contains("{request=\"FindSqlKeys\"} 0")
+    );
+    node.say("topic delete totals", "");
+    node.say("topic create totals -c cleanup.policy=compact", "");
+    node.becomes("totals", "failed", "--rebuild");
+    assert_eq!(crate::run(&mut node.command(&["job", "resume", "totals"]), "").0, 1);
+    assert_eq!(node.script(JOB, &["--rebuild", "--wait"]).0, 0);
+    finds(&node, "page = 'a' AND id = 0", "a,0,3");
+}

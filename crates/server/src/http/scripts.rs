@@ -23,7 +23,7 @@ pub(super) async fn request(head: &Parts, incoming: Incoming) -> Result<Request,
         return Err(Box::new(plain(StatusCode::METHOD_NOT_ALLOWED, "POST a SQL script here\n")));
     }
     let invalid = |message| Box::new(refusal(StatusCode::BAD_REQUEST, message));
-    let sql = input::text::decode(&body(incoming, SCRIPT_BYTES_MAX).await?)
+    let sql = input::text::decode_keeping_line_ends(&body(incoming, SCRIPT_BYTES_MAX).await?)
         .map_err(|error| invalid(error.to_string()))?;
     let mut request = Request { sql, ..Request::default() };
     for flag in head.uri.query().unwrap_or_default().split('&').filter(|flag| !flag.is_empty()) {

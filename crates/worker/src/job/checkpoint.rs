@@ -34,6 +34,9 @@ pub(super) struct Checkpoint {
     /// Of a target that is a topic.
     #[serde(default)]
     pub(super) placement: Option<Placement>,
+    /// The id of a target topic whose rows have keys.
+    #[serde(default)]
+    pub(super) target_id: Option<String>,
     /// The hash of the plan with which this generation has begun.
     #[serde(default)]
     pub(super) first_plan: Option<u64>,
@@ -63,6 +66,7 @@ impl Checkpoint {
             version: 0,
             is_finished: false,
             placement: None,
+            target_id: None,
             first_plan: None,
             is_replaced: false,
         }

@@ -192,6 +192,7 @@ impl<'a> Running<'a> {
             }
         };
         next.placement = Some(topic.place_as(next.placement));
+        next.target_id = topic.continuing(next.target_id.as_deref())?;
         let mut records = Vec::with_capacity(rows.len());
         for row in rows {
             let record = match topic.value(&row) {
@@ -319,6 +320,10 @@ impl<'a> Running<'a> {
         }
         self.last.upkeep = clock::now();
         self.pipeline.dataflow.state.sweep(SWEPT_MAX)?;
+        // During an outage the request would delay the report of it.
+        if let (Target::Topic(topic), None) = (&self.target, self.streams.outage()) {
+            topic.watch(self.cluster)?;
+        }
         self.group.show(self.cluster, &self.reporter.status.positions);
         room::require(&self.log.store, self.task, self.cluster, &mut self.reporter)
     }

@@ -36,6 +36,8 @@ pub(super) struct Placement {
 
 pub(super) struct TopicTarget {
     pub(super) name: client::Str,
+    /// `None` if rows have no key: then the topic may be deleted to discard them.
+    id: Option<String>,
     partitions: i32,
     pub(super) message_bytes_max: usize,
     placement: Placement,
@@ -60,8 +62,8 @@ impl TopicTarget {
                 None
             })
         });
-        let partitions =
-            found.ok_or_else(|| Stop::Retry(format!("the topic {name} does not exist")))??.partitions.len();
+        let found = found.ok_or_else(|| Stop::Retry(format!("the topic {name} does not exist")))??;
+        let partitions = found.partitions.len();
         let keeps_records = !matches!(job.key, Key::Columns(_));
         let keeps_partitions = match inputs {
             [only]
@@ -77,6 +79,7 @@ impl TopicTarget {
         let partitions = i32::try_from(partitions).unwrap_or(1).max(1);
         Ok(Self {
             name: name.as_str().into(),
+            id: (job.key != Key::None).then(|| found.id.to_string()),
             partitions,
             message_bytes_max: limit.unwrap_or(MESSAGE_BYTES).min(RECORD_BYTES_MAX),
             placement: Placement { partitions, keeps_partitions },
@@ -87,6 +90,23 @@ impl TopicTarget {
                 .then(|| Avro::register(&job.target, parent))
                 .transpose()?,
         })
+    }
+
+    /// Fails unless this is the topic that earlier commits have written, and returns its id.
+    pub(super) fn continuing(&self, earlier: Option<&str>) -> Result<Option<String>, Stop> {
+        if earlier.zip(self.id.as_deref()).is_some_and(|(earlier, id)| earlier != id) {
+            return Err(Stop::fail(format!(
+                "the topic {} was deleted, with the rows that the job had written",
+                self.name
+            )));
+        }
+        Ok(self.id.clone())
+    }
+
+    /// Fails if the topic has been created again.
+    pub(super) fn watch(&self, cluster: &Cluster) -> Result<(), Stop> {
+        let present = self.id.as_ref().and_then(|_| cluster.describe(&self.name).ok());
+        self.continuing(present.map(|topic| topic.id.to_string()).as_deref()).map(drop)
     }
 
     /// Keeps the placement of earlier commits, and returns the one that applies.

@@ -2,6 +2,7 @@
 
 use super::web::{Address, Client};
 use super::{Message, Sent, Sink, excerpt};
+use crate::clock;
 use crate::stop::Stop;
 use crate::targets::Targets;
 use formats::json_text::JsonText;
@@ -10,6 +11,8 @@ use sql::{Error, Result, Table};
 
 /// The longest id of a document. A longer one would fail the whole request.
 const ID_BYTES_MAX: usize = 512;
+/// Versions are microseconds. One that is further ahead than this is not from a job.
+const SKEW_MICROS: i64 = 3_600_000_000;
 
 pub(super) struct Index {
     address: Address,
@@ -35,7 +38,7 @@ impl Index {
             || name.contains(|c: char| c.is_uppercase() || r#" ,:"*/\|?#<>{}"#.contains(c))
         {
             return Err(Error::new(format!(
-                "'{name}' is not the name of an index; names that depend on a column are not supported"
+                "'{name}' is not the name of an index, which is in lower case and cannot depend on a column"
             )));
         }
         Ok(Self {
@@ -64,6 +67,7 @@ impl Index {
 
 impl OpenSearchSink {
     /// The value of a key of one column, a JSON array of the values of several, or the position of a row without a key.
+    /// NULL is empty, because `null` is the id of that text.
     fn id(&self, message: &Message) -> String {
         let key = std::str::from_utf8(&message.key)
             .ok()
@@ -71,6 +75,7 @@ impl OpenSearchSink {
             .and_then(|key| JsonText::parse(key).ok()?.members());
         match &key.into_iter().flatten().map(|(_, value)| value).collect::<Vec<_>>()[..] {
             [] => message.id.clone(),
+            [only] if only.raw() == "null" => String::new(),
             [only] => only.string().as_deref().unwrap_or(only.raw()).to_owned(),
             all => format!("[{}]", all.iter().map(|value| value.raw()).collect::<Vec<_>>().join(",")),
         }
@@ -95,7 +100,7 @@ impl Sink for OpenSearchSink {
         }
         if count == 0 {
             return Ok(rejection(format!(
-                "its key is empty, or longer than the {ID_BYTES_MAX} bytes of a document's id"
+                "its key is NULL or empty, or longer than the {ID_BYTES_MAX} bytes of a document's id"
             )));
         }
         let response = match self.client.post(&body, None) {
@@ -110,13 +115,13 @@ impl Sink for OpenSearchSink {
             Ok(response) => return Ok(Sent::Unavailable(self.client.explain(&response))),
             Err(cause) => return Ok(Sent::Unavailable(cause)),
         };
-        Ok(outcome(&response.body, count)
+        Ok(outcome(&response.body, count, version.max(clock::now_millis() * 1_000))
             .unwrap_or_else(|cause| Sent::Unavailable(format!("{}: {cause}", self.client.address.origin()))))
     }
 }
 
 /// A response with the status 200 can have failed items. The error is that of the first one, if it may succeed later.
-fn outcome(body: &str, count: usize) -> Result<Sent, String> {
+fn outcome(body: &str, count: usize, latest: i64) -> Result<Sent, String> {
     let response: Value = serde_json::from_str(body).unwrap_or_default();
     let items = response["items"]
         .as_array()
@@ -127,21 +132,31 @@ fn outcome(body: &str, count: usize) -> Result<Sent, String> {
         let own = item.get("index").unwrap_or(&item["delete"]);
         let (kind, cause) =
             (own["error"]["type"].as_str().unwrap_or_default(), || excerpt(&own["error"].to_string()));
+        let reason = own["error"]["reason"].as_str().unwrap_or_default();
         match own["status"].as_u64() {
+            Some(409) if current_version(reason).is_some_and(|current| current > latest + SKEW_MICROS) => {
+                rejected.push((index, cause()))
+            }
             // The index has this version or a later one, or lacks what is to be deleted.
             Some(200..300 | 409) => {}
             Some(404) if item.get("delete").is_some() => {}
-            // The other errors with this status are about the index.
-            Some(400)
-                if kind.contains("parsing")
-                    || kind.contains("mapping")
-                    || kind == "illegal_argument_exception" =>
-            {
-                rejected.push((index, cause()))
-            }
+            Some(400) if is_of_document(kind, reason) => rejected.push((index, cause())),
             Some(_) | None if index == 0 => return Err(cause()),
             Some(_) | None => return Ok(Sent::Done { count: index, rejected }),
         }
     }
     Ok(Sent::Done { count, rejected })
+}
+
+/// The other errors with the status 400 are about the index, such as an alias without a write index.
+fn is_of_document(kind: &str, reason: &str) -> bool {
+    let is_of_field = ["field", "mapper", "Document contains"].iter().any(|word| reason.contains(word));
+    kind.contains("parsing")
+        || kind.contains("mapping")
+        || (kind == "illegal_argument_exception" && is_of_field)
+}
+
+/// From `… version conflict, current version [N] is higher or equal to the one provided [M]`.
+fn current_version(reason: &str) -> Option<i64> {
+    reason.rsplit_once("current version [")?.1.split_once(']')?.0.parse().ok()
 }

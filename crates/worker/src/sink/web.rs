@@ -1,13 +1,14 @@
 //! POST requests to an allowed target, without proxies and redirects.
 
 use super::excerpt;
+use crate::clock;
 use crate::stop::Stop;
 use crate::targets::Targets;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use sql::{Error, HEADER_PREFIX, Result, Table};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use ureq::config::Config;
 use ureq::http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
@@ -16,6 +17,8 @@ use ureq::unversioned::transport::{DefaultConnector, NextTimeout};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The longest `Retry-After`.
+const POSTPONED_MAX: Duration = Duration::from_secs(300);
 const RESPONSE_BYTES_MAX: u64 = 8 << 20;
 
 /// A URL, and the headers of all requests to it.
@@ -27,6 +30,8 @@ pub(super) struct Address {
 pub(super) struct Client {
     pub(super) address: Address,
     agent: ureq::Agent,
+    /// Until when the server wants no request, and its response.
+    postponed: Option<(Instant, String)>,
 }
 
 pub(super) struct Response {
@@ -63,6 +68,9 @@ impl Address {
         })?;
         let mut headers =
             HeaderMap::from_iter([(header::CONTENT_TYPE, HeaderValue::from_static(content_type))]);
+        if table.options.contains_key("password") && !table.options.contains_key("username") {
+            return Err(Error::new("the option 'password' needs a 'username'"));
+        }
         let login = table.options.get("username").map(|user| {
             format!("Basic {}", BASE64_STANDARD.encode(format!("{user}:{}", table.option("password"))))
         });
@@ -113,13 +121,17 @@ impl Address {
         Ok(Client {
             agent: ureq::Agent::with_parts(config.build(), DefaultConnector::default(), targets.clone()),
             address: self,
+            postponed: None,
         })
     }
 }
 
 impl Client {
     /// The error says why there is no response.
-    pub(super) fn post(&self, body: &[u8], more: Option<(&str, &str)>) -> Result<Response, String> {
+    pub(super) fn post(&mut self, body: &[u8], more: Option<(&str, &str)>) -> Result<Response, String> {
+        if let Some((_, cause)) = self.postponed.as_ref().filter(|(until, _)| clock::now() < *until) {
+            return Err(cause.clone());
+        }
         let request =
             self.address.headers.iter().fold(self.agent.post(&self.address.url), |request, (name, value)| {
                 request.header(name, value)
@@ -134,7 +146,14 @@ impl Client {
             .lossy_utf8(true)
             .read_to_string()
             .unwrap_or_default();
-        Ok(Response { status: response.status().as_u16(), body })
+        let seconds =
+            response.headers().get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
+        let response = Response { status: response.status().as_u16(), body };
+        let until = seconds.map(|seconds| clock::now() + Duration::from_secs(seconds).min(POSTPONED_MAX));
+        self.postponed = until
+            .filter(|_| [429, 503].contains(&response.status))
+            .map(|until| (until, self.explain(&response)));
+        Ok(response)
     }
 
     pub(super) fn explain(&self, Response { status, body }: &Response) -> String {

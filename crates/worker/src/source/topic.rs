@@ -123,7 +123,10 @@ impl<'a> Topic<'a> {
         if latest.len() != self.ends.len()
             || latest.values().zip(self.ends.values()).any(|(new, old)| new < old)
         {
-            return Err(Stop::Retry(format!("{} has new partitions, or was truncated", self.name)));
+            return Err(Stop::Retry(format!(
+                "{} has new partitions, or was truncated or created again",
+                self.name
+            )));
         }
         self.passes_left = (latest != self.ends).into();
         Ok(())

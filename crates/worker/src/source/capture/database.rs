@@ -1,5 +1,6 @@
 //! The connections of `postgres-cdc`, and what it creates in PostgreSQL: a replication slot and a publication.
 
+use crate::clock;
 use crate::postgres::{SESSION, literal, quote};
 use crate::stop::Stop;
 use crate::targets::Targets;
@@ -7,11 +8,16 @@ use dataflow::encoding::hash;
 use jobs::protocol::Task;
 use pg_walstream::{PgReplicationConnection, PgResult, ReplicationError};
 use sql::Table;
+use std::time::Duration;
 
 /// Values have the same text whatever the server's defaults are, and row security fails a snapshot that it would filter.
 const SETTINGS: &str = "SET DateStyle = ISO; SET IntervalStyle = postgres; SET extra_float_digits = 3; SET bytea_output = hex; \
     SET row_security = off; SET search_path = pg_catalog; SET statement_timeout = 0; SET lock_timeout = 0; \
     SET idle_in_transaction_session_timeout = 0";
+
+/// PostgreSQL takes a moment to notice that a worker has ended.
+const LOCK_ATTEMPTS: usize = 100;
+const LOCK_PAUSE: Duration = Duration::from_millis(50);
 
 /// A table in PostgreSQL.
 pub(super) struct Database {
@@ -76,11 +82,13 @@ impl Database {
     pub(super) fn connect_exclusively(&self) -> Result<Session, Stop> {
         let mut session = self.open("replication=database")?;
         let lock = format!("SELECT pg_try_advisory_lock(hashtextextended({}, 0))", literal(&self.suffix));
-        if session.row(&lock)?.is_some_and(|[is_locked]| is_locked == "t") {
-            Ok(session)
-        } else {
-            Err(Stop::Retry(format!("{}: the previous worker of the job is still connected", session.input)))
+        for _ in 0..LOCK_ATTEMPTS {
+            if session.row(&lock)?.is_some_and(|[is_locked]| is_locked == "t") {
+                return Ok(session);
+            }
+            clock::sleep(LOCK_PAUSE);
         }
+        Err(Stop::Retry(format!("{}: the previous worker of the job is still connected", session.input)))
     }
 
     /// The library resolves names itself, so it gets an address unless the name is allowed.
