@@ -68,6 +68,12 @@ impl Node {
         said
     }
 
+    fn get(&self, path: &str) -> String {
+        let mut socket = std::net::TcpStream::connect(&self.addresses[1]).unwrap();
+        write!(socket, "GET {path} HTTP/1.0\r\nHost: {}\r\n\r\n", self.addresses[1]).unwrap();
+        std::io::read_to_string(socket).unwrap()
+    }
+
     /// Each record has its offset as its value. The producer is idempotent.
     fn produce(&self, topic: &str, offsets: Range<i64>) {
         let lines: Vec<_> = offsets.map(|offset| format!("{offset}\n")).collect();
@@ -142,6 +148,9 @@ fn a_damaged_batch_is_set_aside_and_all_others_are_read() {
     let said = eventually(|| node.run("cluster info", ""), |(exit, _)| *exit == 4).1;
     assert!(said.contains("t-0 is damaged") && said.contains("ottla storage repair"), "{said}");
     node.says("doctor --output json", 4, r#"{"severity":"fault","check":"damage","broker":1,"#);
+    assert!(node.get("/metrics").contains(r#"ottla_health_faults{check="damage"} 1"#));
+    let health = node.get("/ui/api/health");
+    assert!(health.contains(r#""verdict":"bad""#) && health.contains("t-0 is damaged"), "{health}");
     node.stop();
 
     node.says("storage verify data", 4, "damage: 2");

@@ -132,6 +132,8 @@ fn a_job_fails_until_it_is_rebuilt_if_its_result_is_deleted() {
     node.say("topic delete totals", "");
     node.say("topic create totals -c cleanup.policy=compact", "");
     node.becomes("totals", "failed", "--rebuild");
+    let (exit, findings, _) = crate::run(&mut node.command(&["doctor"]), "");
+    assert!(exit == 4 && findings.contains("The job totals has failed"), "{findings}");
     assert_eq!(crate::run(&mut node.command(&["job", "resume", "totals"]), "").0, 1);
     assert_eq!(node.script(JOB, &["--rebuild", "--wait"]).0, 0);
     finds(&node, "page = 'a' AND id = 0", "a,0,3");
