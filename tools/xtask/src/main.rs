@@ -27,7 +27,7 @@ const USAGE: &str = "usage: cargo xtask CHORE
                       more of everything that can be repeated, and an hour of load on one node (--soak: so long)
   cluster [KILLS|PART]
                       only the clusters of the lane `process`: kill -9, pauses, restarts, growth, busy loops, power loss (as
-                      root); or of these `grow`, `starved` or `outage`
+                      root); or one part: `grow`, `starved`, `outage` or `full-disk`
   net [SEED [ROW]]    only the bad network of the lane `process`: cuts, delays, torn frames, from a seed
   metrics | containers
                       only these parts of the lane `process`, with target/debug/ottla as it is; containers as root

@@ -33,6 +33,7 @@ pub(crate) fn alone(what: Option<&str>) -> Result<(), String> {
         Some("grow") => return super::grow::run(),
         Some("starved") => return super::starved::run(),
         Some("outage") => return super::outage::run(Extent::ORDINARY),
+        Some("full-disk") => return super::full_disk::run_all(),
         Some(_) | None => {}
     }
     let kills = match what {

@@ -30,7 +30,8 @@ pub(super) fn run_all() -> Result<(), String> {
     })?;
     drop((node, volume));
     let volume = Volume::create("full-disks", 3 * FULL_MIB)?;
-    let mut cluster = Cluster::start_in(&volume.mount.join("nodes"), 3, SEGMENTS)?;
+    let settings = format!("{SEGMENTS}\ndefault.replication.factor=3");
+    let mut cluster = Cluster::start_in(&volume.mount.join("nodes"), 3, &settings)?;
     fill(&volume, &cluster.bootstrap(), || {
         cluster.kill_all();
         cluster.restart_all()
