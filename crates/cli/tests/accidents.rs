@@ -234,3 +234,20 @@ fn whichever_entry_of_the_metadata_is_damaged_all_records_are_read_and_new_ones_
         node.stop();
     }
 }
+
+#[test]
+fn a_topic_keeps_its_records_if_its_creation_and_the_deletion_of_its_predecessor_are_lost() {
+    let mut node = Node::new();
+    for command in ["topic create t", "topic delete t", "topic create t", "topic create later"] {
+        node.says(command, 0, "");
+    }
+    node.produce("t", 0..10);
+    node.stop();
+    for offset in [node.entry_with("RemoveTopic"), node.entry_with(r#"name: "t", id"#)] {
+        node.damage(METADATA, offset, 62);
+    }
+    node.says("storage repair data", 0, "topic t is adopted");
+    node.start();
+    node.produce("t", 10..20);
+    node.has("t", std::slice::from_ref(&(0..20)));
+}

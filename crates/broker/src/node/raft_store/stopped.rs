@@ -131,9 +131,12 @@ impl StoppedMetadata {
     #[must_use]
     pub fn plan(mut self, node: BrokerId, logs: &[Verified]) -> MetadataRepair {
         let (mut adopted_topics, mut adopted_partitions) = (Vec::new(), Vec::new());
+        let on_disk: BTreeSet<TopicId> = logs.iter().filter_map(|log| log.topic).collect();
         for (log, id) in logs.iter().filter_map(|log| Some((log, log.topic?))) {
             let name = log.name.topic();
-            if self.image.topic(name).is_none() && !self.deleted.contains(&id) {
+            // A known topic without a directory may be an earlier one with this name, whose deletion is lost.
+            let is_known = self.image.topic(name).is_some_and(|topic| on_disk.contains(&topic.id));
+            if !is_known && !self.deleted.contains(&id) {
                 self.adopt(name, id);
                 adopted_topics.push(name.to_owned());
             }
