@@ -111,8 +111,8 @@ const despite = async (expected, act) => {
 };
 const dialogCommand = () => page.textContent('dialog .command code');
 const pictured = new Set();
-/** What the page looks like, and whether the command at its foot can be run. With a name, a picture of it is kept. */
-const check = async (picture) => {
+/** What the page looks like, and whether the command at its foot exits with this code. With a name, a picture of it is kept. */
+const check = async (picture, exitCode = 0) => {
   const found = await findings(page);
   if (picture) await page.screenshot({ path: join(results, `chromium-${picture}.png`) });
   pictured.add(picture);
@@ -120,7 +120,8 @@ const check = async (picture) => {
   const line = await page.evaluate(() => document.querySelector('#foot .command code')?.textContent);
   if (!line) throw new Error('the page has no command at its foot');
   // A live view has no end, and not every machine has jq.
-  if (!line.includes('-o end'))
+  if (exitCode !== 0) await run(`code=0; ${line} || code=$?; test $code = ${exitCode}`);
+  else if (!line.includes('-o end'))
     await run(line.replace(/\| jq .*$/s, (jq) => `| if command -v jq >/dev/null; then ${jq.slice(2)}; else cat; fi`));
 };
 
@@ -370,11 +371,13 @@ await step('a killed node is seen on another one, and its own live view continue
   const own = await open(chrome, `${cluster.site(3)}/ui/topics/${name}/messages?live=1&q=needle`);
   const ownSays = (text) => own.page.getByText(text).first().waitFor({ timeout: 60000 });
   await ownSays('0 came');
+  await run(`ottla topic create ${name}-unreplicated -p 6 -r 1`);
   await cluster.kill(3);
   await until('the node counts as gone', async () => (await cluster.get('health')).counts.brokers[0] === 2);
   await press('g', 'o');
   await says('Broker 3 is gone', '.findings');
-  await check('node-gone');
+  // Partitions without a leader make `ottla cluster info` report a fault.
+  await check('node-gone', 4);
   await ownSays('Connecting again');
   const answer = async () => {
     const { status } = await fetch(`${cluster.site(3)}/ui/api/topics/${name}`);
@@ -389,6 +392,7 @@ await step('a killed node is seen on another one, and its own live view continue
     return own.page.getByText('a-needle').count();
   });
   await own.close();
+  await run(`ottla topic delete ${name}-unreplicated`);
 });
 
 await step('a broker is drained, and gets replicas again', async () => {
