@@ -203,11 +203,19 @@ impl<'f> ChecksumScan<'f> {
 }
 
 /// The marker in a control batch of `file`, if it ends a transaction.
+///
+/// Verifies the checksum of every batch of a transaction: a flipped bit in one could leave a transaction open for good, or change
+/// its outcome.
 pub(crate) fn read_marker(
     file: &dyn DiskFile,
     located: &LocatedBatch,
-) -> Result<Option<EndTxnMarker>, DiskError> {
-    if !located.header.attributes.is_control() {
+) -> Result<Option<EndTxnMarker>, ScanError> {
+    let BatchHeader { attributes, base_offset, .. } = located.header;
+    if attributes.is_transactional() || attributes.is_control() {
+        ChecksumScan::new(file, located.position, located.end_position(), base_offset, Order::Contiguous)
+            .next()?;
+    }
+    if !attributes.is_control() {
         return Ok(None);
     }
     let payload = located.header.total_bytes().saturating_sub(HEADER_BYTES as u64);

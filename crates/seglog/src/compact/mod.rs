@@ -157,7 +157,7 @@ impl CompactionJob {
                 }
                 current = Some(segment.base);
             }
-            let marker = crate::scan::read_marker(&*segment.file, located).map_err(ScanError::from)?;
+            let marker = crate::scan::read_marker(&*segment.file, located)?;
             outcomes.note(&located.header, marker);
             Ok(true)
         })?;

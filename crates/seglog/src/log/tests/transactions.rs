@@ -261,6 +261,27 @@ fn damage_to_the_files_of_aborted_transactions_changes_nothing() {
 }
 
 #[test]
+fn transactions_are_not_rebuilt_from_damaged_batches() {
+    const SEGMENT: &str = "t-0/00000000000000000000.log";
+    let (disk, _) = aborted_log();
+    for file in files(&disk).iter().filter(|name| name.ends_with(".snapshot")) {
+        disk.remove(&format!("t-0/{file}")).unwrap();
+    }
+    let mut rng = Rng::new(1);
+    let whole = disk.crash_clone(&mut rng, 100);
+    assert!(open_with(&whole, small()).is_ok());
+    let meta = BatchMeta { transactional: true, ..BatchMeta::default() };
+    let marker = batch(meta, 2, 30, 5, b'x').len() as u64;
+    // The producer id of a batch and of its marker, the marker's control flag, and its type.
+    for bit in [50 * 8, (marker + 50) * 8, (marker + 22) * 8 + 5, (marker + 69) * 8] {
+        let rotten = disk.crash_clone(&mut rng, 100);
+        rotten.flip_bit(SEGMENT, bit).unwrap();
+        let opened = open_with(&rotten, small()).map(|_| ());
+        assert!(matches!(opened, Err(OpenLogError::Damaged(_))), "bit {bit}: {opened:?}");
+    }
+}
+
+#[test]
 fn after_a_look_up_no_file_is_opened() {
     let (disk, _) = aborted_log();
     let dir = LogDir::open(Arc::new(disk.clone()), "boot").unwrap();
