@@ -156,7 +156,7 @@ impl Repair {
                 Step::Warning(text) => return note(&format!("warning: {text}")),
             };
             *count += 1;
-            // The last line fails too if nobody reads this one.
+            // A closed stdout must not interrupt the repair. Printing the summary reports it.
             let _unread = say(&text);
         })?;
         say(&if self.dry_run {

@@ -1,5 +1,5 @@
 //! The indexes by key of the topics that this node's jobs write. Each is a worker, which the first lookup starts and which ends
-//! when lookups stop, so a job that nobody queries pays nothing.
+//! when lookups stop, so a job without lookups has no overhead.
 
 use super::job::Runner;
 use super::worker::{Node, Worker};
