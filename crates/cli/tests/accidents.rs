@@ -14,6 +14,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 const METADATA: &str = "__cluster_metadata-0";
+const SETTINGS: &[&str] = &["offsets.topic.num.partitions=1"];
 
 struct Node {
     process: Option<Child>,
@@ -35,8 +36,7 @@ impl Node {
 
     fn start(&mut self) {
         let addresses = self.addresses.each_ref().map(String::as_str);
-        self.process =
-            Some(dev::start_in(&self.path("data"), addresses, &["offsets.topic.num.partitions=1"]).0);
+        self.process = Some(dev::start_in(&self.path("data"), addresses, SETTINGS).0);
     }
 
     fn stop(&mut self) {
@@ -166,6 +166,30 @@ fn a_damaged_batch_is_set_aside_and_all_others_are_read() {
     node.produce("t", 50..60);
     node.has("t", &[0..first.start, first.end..second.start, second.end..60]);
     node.says("cluster info", 0, "0 without a leader");
+}
+
+#[test]
+fn the_scrubber_finds_a_damaged_record_which_is_not_served_until_the_repair() {
+    let mut node = Node::new();
+    (0..3).for_each(|round| node.produce("t", round * 10..round * 10 + 10));
+    let lost = node.damage("t-0", 15, 64);
+    node.says("config set --broker 1 ottla.scrub.interval.ms=1000", 0, "");
+    let said = eventually(|| node.run("doctor", ""), |(exit, _)| *exit == 4).1;
+    assert!(said.contains("t-0 is damaged") && said.contains("ottla storage repair"), "{said}");
+    node.says("consume t -o beginning -e", 1, "CORRUPT_MESSAGE");
+    node.says(&format!("consume t -p 0 -o {} -e", lost.end), 0, "29");
+    node.stop();
+    node.says("storage repair data", 0, "t-0 loses offset");
+    node.start();
+    node.produce("t", 30..40);
+    let pass =
+        || node.get("/metrics").lines().find(|line| line.starts_with("ottla_scrub_pass")).map(str::to_owned);
+    for _ in 0..2 {
+        let before = pass();
+        eventually(pass, |after| *after != before);
+    }
+    node.says("doctor", 0, "");
+    node.has("t", &[0..lost.start, lost.end..40]);
 }
 
 #[test]

@@ -20,6 +20,7 @@ mod read;
 mod refusal;
 mod role;
 pub mod scan;
+mod scrub;
 mod snapshot;
 mod verification;
 
@@ -34,6 +35,7 @@ pub use follow::{Copied, Fetched, FetchedError, FollowerPosition, Stored, Trunca
 pub use jobs::{Job, JobDone};
 pub use lead::FollowerFetch;
 pub use read::{Isolation, KnownProducer, LocalPartition, Position, Read, ReadError, ReadRequest};
+pub use scrub::{ScrubCursor, ScrubStep};
 pub use snapshot::ReplicaSnapshot;
 pub use verification::{Verification, VerificationGuard};
 pub use wait::Waiter;

@@ -24,10 +24,10 @@ pub use compact::{CompactError, Compacted, CompactionJob};
 pub use epochs::{EpochCache, EpochEnd};
 pub use index::TimePoint;
 pub use log::{
-    AppendError, Appended, CheckpointDone, CheckpointJob, DeleteJob, Log, LogConfig, LogDamage, LookUp,
+    AppendError, Appended, CheckpointDone, CheckpointJob, DeleteJob, Flaw, Log, LogConfig, LogDamage, LookUp,
     LookedUp, MeasureJob, Measured, NonEmpty, OpenLogError, OpenReport, Origin, ReadError, ReadSlice,
-    RecordCodec, RemoveJob, ScannedTimes, SliceEnd, SwapJob, TimeHit, TimeQuery, TimeScan, Truncation,
-    Unsettled,
+    RecordCodec, RemoveJob, ScannedTimes, SegmentScrub, SliceEnd, SwapJob, TimeHit, TimeQuery, TimeScan,
+    Truncation, Unsettled,
 };
 pub use names::PartitionName;
 pub use scan::Damage;

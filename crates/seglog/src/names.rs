@@ -31,6 +31,8 @@ pub(crate) const DAMAGED: &str = "damaged";
 pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
 /// Where leader epochs begin, as Kafka names it.
 pub(crate) const LEADER_EPOCHS: &str = "leader-epoch-checkpoint";
+/// The batches of a partition that are known to be damaged.
+pub(crate) const QUARANTINE: &str = "damaged-batches";
 
 /// Kafka's name for the metadata log.
 pub(crate) const METADATA_TOPIC: &str = "__cluster_metadata";

@@ -308,6 +308,7 @@ fn settings(index: usize, layout: &Layout, swarm: &Swarm, (options, rng): (&Opti
         set("offsets.retention.minutes", "1".into()),
         set("offsets.retention.check.interval.ms", "5000".into()),
         set("log.segment.bytes", (1 << 20).to_string()),
+        set("ottla.scrub.bytes.per.second", "0".into()),
         // A clock that jumps by an hour must not take everything along.
         set("log.retention.minutes", "30".into()),
         set("log.roll.ms", rng.between(50, swarm.roll_ms_max).to_string()),

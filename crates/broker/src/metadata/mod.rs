@@ -298,6 +298,7 @@ impl Metadata {
             | JobDone::Discarded(_)
             | JobDone::LeftoversFound(_)
             | JobDone::Retained(_)
+            | JobDone::Upkeep(_)
             | JobDone::ShardLoaded { .. }
             | JobDone::Truncated { .. }
             | JobDone::Trimmed { .. }

@@ -186,6 +186,10 @@ pub struct Counters {
     pub failed_fetches: AtomicU64,
     /// Logins that had to wait, or were not checked, because earlier ones have failed.
     pub delayed_logins: AtomicU64,
+    /// Bytes that the scrubber has checked.
+    pub scrubbed_bytes: AtomicU64,
+    /// When its last complete pass began, in milliseconds since 1970; 0 if there was none.
+    pub scrubbed_since: AtomicU64,
     /// Loads of the group coordinator's partitions.
     pub group_loads: LoadTimes,
     /// Loads of the transaction coordinator's partitions.
@@ -235,6 +239,8 @@ impl Default for Counters {
             failed_produces: AtomicU64::new(0),
             failed_fetches: AtomicU64::new(0),
             delayed_logins: AtomicU64::new(0),
+            scrubbed_bytes: AtomicU64::new(0),
+            scrubbed_since: AtomicU64::new(0),
             group_loads: LoadTimes::default(),
             transaction_loads: LoadTimes::default(),
             schema_loads: LoadTimes::default(),

@@ -10,6 +10,7 @@ mod nodes;
 mod replication;
 mod requests;
 mod schemas;
+mod scrubbing;
 mod security;
 mod site;
 mod validation;

@@ -1,5 +1,5 @@
 //! The storage owner: opens, closes and deletes the partitions of this node as the metadata require, applies retention, schedules
-//! compaction, and has damaged replicas replaced. The work on the disk is done by jobs.
+//! compaction and scrubbing, and has damaged replicas replaced. The work on the disk is done by jobs.
 //!
 //! It publishes every view, so that the metadata and the replicas in a view always agree, and partitions have their roles before
 //! any other owner learns of them. It applies the updates of the metadata owner and reports its progress.
@@ -9,10 +9,11 @@ mod live_settings;
 mod local;
 mod partitions;
 mod repair;
+mod scrubber;
 
 use crate::node::departures::Departures;
 use crate::node::effects::{Effects, Input, OwnerLoop};
-use crate::node::job::JobDone;
+use crate::node::job::{JobDone, UpkeepDone};
 use crate::node::mail::{Change, Mail, MetadataMail, StorageMail, StorageProgress, Update};
 use crate::node::owner::Owner;
 use crate::node::shared::Shared;
@@ -22,6 +23,7 @@ use cluster::Image;
 use live_settings::LiveSettings;
 use local::Local;
 use repair::Damage;
+use scrubber::Scrubber;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 
@@ -47,6 +49,7 @@ pub(crate) struct Storage {
     local: Local,
     /// Partitions whose files are damaged.
     damage: Damage,
+    scrubber: Scrubber,
     /// Updates whose partitions are being opened, each with the last job that it waits for.
     opening: VecDeque<(u64, u64)>,
     /// What the metadata owner was told last.
@@ -80,6 +83,7 @@ impl OwnerLoop for Storage {
         if self.local.has_roles {
             self.apply_retention(now, fx);
             self.maintain_partitions(now, fx);
+            self.scrub_when_due(now, fx);
         }
         self.report_progress(fx);
     }
@@ -102,6 +106,7 @@ impl Storage {
             view,
             readers,
             damage: Damage::default(),
+            scrubber: Scrubber::new(now),
             opening: VecDeque::new(),
             reported: StorageProgress::default(),
             published: 0,
@@ -146,6 +151,7 @@ impl Storage {
             JobDone::Discarded(discarded) => self.discarded(discarded, now, fx),
             JobDone::LeftoversFound(found) => self.leftovers_found(found, now, fx),
             JobDone::Retained(retained) => self.retained(retained, fx),
+            JobDone::Upkeep(done) => self.upkeep_done(*done, fx),
             other @ (JobDone::Partition(_)
             | JobDone::RaftPersisted { .. }
             | JobDone::Snapshotted { .. }
@@ -154,6 +160,13 @@ impl Storage {
             | JobDone::Trimmed { .. }
             | JobDone::Prefetched { .. }
             | JobDone::Searched { .. }) => self.shared.job_done(now, other, fx),
+        }
+    }
+
+    fn upkeep_done(&mut self, done: UpkeepDone, fx: &mut Effects) {
+        match done {
+            UpkeepDone::ScrubResumed(pass) => self.scrub_paused(pass),
+            UpkeepDone::Scrubbed(scrubbed) => self.scrubbed(scrubbed, fx),
         }
     }
 

@@ -3,6 +3,7 @@
 
 use crate::node::effects::{Effects, Level};
 use crate::node::job::{Discard, Job, Wanted};
+use crate::node::mail::StorageMail;
 use crate::node::raft_store::METADATA_TOPIC;
 use crate::node::shared::Shared;
 use crate::node::view::{Node, Replicas};
@@ -316,6 +317,9 @@ impl Target<'_> {
             self.shared.data_dir.maintain(&replica, now, fx);
             self.shared.data_dir.flush_if_new(&replica, fx);
         });
+        if replica.has_flaws() {
+            fx.send(StorageMail::Damaged(replica.clone()));
+        }
         replicas.insert_mut(key, replica);
     }
 

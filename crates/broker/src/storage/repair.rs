@@ -77,6 +77,19 @@ impl Storage {
         }
     }
 
+    /// The scrubber has found no damage in a partition. Retention may have deleted the damaged batch.
+    pub(super) fn found_whole(&mut self, replica: &Arc<Replica>, fx: &mut Effects) {
+        let key = (replica.topic, replica.index);
+        // Only an only copy: the controller may have acted on the report of any other.
+        if self.damage.unrecoverable.contains(&key) && self.is_open(replica) && !replica.has_flaws() {
+            fx.log(Level::Info, format!("{} has no damaged batch any more", self.name_of(key)));
+            let Damage { partitions, open, unrecoverable, .. } = &mut self.damage;
+            for set in [partitions, open, unrecoverable] {
+                set.remove(&key);
+            }
+        }
+    }
+
     /// Closes a partition whose log cannot be used any more, and opens it again a little later.
     pub(super) fn reopen(&mut self, replica: &Arc<Replica>, now: Now, fx: &mut Effects) {
         if !self.is_open(replica) {

@@ -53,8 +53,17 @@ impl<'a> Getter<'a> {
 
     /// A number of milliseconds that was checked when it was set. The default stands in for a malformed one.
     pub(super) fn checked_span(&self, name: &str) -> Span {
+        Span::from_wire_millis(self.checked(name))
+    }
+
+    /// The same for a number that is not negative.
+    pub(super) fn checked_count(&self, name: &str) -> u64 {
+        u64::try_from(self.checked(name)).unwrap_or(0)
+    }
+
+    fn checked(&self, name: &str) -> i64 {
         let default = || super::broker_key(name)?.default?.parse().ok();
-        Span::from_wire_millis(self.int(name).ok().or_else(default).unwrap_or(0))
+        self.int(name).ok().or_else(default).unwrap_or(0)
     }
 
     /// A number of milliseconds. A negative number and Kafka's maximum both mean "no limit".

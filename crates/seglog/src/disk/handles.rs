@@ -410,6 +410,10 @@ impl DiskFile for CachedFile {
         self.handle()
     }
 
+    fn uncached(self: Arc<Self>) -> Result<Arc<dyn DiskFile>, DiskError> {
+        self.handle()?.uncached()
+    }
+
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {
         None
     }

@@ -178,6 +178,14 @@ pub trait DiskFile: Send + Sync + std::fmt::Debug {
     /// As [`Disk::open`].
     fn held_open(self: Arc<Self>) -> Result<Arc<dyn DiskFile>, DiskError>;
 
+    /// A handle for reading that bypasses the page cache, where the file system allows it.
+    ///
+    /// # Errors
+    /// As [`Disk::open`].
+    fn uncached(self: Arc<Self>) -> Result<Arc<dyn DiskFile>, DiskError> {
+        self.held_open()
+    }
+
     /// The descriptor for `sendfile`; a simulated file has none, nor one that is not [held
     /// open](DiskFile::held_open).
     fn descriptor(&self) -> Option<BorrowedFd<'_>>;

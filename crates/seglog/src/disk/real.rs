@@ -14,6 +14,8 @@ use std::sync::Arc;
 const PROBE_BYTES: usize = 128 << 10;
 /// Most slices that one vectored write may have on Linux.
 const IOV_MAX: usize = 1024;
+/// Direct I/O needs positions, lengths and buffers that are multiples of the device's block size.
+const DIRECT_ALIGNMENT: usize = 4096;
 
 /// A data directory of this machine, held open so that changing the working directory does not matter.
 #[derive(Debug)]
@@ -25,6 +27,8 @@ pub struct RealDisk {
 struct RealFile {
     file: OwnedFd,
     path: Box<str>,
+    /// It was opened with `O_DIRECT`.
+    is_direct: bool,
 }
 
 impl RealDisk {
@@ -79,7 +83,7 @@ impl Disk for RealDisk {
             OpenMode::Replace => OFlags::RDWR | OFlags::CREATE | OFlags::TRUNC,
         };
         let file = self.open_at(path, flags, Operation::Open)?;
-        Ok(Arc::new(RealFile { file, path: path.into() }))
+        Ok(Arc::new(RealFile { file, path: path.into(), is_direct: false }))
     }
 
     fn create_dir(&self, path: &str) -> Result<(), DiskError> {
@@ -153,13 +157,26 @@ impl Disk for RealDisk {
         fs::flock(&file, FlockOperation::NonBlockingLockExclusive)
             .and_then(|()| fs::fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive))
             .map_err(|errno| failed(errno, Operation::Lock, path))?;
-        Ok(Arc::new(RealFile { file, path: path.into() }))
+        Ok(Arc::new(RealFile { file, path: path.into(), is_direct: false }))
     }
 }
 
 impl RealFile {
     fn failed(&self, errno: Errno, operation: Operation) -> DiskError {
         failed(errno, operation, &self.path)
+    }
+
+    fn read_direct(&self, buffer: &mut [u8], at: u64) -> Result<usize, Errno> {
+        let skipped = usize::try_from(at % DIRECT_ALIGNMENT as u64).unwrap_or(0);
+        let length = (skipped + buffer.len()).next_multiple_of(DIRECT_ALIGNMENT);
+        let mut memory = vec![0; length + DIRECT_ALIGNMENT];
+        let aligned = memory.as_ptr().align_offset(DIRECT_ALIGNMENT);
+        let blocks = &mut memory[aligned..][..length];
+        // A direct read is short only at the end of the file.
+        let read = retry_on_intr(|| rustix::io::pread(&self.file, &mut *blocks, at - skipped as u64))?;
+        let wanted = read.saturating_sub(skipped).min(buffer.len());
+        buffer[..wanted].copy_from_slice(&blocks[skipped..][..wanted]);
+        Ok(wanted)
     }
 
     #[expect(unsafe_code, reason = "rustix does not know sync_file_range")]
@@ -175,6 +192,9 @@ impl RealFile {
 
 impl DiskFile for RealFile {
     fn read_at(&self, buffer: &mut [u8], at: u64) -> Result<usize, DiskError> {
+        if self.is_direct {
+            return self.read_direct(buffer, at).map_err(|errno| self.failed(errno, Operation::Read));
+        }
         let mut done = 0;
         while done < buffer.len() {
             let rest = &mut buffer[done..];
@@ -271,6 +291,17 @@ impl DiskFile for RealFile {
 
     fn held_open(self: Arc<Self>) -> Result<Arc<dyn DiskFile>, DiskError> {
         Ok(self)
+    }
+
+    fn uncached(self: Arc<Self>) -> Result<Arc<dyn DiskFile>, DiskError> {
+        // By its descriptor, because the name may belong to another file by now.
+        let link = format!("/proc/self/fd/{}", self.file.as_raw_fd());
+        let file = fs::open(link, OFlags::RDONLY | OFlags::DIRECT | OFlags::CLOEXEC, Mode::empty());
+        let direct = file.map(|file| Self { file, path: self.path.clone(), is_direct: true });
+        match direct {
+            Ok(direct) if direct.read_direct(&mut [0], 0) != Err(Errno::INVAL) => Ok(Arc::new(direct)),
+            Ok(_) | Err(_) => Ok(self),
+        }
     }
 
     fn descriptor(&self) -> Option<BorrowedFd<'_>> {

@@ -30,6 +30,13 @@ pub enum LogDamage {
         /// Where it should.
         start: EndOffset,
     },
+    /// The scrubber has found batches damaged.
+    Quarantined {
+        /// Their first offset.
+        start: i64,
+        /// The offset after them.
+        end: i64,
+    },
 }
 
 /// Why a log cannot be created or opened.
@@ -150,6 +157,7 @@ impl fmt::Display for LogDamage {
             Self::Beheaded { first, start } => {
                 write!(f, "log begins at offset {first} although it should begin at {start}")
             }
+            Self::Quarantined { start, end } => write!(f, "offsets {start} to {} are damaged", end - 1),
         }
     }
 }

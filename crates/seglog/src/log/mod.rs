@@ -15,9 +15,11 @@ mod error;
 mod flush;
 mod look_up;
 mod open;
+mod quarantine;
 mod read;
 mod recover;
 mod retention;
+mod scrub;
 mod search;
 #[cfg(test)]
 mod tests;
@@ -37,8 +39,10 @@ pub use empty::NonEmpty;
 pub use error::{AppendError, LogDamage, OpenLogError, ReadError};
 pub use look_up::{LookUp, LookedUp};
 pub use open::{OpenReport, Truncation};
+pub use quarantine::Flaw;
 pub use read::{ReadSlice, SliceEnd};
 pub use retention::{DeleteJob, RemoveJob};
+pub use scrub::SegmentScrub;
 pub use search::{RecordCodec, TimeHit};
 pub(crate) use search::{read_batch, read_records};
 pub use unsettled::Unsettled;
@@ -92,6 +96,7 @@ pub struct Log {
     checkpoint: CheckpointState,
     compact: CompactState,
     untimed: untimed::UntimedIndexes,
+    flaws: Vec<Flaw>,
 }
 
 impl Log {

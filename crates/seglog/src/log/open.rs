@@ -12,7 +12,9 @@ use crate::dir::{FlushPoint, LogDir, PartitionKey};
 use crate::disk::{Disk, DiskErrorKind};
 use crate::durable::{read_small, remove_if_there, sync_parent};
 use crate::epochs::EpochCache;
-use crate::names::{FileKind, LEADER_EPOCHS, PARTITION_METADATA, PartitionName, Stage, parse_segment_file};
+use crate::names::{
+    FileKind, LEADER_EPOCHS, PARTITION_METADATA, PartitionName, QUARANTINE, Stage, parse_segment_file,
+};
 use crate::producer::{self, ProducerStates};
 use crate::scan::{HeaderScan, read_marker};
 use crate::segment::path;
@@ -55,6 +57,7 @@ pub(super) struct Listing {
     leftovers: Vec<String>,
     /// A compaction was interrupted when its result was whole.
     has_swaps: bool,
+    has_quarantine: bool,
 }
 
 impl Log {
@@ -139,6 +142,9 @@ impl Log {
         let in_doubt = recovery.in_doubt();
         let name = name.clone();
         let mut log = recovery.into_log(LogLocation { dir: Arc::clone(dir), name, key, start, now })?;
+        if listing.has_quarantine {
+            log.load_flaws()?;
+        }
         log.load_epochs(&epochs)?;
         log.note_aborted_files(&listing.aborted);
         log.load_producers(listing.snapshots, point, now)?;
@@ -319,7 +325,7 @@ impl Listing {
                 Some((_, FileKind::Log, Stage::Swap)) => listing.has_swaps = true,
                 Some(_) => listing.leftovers.push(path()),
                 None if entry.name.ends_with(".tmp") => listing.leftovers.push(path()),
-                None => {}
+                None => listing.has_quarantine |= entry.name == QUARANTINE,
             }
         }
         let strays = indexes.into_iter().filter(|(base, _)| !listing.bases.contains(base));

@@ -65,9 +65,10 @@ impl Log {
                 .map_err(|error| ReadError::scan(base, error))?;
             match (found, self.next_base(base)) {
                 (Found::Slice(slice), Some(next)) if next < up_to.0 => {
-                    return Ok(Some(ReadSlice { end: SliceEnd::Boundary, ..slice }));
+                    let slice = ReadSlice { end: SliceEnd::Boundary, ..slice };
+                    return self.before_flaws((base, from), slice).map(Some);
                 }
-                (Found::Slice(slice), _) => return Ok(Some(slice)),
+                (Found::Slice(slice), _) => return self.before_flaws((base, from), slice).map(Some),
                 (Found::Nothing, Some(next)) if next < up_to.0 => base = next,
                 (Found::Nothing | Found::TooLarge, _) => return Ok(None),
             }

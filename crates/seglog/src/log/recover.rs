@@ -383,6 +383,7 @@ impl<'d> Recovery<'d> {
             indexed: Indexed::default(),
             compact: CompactState::new(cleaned.min(end).0),
             untimed: super::untimed::UntimedIndexes::default(),
+            flaws: Vec::new(),
             epochs: EpochCache::default(),
             producers: ProducerStates::default(),
             aborted: AbortedIndex::default(),

@@ -88,6 +88,18 @@ impl State {
     }
 
     fn disk(&self, page: &mut Page<'_>) -> fmt::Result {
+        let counters = &self.shared.counters;
+        page.counter(
+            "ottla_scrub_bytes",
+            "Bytes that the scrubber has checked",
+            counters.scrubbed_bytes.load(Ordering::Relaxed),
+        )?;
+        let help = "When the scrubber's last complete pass began, in seconds since 1970; 0 before the first";
+        page.gauge(
+            "ottla_scrub_pass_start_seconds",
+            help,
+            counters.scrubbed_since.load(Ordering::Relaxed) / 1000,
+        )?;
         let Some((free, total)) = self.shared.disk_space() else { return Ok(()) };
         page.gauge("ottla_disk_free_bytes", "Free space of the file system with the data directory", free)?;
         page.gauge("ottla_disk_total_bytes", "Size of the file system with the data directory", total)

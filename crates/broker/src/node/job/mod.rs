@@ -6,12 +6,16 @@ mod leftovers;
 mod load;
 mod open;
 mod retention;
+mod scrub;
+mod upkeep;
 
 pub(crate) use discard::{Discard, Discarded};
 pub(crate) use leftovers::{FindLeftovers, Leftovers};
 pub(crate) use load::{Load, Loaded};
 pub(crate) use open::{OpenPartitions, OpenedPartitions, Wanted};
 pub(crate) use retention::{ApplyRetention, Retained};
+pub(crate) use scrub::{Pass, Scrub, Scrubbed};
+pub(crate) use upkeep::{Upkeep, UpkeepDone};
 
 use super::effects::Effects;
 use super::raft_store::{RaftStore, StoreError};
@@ -148,6 +152,8 @@ pub enum Job {
     FindLeftovers(FindLeftovers),
     /// Delete segments by age and size.
     ApplyRetention(ApplyRetention),
+    /// Other periodic work of the storage owner.
+    Upkeep(Box<Upkeep>),
 }
 
 /// A group of threads for one kind of job. Jobs do not wait for those of other lanes.
@@ -234,6 +240,8 @@ pub enum JobDone {
     LeftoversFound(Result<Leftovers, DiskError>),
     /// Of [`Job::ApplyRetention`].
     Retained(Retained),
+    /// Of [`Job::Upkeep`].
+    Upkeep(Box<UpkeepDone>),
 }
 
 impl Job {
@@ -255,6 +263,7 @@ impl Job {
             | Self::Remove(_)
             | Self::FindLeftovers(_)
             | Self::ApplyRetention(_)
+            | Self::Upkeep(_)
             | Self::Partition(
                 replica::Job::Delete { .. } | replica::Job::Checkpoint { .. } | replica::Job::Compact { .. },
             ) => Lane::Background,
@@ -302,6 +311,7 @@ impl Job {
             Self::Remove(removal) => JobDone::Removed { outcome: removal.run(), removal },
             Self::FindLeftovers(find) => JobDone::LeftoversFound(find.run(shared.data_dir.log_dir())),
             Self::ApplyRetention(retention) => JobDone::Retained(retention.run()),
+            Self::Upkeep(upkeep) => JobDone::Upkeep(Box::new(upkeep.run(shared))),
         }
     }
 }
@@ -321,6 +331,7 @@ pub(crate) fn finish(shared: &Shared, now: Now, done: JobDone, fx: &mut Effects)
         | JobDone::Removed { .. }
         | JobDone::LeftoversFound(_)
         | JobDone::Retained(_)
+        | JobDone::Upkeep(_)
         | JobDone::ShardLoaded { .. } => {
             fx.fatal = Some("a job ended at another owner than began it".into());
         }

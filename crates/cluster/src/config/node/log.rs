@@ -23,6 +23,10 @@ pub struct LogUpkeep {
     pub cleaner_backoff: Span,
     /// How long the state of an idle producer is kept.
     pub producer_id_expiration: Span,
+    /// The bytes that the scrubber reads in a second; 0 switches it off.
+    pub scrub_rate: u64,
+    /// The least time from the start of one of its passes to the next.
+    pub scrub_interval: Span,
 }
 
 impl LogUpkeep {
@@ -33,6 +37,8 @@ impl LogUpkeep {
         Self {
             cleaner_backoff: get.checked_span("log.cleaner.backoff.ms"),
             producer_id_expiration: get.checked_span("producer.id.expiration.ms"),
+            scrub_rate: get.checked_count("ottla.scrub.bytes.per.second"),
+            scrub_interval: get.checked_span("ottla.scrub.interval.ms"),
         }
     }
 }

@@ -5,6 +5,7 @@ mod model;
 mod real;
 mod recovery;
 mod retention;
+mod scrub;
 mod settle;
 mod transactions;
 mod untimed;

@@ -1,0 +1,92 @@
+//! The scrubber.
+
+use super::{Case, Site, case, check};
+use cluster::config::ResourceKind;
+use std::sync::atomic::Ordering;
+use wire::ErrorCode;
+
+const SEGMENT: &str = "t-0/00000000000000000000.log";
+const FOUND: &str = "The scrubber has found damage in t-0: offsets 1 to 1";
+
+#[rustfmt::skip] // one row per setting
+const CASES: &[Case] = &[
+    case("ottla.scrub.bytes.per.second", "0", |t| !finds_damage(t.node(), 0)),
+    case("ottla.scrub.bytes.per.second", "100000", |t| (500_000..2_000_000).contains(&scrubbed_in_ten_seconds(t.node()))),
+    case("ottla.scrub.interval.ms", "30000", |t| finds_damage(t.node(), 70_000)),
+];
+
+#[test]
+fn each_setting_takes_effect() {
+    check(CASES);
+}
+
+/// Damages a record in the second of three batches on a node.
+fn damage(site: &mut Site, node: usize) {
+    site.disk(node).flip_bit(SEGMENT, 1_500 * 8).unwrap();
+}
+
+fn finds_damage(mut site: Site, after: u64) -> bool {
+    site.fill(3, 1_000).run(after);
+    damage(&mut site, 1);
+    site.run(70_000);
+    site.has_logged(FOUND)
+}
+
+fn scrubbed(site: &Site) -> u64 {
+    site.node(1).unwrap().shared.counters.scrubbed_bytes.load(Ordering::Relaxed)
+}
+
+fn scrubbed_in_ten_seconds(mut site: Site) -> u64 {
+    site.fill(100, 50_000).run(70_000);
+    scrubbed(&site)
+}
+
+fn fetch_error(site: &mut Site, offset: i64) -> i16 {
+    site.fetch(offset).responses[0].partitions[0].error_code
+}
+
+#[test]
+fn a_damaged_record_is_repaired_from_another_replica() {
+    for node in [1, 2] {
+        let mut site =
+            Site::start(&["ottla.scrub.interval.ms=1000 leader.imbalance.check.interval.seconds=1"; 3]);
+        site.create("t", &[1, 2, 3], "");
+        site.fill(3, 1_000);
+        damage(&mut site, node);
+        site.run(20_000);
+        assert_eq!(site.log.iter().filter(|line| line.contains(FOUND)).count(), 1, "{:#?}", site.log);
+        assert_eq!((site.leader(), site.partition().isr.len(), site.count()), (Some(1), 3, 3));
+        let bytes = |node| seglog::durable::read_small(site.disk(node), SEGMENT).unwrap();
+        assert_eq!(bytes(node), bytes(3));
+    }
+}
+
+#[test]
+fn the_only_copy_serves_its_other_batches_and_is_healthy_once_retention_has_deleted_the_damage() {
+    let mut site = Site::start(&["ottla.scrub.interval.ms=1000 log.retention.check.interval.ms=1000"]);
+    site.create("t", &[1], "");
+    site.fill(3, 1_000);
+    damage(&mut site, 1);
+    site.run(3_000);
+    let faults = |site: &Site| site.node(1).unwrap().shared.health.findings().len();
+    assert_eq!((site.batches(0).len(), site.batches(2).len(), faults(&site)), (1, 1, 1));
+    assert_eq!(fetch_error(&mut site, 1), ErrorCode::CorruptMessage as i16);
+    site.set(ResourceKind::Topic, "t", "retention.ms=1");
+    site.run(3_000);
+    assert_eq!(faults(&site), 0);
+}
+
+#[test]
+fn a_pass_continues_after_a_restart_and_is_not_repeated_before_its_interval() {
+    let mut site = Site::start(&["ottla.scrub.bytes.per.second=100000 log.segment.bytes=1048576"]);
+    site.create("t", &[1], "");
+    site.fill(200, 50_000).run(130_000);
+    let restart = |site: &mut Site| {
+        site.kill(1, 100);
+        site.bring_up(1);
+        site.run(200_000);
+        scrubbed(site)
+    };
+    assert!((3_000_000..6_000_000).contains(&restart(&mut site)), "{}", scrubbed(&site));
+    assert_eq!(restart(&mut site), 0);
+}

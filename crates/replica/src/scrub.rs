@@ -1,0 +1,99 @@
+//! The scrubber's steps through one partition. The lock is held only between reads.
+
+use crate::Replica;
+use base::EndOffset;
+use seglog::SegmentScrub;
+use seglog::disk::{DiskError, DiskErrorKind};
+
+/// What opening a segment counts as, so that the rate limits small files too.
+const SEGMENT_COST: u64 = 64 << 10;
+
+/// How far the check of a replica has come.
+#[derive(Debug, Default)]
+pub struct ScrubCursor {
+    /// The first offset of the segment that is being checked, or is next.
+    pub from: EndOffset,
+    segment: Option<SegmentScrub>,
+}
+
+/// The result of a step.
+#[derive(Debug, Default)]
+pub struct ScrubStep {
+    /// The bytes that were checked.
+    pub bytes: u64,
+    /// What counts for the rate limit.
+    pub cost: u64,
+    /// It has found damage, perhaps again.
+    pub is_damaged: bool,
+    /// What is damaged, unless that was known.
+    pub news: Option<String>,
+    /// The end of the log is reached.
+    pub is_last: bool,
+}
+
+impl ScrubCursor {
+    /// A cursor at the segment with an offset.
+    #[must_use]
+    pub const fn at(from: EndOffset) -> Self {
+        Self { from, segment: None }
+    }
+}
+
+impl ScrubStep {
+    /// A file that is missing or unreadable is damage. A lack of memory or descriptors is none.
+    fn failed(self, error: &DiskError) -> Self {
+        let is_damaged = matches!(error.kind, DiskErrorKind::Io(_) | DiskErrorKind::NotFound);
+        Self { is_damaged, news: is_damaged.then(|| error.to_string()), is_last: is_damaged, ..self }
+    }
+}
+
+impl Replica {
+    /// Checks about so many bytes. Waits for the disk, without the lock.
+    pub fn scrub(&self, cursor: &mut ScrubCursor, bytes: u64) -> ScrubStep {
+        let mut step = ScrubStep::default();
+        let inner = self.inner();
+        let begun = cursor.segment.take().filter(|segment| inner.log.still_has(segment));
+        let segment = match begun {
+            _ if inner.role.is_gone() => Ok(None),
+            Some(segment) => Ok(Some(segment)),
+            None => {
+                step.cost = SEGMENT_COST;
+                inner.log.scrub_from(cursor.from)
+            }
+        };
+        drop(inner);
+        let mut segment = match segment {
+            Ok(Some(segment)) => segment,
+            Ok(None) => return ScrubStep { is_last: true, ..ScrubStep::default() },
+            Err(error) => return step.failed(&error),
+        };
+        let before = segment.position();
+        // One failed read does not condemn a replica.
+        let found = segment.step(bytes).or_else(|_| segment.step(bytes));
+        step.bytes = segment.position() - before;
+        step.cost += step.bytes;
+        match found {
+            Ok(Some(flaw)) => {
+                let text = format!("offsets {} to {}", flaw.offsets.start, flaw.offsets.end - 1);
+                let is_new = self.inner().log.found_flaw(&segment, flaw);
+                (step.is_damaged, step.news) = (is_new.is_some(), (is_new == Some(true)).then_some(text));
+            }
+            Ok(None) => {}
+            Err(error) => return ScrubStep { cost: step.cost.max(SEGMENT_COST), ..step }.failed(&error),
+        }
+        let offsets = segment.offsets();
+        // The active segment is checked once, as far as it was written when its check began.
+        step.is_last = segment.is_done() && segment.was_active();
+        *cursor = match segment.is_done() {
+            true => ScrubCursor::at(offsets.end),
+            false => ScrubCursor { from: offsets.start, segment: Some(segment) },
+        };
+        step
+    }
+
+    /// True if the log has batches that are known to be damaged.
+    #[must_use]
+    pub fn has_flaws(&self) -> bool {
+        self.inner().log.has_flaws()
+    }
+}

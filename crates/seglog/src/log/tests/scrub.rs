@@ -1,0 +1,99 @@
+//! The scrubber finds damage, and no read returns it afterwards.
+
+use super::*;
+
+const SEGMENT: &str = "t-0/00000000000000000000.log";
+
+fn filled(disk: &MemDisk) -> Log {
+    let mut log = create_with(disk, small());
+    (0..40).for_each(|_| _ = append(&mut log, &plain(2)).unwrap());
+    flush_twice(&mut log);
+    log
+}
+
+/// The offsets of the flaws that a pass finds.
+fn scrub(log: &mut Log) -> Vec<std::ops::Range<i64>> {
+    let (mut from, mut found) = (EndOffset::ZERO, Vec::new());
+    while let Some(mut segment) = log.scrub_from(from).unwrap() {
+        while !segment.is_done() {
+            let Some(flaw) = segment.step(300).unwrap() else { continue };
+            let offsets = flaw.offsets.clone();
+            found.extend(log.found_flaw(&segment, flaw).map(|_| offsets));
+        }
+        from = segment.offsets().end;
+    }
+    found
+}
+
+/// Reads from each offset, and fails if a read returns a batch other than the one that was written. Returns the offsets that cannot be
+/// read.
+#[track_caller]
+fn unreadable(log: &mut Log) -> Vec<i64> {
+    let is_refused = |from: &i64| {
+        let Ok(slice) = log.read(EndOffset(*from), 700, log.end(), true) else { return true };
+        let slice = slice.unwrap();
+        let mut bytes = vec![0; usize::try_from(slice.length).unwrap()];
+        slice.file.read_at(&mut bytes, slice.position).unwrap();
+        for (batch, base) in parse_batches(&bytes).map_while(Result::ok).zip((from / 2 * 2..).step_by(2)) {
+            assert!(
+                batch.check_crc().is_ok() && batch.header().base_offset == base,
+                "from {from}, at {base}"
+            );
+        }
+        false
+    };
+    (0..80).filter(is_refused).collect()
+}
+
+#[test]
+fn whichever_byte_of_a_batch_is_damaged_it_is_found_and_not_served() {
+    const LEADER_EPOCH: std::ops::Range<u64> = 12..16;
+    let length = plain(2).len() as u64;
+    for byte in (0..length).filter(|byte| !LEADER_EPOCH.contains(byte)) {
+        let disk = MemDisk::new();
+        let mut log = filled(&disk);
+        assert_eq!(scrub(&mut log), []);
+        disk.flip_bit(SEGMENT, (5 * length + byte) * 8 + 2).unwrap();
+        let found = scrub(&mut log);
+        assert!(found.len() == 1 && found[0].start == 10, "byte {byte}: {found:?}");
+        let refused = unreadable(&mut log);
+        assert!(refused.contains(&10) && !refused.contains(&79), "byte {byte}: {refused:?}");
+        assert!(byte < 61 || refused == [10, 11], "byte {byte} is in the records: {refused:?}");
+    }
+}
+
+#[test]
+fn a_flaw_is_known_after_a_restart_until_it_is_repaired_or_deleted() {
+    let (disk, bit) = (MemDisk::new(), (plain(2).len() as u64 * 3 - 2) * 8);
+    let mut log = filled(&disk);
+    disk.flip_bit(SEGMENT, bit).unwrap();
+    assert_eq!(scrub(&mut log), std::slice::from_ref(&(4..6)));
+    let restart = |log: Log| {
+        drop(log);
+        open_with(&disk, small()).unwrap().0
+    };
+    log = restart(log);
+    assert_eq!(unreadable(&mut log), [4, 5]);
+    disk.flip_bit(SEGMENT, bit).unwrap();
+    log = restart(log);
+    assert!(
+        !log.has_flaws()
+            && unreadable(&mut log).is_empty()
+            && !files(&disk).contains(&"damaged-batches".into())
+    );
+    disk.flip_bit(SEGMENT, bit).unwrap();
+    assert!(!scrub(&mut log).is_empty() && log.has_flaws());
+    log.delete_records(EndOffset(6), log.end()).unwrap().unwrap().run().unwrap();
+    assert!(scrub(&mut log).is_empty() && !log.has_flaws());
+}
+
+#[test]
+fn a_truncation_during_the_check_is_no_damage() {
+    let disk = MemDisk::new();
+    let mut log = filled(&disk);
+    let mut segment = log.scrub_from(EndOffset::ZERO).unwrap().unwrap();
+    log.truncate_to(EndOffset(4), at(0)).unwrap();
+    append(&mut log, &plain(3)).unwrap();
+    let flaw = segment.step(u64::MAX).unwrap().unwrap();
+    assert_eq!((log.found_flaw(&segment, flaw), log.has_flaws()), (None, false));
+}
