@@ -46,18 +46,18 @@ groups:
           summary: "Node {{ $labels.instance }} cannot serve {{ $value }} replicas. Its log says why."
 
       - alert: OttlaDiskFilling
-        expr: ottla_disk_free_bytes{job=~"ottla.*"} / ottla_disk_total_bytes < 0.15
+        expr: ottla_log_dir_free_bytes{job=~"ottla.*"} / ottla_log_dir_total_bytes < 0.15
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} left."
+          summary: "The disk of {{ $labels.directory }} on {{ $labels.instance }} has {{ $value | humanizePercentage }} left."
 
       - alert: OttlaDiskAlmostFull
-        expr: ottla_disk_free_bytes{job=~"ottla.*"} / ottla_disk_total_bytes < 0.05
+        expr: ottla_log_dir_free_bytes{job=~"ottla.*"} / ottla_log_dir_total_bytes < 0.05
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.instance }} has {{ $value | humanizePercentage }} left."
+          summary: "The disk of {{ $labels.directory }} on {{ $labels.instance }} has {{ $value | humanizePercentage }} left."
 
       - alert: OttlaFileDescriptorsRunOut
         expr: process_open_fds{job=~"ottla.*"} / process_max_fds > 0.8

@@ -14,5 +14,6 @@ pub mod reassignment;
 pub mod tasks;
 pub mod throttle;
 pub mod transactions;
+pub mod undelete;
 
 pub use gateway::{Gateway, GatewayFailure};

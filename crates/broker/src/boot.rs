@@ -7,6 +7,7 @@ use crate::groups::Groups;
 use crate::metadata::{Metadata, Start};
 use crate::node::audit::{AuditLog, AuditRecords, WithRecords};
 use crate::node::authorizer::{self, Authorizer};
+use crate::node::directories::{Directories, DirectoryError, DiskToOpen};
 use crate::node::effects::{Effects, Input, OwnerLoop};
 use crate::node::identity::{Address, Identity};
 use crate::node::key_stores::CheckStores;
@@ -26,7 +27,7 @@ use base::{Now, Rng, Uuid};
 use cluster::Endpoint;
 use cluster::acl::AclSet;
 use cluster::config::{NodeConfig, Overrides};
-use replica::{DataDir, Replica};
+use replica::Replica;
 use seglog::dir::{LogDir, OpenDirError};
 use seglog::disk::{Disk, DiskError};
 use seglog::text::DirIdentity;
@@ -45,6 +46,8 @@ pub struct Boot {
     pub disk: Arc<dyn Disk>,
     /// That directory's path, for people.
     pub directory: String,
+    /// Its other log directories.
+    pub more_disks: Vec<DiskToOpen>,
     /// Names this boot of the machine.
     pub boot_id: String,
     /// The addresses that clients receive, by listener.
@@ -110,6 +113,8 @@ const LOCKED_OUT: &str = "with authorizer.class.name and without ACLs, nobody co
 pub enum BootError {
     /// The directory cannot be opened.
     Directory(OpenDirError),
+    /// The log directories do not belong together.
+    Directories(DirectoryError),
     /// It belongs to another node.
     OtherNode {
         /// The node that the directory belongs to.
@@ -148,6 +153,7 @@ impl fmt::Display for BootError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Directory(error) => write!(f, "the data directory cannot be opened: {error}"),
+            Self::Directories(error) => error.fmt(f),
             Self::OtherNode { found, own } => write!(
                 f,
                 "the data directory belongs to node {found} and this is node {own}: set node.id={found}, or use another directory"
@@ -187,6 +193,12 @@ pub enum OpenedDirectory {
 }
 
 impl Boot {
+    fn open_first(&self) -> Result<Arc<LogDir>, BootError> {
+        DiskToOpen::check_order((&self.directory, &*self.disk), &self.more_disks)
+            .map_err(BootError::Directories)?;
+        LogDir::open(self.disk.clone(), &self.boot_id).map_err(BootError::Directory)
+    }
+
     /// Where other nodes reach this one.
     pub(crate) fn peer_address(&self) -> Result<Address, BootError> {
         let listener = self.config.listeners.for_peers().map(|listener| &listener.name);
@@ -202,7 +214,7 @@ impl Boot {
 /// # Errors
 /// Any [`BootError`]; nothing was overwritten.
 pub fn open(boot: Boot, now: Now) -> Result<OpenedDirectory, BootError> {
-    let dir = LogDir::open(boot.disk.clone(), &boot.boot_id).map_err(BootError::Directory)?;
+    let dir = boot.open_first()?;
     match Founding::open(&boot, &dir, now)? {
         Some(founding) => Ok(OpenedDirectory::Founding(Box::new(founding))),
         None => {
@@ -224,7 +236,7 @@ pub fn boot(boot: Boot, now: Now) -> Result<Booted, BootError> {
 
 /// The same with an authorizer of its own.
 pub(crate) fn boot_with(boot: Boot, now: Now, authorizer: Arc<dyn Authorizer>) -> Result<Booted, BootError> {
-    let dir = LogDir::open(boot.disk.clone(), &boot.boot_id).map_err(BootError::Directory)?;
+    let dir = boot.open_first()?;
     start(boot, dir, now, authorizer)
 }
 
@@ -236,9 +248,16 @@ fn start(
 ) -> Result<Booted, BootError> {
     if !crate::node::raft_store::is_member(&dir).map_err(BootError::Metadata)? {
         check_forming(&boot.config)?;
+        if dir.identity().is_none() {
+            DiskToOpen::check_unused(&boot.directory, &boot.more_disks).map_err(BootError::Directories)?;
+        }
     }
     let mut rng = Rng::new(boot.seed);
     let (cluster_name, (cluster_id, directory_id)) = identify(&dir, &boot.config, &mut rng)?;
+    let own = DirIdentity { cluster_id: cluster_name.clone(), node_id: boot.config.node_id.0, directory_id };
+    let first = (boot.directory.clone(), dir.clone(), own);
+    let directories = Directories::open(first, &boot.more_disks, &boot.boot_id, rng.fork(8));
+    let directories = directories.map_err(BootError::Directories)?;
     let stored = RaftStore::open(&dir, (cluster_id, directory_id), boot.seed, now);
     let stored = stored.map_err(BootError::Metadata)?;
     let peer_address = boot.peer_address()?;
@@ -251,7 +270,7 @@ fn start(
         is_controller: node.config.roles.controller,
         logins: Some(node.logins.clone()),
     };
-    let shared = Arc::new(Shared::new(boot.disk, DataDir::new(dir), &node.config.quotas, rng.fork(7)));
+    let shared = Arc::new(Shared::new(directories, &node.config.quotas, rng.fork(7)));
     shared.throttles.measure(&node.config.replication);
     let image = stored.image.clone();
     let start = Start {
@@ -378,5 +397,7 @@ pub fn close(shared: &Shared, latest_view: &Mutex<Arc<View>>) {
     let view = latest_view.lock().unwrap_or_else(PoisonError::into_inner).clone();
     let replicas: Vec<Arc<Replica>> = view.replicas.values().cloned().collect();
     let epoch = view.image.broker(view.node.config.node_id).map_or(-1, |broker| broker.epoch);
+    // Without the first, a deletion is replayed; without the second, a move has to be requested again.
+    let _unsaved = (shared.directories.save_trash(), shared.directories.save_catalog());
     shared.data_dir.close(&replicas, epoch);
 }

@@ -36,6 +36,8 @@ struct Member {
     /// Takes what is sent to the groups owner, until the node is killed.
     groups: Option<Substitute>,
     disk: MemDisk,
+    /// Those of its other log directories, by path.
+    more_disks: BTreeMap<String, MemDisk>,
     settings: Overrides,
     /// Its links are there, and nothing happens any more.
     is_stopped: bool,
@@ -71,6 +73,8 @@ pub(crate) struct TestCluster {
     pub(crate) dialled: BTreeSet<(usize, Owner, usize, &'static str)>,
     /// How long a job that opens partitions takes.
     pub(crate) opening_time: Span,
+    /// A node that has to end stops, instead of failing the test.
+    pub(crate) tolerates_fatal: bool,
 }
 
 impl TestCluster {
@@ -102,6 +106,7 @@ impl TestCluster {
             replicated: Vec::new(),
             dialled: BTreeSet::new(),
             opening_time: HOP,
+            tolerates_fatal: false,
         };
         (0..count).for_each(|at| cluster.start(at + 1));
         cluster
@@ -156,7 +161,9 @@ impl TestCluster {
         member.groups = None;
         member.is_stopped = false;
         member.start += 1;
-        member.disk = member.disk.crash_clone(&mut base::Rng::new(self.next_event), survive);
+        for disk in member.more_disks.values_mut().chain([&mut member.disk]) {
+            *disk = disk.crash_clone(&mut base::Rng::new(self.next_event), survive);
+        }
         let broken: Vec<_> = self
             .links
             .iter()
@@ -187,6 +194,11 @@ impl TestCluster {
     /// The disk of a node.
     pub(crate) fn disk(&self, id: usize) -> &MemDisk {
         &self.members[id - 1].disk
+    }
+
+    /// The disk of another log directory than the first.
+    pub(crate) fn other_disk(&mut self, id: usize, path: &str) -> &mut MemDisk {
+        self.members[id - 1].more_disks.get_mut(path).unwrap()
     }
 
     /// As SIGSTOP does: nobody is told.
@@ -297,7 +309,14 @@ impl TestCluster {
     }
 
     fn carry_out(&mut self, at: usize, owner: Owner, fx: Effects) {
-        assert_eq!(fx.fatal, None, "node {}: {:#?}", at + 1, self.log);
+        assert!(
+            fx.fatal.is_none() || self.tolerates_fatal,
+            "node {}: {:?}: {:#?}",
+            at + 1,
+            fx.fatal,
+            self.log
+        );
+        self.members[at].is_stopped |= fx.fatal.is_some();
         for line in fx.log {
             self.log.push(format!("{} node {}: {}", self.now.as_nanos() / 1_000_000, at + 1, line.text));
         }
@@ -491,6 +510,7 @@ impl Member {
             state: NodeState::Down,
             groups: None,
             disk: MemDisk::new(),
+            more_disks: BTreeMap::new(),
             settings,
             start: 0,
             is_stopped: false,
@@ -499,7 +519,7 @@ impl Member {
         }
     }
 
-    fn boot(&self, id: usize) -> Boot {
+    fn boot(&mut self, id: usize) -> Boot {
         let none = Overrides::new();
         let layers = Layers { broker: &none, cluster: &none, fixed: &self.settings };
         let endpoint =
@@ -511,7 +531,12 @@ impl Member {
             let own = endpoints.iter_mut().filter(|endpoint| endpoint.listener == advertised.name);
             own.for_each(|endpoint| endpoint.host.clone_from(&advertised.host));
         }
+        let open = |path: &String| crate::DiskToOpen {
+            path: path.clone(),
+            disk: Ok(Arc::new(self.more_disks.entry(path.clone()).or_default().clone())),
+        };
         Boot {
+            more_disks: config.log.more_dirs.iter().map(open).collect(),
             config,
             fixed: self.settings.clone(),
             disk: Arc::new(self.disk.clone()),

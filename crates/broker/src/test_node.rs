@@ -60,6 +60,7 @@ fn settings() -> Overrides {
         ("offsets.topic.num.partitions", "4"),
         ("group.initial.rebalance.delay.ms", "0"),
         ("offsets.retention.minutes", "60"),
+        ("log.segment.delete.delay.ms", "0"),
         // `alice` and `bob` can log in to a listener of its own.
         ("listeners", "PLAINTEXT://127.0.0.1:9092,LOGIN://127.0.0.1:9094,SSL://127.0.0.1:9095"),
         ("ssl.keystore.location", "node.pem"),
@@ -105,6 +106,7 @@ impl TestNode {
             fixed,
             disk: Arc::new(disk.clone()),
             directory: "data".into(),
+            more_disks: Vec::new(),
             boot_id: format!("boot-{}", disk.operations()),
             endpoints: vec![Endpoint { listener: "PLAINTEXT".into(), host: "node".into(), port: 9092 }],
             reactors: 1,
@@ -156,7 +158,7 @@ impl TestNode {
         for job in fx.jobs {
             let is_held = match self.hold {
                 Hold::Nothing => false,
-                Hold::Flushes => matches!(job, Job::Partition(replica::Job::Flush)),
+                Hold::Flushes => matches!(job, Job::Partition(replica::Job::Flush(_))),
                 Hold::Loads => matches!(job, Job::LoadShard(_)),
                 Hold::Prefetches => matches!(job, Job::Prefetch(_)),
                 Hold::Removals => matches!(job, Job::Remove(_)),

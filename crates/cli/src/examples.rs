@@ -16,6 +16,7 @@ ottla topic alter orders --config retention.ms=3600000
 ottla topic alter orders --replication-factor 3 --wait
 ottla topic move orders --to 2,3,4 --throttle 10M --wait
 ottla topic delete orders --if-exists
+ottla topic restore orders --dry-run
 echo 'customer-7:42.50' | ottla produce orders -K :
 ottla produce orders orders.jsonl --input json
 ottla consume orders --offset beginning --exit --format '%p/%o\t%k=%v\n'

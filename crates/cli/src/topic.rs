@@ -1,6 +1,7 @@
 //! `ottla topic …`
 
 mod relocate;
+mod restore;
 
 use crate::config::warn_of_ineffective;
 use crate::connect::{Connect, Done, Failure, block_on};
@@ -26,6 +27,8 @@ pub(crate) enum Topic {
     Move(relocate::Relocate),
     /// Delete topics and all their records.
     Delete(Delete),
+    /// Bring back a deleted topic with its records and configs, within its file.delete.delay.ms.
+    Restore(restore::Restore),
 }
 
 /// `ottla topic create`
@@ -125,6 +128,7 @@ impl Topic {
             Self::Alter(alter) => block_on(alter.run()),
             Self::Move(relocate) => block_on(relocate.run()),
             Self::Delete(delete) => block_on(delete.run()),
+            Self::Restore(restore) => block_on(restore.run()),
         }
     }
 }

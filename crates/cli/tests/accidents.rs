@@ -1,4 +1,4 @@
-//! Follows the sections of `docs/recovery.md` about damage with a real node.
+//! Follows the sections of `docs/recovery.md` about damage, mistakes and disks with a real node.
 
 #![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
 
@@ -14,18 +14,23 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 const METADATA: &str = "__cluster_metadata-0";
-const SETTINGS: &[&str] = &["offsets.topic.num.partitions=1"];
 
 struct Node {
     process: Option<Child>,
     directory: tempfile::TempDir,
     addresses: [String; 2],
+    /// The names of its log directories.
+    log_dirs: &'static [&'static str],
 }
 
 impl Node {
     fn new() -> Self {
+        Self::with(&["data"])
+    }
+
+    fn with(log_dirs: &'static [&'static str]) -> Self {
         let addresses = [(); 2].map(|()| addresses::free_address());
-        let mut node = Self { process: None, directory: tempfile::tempdir().unwrap(), addresses };
+        let mut node = Self { process: None, directory: tempfile::tempdir().unwrap(), addresses, log_dirs };
         node.start();
         node
     }
@@ -35,8 +40,10 @@ impl Node {
     }
 
     fn start(&mut self) {
+        let dirs: Vec<_> = self.log_dirs.iter().map(|name| self.path(name).display().to_string()).collect();
         let addresses = self.addresses.each_ref().map(String::as_str);
-        self.process = Some(dev::start_in(&self.path("data"), addresses, SETTINGS).0);
+        self.process =
+            Some(dev::start_in(dirs.join(",").as_ref(), addresses, &["offsets.topic.num.partitions=1"]).0);
     }
 
     fn stop(&mut self) {
@@ -274,4 +281,60 @@ fn a_topic_keeps_its_records_if_its_creation_and_the_deletion_of_its_predecessor
     node.start();
     node.produce("t", 10..20);
     node.has("t", std::slice::from_ref(&(0..20)));
+}
+
+#[test]
+fn a_deleted_topic_is_restored_with_its_records_and_settings() {
+    let mut node = Node::new();
+    node.says("topic create t -p 2 -c retention.ms=77777777", 0, "");
+    node.produce("t", 0..10);
+    node.says("topic delete t", 0, "");
+    node.says("topic restore t --dry-run", 0, "nothing was changed");
+    node.stop();
+    node.start();
+    node.says("topic restore --output json", 0, r#"{"name":"t","#);
+    node.says("topic restore u", 3, "ottla backup restore");
+    node.says("topic restore t", 0, "restored t");
+    node.says("topic describe t", 0, "retention.ms=77777777");
+    node.produce("t", 10..20);
+    node.has("t", std::slice::from_ref(&(0..20)));
+
+    node.says("topic delete t", 0, "");
+    node.says("topic create t", 0, "");
+    node.says("topic restore t", 1, "--as NAME");
+    node.says("topic delete t", 0, "");
+    let listing = eventually(|| node.run("topic restore", "").1, |listing| listing.lines().count() == 3);
+    node.says("topic restore t", 2, "--id");
+    let id = listing.lines().nth(1).unwrap().split_whitespace().nth(1).unwrap();
+    node.says(&format!("topic restore t --id {id} --as old"), 0, "restored old");
+    node.stop();
+    node.start();
+    node.produce("old", 20..30);
+    node.has("old", std::slice::from_ref(&(0..30)));
+}
+
+#[test]
+fn a_node_outlives_a_disk_whose_records_are_back_with_it() {
+    let mut node = Node::with(&["data", "second"]);
+    let topics = ["a", "b"];
+    topics.iter().for_each(|topic| node.produce(topic, 0..10));
+    let [safe, lost] = if node.path("second/b-0").exists() { topics } else { ["b", "a"] };
+    assert!(node.path(&format!("data/{safe}-0")).exists() && node.path(&format!("second/{lost}-0")).exists());
+    copy(&node.path("second"), &node.path("unmounted"));
+    std::fs::remove_dir_all(node.path("second")).unwrap();
+    eventually(
+        || node.run("doctor", "").1,
+        |said| said.contains("second is offline") && said.contains("Bring its disk back"),
+    );
+    assert!(node.get("/metrics").contains(r#"second"} 1"#));
+    node.produce(safe, 10..20);
+    node.stop();
+    node.start();
+    eventually(|| node.run("doctor", "").1, |said| said.contains(&format!("{lost}-0 is damaged")));
+    node.stop();
+    copy(&node.path("unmounted"), &node.path("second"));
+    node.start();
+    node.produce(lost, 10..20);
+    topics.iter().for_each(|topic| node.has(topic, std::slice::from_ref(&(0..20))));
+    node.says("cluster info", 0, "0 without a leader");
 }

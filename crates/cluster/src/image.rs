@@ -4,7 +4,7 @@
 //! the differences in a [`Delta`].
 
 use crate::acl::AclSet;
-use crate::config::{Durability, Layers, Overrides, ResourceKind, TopicConfig, is_cordoned, sets_durability};
+use crate::config::{Durability, Layers, Overrides, ResourceKind, TopicConfig, sets_durability};
 use crate::delegation::DelegationTokens;
 use crate::partition::PartitionState;
 use crate::quota::Quotas;
@@ -25,8 +25,19 @@ pub struct Topic {
     pub id: TopicId,
     /// True when the topic was created without a replication factor.
     pub implicit_factor: bool,
+    /// The deleted topic whose files it began with.
+    pub restored_from: Option<TopicId>,
     /// Its partitions, by number; each is shared between images until it changes.
     pub partitions: Vec<Arc<PartitionState>>,
+}
+
+/// A topic as it was when it was deleted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DeletedTopic {
+    /// Its name and its partitions. No replica is in sync if their last state is unknown.
+    pub topic: Arc<Topic>,
+    /// Its settings.
+    pub configs: Arc<Overrides>,
 }
 
 impl Topic {
@@ -93,6 +104,8 @@ pub struct Delta {
     pub topics: Vec<TopicId>,
     /// Deleted topics, with their names.
     pub removed: Vec<(TopicId, Arc<str>)>,
+    /// The same topics, as they were.
+    pub deleted: Vec<DeletedTopic>,
     /// Owners whose configs changed.
     pub configs: Vec<Resource>,
     /// Brokers whose registration changed.
@@ -170,7 +183,7 @@ impl Image {
     #[must_use]
     pub fn takes_replicas(&self, broker: &Registration) -> bool {
         let settings = broker.settings.clone().unwrap_or_default();
-        !broker.fenced && !self.with_layers(broker.id, settings.by_key(), is_cordoned)
+        !broker.fenced && !self.with_layers(broker.id, settings.by_key(), |layers| layers.is_cordoned())
     }
 
     /// Calls `read` with the settings of each broker that has registered them.
@@ -272,8 +285,9 @@ impl Image {
     /// was decided before a later record removed that.
     pub fn replay(&mut self, record: &Record, delta: &mut Delta) {
         match record {
-            Record::Topic { name, id, implicit_factor } => {
-                self.replay_topic(name, *id, *implicit_factor, delta)
+            &Record::Topic { ref name, id, implicit_factor, restored_from } => {
+                let (name, partitions) = (name.clone(), Vec::new());
+                self.replay_topic(Topic { name, id, implicit_factor, restored_from, partitions }, delta);
             }
             Record::Partition { topic, index, state } => self.replay_partition(*topic, *index, state, delta),
             Record::RemoveTopic { id } => self.replay_remove_topic(*id, delta),
@@ -311,11 +325,10 @@ impl Image {
         }
     }
 
-    fn replay_topic(&mut self, name: &Arc<str>, id: TopicId, implicit_factor: bool, delta: &mut Delta) {
-        let topic = Topic { name: name.clone(), id, implicit_factor, partitions: Vec::new() };
-        self.topics.insert_mut(name.clone(), Arc::new(topic));
-        self.names.insert_mut(id, name.clone());
-        delta.note_topic(id);
+    fn replay_topic(&mut self, topic: Topic, delta: &mut Delta) {
+        delta.note_topic(topic.id);
+        self.names.insert_mut(topic.id, topic.name.clone());
+        self.topics.insert_mut(topic.name.clone(), Arc::new(topic));
     }
 
     fn replay_partition(
@@ -338,11 +351,17 @@ impl Image {
 
     fn replay_remove_topic(&mut self, id: TopicId, delta: &mut Delta) {
         let Some(name) = self.names.get(&id).cloned() else { return };
+        delta.deleted.extend(self.topic(&name).map(|topic| self.as_deleted(topic.clone())));
         self.names.remove_mut(&id);
         self.topics.remove_mut(&name);
         self.configs.remove_mut(&Resource { kind: ResourceKind::Topic, name: name.clone() });
         delta.topics.retain(|topic| *topic != id);
         delta.removed.push((id, name));
+    }
+
+    fn as_deleted(&self, topic: Arc<Topic>) -> DeletedTopic {
+        let configs = self.overrides(ResourceKind::Topic, &topic.name).cloned().unwrap_or_default();
+        DeletedTopic { topic, configs }
     }
 
     fn replay_config(&mut self, resource: &Resource, key: &str, value: Option<&String>, delta: &mut Delta) {
@@ -378,6 +397,11 @@ impl Image {
         for topic in self.topics() {
             if later.topic_by_id(topic.id).is_none() {
                 delta.removed.push((topic.id, topic.name.clone()));
+                let mut last = Topic::clone(topic);
+                for state in last.partitions.iter_mut().map(Arc::make_mut) {
+                    (state.isr, state.elr) = (Vec::new(), Vec::new());
+                }
+                delta.deleted.push(self.as_deleted(Arc::new(last)));
             }
         }
         let is_new = |topic: &&Arc<Topic>| {
@@ -428,6 +452,7 @@ impl Delta {
         self.topics.retain(|id| !is_gone(id));
         self.topics.extend(later.topics);
         self.removed.extend(later.removed);
+        self.deleted.extend(later.deleted);
         self.configs.extend(later.configs);
         self.brokers.extend(later.brokers);
     }
@@ -450,8 +475,8 @@ impl Delta {
 }
 
 fn topic_records(topic: &Topic) -> impl Iterator<Item = Record> + '_ {
-    let head =
-        Record::Topic { name: topic.name.clone(), id: topic.id, implicit_factor: topic.implicit_factor };
+    let &Topic { ref name, id, implicit_factor, restored_from, .. } = topic;
+    let head = Record::Topic { name: name.clone(), id, implicit_factor, restored_from };
     let partition = |(index, state): (usize, &Arc<PartitionState>)| Record::Partition {
         topic: topic.id,
         index: PartitionIndex(i32::try_from(index).unwrap_or(i32::MAX)),

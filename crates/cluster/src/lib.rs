@@ -8,13 +8,15 @@ pub mod acl;
 pub mod config;
 pub mod delegation;
 pub mod image;
+pub mod load;
 pub mod quota;
 pub mod record;
 pub mod scram;
 
 pub use delegation::{DelegationToken, DelegationTokens};
 pub use image::{
-    AUDIT_TOPIC, Delta, Image, OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, Topic, is_internal,
+    AUDIT_TOPIC, DeletedTopic, Delta, Image, OFFSETS_TOPIC, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, Topic,
+    is_internal,
 };
 pub use quota::{QuotaEntity, QuotaKey, QuotaLimit, Quotas};
 pub use record::{Endpoint, Record, Registration, Resource};

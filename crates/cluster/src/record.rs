@@ -79,6 +79,8 @@ pub enum Record {
         id: TopicId,
         /// True when the topic was created without a replication factor: the planner raises it as brokers join.
         implicit_factor: bool,
+        /// The deleted topic whose files it begins with.
+        restored_from: Option<TopicId>,
     },
     /// A partition exists in this state.
     Partition {

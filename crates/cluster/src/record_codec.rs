@@ -28,6 +28,9 @@ use wire::stored::metadata::{
 };
 use wire::{DecodeError, EncodeError, Reader, Writer};
 
+/// The tag in a TopicRecord with the id of the deleted topic that it restores.
+const RESTORED_FROM: u32 = 10_001;
+
 /// Why an entry of the metadata log cannot be applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RecordError {
@@ -89,13 +92,9 @@ pub fn decode_entry(entry: Bytes) -> Result<Vec<Record>, RecordError> {
 
 fn to_wire(record: &Record) -> MetadataRecord {
     match record {
-        Record::Topic { name, id, implicit_factor } => TopicRecord {
-            name: name.as_ref().into(),
-            topic_id: id.0,
-            implicit_factor: *implicit_factor,
-            ..Default::default()
+        Record::Topic { name, id, implicit_factor, restored_from } => {
+            topic_to_wire((name, *id), *implicit_factor, *restored_from).into()
         }
-        .into(),
         Record::Partition { topic, index, state } => partition_to_wire(*topic, *index, state).into(),
         Record::RemoveTopic { id } => RemoveTopicRecord { topic_id: id.0, ..Default::default() }.into(),
         Record::Config { resource, key, value } => ConfigRecord {
@@ -155,6 +154,18 @@ fn to_wire(record: &Record) -> MetadataRecord {
             RemoveDelegationTokenRecord { token_id: id.as_ref().into(), ..Default::default() }.into()
         }
     }
+}
+
+fn topic_to_wire(
+    (name, id): (&str, TopicId),
+    implicit_factor: bool,
+    restored_from: Option<TopicId>,
+) -> TopicRecord {
+    let mut record = TopicRecord { name: name.into(), topic_id: id.0, implicit_factor, ..Default::default() };
+    if let Some(deleted) = restored_from {
+        record.unknown_tags.insert(RESTORED_FROM, Bytes::copy_from_slice(&deleted.0.0));
+    }
+    record
 }
 
 fn token_to_wire(token: &DelegationToken) -> DelegationTokenRecord {
@@ -240,6 +251,9 @@ fn from_wire(record: MetadataRecord) -> Result<Record, RecordError> {
             name: r.name.as_str().into(),
             id: TopicId(r.topic_id),
             implicit_factor: r.implicit_factor,
+            restored_from: r.unknown_tags.as_slice().iter().find_map(|(tag, id)| {
+                Some(TopicId(base::Uuid(id[..].try_into().ok().filter(|_| *tag == RESTORED_FROM)?)))
+            }),
         },
         MetadataRecord::Partition(r) => partition_from_wire(r)?,
         MetadataRecord::RemoveTopic(r) => Record::RemoveTopic { id: TopicId(r.topic_id) },
@@ -442,7 +456,12 @@ mod tests {
             permission: Permission::Allow,
         };
         alloc::vec![
-            Record::Topic { name: "t".into(), id, implicit_factor: true },
+            Record::Topic {
+                name: "t".into(),
+                id,
+                implicit_factor: true,
+                restored_from: Some(TopicId(Uuid([8; 16])))
+            },
             Record::Partition { topic: id, index: PartitionIndex(0), state },
             Record::Config {
                 resource: resource.clone(),

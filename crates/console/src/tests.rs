@@ -156,7 +156,10 @@ impl Fake {
         }
         for (name, number) in [("orders", 1), ("secret", 2)] {
             let id = TopicId(Uuid::random([number; 16]));
-            image.replay(&Record::Topic { name: name.into(), id, implicit_factor: false }, &mut delta);
+            image.replay(
+                &Record::Topic { name: name.into(), id, implicit_factor: false, restored_from: None },
+                &mut delta,
+            );
             for index in 0..2 {
                 let replicas = vec![BrokerId(index + 1), BrokerId(2 - index)];
                 let state = PartitionState {

@@ -25,6 +25,8 @@ pub(super) struct Background {
     is_checkpointing: bool,
     /// It may be compacted.
     is_compactable: bool,
+    /// It is being copied to another log directory, and is not compacted meanwhile.
+    pub(super) is_moving: bool,
     /// Bytes at the last inspection.
     inspected_bytes: u64,
     /// Base offset of the active segment at the last compaction, or when none was needed.
@@ -157,7 +159,7 @@ impl Replica {
         if lag > Span::ZERO {
             inner = self.scan_times(inner, older_than(lag, now), dirty_from);
         }
-        if inner.role.is_gone() {
+        if inner.role.is_gone() || inner.background.is_moving {
             return Ok(None);
         }
         let high_watermark = inner.high_watermark();
@@ -174,7 +176,7 @@ impl Replica {
     pub(crate) fn not_compacted(&self) -> Compaction {
         let mut inner = self.inner();
         let is_here = !inner.role.is_gone();
-        if is_here && inner.log.may_compact_later() && inner.may_compact() {
+        if is_here && (inner.background.is_moving || inner.log.may_compact_later()) && inner.may_compact() {
             return Compaction::TooEarly;
         }
         inner.background.is_compactable = false;
@@ -192,12 +194,20 @@ impl Replica {
         for _ in 0..DELETIONS_MAX {
             let Some(segments) = self.plan_retention(now) else { break };
             hit!(retention_deleted);
-            let start = segments.start();
-            segments.run()?.run()?;
-            self.begins_durably(start);
+            self.delete_segments(segments)?;
             has_deleted = true;
         }
         Ok(has_deleted)
+    }
+
+    /// Makes the start of the log durable. The files before it stay for `file.delete.delay.ms`. Waits for the disk, without the lock.
+    pub(crate) fn delete_segments(&self, segments: DeleteJob) -> Result<(), DiskError> {
+        let (start, delay) = (segments.start(), self.inner().config.file_delete_delay);
+        segments.run()?.run_after(delay)?;
+        let mut inner = self.inner();
+        inner.durable_start = inner.durable_start.max(start.min(inner.log.start()));
+        inner.log.release_deleted(start);
+        Ok(())
     }
 
     fn plan_retention(&self, now: Now) -> Option<DeleteJob> {

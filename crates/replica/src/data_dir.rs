@@ -1,4 +1,4 @@
-//! The data directory of a node, as its partitions need it: it flushes them, and runs checkpoints and compactions.
+//! The log directories of a node, as its partitions need them: a flusher for each, and checkpoints and compactions for all.
 
 use crate::effects::Effects;
 use crate::flusher::Flusher;
@@ -10,37 +10,52 @@ use seglog::PartitionName;
 use seglog::dir::LogDir;
 use std::sync::Arc;
 
-/// The flusher and the maintenance of all partitions in a data directory.
+/// The flushers and the maintenance of all partitions of a node.
 #[derive(Debug)]
 pub struct DataDir {
-    pub(crate) flusher: Flusher,
+    pub(crate) flushers: Vec<Flusher>,
     pub(crate) maintenance: Maintenance,
 }
 
 impl DataDir {
-    /// For a directory that was opened.
+    /// For the directories that were opened. The first has the metadata log.
     #[must_use]
-    pub fn new(dir: Arc<LogDir>) -> Self {
-        Self { flusher: Flusher::new(dir), maintenance: Maintenance::default() }
+    pub fn new(first: Arc<LogDir>, more: impl Iterator<Item = Arc<LogDir>>) -> Self {
+        let all = std::iter::once(first).chain(more).enumerate();
+        let flushers = all.map(|(number, dir)| Flusher::new(number, dir)).collect();
+        Self { flushers, maintenance: Maintenance::default() }
     }
 
-    /// The directory.
+    /// The first directory.
     #[must_use]
-    pub const fn log_dir(&self) -> &Arc<LogDir> {
-        self.flusher.dir()
+    pub fn log_dir(&self) -> &Arc<LogDir> {
+        self.flushers[0].dir()
     }
 
     /// The high watermark of a partition when the node was last shut down; zero after a crash.
     #[must_use]
-    pub fn high_watermark(&self, name: &PartitionName) -> EndOffset {
-        self.flusher.high_watermark(name)
+    pub fn high_watermark(&self, dir: &Arc<LogDir>, name: &PartitionName) -> EndOffset {
+        self.flusher_in(dir).high_watermark(name)
+    }
+
+    fn flusher_in(&self, dir: &Arc<LogDir>) -> &Flusher {
+        let flusher = self.flushers.iter().find(|flusher| Arc::ptr_eq(flusher.dir(), dir));
+        flusher.expect("a log is in one of the node's directories")
+    }
+
+    /// Adds a partition to the next round of its directory.
+    pub(crate) fn flush(&self, replica: &Arc<Replica>, fx: &mut Effects) {
+        match &self.flushers[..] {
+            [only] => only.schedule(replica, fx),
+            _ => self.flusher_in(&replica.dir()).schedule(replica, fx),
+        }
     }
 
     /// Schedules the flush and the maintenance of a partition that clients or a coordinator have written to, and notifies its
     /// readers.
     pub fn appended(&self, replica: &Arc<Replica>, appended: &mut Appended, now: Now, fx: &mut Effects) {
         if appended.needs_flush {
-            self.flusher.schedule(replica, fx);
+            self.flush(replica, fx);
         }
         self.maintenance.schedule(replica, appended.maintenance, now, fx);
         fx.notify(core::mem::take(&mut appended.notices));
@@ -50,7 +65,7 @@ impl DataDir {
     pub fn copied(&self, replica: &Arc<Replica>, copied: Copied, now: Now, fx: &mut Effects) {
         fx.notify(copied.notices);
         if copied.needs_flush {
-            self.flusher.schedule(replica, fx);
+            self.flush(replica, fx);
         }
         self.maintenance.schedule(replica, copied.maintenance, now, fx);
         let delete = |segments| Job::Delete { replica: replica.clone(), segments };
@@ -65,21 +80,20 @@ impl DataDir {
     /// Flushes a partition that was opened, if it is new: its files have to stay open until its directory entry is durable.
     pub fn flush_if_new(&self, replica: &Arc<Replica>, fx: &mut Effects) {
         if replica.needs_flush() {
-            self.flusher.schedule(replica, fx);
+            self.flush(replica, fx);
         }
     }
 
     /// Starts what is due by now. Returns the next deadline.
     pub fn run_due(&self, now: Now, compaction_pause: Span, fx: &mut Effects) -> Option<Instant> {
         let maintenance = self.maintenance.run(now, compaction_pause, fx);
-        let flusher = self.flusher.resume(now, fx);
-        maintenance.into_iter().chain(flusher).min()
+        self.flushers.iter().filter_map(|flusher| flusher.resume(now, fx)).chain(maintenance).min()
     }
 
     /// Runs a job. Waits for the disk.
     #[must_use]
     pub fn run(&self, job: Job) -> JobDone {
-        job.run(&self.flusher)
+        job.run(&self.flushers)
     }
 
     /// Updates the partitions after a job, and starts the next one.
@@ -87,9 +101,12 @@ impl DataDir {
         done.finish(self, now, fx);
     }
 
-    /// Flushes everything and marks the directory as cleanly closed, so that the next start has nothing to check. Waits for
+    /// Flushes everything and marks the directories as cleanly closed, so that the next start has nothing to check. Waits for
     /// the disk.
     pub fn close(&self, replicas: &[Arc<Replica>], broker_epoch: i64) {
-        self.flusher.close(replicas, broker_epoch);
+        for flusher in &self.flushers {
+            let own = replicas.iter().filter(|replica| Arc::ptr_eq(&replica.dir(), flusher.dir()));
+            flusher.close(&own.cloned().collect::<Vec<_>>(), broker_epoch);
+        }
     }
 }

@@ -18,6 +18,8 @@ const PAUSE: Span = Span::from_millis(100);
 /// The flusher of one directory.
 #[derive(Debug)]
 pub(crate) struct Flusher {
+    /// Which of the node's directories it is. The first has the metadata log.
+    number: usize,
     dir: Arc<LogDir>,
     /// The high watermarks at the last clean shutdown. Empty after a crash: the checkpoint would be older, and perhaps of
     /// another topic with the same name.
@@ -38,14 +40,15 @@ struct State {
 /// The result of a round.
 #[derive(Debug)]
 pub struct FlushDone {
+    pub(crate) flusher: usize,
     flushed: Vec<(Arc<Replica>, FlushOutcome)>,
     failed: Option<(String, Vec<Arc<Replica>>)>,
 }
 
 impl Flusher {
-    pub(crate) fn new(dir: Arc<LogDir>) -> Self {
+    pub(crate) fn new(number: usize, dir: Arc<LogDir>) -> Self {
         let known = if dir.was_clean() { dir.read_high_watermarks().ok() } else { None };
-        Self { dir, high_watermarks: known.unwrap_or_default(), state: Mutex::default() }
+        Self { number, dir, high_watermarks: known.unwrap_or_default(), state: Mutex::default() }
     }
 
     /// The high watermark of a partition at the last clean shutdown.
@@ -67,38 +70,53 @@ impl Flusher {
         state.dirty.push(replica.clone());
         if !state.running {
             state.running = true;
-            fx.jobs.push(Job::Flush);
+            fx.jobs.push(Job::Flush(self.number));
         }
     }
 
     /// Runs a round. Waits for the disk.
     pub(crate) fn run(&self) -> FlushDone {
         let dirty = core::mem::take(&mut self.state().dirty);
-        let (replicas, jobs): (Vec<_>, Vec<_>) =
-            dirty.into_iter().filter_map(|replica| replica.begin_flush().map(|job| (replica, job))).unzip();
+        let (replicas, jobs): (Vec<_>, Vec<_>) = dirty
+            .into_iter()
+            .filter_map(|replica| replica.begin_flush(&self.dir).map(|job| (replica, job)))
+            .unzip();
         match self.dir.flush_round(jobs) {
-            Ok(outcomes) => FlushDone { flushed: replicas.into_iter().zip(outcomes).collect(), failed: None },
-            Err(error) => FlushDone { flushed: Vec::new(), failed: Some((error.to_string(), replicas)) },
+            Ok(outcomes) => FlushDone {
+                flusher: self.number,
+                flushed: replicas.into_iter().zip(outcomes).collect(),
+                failed: None,
+            },
+            Err(error) => FlushDone {
+                flusher: self.number,
+                flushed: Vec::new(),
+                failed: Some((error.to_string(), replicas)),
+            },
         }
     }
 
     /// Flushes all partitions and writes the marker of a clean shutdown.
     pub(crate) fn close(&self, replicas: &[Arc<Replica>], broker_epoch: i64) {
+        if self.dir.fenced().is_some() {
+            return;
+        }
         for replica in replicas {
             // So that the next start need not scan the partition. If this fails, it does.
             if let Some(checkpoint) = replica.final_checkpoint() {
                 let _scanned = replica.checkpointed(checkpoint.run());
             }
         }
-        let (dirty, jobs): (Vec<_>, Vec<_>) =
-            replicas.iter().filter_map(|replica| replica.begin_flush().map(|job| (replica, job))).unzip();
+        let (dirty, jobs): (Vec<_>, Vec<_>) = replicas
+            .iter()
+            .filter_map(|replica| replica.begin_flush(&self.dir).map(|job| (replica, job)))
+            .unzip();
         let Ok(outcomes) = self.dir.flush_round(jobs) else { return };
         if outcomes.iter().any(|outcome| outcome.flushed == Flushed::Postponed) {
             return;
         }
         for (replica, outcome) in dirty.into_iter().zip(outcomes) {
             // The process ends, so there are no waiters left to notify.
-            let _ended = replica.flushed(outcome, &mut Effects::default());
+            let _ended = replica.flushed(&self.dir, outcome, &mut Effects::default());
         }
         self.mark_clean(replicas, broker_epoch);
     }
@@ -122,7 +140,7 @@ impl Flusher {
         let mut state = self.state();
         if state.resumes_at.is_some_and(|at| at <= now.mono) {
             state.resumes_at = None;
-            fx.jobs.push(Job::Flush);
+            fx.jobs.push(Job::Flush(self.number));
         }
         state.resumes_at
     }
@@ -133,8 +151,12 @@ impl Flusher {
             if planted!(B1) {
                 replicas.iter().for_each(|replica| replica.flush_failed());
                 self.state().dirty.extend(replicas);
-                fx.jobs.push(Job::Flush);
+                fx.jobs.push(Job::Flush(self.number));
                 return;
+            }
+            if self.number > 0 {
+                // No further round starts. The storage owner closes the partitions of the fenced directory.
+                return fx.events.push(Event::NewDeadline);
             }
             // The directory holds the metadata log as well. To continue would acknowledge records that are not durable (B1).
             fx.fatal = Some(format!("the data directory is fenced, a flush failed: {error}"));
@@ -143,7 +165,7 @@ impl Flusher {
         let mut reporting = Vec::new();
         let mut is_postponed = false;
         for (replica, outcome) in done.flushed {
-            let after = replica.flushed(outcome, fx);
+            let after = replica.flushed(&self.dir, outcome, fx);
             if after.reports {
                 reporting.push(replica.clone());
             }
@@ -162,7 +184,7 @@ impl Flusher {
             state.resumes_at = Some(now.mono + PAUSE);
             fx.events.push(Event::NewDeadline);
         } else if state.running {
-            fx.jobs.push(Job::Flush);
+            fx.jobs.push(Job::Flush(self.number));
         }
     }
 }

@@ -11,8 +11,8 @@ use std::sync::Arc;
 /// What to do on a job thread.
 #[derive(Debug)]
 pub enum Job {
-    /// Flushes all partitions with new data.
-    Flush,
+    /// Flushes all partitions with new data in the directory with this number.
+    Flush(usize),
     /// Deletes segments of a follower that its leader has deleted.
     Delete {
         /// The partition.
@@ -81,16 +81,11 @@ pub enum JobDone {
 }
 
 impl Job {
-    pub(crate) fn run(self, flusher: &Flusher) -> JobDone {
+    pub(crate) fn run(self, flushers: &[Flusher]) -> JobDone {
         match self {
-            Self::Flush => JobDone::Flushed(flusher.run()),
+            Self::Flush(number) => JobDone::Flushed(flushers[number].run()),
             Self::Delete { replica, segments } => {
-                let start = segments.start();
-                let outcome = segments.run().and_then(|files| files.run());
-                if outcome.is_ok() {
-                    replica.begins_durably(start);
-                }
-                JobDone::Deleted { replica, outcome }
+                JobDone::Deleted { outcome: replica.delete_segments(segments), replica }
             }
             Self::Verify { replica, from, bytes_max } => {
                 let is_damaged = replica.is_damaged_from(from, bytes_max);
@@ -110,8 +105,11 @@ impl Job {
 impl JobDone {
     pub(crate) fn finish(self, dir: &DataDir, now: Now, fx: &mut Effects) {
         match self {
-            Self::Flushed(done) => dir.flusher.finish(done, now, fx),
+            Self::Flushed(done) => dir.flushers[done.flusher].finish(done, now, fx),
             Self::Deleted { replica, outcome: Ok(()) } => {
+                if replica.dir().has_retired_segments() {
+                    fx.events.push(Event::NewDeadline);
+                }
                 if replica.followed().is_some() {
                     fx.events.push(Event::Progress(vec![replica]));
                 }
@@ -122,7 +120,7 @@ impl JobDone {
             Self::Verified { replica, is_damaged: true } => fx.events.push(Event::Damaged(replica)),
             Self::Verified { is_damaged: false, .. } => {}
             Self::Checkpointed { replica, outcome } => {
-                dir.maintenance.checkpointed(&replica, outcome, &dir.flusher, now, fx);
+                dir.maintenance.checkpointed(&replica, outcome, dir, now, fx);
             }
             Self::Compacted { replica, outcome } => dir.maintenance.compacted(&replica, outcome, now, fx),
         }

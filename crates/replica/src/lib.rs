@@ -18,6 +18,7 @@ mod lead;
 mod maintenance;
 mod read;
 mod refusal;
+mod relocate;
 mod role;
 pub mod scan;
 mod scrub;
@@ -35,6 +36,7 @@ pub use follow::{Copied, Fetched, FetchedError, FollowerPosition, Stored, Trunca
 pub use jobs::{Job, JobDone};
 pub use lead::FollowerFetch;
 pub use read::{Isolation, KnownProducer, LocalPartition, Position, Read, ReadError, ReadRequest};
+pub use relocate::{MoveError, MoveStep};
 pub use scrub::{ScrubCursor, ScrubStep};
 pub use snapshot::ReplicaSnapshot;
 pub use verification::{Verification, VerificationGuard};
@@ -338,9 +340,20 @@ impl Replica {
         needs_flush
     }
 
-    /// What is to be flushed.
-    pub(crate) fn begin_flush(&self) -> Option<FlushJob> {
-        let mut inner = self.inner();
+    /// The log directory that the replica is in.
+    #[must_use]
+    pub fn dir(&self) -> Arc<LogDir> {
+        self.inner().log.dir().clone()
+    }
+
+    /// The lock, unless the replica has moved to another directory.
+    fn inner_in(&self, dir: &Arc<LogDir>) -> Option<MutexGuard<'_, Inner>> {
+        Some(self.inner()).filter(|inner| Arc::ptr_eq(inner.log.dir(), dir))
+    }
+
+    /// What is to be flushed in a directory.
+    pub(crate) fn begin_flush(&self, dir: &Arc<LogDir>) -> Option<FlushJob> {
+        let mut inner = self.inner_in(dir)?;
         inner.scheduled = false;
         // A deleted partition need not be durable.
         if inner.role.is_gone() {
@@ -350,16 +363,15 @@ impl Replica {
     }
 
     /// Updates the replica after a flush.
-    pub(crate) fn flushed(&self, outcome: FlushOutcome, fx: &mut Effects) -> AfterFlush {
-        let mut inner = self.inner();
+    pub(crate) fn flushed(&self, dir: &Arc<LogDir>, outcome: FlushOutcome, fx: &mut Effects) -> AfterFlush {
+        let Some(mut inner) = self.inner_in(dir) else {
+            return AfterFlush { needs_flush: false, reports: false };
+        };
         let postponed = matches!(outcome.flushed, Flushed::Postponed);
         inner.log.flushed_to(&outcome);
-        let flushed = inner.log.flushed();
-        let moved = inner.role.leader_mut().is_some_and(|leader| leader.flushed(flushed));
-        let notices = inner.notices_if(moved);
+        let (notices, reports) = inner.note_flushed();
         let needs_flush = postponed && !inner.scheduled;
         inner.scheduled |= needs_flush;
-        let reports = inner.follower_flushed(flushed);
         drop(inner);
         fx.notify(notices);
         AfterFlush { needs_flush, reports }
@@ -427,18 +439,8 @@ impl Replica {
         let job = inner.log.delete_records(to, high_watermark).map_err(|_| TrimError::Storage)?;
         let start = inner.log.start();
         drop(inner);
-        if let Some(job) = job {
-            job.run().and_then(|files| files.run()).map_err(|_| TrimError::Storage)?;
-            self.begins_durably(start);
-        }
+        job.map_or(Ok(()), |job| self.delete_segments(job)).map_err(|_| TrimError::Storage)?;
         Ok(start)
-    }
-
-    /// The start of the log is durable.
-    pub(crate) fn begins_durably(&self, start: EndOffset) {
-        let mut inner = self.inner();
-        inner.durable_start = inner.durable_start.max(start.min(inner.log.start()));
-        inner.log.release_deleted(start);
     }
 
     /// Notifies `reader` when more records are committed. Returns how many bytes have been committed since there were `seen`.
@@ -465,6 +467,13 @@ impl Replica {
 impl Inner {
     fn high_watermark(&self) -> EndOffset {
         self.role.high_watermark()
+    }
+
+    /// Tells the role how far the log is flushed. Returns the notices for waiters, and whether the leader has to be informed.
+    fn note_flushed(&mut self) -> (Vec<(Waiter, Notice)>, bool) {
+        let flushed = self.log.flushed();
+        let moved = self.role.leader_mut().is_some_and(|leader| leader.flushed(flushed));
+        (self.notices_if(moved), self.follower_flushed(flushed))
     }
 
     /// `min.insync.replicas`, or the number of replicas if that is lower.

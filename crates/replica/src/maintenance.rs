@@ -4,11 +4,10 @@
 //! its first append, and again for as long as it is written to. Few jobs run at a time, so that a thousand busy partitions
 //! do not delay the flusher.
 
-use crate::Replica;
 use crate::background::{Compaction, Findings};
 use crate::effects::{Effects, Event, Level};
-use crate::flusher::Flusher;
 use crate::jobs::Job;
+use crate::{DataDir, Replica};
 use base::{Instant, Now, Span};
 use seglog::disk::DiskError;
 use seglog::{CheckpointDone, CompactError};
@@ -104,7 +103,7 @@ impl Maintenance {
         &self,
         replica: &Arc<Replica>,
         outcome: Result<CheckpointDone, DiskError>,
-        flusher: &Flusher,
+        dirs: &DataDir,
         now: Now,
         fx: &mut Effects,
     ) {
@@ -115,7 +114,7 @@ impl Maintenance {
             );
         }
         if replica.checkpointed(outcome) {
-            flusher.schedule(replica, fx);
+            dirs.flush(replica, fx);
         }
         let mut state = self.state();
         state.checkpointing -= 1;

@@ -24,10 +24,10 @@ pub use compact::{CompactError, Compacted, CompactionJob};
 pub use epochs::{EpochCache, EpochEnd};
 pub use index::TimePoint;
 pub use log::{
-    AppendError, Appended, CheckpointDone, CheckpointJob, DeleteJob, Flaw, Log, LogConfig, LogDamage, LookUp,
-    LookedUp, MeasureJob, Measured, NonEmpty, OpenLogError, OpenReport, Origin, ReadError, ReadSlice,
-    RecordCodec, RemoveJob, ScannedTimes, SegmentScrub, SliceEnd, SwapJob, TimeHit, TimeQuery, TimeScan,
-    Truncation, Unsettled,
+    AppendError, Appended, CheckpointDone, CheckpointJob, CopyBound, DeleteJob, Flaw, Log, LogConfig,
+    LogCopy, LogDamage, LookUp, LookedUp, MeasureJob, Measured, NonEmpty, OpenLogError, OpenReport, Origin,
+    ReadError, ReadSlice, RecordCodec, RemoveJob, ScannedTimes, SegmentScrub, SliceEnd, SwapJob, TimeHit,
+    TimeQuery, TimeScan, Truncation, Unsettled,
 };
 pub use names::PartitionName;
 pub use scan::Damage;

@@ -17,6 +17,13 @@ pub(crate) fn is_new(path: &Path) -> bool {
     !path.join(IDENTITY).exists()
 }
 
+/// False if a directory, or the one that it would be created in, cannot be listed.
+pub(crate) fn is_readable(path: &Path) -> bool {
+    let existing = path.ancestors().find(|ancestor| ancestor.is_dir());
+    existing
+        .is_none_or(|dir| std::fs::read_dir(dir).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok())))
+}
+
 /// True if a release that did not read Kafka's variables has created a node in this directory.
 #[must_use]
 pub fn is_from_earlier_release(path: &Path) -> bool {

@@ -1,8 +1,8 @@
-//! Warnings before the disk is full, and when it is.
+//! Warnings before a disk is full, when it is, and when it has failed.
 
-use broker::Shared;
 use broker::health::{Check, Finding};
 use broker::loggers::NODE;
+use broker::{Directory, Shared};
 use seglog::dir::reserve_bytes;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,43 +38,54 @@ impl Room {
         }
     }
 
-    fn finding(self, free: u64, total: u64) -> Option<Finding> {
+    fn finding(self, disk: &str, free: u64, total: u64) -> Option<Finding> {
         match self {
             Self::Enough => None,
             Self::Little => Some(Finding::warning(
-                format!("The disk has {} of {} MiB left", free >> 20, total >> 20),
+                format!("{disk} has {} of {} MiB left", free >> 20, total >> 20),
                 REMEDY,
             )),
             Self::None => Some(Finding::fault(
-                "The disk is full: producers get errors until there is space again",
+                format!("{disk} is full: producers get errors until there is space again"),
                 REMEDY,
             )),
         }
     }
 }
 
-/// Logs each time that the disk gets fuller than before.
+/// Logs each time that a disk gets fuller than before.
 pub(crate) async fn watch(shared: Arc<Shared>) {
-    let mut before = Room::Enough;
+    let all = shared.directories.all();
+    let mut rooms = vec![Room::Enough; all.len()];
     loop {
-        if let Some((free, total)) = shared.disk_space() {
-            let room = Room::of(free, total, before);
-            let finding = room.finding(free, total);
-            tell(room, before, finding.as_ref());
-            shared.health.set(Check::Disk, finding);
-            before = room;
-        }
+        let check = |(directory, before)| look_at(directory, all.len() > 1, before);
+        shared.health.set(Check::Disk, all.iter().zip(&mut rooms).filter_map(check));
         tokio::time::sleep(LOOK_EVERY).await;
     }
 }
 
-fn tell(room: Room, before: Room, finding: Option<&Finding>) {
+fn look_at(directory: &Directory, has_others: bool, before: &mut Room) -> Option<Finding> {
+    if let Some(why) = directory.failure() {
+        return Some(Finding::fault(
+            format!("The log directory {} is offline: {why}", directory.path),
+            "Repair or replace its disk, or remove it from log.dirs, and restart the node",
+        ));
+    }
+    let disk = if has_others { format!("The disk of {}", directory.path) } else { "The disk".to_owned() };
+    let cluster::load::Room { free, total } = directory.room()?;
+    let room = Room::of(free, total, *before);
+    let finding = room.finding(&disk, free, total);
+    tell(&disk, room, std::mem::replace(before, room), finding.as_ref());
+    finding
+}
+
+fn tell(disk: &str, room: Room, before: Room, finding: Option<&Finding>) {
     let text = finding.map(Finding::to_string).unwrap_or_default();
     match (before, room) {
         (Room::Enough | Room::Little, Room::None) => tracing::error!(target: NODE, "{text}"),
         (Room::Enough, Room::Little) => tracing::warn!(target: NODE, "{text}"),
         (Room::None, Room::Little | Room::Enough) => {
-            tracing::info!(target: NODE, "The disk has space again: producers can write")
+            tracing::info!(target: NODE, "{disk} has space again: producers can write")
         }
         (Room::Enough | Room::Little, Room::Enough)
         | (Room::Little, Room::Little)

@@ -15,7 +15,7 @@ struct Threads {
     nice: i32,
 }
 
-/// Flushes run one at a time, and so do writes of the metadata log.
+/// Flushes run one at a time in each log directory, and so do writes of the metadata log.
 const LANES: [Threads; 4] = [
     Threads { lane: Lane::Flush, name: "flush", count: 1, nice: 0 },
     Threads { lane: Lane::Metadata, name: "raft", count: 1, nice: 0 },
@@ -54,8 +54,9 @@ pub(crate) fn run(
     owners: &Owners,
     end: &UnboundedSender<End>,
 ) -> std::io::Result<()> {
-    for (Threads { name, count, nice, .. }, queue) in LANES.into_iter().zip(queues.0) {
+    for (Threads { lane, name, count, nice }, queue) in LANES.into_iter().zip(queues.0) {
         let queue = Arc::new(Mutex::new(queue));
+        let count = if lane == Lane::Flush { count * shared.directories.all().len() } else { count };
         for number in 0..count {
             let (queue, shared, owners) = (queue.clone(), shared.clone(), owners.clone());
             let work = move || {

@@ -22,11 +22,11 @@ use crate::{advertised, data_dir, disk_space, jobs, links, mirrors, settings, sq
 use auth::{Encryption, NoEncryption, NodeSecret};
 use base::Span;
 use broker::loggers::NODE;
-use broker::{Boot, Booted, Census, Founding, MetadataMail, OpenedDirectory, Owner, OwnerLoop};
+use broker::{Boot, Booted, Census, DiskToOpen, Founding, MetadataMail, OpenedDirectory, Owner, OwnerLoop};
 use cluster::Endpoint;
 use cluster::config::{ConnectionLimits, Layers, ListenerConfig, NodeConfig, Overrides};
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
-use seglog::disk::HandleCache;
+use seglog::disk::{Disk, HandleCache, RealDisk};
 use std::convert::Infallible;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -233,10 +233,17 @@ impl Process {
         let config = &self.config;
         let disk = data_dir::create(config.log.dir.as_ref());
         let disk = disk.map_err(|error| unusable_directory(&config.log.dir, &error))?;
+        let files = self.descriptors.files / config.log.dirs().count();
+        let cached = |disk: RealDisk| Arc::new(HandleCache::new(Arc::new(disk), files)) as Arc<dyn Disk>;
+        let open = |dir: &String| DiskToOpen {
+            path: absolute(dir),
+            disk: RealDisk::create_root(dir.as_ref()).map(cached),
+        };
         Ok(Boot {
             config: config.clone(),
             fixed: settings,
-            disk: Arc::new(HandleCache::new(Arc::new(disk), self.descriptors.files)),
+            disk: cached(disk),
+            more_disks: config.log.more_dirs.iter().map(open).collect(),
             directory: absolute(&config.log.dir),
             boot_id: boot_id(),
             endpoints,

@@ -148,6 +148,8 @@ api_keys! {
         DescribeSqlJobs = 20013;
         FindSqlKeys = 20014;
         DescribeHealth = 20015;
+        DescribeDeletedTopics = 20016;
+        RestoreTopic = 20017;
     }
 }
 

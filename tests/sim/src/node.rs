@@ -155,6 +155,7 @@ impl SimNode {
             fixed: self.settings.clone(),
             disk: Arc::new(HandleCache::new(Arc::new(self.disk.clone()), self.open_files)),
             directory: "data".into(),
+            more_disks: Vec::new(),
             boot_id: format!("boot-{}", self.incarnation),
             endpoints,
             reactors: self.reactors,
@@ -309,6 +310,7 @@ fn settings(index: usize, layout: &Layout, swarm: &Swarm, (options, rng): (&Opti
         set("offsets.retention.check.interval.ms", "5000".into()),
         set("log.segment.bytes", (1 << 20).to_string()),
         set("ottla.scrub.bytes.per.second", "0".into()),
+        set("log.segment.delete.delay.ms", "0".into()),
         // A clock that jumps by an hour must not take everything along.
         set("log.retention.minutes", "30".into()),
         set("log.roll.ms", rng.between(50, swarm.roll_ms_max).to_string()),

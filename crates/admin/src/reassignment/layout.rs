@@ -4,7 +4,7 @@ use super::PlanError;
 use base::BrokerId;
 use client::{Admin, AdminError, ConfigResource};
 use cluster::Image;
-use cluster::config::CORDON_KEY;
+use cluster::config::{CORDON_KEY, cordon_covers_all};
 use cluster::placement::Location;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -150,10 +150,11 @@ impl BrokerState {
 }
 
 pub(super) async fn has_cordon(admin: &Admin, id: i32) -> Result<bool, AdminError> {
-    let configs = admin.describe_configs(&ConfigResource::Broker(id), Some(&[CORDON_KEY])).await?;
-    Ok(configs.iter().any(|config| {
-        config.name == CORDON_KEY && config.value.as_ref().is_some_and(|value| !value.is_empty())
-    }))
+    let configs =
+        admin.describe_configs(&ConfigResource::Broker(id), Some(&[CORDON_KEY, "log.dirs"])).await?;
+    let value =
+        |key| configs.iter().find(|config| config.name == key).and_then(|config| config.value.as_deref());
+    Ok(cordon_covers_all(value(CORDON_KEY).unwrap_or_default(), value("log.dirs").unwrap_or_default()))
 }
 
 pub(super) fn ids(brokers: &[BrokerId]) -> Vec<i32> {

@@ -1,7 +1,9 @@
 //! DescribeLogDirs (35): what each data directory holds and how much room it has.
 
 use super::{Api, Handled, Need, OnView, Operation, ResourceType, ViewContext};
+use crate::node::directories::Directory;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use wire::ErrorCode;
 use wire::describe_log_dirs::{
     DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse, DescribeLogDirsResult,
@@ -24,37 +26,55 @@ impl OnView for DescribeLogDirs {
                 ..DescribeLogDirsResponse::default()
             });
         }
-        let mut topics: BTreeMap<&str, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
-        for replica in
-            cx.view.replicas.values().filter(|replica| is_wanted(&request, &replica.name, replica.index.0))
-        {
-            let partition = DescribeLogDirsPartition {
-                partition_index: replica.index.0,
-                partition_size: i64::try_from(replica.size_bytes()).unwrap_or(i64::MAX),
-                ..DescribeLogDirsPartition::default()
-            };
-            topics.entry(&replica.name).or_default().push(partition);
-        }
-        let topic = |(name, partitions): (&str, Vec<DescribeLogDirsPartition>)| DescribeLogDirsTopic {
-            name: name.into(),
-            partitions,
-            ..DescribeLogDirsTopic::default()
-        };
-        let space = cx.disk.space();
-        let bytes = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
-        let result = DescribeLogDirsResult {
-            error_code: if space.is_ok() { ErrorCode::None } else { ErrorCode::KafkaStorageError } as i16,
-            log_dir: cx.view.node.directory.as_str().into(),
-            topics: topics.into_iter().map(topic).collect(),
-            total_bytes: space.as_ref().map_or(-1, |space| bytes(space.total)),
-            usable_bytes: space.as_ref().map_or(-1, |space| bytes(space.free)),
-            ..DescribeLogDirsResult::default()
-        };
+        let results = cx.directories.all().iter().zip(cx.view.cordons());
+        let results = results.map(|(directory, is_cordoned)| DescribeLogDirsResult {
+            is_cordoned,
+            ..result(cx, directory, &request)
+        });
         Handled::Response(DescribeLogDirsResponse {
-            results: vec![result],
+            results: results.collect(),
             ..DescribeLogDirsResponse::default()
         })
     }
+}
+
+fn result(
+    cx: &ViewContext<'_>,
+    directory: &Directory,
+    request: &DescribeLogDirsRequest,
+) -> DescribeLogDirsResult {
+    let empty =
+        DescribeLogDirsResult { log_dir: directory.path.as_str().into(), ..DescribeLogDirsResult::default() };
+    let Some(((id, dir), room)) = directory.online().zip(directory.room()) else {
+        return DescribeLogDirsResult { error_code: ErrorCode::KafkaStorageError.code(), ..empty };
+    };
+    let bytes = |count: u64| i64::try_from(count).unwrap_or(i64::MAX);
+    let mut topics: BTreeMap<&str, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
+    for (key, replica) in
+        cx.view.replicas.iter().filter(|(_, replica)| is_wanted(request, &replica.name, replica.index.0))
+    {
+        let mut partition = DescribeLogDirsPartition {
+            partition_index: replica.index.0,
+            ..DescribeLogDirsPartition::default()
+        };
+        if Arc::ptr_eq(&replica.dir(), dir) {
+            partition.partition_size = bytes(replica.size_bytes());
+        } else if cx.directories.target(*key) == Some(id) {
+            let ((size, reached), (start, end)) = (cx.directories.copied(*key), replica.extent());
+            (partition.partition_size, partition.offset_lag, partition.is_future_key) =
+                (bytes(size), end.0 - reached.clamp(start, end).0, true);
+        } else {
+            continue;
+        }
+        topics.entry(&replica.name).or_default().push(partition);
+    }
+    let topic = |(name, partitions): (&str, Vec<DescribeLogDirsPartition>)| DescribeLogDirsTopic {
+        name: name.into(),
+        partitions,
+        ..DescribeLogDirsTopic::default()
+    };
+    let topics = topics.into_iter().map(topic).collect();
+    DescribeLogDirsResult { topics, total_bytes: bytes(room.total), usable_bytes: bytes(room.free), ..empty }
 }
 
 fn is_wanted(request: &DescribeLogDirsRequest, topic: &str, index: i32) -> bool {

@@ -12,6 +12,7 @@ mod alter;
 mod alter_client_quotas;
 mod alter_configs;
 mod alter_partition_reassignments;
+mod alter_replica_log_dirs;
 mod alter_sql_job;
 mod alter_user_scram_credentials;
 mod api_versions;
@@ -33,6 +34,7 @@ mod describe_client_quotas;
 mod describe_cluster;
 mod describe_configs;
 mod describe_delegation_token;
+mod describe_deleted_topics;
 mod describe_groups;
 mod describe_health;
 mod describe_log_dirs;
@@ -80,6 +82,7 @@ mod produce;
 mod push_telemetry;
 mod remove_raft_voter;
 mod renew_delegation_token;
+mod restore_topic;
 mod sasl_authenticate;
 mod sasl_handshake;
 mod sync_group;
@@ -170,6 +173,7 @@ pub const TABLE: &[Entry] = &[
     controller::<delete_acls::DeleteAcls>(),
     view::<describe_configs::DescribeConfigs>(),
     controller::<alter_configs::AlterConfigs>(),
+    reactor::<alter_replica_log_dirs::AlterReplicaLogDirs>(alter_replica_log_dirs::handle),
     view::<describe_log_dirs::DescribeLogDirs>(),
     reactor::<sasl_authenticate::SaslAuthenticate>(sasl_authenticate::handle),
     controller::<create_partitions::CreatePartitions>(),
@@ -211,6 +215,8 @@ pub const TABLE: &[Entry] = &[
     view::<describe_sql_jobs::DescribeSqlJobs>(),
     reactor::<find_sql_keys::FindSqlKeys>(find_sql_keys::handle),
     view::<describe_health::DescribeHealth>(),
+    view::<describe_deleted_topics::DescribeDeletedTopics>(),
+    controller::<restore_topic::RestoreTopic>(),
 ];
 
 /// APIs between nodes, by key. They are not in ApiVersions responses.

@@ -358,6 +358,7 @@ fn send_command(
         | Command::CopyScramUsers { .. }
         | Command::AlterQuotas { .. }
         | Command::AlterSqlJob(_)
+        | Command::RestoreTopic(_)
         | Command::Delegation(_) => None,
     }
 }

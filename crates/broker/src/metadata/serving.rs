@@ -183,12 +183,7 @@ impl Metadata {
 
     /// The epoch in which the directory was closed, if nothing was written since.
     fn closed_in(&self) -> i64 {
-        self.shared
-            .data_dir
-            .log_dir()
-            .clean_broker_epoch()
-            .filter(|_| !self.lifecycle.was_registered)
-            .unwrap_or(-1)
+        self.shared.directories.clean_broker_epoch().filter(|_| !self.lifecycle.was_registered).unwrap_or(-1)
     }
 
     fn is_unfenced(&self, epoch: i64) -> bool {
@@ -240,6 +235,7 @@ impl Metadata {
             wants_fence: self.lifecycle.shutdown != Shutdown::No,
             settings: Some(self.lifecycle.settings.clone()),
             unverified: self.unverified(),
+            load: self.shared.load(),
         };
         self.submit(now, Requester::Registration, Payload::Command(Command::Heartbeat(heartbeat)), fx);
     }

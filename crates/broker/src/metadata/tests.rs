@@ -539,7 +539,7 @@ fn the_directory_of_an_unknown_topic_is_logged_if_its_name_is_used_elsewhere() {
     cluster.start(other);
     cluster.all_serve();
     cluster.run(10);
-    let is_named = |line: &String| line.contains("The directory t-0 belongs to no topic");
+    let is_named = |line: &String| line.contains("The directory data/t-0 belongs to no topic");
     assert!(cluster.log.iter().any(is_named), "{:#?}", cluster.log);
 }
 

@@ -152,14 +152,8 @@ pub(crate) fn named(command: &Command) -> Vec<String> {
         Command::CopyScramUsers { link, users } => {
             users.iter().map(|user| format!("password of {} from link {link}", user.name)).collect()
         }
-        Command::AlterQuotas { changes, validate_only: false } => changes
-            .iter()
-            .map(|change| {
-                let entity = change.entity.as_ref().map_or("nobody".to_owned(), ToString::to_string);
-                let keys: Vec<&str> = change.limits.iter().map(|(key, _)| &**key).collect();
-                format!("quotas of {entity}: {}", keys.join(" "))
-            })
-            .collect(),
+        Command::AlterQuotas { changes, validate_only: false } => changes.iter().map(quota_change).collect(),
+        Command::RestoreTopic(topic) => Vec::from_iter((!topic.validate_only).then(|| topic.to_string())),
         Command::AlterSqlJob(change) => vec![change.to_string()],
         Command::Delegation(DelegationCommand::Create(new)) => {
             vec![format!("delegation token for {}", new.owner)]
@@ -183,6 +177,12 @@ pub(crate) fn named(command: &Command) -> Vec<String> {
         | Command::AssignReplicas { .. }
         | Command::Balance { .. } => Vec::new(),
     }
+}
+
+fn quota_change(change: &cluster::controller::QuotaChange) -> String {
+    let entity = change.entity.as_ref().map_or("nobody".to_owned(), ToString::to_string);
+    let keys: Vec<&str> = change.limits.iter().map(|(key, _)| &**key).collect();
+    format!("quotas of {entity}: {}", keys.join(" "))
 }
 
 /// The outcomes in a reply. One for the whole command holds for each of its changes.

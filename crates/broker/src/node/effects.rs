@@ -212,12 +212,16 @@ impl Effects {
     pub(crate) fn with_replica<T>(&mut self, call: impl FnOnce(&mut replica::Effects) -> T) -> T {
         let mut effects = replica::Effects::default();
         let result = call(&mut effects);
-        let replica::Effects { jobs, events, log, fatal } = effects;
+        self.add_of_replica(effects);
+        result
+    }
+
+    /// Adds the effects of a replica to these.
+    pub(crate) fn add_of_replica(&mut self, replica::Effects { jobs, events, log, fatal }: replica::Effects) {
         self.jobs.extend(jobs.into_iter().map(Job::Partition));
         self.mail.extend(events.into_iter().filter_map(mail_for));
         self.log.extend(log);
         self.fatal = fatal.or(self.fatal.take());
-        result
     }
 }
 

@@ -6,6 +6,7 @@ pub(crate) mod caller;
 pub(crate) mod census;
 pub(crate) mod connected;
 pub(crate) mod departures;
+pub(crate) mod directories;
 pub(crate) mod effects;
 pub(crate) mod failed_logins;
 pub mod health;

@@ -1,6 +1,7 @@
-//! What the owners of a node share besides partitions: the disk, the flusher, counters, producer ids.
+//! What the owners of a node share besides partitions: the disks, the flushers, counters, producer ids.
 
 use crate::node::connected::Connected;
+use crate::node::directories::Directories;
 use crate::node::effects::Effects;
 use crate::node::failed_logins::FailedLogins;
 use crate::node::health::Health;
@@ -16,8 +17,8 @@ use crate::node::throttles::Throttles;
 use crate::node::token_credentials::TokenCredentials;
 use base::{Now, ProducerId, Rng, Span};
 use cluster::config::QuotaConfig;
+use cluster::load::Load;
 use replica::{Appended, DataDir, Replica};
-use seglog::disk::Disk;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use wire::ApiKey;
@@ -25,7 +26,10 @@ use wire::ApiKey;
 /// Shared by all owners of one node.
 #[derive(Debug)]
 pub struct Shared {
-    pub(crate) disk: Arc<dyn Disk>,
+    /// The log directories.
+    pub directories: Directories,
+    /// How full they are, for the controller.
+    pub(crate) load: Mutex<Option<Load>>,
     pub(crate) data_dir: DataDir,
     pub(crate) producer_ids: ProducerIds,
     /// The levels of its log lines.
@@ -71,10 +75,11 @@ impl Shared {
         self.data_dir.log_dir().fenced().is_some()
     }
 
-    pub(crate) fn new(disk: Arc<dyn Disk>, data_dir: DataDir, quotas: &QuotaConfig, rng: Rng) -> Self {
+    pub(crate) fn new(directories: Directories, quotas: &QuotaConfig, rng: Rng) -> Self {
         Self {
-            disk,
-            data_dir,
+            data_dir: DataDir::new(directories.first().clone(), directories.online().skip(1).cloned()),
+            directories,
+            load: Mutex::default(),
             producer_ids: ProducerIds::default(),
             loggers: Loggers::default(),
             latencies: Mutex::default(),
@@ -93,15 +98,14 @@ impl Shared {
         }
     }
 
-    /// The free bytes of the file system with the data directory, and all of its bytes.
-    #[must_use]
-    pub fn disk_space(&self) -> Option<(u64, u64)> {
-        self.disk.space().ok().map(|space| (space.free, space.total))
+    /// How full the disks were when that was last measured.
+    pub(crate) fn load(&self) -> Option<Load> {
+        self.load.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// From now on, records leave a part of the file system free.
     pub fn keep_disk_reserve(&self) {
-        self.data_dir.log_dir().keep_reserve();
+        self.directories.online().for_each(|dir| dir.keep_reserve());
     }
 
     /// True if the data directory was closed properly by the last process.

@@ -97,6 +97,14 @@ fn endpoint_for_workers(broker: &Registration) -> Option<&Endpoint> {
 }
 
 impl View {
+    /// Whether each log directory is cordoned, in the order of `log.dirs`.
+    pub(crate) fn cordons(&self) -> Vec<bool> {
+        let Node { config, fixed, .. } = &*self.node;
+        self.image.with_layers(config.node_id, fixed, |layers| {
+            config.log.dirs().map(|dir| layers.is_dir_cordoned(dir)).collect()
+        })
+    }
+
     /// All registered brokers that clients of a listener can reach.
     pub(crate) fn brokers<'a>(&'a self, listener: &'a str) -> impl Iterator<Item = BrokerEndpoint<'a>> {
         self.image.brokers().filter_map(move |broker| {

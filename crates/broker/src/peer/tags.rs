@@ -1,7 +1,8 @@
 //! Tagged fields of the messages between nodes, which earlier releases skip.
 
-use base::BrokerId;
-use bytes::Bytes;
+use base::{BrokerId, PartitionIndex, TopicId, Uuid};
+use bytes::{Buf as _, BufMut as _, Bytes};
+use cluster::load::{LARGEST_MAX, Load, Room};
 use wire::UnknownTags;
 
 /// In a PeerHello request, without content: the link only tries whether the node is accepted.
@@ -10,6 +11,8 @@ const PROBE: u32 = 0;
 const CLUSTER_NAME: u32 = 0;
 /// In a BrokerHeartbeat request: broker ids of four bytes each.
 const UNVERIFIED: u32 = 10_002;
+/// In a BrokerHeartbeat request: the free and the total bytes of the disks, then the topic id, partition and bytes of some replicas.
+const LOAD: u32 = 10_003;
 
 pub(crate) fn of_probe(is_probe: bool) -> UnknownTags {
     with(UnknownTags::default(), PROBE, is_probe.then(Vec::new))
@@ -34,6 +37,29 @@ pub(crate) fn with_unverified(tags: UnknownTags, brokers: Option<&[BrokerId]>) -
 pub(crate) fn unverified(tags: &UnknownTags) -> Option<Vec<BrokerId>> {
     let (ids, _) = find(tags, UNVERIFIED)?.as_chunks();
     Some(ids.iter().map(|id| BrokerId(i32::from_be_bytes(*id))).collect())
+}
+
+pub(crate) fn with_load(tags: UnknownTags, load: Option<&Load>) -> UnknownTags {
+    let encode = |Load { room, largest }: &Load| {
+        let mut content = [room.free.to_be_bytes(), room.total.to_be_bytes()].concat();
+        for ((topic, index), bytes) in largest {
+            content.put_slice(&topic.0.0);
+            content.put_i32(index.0);
+            content.put_u64(*bytes);
+        }
+        content
+    };
+    with(tags, LOAD, load.map(encode))
+}
+
+pub(crate) fn load(tags: &UnknownTags) -> Option<Load> {
+    let mut content = &find(tags, LOAD)?[..];
+    let room = Room { free: content.try_get_u64().ok()?, total: content.try_get_u64().ok()? };
+    let replica = || {
+        let topic = TopicId(Uuid(content.try_get_u128().ok()?.to_be_bytes()));
+        Some(((topic, PartitionIndex(content.try_get_i32().ok()?)), content.try_get_u64().ok()?))
+    };
+    Some(Load { room, largest: std::iter::from_fn(replica).take(LARGEST_MAX).collect() })
 }
 
 fn with(mut tags: UnknownTags, tag: u32, content: Option<Vec<u8>>) -> UnknownTags {

@@ -24,6 +24,7 @@ impl OnController for BrokerHeartbeat {
             wants_fence: request.want_fence,
             settings: RegisteredSettings::from_tags(&request.unknown_tags),
             unverified: tags::unverified(&request.unknown_tags),
+            load: tags::load(&request.unknown_tags),
         }))
     }
 
@@ -38,8 +39,15 @@ impl OnController for BrokerHeartbeat {
 
 impl ToController for BrokerHeartbeat {
     fn request(command: &Command) -> Option<BrokerHeartbeatRequest> {
-        let Command::Heartbeat(Heartbeat { broker, epoch, replayed, wants_fence, settings, unverified }) =
-            command
+        let Command::Heartbeat(Heartbeat {
+            broker,
+            epoch,
+            replayed,
+            wants_fence,
+            settings,
+            unverified,
+            load,
+        }) = command
         else {
             return None;
         };
@@ -49,7 +57,7 @@ impl ToController for BrokerHeartbeat {
             current_metadata_offset: i64::try_from(*replayed).unwrap_or(i64::MAX),
             want_fence: *wants_fence,
             unknown_tags: tags::with_unverified(
-                RegisteredSettings::to_tags(settings.as_ref()),
+                tags::with_load(RegisteredSettings::to_tags(settings.as_ref()), load.as_ref()),
                 unverified.as_deref(),
             ),
             ..BrokerHeartbeatRequest::default()

@@ -57,6 +57,7 @@ pub(crate) fn restrict(access: &Access<'_>, command: &mut Command) -> Refusals {
         | Command::AlterScramUsers { .. }
         | Command::CopyScramUsers { .. }
         | Command::AlterQuotas { .. }
+        | Command::RestoreTopic(_)
         // These were checked when the command was made, or depend on the token.
         | Command::AlterSqlJob(_)
         | Command::Delegation(_) => Refusals::new(),

@@ -4,6 +4,7 @@ use super::access::Access;
 use super::{Malformed, Need, Operation, ResourceType, commands, refused};
 use crate::node::audit;
 use crate::node::caller::Caller;
+use crate::node::directories::Directories;
 use crate::node::health::Health;
 use crate::node::loggers::Loggers;
 use crate::node::mirrors::MirrorLinks;
@@ -20,7 +21,6 @@ use bytes::Bytes;
 use cluster::QuotaKey;
 use cluster::controller::{Command, Outcome, Reply as ControllerReply};
 use core::ops::RangeInclusive;
-use seglog::disk::Disk;
 use wire::{ErrorCode, Message as _, Reader, Request};
 
 /// The context of a handler that reads the view.
@@ -28,7 +28,7 @@ use wire::{ErrorCode, Message as _, Reader, Request};
 pub(crate) struct ViewContext<'a> {
     pub(crate) view: &'a View,
     pub(crate) producer_ids: &'a ProducerIds,
-    pub(crate) disk: &'a dyn Disk,
+    pub(crate) directories: &'a Directories,
     pub(crate) loggers: &'a Loggers,
     pub(crate) quotas: &'a QuotaUse,
     pub(crate) mirrors: &'a MirrorLinks,
@@ -47,11 +47,13 @@ pub(crate) struct ViewContext<'a> {
 impl<'a> ViewContext<'a> {
     /// The context of a new request for which the controller is not needed.
     pub(crate) fn new(view: &'a View, shared: &'a Shared, caller: &'a Caller, now: Instant) -> Self {
-        let Shared { producer_ids, disk, loggers, quotas, mirrors, sql_jobs, telemetry, health, .. } = shared;
+        let Shared {
+            producer_ids, directories, loggers, quotas, mirrors, sql_jobs, telemetry, health, ..
+        } = shared;
         Self {
             view,
             producer_ids,
-            disk: &**disk,
+            directories,
             loggers,
             quotas,
             mirrors,

@@ -3,6 +3,7 @@
 use super::Reactor;
 use crate::node::effects::{Effects, Level};
 use crate::node::job::Trimmed;
+use crate::node::mail::StorageMail;
 use crate::node::request::RawRequest;
 use crate::protocol::delete_records::{
     response as delete_records_response, timeout as delete_records_timeout,
@@ -36,6 +37,9 @@ impl Trims {
 impl Reactor {
     /// The leader's log start offsets have been advanced.
     pub(super) fn trimmed(&mut self, now: Now, raw: RawRequest, trimmed: Vec<Trimmed>, fx: &mut Effects) {
+        if self.shared.directories.has_deleted_files() {
+            fx.send(StorageMail::MaintenanceDue);
+        }
         let ticket = self.produces.next_ticket();
         let (mut outcomes, mut waits) = (Vec::new(), BTreeSet::new());
         for (place, trimmed) in trimmed.into_iter().enumerate() {

@@ -4,7 +4,9 @@
 //! setting, and must see it wherever the config table allows the key: in the file, and at run time.
 
 mod coordinators;
+mod deletion;
 mod disagreement;
+mod disks;
 mod logs;
 mod nodes;
 mod replication;

@@ -40,12 +40,12 @@ fn values_are_stored_in_canonical_form() {
 #[test]
 fn a_key_without_effect_is_logged_when_it_is_set_and_at_each_start() {
     let mut site = Site::start(&[""]);
-    site.create("a", &[1], "file.delete.delay.ms=1");
-    site.create("b", &[1], "file.delete.delay.ms=1");
+    site.create("a", &[1], "preallocate=true");
+    site.create("b", &[1], "preallocate=true");
     site.set(ResourceKind::Broker, "", "num.io.threads=9");
-    assert!(site.has_logged("Topic b: file.delete.delay.ms has no effect"));
+    assert!(site.has_logged("Topic b: preallocate has no effect"));
     assert!(site.has_logged("Broker defaults: num.io.threads has no effect"));
     site.take_down(1);
     site.bring_up(1);
-    assert!(site.has_logged("Topic a and 1 more: file.delete.delay.ms has no effect"));
+    assert!(site.has_logged("Topic a and 1 more: preallocate has no effect"));
 }

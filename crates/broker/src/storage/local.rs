@@ -1,21 +1,17 @@
 //! The partitions of this node. Jobs open and close them as the metadata require; then the other owners get a new view.
 
 use super::live_settings::LiveSettings;
-use super::partitions::{InTransit, Key, Leftover, Remaining, Target};
+use super::partitions::{InTransit, Key, Remaining, Target};
 use super::{FULL_RETRY, Storage, partitions};
 use crate::node::effects::{Effects, Level};
-use crate::node::job::{
-    Discard, Discarded, FindLeftovers, Job, Leftovers, OpenPartitions, OpenedPartitions, Wanted,
-};
+use crate::node::job::{Deletions, Job, OpenPartitions, OpenedPartitions, Wanted};
 use crate::node::mail::{Mail, everything};
 use crate::node::view::{Replicas, View, ViewChanges};
 use crate::node::wall_clock::WallClock;
-use base::{Instant, Now, Span, TopicId, hit};
+use base::{Instant, Now, Span, TopicId};
 use cluster::config::{ResourceKind, TopicConfig};
 use cluster::{Delta, Image};
 use seglog::PartitionName;
-use seglog::dir::RemoveDirJob;
-use seglog::disk::DiskError;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError};
@@ -35,8 +31,10 @@ pub(super) struct Local {
     pub(super) unopened: Option<(Instant, Vec<TopicId>)>,
     /// Jobs that lacked disk space, memory or open files, and when they are run again.
     postponed: Option<(Instant, Vec<Job>)>,
-    /// Topics whose deletion was replayed since the start: their directories may be deleted.
-    pub(super) removed: BTreeSet<TopicId>,
+    /// Topics whose deletion is not carried out yet: their directories may be deleted.
+    pub(super) removed: Deletions,
+    /// The directories have been searched for leftovers since the start.
+    pub(super) has_swept: bool,
     /// The log already says that partitions wait.
     has_logged_waiting: bool,
     /// Deleted partitions whose directories still exist.
@@ -62,7 +60,8 @@ impl Local {
             last_job: 0,
             unopened: None,
             postponed: None,
-            removed: BTreeSet::new(),
+            removed: Deletions::new(),
+            has_swept: false,
             has_logged_waiting: false,
             latest_config: RefCell::default(),
             removals: 0,
@@ -132,8 +131,7 @@ impl Storage {
             all = Delta { topics: everything(&self.image).topics, ..delta.clone() };
             (delta, before) = (&all, None);
         }
-        // A partition that could not be opened is not among the replicas: its directory makes way when it is in one.
-        self.local.removed.extend(delta.removed.iter().map(|(id, _)| *id));
+        self.note_deletions(delta, now, fx);
         let mut transit = core::mem::take(&mut self.local.transit);
         let sent = fx.mail.len();
         let target = self.target(before, opens_missing);
@@ -145,6 +143,11 @@ impl Storage {
         let new_mail = fx.mail.split_off(sent);
         self.damage.found(&remaining, &replicas, &self.image, self.node.config.node_id);
         let touched = self.start_jobs(remaining, now, fx);
+        if touched.iter().any(|key| !partitions::is_on(&self.image, *key, self.node.config.node_id))
+            || !delta.removed.is_empty()
+        {
+            self.forget_replicas();
+        }
         let changes = ViewChanges {
             partitions: touched,
             removed: delta.removed.clone(),
@@ -158,8 +161,7 @@ impl Storage {
     fn start_jobs(&mut self, remaining: Remaining, now: Now, fx: &mut Effects) -> Vec<Key> {
         let Remaining { wanted, discards, topics, touched, .. } = remaining;
         self.start_opening(wanted, now, fx);
-        self.local.removals += discards.len();
-        partitions::start_discards(discards, fx);
+        self.start_discards(discards, fx);
         self.open_later(&topics, now.mono + FULL_RETRY);
         touched
     }
@@ -173,6 +175,7 @@ impl Storage {
                 partitions: partitions.to_vec(),
                 removed: self.local.removed.clone(),
                 current: self.is_current.then(|| self.image.clone()),
+                allowed: self.directories_for_new_replicas(),
                 now,
             })));
         }
@@ -216,7 +219,7 @@ impl Storage {
     }
 
     /// Names have become free: opens the partitions that wait for them.
-    fn open_blocked(&mut self, now: Now, fx: &mut Effects) {
+    pub(super) fn open_blocked(&mut self, now: Now, fx: &mut Effects) {
         if !self.local.transit.blocked.is_empty() {
             let blocked = core::mem::take(&mut self.local.transit.blocked);
             self.open_missing_of(blocked.into_iter().collect(), now, fx);
@@ -233,45 +236,8 @@ impl Storage {
         self.local.has_logged_waiting = reason.is_some();
     }
 
-    /// The name of a directory is free, or could not be freed.
-    pub(super) fn discarded(&mut self, discarded: Discarded, now: Now, fx: &mut Effects) {
-        let Discarded { discard, outcome } = discarded;
-        match outcome {
-            Ok(Some(removal)) => fx.jobs.push(Job::Remove(removal)),
-            Ok(None) => self.local.removals -= 1,
-            Err(error) if error.is_retriable() => {
-                hit!(discard_tried_again);
-                return self.postpone(Job::Discard(discard), now, fx);
-            }
-            // The next start finds it.
-            Err(error) => {
-                fx.log(Level::Error, format!("Replica {} cannot be deleted: {error}", discard.name))
-            }
-        }
-        self.local.transit.names.remove(&discard.name);
-        self.open_blocked(now, fx);
-    }
-
-    /// The files of a deleted partition are removed, or not yet. Until then the metadata log keeps the deletion.
-    pub(super) fn removed(
-        &mut self,
-        removal: RemoveDirJob,
-        outcome: Result<(), DiskError>,
-        now: Now,
-        fx: &mut Effects,
-    ) {
-        match outcome {
-            Ok(()) => self.local.removals -= 1,
-            Err(error) if error.is_retriable() => self.postpone(Job::Remove(removal), now, fx),
-            Err(error) => {
-                let text = format!("Files of a deleted partition are left for the next start: {error}");
-                fx.log(Level::Error, text);
-            }
-        }
-    }
-
     /// Runs a job again later: it lacked something that there may be more of by then.
-    fn postpone(&mut self, job: Job, now: Now, fx: &mut Effects) {
+    pub(super) fn postpone(&mut self, job: Job, now: Now, fx: &mut Effects) {
         let at = now.mono + FULL_RETRY;
         let (due, jobs) = self.local.postponed.get_or_insert_with(|| (at, Vec::new()));
         jobs.push(job);
@@ -290,11 +256,6 @@ impl Storage {
         }
     }
 
-    fn remove_files(&mut self, removals: Vec<RemoveDirJob>, fx: &mut Effects) {
-        self.local.removals += removals.len();
-        fx.jobs.extend(removals.into_iter().map(Job::Remove));
-    }
-
     /// All metadata have been replayed: opens partitions that had to wait for that, and closes those that were deleted
     /// or moved.
     pub(super) fn clean_up(&mut self, now: Now, fx: &mut Effects) {
@@ -309,59 +270,8 @@ impl Storage {
             let partitions = self.start_jobs(moved, now, fx);
             self.publish(replicas, ViewChanges { partitions, ..ViewChanges::default() }, fx);
         }
-        // No snapshot is taken until it has ended: the next start would not know what is deleted.
-        self.local.removals += 1;
-        fx.jobs.push(self.find_leftovers());
-    }
-
-    fn find_leftovers(&self) -> Job {
-        Job::FindLeftovers(FindLeftovers { open: self.view.replicas.clone(), image: self.image.clone() })
-    }
-
-    /// Directories were found that no partition had open.
-    pub(super) fn leftovers_found(
-        &mut self,
-        found: Result<Leftovers, DiskError>,
-        now: Now,
-        fx: &mut Effects,
-    ) {
-        let Leftovers { removals, directories } = match found {
-            Ok(found) => found,
-            Err(error) if error.is_retriable() => return self.postpone(self.find_leftovers(), now, fx),
-            Err(error) => {
-                // The log keeps the deletions for the next start, because no snapshot is taken.
-                let text = format!("Directories of deleted topics are left for the next start: {error}");
-                return fx.log(Level::Warn, text);
-            }
-        };
-        self.local.removals -= 1;
-        self.remove_files(removals, fx);
-        let removed = core::mem::take(&mut self.local.removed);
-        let known = (self.node.config.node_id, &self.image);
-        let mut discards = Vec::new();
-        for (name, topic) in directories.into_iter().filter(|(name, _)| !self.is_in_use(name)) {
-            match Leftover::of(&name, topic, known, &removed) {
-                Leftover::Expected => {}
-                Leftover::Unneeded(topic) => {
-                    discards.push(Discard { name, topic, replica: None, keeps_files: false });
-                }
-                Leftover::Stray => {
-                    let text = format!("The directory {name} belongs to no topic; it is left alone");
-                    fx.log(Level::Warn, text);
-                }
-            }
-        }
-        self.local.removals += discards.len();
-        self.local.transit.names.extend(discards.iter().map(|discard| discard.name.clone()));
-        partitions::start_discards(discards, fx);
-    }
-
-    /// True if a directory was opened or is being deleted since it was listed.
-    fn is_in_use(&self, name: &PartitionName) -> bool {
-        let topic = self.image.topic(name.topic());
-        let is_open =
-            topic.is_some_and(|topic| self.view.replicas.contains_key(&(topic.id, name.partition())));
-        is_open || self.local.transit.names.contains(name)
+        self.forget_replicas();
+        self.find_leftovers(fx);
     }
 
     /// Sends a new view with its changes to all owners.

@@ -5,8 +5,11 @@
 //! any other owner learns of them. It applies the updates of the metadata owner and reports its progress.
 
 mod background;
+mod deletion;
+mod disks;
 mod live_settings;
 mod local;
+mod mover;
 mod partitions;
 mod repair;
 mod scrubber;
@@ -20,8 +23,11 @@ use crate::node::shared::Shared;
 use crate::node::view::{Node, View, ViewChanges};
 use base::{Now, Span};
 use cluster::Image;
+use deletion::Purge;
+use disks::Disks;
 use live_settings::LiveSettings;
 use local::Local;
+use mover::Mover;
 use repair::Damage;
 use scrubber::Scrubber;
 use std::collections::VecDeque;
@@ -50,6 +56,9 @@ pub(crate) struct Storage {
     /// Partitions whose files are damaged.
     damage: Damage,
     scrubber: Scrubber,
+    disks: Disks,
+    mover: Mover,
+    purge: Purge,
     /// Updates whose partitions are being opened, each with the last job that it waits for.
     opening: VecDeque<(u64, u64)>,
     /// What the metadata owner was told last.
@@ -75,6 +84,7 @@ impl OwnerLoop for Storage {
                 fx.fatal = Some("the storage owner was sent another owner's input".into())
             }
         }
+        self.close_failed_directories(fx);
         self.report_damage(now, fx);
         self.publish_damage();
         self.open_when_due(now, fx);
@@ -84,6 +94,11 @@ impl OwnerLoop for Storage {
             self.apply_retention(now, fx);
             self.maintain_partitions(now, fx);
             self.scrub_when_due(now, fx);
+        }
+        if self.is_serving {
+            self.purge_when_due(now, fx);
+            self.move_when_due(now, fx);
+            self.survey_when_due(now, fx);
         }
         self.report_progress(fx);
     }
@@ -107,6 +122,9 @@ impl Storage {
             readers,
             damage: Damage::default(),
             scrubber: Scrubber::new(now),
+            disks: Disks::default(),
+            mover: Mover::default(),
+            purge: Purge::default(),
             opening: VecDeque::new(),
             reported: StorageProgress::default(),
             published: 0,
@@ -147,11 +165,17 @@ impl Storage {
     fn job_done(&mut self, now: Now, done: JobDone, fx: &mut Effects) {
         match done {
             JobDone::Removed { removal, outcome } => self.removed(removal, outcome, now, fx),
-            JobDone::PartitionsOpened(opened) => self.opened(opened, now, fx),
+            JobDone::PartitionsOpened(opened) => {
+                self.opened(opened, now, fx);
+                self.close_offline_replicas(fx);
+            }
             JobDone::Discarded(discarded) => self.discarded(discarded, now, fx),
             JobDone::LeftoversFound(found) => self.leftovers_found(found, now, fx),
             JobDone::Retained(retained) => self.retained(retained, fx),
-            JobDone::Upkeep(done) => self.upkeep_done(*done, fx),
+            JobDone::Upkeep(done) => {
+                self.upkeep_done(*done, now, fx);
+                self.shared.end_if_fenced(fx);
+            }
             other @ (JobDone::Partition(_)
             | JobDone::RaftPersisted { .. }
             | JobDone::Snapshotted { .. }
@@ -163,10 +187,13 @@ impl Storage {
         }
     }
 
-    fn upkeep_done(&mut self, done: UpkeepDone, fx: &mut Effects) {
+    fn upkeep_done(&mut self, done: UpkeepDone, now: Now, fx: &mut Effects) {
         match done {
             UpkeepDone::ScrubResumed(pass) => self.scrub_paused(pass),
             UpkeepDone::Scrubbed(scrubbed) => self.scrubbed(scrubbed, fx),
+            UpkeepDone::Purged(lines) => self.purged(lines, fx),
+            UpkeepDone::Surveyed(surveyed) => self.surveyed(surveyed),
+            UpkeepDone::Relocated(relocated) => self.relocated(relocated, now, fx),
         }
     }
 
@@ -178,13 +205,13 @@ impl Storage {
         {
             opened = number;
         }
-        // Once all partitions are open, later deletions remove their directories at once.
-        let has_all_open = self.is_serving && self.local.unopened.is_none() && running.is_none();
         let progress = StorageProgress {
             published: self.published,
             opened,
             is_opening: running.is_some(),
-            keeps_deletions: self.local.removals > 0 || (!self.local.removed.is_empty() && !has_all_open),
+            keeps_deletions: self.local.removals > 0
+                || !self.local.removed.is_empty()
+                || self.shared.directories.is_trash_unsaved(),
         };
         if core::mem::replace(&mut self.reported, progress) != progress {
             fx.send(MetadataMail::Storage(progress));

@@ -1,23 +1,21 @@
 //! Decides which partitions this node opens, closes and deletes, and their roles. The work on the disk is done by jobs
 //! of [`crate::node::job`].
 
+pub(super) use crate::node::directories::Key;
 use crate::node::effects::{Effects, Level};
-use crate::node::job::{Discard, Job, Wanted};
+use crate::node::job::{Discard, Fate, Files, Wanted};
 use crate::node::mail::StorageMail;
-use crate::node::raft_store::METADATA_TOPIC;
 use crate::node::shared::Shared;
 use crate::node::view::{Node, Replicas};
 use base::{BrokerId, EndOffset, Now, PartitionIndex, Span, TopicId, hit, planted};
 use cluster::config::{Durability, ResourceKind, TopicConfig};
+use cluster::controller::RESTORED_EPOCH_MARGIN;
 use cluster::{Delta, Image, PartitionState, Topic};
 use replica::{Opening, Replica};
 use seglog::{Log, OpenLogError, PartitionName};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-
-/// A partition by identity.
-pub(super) type Key = (TopicId, PartitionIndex);
 
 /// Partitions whose directories are being opened or deleted.
 #[derive(Debug, Default)]
@@ -79,7 +77,9 @@ pub(super) fn apply(
         fx.log(Level::Info, format!("Topic {name} is deleted"));
     }
     let mut seen = BTreeSet::new();
-    let topics = delta.topics.iter().filter(|id| seen.insert(**id));
+    // The creation of a topic is replayed before its deletion.
+    let topics =
+        delta.topics.iter().filter(|id| seen.insert(**id) && !target.shared.directories.has_deleted(**id));
     for topic in topics.filter_map(|id| target.image.topic_by_id(*id)) {
         target.open_topic(topic, replicas, transit, (now, fx), &mut remaining);
     }
@@ -119,7 +119,7 @@ fn close_partition(
     fx: &mut Effects,
 ) {
     if let Some(replica) = replicas.get(&key) {
-        remaining.discards.extend(discard(replica, false, transit, fx));
+        remaining.discards.extend(discard(replica, Fate::Remove, transit, fx));
     }
     replicas.remove_mut(&key);
 }
@@ -127,14 +127,14 @@ fn close_partition(
 /// Closes a partition and returns the job for its directory.
 pub(super) fn discard(
     replica: &Arc<Replica>,
-    keeps_files: bool,
+    fate: Fate,
     transit: &mut InTransit,
     fx: &mut Effects,
 ) -> Option<Discard> {
     fx.with_replica(|fx| replica.close(fx));
     let name = PartitionName::new(&replica.name, replica.index)?;
     transit.names.insert(name.clone());
-    Some(Discard { name, topic: replica.topic, replica: Some(replica.clone()), keeps_files })
+    Some(Discard { name, topic: replica.topic, files: Files::Of(replica.clone()), fate })
 }
 
 /// The state that the partitions are to have.
@@ -195,7 +195,7 @@ impl Target<'_> {
             if let Some(replica) = replicas.get(&key)
                 && replica.has_to_be_cut(config.cuts.get(index), state.leader_epoch)
             {
-                remaining.discards.extend(discard(replica, true, transit, fx));
+                remaining.discards.extend(discard(replica, Fate::Reopen, transit, fx));
                 replicas.remove_mut(&key);
             }
             if let Some(replica) = replicas.get(&key) {
@@ -226,14 +226,25 @@ impl Target<'_> {
         if transit.opening.contains(&(topic.id, index)) {
             return;
         }
-        if transit.names.contains(&name) {
+        if self.shared.directories.is_offline((topic.id, index)) {
+            remaining.damaged.push((topic.id, index));
+        } else if transit.names.contains(&name) {
             hit!(partition_waits_for_its_name);
             transit.blocked.insert(topic.id);
         } else {
             transit.opening.insert((topic.id, index));
             transit.names.insert(name);
             let opening = self.opening(topic, index, config);
-            remaining.wanted.push(Wanted { opening, is_replaceable: self.is_replaceable(state) });
+            let restored_from = topic.restored_from.filter(|_| state.leader_epoch.0 >= RESTORED_EPOCH_MARGIN);
+            let own = self.node.config.node_id;
+            let needs_files =
+                restored_from.is_some() && state.isr.iter().chain(&state.elr).any(|id| *id == own);
+            remaining.wanted.push(Wanted {
+                opening,
+                is_replaceable: self.is_replaceable(state),
+                restored_from,
+                needs_files,
+            });
         }
     }
 
@@ -246,13 +257,13 @@ impl Target<'_> {
 
     fn opening(&self, topic: &Topic, index: PartitionIndex, config: &Arc<TopicConfig>) -> Opening {
         Opening {
-            dir: self.shared.data_dir.log_dir().clone(),
+            dir: self.shared.directories.first().clone(),
             topic: topic.id,
             name: topic.name.clone(),
             index,
             config: config.clone(),
             producer_expiration: self.producer_expiration,
-            high_watermark: self.known_high_watermark(&topic.name, index),
+            high_watermark: EndOffset::ZERO,
         }
     }
 
@@ -299,12 +310,12 @@ impl Target<'_> {
         let Some((topic, state)) = topic.zip(state).filter(|(_, state)| state.is_on(own) || !self.is_current)
         else {
             hit!(partition_gone_when_open);
-            return remaining.discards.extend(discard(&replica, false, transit, fx));
+            return remaining.discards.extend(discard(&replica, Fate::Remove, transit, fx));
         };
         let now_in_force = self.config(&topic.name);
         if replica.has_to_be_cut(now_in_force.cuts.get(key.1), state.leader_epoch) {
             // The metadata have changed while it was being opened.
-            remaining.discards.extend(discard(&replica, true, transit, fx));
+            remaining.discards.extend(discard(&replica, Fate::Reopen, transit, fx));
             return remaining.wait(key.0, None);
         }
         if now_in_force != config {
@@ -332,6 +343,7 @@ impl Target<'_> {
     ) {
         let (topic, name, index) = (opening.topic, &opening.name, opening.index);
         match error {
+            _ if self.shared.directories.is_offline((topic, index)) => remaining.damaged.push((topic, index)),
             OpenLogError::Disk(error) if error.is_retriable() => {
                 hit!(partition_waits_for_space);
                 remaining.wait(topic, Some(error.to_string()));
@@ -356,12 +368,6 @@ impl Target<'_> {
                 }
             }
         }
-    }
-
-    /// The high watermark of a partition at the last clean shutdown.
-    fn known_high_watermark(&self, topic: &str, index: PartitionIndex) -> EndOffset {
-        let name = PartitionName::new(topic, index);
-        name.map_or(EndOffset::ZERO, |name| self.shared.data_dir.high_watermark(&name))
     }
 
     /// Applies the settings of the topics in a delta, or of all.
@@ -390,51 +396,4 @@ impl Target<'_> {
             }
         }
     }
-}
-
-/// What to do with a directory that no open partition uses.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Leftover {
-    /// Its partition will be opened, or the reason will be logged.
-    Expected,
-    /// Its topic is deleted, or the partition is on other nodes now.
-    Unneeded(TopicId),
-    /// Its topic is unknown: it is logged and left alone (rule B11).
-    Stray,
-}
-
-impl Leftover {
-    pub(super) fn of(
-        name: &PartitionName,
-        topic: Option<TopicId>,
-        (own, image): (BrokerId, &Image),
-        removed: &BTreeSet<TopicId>,
-    ) -> Self {
-        // `None` if there is no such partition.
-        let is_here = |topic: Option<&Arc<Topic>>| Some(topic?.partition(name.partition())?.is_on(own));
-        let Some(id) = topic else {
-            // Its topic id is missing or unreadable: this is handled when the partition is opened.
-            let is_known = name.topic() == METADATA_TOPIC || is_here(image.topic(name.topic())).is_some();
-            return if is_known { Self::Expected } else { Self::Stray };
-        };
-        match is_here(image.topic_by_id(id)) {
-            _ if name.topic() == METADATA_TOPIC => Self::Expected,
-            Some(true) => Self::Expected,
-            Some(false) => {
-                // It was moved while this node was down, or just before.
-                hit!(moved_partition_swept);
-                Self::Unneeded(id)
-            }
-            None if removed.contains(&id) => {
-                hit!(deleted_partition_swept);
-                Self::Unneeded(id)
-            }
-            None => Self::Stray,
-        }
-    }
-}
-
-/// Starts the jobs that delete directories.
-pub(super) fn start_discards(discards: Vec<Discard>, fx: &mut Effects) {
-    fx.jobs.extend(discards.into_iter().map(Job::Discard));
 }

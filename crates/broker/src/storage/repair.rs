@@ -2,15 +2,15 @@
 //! node does not count as one that has the committed records. The replica is then copied again from others that have
 //! them. If there are none, the files stay as they are, and the operator decides.
 
-use super::partitions::Remaining;
+use super::partitions::{Key, Remaining};
 use super::{FULL_RETRY, Storage, partitions};
 use crate::node::effects::{Effects, Level};
 use crate::node::health::{Check, Finding};
-use crate::node::job::Job;
+use crate::node::job::Fate;
 use crate::node::mail::MetadataMail;
 use crate::node::owner::Owner;
 use crate::node::view::{Replicas, ViewChanges};
-use base::{BrokerId, Instant, Now, PartitionIndex, Span, TopicId, Uuid, hit};
+use base::{BrokerId, Instant, Now, Span, Uuid, hit};
 use cluster::Image;
 use cluster::controller::{Assignment, Command, Reply};
 use replica::Replica;
@@ -20,8 +20,6 @@ use wire::ErrorCode;
 
 /// The interval between reports to the controller.
 const AGAIN: Span = Span::from_secs(10);
-
-type Key = (TopicId, PartitionIndex);
 
 /// Damaged partitions that have not been replaced.
 #[derive(Debug, Default)]
@@ -57,6 +55,12 @@ impl Damage {
         open.retain(|key| partitions.contains(key));
         unrecoverable.retain(|key| partitions.contains(key));
         found.damaged.iter().for_each(|key| self.add(*key));
+    }
+
+    /// Adds a partition that was closed with its log directory.
+    pub(super) fn add_closed(&mut self, key: Key) {
+        self.open.remove(&key);
+        self.add(key);
     }
 
     fn add(&mut self, key: Key) {
@@ -102,13 +106,12 @@ impl Storage {
             ViewChanges { partitions: vec![(replica.topic, replica.index)], ..ViewChanges::default() };
         self.publish(replicas, changes, fx);
         // No job of the old log may change the files while the new one is opened.
-        let discard = partitions::discard(replica, true, &mut self.local.transit, fx);
-        self.local.removals += usize::from(discard.is_some());
-        fx.jobs.extend(discard.map(Job::Discard));
+        let discard = partitions::discard(replica, Fate::Reopen, &mut self.local.transit, fx);
+        self.start_discards(discard, fx);
         self.open_later(&[replica.topic], now.mono + FULL_RETRY);
     }
 
-    fn is_open(&self, replica: &Arc<Replica>) -> bool {
+    pub(super) fn is_open(&self, replica: &Arc<Replica>) -> bool {
         let known = self.view.replicas.get(&(replica.topic, replica.index));
         known.is_some_and(|known| Arc::ptr_eq(known, replica))
     }
@@ -145,7 +148,7 @@ impl Storage {
                 let why = match refusal.code == ErrorCode::EligibleLeadersNotAvailable {
                     true => format!(
                         "no other broker is known to have all of its committed records. {}",
-                        self.remedy()
+                        self.remedy(key)
                     ),
                     false => refusal.message.clone(),
                 };
@@ -167,24 +170,30 @@ impl Storage {
                 format!(
                     "{name} is damaged, and no other replica is known to have all of its committed records"
                 ),
-                self.remedy(),
+                self.remedy(*key),
             ),
             (name, false) => Finding::warning(
                 format!("{name} is damaged, and waits to be copied from another replica"),
                 "Check the disk",
             ),
         };
-        self.shared.health.set(Check::Damage, self.damage.partitions.iter().map(finding));
+        // An offline directory is a finding of its own.
+        let is_shown = |key: &&Key| {
+            self.damage.unrecoverable.contains(key) || !self.shared.directories.is_offline(**key)
+        };
+        self.shared.health.set(Check::Damage, self.damage.partitions.iter().filter(is_shown).map(finding));
     }
 
     fn name_of(&self, (topic, index): Key) -> String {
         format!("{}-{index}", self.image.topic_by_id(topic).map_or("a deleted topic", |topic| &topic.name))
     }
 
-    fn remedy(&self) -> String {
-        format!(
-            "Start any broker that has another replica. Otherwise stop this node, and run `ottla storage repair {}`",
-            self.node.directory
-        )
+    fn remedy(&self, key: Key) -> String {
+        let paths: Vec<_> = self.shared.directories.all().iter().map(|directory| &*directory.path).collect();
+        let first = match self.shared.directories.is_lost(key) {
+            true => "Bring its disk back and restart this node, or start any broker that has another replica",
+            false => "Start any broker that has another replica",
+        };
+        format!("{first}. Otherwise stop this node, and run `ottla storage repair {}`", paths.join(","))
     }
 }

@@ -15,10 +15,6 @@ use core::net::IpAddr;
 pub(super) const INSTEAD: &[(&[&str], &str)] = &[
     (&["compression.lz4.level"], "lz4 always compresses at its fast level"),
     (
-        &["file.delete.delay.ms", "log.segment.delete.delay.ms"],
-        "the files of deleted segments are removed at once",
-    ),
-    (
         &["flush.ms", "log.flush.interval.ms"],
         "flush.messages or ottla.durability decides when records are flushed",
     ),
@@ -31,7 +27,7 @@ pub(super) const INSTEAD: &[(&[&str], &str)] = &[
         ],
         "there is no tiered storage, so records stay on local disks until retention.ms or retention.bytes",
     ),
-    (&["metadata.log.dir"], "the metadata log is kept in log.dirs"),
+    (&["metadata.log.dir"], "the metadata log is kept in the first of log.dirs"),
     (&["log.cleaner.enable"], "topics with cleanup.policy=compact are always compacted"),
     (&["metric.reporters"], "no Java class is loaded; metrics are served at /metrics"),
     (&["ssl.keystore.type", "ssl.truststore.type"], "the format is detected from the content"),

@@ -6,6 +6,7 @@
 mod broker_keys;
 mod client_metrics;
 mod connections;
+mod cordon;
 mod getter;
 mod group;
 mod group_keys;
@@ -26,6 +27,8 @@ mod topic_keys;
 
 pub use client_metrics::{ClientAttribute, ClientMetrics};
 pub use connections::ConnectionLimits;
+pub(crate) use cordon::check_cordon;
+pub use cordon::{CORDON_KEY, cordon_covers_all, is_same_dir};
 pub use group::{ConsumerGroupConfig, ConsumerGroupOverrides, Limited, Migration};
 pub use ineffective::why_ineffective;
 pub use key::{ConfigError, ConfigKey, Effect, Kind, Update, Valid, items};
@@ -38,6 +41,7 @@ pub use mirror::{
     MIRROR_SOURCE_KEY, MIRROR_SOURCE_STOPPED, MIRROR_STATE_KEY, MIRROR_STOPPED, MIRROR_STOPPING_SOURCE,
     MIRROR_TRIMMED_KEY, Mirroring, StopFence, is_described_by_name_only, link_secret_place,
 };
+pub use node::log::STORAGE_LEVEL;
 pub use node::{
     ClientCertificates, ClientTlsConfig, Connector, ConsoleMode, ControllerConfig, DelegationConfig,
     FetchConfig, GroupCoordinatorConfig, HTTP_LISTENER, HttpConfig, HttpListener, INTER_BROKER_LEVEL,
@@ -68,14 +72,6 @@ pub const DURABILITY_KEY: &str = "ottla.durability";
 /// The minimum of `segment.bytes`.
 pub const SEGMENT_BYTES_MIN: i32 = 1 << 20;
 
-/// The key that keeps new replicas away from a broker (KIP-1066).
-pub const CORDON_KEY: &str = "cordoned.log.dirs";
-
-/// Whether the settings of a broker keep new replicas away from it.
-pub(crate) fn is_cordoned(layers: &Layers<'_>) -> bool {
-    layers.broker_value(CORDON_KEY).0.is_some_and(|dirs| !dirs.trim().is_empty())
-}
-
 /// The key that marks a broker for removal: the controller unregisters it once its process has ended.
 pub const REMOVAL_KEY: &str = "ottla.unregister.when.stopped";
 
@@ -88,7 +84,8 @@ pub(crate) fn is_marked_for_removal(set: &Overrides) -> bool {
 pub const BALANCER_KEY: &str = "ottla.balancer.enable";
 
 /// Whether it is on.
-pub(crate) fn is_balanced(layers: &Layers<'_>) -> bool {
+#[must_use]
+pub fn is_balanced(layers: &Layers<'_>) -> bool {
     layers.broker_value(BALANCER_KEY).0.is_some_and(|value| value.trim() == "true")
 }
 

@@ -14,6 +14,7 @@ use wire::{Reader, UnknownTags, Writer};
 const AUTHENTICATES_KEY: &str = "ottla.clients.authenticated";
 const FLUSH_KEY: &str = "log.flush.interval.messages";
 const INTER_BROKER_KEY: &str = "inter.broker.listener.name";
+const LOG_DIRS_KEY: &str = "log.dirs";
 const MIN_ISR_KEY: &str = "min.insync.replicas";
 const UNCLEAN_KEY: &str = "unclean.leader.election.enable";
 
@@ -55,7 +56,14 @@ impl RegisteredSettings {
     #[must_use]
     pub fn of(fixed: &Overrides) -> Self {
         let set = KEYS.iter().filter_map(|key| Some((key.to_string(), fixed.get(*key)?.clone())));
-        Self(Arc::new(set.collect()))
+        let dirs = super::data_dirs(fixed);
+        let dirs = (dirs.len() > 1).then(|| (LOG_DIRS_KEY.into(), dirs.join(",")));
+        Self(Arc::new(set.chain(dirs).collect()))
+    }
+
+    /// The value of `log.dirs` if the broker has several, and otherwise nothing.
+    pub(crate) fn several_log_dirs(&self) -> &str {
+        self.0.get(LOG_DIRS_KEY).map_or("", String::as_str)
     }
 
     /// Adds the listener over which the broker replicates.
@@ -91,6 +99,7 @@ impl RegisteredSettings {
         let set = Arc::make_mut(&mut assumed.0);
         set.insert(FLUSH_KEY.into(), i64::MAX.to_string());
         set.remove(UNCLEAN_KEY);
+        set.remove(LOG_DIRS_KEY);
         assumed
     }
 

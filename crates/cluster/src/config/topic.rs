@@ -84,7 +84,7 @@ pub struct TopicConfig {
     pub index_interval_bytes: u32,
     /// The largest index of a segment, in bytes.
     pub segment_index_bytes: u32,
-    /// How long a deleted segment's file stays.
+    /// How long the files of deleted segments stay, and those of the topic once it is deleted.
     pub file_delete_delay: Span,
     /// How long a tombstone stays readable after compaction.
     pub delete_retention: Span,

@@ -13,7 +13,7 @@ pub(super) const TOPIC_KEYS: &[ConfigKey] = &[
     row("compression.zstd.level", Kind::Int, Some("3"), Valid::Range { low: -131072, high: 22 }, Update::Dynamic, Some("compression.zstd.level"), Effect::Used("The zstd level when the broker recompresses.")),
     row("delete.retention.ms", Kind::Long, Some("86400000"), Valid::AtLeast(0), Update::Dynamic, Some("log.cleaner.delete.retention.ms"), Effect::Used("The minimum retention time of tombstones in a compacted topic.")),
     row("errors.deadletterqueue.group.enable", Kind::Boolean, Some("false"), Valid::Any, Update::Dynamic, None, Effect::None),
-    row("file.delete.delay.ms", Kind::Long, Some("60000"), Valid::AtLeast(0), Update::Dynamic, Some("log.segment.delete.delay.ms"), Effect::None),
+    row("file.delete.delay.ms", Kind::Long, Some("60000"), Valid::AtLeast(0), Update::Dynamic, Some("log.segment.delete.delay.ms"), Effect::Used("How long the files of deleted segments and of the deleted topic stay, unless the disk is short of space. Until then `ottla topic restore` brings the topic back.")),
     row("flush.messages", Kind::Long, Some("9223372036854775807"), Valid::AtLeast(1), Update::Dynamic, Some("log.flush.interval.messages"), Effect::Used("Durability: 1 acknowledges records after they are flushed to disk (fsync), the maximum value once the in-sync replicas have them in the page cache.")),
     row("flush.ms", Kind::Long, Some("9223372036854775807"), Valid::AtLeast(0), Update::Dynamic, Some("log.flush.interval.ms"), Effect::None),
     row(FOLLOWER_THROTTLED_KEY, Kind::List, Some(""), Valid::Replicas, Update::Dynamic, None, Effect::Used("The replicas that are throttled as followers to `follower.replication.throttled.rate` while out of sync, as PARTITION:BROKER,…, or `*`.")),

@@ -1,18 +1,19 @@
 //! Balances replicas and leaders among the brokers.
 //!
-//! The decision depends on the image only. It counts replicas, not bytes. It makes one step at a time: the command is
+//! It evens out the numbers of replicas as far as the disks have room, and relieves brokers that run out of space. It makes one step at a time: the command is
 //! repeated when the step is done.
 
 use super::partitions::min_isr_of;
 use super::settings::Settings;
 use super::{Reply, VolatileState};
 use crate::image::{Image, Topic};
+use crate::load::Loads;
 use crate::partition::PartitionState;
 use crate::placement::{Location, place, rack_count};
 use crate::record::Record;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use base::{BrokerId, Now, PartitionIndex, hit};
+use base::{BrokerId, Now, PartitionIndex, TopicId, hit};
 
 /// Partitions that the plan moves at a time: copies share the network with clients.
 const MOVING_MAX: usize = 20;
@@ -31,13 +32,16 @@ pub(super) fn balance(
     leaders: bool,
     records: &mut Vec<Record>,
 ) -> Reply {
-    let mut plan = Plan::new(image);
+    let mut plan = Plan::new(image, soft.loads.clone());
     plan.grow_all(soft, records);
     if !records.is_empty() || plan.is_more {
         // It changes what is even.
         plan.is_more = true;
     } else if Settings::new(image, soft).is_balancer_on() {
-        plan.even_out_all(soft, records);
+        match plan.relieve(soft) {
+            Some(record) => records.push(record),
+            None => plan.even_out_all(soft, records),
+        }
     }
     let has_moved = !records.is_empty();
     if leaders {
@@ -165,13 +169,14 @@ struct Plan<'a> {
     /// Replicas of the brokers that may get more. Those that are being moved count at their target.
     replicas: Ranking,
     preferred: Ranking,
+    loads: Loads,
     moving: usize,
     reordered: usize,
     is_more: bool,
 }
 
 impl<'a> Plan<'a> {
-    fn new(image: &'a Image) -> Self {
+    fn new(image: &'a Image, loads: Loads) -> Self {
         let available = image.brokers().filter(|broker| image.takes_replicas(broker));
         let available: Vec<_> = available.map(|broker| broker.id).collect();
         let (mut replicas, mut preferred) = (Counts::default(), Counts::default());
@@ -183,7 +188,7 @@ impl<'a> Plan<'a> {
             moving += usize::from(state.is_moving());
         }
         let [replicas, preferred] = [&replicas, &preferred].map(|counts| Ranking::new(counts, &available));
-        Self { image, replicas, preferred, moving, reordered: 0, is_more: false }
+        Self { image, replicas, preferred, loads, moving, reordered: 0, is_more: false }
     }
 
     fn grow_all(&mut self, soft: &VolatileState, records: &mut Vec<Record>) {
@@ -209,7 +214,7 @@ impl<'a> Plan<'a> {
             let Some(mut here) = self.uneven_part_of(topic) else { return };
             for (index, state) in (0..).map(PartitionIndex).zip(&topic.partitions) {
                 if is_whole(state) {
-                    let to = self.even_out(state, &mut here);
+                    let to = self.even_out((topic.id, index), state, &mut here);
                     let to = to.or_else(|| self.spread_leaders(state, &mut here));
                     records.extend(to.map(|to| self.placed(soft, topic, (index, state), &to)));
                 }
@@ -236,7 +241,10 @@ impl<'a> Plan<'a> {
             self.is_more = true;
             return None;
         }
-        let candidates = self.replicas.by_count.iter().map(|(_, id)| Location::of(self.image, *id));
+        let all: Vec<_> = self.replicas.by_count.iter().map(|(_, id)| *id).collect();
+        let (crowded, others): (Vec<_>, Vec<_>) =
+            all.iter().partition(|id| self.loads.is_avoided(**id, &all));
+        let candidates = others.iter().chain(&crowded).map(|id| Location::of(self.image, *id));
         let placed = place(self.locations(&state.replicas), target, candidates);
         let mut to: Vec<BrokerId> = placed.iter().map(|replica| replica.id).collect();
         to[state.replicas.len()..].iter().for_each(|id| self.replicas.add(*id));
@@ -266,6 +274,23 @@ impl<'a> Plan<'a> {
 
 /// Evening out.
 impl Plan<'_> {
+    /// Moves the largest replica of a crowded broker that another one has room for. One at a time, because reports lag behind moves.
+    fn relieve(&self, soft: &VolatileState) -> Option<Record> {
+        let crowded =
+            self.loads.0.iter().filter(|(id, load)| self.image.serves(**id) && load.room.is_crowded());
+        let mut replicas = crowded.flat_map(|(id, load)| load.largest.iter().map(|replica| (*id, *replica)));
+        replicas.find_map(|(from, ((topic, index), bytes))| {
+            let topic = self.image.topic_by_id(topic).filter(|_| self.moving == 0)?;
+            let state = topic.partition(index).filter(|state| is_whole(state) && state.is_on(from))?;
+            let candidates = self.replicas.by_count.iter().map(|(_, id)| *id);
+            let to =
+                self.successor(from, state, candidates.filter(|id| self.loads.has_room_for(*id, bytes)))?;
+            let replicas: Vec<_> =
+                state.replicas.iter().map(|id| if *id == from { to } else { *id }).collect();
+            Some(self.placed(soft, topic, (index, state), &replicas))
+        })
+    }
+
     /// The counts of a topic; `None` if everything is balanced.
     fn uneven_part_of(&self, topic: &Topic) -> Option<TopicCounts> {
         (self.replicas.is_uneven() || self.preferred.is_uneven()).then(|| {
@@ -281,7 +306,12 @@ impl Plan<'_> {
 
     /// Moves a replica from the broker with the most, if that improves the balance of the brokers, does not worsen that
     /// of the topic, and does not reduce the number of racks.
-    fn even_out(&mut self, state: &PartitionState, here: &mut TopicCounts) -> Option<Vec<BrokerId>> {
+    fn even_out(
+        &mut self,
+        key: (TopicId, PartitionIndex),
+        state: &PartitionState,
+        here: &mut TopicCounts,
+    ) -> Option<Vec<BrokerId>> {
         let known = state.replicas.iter().copied().filter(|id| self.replicas.knows(*id));
         let from = known.max_by_key(|id| (self.replicas.of(*id), *id))?;
         if !self.replicas.is_too_many(self.replicas.of(from)) {
@@ -292,7 +322,8 @@ impl Plan<'_> {
             self.is_more = true;
             return None;
         }
-        let to = self.better_broker(from, state, here)?;
+        let to = self.better_broker((key, from), state, here)?;
+        self.loads.plan(key, from, to);
         hit!(replica_moved_to_even_out);
         self.replicas.shift(from, to);
         here.replicas.shift(from, to);
@@ -307,19 +338,34 @@ impl Plan<'_> {
     }
 
     /// The best broker for a replica of `from`.
-    fn better_broker(&self, from: BrokerId, state: &PartitionState, here: &TopicCounts) -> Option<BrokerId> {
+    fn better_broker(
+        &self,
+        (key, from): ((TopicId, PartitionIndex), BrokerId),
+        state: &PartitionState,
+        here: &TopicCounts,
+    ) -> Option<BrokerId> {
         let (most, most_here) = (self.replicas.of(from), here.replicas.of(from));
         let fits = |id: &BrokerId, count: usize| {
             most > count + self.replicas.tolerance
                 && here.replicas.of(*id) < most_here
-                && !state.replicas.contains(id)
+                && self.loads.allows(key, from, *id)
         };
         let mut candidates: Vec<_> = self.replicas.all().filter(|(id, count)| fits(id, *count)).collect();
         candidates.sort_unstable_by_key(|(id, count)| (here.replicas.of(*id), *count, *id));
+        self.successor(from, state, candidates.iter().map(|(id, _)| *id))
+    }
+
+    /// The first candidate that can take the place of a replica without reducing the number of racks.
+    fn successor(
+        &self,
+        from: BrokerId,
+        state: &PartitionState,
+        candidates: impl Iterator<Item = BrokerId> + Clone,
+    ) -> Option<BrokerId> {
         let before = self.locations(&state.replicas);
         let others = before.iter().copied().filter(|replica| replica.id != from).collect();
-        let after =
-            place(others, before.len(), candidates.iter().map(|(id, _)| Location::of(self.image, *id)));
+        let candidates = candidates.filter(|id| !state.is_on(*id)).map(|id| Location::of(self.image, id));
+        let after = place(others, before.len(), candidates);
         let added = after.get(before.len() - 1)?;
         (rack_count(&after) >= rack_count(&before)).then_some(added.id)
     }

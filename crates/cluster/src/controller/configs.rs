@@ -5,8 +5,8 @@ use super::settings::Settings;
 use super::{Outcome, Refusal, Reply, VolatileState, client_metrics, cuts};
 use crate::acl;
 use crate::config::{
-    self, ConfigError, Kind, MIRROR_CUTS_KEY, Overrides, ROLE_DESCRIPTION, ROLE_MEMBER, ResourceKind, Update,
-    items,
+    self, CORDON_KEY, ConfigError, Kind, MIRROR_CUTS_KEY, Overrides, ROLE_DESCRIPTION, ROLE_MEMBER,
+    ResourceKind, Update, items,
 };
 use crate::image::Image;
 use crate::record::{Record, Resource};
@@ -96,6 +96,7 @@ fn alter_one(image: &Image, soft: &VolatileState, subject: &Subject) -> Outcome<
         }
     }
     check_together(&subject.resource, &after)?;
+    check_cordon(image, &subject.resource, (before, &after))?;
     super::mirrors::settle(image, &subject.resource, before, &mut after)?;
     let epochs = cuts::begin_epochs(image, &subject.resource, (before, &after))?;
     Ok(epochs.into_iter().chain(difference(&subject.resource, before, &after)).collect())
@@ -130,6 +131,18 @@ fn check_owner(image: &Image, resource: &Resource) -> Outcome<()> {
         // The controller itself encrypts their secrets anew.
         ResourceKind::SqlJob => Ok(()),
     }
+}
+
+fn check_cordon(
+    image: &Image,
+    resource: &Resource,
+    (before, after): (&Overrides, &Overrides),
+) -> Outcome<()> {
+    let cordon = after.get(CORDON_KEY).filter(|cordon| before.get(CORDON_KEY) != Some(*cordon));
+    let broker = resource.name.parse().ok().and_then(|id| image.broker(BrokerId(id))?.settings.as_ref());
+    let Some((cordon, broker)) = cordon.zip(broker) else { return Ok(()) };
+    config::check_cordon(cordon, broker.several_log_dirs())
+        .map_err(|error| Refusal::new(invalid_code(resource.kind), error.0))
 }
 
 fn check_role(image: &Image, role: &Resource) -> Outcome<()> {

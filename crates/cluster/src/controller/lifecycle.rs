@@ -8,6 +8,7 @@ use super::partitions::{self, SurvivingData};
 use super::{OTTLA_VERSION, Outcome, Refusal, Reply, VolatileState, moves, next_broker_epoch};
 use crate::config::{MIRROR_HISTORY_LEVEL, RegisteredSettings, ResourceKind, is_marked_for_removal};
 use crate::image::Image;
+use crate::load::Load;
 use crate::record::{Endpoint, Record, Registration};
 use alloc::format;
 use alloc::string::String;
@@ -52,6 +53,8 @@ pub struct Heartbeat {
     /// The brokers that it cannot reach over the inter-broker listener. `None` from an earlier release, and once that
     /// listener is in use.
     pub unverified: Option<Vec<BrokerId>>,
+    /// How full its disks are; `None` if that is unknown.
+    pub load: Option<Load>,
 }
 
 /// The reply to a heartbeat.
@@ -105,6 +108,7 @@ pub(super) fn register(
     soft.sessions.remove(&id);
     soft.serves_since.remove(&id);
     soft.unverified.remove(&id);
+    soft.loads.0.remove(&id);
     let surviving_data = surviving_data(image, &registration, closed_in);
     records.push(Record::RegisterBroker(registration));
     partitions::broker_restarted(image, soft, id, surviving_data, records);
@@ -154,6 +158,7 @@ pub(super) fn heartbeat(
     };
     soft.sessions.insert(heartbeat.broker, now.mono);
     soft.unverified.extend(heartbeat.unverified.map(|others| (heartbeat.broker, others)));
+    soft.loads.0.extend(heartbeat.load.map(|load| (heartbeat.broker, load)));
     if broker.settings.is_none() && heartbeat.settings.is_some() {
         records.push(Record::RegisterBroker(Registration { settings: heartbeat.settings, ..broker.clone() }));
     }

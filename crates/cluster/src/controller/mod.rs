@@ -21,11 +21,13 @@ mod scram;
 mod settings;
 mod sql_jobs;
 mod topics;
+mod undelete;
 
 use crate::acl::{Acl, AclFilter};
 use crate::config::Overrides;
 use crate::delegation::DelegationToken;
 use crate::image::{Delta, Image, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC};
+use crate::load::Loads;
 use crate::partition::PartitionState;
 use crate::record::Record;
 use alloc::collections::BTreeMap;
@@ -49,6 +51,7 @@ pub use quotas::QuotaChange;
 pub use scram::{CopiedUser, OTHER_PASSWORD, ScramChange};
 pub use sql_jobs::{JobAction, JobChange};
 pub use topics::{CreatedTopic, Factor, GrowTopic, NewTopic, TopicRef};
+pub use undelete::{RESTORED_EPOCH_MARGIN, RestoredPartition, RestoredTopic};
 
 /// Producer ids that one allocation hands out.
 pub const PRODUCER_ID_BLOCK: i64 = 1_000;
@@ -100,6 +103,8 @@ pub enum Command {
         /// The topics.
         topics: Vec<TopicRef>,
     },
+    /// Restore a deleted topic.
+    RestoreTopic(RestoredTopic),
     /// Add partitions to topics.
     GrowTopics {
         /// The topics, with their new number of partitions.
@@ -285,6 +290,8 @@ pub struct VolatileState {
     pub serves_since: BTreeMap<BrokerId, Instant>,
     /// What each broker has last reported as [`Heartbeat::unverified`].
     pub unverified: BTreeMap<BrokerId, Vec<BrokerId>>,
+    /// What each broker has last reported of its disks.
+    pub loads: Loads,
     /// Delegation tokens.
     pub delegation: DelegationState,
     /// The source of topic ids.
@@ -326,8 +333,11 @@ impl Machine for Controller {
                 topics::create(image, soft, topics, validate_only, &mut records)
             }
             Command::DeleteTopics { topics } => topics::delete(image, soft, topics, &mut records),
+            Command::RestoreTopic(topic) => {
+                Reply::Created(alloc::vec![undelete::restore(image, soft, topic, &mut records)])
+            }
             Command::GrowTopics { topics, validate_only } => {
-                topics::grow(image, topics, validate_only, &mut records)
+                topics::grow(image, soft, topics, validate_only, &mut records)
             }
             Command::AlterConfigs { subjects, validate_only } => {
                 configs::alter(image, soft, subjects, validate_only, &mut records)
@@ -397,6 +407,7 @@ impl VolatileState {
         self.sessions.clear();
         self.serves_since.clear();
         self.unverified.clear();
+        self.loads.0.clear();
     }
 
     /// True if a broker has been unfenced for so long that its clients have reconnected.

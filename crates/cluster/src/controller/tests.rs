@@ -325,6 +325,7 @@ fn ready(broker: BrokerId, epoch: i64) -> Command {
         wants_fence: false,
         settings: None,
         unverified: None,
+        load: None,
     })
 }
 
@@ -447,6 +448,7 @@ fn heartbeat(id: i32) -> Heartbeat {
         wants_fence: false,
         settings: None,
         unverified: None,
+        load: None,
     }
 }
 

@@ -1,9 +1,10 @@
-//! Creates, grows and deletes topics. The placement of replicas depends on the image only.
+//! Creates, grows and deletes topics. The placement of replicas depends on the image, and on how full the disks are.
 
 use super::names::{can_collide, check_topic_name, collide};
 use super::settings::Settings;
 use super::{Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, Reply, VolatileState, configs};
 use crate::image::{Image, Topic};
+use crate::load::Loads;
 use crate::partition::PartitionState;
 use crate::placement::{self, Location};
 use crate::record::Record;
@@ -84,7 +85,7 @@ pub(super) fn create(
         *seen.entry(topic.name.clone()).or_default() += 1;
     }
     let mut room = PARTITIONS_PER_REQUEST_MAX;
-    let mut placement = Placement::new(image);
+    let mut placement = Placement::new(image, &soft.loads);
     let outcomes = topics.into_iter().map(|topic| {
         if seen.get(&topic.name).is_some_and(|times| *times > 1) {
             return Err(Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name."));
@@ -126,7 +127,12 @@ fn create_one(
         configs: config_records.iter().filter_map(set_by).collect(),
     };
     let implicit_factor = topic.assignments.is_empty() && topic.replication_factor == -1;
-    let mut records = alloc::vec![Record::Topic { name: topic.name.as_str().into(), id, implicit_factor }];
+    let mut records = alloc::vec![Record::Topic {
+        name: topic.name.as_str().into(),
+        id,
+        implicit_factor,
+        restored_from: None
+    }];
     records.extend(partition_records(id, 0, replicas));
     records.extend(config_records);
     Ok((created, records))
@@ -150,7 +156,7 @@ fn partition_records(
     (first..).zip(replicas).map(record)
 }
 
-fn check_new_name(image: &Image, name: &str) -> Outcome<()> {
+pub(super) fn check_new_name(image: &Image, name: &str) -> Outcome<()> {
     check_topic_name(name)?;
     if image.topic(name).is_some() {
         return Err(Refusal::new(ErrorCode::TopicAlreadyExists, format!("Topic '{name}' already exists.")));
@@ -261,6 +267,8 @@ pub(super) fn check_assignment(image: &Image, replicas: &[BrokerId], width: usiz
 /// followers are one broker further on, so that after a failure the leaders of one broker move to many others.
 struct Placement<'a> {
     brokers: Vec<Location<'a>>,
+    /// Brokers whose disks are much fuller. They get a replica only if it needs them, or their rack.
+    crowded: Vec<Location<'a>>,
     next: usize,
 }
 
@@ -275,13 +283,15 @@ fn by_turns_of_racks(image: &Image) -> Vec<BrokerId> {
 }
 
 impl<'a> Placement<'a> {
-    fn new(image: &'a Image) -> Self {
-        let brokers = by_turns_of_racks(image).into_iter().map(|id| Location::of(image, id)).collect();
-        Self { brokers, next: image.topic_count() }
+    fn new(image: &'a Image, loads: &Loads) -> Self {
+        let all = by_turns_of_racks(image);
+        let locations = all.iter().map(|id| Location::of(image, *id));
+        let (crowded, brokers) = locations.partition(|broker| loads.is_avoided(broker.id, &all));
+        Self { brokers, crowded, next: image.topic_count() }
     }
 
     fn place(&mut self, count: i32, factor: Factor, target: i16) -> Outcome<Vec<Vec<BrokerId>>> {
-        let usable = self.brokers.len();
+        let usable = self.brokers.len() + self.crowded.len();
         let wanted = match factor {
             Factor::Explicit(factor) => usize::try_from(factor).unwrap_or(0),
             Factor::Implicit => usize::try_from(target).unwrap_or(1).min(usable).max(1),
@@ -302,7 +312,8 @@ impl<'a> Placement<'a> {
         let (round, start) = (self.next / count, self.next % count);
         self.next += 1;
         let other = |k: usize| self.brokers[(start + 1 + (round + k) % (count - 1)) % count];
-        let chosen = placement::place(vec![self.brokers[start]], width, (0..count - 1).map(other));
+        let candidates = (0..count - 1).map(other).chain(self.crowded.iter().copied());
+        let chosen = placement::place(vec![self.brokers[start]], width, candidates);
         chosen.iter().map(|replica| replica.id).collect()
     }
 }
@@ -338,6 +349,7 @@ fn delete_one(image: &Image, soft: &VolatileState, topic: &TopicRef) -> Outcome<
 
 pub(super) fn grow(
     image: &Image,
+    soft: &VolatileState,
     topics: Vec<GrowTopic>,
     validate_only: bool,
     records: &mut Vec<Record>,
@@ -346,7 +358,7 @@ pub(super) fn grow(
     for topic in &topics {
         *seen.entry(topic.name.clone()).or_default() += 1;
     }
-    let mut placement = Placement::new(image);
+    let mut placement = Placement::new(image, &soft.loads);
     let outcomes = topics.into_iter().map(|topic| {
         if seen.get(&topic.name).is_some_and(|times| *times > 1) {
             return Err(Refusal::new(ErrorCode::InvalidRequest, "Duplicate topic name."));

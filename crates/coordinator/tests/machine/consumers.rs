@@ -78,7 +78,12 @@ pub(crate) fn metadata<'a>(arguments: impl Iterator<Item = (&'a str, &'a str)>) 
     }
     for (name, partitions) in topics.iter().filter(|(_, partitions)| *partitions > 0) {
         let topic = topic_id(name.as_str());
-        replay(Record::Topic { name: name.as_str().into(), id: topic, implicit_factor: false });
+        replay(Record::Topic {
+            name: name.as_str().into(),
+            id: topic,
+            implicit_factor: false,
+            restored_from: None,
+        });
         for index in 0..*partitions {
             let replicas = vec![BrokerId(i32::try_from(index % brokers).unwrap())];
             let index = PartitionIndex(i32::try_from(index).unwrap());

@@ -8,6 +8,7 @@ mod foreign;
 mod partition;
 mod points;
 mod reserve;
+mod retired;
 mod round;
 mod settle;
 #[cfg(test)]
@@ -15,13 +16,14 @@ mod tests;
 
 pub use foreign::find_kafka_file;
 pub use partition::RemoveDirJob;
+pub(crate) use partition::{FUTURE, marked_name};
 pub(crate) use points::FlushPoints;
 pub use points::{FlushPoint, Indexed, PartitionKey};
 pub(crate) use reserve::Priority;
 pub use reserve::reserve_bytes;
 pub use round::{FlushJob, FlushOutcome, Flushed};
 
-use crate::disk::{Consequence, Disk, DiskError, DiskErrorKind, DiskFile};
+use crate::disk::{Consequence, Disk, DiskError, DiskErrorKind, DiskFile, OpenMode};
 use crate::durable::{read_small, remove_if_there, seal, sync_parent, unseal, write_small};
 use crate::names::{self, PartitionName};
 use crate::text::{self, DirIdentity, Offsets};
@@ -46,6 +48,7 @@ pub struct LogDir {
     boot: Box<str>,
     fence: Fence,
     reserve: Reserve,
+    retired: retired::Retired,
     points: Mutex<FlushPoints>,
     /// How far each log has been compacted.
     cleaned: Mutex<Offsets>,
@@ -116,6 +119,7 @@ impl LogDir {
             boot: boot.into(),
             fence: Fence::default(),
             reserve: Reserve::default(),
+            retired: retired::Retired::default(),
             points: Mutex::new(points),
             cleaned: Mutex::new(cleaned),
             imported,
@@ -197,6 +201,17 @@ impl LogDir {
     /// Closes the directory at once (rules B1, B2).
     pub fn fence(&self, cause: &DiskError) {
         self.fence.trip(&*self.disk, &self.boot, cause);
+    }
+
+    /// Closes the directory if its identity cannot be read from the device, so that the failure of an idle disk is noticed. Waits for
+    /// the device.
+    pub fn probe(&self) {
+        let file = self.disk.open(names::META_PROPERTIES, OpenMode::Read).and_then(DiskFile::uncached);
+        if let Err(error) = file.and_then(|file| file.read_at(&mut [0], 0))
+            && !error.is_retriable()
+        {
+            self.fence(&error);
+        }
     }
 
     /// The flush point of a partition, if there is one.
@@ -296,7 +311,11 @@ impl LogDir {
         self.points.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn fence_on_error<T>(&self, result: Result<T, DiskError>) -> Result<T, DiskError> {
+    /// Closes the directory if that is the consequence of an error.
+    ///
+    /// # Errors
+    /// That one.
+    pub fn fence_on_error<T>(&self, result: Result<T, DiskError>) -> Result<T, DiskError> {
         if let Err(error) = &result
             && error.consequence() == Consequence::Fence
         {

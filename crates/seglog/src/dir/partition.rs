@@ -1,14 +1,18 @@
 //! Partition directories: they are found at startup, renamed when deleted, and removed later.
 
-use super::{LogDir, PartitionKey};
+use super::{FlushPoint, LogDir, PartitionKey};
 use crate::disk::{DiskError, DiskErrorKind};
-use crate::durable::{remove_if_there, sync_parent};
-use crate::names::PartitionName;
+use crate::durable::{remove_if_there, sync_parent, write_small};
+use crate::names::{PARTITION_METADATA, PartitionName};
+use crate::text;
 use base::TopicId;
 use std::sync::Arc;
 
 /// What the name of a deleted partition's directory ends with, as Kafka has it.
 const DELETED: &str = "-delete";
+
+/// The same for the copy of a partition that moves here from another log directory.
+pub(crate) const FUTURE: &str = "-future";
 
 /// What the name of a directory that was set aside ends with, as Kafka has it.
 const STRAY: &str = "-stray";
@@ -46,17 +50,65 @@ impl LogDir {
     ) -> Result<RemoveDirJob, DiskError> {
         let path = self.rename_free(&name.to_string(), topic, DELETED)?;
         self.points().forget(PartitionKey { topic, partition: name.partition() });
-        Ok(RemoveDirJob { dir: Arc::clone(self), path })
+        Ok(self.removal(path))
     }
 
-    /// What deletions that were interrupted have left.
+    /// Whether a directory of this name exists.
+    ///
+    /// # Errors
+    /// As the disk.
+    pub fn has_dir(&self, path: &str) -> Result<bool, DiskError> {
+        match self.disk.list(path) {
+            Err(error) if error.kind == DiskErrorKind::NotFound => Ok(false),
+            listed => listed.map(|_| true),
+        }
+    }
+
+    /// The job that removes a directory with the name of a deleted partition or of a copy.
+    #[must_use]
+    pub fn removal(self: &Arc<Self>, path: String) -> RemoveDirJob {
+        RemoveDirJob { dir: Arc::clone(self), path }
+    }
+
+    /// Makes the directory of a deleted partition that of a partition of another topic. Can be repeated after a crash. Waits for the
+    /// device.
+    ///
+    /// # Errors
+    /// As the disk.
+    pub fn restore_partition(
+        &self,
+        path: &str,
+        (name, topic): (&PartitionName, TopicId),
+        point: Option<FlushPoint>,
+    ) -> Result<(), DiskError> {
+        let identity = text::encode_partition_metadata(topic);
+        let restore = || {
+            self.take_over(PartitionKey { topic, partition: name.partition() }, point)?;
+            write_small(&*self.disk, &format!("{path}/{PARTITION_METADATA}"), identity.as_bytes())?;
+            self.disk.rename(path, &name.to_string())?;
+            self.disk.sync_dir("")
+        };
+        self.fence_on_error(restore())
+    }
+
+    /// Durably gives a partition the flush point that its files had elsewhere. Waits for the device.
+    ///
+    /// # Errors
+    /// As the disk.
+    pub fn take_over(&self, key: PartitionKey, point: Option<FlushPoint>) -> Result<(), DiskError> {
+        let lowered = self.points().lower(key, point.unwrap_or_default());
+        self.fence_on_error(lowered).map(drop)
+    }
+
+    /// The directories of deleted partitions, and the copies of moves that were interrupted.
     ///
     /// # Errors
     /// As the disk.
     pub fn deleted_partitions(self: &Arc<Self>) -> Result<Vec<RemoveDirJob>, DiskError> {
         let dirs = self.disk.list("")?.into_iter();
-        let deleted = dirs.filter(|entry| entry.is_dir && entry.name.ends_with(DELETED));
-        Ok(deleted.map(|entry| RemoveDirJob { dir: Arc::clone(self), path: entry.name }).collect())
+        let deleted = dirs
+            .filter(|entry| entry.is_dir && [DELETED, FUTURE].iter().any(|end| entry.name.ends_with(end)));
+        Ok(deleted.map(|entry| self.removal(entry.name)).collect())
     }
 
     /// Renames a directory without a known topic, for the operator to inspect (rule B11). Waits for the device.
@@ -72,14 +124,9 @@ impl LogDir {
     /// Renames a directory to the first free name of its kind. A directory of the same topic may still have the first
     /// one, because a deleted partition reappears when its creation is replayed.
     fn rename_free(&self, name: &str, topic: TopicId, ending: &str) -> Result<String, DiskError> {
-        let id = hex::encode(topic.0.0);
-        // A name that is too long loses the end of the topic's name: its number tells the partitions apart.
-        let (stem, partition) = name.split_at(name.rfind('-').unwrap_or(name.len()));
         let mut number = 0;
         loop {
-            let ending = format!("{partition}.{id}.{number}{ending}");
-            let kept = stem.floor_char_boundary(NAME_BYTES_MAX.saturating_sub(ending.len()));
-            let target = format!("{}{ending}", &stem[..kept]);
+            let target = marked_name(name, topic, &format!("{number}{ending}"));
             match self.disk.rename(name, &target) {
                 Err(error) if error.kind == DiskErrorKind::AlreadyExists && number < TRIES_MAX => number += 1,
                 result => return result.map(|()| target),
@@ -88,7 +135,27 @@ impl LogDir {
     }
 }
 
+/// The name of a partition's directory with the id of its topic and an ending.
+pub(crate) fn marked_name(name: &str, topic: TopicId, ending: &str) -> String {
+    // A name that is too long loses the end of the topic's name: its number tells the partitions apart.
+    let (stem, partition) = name.split_at(name.rfind('-').unwrap_or(name.len()));
+    let ending = format!("{partition}.{}.{ending}", hex::encode(topic.0.0));
+    format!("{}{ending}", &stem[..stem.floor_char_boundary(NAME_BYTES_MAX.saturating_sub(ending.len()))])
+}
+
 impl RemoveDirJob {
+    /// The name of the directory.
+    #[must_use]
+    pub fn path(&self) -> &str {
+        &self.path
+    }
+
+    /// The log directory that it is in.
+    #[must_use]
+    pub const fn dir(&self) -> &Arc<LogDir> {
+        &self.dir
+    }
+
     /// Removes the files and the directory, once its new name is durable. Waits for the device.
     ///
     /// # Errors

@@ -56,6 +56,11 @@ impl CompactState {
         self.swap.is_some()
     }
 
+    /// True while a compaction is under way.
+    pub(super) const fn is_running(&self) -> bool {
+        self.in_flight || self.is_swapping()
+    }
+
     /// The log is cut: a swap is brought to its end, anything before is forgotten.
     pub(super) fn settle(&mut self, end: EndOffset) -> Result<(), DiskError> {
         self.cleaned_to = self.cleaned_to.min(end.0);

@@ -30,6 +30,8 @@ pub enum LogDamage {
         /// Where it should.
         start: EndOffset,
     },
+    /// Its directory is gone, with its disk perhaps.
+    Missing,
     /// The scrubber has found batches damaged.
     Quarantined {
         /// Their first offset.
@@ -157,6 +159,7 @@ impl fmt::Display for LogDamage {
             Self::Beheaded { first, start } => {
                 write!(f, "log begins at offset {first} although it should begin at {start}")
             }
+            Self::Missing => f.write_str("its directory is in none of the log directories"),
             Self::Quarantined { start, end } => write!(f, "offsets {start} to {} are damaged", end - 1),
         }
     }

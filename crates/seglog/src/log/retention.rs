@@ -8,7 +8,6 @@ use super::{AppendError, Log, ReadError};
 use crate::aborted::AbortedFile;
 use crate::dir::{LogDir, PartitionKey};
 use crate::disk::{DiskError, DiskErrorKind};
-use crate::durable::remove_if_there;
 use crate::names::{FileKind, Stage};
 use crate::scan::ScanError;
 use crate::segment::path;
@@ -279,8 +278,21 @@ impl RemoveJob {
     /// # Errors
     /// As the disk. What stays is removed when the log is next opened.
     pub fn run(&self) -> Result<(), DiskError> {
-        let remove = || self.paths.iter().try_for_each(|path| remove_if_there(&**self.dir.disk(), path));
-        self.lease.hold_if_there(remove).map(|_| ())
+        self.dir.remove_files(&self.paths, &self.lease)
+    }
+
+    /// Leaves the segments to [`LogDir::purge_segments`], unless there is no delay.
+    ///
+    /// # Errors
+    /// As [`RemoveJob::run`].
+    pub fn run_after(mut self, delay: Span) -> Result<(), DiskError> {
+        // Snapshots are not renamed, so their names may be used again.
+        let is_kept = |path: &mut String| delay > Span::ZERO && path.ends_with(".deleted");
+        let kept: Vec<_> = self.paths.extract_if(.., is_kept).collect();
+        if !kept.is_empty() {
+            self.dir.retire(kept, self.lease.clone(), delay);
+        }
+        self.run()
     }
 }
 

@@ -5,6 +5,7 @@ use super::process::Process;
 use super::window::QUANTILES;
 use super::{State, client_metrics, groups, job_metrics};
 use base::Timestamp;
+use broker::Directory;
 use broker::{Census, CopyState, GroupCensus, LinkState, LocalPartition};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, text};
@@ -100,9 +101,34 @@ impl State {
             help,
             counters.scrubbed_since.load(Ordering::Relaxed) / 1000,
         )?;
-        let Some((free, total)) = self.shared.disk_space() else { return Ok(()) };
-        page.gauge("ottla_disk_free_bytes", "Free space of the file system with the data directory", free)?;
-        page.gauge("ottla_disk_total_bytes", "Size of the file system with the data directory", total)
+        let all = self.shared.directories.all();
+        let by_directory = |value: fn(&Directory) -> Option<u64>| {
+            all.iter().filter_map(move |directory| {
+                Some(([("directory", directory.path.clone())], value(directory)?))
+            })
+        };
+        page.gauges(
+            "ottla_log_dir_offline",
+            "Whether a log directory has failed",
+            by_directory(|dir| Some(dir.failure().is_some().into())),
+        )?;
+        page.gauges(
+            "ottla_log_dir_free_bytes",
+            "Free space of the file system with a log directory",
+            by_directory(|dir| Some(dir.room()?.free)),
+        )?;
+        page.gauges(
+            "ottla_log_dir_total_bytes",
+            "Size of the file system with a log directory",
+            by_directory(|dir| Some(dir.room()?.total)),
+        )?;
+        let Some(cluster::load::Room { free, total }) = all[0].room() else { return Ok(()) };
+        page.gauge(
+            "ottla_disk_free_bytes",
+            "Free space of the file system with the first log directory",
+            free,
+        )?;
+        page.gauge("ottla_disk_total_bytes", "Size of the file system with the first log directory", total)
     }
 
     fn connections(&self, page: &mut Page<'_>) -> fmt::Result {

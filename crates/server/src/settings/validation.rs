@@ -31,9 +31,10 @@ pub fn validate(sources: &Sources) -> Validation {
         Ok(merged) => merged,
         Err(error) => return Validation { warnings: Vec::new(), outcome: Err(error) },
     };
-    errors.extend(
-        data_dirs(&settings).iter().filter_map(|dir| Some(crate::check_data_dir(dir.as_ref()).err()?.0)),
-    );
+    // A further directory that cannot be read is offline, and does not keep the node from starting.
+    let is_checked = |(at, dir): &(usize, String)| *at == 0 || data_dir::is_readable(dir.as_ref());
+    let dirs = data_dirs(&settings).into_iter().enumerate().filter(is_checked);
+    errors.extend(dirs.filter_map(|(_, dir)| Some(crate::check_data_dir(dir.as_ref()).err()?.0)));
     let mut review = review(&settings, is_upgraded);
     errors.append(&mut review.errors);
     warnings.append(&mut review.warnings);

@@ -8,6 +8,7 @@ pub mod alter_client_quotas;
 pub mod alter_configs;
 pub mod alter_partition;
 pub mod alter_partition_reassignments;
+pub mod alter_replica_log_dirs;
 pub mod alter_sql_job;
 pub mod alter_user_scram_credentials;
 pub mod api_versions;
@@ -31,6 +32,7 @@ pub mod describe_client_quotas;
 pub mod describe_cluster;
 pub mod describe_configs;
 pub mod describe_delegation_token;
+pub mod describe_deleted_topics;
 pub mod describe_groups;
 pub mod describe_health;
 pub mod describe_log_dirs;
@@ -81,6 +83,7 @@ pub mod push_telemetry;
 pub(crate) mod records;
 pub mod remove_raft_voter;
 pub mod renew_delegation_token;
+pub mod restore_topic;
 #[cfg(feature = "testing")]
 mod sample;
 pub mod sasl_authenticate;
@@ -110,6 +113,8 @@ pub mod messages {
     pub use super::alter_partition::AlterPartitionResponse;
     pub use super::alter_partition_reassignments::AlterPartitionReassignmentsRequest;
     pub use super::alter_partition_reassignments::AlterPartitionReassignmentsResponse;
+    pub use super::alter_replica_log_dirs::AlterReplicaLogDirsRequest;
+    pub use super::alter_replica_log_dirs::AlterReplicaLogDirsResponse;
     pub use super::alter_sql_job::AlterSqlJobRequest;
     pub use super::alter_sql_job::AlterSqlJobResponse;
     pub use super::alter_user_scram_credentials::AlterUserScramCredentialsRequest;
@@ -154,6 +159,8 @@ pub mod messages {
     pub use super::describe_configs::DescribeConfigsResponse;
     pub use super::describe_delegation_token::DescribeDelegationTokenRequest;
     pub use super::describe_delegation_token::DescribeDelegationTokenResponse;
+    pub use super::describe_deleted_topics::DescribeDeletedTopicsRequest;
+    pub use super::describe_deleted_topics::DescribeDeletedTopicsResponse;
     pub use super::describe_groups::DescribeGroupsRequest;
     pub use super::describe_groups::DescribeGroupsResponse;
     pub use super::describe_health::DescribeHealthRequest;
@@ -248,6 +255,8 @@ pub mod messages {
     pub use super::remove_raft_voter::RemoveRaftVoterResponse;
     pub use super::renew_delegation_token::RenewDelegationTokenRequest;
     pub use super::renew_delegation_token::RenewDelegationTokenResponse;
+    pub use super::restore_topic::RestoreTopicRequest;
+    pub use super::restore_topic::RestoreTopicResponse;
     pub use super::sasl_authenticate::SaslAuthenticateRequest;
     pub use super::sasl_authenticate::SaslAuthenticateResponse;
     pub use super::sasl_handshake::SaslHandshakeRequest;
@@ -281,6 +290,7 @@ macro_rules! with_requests {
             alter_configs, AlterConfigsRequest, AlterConfigsResponse;
             alter_partition, AlterPartitionRequest, AlterPartitionResponse;
             alter_partition_reassignments, AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse;
+            alter_replica_log_dirs, AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse;
             alter_user_scram_credentials, AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse;
             api_versions, ApiVersionsRequest, ApiVersionsResponse;
             assign_replicas_to_dirs, AssignReplicasToDirsRequest, AssignReplicasToDirsResponse;
@@ -344,6 +354,7 @@ macro_rules! with_requests {
             write_txn_markers, WriteTxnMarkersRequest, WriteTxnMarkersResponse;
             alter_sql_job, AlterSqlJobRequest, AlterSqlJobResponse;
             copy_scram_users, CopyScramUsersRequest, CopyScramUsersResponse;
+            describe_deleted_topics, DescribeDeletedTopicsRequest, DescribeDeletedTopicsResponse;
             describe_health, DescribeHealthRequest, DescribeHealthResponse;
             describe_log_lines, DescribeLogLinesRequest, DescribeLogLinesResponse;
             describe_mirror_links, DescribeMirrorLinksRequest, DescribeMirrorLinksResponse;
@@ -358,6 +369,7 @@ macro_rules! with_requests {
             peer_quorum, PeerQuorumRequest, PeerQuorumResponse;
             peer_schemas, PeerSchemasRequest, PeerSchemasResponse;
             peer_snapshot, PeerSnapshotRequest, PeerSnapshotResponse;
+            restore_topic, RestoreTopicRequest, RestoreTopicResponse;
         }
     };
 }
@@ -375,6 +387,7 @@ macro_rules! with_kafka_requests {
             alter_configs, AlterConfigsRequest, AlterConfigsResponse;
             alter_partition, AlterPartitionRequest, AlterPartitionResponse;
             alter_partition_reassignments, AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse;
+            alter_replica_log_dirs, AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse;
             alter_user_scram_credentials, AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse;
             api_versions, ApiVersionsRequest, ApiVersionsResponse;
             assign_replicas_to_dirs, AssignReplicasToDirsRequest, AssignReplicasToDirsResponse;

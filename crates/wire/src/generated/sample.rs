@@ -434,6 +434,59 @@ mod alter_partition_reassignments {
     }
 }
 
+mod alter_replica_log_dirs {
+    use super::{Sample, Sampler};
+    use crate::alter_replica_log_dirs::*;
+    impl Sample for AlterReplicaLogDirsRequest {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            let flexible = v >= 2;
+            Self { dirs: s.array(|s| AlterReplicaLogDir::sample(s, v)), unknown_tags: s.tags(flexible, 0) }
+        }
+    }
+    impl Sample for AlterReplicaLogDir {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            let flexible = v >= 2;
+            Self {
+                path: s.string(),
+                topics: s.array(|s| AlterReplicaLogDirTopic::sample(s, v)),
+                unknown_tags: s.tags(flexible, 0),
+            }
+        }
+    }
+    impl Sample for AlterReplicaLogDirTopic {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            let flexible = v >= 2;
+            Self { name: s.string(), partitions: s.array(|s| s.i32()), unknown_tags: s.tags(flexible, 0) }
+        }
+    }
+    impl Sample for AlterReplicaLogDirsResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            let flexible = v >= 2;
+            Self {
+                throttle_time_ms: s.i32(),
+                results: s.array(|s| AlterReplicaLogDirTopicResult::sample(s, v)),
+                unknown_tags: s.tags(flexible, 0),
+            }
+        }
+    }
+    impl Sample for AlterReplicaLogDirTopicResult {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            let flexible = v >= 2;
+            Self {
+                topic_name: s.string(),
+                partitions: s.array(|s| AlterReplicaLogDirPartitionResult::sample(s, v)),
+                unknown_tags: s.tags(flexible, 0),
+            }
+        }
+    }
+    impl Sample for AlterReplicaLogDirPartitionResult {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            let flexible = v >= 2;
+            Self { partition_index: s.i32(), error_code: s.i16(), unknown_tags: s.tags(flexible, 0) }
+        }
+    }
+}
+
 mod alter_sql_job {
     use super::{Sample, Sampler};
     use crate::alter_sql_job::*;
@@ -1685,6 +1738,56 @@ mod describe_delegation_token {
         fn sample(s: &mut Sampler, v: i16) -> Self {
             let flexible = v >= 2;
             Self { principal_type: s.string(), principal_name: s.string(), unknown_tags: s.tags(flexible, 0) }
+        }
+    }
+}
+
+mod describe_deleted_topics {
+    use super::{Sample, Sampler};
+    use crate::describe_deleted_topics::*;
+    impl Sample for DescribeDeletedTopicsRequest {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { name: s.opt(true, |s| s.string()), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for DescribeDeletedTopicsResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                throttle_time_ms: s.i32(),
+                error_code: s.i16(),
+                topics: s.array(|s| RetainedTopic::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for RetainedTopic {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                name: s.string(),
+                topic_id: s.uuid(),
+                deleted_at_ms: s.i64(),
+                expires_at_ms: s.i64(),
+                implicit_factor: s.bool(),
+                configs: s.array(|s| RetainedConfig::sample(s, v)),
+                partitions: s.array(|s| RetainedPartition::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for RetainedConfig {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { name: s.string(), value: s.string(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for RetainedPartition {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                replicas: s.array(|s| s.i32()),
+                complete: s.array(|s| s.i32()),
+                leader_epoch: s.i32(),
+                end_offset: s.i64(),
+                unknown_tags: s.tags(true, 0),
+            }
         }
     }
 }
@@ -3988,6 +4091,50 @@ mod renew_delegation_token {
                 expiry_timestamp_ms: s.i64(),
                 throttle_time_ms: s.i32(),
                 unknown_tags: s.tags(flexible, 0),
+            }
+        }
+    }
+}
+
+mod restore_topic {
+    use super::{Sample, Sampler};
+    use crate::restore_topic::*;
+    impl Sample for RestoreTopicRequest {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                name: s.string(),
+                deleted_topic_id: s.uuid(),
+                implicit_factor: s.bool(),
+                configs: s.array(|s| RestoredConfig::sample(s, v)),
+                partitions: s.array(|s| RestoredPartition::sample(s, v)),
+                validate_only: s.bool(),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for RestoredConfig {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { name: s.string(), value: s.string(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for RestoredPartition {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                replicas: s.array(|s| s.i32()),
+                source: s.i32(),
+                leader_epoch: s.i32(),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for RestoreTopicResponse {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                throttle_time_ms: s.i32(),
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                topic_id: s.uuid(),
+                unknown_tags: s.tags(true, 0),
             }
         }
     }

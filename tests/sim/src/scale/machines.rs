@@ -379,6 +379,7 @@ impl Machine {
             fixed: self.settings.clone(),
             disk: Arc::new(self.disk.clone()),
             directory: "data".into(),
+            more_disks: Vec::new(),
             boot_id: format!("boot-{}", self.start),
             endpoints: vec![endpoint(CLIENTS), endpoint(PEERS)],
             reactors: 1,

@@ -281,7 +281,10 @@ fn measure_the_image(scale: Scale) -> u64 {
         let index = PartitionIndex(at % PER_TOPIC);
         if index.0 == 0 {
             let name = format!("topic-{}", at / PER_TOPIC).into();
-            image.replay(&Record::Topic { name, id, implicit_factor: false }, &mut Delta::default());
+            image.replay(
+                &Record::Topic { name, id, implicit_factor: false, restored_from: None },
+                &mut Delta::default(),
+            );
         }
         let replicas = (0..i32::from(FACTOR)).map(|next| BrokerId((at + next) % brokers)).collect();
         let state = PartitionState::new(replicas);

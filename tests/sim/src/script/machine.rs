@@ -198,6 +198,7 @@ fn boot(disk: &MemDisk, settings: &Overrides, now: Instant) -> Result<Booted, St
         fixed,
         disk: Arc::new(disk.clone()),
         directory: "data".into(),
+        more_disks: Vec::new(),
         boot_id: "boot".into(),
         endpoints: vec![endpoint],
         reactors: 2,

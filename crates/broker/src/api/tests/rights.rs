@@ -3,6 +3,7 @@
 mod creation;
 mod jobs;
 mod requests;
+mod storage;
 mod tokens;
 mod users;
 
@@ -122,6 +123,7 @@ AlterConfigs, AlterConfigs on Topic: resource 29
 AlterConfigs, AlterConfigs on Group: resource 30
 AlterConfigs, AlterConfigs on Cluster: resource 31
 AlterConfigs, Alter on Cluster: resource 31
+AlterReplicaLogDirs, Alter on Cluster: t 31
 DescribeLogDirs, Describe on Cluster: request 31
 CreatePartitions, Alter on Topic: topic 29
 CreateDelegationToken, CreateTokens on User: request 65
@@ -167,6 +169,8 @@ DescribeSqlJobs, Describe on Cluster: columns 0
 DescribeSqlJobs, Describe on Topic: nothing
 FindSqlKeys, Read on Topic: request 29
 DescribeHealth, Describe on Cluster: request 31
+DescribeDeletedTopics, Alter on Cluster: request 31
+RestoreTopic, Alter on Cluster: request 31
 ";
 
 #[test]

@@ -1,5 +1,6 @@
 //! Takes a partition's directory away: its name is free at once, its files are removed by another job.
 
+use crate::node::directories::{Deletion, Directories};
 use base::TopicId;
 use replica::Replica;
 use seglog::PartitionName;
@@ -12,10 +13,30 @@ use std::sync::Arc;
 pub struct Discard {
     pub(crate) name: PartitionName,
     pub(crate) topic: TopicId,
-    /// The partition itself, if it was open.
-    pub(crate) replica: Option<Arc<Replica>>,
-    /// The partition is to be opened anew from the files that there are.
-    pub(crate) keeps_files: bool,
+    pub(crate) files: Files,
+    pub(crate) fate: Fate,
+}
+
+/// Whose files are meant.
+#[derive(Clone, Debug)]
+pub(crate) enum Files {
+    /// Those of a partition that was open.
+    Of(Arc<Replica>),
+    /// Those in a log directory.
+    In(Arc<LogDir>),
+}
+
+/// What becomes of them.
+#[derive(Clone, Debug)]
+pub(crate) enum Fate {
+    /// The partition is to be opened anew from them.
+    Reopen,
+    /// They are removed at once.
+    Remove,
+    /// They stay until `file.delete.delay.ms` is over.
+    Trash(Arc<Deletion>),
+    /// They are renamed for the operator.
+    SetAside,
 }
 
 /// The result of a [`Discard`].
@@ -28,20 +49,28 @@ pub struct Discarded {
 
 impl Discard {
     /// Frees the name. Waits until no other job is at work in the directory.
-    pub(crate) fn run(self, dir: &Arc<LogDir>) -> Discarded {
-        if let Some(replica) = &self.replica {
-            replica.abandon();
-        }
-        let outcome = if self.keeps_files { Ok(None) } else { self.delete(dir) };
+    pub(crate) fn run(self, directories: &Directories) -> Discarded {
+        let (dir, end) = match &self.files {
+            Files::Of(replica) => {
+                replica.abandon();
+                (replica.dir(), Some(replica.extent().1))
+            }
+            Files::In(dir) => (dir.clone(), None),
+        };
+        let place = (&dir, &self.name, self.topic);
+        let outcome = match &self.fate {
+            Fate::Reopen => Ok(None),
+            Fate::Remove => directories.take_away(place, None, end),
+            Fate::Trash(deletion) => directories.take_away(place, Some(deletion), end),
+            Fate::SetAside => dir.set_aside(&self.name.to_string(), self.topic).map(|()| None),
+        };
+        let outcome = outcome.or_else(|error| {
+            directories.fail_on(&dir, &error);
+            let is_offline = dir.fenced().is_some() && !directories.is_first(&dir);
+            // The directory may have been listed just before an earlier job renamed it.
+            if is_offline || error.kind == DiskErrorKind::NotFound { Ok(None) } else { Err(error) }
+        });
         Discarded { discard: self, outcome }
-    }
-
-    fn delete(&self, dir: &Arc<LogDir>) -> Result<Option<RemoveDirJob>, DiskError> {
-        match dir.delete_partition(&self.name, self.topic) {
-            // The directory was listed just before an earlier job renamed it.
-            Err(error) if error.kind == DiskErrorKind::NotFound => Ok(None),
-            deleted => deleted.map(Some),
-        }
     }
 }
 
@@ -57,9 +86,14 @@ mod tests {
         let dir = LogDir::open(Arc::new(disk.clone()), "boot").unwrap();
         disk.create_dir("t-0").unwrap();
         let name = PartitionName::new("t", PartitionIndex(0)).unwrap();
-        let discard =
-            Discard { name, topic: TopicId(base::Uuid([7; 16])), replica: None, keeps_files: false };
-        let outcome = |discard: &Discard| discard.clone().run(&dir).outcome;
+        let discard = Discard {
+            name,
+            topic: TopicId(base::Uuid([7; 16])),
+            files: Files::In(dir.clone()),
+            fate: Fate::Remove,
+        };
+        let directories = Directories::of_one(dir);
+        let outcome = |discard: &Discard| discard.clone().run(&directories).outcome;
         assert!(matches!(outcome(&discard), Ok(Some(_))));
         assert!(matches!(outcome(&discard), Ok(None)));
     }

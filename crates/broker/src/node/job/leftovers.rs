@@ -1,5 +1,6 @@
 //! Finds the directories of partitions that are not open here: what deletions and moves left behind while the node was down.
 
+use crate::node::directories::Directories;
 use crate::node::view::Replicas;
 use base::TopicId;
 use cluster::Image;
@@ -8,7 +9,7 @@ use seglog::disk::DiskError;
 use seglog::{Log, PartitionName};
 use std::sync::Arc;
 
-/// A search of the data directory.
+/// A search of the log directories.
 #[derive(Debug)]
 pub struct FindLeftovers {
     /// The partitions that are open, which are not looked at.
@@ -17,28 +18,40 @@ pub struct FindLeftovers {
 }
 
 /// What was found.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Leftovers {
-    /// Removals that were interrupted.
+    /// Directories of deleted partitions, and copies of interrupted moves.
     pub(crate) removals: Vec<RemoveDirJob>,
     /// Other directories, and the topic that each says it belongs to.
-    pub(crate) directories: Vec<(PartitionName, Option<TopicId>)>,
+    pub(crate) directories: Vec<(Arc<LogDir>, PartitionName, Option<TopicId>)>,
 }
 
 impl FindLeftovers {
-    pub(crate) fn run(&self, dir: &Arc<LogDir>) -> Result<Leftovers, DiskError> {
-        let removals = dir.deleted_partitions()?;
-        let unknown = dir.partitions()?.into_iter().filter(|name| !self.is_open(name));
-        let directories = unknown.map(|name| {
-            // If it cannot be read, opening the partition will report why.
-            let topic = Log::topic_of(dir, &name).ok().flatten();
-            (name, topic)
-        });
-        Ok(Leftovers { removals, directories: directories.collect() })
+    pub(crate) fn run(&self, directories: &Directories) -> Result<Leftovers, DiskError> {
+        let mut found = Leftovers::default();
+        for dir in directories.online() {
+            match self.search(dir, &mut found).inspect_err(|error| directories.fail_on(dir, error)) {
+                Err(_) if dir.fenced().is_some() && !directories.is_first(dir) => {}
+                searched => searched?,
+            }
+        }
+        Ok(found)
     }
 
-    fn is_open(&self, name: &PartitionName) -> bool {
-        let topic = self.image.topic(name.topic());
-        topic.is_some_and(|topic| self.open.contains_key(&(topic.id, name.partition())))
+    fn search(&self, dir: &Arc<LogDir>, found: &mut Leftovers) -> Result<(), DiskError> {
+        found.removals.extend(dir.deleted_partitions()?);
+        for name in dir.partitions()?.into_iter().filter(|name| !self.is_open(dir, name)) {
+            // If it cannot be read, opening the partition will report why.
+            let topic = Log::topic_of(dir, &name).ok().flatten();
+            found.directories.push((dir.clone(), name, topic));
+        }
+        Ok(())
+    }
+
+    /// True if an open partition uses the directory of that name.
+    pub(crate) fn is_open(&self, dir: &Arc<LogDir>, name: &PartitionName) -> bool {
+        let replica =
+            self.image.topic(name.topic()).and_then(|topic| self.open.get(&(topic.id, name.partition())));
+        replica.is_some_and(|replica| Arc::ptr_eq(&replica.dir(), dir))
     }
 }

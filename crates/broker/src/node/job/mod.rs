@@ -5,16 +5,21 @@ mod discard;
 mod leftovers;
 mod load;
 mod open;
+mod purge;
+mod relocate;
 mod retention;
 mod scrub;
+mod survey;
 mod upkeep;
 
-pub(crate) use discard::{Discard, Discarded};
+pub(crate) use discard::{Discard, Discarded, Fate, Files};
 pub(crate) use leftovers::{FindLeftovers, Leftovers};
 pub(crate) use load::{Load, Loaded};
-pub(crate) use open::{OpenPartitions, OpenedPartitions, Wanted};
+pub(crate) use open::{Deletions, OpenPartitions, OpenedPartitions, Wanted};
+pub(crate) use relocate::{Relocated, Relocation};
 pub(crate) use retention::{ApplyRetention, Retained};
 pub(crate) use scrub::{Pass, Scrub, Scrubbed};
+pub(crate) use survey::{Survey, Surveyed};
 pub(crate) use upkeep::{Upkeep, UpkeepDone};
 
 use super::effects::Effects;
@@ -249,7 +254,7 @@ impl Job {
     #[must_use]
     pub const fn lane(&self) -> Lane {
         match self {
-            Self::Partition(replica::Job::Flush) => Lane::Flush,
+            Self::Partition(replica::Job::Flush(_)) => Lane::Flush,
             Self::PersistRaft { .. } => Lane::Metadata,
             Self::LoadShard(_)
             | Self::Trim(_)
@@ -306,10 +311,10 @@ impl Job {
                 let outcome = replica.truncate(epoch, truncation, now);
                 JobDone::Truncated { replica, outcome }
             }
-            Self::Open(partitions) => JobDone::PartitionsOpened(partitions.run(shared.data_dir.log_dir())),
-            Self::Discard(discard) => JobDone::Discarded(discard.run(shared.data_dir.log_dir())),
+            Self::Open(partitions) => JobDone::PartitionsOpened(partitions.run(shared)),
+            Self::Discard(discard) => JobDone::Discarded(discard.run(&shared.directories)),
             Self::Remove(removal) => JobDone::Removed { outcome: removal.run(), removal },
-            Self::FindLeftovers(find) => JobDone::LeftoversFound(find.run(shared.data_dir.log_dir())),
+            Self::FindLeftovers(find) => JobDone::LeftoversFound(find.run(&shared.directories)),
             Self::ApplyRetention(retention) => JobDone::Retained(retention.run()),
             Self::Upkeep(upkeep) => JobDone::Upkeep(Box::new(upkeep.run(shared))),
         }

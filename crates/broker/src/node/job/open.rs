@@ -1,13 +1,18 @@
 //! Opens partitions: recovers their logs and makes what was recovered durable, all of it at once.
 
+use crate::node::directories::{Deletion, Directories, Found, Placer};
 use crate::node::effects::{Level, LogLine};
-use base::{Now, PartitionIndex, TopicId, hit};
+use crate::node::shared::Shared;
+use base::{Now, PartitionIndex, TopicId, Uuid, hit};
 use cluster::Image;
 use replica::Opening;
 use seglog::dir::{LogDir, RemoveDirJob};
-use seglog::{Log, OpenLogError, PartitionName, Unsettled};
-use std::collections::BTreeSet;
+use seglog::{Log, LogDamage, OpenLogError, PartitionName, Unsettled};
+use std::collections::BTreeMap;
 use std::sync::Arc;
+
+/// Topics that are known to be deleted, each with its deletion if the files stay for a while.
+pub(crate) type Deletions = BTreeMap<TopicId, Option<Arc<Deletion>>>;
 
 /// Partitions to open.
 #[derive(Debug)]
@@ -15,20 +20,26 @@ pub struct OpenPartitions {
     /// The number of the job.
     pub(crate) number: u64,
     pub(crate) partitions: Vec<Wanted>,
-    /// Topics that are known to be deleted.
-    pub(crate) removed: BTreeSet<TopicId>,
+    pub(crate) removed: Deletions,
     /// The metadata, unless they are from before the last start: a topic that they lack does not exist.
     pub(crate) current: Option<Image>,
+    /// The ids of the log directories that take new replicas.
+    pub(crate) allowed: Vec<Uuid>,
     pub(crate) now: Now,
 }
 
 /// A partition to open.
 #[derive(Clone, Debug)]
 pub(crate) struct Wanted {
+    /// The job finds its directory, and with that its high watermark.
     pub(crate) opening: Opening,
     /// Other brokers hold all that is committed and this one does not count as one of them: if its files are damaged it
     /// may begin with none.
     pub(crate) is_replaceable: bool,
+    /// The deleted topic whose files it begins with, if the node has them.
+    pub(crate) restored_from: Option<TopicId>,
+    /// It is restored, and counts as having the records: it must not begin without files.
+    pub(crate) needs_files: bool,
 }
 
 /// The result of [`OpenPartitions`].
@@ -43,92 +54,169 @@ pub struct OpenedPartitions {
     pub(crate) lines: Vec<LogLine>,
 }
 
+/// A job while it runs.
+struct Opener<'a> {
+    job: &'a OpenPartitions,
+    directories: &'a Directories,
+    placer: Placer<'a>,
+    opened: OpenedPartitions,
+}
+
 impl OpenPartitions {
-    /// Opens them. Waits for the device.
-    pub(crate) fn run(self, dir: &Arc<LogDir>) -> OpenedPartitions {
-        let (replaced, removals, lines) = (Vec::new(), Vec::new(), Vec::new());
-        let mut opened =
-            OpenedPartitions { number: self.number, logs: Vec::new(), replaced, removals, lines };
-        let (mut openings, mut logs) = (Vec::new(), Vec::new());
+    /// Opens them. Waits for the devices.
+    pub(crate) fn run(self, shared: &Shared) -> OpenedPartitions {
+        let (directories, (logs, replaced, removals, lines)) = (&shared.directories, Default::default());
+        let opened = OpenedPartitions { number: self.number, logs, replaced, removals, lines };
+        let mut opener =
+            Opener { job: &self, directories, placer: directories.placer(&self.allowed), opened };
+        let mut located = Vec::new();
         for wanted in &self.partitions {
-            let opening = wanted.opening.clone();
+            let Opening { name, index, .. } = &wanted.opening;
+            let name = PartitionName::new(name, *index).ok_or(OpenLogError::Fenced);
+            match name.and_then(|name| Ok((opener.locate(wanted, &name)?, name))) {
+                Ok((dir, name)) => {
+                    let high_watermark = shared.data_dir.high_watermark(dir, &name);
+                    located.push((
+                        wanted,
+                        name,
+                        Opening { dir: dir.clone(), high_watermark, ..wanted.opening.clone() },
+                    ));
+                }
+                Err(error) => opener.opened.logs.push((wanted.opening.clone(), Err(error))),
+            }
+        }
+        if let Err(error) = directories.save_catalog() {
+            opener
+                .opened
+                .logs
+                .extend(located.drain(..).map(|(.., opening)| (opening, Err(error.clone().into()))));
+        }
+        while let Some(dir) = located.first().map(|(.., opening)| opening.dir.clone()) {
+            opener.open_in(&dir, located.extract_if(.., |(.., opening)| Arc::ptr_eq(&opening.dir, &dir)));
+        }
+        opener.opened
+    }
+}
+
+impl<'a> Opener<'a> {
+    /// The log directory of a partition.
+    fn locate(&mut self, wanted: &Wanted, name: &PartitionName) -> Result<&'a Arc<LogDir>, OpenLogError> {
+        let (directories, key) = (self.directories, (wanted.opening.topic, wanted.opening.index));
+        if let Some(deleted) = wanted.restored_from {
+            directories.restore(deleted, (name, key.0), |dir| self.make_way(dir, name, deleted))?;
+        } else if !directories.has_catalog() {
+            return Ok(directories.first());
+        }
+        let dir = match directories.find(key, name)? {
+            Found::In(dir) => dir,
+            Found::Expected(_) | Found::New if wanted.needs_files => {
+                return Err(OpenLogError::Damaged(LogDamage::Missing));
+            }
+            Found::Lost(_) if !wanted.is_replaceable => {
+                return Err(OpenLogError::Damaged(LogDamage::Missing));
+            }
+            Found::Expected(dir) | Found::Lost(Some(dir)) => dir,
+            Found::Lost(None) | Found::New => self.placer.place(key),
+        };
+        directories.assign(key, dir);
+        Ok(dir)
+    }
+
+    /// Frees the name for the files of a deleted partition.
+    fn make_way(
+        &mut self,
+        dir: &Arc<LogDir>,
+        name: &PartitionName,
+        deleted: TopicId,
+    ) -> Result<(), OpenLogError> {
+        match Log::topic_of(dir, name)? {
+            Some(found) if !self.free(dir, name, found) => Err(OpenLogError::WrongTopic { found }),
+            None if dir.has_dir(&name.to_string())? => Ok(dir.set_aside(&name.to_string(), deleted)?),
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    fn open_in<'w>(
+        &mut self,
+        dir: &Arc<LogDir>,
+        partitions: impl Iterator<Item = (&'w Wanted, PartitionName, Opening)>,
+    ) {
+        let (mut openings, mut logs) = (Vec::new(), Vec::new());
+        for (wanted, name, opening) in partitions {
             // A new partition has files that are not flushed. If this fails, so does opening the next one.
             let _fenced = dir.flush_if_files_run_out();
-            match self.recover(wanted, dir, &mut opened) {
+            match self.recover(&opening, &name, wanted.is_replaceable) {
                 Ok(log) => {
                     openings.push(opening);
                     logs.push(log);
                 }
-                Err(error) => opened.logs.push((opening, Err(error))),
+                Err(error) => {
+                    if let OpenLogError::Disk(error) = &error {
+                        self.directories.fail_on(dir, error);
+                    }
+                    self.opened.logs.push((opening, Err(error)));
+                }
             }
         }
         let settled = openings.into_iter().zip(dir.settle(logs));
-        opened.logs.extend(settled.map(|(opening, log)| {
-            let log = log.and_then(|log| opening.cut(log, self.now));
+        self.opened.logs.extend(settled.map(|(opening, log)| {
+            let log = log.and_then(|log| opening.cut(log, self.job.now));
             (opening, log)
         }));
-        opened
     }
 
     /// Recovers a partition's log. A directory of another topic with the same name is moved if that is safe.
     fn recover(
-        &self,
-        wanted: &Wanted,
-        dir: &Arc<LogDir>,
-        opened: &mut OpenedPartitions,
+        &mut self,
+        opening: &Opening,
+        name: &PartitionName,
+        is_replaceable: bool,
     ) -> Result<Unsettled, OpenLogError> {
-        let opening = &wanted.opening;
-        let recovered = opening.recover(self.now);
-        let Some(name) = PartitionName::new(&opening.name, opening.index) else { return recovered };
+        let recovered = opening.recover(self.job.now);
         let is_free = match &recovered {
-            Err(OpenLogError::WrongTopic { found }) => self.free(&name, *found, dir, opened),
-            Err(OpenLogError::Damaged(damage)) if wanted.is_replaceable => {
+            Err(OpenLogError::WrongTopic { found }) => self.free(&opening.dir, name, *found),
+            Err(OpenLogError::Damaged(damage)) if is_replaceable => {
                 hit!(damaged_replica_replaced);
                 let text = format!(
                     "Replica {name} is damaged and is copied again from the replicas in sync: {damage}"
                 );
-                opened.lines.push(LogLine { level: Level::Warn, text });
-                opened.replaced.push((opening.topic, opening.index));
-                discard(&name, opening.topic, dir, opened)
+                self.opened.lines.push(LogLine { level: Level::Warn, text });
+                self.opened.replaced.push((opening.topic, opening.index));
+                self.discard((&opening.dir, name, opening.topic), None)
             }
             Ok(_) | Err(_) => false,
         };
-        if is_free { opening.recover(self.now) } else { recovered }
+        if is_free { opening.recover(self.job.now) } else { recovered }
     }
 
     /// Frees the name of a partition that the directory of another topic uses. That directory is deleted only if its
     /// topic is known to be deleted (rule B11). A node that was down for long may get a snapshot instead of the
     /// deletion, and a snapshot does not name deleted topics; the directory is then set aside for the operator. False
     /// if the name is still in use.
-    fn free(
-        &self,
-        name: &PartitionName,
-        found: TopicId,
-        dir: &Arc<LogDir>,
-        opened: &mut OpenedPartitions,
-    ) -> bool {
-        if self.removed.contains(&found) {
+    fn free(&mut self, dir: &Arc<LogDir>, name: &PartitionName, found: TopicId) -> bool {
+        if let Some(deletion) = self.job.removed.get(&found) {
             hit!(deleted_directory_moved);
-            return discard(name, found, dir, opened);
+            return self.discard((dir, name, found), deletion.as_deref());
         }
-        if self.current.as_ref().is_none_or(|image| image.topic_by_id(found).is_some()) {
+        if self.job.current.as_ref().is_none_or(|image| image.topic_by_id(found).is_some()) {
             return false;
         }
         hit!(unknown_directory_moved);
         let text =
             format!("The directory {name} belongs to topic {found}, which does not exist: it is set aside");
-        opened.lines.push(LogLine { level: Level::Warn, text });
+        self.opened.lines.push(LogLine { level: Level::Warn, text });
         dir.set_aside(&name.to_string(), found).is_ok()
     }
-}
 
-/// Gives a directory the name of a deleted one. False if that cannot be done now.
-fn discard(name: &PartitionName, topic: TopicId, dir: &Arc<LogDir>, opened: &mut OpenedPartitions) -> bool {
-    match dir.delete_partition(name, topic) {
-        Ok(removal) => {
-            opened.removals.push(removal);
-            true
-        }
-        Err(_) => false,
+    /// Gives a directory the name of a deleted one. False if that cannot be done now.
+    fn discard(
+        &mut self,
+        place: (&Arc<LogDir>, &PartitionName, TopicId),
+        deletion: Option<&Deletion>,
+    ) -> bool {
+        self.directories
+            .take_away(place, deletion, None)
+            .map(|removal| self.opened.removals.extend(removal))
+            .is_ok()
     }
 }

@@ -1,7 +1,11 @@
 //! The periodic jobs of the storage owner, which run in the background lane.
 
+use super::relocate::{Relocated, Relocation};
 use super::scrub::{Pass, Scrub, Scrubbed};
+use super::survey::{Survey, Surveyed};
+use crate::node::effects::LogLine;
 use crate::node::shared::Shared;
+use base::Now;
 
 /// What to do.
 #[derive(Debug)]
@@ -10,6 +14,12 @@ pub enum Upkeep {
     ResumeScrub,
     /// Check some batches.
     Scrub(Scrub),
+    /// Remove deleted files whose time has come.
+    Purge(Now),
+    /// Look at the log directories.
+    Survey(Survey),
+    /// Copy about so many bytes of a replica to another log directory.
+    Relocate(Relocation, u64, Now),
 }
 
 /// The result of an [`Upkeep`].
@@ -19,13 +29,25 @@ pub enum UpkeepDone {
     ScrubResumed(Option<Pass>),
     /// Of [`Upkeep::Scrub`].
     Scrubbed(Scrubbed),
+    /// Of [`Upkeep::Purge`].
+    Purged(Vec<LogLine>),
+    /// Of [`Upkeep::Survey`].
+    Surveyed(Surveyed),
+    /// Of [`Upkeep::Relocate`].
+    Relocated(Relocated),
 }
 
 impl Upkeep {
     pub(crate) fn run(self, shared: &Shared) -> UpkeepDone {
+        let directories = &shared.directories;
         match self {
-            Self::ResumeScrub => UpkeepDone::ScrubResumed(Pass::load(&*shared.disk)),
-            Self::Scrub(scrub) => UpkeepDone::Scrubbed(scrub.run(&*shared.disk)),
+            Self::ResumeScrub => UpkeepDone::ScrubResumed(Pass::load(&**directories.first().disk())),
+            Self::Scrub(scrub) => UpkeepDone::Scrubbed(scrub.run(&**directories.first().disk())),
+            Self::Purge(now) => UpkeepDone::Purged(super::purge::run(directories, now)),
+            Self::Survey(survey) => UpkeepDone::Surveyed(survey.run(directories)),
+            Self::Relocate(relocation, bytes, now) => {
+                UpkeepDone::Relocated(relocation.step(directories, (bytes, now)))
+            }
         }
     }
 }

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use cluster::config::{Layers, NodeConfig, Overrides, ThrottleRates};
 use cluster::controller::{Command, Controller, Heartbeat, NewTopic, Reply, TopicRef, VolatileState};
 use cluster::{Delta, Endpoint, Image, PartitionState};
-use replica::{DataDir, Opening, Replica};
+use replica::{Opening, Replica};
 use seglog::dir::LogDir;
 use seglog::disk::MemDisk;
 use seglog::{PartitionName, Unsettled};
@@ -138,7 +138,7 @@ impl World {
             encryption: Arc::new(auth::NoEncryption),
         });
         let dir = LogDir::open(Arc::new(disk.clone()), &format!("boot-{}", disk.operations())).unwrap();
-        let shared = Arc::new(Shared::new(Arc::new(disk.clone()), DataDir::new(dir), &quotas, Rng::new(1)));
+        let shared = Arc::new(Shared::new(crate::Directories::of_one(dir), &quotas, Rng::new(1)));
         let image = Arc::new(self.image.clone());
         let view = Arc::new(View {
             node: settings.clone(),
@@ -302,8 +302,15 @@ impl World {
     pub(super) fn fence(&mut self, at: usize, wants_fence: bool) {
         let epoch = self.image.broker(id(at)).unwrap().epoch;
         let replayed = self.image.index;
-        let beat =
-            Heartbeat { broker: id(at), epoch, replayed, wants_fence, settings: None, unverified: None };
+        let beat = Heartbeat {
+            broker: id(at),
+            epoch,
+            replayed,
+            wants_fence,
+            settings: None,
+            unverified: None,
+            load: None,
+        };
         self.control(Command::Heartbeat(beat));
         self.rest();
     }
@@ -428,7 +435,7 @@ impl World {
         let broker = &mut self.brokers[at];
         for job in fx.jobs {
             let (is_flush, is_cut) =
-                (matches!(job, Job::Partition(replica::Job::Flush)), matches!(job, Job::Truncate { .. }));
+                (matches!(job, Job::Partition(replica::Job::Flush(_))), matches!(job, Job::Truncate { .. }));
             if (broker.holds_flushes && is_flush) || (broker.holds_cuts && is_cut) {
                 broker.held.push((owner, job));
             } else {

@@ -13,6 +13,9 @@ use wire::{ErrorCode, Records, Str};
 /// How much longer than its own wait a fetch may take.
 const GRACE: Span = Span::from_secs(30);
 
+/// A leader with a damaged batch is replaced within seconds if there is a healthy replica. After this many fetches there is none.
+const DAMAGED_AFTER_FAILURES: u32 = 10;
+
 impl Consumer {
     pub(super) fn fetch(&mut self, now: Now) {
         let mut brokers: BTreeMap<i32, BTreeMap<TopicPartition, Asked>> = BTreeMap::new();
@@ -174,6 +177,15 @@ impl Consumer {
         let code = code_of(data.error_code);
         if code == ErrorCode::OffsetOutOfRange {
             return self.settle_out_of_range(now, partition);
+        }
+        if code == ErrorCode::CorruptMessage
+            && let Some(state) =
+                self.partitions.get(partition).filter(|state| state.failures >= DAMAGED_AFTER_FAILURES)
+            && let Position::At(offset) = state.position
+        {
+            let reason =
+                "the broker refuses it (CORRUPT_MESSAGE), and no other replica has taken over".to_owned();
+            return self.fail(now, partition, ConsumeError::Corrupt { offset, reason });
         }
         if code != ErrorCode::None {
             if code.is_retriable() {

@@ -52,7 +52,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("broker.session.timeout.ms", Kind::Int, Some("9000"), Valid::Any, Update::ReadOnly, None, Effect::Used("The time without a heartbeat after which a broker is fenced and its partitions fail over. If its process is known to have exited, failover is immediate.")),
     row("controlled.shutdown.enable", Kind::Boolean, Some("true"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("controller.socket.timeout.ms", Kind::Int, Some("30000"), Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("cordoned.log.dirs", Kind::List, Some(""), Valid::Any, Update::PerBroker, None, Effect::Used("If not empty (* for all), the broker gets no new replicas. Existing replicas stay.")),
+    row("cordoned.log.dirs", Kind::List, Some(""), Valid::Any, Update::PerBroker, None, Effect::Used("The log directories that get no new replicas, or * for all. If these are all, or the broker has only one, the broker gets none. Existing replicas stay.")),
     row("create.topic.policy.class.name", Kind::Class, None, Valid::Any, Update::ReadOnly, None, Effect::None),
     row("default.replication.factor", Kind::Int, Some("1"), Valid::Any, Update::ReadOnly, None, Effect::Used("The target replication factor of a topic that is created without one; lower while the cluster has fewer brokers.")),
     row("delete.topic.enable", Kind::Boolean, Some("true"), Valid::Any, Update::ReadOnly, None, Effect::Used("Whether topics may be deleted.")),

@@ -1,17 +1,25 @@
 //! The data directory and the upkeep of the logs in it, and the defaults of topic keys.
 
-use crate::config::Layers;
+use crate::config::cordon::{check_cordon, is_same_dir};
 use crate::config::getter::{Getter, wrong};
 use crate::config::key::{ConfigError, ConfigKey, Effect, Kind, Update, Valid, items, row};
+use crate::config::{CORDON_KEY, Layers};
 use alloc::borrow::Cow;
+use alloc::format;
 use alloc::string::{String, ToString};
+use alloc::vec::Vec;
 use base::Span;
+
+/// The `ottla.version` from which a node uses several log directories, and topics can be restored.
+pub const STORAGE_LEVEL: i16 = 7;
 
 /// The settings of the logs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogConfig {
-    /// The data directory.
+    /// The first log directory, which also has the metadata.
     pub dir: String,
+    /// The others.
+    pub more_dirs: Vec<String>,
     /// How often segments are deleted by age and size.
     pub retention_check_interval: Span,
 }
@@ -27,6 +35,8 @@ pub struct LogUpkeep {
     pub scrub_rate: u64,
     /// The least time from the start of one of its passes to the next.
     pub scrub_interval: Span,
+    /// The bytes that are copied between log directories in a second.
+    pub move_rate: u64,
 }
 
 impl LogUpkeep {
@@ -39,17 +49,37 @@ impl LogUpkeep {
             producer_id_expiration: get.checked_span("producer.id.expiration.ms"),
             scrub_rate: get.checked_count("ottla.scrub.bytes.per.second"),
             scrub_interval: get.checked_span("ottla.scrub.interval.ms"),
+            move_rate: get.checked_count("replica.alter.log.dirs.io.max.bytes.per.second"),
         }
     }
 }
 
 impl LogConfig {
     pub(super) fn resolve(get: &Getter<'_>) -> Result<Self, ConfigError> {
-        Self::with_dir(get, dir(get)?)
+        let text = dirs(get);
+        let mut all: Vec<String> = Vec::new();
+        for dir in items(&text) {
+            if all.iter().any(|known| is_same_dir(known, dir)) {
+                return Err(wrong("log.dirs", &text, &format!("{dir} is listed twice")));
+            }
+            all.push(dir.to_string());
+        }
+        if all.is_empty() {
+            return Err(wrong("log.dirs", &text, "expected at least one directory"));
+        }
+        check_cordon(&get.text(CORDON_KEY), &text)?;
+        let first = Self::with_dir(get, all.remove(0))?;
+        Ok(Self { more_dirs: all, ..first })
     }
 
     pub(super) fn with_dir(get: &Getter<'_>, dir: String) -> Result<Self, ConfigError> {
-        Ok(Self { dir, retention_check_interval: get.span("log.retention.check.interval.ms")? })
+        let retention_check_interval = get.span("log.retention.check.interval.ms")?;
+        Ok(Self { dir, more_dirs: Vec::new(), retention_check_interval })
+    }
+
+    /// All log directories, as the settings spell them.
+    pub fn dirs(&self) -> impl Iterator<Item = &String> {
+        core::iter::once(&self.dir).chain(&self.more_dirs)
     }
 }
 
@@ -57,20 +87,6 @@ pub(in crate::config) fn dirs<'a>(get: &Getter<'a>) -> Cow<'a, str> {
     match get.text("log.dirs") {
         dirs if dirs.is_empty() => get.text("log.dir"),
         dirs => dirs,
-    }
-}
-
-/// The one directory of `log.dirs`, else of `log.dir`.
-fn dir(get: &Getter<'_>) -> Result<String, ConfigError> {
-    let text = dirs(get);
-    let mut dirs = items(&text);
-    match (dirs.next(), dirs.next()) {
-        (Some(dir), None) => Ok(dir.to_string()),
-        _ => Err(wrong(
-            "log.dirs",
-            &text,
-            "expected exactly one directory; combine several disks with RAID or LVM",
-        )),
     }
 }
 
@@ -95,7 +111,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("log.cleanup.policy", Kind::List, Some("delete"), Valid::OneOf(&["compact", "delete"]), Update::Dynamic, None, Effect::Used("The default retention policy for old segments: delete, compact or both.")),
     row("log.dir", Kind::List, Some("/tmp/kafka-logs"), Valid::Any, Update::ReadOnly, None, Effect::Used("Used when log.dirs is not set.")),
     row("log.dir.failure.timeout.ms", Kind::Long, Some("30000"), Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("log.dirs", Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::Used("The data directory. A node has exactly one; a list of several is rejected.")),
+    row("log.dirs", Kind::List, None, Valid::Any, Update::ReadOnly, None, Effect::Used("The data directories, one for each disk. The first also has the metadata.")),
     row("log.flush.interval.messages", Kind::Long, Some("9223372036854775807"), Valid::AtLeast(1), Update::Dynamic, None, Effect::Used("The default for flush.messages: 1 means flushed, the maximum value means replicated.")),
     row("log.flush.interval.ms", Kind::Long, None, Valid::Any, Update::Dynamic, None, Effect::None),
     row("log.flush.offset.checkpoint.interval.ms", Kind::Int, Some("60000"), Valid::Any, Update::ReadOnly, None, Effect::None),
@@ -117,7 +133,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("log.roll.jitter.ms", Kind::Long, None, Valid::Any, Update::Dynamic, None, Effect::Used("The maximum random jitter that is subtracted from the segment roll time.")),
     row("log.roll.ms", Kind::Long, None, Valid::AtLeast(1), Update::Dynamic, None, Effect::Used("The age at which a new segment is rolled; overrides log.roll.hours.")),
     row("log.segment.bytes", Kind::Int, Some("1073741824"), Valid::AtLeast(1048576), Update::Dynamic, None, Effect::Used("The size at which a new segment is rolled.")),
-    row("log.segment.delete.delay.ms", Kind::Long, Some("60000"), Valid::AtLeast(0), Update::Dynamic, None, Effect::None),
+    row("log.segment.delete.delay.ms", Kind::Long, Some("60000"), Valid::AtLeast(0), Update::Dynamic, None, Effect::Used("The default for file.delete.delay.ms.")),
     row("max.decompressed.message.bytes", Kind::Int, Some("2147483639"), Valid::AtLeast(1), Update::Dynamic, None, Effect::Used("The maximum size of a batch when the broker has to decompress it.")),
     row("message.max.bytes", Kind::Int, Some("1048588"), Valid::AtLeast(0), Update::Dynamic, None, Effect::Used("The maximum size of a record batch.")),
     row("num.recovery.threads.per.data.dir", Kind::Int, Some("2"), Valid::Any, Update::Dynamic, None, Effect::None),

@@ -44,5 +44,5 @@ pub(super) const KEYS: &[ConfigKey] = &[
 pub(in crate::config) const RATE_KEYS: &[ConfigKey] = &[
     row(FOLLOWER_RATE_KEY, Kind::Long, Some("9223372036854775807"), Valid::AtLeast(0), Update::Dynamic, None, Effect::Used("The replication throttle, in bytes per second, for out-of-sync followers in `follower.replication.throttled.replicas` (KIP-73).")),
     row(LEADER_RATE_KEY, Kind::Long, Some("9223372036854775807"), Valid::AtLeast(0), Update::Dynamic, None, Effect::Used("The replication throttle, in bytes per second, for leaders in `leader.replication.throttled.replicas` that serve out-of-sync followers (KIP-73).")),
-    row("replica.alter.log.dirs.io.max.bytes.per.second", Kind::Long, Some("9223372036854775807"), Valid::AtLeast(0), Update::Dynamic, None, Effect::None),
+    row("replica.alter.log.dirs.io.max.bytes.per.second", Kind::Long, Some("9223372036854775807"), Valid::AtLeast(0), Update::Dynamic, None, Effect::Used("The rate at which replicas are copied between the log directories of a broker.")),
 ];

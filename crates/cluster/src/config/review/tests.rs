@@ -18,13 +18,13 @@ fn assert_each(found: &[String], expected: &[&str]) {
 
 #[test]
 fn all_problems_are_found_at_once() {
-    let file = "zookeeper.connect=z:2181 zookeeper.session.timeout.ms=1 log.dirs=a,b num.partitions=\"3\" num.partition=3 \
+    let file = "zookeeper.connect=z:2181 zookeeper.session.timeout.ms=1 log.dirs=a,a/ num.partitions=\"3\" num.partition=3 \
         create.topic.policy.class.name=org.example.A principal.builder.class=org.example.B ssl.client.aut=required \
         listeners=SSL://:1,SASL_PLAINTEXT://:2 confluent.support.metrics.enable=false";
     let found = review(&settings(file), false);
     let errors = [
         "controller.quorum.voters replaces",
-        "one directory",
+        "listed twice",
         "Quotes",
         "create.topic.policy",
         "org.example.B",

@@ -274,6 +274,9 @@ pub(super) const CASES: &[(ApiKey, Case)] = &[
     (ApiKey::CopyScramUsers, users::copy),
     (ApiKey::AlterSqlJob, jobs::alter),
     (ApiKey::DescribeSqlJobs, jobs::describe),
+    (ApiKey::AlterReplicaLogDirs, storage::move_replica),
+    (ApiKey::DescribeDeletedTopics, storage::describe_deleted),
+    (ApiKey::RestoreTopic, storage::restore),
     (ApiKey::FindSqlKeys, jobs::find_keys),
     (ApiKey::DescribeHealth, |guarded| {
         latest(guarded, "request", &wire::describe_health::DescribeHealthRequest::default(), |r| {

@@ -1,0 +1,117 @@
+//! Watches the log directories: closes the replicas of one that has failed, and has them surveyed.
+
+use super::{Storage, partitions};
+use crate::node::effects::{Effects, Level};
+use crate::node::job::{Fate, Survey, Surveyed, Upkeep};
+use crate::node::view::ViewChanges;
+use base::{Instant, Now, Span, Uuid};
+use cluster::config::{STORAGE_LEVEL, is_balanced};
+use cluster::controller::OTTLA_VERSION;
+use std::sync::PoisonError;
+
+const SURVEY_EVERY: Span = Span::from_secs(5);
+
+#[derive(Debug, Default)]
+pub(super) struct Disks {
+    /// The directories whose failure is logged, by their position.
+    offline: Vec<usize>,
+    is_surveying: bool,
+    next_survey: Instant,
+}
+
+impl Storage {
+    /// The directories that are online and not cordoned. If there are none, a replica that the controller has assigned anyway goes to
+    /// the first.
+    pub(super) fn directories_for_new_replicas(&self) -> Vec<Uuid> {
+        let count = if self.image.feature_level(OTTLA_VERSION) >= STORAGE_LEVEL { usize::MAX } else { 1 };
+        let all = self.shared.directories.all().iter().zip(self.view.cordons()).take(count);
+        all.filter(|(_, is_cordoned)| !is_cordoned)
+            .filter_map(|(directory, _)| Some(directory.online()?.0))
+            .collect()
+    }
+
+    /// Closes the replicas in directories that have failed, and reports them as lost.
+    pub(super) fn close_failed_directories(&mut self, fx: &mut Effects) {
+        let shared = self.shared.clone();
+        for (at, directory) in shared.directories.all().iter().enumerate().skip(1) {
+            if let Some(why) = directory.failure().filter(|_| !self.disks.offline.contains(&at)) {
+                self.disks.offline.push(at);
+                fx.log(
+                    Level::Error,
+                    format!("The log directory {} is offline, with its replicas: {why}", directory.path),
+                );
+                self.close_offline_replicas(fx);
+            }
+        }
+    }
+
+    /// Also needed after a job has opened or moved replicas, which may have ended after the failure was noticed.
+    pub(super) fn close_offline_replicas(&mut self, fx: &mut Effects) {
+        if self.disks.offline.is_empty() {
+            return;
+        }
+        let (before, mut replicas, mut closed) = (self.view.clone(), self.view.replicas.clone(), Vec::new());
+        for (key, replica) in before.replicas.iter().filter(|(_, replica)| replica.dir().fenced().is_some()) {
+            replicas.remove_mut(key);
+            closed.push((*key, replica));
+            self.damage.add_closed(*key);
+        }
+        if closed.is_empty() {
+            return;
+        }
+        self.publish(
+            replicas,
+            ViewChanges {
+                partitions: closed.iter().map(|(key, _)| *key).collect(),
+                ..ViewChanges::default()
+            },
+            fx,
+        );
+        for (_, replica) in closed {
+            let discard = partitions::discard(replica, Fate::Reopen, &mut self.local.transit, fx);
+            self.start_discards(discard, fx);
+        }
+    }
+
+    /// Forgets the directories of replicas that are no longer on this node.
+    pub(super) fn forget_replicas(&self) {
+        if self.is_current {
+            let is_gone = |key| !partitions::is_on(&self.image, key, self.node.config.node_id);
+            self.shared.directories.forget(is_gone, |(topic, _)| self.image.topic_by_id(topic).is_some());
+        }
+    }
+
+    /// A single node with one directory has nothing to balance, and no directory to outlive.
+    pub(super) fn survey_when_due(&mut self, now: Now, fx: &mut Effects) {
+        let is_needed = self.shared.directories.are_several() || self.image.brokers().nth(1).is_some();
+        if self.disks.is_surveying || !is_needed {
+            return;
+        }
+        if now.mono < self.disks.next_survey {
+            return fx.wake(self.disks.next_survey);
+        }
+        if self.disks.next_survey == Instant::ZERO
+            && self.shared.directories.are_several()
+            && self.image.feature_level(OTTLA_VERSION) < STORAGE_LEVEL
+        {
+            fx.log(Level::Warn, "Only the first of log.dirs gets replicas until the upgrade is finalized (ottla cluster upgrade)");
+        }
+        (self.disks.is_surveying, self.disks.next_survey) = (true, now.mono + SURVEY_EVERY);
+        let survey =
+            Survey { replicas: self.view.replicas.clone(), allowed: self.directories_for_new_replicas() };
+        fx.jobs.push(Upkeep::Survey(survey).into());
+    }
+
+    pub(super) fn surveyed(&mut self, Surveyed { load, relief }: Surveyed) {
+        self.disks.is_surveying = false;
+        *self.shared.load.lock().unwrap_or_else(PoisonError::into_inner) = load;
+        let (own, directories) = (self.node.config.node_id, &self.shared.directories);
+        // While files are copied or removed, the free space is not what it will be.
+        let is_settled = self.mover.is_idle() && self.local.removals == 0;
+        if let Some((key, target)) =
+            relief.filter(|_| is_settled && self.image.with_layers(own, &self.node.fixed, is_balanced))
+        {
+            directories.set_target(key, Some(target));
+        }
+    }
+}

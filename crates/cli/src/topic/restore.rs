@@ -1,0 +1,184 @@
+//! `ottla topic restore`
+
+use crate::connect::{Connect, Done, Failure};
+use crate::output::{Json, Output, list, note, say, show, table, time};
+use admin::undelete::{Deleted, Plan, Survey};
+use base::Span;
+use clap::Args;
+use client::{Admin, OffsetSpec, Transport as _};
+
+/// Brokers take a moment to learn of a deletion.
+const SURVEYS: u32 = 10;
+const PAUSE: Span = Span::from_millis(200);
+
+/// `ottla topic restore`
+#[derive(Debug, Args)]
+pub(crate) struct Restore {
+    /// The deleted topic. Without it, the topics that can be restored are listed.
+    name: Option<String>,
+    /// Its id, if several topics of that name were deleted.
+    #[arg(long, requires = "name", allow_hyphen_values = true)]
+    id: Option<String>,
+    /// Give it another name, for instance because a client has created the topic again.
+    #[arg(long = "as", value_name = "NAME", requires = "name")]
+    new_name: Option<String>,
+    /// Accept partitions that lack records, or are empty, because no running broker has all of them.
+    #[arg(long, requires = "name")]
+    partial: bool,
+    /// Print what would be restored, and change nothing.
+    #[arg(long, requires = "name")]
+    dry_run: bool,
+    #[arg(long, value_enum, default_value_t, conflicts_with = "name")]
+    output: Output,
+    #[command(flatten)]
+    connect: Connect,
+}
+
+impl Restore {
+    pub(super) async fn run(self) -> Done {
+        let admin = self.connect.admin()?;
+        let Some(name) = &self.name else {
+            let survey = Survey::take(&admin, None).await?;
+            survey.silent.iter().for_each(|broker| {
+                note(&format!("warning: broker {broker} was not asked, or does not respond"))
+            });
+            return show(
+                self.output,
+                || listing(&survey.topics),
+                || survey.topics.iter().map(json).collect(),
+            );
+        };
+        let plan = self.plan(&admin, name).await?;
+        let new_name = self.new_name.as_ref().unwrap_or(name);
+        plan.apply(&admin, new_name, self.dry_run).await.map_err(|error| match error.code() {
+            client::ErrorCode::TopicAlreadyExists => {
+                Failure::failed(format!("{error} Use --as NAME, or delete that topic first"))
+            }
+            _ => error.into(),
+        })?;
+        let row = |(index, part): (usize, &admin::undelete::Part)| {
+            let (broker, end) =
+                part.source.map_or(("none".to_owned(), 0), |(broker, end)| (broker.to_string(), end));
+            vec![
+                index.to_string(),
+                broker,
+                end.to_string(),
+                if part.is_complete { "all" } else { "incomplete" }.to_owned(),
+            ]
+        };
+        say(&table(
+            &["partition", "from broker", "log end offset", "records"],
+            plan.parts.iter().enumerate().map(row),
+        ))?;
+        if self.dry_run {
+            return say("nothing was changed");
+        }
+        self.await_records(&admin, new_name, &plan).await?;
+        say(&format!("restored {new_name}; the committed offsets of consumer groups were deleted with it"))?;
+        let hanging = admin.hanging_transactions(Some(new_name)).await?.len();
+        if hanging > 0 {
+            note(&format!(
+                "warning: {hanging} transactions were open at the deletion, and hold back consumers: see `ottla txn abort --help`"
+            ));
+        }
+        Ok(())
+    }
+
+    async fn plan(&self, admin: &Admin, name: &str) -> Done<Plan> {
+        let mut attempts = 1..SURVEYS;
+        loop {
+            let survey = Survey::take(admin, Some(name)).await?;
+            let plan = self.choose(&survey, name).map(|topic| Plan::new(topic, &survey));
+            if plan.as_ref().is_ok_and(|plan| plan.incomplete().is_empty()) || attempts.next().is_none() {
+                return plan.and_then(|plan| self.accept(plan, &survey));
+            }
+            admin.transport().sleep(PAUSE).await;
+        }
+    }
+
+    fn choose<'s>(&self, survey: &'s Survey, name: &str) -> Done<&'s Deleted> {
+        let mut topics = survey
+            .topics
+            .iter()
+            .filter(|topic| self.id.as_ref().is_none_or(|id| *id == topic.id().to_string()));
+        match (topics.next(), topics.next()) {
+            (Some(topic), None) => Ok(topic),
+            (Some(_), Some(_)) => Err(Failure::usage(format!(
+                "several topics of that name were deleted: choose one with --id\n{}",
+                listing(&survey.topics)
+            ))),
+            (None, _) => Err(Failure::not_found(format!(
+                "no broker has files of such a deleted topic {name}.{} They stay for file.delete.delay.ms; after that, use `ottla backup restore`",
+                unasked(survey)
+            ))),
+        }
+    }
+
+    fn accept(&self, plan: Plan, survey: &Survey) -> Done<Plan> {
+        let incomplete = plan.incomplete();
+        if incomplete.is_empty() || self.partial {
+            return Ok(plan);
+        }
+        Err(Failure::failed(format!(
+            "no running broker is known to have all records of the partitions {}.{} Add --partial to restore what is left",
+            list(&incomplete),
+            unasked(survey)
+        )))
+    }
+
+    /// The records can be read once enough replicas are in sync.
+    async fn await_records(&self, admin: &Admin, name: &str, plan: &Plan) -> Done {
+        let wait = async {
+            loop {
+                let ends = admin.list_offsets(name, None, OffsetSpec::Latest).await.unwrap_or_default();
+                let has_all = |at: &&client::OffsetAt| {
+                    let part = usize::try_from(at.partition).ok().and_then(|index| plan.parts.get(index));
+                    part.is_some_and(|part| {
+                        part.source.is_none_or(|(_, end)| at.offset.is_some_and(|offset| offset.0 >= end))
+                    })
+                };
+                if ends.iter().filter(has_all).count() == plan.parts.len() {
+                    return;
+                }
+                admin.transport().sleep(PAUSE).await;
+            }
+        };
+        tokio::time::timeout(self.connect.patience(), wait).await.map_err(|_| {
+            Failure::unhealthy(format!(
+                "{name} exists again, but not all of its records can be read yet: see `ottla doctor`"
+            ))
+        })
+    }
+}
+
+fn unasked(survey: &Survey) -> String {
+    match survey.silent.is_empty() {
+        true => String::new(),
+        false => format!(" Start the brokers {}, which may have them.", list(&survey.silent)),
+    }
+}
+
+fn listing(topics: &[Deleted]) -> String {
+    let row = |topic: &Deleted| {
+        let (deleted, expires) = topic.times();
+        vec![
+            topic.name().to_owned(),
+            topic.id().to_string(),
+            topic.partitions().to_string(),
+            time(deleted),
+            time(expires),
+        ]
+    };
+    table(&["topic", "id", "partitions", "deleted", "restorable until"], topics.iter().map(row))
+}
+
+fn json(topic: &Deleted) -> Json {
+    let (deleted, expires) = topic.times();
+    Json::Object(vec![
+        ("name", topic.name().into()),
+        ("id", topic.id().to_string().into()),
+        ("partitions", topic.partitions().into()),
+        ("deleted_ms", deleted.into()),
+        ("expires_ms", expires.into()),
+    ])
+}

@@ -1,0 +1,112 @@
+//! Restores a deleted topic: a new topic whose replicas begin with the files that their brokers still have.
+//!
+//! It has a new id, so a deletion stays final for every node and client. Only the leader is in sync at first. The other replicas
+//! compare their logs with its log, as after any election.
+
+use super::brokers::check_level;
+use super::topics::{check_assignment, check_new_name};
+use super::{CreatedTopic, Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, VolatileState, configs};
+use crate::config::{MIRROR_CUTS_KEY, STORAGE_LEVEL};
+use crate::image::Image;
+use crate::partition::PartitionState;
+use crate::record::Record;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use base::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
+use wire::ErrorCode;
+
+/// By how much leader epochs skip ahead. In a restored topic, a partition with a lower epoch has begun empty.
+pub const RESTORED_EPOCH_MARGIN: i32 = 1_000;
+
+/// A topic to restore.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RestoredTopic {
+    /// Its name from now on.
+    pub name: String,
+    /// The id that it had.
+    pub deleted: TopicId,
+    /// Whether it was created without a replication factor.
+    pub implicit_factor: bool,
+    /// Its partitions, in order.
+    pub partitions: Vec<RestoredPartition>,
+    /// Its settings.
+    pub configs: Vec<(String, Option<String>)>,
+    /// Only check the command.
+    pub validate_only: bool,
+}
+
+/// A partition of it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RestoredPartition {
+    /// Its replicas.
+    pub replicas: Vec<BrokerId>,
+    /// The one whose files count, and the last leader epoch. `None` if the partition begins empty.
+    pub source: Option<(BrokerId, LeaderEpoch)>,
+}
+
+impl core::fmt::Display for RestoredTopic {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "topic {} from the deleted topic {}", self.name, self.deleted)
+    }
+}
+
+pub(super) fn restore(
+    image: &Image,
+    soft: &mut VolatileState,
+    mut topic: RestoredTopic,
+    records: &mut Vec<Record>,
+) -> Outcome<CreatedTopic> {
+    check_level(image, STORAGE_LEVEL, "Restores of deleted topics")?;
+    check_new_name(image, &topic.name)?;
+    if let Some(other) = image.topics().find(|other| other.restored_from == Some(topic.deleted)) {
+        let message = format!("The topic is restored already, as {}.", other.name);
+        return Err(Refusal::new(ErrorCode::TopicAlreadyExists, message));
+    }
+    let count = i32::try_from(topic.partitions.len()).ok();
+    let Some(partitions) = count.filter(|count| (1..=PARTITIONS_PER_REQUEST_MAX).contains(count)) else {
+        let message = format!("A restored topic has 1 to {PARTITIONS_PER_REQUEST_MAX} partitions.");
+        return Err(Refusal::new(ErrorCode::InvalidPartitions, message));
+    };
+    // The logs of in-sync replicas are cut already.
+    topic.configs.retain(|(key, _)| key != MIRROR_CUTS_KEY);
+    let settings = configs::for_new_topic(&topic.name, &topic.configs)?;
+    let states = topic.partitions.iter().map(|partition| state_of(image, partition));
+    let states = states.collect::<Outcome<Vec<_>>>()?;
+    let id = soft.next_topic_id();
+    let replication_factor = i16::try_from(states[0].replicas.len()).unwrap_or(i16::MAX);
+    if !topic.validate_only {
+        let (name, restored_from) = (topic.name.as_str().into(), Some(topic.deleted));
+        records.push(Record::Topic { name, id, implicit_factor: topic.implicit_factor, restored_from });
+        let indexes = (0..).map(PartitionIndex);
+        records.extend(indexes.zip(states).map(|(index, state)| Record::Partition {
+            topic: id,
+            index,
+            state,
+        }));
+        records.extend(settings);
+    }
+    Ok(CreatedTopic { id, partitions, replication_factor, configs: Vec::new() })
+}
+
+fn state_of(
+    image: &Image,
+    RestoredPartition { replicas, source }: &RestoredPartition,
+) -> Outcome<PartitionState> {
+    check_assignment(image, replicas, replicas.len())?;
+    let leader = match source {
+        Some((source, _)) => {
+            Some(*source).filter(|source| replicas.contains(source) && image.serves(*source))
+        }
+        None => replicas.iter().copied().find(|replica| image.serves(*replica)),
+    };
+    let Some(leader) = leader else {
+        return Err(Refusal::new(
+            ErrorCode::BrokerNotAvailable,
+            "The broker that is to lead a partition is fenced.",
+        ));
+    };
+    let epoch = source.map_or(0, |(_, last)| last.0.clamp(0, i32::MAX / 2) + RESTORED_EPOCH_MARGIN);
+    let (isr, leader_epoch) = (alloc::vec![leader], LeaderEpoch(epoch));
+    Ok(PartitionState { isr, leader: Some(leader), leader_epoch, ..PartitionState::new(replicas.clone()) })
+}
