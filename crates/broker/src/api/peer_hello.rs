@@ -65,7 +65,7 @@ pub(super) fn handle(
              controller has formed a new cluster after losing its disk, empty its data directory and name the other controllers in its \
              controller.quorum.bootstrap.servers. If there are none, restore its directory from a backup"
         );
-        refused(ErrorCode::InconsistentClusterId, message)
+        PeerHelloResponse { cluster_id: own, ..refused(ErrorCode::InconsistentClusterId, message) }
     } else if route == Route::Broker
         && !is_probe
         && reactor.view.image.feature_level(OTTLA_VERSION) < INTER_BROKER_LEVEL
