@@ -57,7 +57,7 @@ pub use node::mail::{OffsetsMarker, PartitionsToAdd};
 pub use node::mirrors::{Compared, CopyState, LinkNote, LinkState, MIRRORED_OFFSET_EPOCH, MirrorLinks};
 pub use node::owner::Owner;
 pub use node::quotas::QuotaUse;
-pub use node::raft_store::stopped::{MetadataRepair, StoppedMetadata};
+pub use node::raft_store::stopped::{self, MetadataRepair, StoppedMetadata};
 pub use node::recent_log::{RecentLine, RecentLog};
 pub use node::request::{ConnId, EncodedFrame, Fragment, RawRequest, Token};
 pub use node::shared::{Counters, LoadTimes, Shared};

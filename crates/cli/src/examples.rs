@@ -118,6 +118,8 @@ ottla cluster drain 3 --throttle 50M --wait
 ottla cluster remove 3 --wait
 ottla cluster unthrottle
 ottla cluster upgrade --finalize --dry-run
+ottla cluster recover /var/lib/ottla --dry-run
+ottla cluster recover /var/lib/ottla --voters-stopped
 ottla doctor
 ottla storage verify /var/lib/ottla
 ottla storage dump /var/lib/ottla orders-0 --from 1200

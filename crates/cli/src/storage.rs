@@ -90,7 +90,7 @@ impl Directory {
     }
 }
 
-fn examine(node: &StoppedNode) -> Done<Examination> {
+pub(crate) fn examine(node: &StoppedNode) -> Done<Examination> {
     let bar = ProgressBar::new_spinner();
     ProgressStyle::with_template("{bytes} read, {msg}").into_iter().for_each(|style| bar.set_style(style));
     let found = node.examine(|progress| match progress {
