@@ -4,17 +4,16 @@
 //! the directory has become that of a member, this machine is done and the node is opened like every other.
 
 mod callers;
-mod charter;
 
 use crate::boot::{Boot, BootError, check_forming};
 use crate::node::effects::{Effects, Input, Level};
 use crate::node::identity::{Address, Identity};
 use crate::node::logins::NodeLogins;
-use crate::node::raft_store::{StoreError, become_founder, become_member};
+use crate::node::raft_store::charter::{self, CharterFile};
+use crate::node::raft_store::{StoreError, become_founder, become_member, has_log};
 use crate::peer::{LinkEvent, Links, PeerIdentity, forming_to_wire};
 use base::{BrokerId, Instant, Now, Rng, Span, Uuid, hit};
 use callers::Callers;
-use charter::CharterFile;
 use cluster::config::QuorumConfig;
 use quorum::RaftId;
 use quorum::forming::{Charter, DirectoryState, Forming, Founder, Message, Outcome, Output};
@@ -87,10 +86,13 @@ impl Founding {
         if crate::node::raft_store::is_member(dir).map_err(BootError::Metadata)? {
             return Ok(None);
         }
-        let promise = charter::read(dir).map_err(BootError::Metadata)?;
+        let promise = charter::read(&**dir.disk()).map_err(BootError::Metadata)?;
+        let successor = promise.as_ref().and_then(|promise| promise.successor);
         let is_named = config.voters.iter().any(|voter| voter.id == node_id);
         let is_alone = config.bootstrap_servers.is_empty() && config.voters.iter().all(|v| v.id == node_id);
-        if is_alone {
+        if successor.is_some() {
+            check_rejoining(dir, is_alone)?;
+        } else if is_alone {
             return match promise.and_then(|promise| promise.charter) {
                 Some(charter) => Err(BootError::Promised { cluster_id: charter.cluster_id }),
                 None => Ok(None),
@@ -102,12 +104,13 @@ impl Founding {
         let mut rng = Rng::new(boot.seed);
         let promise = match promise {
             Some(promise) => promise,
-            None => CharterFile::new(dir, &mut rng).map_err(BootError::Metadata)?,
+            None => CharterFile::new(&**dir.disk(), &mut rng).map_err(BootError::Metadata)?,
         };
         let own = Founder { node: node_id, directory: promise.directory };
         let is_listed =
             boot.config.roles.controller && config.voters.is_empty() && config.bootstrap_servers.len() > 1;
         let mode = match promise.charter {
+            _ if successor.is_some() => Mode::Join,
             charter if is_named && config.bootstrap_servers.is_empty() => {
                 check_forming(&boot.config)?;
                 let state = charter.map_or(DirectoryState::Empty, DirectoryState::Prepared);
@@ -125,10 +128,12 @@ impl Founding {
             }
             Some(_) | None => Mode::Join,
         };
-        let may_form = (is_listed && check_forming(&boot.config).is_ok()).then(|| rng.uuid());
+        let may_form =
+            (is_listed && successor.is_none() && check_forming(&boot.config).is_ok()).then(|| rng.uuid());
         let logins = Arc::new(NodeLogins::new(&boot.config, boot.secret.clone()));
         let identity = Identity {
-            cluster_id: Uuid::ZERO,
+            // Nodes of any other quorum then refuse it.
+            cluster_id: successor.unwrap_or(Uuid::ZERO),
             node: own.node,
             directory: own.directory,
             address: boot.peer_address()?,
@@ -271,7 +276,7 @@ impl Founding {
         let Mode::Form(forming) = &mut self.mode else { return None };
         let saved = match (&state, forming.state()) {
             (DirectoryState::Prepared(charter), _) => {
-                charter::promise(&self.dir, self.own.directory, charter)
+                charter::promise(&**self.dir.disk(), self.own.directory, charter)
             }
             (DirectoryState::Member(_), DirectoryState::Prepared(charter)) => {
                 become_one_of(&self.dir, self.own, charter, name)
@@ -435,6 +440,21 @@ impl Founding {
             self.last_log = text;
         }
     }
+}
+
+/// Checks a directory that `ottla cluster recover --join` has bound to a recovered quorum.
+fn check_rejoining(dir: &LogDir, is_alone: bool) -> Result<(), BootError> {
+    if has_log(&**dir.disk()).map_err(BootError::Metadata)? {
+        return Err(BootError::Settings(
+            "`ottla cluster recover DIR --join ID` was interrupted: run it again",
+        ));
+    }
+    if is_alone {
+        return Err(BootError::Settings(
+            "the data directory is to join a recovered cluster: name the recovered node in controller.quorum.bootstrap.servers",
+        ));
+    }
+    Ok(())
 }
 
 fn become_one_of(

@@ -2,6 +2,7 @@
 
 mod doctor;
 mod logs;
+mod recover;
 mod upgrade;
 
 use crate::connect::{Connect, Done, Failure, block_on};
@@ -16,6 +17,7 @@ use client::{
 };
 pub(crate) use doctor::Doctor;
 use logs::Logs;
+use recover::Recover;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use upgrade::{Levels, Upgrade};
@@ -41,6 +43,8 @@ pub(crate) enum Cluster {
     Unthrottle(Unthrottle),
     /// Show the feature levels, or finalize them after all nodes run a new release.
     Upgrade(Upgrade),
+    /// Recover from the loss of a majority of the voters: make a stopped node the only voter. Prints what may be lost.
+    Recover(Recover),
 }
 
 /// `ottla cluster info`
@@ -62,6 +66,7 @@ impl Cluster {
             Self::Remove(remove) => remove.run(),
             Self::Unthrottle(unthrottle) => unthrottle.run(),
             Self::Upgrade(upgrade) => block_on(upgrade.run()),
+            Self::Recover(recover) => recover.run(),
         }
     }
 }

@@ -10,6 +10,7 @@
 
 mod entry;
 pub mod forming;
+pub mod lineage;
 mod message;
 mod node;
 mod storage;

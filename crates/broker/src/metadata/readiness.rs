@@ -37,7 +37,7 @@ impl Metadata {
         let is_lost = self.warned.alone_since.is_some_and(|since| now.mono.since(since) >= ELECTION_MAX);
         let finding = is_lost.then(|| {
             let what = format!("The quorum is lost, so metadata is stale and no leader can be elected: this node waits for {}", self.awaited_controller());
-            Finding::fault(what, "Start the missing voters, or restore the network to them")
+            Finding::fault(what, format!("Start the missing voters, or restore the network to them. {}", self.last_resort()))
         });
         if finding != self.warned.of_quorum {
             match &finding {
@@ -47,6 +47,28 @@ impl Metadata {
             self.shared.health.set(Check::Quorum, finding.clone());
             self.warned.of_quorum = finding;
         }
+    }
+
+    fn last_resort(&self) -> String {
+        format!(
+            "If a majority of the voters is lost for good, stop all nodes, and run `ottla cluster recover {} --dry-run`",
+            self.node.directory
+        )
+    }
+
+    /// Why a starting node has no controller. Operators expect the list of voters in the file to decide that.
+    fn awaited_first_controller(&self) -> String {
+        let (voters, listed) = (self.vote_count(), self.node.config.quorum.voters.len());
+        if voters == 0 || self.quorum.is_lone_voter() {
+            return self.awaited_controller();
+        }
+        let stored = match (1..voters).contains(&listed) || !self.node.config.quorum.has_peers() {
+            true => format!(
+                " The data directory records {voters} voters, and controller.quorum.voters does not change them."
+            ),
+            false => String::new(),
+        };
+        format!("{}.{stored} {}", self.awaited_controller(), self.last_resort())
     }
 
     fn has_controller(&self) -> bool {
@@ -71,7 +93,7 @@ impl Metadata {
         if self.full.is_some() {
             "disk space for the metadata log".to_owned()
         } else if !self.has_controller() {
-            self.awaited_controller()
+            self.awaited_first_controller()
         } else if self.handover.is_opening() {
             "its partitions to be opened".to_owned()
         } else if self.lifecycle.epoch().is_none() {

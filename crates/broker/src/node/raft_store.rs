@@ -2,8 +2,9 @@
 //!
 //! Entry `index` lies at offset `index − 1`, one batch per entry, its term as the batch's leader epoch.
 
+pub(crate) mod charter;
 mod files;
-pub(crate) mod stopped;
+pub mod stopped;
 
 use base::{EndOffset, LeaderEpoch, Now, PartitionIndex, Span, TopicId, Uuid, hit, planted};
 use bytes::Bytes;
@@ -14,7 +15,8 @@ use files::{
 use quorum::{Entry, EntryKind, HardState, Membership, Persist, RaftId, SnapshotPoint};
 use replica::scan::{ScanError, each_batch};
 use seglog::dir::{Flushed, LogDir};
-use seglog::disk::DiskError;
+use seglog::disk::{Disk, DiskError};
+use seglog::stopped::StoppedError;
 use seglog::{AppendError, Log, LogConfig, OpenLogError, Origin, PartitionName};
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -76,6 +78,12 @@ impl From<DiskError> for StoreError {
     }
 }
 
+impl From<StoppedError> for StoreError {
+    fn from(error: StoppedError) -> Self {
+        Self::Scan(error.to_string())
+    }
+}
+
 impl From<ScanError> for StoreError {
     fn from(error: ScanError) -> Self {
         Self::Scan(error.to_string())
@@ -133,9 +141,8 @@ impl RaftStore {
             }
         };
         let (image, snapshot) = read_snapshot(&**dir.disk())?;
-        let name = PartitionName::new(METADATA_TOPIC, PartitionIndex(0))
-            .ok_or(StoreError::Damaged(METADATA_TOPIC))?;
-        let mut log = Log::create(dir, &name, TOPIC_ID, log_config(), now).map_err(StoreError::Open)?;
+        let mut log =
+            Log::create(dir, &log_name()?, TOPIC_ID, log_config(), now).map_err(StoreError::Open)?;
         let entries = read_entries(&mut log, &snapshot)?;
         // What was written last before a crash may be the snapshot.
         let term = state.hard_state.term.max(snapshot.term);
@@ -270,7 +277,7 @@ impl Inner {
     }
 
     fn replace_state(&mut self, dir: &LogDir, state: State) -> Result<(), StoreError> {
-        files::write_state(dir, &state)?;
+        files::write_state(&**dir.disk(), &state)?;
         self.state = state;
         Ok(())
     }
@@ -279,6 +286,19 @@ impl Inner {
 /// True if the directory is a member's.
 pub(crate) fn is_member(dir: &LogDir) -> Result<bool, StoreError> {
     Ok(read_state(&**dir.disk())?.is_some())
+}
+
+/// True if the directory has a metadata log.
+pub(crate) fn has_log(disk: &dyn Disk) -> Result<bool, StoreError> {
+    has_entry(disk, &log_name()?.to_string())
+}
+
+fn has_entry(disk: &dyn Disk, name: &str) -> Result<bool, StoreError> {
+    Ok(disk.list("")?.iter().any(|entry| entry.name == name))
+}
+
+fn log_name() -> Result<PartitionName, StoreError> {
+    PartitionName::new(METADATA_TOPIC, PartitionIndex(0)).ok_or(StoreError::Damaged(METADATA_TOPIC))
 }
 
 /// Creates a cluster: first a snapshot without metadata that names the founders, then the file that makes the directory
@@ -309,7 +329,7 @@ fn begin(dir: &LogDir, cluster_id: Uuid, point: SnapshotPoint, state: State) -> 
     let mut image = Image::new(cluster_id);
     (image.index, image.term) = (point.index, point.term);
     write_snapshot(&**dir.disk(), &image, point)?;
-    write_state(dir, &state)?;
+    write_state(&**dir.disk(), &state)?;
     Ok(state)
 }
 

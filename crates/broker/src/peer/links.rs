@@ -15,6 +15,7 @@ use auth::sasl::scram::SaltedPassword;
 use base::{BrokerId, Instant, Rng, Span, Uuid, hit, planted};
 use bytes::Bytes;
 use core::ops::RangeInclusive;
+use quorum::lineage::{self, Relation};
 use std::collections::{BTreeMap, BTreeSet};
 use wire::frame::{decode_response_head, encode_request};
 use wire::peer_hello::{PeerApi, PeerHelloRequest, PeerHelloResponse};
@@ -316,7 +317,7 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
             return Some(LinkEvent::Response { to, number, version, body });
         }
         let was_up = self.is_up(to);
-        match self.hello_response(now, to, body) {
+        match self.hello_response(now, to, body, fx) {
             Ok(_) if was_up => None,
             Ok(peer) => Some(LinkEvent::Up { to, peer }),
             Err(reason) => Some(self.refused(now, to, reason, fx)),
@@ -334,9 +335,16 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
         self.fail(now, to, LinkFailure::Lost, true, fx)
     }
 
-    fn hello_response(&mut self, now: Instant, to: K, mut body: Reader) -> Result<PeerIdentity, String> {
+    fn hello_response(
+        &mut self,
+        now: Instant,
+        to: K,
+        mut body: Reader,
+        fx: &mut Effects,
+    ) -> Result<PeerIdentity, String> {
         let hello = PeerHelloResponse::decode(&mut body, 0).map_err(|error| error.to_string())?;
         if hello.error_code != 0 {
+            self.check_lineage(to, hello.cluster_id, fx)?;
             let message = hello.error_message.map(|text| text.as_str().to_owned());
             return Err(message.unwrap_or_else(|| format!("error {}", hello.error_code)));
         }
@@ -354,6 +362,34 @@ impl<K: Copy + Ord + std::fmt::Debug> Links<K> {
             link.api_versions = hello.apis.into_iter().map(range).collect();
         }
         Ok(PeerIdentity { cluster_id: theirs, node: BrokerId(hello.node_id), directory: hello.directory_id })
+    }
+
+    /// Explains a refusal between a recovered quorum and the one that it replaces. A node of the earlier one ends, because it
+    /// would accept writes that the cluster never gets.
+    fn check_lineage(&self, to: K, theirs: Uuid, fx: &mut Effects) -> Result<(), String> {
+        let remedy = |quorum: Uuid| {
+            format!(
+                "run `ottla cluster recover DIR --join {quorum}` on its data directory to keep its replicas, or start it with an empty one"
+            )
+        };
+        match lineage::relation(theirs, self.own.cluster_id) {
+            Relation::Successor => {
+                hit!(replaced_member_ends);
+                let address = self.links.get(&to).map(|link| link.address.to_string()).unwrap_or_default();
+                fx.fatal = Some(format!(
+                    "the quorum was recovered without this node, as the node at {address} reports, so this node cannot continue with its old metadata: {}",
+                    remedy(theirs)
+                ));
+                Err("its quorum has replaced that of this node".to_owned())
+            }
+            Relation::Predecessor => {
+                Err(format!("it has metadata from before the recovery of the quorum: stop it, and {}", remedy(self.own.cluster_id)))
+            }
+            Relation::Sibling => Err(
+                "the quorum was recovered separately on that node and on this one: keep one cluster, and start the nodes of the other with empty data directories".to_owned(),
+            ),
+            Relation::Same | Relation::Unrelated => Ok(()),
+        }
     }
 
     /// Handles the failure of a link.

@@ -4,6 +4,7 @@
 //! with the error at once, and delay the other partitions.
 
 use super::Key;
+use super::losses::warn_of_lost_records;
 use crate::node::effects::{Effects, Level};
 use crate::node::job::Job;
 use crate::node::shared::Shared;
@@ -509,6 +510,7 @@ impl Fetcher {
         (partition.requested, partition.previous) = (None, None);
         self.forgotten.insert(key);
         let (replica, now) = (partition.replica.clone(), cx.now);
+        warn_of_lost_records(&replica, self.leader, truncation, cx.fx);
         cx.fx.jobs.push(Job::Truncate { replica, epoch, truncation, now });
     }
 

@@ -11,6 +11,7 @@
 mod failover;
 mod fetcher;
 mod isr_changes;
+mod losses;
 #[cfg(test)]
 mod tests;
 

@@ -10,8 +10,10 @@
 mod follower;
 mod leader;
 mod moving;
+mod recovery;
 mod state;
 
 pub use follower::{EpochEnd, Epochs, Follower, LeaderResponse, Position, Step};
 pub use leader::{Incarnation, Leader, Progress, Proposal, Rules};
+pub use recovery::Outlook;
 pub use state::{IsrChange, IsrChangeError, PartitionState};

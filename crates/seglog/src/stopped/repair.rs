@@ -5,14 +5,14 @@
 use super::{Loss, StoppedDir, StoppedError, Verified};
 use crate::dir::{FlushPoint, FlushPoints, Indexed, PartitionKey};
 use crate::disk::{DiskError, DiskErrorKind, DiskFile, OpenMode};
-use crate::durable::remove_if_there;
+use crate::durable::{read_small, remove_if_there, write_small};
 use crate::names::{DAMAGED, FileKind, PartitionName, Stage, segment_file};
 use crate::segment::path;
-use base::{EndOffset, Timestamp};
+use base::{EndOffset, Timestamp, TopicId, planted};
 use std::collections::BTreeMap;
 use std::io::IoSlice;
 use std::ops::Range;
-use wire::record::{BatchBuilder, BatchMeta};
+use wire::record::{BatchBuilder, BatchMeta, crc32c};
 
 const COPY_BYTES: usize = 1 << 20;
 /// The most offsets of an empty batch and of its segment.
@@ -44,6 +44,9 @@ impl StoppedDir {
         for loss in &log.losses {
             let before = bases.iter().rfind(|base| **base <= loss.offsets.start);
             match (&loss.damage, before) {
+                _ if planted!(B20) && loss.offsets.end == log.offsets.end => {
+                    self.set_point(log, |point| FlushPoint { end: EndOffset(loss.offsets.start), ..point })?
+                }
                 (Some(damage), _) => damaged.entry(damage.segment).or_default().push(loss),
                 (None, Some(before)) => self.fill(&dir, loss, *before)?,
                 (None, None) => {
@@ -61,12 +64,7 @@ impl StoppedDir {
     /// [`StoppedError::Directory`].
     pub fn set_aside(&mut self, log: &Verified) -> Result<(), StoppedError> {
         self.require_writable()?;
-        let dir = log.name.to_string();
-        let bases = self.segments(&dir)?;
-        for base in &bases {
-            let file = self.disk.open(&path(&dir, *base, FileKind::Log, Stage::Live), OpenMode::Read)?;
-            self.save(&log.name, *base, &*file, 0..file.length()?)?;
-        }
+        let (dir, bases) = (log.name.to_string(), self.save_segments(&log.name)?);
         let end = EndOffset(log.offsets.end);
         self.set_point(log, |_| FlushPoint { start: end, end, ..FlushPoint::default() })?;
         for base in bases {
@@ -76,12 +74,64 @@ impl StoppedDir {
         Ok(self.disk.sync_dir(&dir)?)
     }
 
+    /// Sets all segments of a log aside, and removes its directory. A new log begins at offset 0. Waits for the device.
+    ///
+    /// # Errors
+    /// [`StoppedError::Directory`].
+    pub fn discard(&mut self, name: &PartitionName, topic: TopicId) -> Result<(), StoppedError> {
+        self.require_writable()?;
+        self.save_segments(name)?;
+        self.change_point(Some(PartitionKey { topic, partition: name.partition() }), |_| {
+            FlushPoint::default()
+        })?;
+        let dir = name.to_string();
+        self.disk
+            .list(&dir)?
+            .iter()
+            .try_for_each(|file| self.disk.remove(&format!("{dir}/{}", file.name)))?;
+        self.disk.remove_dir(&dir)?;
+        Ok(self.disk.sync_dir("")?)
+    }
+
+    /// Copies a small file of the data directory, if it exists, to where the bytes of a log are set aside. The copy has the
+    /// checksum in its name, so that a second run replaces no other content. Waits for the device.
+    ///
+    /// # Errors
+    /// [`StoppedError::Directory`].
+    pub fn save_file(&self, log: &PartitionName, file: &str) -> Result<(), StoppedError> {
+        self.require_writable()?;
+        let Some(content) = read_small(&*self.disk, file)? else { return Ok(()) };
+        let copy = format!("{}/{file}.{:08x}", self.create_damaged_dir(log)?, crc32c(&content));
+        Ok(write_small(&*self.disk, &copy, &content)?)
+    }
+
+    /// Returns their base offsets.
+    fn save_segments(&self, name: &PartitionName) -> Result<Vec<i64>, StoppedError> {
+        let dir = name.to_string();
+        let bases = self.segments(&dir)?;
+        for base in &bases {
+            let file = self.disk.open(&path(&dir, *base, FileKind::Log, Stage::Live), OpenMode::Read)?;
+            self.save(name, *base, &*file, 0..file.length()?)?;
+        }
+        Ok(bases)
+    }
+
     fn set_point(
         &mut self,
         log: &Verified,
         change: impl FnOnce(FlushPoint) -> FlushPoint,
     ) -> Result<(), DiskError> {
-        let key = log.topic.map(|topic| PartitionKey { topic, partition: log.name.partition() });
+        self.change_point(
+            log.topic.map(|topic| PartitionKey { topic, partition: log.name.partition() }),
+            change,
+        )
+    }
+
+    fn change_point(
+        &mut self,
+        key: Option<PartitionKey>,
+        change: impl FnOnce(FlushPoint) -> FlushPoint,
+    ) -> Result<(), DiskError> {
         let Some((key, point)) = key.and_then(|key| Some((key, self.points.get_mut(&key)?))) else {
             return Ok(());
         };
@@ -133,6 +183,11 @@ impl StoppedDir {
         file: &dyn DiskFile,
         bytes: Range<u64>,
     ) -> Result<(), DiskError> {
+        let target = format!("{offset:020}.{}.bytes", bytes.end - bytes.start);
+        self.write(&self.create_damaged_dir(name)?, &target, &[Part::Copy(file, bytes)], file.modified()?)
+    }
+
+    fn create_damaged_dir(&self, name: &PartitionName) -> Result<String, DiskError> {
         let dir = Self::damaged_dir(name);
         for (parent, dir) in [("", DAMAGED), (DAMAGED, &dir)] {
             match self.disk.create_dir(dir) {
@@ -140,8 +195,7 @@ impl StoppedDir {
                 Ok(()) | Err(_) => self.disk.sync_dir(parent)?,
             }
         }
-        let target = format!("{offset:020}.{}.bytes", bytes.end - bytes.start);
-        self.write(&dir, &target, &[Part::Copy(file, bytes)], file.modified()?)
+        Ok(dir)
     }
 
     fn remove_indexes(&self, dir: &str, base: i64) -> Result<(), DiskError> {

@@ -37,6 +37,19 @@ impl StoppedDir {
     pub fn verify(
         &self,
         name: &PartitionName,
+        visit: impl FnMut(Piece<'_>),
+    ) -> Result<Verified, StoppedError> {
+        self.verify_from(name, None, visit)
+    }
+
+    /// The same from another offset than the log start offset. Deleted batches are read as long as their segment exists.
+    ///
+    /// # Errors
+    /// As [`StoppedDir::verify`].
+    pub fn verify_from(
+        &self,
+        name: &PartitionName,
+        from: Option<i64>,
         mut visit: impl FnMut(Piece<'_>),
     ) -> Result<Verified, StoppedError> {
         let (topic, dir) = (self.topic_of(name)?, name.to_string());
@@ -44,6 +57,7 @@ impl StoppedDir {
             topic.and_then(|topic| self.points.get(&PartitionKey { topic, partition: name.partition() }));
         let bases = self.segments(&dir)?;
         let start = point.map_or_else(|| bases.first().copied().unwrap_or(0), |point| point.start.0);
+        let start = from.unwrap_or(start);
         // Earlier segments are deleted, although they may still exist.
         let bases = &bases[bases.partition_point(|base| *base <= start).saturating_sub(1)..];
         let offsets = start..bases.first().map_or(start, |first| start.min(*first));

@@ -100,9 +100,17 @@ impl Examination {
     #[must_use]
     pub fn damage(&self) -> Vec<(String, String)> {
         let unreadable = self.metadata.as_ref().err().map(|cause| ("the metadata".to_owned(), cause.clone()));
-        let losses = self
-            .all_logs()
-            .flat_map(|log| log.losses.iter().map(|loss| (log.name.to_string(), loss.to_string())));
-        unreadable.into_iter().chain(losses).chain(self.unusable.iter().cloned()).collect()
+        let losses = self.metadata.iter().flat_map(|metadata| losses(&metadata.log));
+        let files = self.metadata.iter().flat_map(|metadata| &metadata.damaged_files);
+        let files = files.map(|file| ((*file).to_owned(), "it is damaged or missing".to_owned()));
+        unreadable.into_iter().chain(files).chain(losses).chain(self.damaged_partitions()).collect()
     }
+
+    pub(super) fn damaged_partitions(&self) -> Vec<(String, String)> {
+        self.logs.iter().flat_map(losses).chain(self.unusable.iter().cloned()).collect()
+    }
+}
+
+fn losses(log: &Verified) -> impl Iterator<Item = (String, String)> {
+    log.losses.iter().map(|loss| (log.name.to_string(), loss.to_string()))
 }

@@ -1,13 +1,16 @@
-//! The operations on the data directory of a stopped node: verify, dump and repair.
+//! The operations on the data directory of a stopped node: verify, dump, repair, and the recovery of a lost quorum.
 
 mod dump;
 mod examination;
+mod recover;
 mod repair;
 
 pub use examination::{Examination, Progress};
+pub use recover::{PlannedChange, Recover};
 pub use repair::{Repair, Step};
 
 use crate::ServerError;
+use base::Uuid;
 use seglog::dir::OpenDirError;
 use seglog::disk::RealDisk;
 use seglog::stopped::{StoppedDir, StoppedError};
@@ -52,6 +55,10 @@ impl StoppedNode {
             .iter()
             .map(ToString::to_string)
             .collect())
+    }
+
+    fn random_id(&self) -> Result<Uuid, ServerError> {
+        crate::clock::entropy().map(Uuid::random).map_err(|error| self.failure(error))
     }
 
     fn failure(&self, error: impl Display) -> ServerError {

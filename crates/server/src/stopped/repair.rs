@@ -3,12 +3,12 @@
 use super::{Examination, StoppedNode};
 use crate::ServerError;
 use base::BrokerId;
-use broker::StoppedMetadata;
+use broker::{MetadataRepair, StoppedMetadata};
 use seglog::stopped::{StoppedDir, Verified};
 
 const REJOIN: &str = "Move the data directory away, and start the node with an empty one: it copies the metadata and its replicas from the \
     other nodes. First check that those have another replica of each partition";
-const LOST_CHANGES: &str = "each lost offset of the metadata is a lost change. Check settings, ACLs, users and quotas; to do so before \
+pub(super) const LOST_CHANGES: &str = "each lost offset of the metadata is a lost change. Check settings, ACLs, users and quotas; to do so before \
     retention deletes anything, start the node with a long log.retention.check.interval.ms";
 
 /// How to repair a directory.
@@ -47,10 +47,9 @@ impl StoppedNode {
         let metadata = metadata.map_err(|cause| {
             self.failure(format!("the metadata cannot be repaired: {cause}. On a single node, restore the directory from a backup. In a cluster: {REJOIN}"))
         })?;
-        let is_damaged = !metadata.log.losses.is_empty();
+        let is_damaged = metadata.is_damaged();
         if is_damaged && !metadata.is_alone() {
-            return Err(self
-                .failure(format!("the metadata log is damaged, and the cluster has other nodes. {REJOIN}")));
+            return Err(self.failure(self.way_out(&metadata)));
         }
         unusable.iter().for_each(|(name, why)| tell(Step::Leaves(format!("{name} is not repaired: {why}"))));
         for log in logs.iter().filter(|log| !log.losses.is_empty()) {
@@ -74,19 +73,38 @@ impl StoppedNode {
         if !is_damaged {
             return Ok(());
         }
-        let (mut lines, plan) = (self.losses(&metadata.log), metadata.plan(node, &logs));
-        lines.extend(plan.adopted_topics.iter().map(|topic| {
-            format!("topic {topic} is adopted from its directories; its settings are lost, and it keeps all records until you set them")
-        }));
-        lines.extend(
-            plan.adopted_partitions
-                .iter()
-                .map(|name| format!("partition {name} is adopted from its directory")),
-        );
+        let (mut lines, has_lost) = (self.metadata_losses(&metadata), !metadata.log.losses.is_empty());
+        let plan = metadata.plan(&logs, self.random_id()?);
+        lines.extend(adoptions(&plan));
         lines.push(format!("producer ids continue at {}", plan.next_producer_id));
         tell(Step::Repairs(lines.join("\n")));
-        tell(Step::Warning(LOST_CHANGES.to_owned()));
+        if has_lost {
+            tell(Step::Warning(LOST_CHANGES.to_owned()));
+        }
         if how.is_dry_run { Ok(()) } else { plan.apply(&mut self.dir).map_err(|error| self.failure(error)) }
+    }
+
+    /// The remedy for damaged metadata of a node that is not alone.
+    fn way_out(&self, metadata: &StoppedMetadata) -> String {
+        let recover = format!(
+            "stop all nodes, copy the metadata of another node here, and run `ottla cluster recover {} --metadata-from COPY --dry-run`",
+            self.path.display()
+        );
+        if metadata.is_only_voter() {
+            format!(
+                "the metadata are damaged, and this is the only controller of several nodes. Each of them has the metadata too: {recover}"
+            )
+        } else {
+            format!(
+                "the metadata are damaged, and the cluster has other nodes. {REJOIN}. If they have no quorum without this node: {recover}"
+            )
+        }
+    }
+
+    pub(super) fn metadata_losses(&self, metadata: &StoppedMetadata) -> Vec<String> {
+        let files =
+            metadata.damaged_files.iter().map(|file| format!("{file} is rebuilt from the metadata log"));
+        files.chain(self.losses(&metadata.log)).collect()
     }
 
     fn losses(&self, log: &Verified) -> Vec<String> {
@@ -99,6 +117,15 @@ impl StoppedNode {
         });
         log.losses.iter().map(|loss| format!("{} loses {loss}", log.name)).chain(aside).collect()
     }
+}
+
+pub(super) fn adoptions(plan: &MetadataRepair) -> impl Iterator<Item = String> {
+    let topics = plan.adopted_topics.iter().map(|topic| {
+        format!("topic {topic} is adopted from its directories; its settings are lost, and it keeps all records until you set them")
+    });
+    topics.chain(
+        plan.adopted_partitions.iter().map(|name| format!("partition {name} is adopted from its directory")),
+    )
 }
 
 /// Empty batches in one replica would hide records that another has.

@@ -13,10 +13,10 @@ use wire::record::crc32c;
 use wire::{Reader, Writer};
 
 /// Term, vote and membership.
-const STATE_FILE: &str = "quorum-state";
+pub(super) const STATE_FILE: &str = "quorum-state";
 const STATE_MAGIC: [u8; 4] = *b"OTQS";
 /// The latest snapshot.
-const SNAPSHOT_FILE: &str = "metadata-snapshot";
+pub(super) const SNAPSHOT_FILE: &str = "metadata-snapshot";
 const SNAPSHOT_MAGIC: [u8; 4] = *b"OTMS";
 const VERSION: u32 = 2;
 /// The position of index and term in a snapshot's file: after the seal and the cluster's id.
@@ -33,7 +33,7 @@ pub(super) struct State {
     pub(super) membership: Option<(u64, Membership)>,
 }
 
-pub(super) fn write_state(dir: &LogDir, state: &State) -> Result<(), StoreError> {
+pub(super) fn write_state(disk: &dyn Disk, state: &State) -> Result<(), StoreError> {
     let mut body = BytesMut::new();
     body.put_u64(state.id.0);
     body.put_u64(state.hard_state.term);
@@ -42,7 +42,7 @@ pub(super) fn write_state(dir: &LogDir, state: &State) -> Result<(), StoreError>
     let (index, membership) = state.membership.as_ref().unwrap_or(&none);
     body.put_u64(*index);
     put_membership(&mut body, membership);
-    write_small(&**dir.disk(), STATE_FILE, &seal(STATE_MAGIC, VERSION, &body))?;
+    write_small(disk, STATE_FILE, &seal(STATE_MAGIC, VERSION, &body))?;
     Ok(())
 }
 
@@ -80,6 +80,12 @@ pub(super) fn write_snapshot_file(disk: &dyn Disk, sealed: &[u8]) -> Result<(), 
 pub(super) fn read_snapshot(disk: &dyn Disk) -> Result<(Image, SnapshotPoint), StoreError> {
     let sealed = read_small(disk, SNAPSHOT_FILE)?.ok_or(StoreError::Damaged(SNAPSHOT_FILE))?;
     parse_snapshot(&sealed).ok_or(StoreError::Damaged(SNAPSHOT_FILE))
+}
+
+/// Whether one of the two files has a valid checksum. If it cannot be parsed all the same, a later release has written it.
+pub(super) fn is_sealed(disk: &dyn Disk, file: &str) -> Result<bool, StoreError> {
+    let magic = if file == STATE_FILE { STATE_MAGIC } else { SNAPSHOT_MAGIC };
+    Ok(read_small(disk, file)?.is_some_and(|sealed| unseal(magic, &sealed).is_some()))
 }
 
 /// Parses a snapshot's file.

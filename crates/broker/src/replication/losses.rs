@@ -1,0 +1,32 @@
+//! Warns when a follower removes records that it knew as committed.
+//!
+//! Replication alone never does that. It happens after an unclean election, a recovery of the quorum, a restore from backups of
+//! different ages, or a power failure of the replicas of a topic that is not flushed.
+
+use crate::node::effects::{Effects, Level};
+use base::{BrokerId, hit};
+use replica::{Replica, Truncation};
+
+/// Call it before the log is truncated.
+pub(super) fn warn_of_lost_records(
+    replica: &Replica,
+    leader: BrokerId,
+    truncation: Truncation,
+    fx: &mut Effects,
+) {
+    // A follower starts over only if the leader has deleted its records.
+    let (Truncation::To(end), Some(own)) = (truncation, replica.follower_position(leader)) else { return };
+    let lost = end.max(own.log_start).0..own.high_watermark.0;
+    if !lost.is_empty() {
+        hit!(committed_records_truncated);
+        let text = format!(
+            "Replica {}-{} removes the committed offsets {} to {}, because its leader, broker {leader}, does not have them: acknowledged \
+             records are lost. If other replicas or backups have them, copy those before their brokers start",
+            replica.name,
+            replica.index,
+            lost.start,
+            lost.end - 1
+        );
+        fx.log(Level::Warn, text);
+    }
+}

@@ -1,0 +1,69 @@
+//! `ottla cluster recover`
+
+use crate::connect::{Done, Failure};
+use crate::output::say;
+use crate::storage::examine;
+use base::Uuid;
+use clap::Args;
+use server::stopped::{self, PlannedChange, StoppedNode};
+use std::path::PathBuf;
+
+/// `ottla cluster recover`
+#[derive(Debug, Args)]
+pub(crate) struct Recover {
+    /// The data directory (log.dirs) of a stopped node that has survived.
+    #[arg(value_name = "DIR")]
+    path: PathBuf,
+    /// Print what may be lost, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Confirm that all other voters are stopped or destroyed, and will not be started with their old data.
+    #[arg(long)]
+    voters_stopped: bool,
+    /// The brokers whose data is lost. All others keep their replicas. [default: the other voters]
+    #[arg(long, value_name = "ID,…", value_delimiter = ',')]
+    lost: Option<Vec<i32>>,
+    /// Use the metadata of another survivor, because they are newer or these are damaged: its data directory, or a copy without the
+    /// directories of topics.
+    #[arg(long, value_name = "OTHER_DIR")]
+    metadata_from: Option<PathBuf>,
+    /// After another node was recovered: let this one join it with its replicas. That recovery has printed the id.
+    #[arg(long, value_name = "QUORUM_ID", value_parser = parse_id, allow_hyphen_values = true, conflicts_with_all = ["voters_stopped", "lost", "metadata_from"])]
+    join: Option<Uuid>,
+    /// Join although this node has metadata changes that the recovered node lacks.
+    #[arg(long, requires = "join")]
+    discard_newer_metadata: bool,
+}
+
+impl Recover {
+    pub(super) fn run(self) -> Done {
+        let mut node = StoppedNode::open(&self.path)?;
+        let mut plan = self.plan(&node)?;
+        say(&plan.effects.join("\n"))?;
+        if !plan.is_empty() && self.dry_run {
+            return say("nothing was changed");
+        }
+        if !plan.is_empty() && self.join.is_none() && !self.voters_stopped {
+            return Err(Failure::usage(
+                "nothing was changed: make sure that all other voters are stopped, and confirm that with --voters-stopped",
+            ));
+        }
+        let outcome = if plan.is_empty() { "nothing was changed" } else { "done" };
+        let steps = std::mem::take(&mut plan.next_steps);
+        node.apply(plan)?;
+        say(&format!("{outcome}; next:\n- {}", steps.join("\n- ")))
+    }
+
+    fn plan(&self, node: &StoppedNode) -> Done<PlannedChange> {
+        if let Some(quorum) = self.join {
+            return Ok(node.plan_rejoin(quorum, self.discard_newer_metadata)?);
+        }
+        let source = self.metadata_from.as_deref().map(StoppedNode::open).transpose()?;
+        let how = stopped::Recover { lost: self.lost.as_deref(), source: source.as_ref() };
+        Ok(node.plan_recovery(examine(node)?, how)?)
+    }
+}
+
+fn parse_id(text: &str) -> Result<Uuid, &'static str> {
+    text.parse().map_err(|_| "expected the 22 characters that the recovery has printed")
+}

@@ -1,0 +1,338 @@
+//! Follows `docs/quorum.md` with real nodes.
+
+#![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
+
+mod addresses;
+mod eventually;
+
+use client::{ProducerRecord, ProducerSettings, TransactionSettings, TransactionalProducer};
+use eventually::eventually;
+use std::collections::BTreeMap;
+use std::io::Write as _;
+use std::ops::Range;
+use std::path::PathBuf;
+use std::process::{Child, Command, Stdio};
+
+const BOTH: &str = "broker,controller";
+
+/// Node `n` has the file `n.properties`, the data directory `n` and the log `n.log`.
+struct Cluster {
+    directory: tempfile::TempDir,
+    /// For clients, for other nodes, and for HTTP.
+    addresses: Vec<[String; 3]>,
+    processes: BTreeMap<usize, Child>,
+    /// The node that commands are sent to.
+    bootstrap: usize,
+}
+
+impl Cluster {
+    /// Starts nodes with these roles. All controllers are voters.
+    fn new(roles: &[&str]) -> Self {
+        let addresses: Vec<_> = roles.iter().map(|_| [(); 3].map(|()| addresses::free_address())).collect();
+        let voters = (1..).zip(roles).filter(|(_, role)| role.contains("controller"));
+        let voters: Vec<_> =
+            voters.map(|(id, _): (usize, _)| format!("{id}@{}", addresses[id - 1][1])).collect();
+        let bootstrap = 1 + roles.iter().position(|role| role.contains("broker")).unwrap();
+        let mut cluster = Self {
+            directory: tempfile::tempdir().unwrap(),
+            addresses,
+            processes: BTreeMap::new(),
+            bootstrap,
+        };
+        for (id, role) in (1..).zip(roles) {
+            let [clients, peers, _] = &cluster.addresses[id - 1];
+            let clients =
+                if role.contains("broker") { format!("PLAINTEXT://{clients},") } else { String::new() };
+            let file = format!(
+                "node.id={id}\nprocess.roles={role}\nlog.dirs={id}\nlisteners={clients}CONTROLLER://{peers}\ncontroller.listener.names=CONTROLLER\n\
+                 offsets.topic.num.partitions=2\ntransaction.state.log.num.partitions=2\ngroup.initial.rebalance.delay.ms=0\n\
+                 controller.quorum.voters={}\n",
+                voters.join(",")
+            );
+            std::fs::write(cluster.path(&format!("{id}.properties")), file).unwrap();
+        }
+        cluster.start_all(&(1..=roles.len()).collect::<Vec<_>>());
+        cluster
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    fn start(&mut self, id: usize) {
+        let log = std::fs::File::create(self.path(&format!("{id}.log"))).unwrap();
+        let process = Command::new(env!("CARGO_BIN_EXE_ottla"))
+            .args(["server", "--config", &format!("{id}.properties"), "--http", &self.addresses[id - 1][2]])
+            .current_dir(&self.directory)
+            .stdout(log.try_clone().unwrap())
+            .stderr(log)
+            .spawn();
+        assert!(self.processes.insert(id, process.unwrap()).is_none());
+    }
+
+    /// Starts nodes, and waits until they serve.
+    fn start_all(&mut self, ids: &[usize]) {
+        ids.iter().for_each(|id| self.start(*id));
+        ids.iter().for_each(|id| self.logs(*id, &format!("Node {id} serves")));
+    }
+
+    fn signal(&mut self, signal: &str, ids: &[usize]) {
+        let processes: Vec<_> = ids.iter().map(|id| self.processes.remove(id).unwrap()).collect();
+        let pids = processes.iter().map(|process| process.id().to_string());
+        assert!(Command::new("kill").arg(signal).args(pids).status().unwrap().success());
+        processes.into_iter().for_each(|mut process| drop(process.wait()));
+    }
+
+    #[track_caller]
+    fn logs(&self, id: usize, text: &str) {
+        eventually(
+            || std::fs::read_to_string(self.path(&format!("{id}.log"))).unwrap(),
+            |log| log.contains(text),
+        );
+    }
+
+    fn shell(&self, line: &str) {
+        assert!(
+            Command::new("sh").args(["-ec", line]).current_dir(&self.directory).status().unwrap().success()
+        );
+    }
+
+    /// The exit code of a command, its standard output, and its standard error.
+    fn run(&self, command: &str, input: &str) -> (i32, String, String) {
+        let mut child = Command::new(env!("CARGO_BIN_EXE_ottla"))
+            .args(command.split(' '))
+            .env("OTTLA_BOOTSTRAP_SERVER", &self.addresses[self.bootstrap - 1][0])
+            .current_dir(&self.directory)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
+        let output = child.wait_with_output().unwrap();
+        let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+        (output.status.code().unwrap(), out, err)
+    }
+
+    #[track_caller]
+    fn says(&self, command: &str, exit: i32, text: &str) -> String {
+        let (code, out, err) = self.run(command, "");
+        assert!(code == exit && (out.contains(text) || err.contains(text)), "{command}: {code}, {out}{err}");
+        out
+    }
+
+    #[track_caller]
+    fn soon_says(&self, command: &str, exit: i32, text: &str) {
+        eventually(|| self.run(command, ""), |(code, out, _)| *code == exit && out.contains(text));
+    }
+
+    /// Each record has its offset as its value. The producer is idempotent.
+    #[track_caller]
+    fn produce(&self, topic: &str, partitions: usize, offsets: Range<i64>) {
+        let lines: Vec<_> = offsets.map(|offset| format!("{offset}\n")).collect();
+        for partition in 0..partitions {
+            let (code, _, err) = self.run(&format!("produce {topic} -p {partition}"), &lines.concat());
+            assert_eq!(code, 0, "{err}");
+        }
+    }
+
+    #[track_caller]
+    fn has(&self, topic: &str, partitions: usize, end: i64) {
+        let expected: Vec<_> = (0..end).map(|offset| format!("{offset}={offset};")).collect();
+        for partition in 0..partitions {
+            let command = format!("consume {topic} -p {partition} -o beginning -e -f %o=%v;");
+            eventually(|| self.run(&command, ""), |(code, out, _)| *code == 0 && *out == expected.concat());
+        }
+    }
+
+    /// Writes a value to `ledger` in a transaction, which stays open unless `commits`.
+    fn transact(&self, value: &'static str, commits: bool) {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.block_on(async {
+            let settings =
+                ProducerSettings::new(vec![self.addresses[self.bootstrap - 1][0].parse().unwrap()]);
+            let mut producer =
+                TransactionalProducer::init(settings, TransactionSettings::new("payments")).await.unwrap();
+            let record =
+                ProducerRecord { topic: "ledger".into(), value: Some(value.into()), ..Default::default() };
+            producer.send(record).await.unwrap().await.unwrap();
+            if commits {
+                producer.commit().await.unwrap();
+            }
+        });
+    }
+
+    /// Flips a bit near the end of a file.
+    fn damage(&self, file: &str) {
+        let mut bytes = std::fs::read(self.path(file)).unwrap();
+        *bytes.iter_mut().nth_back(3).unwrap() ^= 4;
+        std::fs::write(self.path(file), bytes).unwrap();
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        for process in self.processes.values_mut() {
+            let _gone = (process.kill(), process.wait());
+        }
+    }
+}
+
+/// The argument of `--join` in the output of a recovery.
+fn quorum_id(said: &str) -> &str {
+    &said.split_once("--join ").unwrap().1[..22]
+}
+
+#[test]
+fn one_of_three_nodes_serves_all_records_again_and_the_former_voters_stay_out() {
+    let mut cluster = Cluster::new(&[BOTH; 3]);
+    cluster.says("topic create orders -p 3 --replication-factor 3", 0, "");
+    cluster.says("topic create ledger -p 1 --replication-factor 3 -c min.insync.replicas=2", 0, "");
+    cluster.produce("orders", 3, 0..300);
+    assert_eq!(cluster.says("consume orders --group billing -o beginning -e", 0, "").lines().count(), 900);
+    cluster.transact("before", true);
+    cluster.transact("torn", false);
+    let name = cluster.says("cluster info", 0, "0 under-replicated").split(' ').nth(1).unwrap().to_owned();
+    cluster.signal("-KILL", &[2, 3]);
+    cluster.soon_says("doctor", 4, "ottla cluster recover ");
+    cluster.logs(1, "ottla cluster recover ");
+    cluster.says("cluster recover 1 --voters-stopped", 1, "stop the node first");
+    cluster.signal("-KILL", &[1]);
+
+    cluster.shell("cp 1.properties kept; sed -i '/quorum.voters/s/,.*//' 1.properties");
+    cluster.start(1);
+    cluster.logs(1, "records 3 voters, and controller.quorum.voters does not change them");
+    cluster.signal("-KILL", &[1]);
+    cluster.shell("mv kept 1.properties; cp -a 1 before");
+    cluster.says("cluster recover 1 --dry-run", 0, "brokers whose data is lost: 2, 3");
+    cluster.says("cluster recover 1", 2, "--voters-stopped");
+    cluster.says("cluster recover 1 --voters-stopped --lost 2,7", 1, "names 7");
+    cluster.shell("diff -r 1 before");
+    let said =
+        cluster.says("cluster recover 1 --voters-stopped", 0, "topic alter ledger --replication-factor 3");
+    let again = cluster.says("cluster recover 1 --voters-stopped", 0, "already the only voter");
+    assert_eq!(quorum_id(&said), quorum_id(&again));
+
+    cluster.start_all(&[1]);
+    cluster.has("orders", 3, 300);
+    cluster.produce("orders", 3, 300..310);
+    assert_eq!(cluster.says("consume orders --group billing -o beginning -e", 0, "").lines().count(), 30);
+    cluster.transact("after", true);
+    cluster.soon_says("consume ledger -o beginning -e --read-committed -f %v;", 0, "before;after;");
+
+    [2, 3].into_iter().for_each(|id| cluster.start(id));
+    for id in [2, 3] {
+        cluster.logs(id, &format!("ottla cluster recover DIR --join {}", quorum_id(&said)));
+        assert_eq!(cluster.processes.remove(&id).unwrap().wait().unwrap().code(), Some(1));
+    }
+    cluster.shell("rm -r 2 3");
+    cluster.start_all(&[2, 3]);
+    [2, 3].into_iter().for_each(|id| drop(cluster.says(&format!("cluster add --voter {id}"), 0, "")));
+    cluster.says("topic alter ledger --replication-factor 3 --wait", 0, "");
+    cluster.soon_says("cluster info", 0, "0 under-replicated");
+    cluster.signal("-KILL", &[1]);
+    cluster.bootstrap = 2;
+    cluster.produce("orders", 3, 310..320);
+    cluster.has("orders", 3, 320);
+    assert!(cluster.run("cluster info", "").1.contains(&name));
+}
+
+#[test]
+fn brokers_keep_their_replicas_and_give_a_dedicated_controller_their_newer_metadata() {
+    let mut cluster = Cluster::new(&["controller", "controller", "controller", "broker", "broker"]);
+    cluster.says("topic create orders -p 2 --replication-factor 1", 0, "");
+    cluster.produce("orders", 2, 0..100);
+    cluster.signal("-TERM", &[1]);
+    cluster.says("topic create later -p 2 --replication-factor 2", 0, "");
+    cluster.produce("later", 2, 0..100);
+    cluster.signal("-KILL", &[2, 3, 4, 5]);
+    cluster.shell("rm -r 2 3");
+
+    let said = cluster.says("cluster recover 1 --voters-stopped", 0, "keep their replicas: 4, 5");
+    cluster.says(&format!("cluster recover 4 --join {}", quorum_id(&said)), 1, "--metadata-from");
+    cluster.says("cluster recover 4 --join AAAAAAAAAAAAAAAAAAAAAA", 1, "another cluster");
+    cluster.shell("mkdir copy; cd 4; cp -a meta.properties ottla-format quorum-state metadata-snapshot flush-points __cluster_metadata-0 ../copy");
+    let said =
+        cluster.says("cluster recover 1 --voters-stopped --metadata-from copy", 0, "4 of 4 partitions");
+    cluster.says("cluster recover 1 --voters-stopped --metadata-from copy", 0, "already the only voter");
+    for id in [4, 4, 5] {
+        cluster.says(&format!("cluster recover {id} --join {}", quorum_id(&said)), 0, "keeps its replicas");
+    }
+    cluster.start_all(&[1, 2, 3, 4, 5]);
+    for topic in ["orders", "later"] {
+        cluster.produce(topic, 2, 100..110);
+        cluster.has(topic, 2, 110);
+    }
+}
+
+#[test]
+fn a_survivor_outside_the_isr_names_what_may_be_lost_and_a_replica_that_returns_warns_of_it() {
+    let mut cluster = Cluster::new(&[BOTH; 3]);
+    cluster.says("topic create orders -p 3 --replication-factor 3", 0, "");
+    cluster.produce("orders", 3, 0..300);
+    cluster.signal("-TERM", &[1]);
+    cluster.bootstrap = 2;
+    cluster.produce("orders", 3, 300..320);
+    cluster.signal("-TERM", &[2]);
+    cluster.signal("-KILL", &[3]);
+
+    let said = cluster.says(
+        "cluster recover 1 --voters-stopped",
+        0,
+        "orders-2 may lose acknowledged records from offset 300 on",
+    );
+    cluster.start_all(&[1]);
+    cluster.bootstrap = 1;
+    cluster.has("orders", 3, 300);
+    cluster.produce("orders", 3, 300..330);
+    cluster.says(&format!("cluster recover 2 --join {} --discard-newer-metadata", quorum_id(&said)), 0, "");
+    cluster.start_all(&[2]);
+    cluster.logs(2, "removes the committed offsets 300 to 319");
+    cluster.has("orders", 3, 330);
+}
+
+#[test]
+fn the_only_controller_takes_its_damaged_metadata_from_a_broker() {
+    let mut cluster = Cluster::new(&["controller", "broker"]);
+    cluster.says("topic create orders -c retention.ms=77777777", 0, "");
+    cluster.produce("orders", 1, 0..10);
+    let log = "1/__cluster_metadata-0/00000000000000000001.log";
+    for (round, file) in (1..).zip([log, "1/metadata-snapshot"]) {
+        cluster.signal("-TERM", &[2]);
+        cluster.signal("-TERM", &[1]);
+        cluster.damage(file);
+        cluster.says("storage repair 1", 1, "ottla cluster recover 1 --metadata-from");
+        cluster.says("cluster recover 1 --voters-stopped", 1, "--metadata-from");
+        let said =
+            cluster.says("cluster recover 1 --voters-stopped --metadata-from 2", 0, "1 of 1 partitions");
+        cluster.says(&format!("cluster recover 2 --join {}", quorum_id(&said)), 0, "");
+        cluster.start_all(&[1, 2]);
+        cluster.produce("orders", 1, round * 10..round * 10 + 10);
+        cluster.has("orders", 1, round * 10 + 10);
+        cluster.says("topic describe orders", 0, "retention.ms=77777777");
+    }
+}
+
+#[test]
+fn a_single_node_rebuilds_its_snapshot_and_its_quorum_state() {
+    let mut cluster = Cluster::new(&[BOTH]);
+    cluster.shell("echo ottla.metadata.snapshot.entries=2 >> 1.properties");
+    cluster.says("topic create orders -c retention.ms=77777777", 0, "");
+    cluster.signal("-TERM", &[1]);
+    cluster.start_all(&[1]);
+    cluster.produce("orders", 1, 0..10);
+    // The first repair sets the log aside, so the last one has only the directories of partitions.
+    let cases = [("metadata-snapshot", true), ("quorum-state", true), ("metadata-snapshot", false)];
+    for (round, (file, keeps_settings)) in (1..).zip(cases) {
+        cluster.signal("-TERM", &[1]);
+        cluster.damage(&format!("1/{file}"));
+        cluster.says("storage verify 1", 4, &format!("{file}: it is damaged"));
+        let said = cluster.says("storage repair 1", 0, &format!("{file} is rebuilt"));
+        assert_eq!(said.contains("topic orders is adopted"), !keeps_settings, "{said}");
+        cluster.says("storage verify 1", 0, "damage: 0");
+        cluster.start_all(&[1]);
+        cluster.produce("orders", 1, round * 10..round * 10 + 10);
+        cluster.has("orders", 1, round * 10 + 10);
+        assert_eq!(cluster.says("topic describe orders", 0, "").contains("77777777"), keeps_settings);
+    }
+}
