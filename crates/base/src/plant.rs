@@ -107,7 +107,7 @@ bugs! {
     E14 Cluster "Register a broker whose release is below the finalized level.",
     E15 Cluster "Keep the id of the quorum in a forced recovery.",
     E16 Node "Continue the producer ids without a margin after a recovery or repair.",
-    E17 Node "Continue the leader epochs without a margin after a recovery or repair.",
+    E17 Cluster "Continue the leader epochs without a margin after a recovery or repair.",
     E18 Cluster "Let an out-of-sync replica lead after a recovery, although an in-sync one survives.",
     E19 Cluster "Keep lost replicas in a recovery, although the others are fewer than `min.insync.replicas`.",
     E20 Cluster "Let a node with newer metadata join a recovered cluster without a warning.",
