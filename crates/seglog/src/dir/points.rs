@@ -164,8 +164,14 @@ impl FlushPoints {
 
     /// Durably moves a log's start before the data in front of it is deleted (rule B15). Waits for the device.
     pub(crate) fn set_start(&mut self, key: PartitionKey, start: EndOffset) -> Result<(), DiskError> {
-        let point = self.get(key).unwrap_or_default();
-        if point.start < start { self.set(key, FlushPoint { start, ..point }) } else { Ok(()) }
+        let recorded = self.get(key).unwrap_or_default();
+        // No later round may come to record what the last one has reached.
+        let point = self.unrecorded.get(&key).copied().unwrap_or(recorded);
+        if recorded.start < start {
+            self.set(key, FlushPoint { start: start.max(point.start), ..point })
+        } else {
+            Ok(())
+        }
     }
 
     /// Records at once that everything from `start` to `end` is durable. Waits for the device.
