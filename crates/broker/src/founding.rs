@@ -444,6 +444,8 @@ impl Founding {
 
 /// Checks a directory that `ottla cluster recover --join` has bound to a recovered quorum.
 fn check_rejoining(dir: &LogDir, is_alone: bool) -> Result<(), BootError> {
+    // It is opened again as that of a member, whose replicas count as complete only after a clean shutdown.
+    seglog::stopped::leave_clean(dir).map_err(BootError::Disk)?;
     if has_log(&**dir.disk()).map_err(BootError::Metadata)? {
         return Err(BootError::Settings(
             "`ottla cluster recover DIR --join ID` was interrupted: run it again",

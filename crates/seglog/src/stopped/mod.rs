@@ -7,7 +7,7 @@ mod walk;
 
 use crate::dir::{FlushPoint, FlushPoints, LogDir, OpenDirError, PartitionKey, check_format};
 use crate::disk::{Disk, DiskError, DiskFile};
-use crate::durable::read_small;
+use crate::durable::{read_small, write_small};
 use crate::names::{self, PartitionName};
 use crate::text::{self, DirIdentity};
 use base::TopicId;
@@ -70,6 +70,17 @@ pub struct DamagedBytes {
     pub bytes: Range<u64>,
     /// What is wrong with the first batch.
     pub cause: BatchError,
+}
+
+/// Where a walk of a log begins.
+#[derive(Clone, Copy, Debug)]
+pub enum Begin {
+    /// At the log start offset.
+    AtStart,
+    /// With the segment that has that offset.
+    WithSegment,
+    /// At this offset.
+    At(i64),
 }
 
 /// What a walk of a log meets, in the order of the offsets.
@@ -153,6 +164,16 @@ impl StoppedDir {
     pub fn require_writable(&self) -> Result<(), StoppedError> {
         read_small(&*self.disk, names::FENCED)?.map_or(Ok(()), |_| Err(OpenDirError::Fenced.into()))
     }
+}
+
+/// Puts back the marker of a clean shutdown, which opening a directory has removed. Only for a process that drops `dir` without
+/// opening a log. Waits for the device.
+///
+/// # Errors
+/// As the disk.
+pub fn leave_clean(dir: &LogDir) -> Result<(), DiskError> {
+    let Some(epoch) = dir.clean_broker_epoch() else { return Ok(()) };
+    write_small(&**dir.disk(), names::CLEAN_SHUTDOWN, text::encode_clean_shutdown(epoch).as_bytes())
 }
 
 impl WholeBatch<'_> {

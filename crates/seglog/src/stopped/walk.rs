@@ -1,6 +1,6 @@
 //! Reads every batch of a log, and finds the next whole one after damage.
 
-use super::{DamagedBytes, Loss, Piece, StoppedDir, StoppedError, Verified, WholeBatch};
+use super::{Begin, DamagedBytes, Loss, Piece, StoppedDir, StoppedError, Verified, WholeBatch};
 use crate::dir::PartitionKey;
 use crate::disk::{DiskError, DiskFile, OpenMode};
 use crate::names::{FileKind, PartitionName, Stage, parse_segment_file};
@@ -39,7 +39,7 @@ impl StoppedDir {
         name: &PartitionName,
         visit: impl FnMut(Piece<'_>),
     ) -> Result<Verified, StoppedError> {
-        self.verify_from(name, None, visit)
+        self.verify_from(name, Begin::AtStart, visit)
     }
 
     /// The same from another offset than the log start offset. Deleted batches are read as long as their segment exists.
@@ -49,7 +49,7 @@ impl StoppedDir {
     pub fn verify_from(
         &self,
         name: &PartitionName,
-        from: Option<i64>,
+        begin: Begin,
         mut visit: impl FnMut(Piece<'_>),
     ) -> Result<Verified, StoppedError> {
         let (topic, dir) = (self.topic_of(name)?, name.to_string());
@@ -57,7 +57,11 @@ impl StoppedDir {
             topic.and_then(|topic| self.points.get(&PartitionKey { topic, partition: name.partition() }));
         let bases = self.segments(&dir)?;
         let start = point.map_or_else(|| bases.first().copied().unwrap_or(0), |point| point.start.0);
-        let start = from.unwrap_or(start);
+        let start = match begin {
+            Begin::AtStart => start,
+            Begin::WithSegment => bases.iter().copied().rfind(|base| *base <= start).unwrap_or(start),
+            Begin::At(offset) => offset,
+        };
         // Earlier segments are deleted, although they may still exist.
         let bases = &bases[bases.partition_point(|base| *base <= start).saturating_sub(1)..];
         let offsets = start..bases.first().map_or(start, |first| start.min(*first));

@@ -55,7 +55,7 @@ impl StoppedNode {
         let metadata =
             metadata.map_err(|cause| self.failure(format!("the metadata cannot be read: {cause}")))?;
         let (current, has_lost) =
-            (metadata.image.cluster_id, how.source.is_none() && !metadata.log.losses.is_empty());
+            (metadata.image.cluster_id, how.source.is_none() && metadata.has_lost_entries);
         let losses = if how.source.is_none() { self.metadata_losses(&metadata) } else { Vec::new() };
         let lost: Option<Vec<_>> = how.lost.map(|ids| ids.iter().copied().map(BrokerId).collect());
         let source = how.source.map(|source| self.metadata_of(source)).transpose()?;

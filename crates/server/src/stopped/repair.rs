@@ -52,7 +52,9 @@ impl StoppedNode {
             return Err(self.failure(self.way_out(&metadata)));
         }
         unusable.iter().for_each(|(name, why)| tell(Step::Leaves(format!("{name} is not repaired: {why}"))));
-        for log in logs.iter().filter(|log| !log.losses.is_empty()) {
+        for log in
+            logs.iter().chain((!is_damaged).then_some(&metadata.log)).filter(|log| !log.losses.is_empty())
+        {
             let name = log.name.to_string();
             if let Some(remedy) =
                 other_replicas(&metadata, node, log).filter(|_| !how.last_replicas.contains(&name))
@@ -60,7 +62,10 @@ impl StoppedNode {
                 tell(Step::Leaves(format!("{name} is not repaired: {remedy}")));
                 continue;
             }
-            tell(Step::Repairs(self.losses(log).join("\n")));
+            let is_covered = StoppedMetadata::is_log(&log.name);
+            let covered =
+                if is_covered { "\nthe snapshot has these entries, so no metadata are lost" } else { "" };
+            tell(Step::Repairs(self.losses(log).join("\n") + covered));
             if log.has_transactions {
                 tell(Step::Warning(format!(
                     "{name} has transactions. If a marker is lost, consumers may get aborted records, skip committed ones, or stall: see `ottla txn list --hanging`"
@@ -73,7 +78,7 @@ impl StoppedNode {
         if !is_damaged {
             return Ok(());
         }
-        let (mut lines, has_lost) = (self.metadata_losses(&metadata), !metadata.log.losses.is_empty());
+        let (mut lines, has_lost) = (self.metadata_losses(&metadata), metadata.has_lost_entries);
         let plan = metadata.plan(&logs, self.random_id()?);
         lines.extend(adoptions(&plan));
         lines.push(format!("producer ids continue at {}", plan.next_producer_id));
@@ -123,7 +128,9 @@ pub(super) fn adoptions(plan: &MetadataRepair) -> impl Iterator<Item = String> {
     let topics = plan.adopted_topics.iter().map(|topic| {
         format!("topic {topic} is adopted from its directories; its settings are lost, and it keeps all records until you set them")
     });
-    topics.chain(
+    let features = "the feature levels are lost, and are finalized at those of this release";
+    let features = plan.finalizes_features.then(|| features.to_owned());
+    features.into_iter().chain(topics).chain(
         plan.adopted_partitions.iter().map(|name| format!("partition {name} is adopted from its directory")),
     )
 }

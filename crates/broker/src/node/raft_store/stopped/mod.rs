@@ -16,7 +16,7 @@ use cluster::{Delta, Image, Record};
 use quorum::lineage::LogPosition;
 use quorum::{Entry, EntryKind, Membership, RaftId, SnapshotPoint};
 use seglog::PartitionName;
-use seglog::stopped::{Piece, StoppedDir, Verified, WholeBatch};
+use seglog::stopped::{Begin, Piece, StoppedDir, Verified, WholeBatch};
 use std::collections::BTreeSet;
 use wire::record::Batch;
 
@@ -29,6 +29,8 @@ pub struct StoppedMetadata {
     pub log: Verified,
     /// Those of `quorum-state` and `metadata-snapshot` that are damaged or missing.
     pub damaged_files: Vec<&'static str>,
+    /// Entries are lost that the snapshot does not cover. Other damage of the log is repaired like that of a partition.
+    pub has_lost_entries: bool,
     /// The last entry.
     pub position: LogPosition,
     node: BrokerId,
@@ -64,9 +66,10 @@ impl StoppedMetadata {
         let state = unless_damaged(dir, read_state(dir.disk()))?.flatten();
         let snapshot = unless_damaged(dir, read_snapshot(dir.disk()))?;
         let files = [(STATE_FILE, state.is_none()), (SNAPSHOT_FILE, snapshot.is_none())];
-        let from = snapshot.is_none().then_some(1);
+        // A start passes the deleted entries of the first segment, and fails if they are damaged.
+        let begin = if snapshot.is_some() { Begin::WithSegment } else { Begin::At(1) };
         let (image, point) = snapshot.unwrap_or_else(|| first_snapshot(dir));
-        let (log, entries) = entries_after(dir, &point, from)?;
+        let (log, entries) = entries_after(dir, &point, begin)?;
         let last = entries.iter().flatten().next_back().map_or(point.term, |entry| entry.term);
         // No checksum covers the term of an entry.
         let term = state.as_ref().map_or(last, |state| state.hard_state.term).max(point.term);
@@ -81,6 +84,7 @@ impl StoppedMetadata {
                 .filter(|(_, is_damaged)| *is_damaged)
                 .map(|(file, _)| *file)
                 .collect(),
+            has_lost_entries: entries.contains(&None),
             position: LogPosition { term: last.clamp(point.term, term), index: end },
             node: BrokerId(dir.identity().node_id),
             directory: dir.identity().directory_id,
@@ -140,10 +144,10 @@ impl StoppedMetadata {
         self.image.replay(record, &mut Delta::default());
     }
 
-    /// Whether the node cannot start with these files.
+    /// Whether the metadata have to be written anew.
     #[must_use]
     pub const fn is_damaged(&self) -> bool {
-        !self.log.losses.is_empty() || !self.damaged_files.is_empty()
+        self.has_lost_entries || !self.damaged_files.is_empty()
     }
 
     /// Whether the quorum has no other member. Otherwise the others have the metadata, and a repair would contradict them.
@@ -179,11 +183,13 @@ fn first_snapshot(dir: &StoppedDir) -> (Image, SnapshotPoint) {
 fn entries_after(
     dir: &StoppedDir,
     point: &SnapshotPoint,
-    from: Option<i64>,
+    begin: Begin,
 ) -> Result<(Verified, Vec<Option<Entry>>), StoreError> {
     let mut entries = Vec::new();
-    let log = dir.verify_from(&log_name()?, from, |piece| match piece {
+    let log = dir.verify_from(&log_name()?, begin, |piece| match piece {
         Piece::Batch(batch) if batch.header.base_offset.cast_unsigned() < point.index => {}
+        // An earlier repair has put it in the place of damaged entries.
+        Piece::Batch(batch) if batch.header.record_count == 0 => entries.push(Ok(None)),
         Piece::Batch(batch) => entries.push(entry_of(&batch).map(Some)),
         Piece::Loss(loss) if loss.offsets.end.cast_unsigned() <= point.index => {}
         Piece::Loss(_) => entries.push(Ok(None)),

@@ -97,18 +97,15 @@ impl StoppedMetadata {
         logs: &[Verified],
         how: Recovery<'_>,
     ) -> Result<Option<QuorumRecovery>, RecoveryError> {
-        let (is_needless, mut is_complete) = (self.is_only_voter() && !self.is_damaged(), self.is_complete());
-        match how.source.map(|source| self.take_over(source)).transpose()? {
-            Some(true) => is_complete = true,
-            Some(false) | None if is_needless => {
-                return self.check_recovered(how.lost.unwrap_or_default()).map(|()| None);
-            }
-            Some(false) | None => {}
+        let is_needless = self.is_only_voter() && self.damaged_files.is_empty() && self.log.losses.is_empty();
+        let has_taken_over = how.source.map_or(Ok(false), |source| self.take_over(source))?;
+        if is_needless && !has_taken_over {
+            return self.check_recovered(how.lost.unwrap_or_default()).map(|()| None);
         }
         let lost = self.lost_brokers(how.lost)?;
         let others = self.image.brokers().map(|broker| broker.id).filter(|id| *id != self.node);
         let survivors: Vec<_> = others.filter(|id| !lost.contains(id)).collect();
-        let adopted = match is_complete {
+        let adopted = match self.is_complete() {
             true if self.image.features().next().is_none() => return Err(RecoveryError::NoMetadata),
             true => Adopted::default(),
             // The survivors would delete the replicas that only the lost entries assign to them.
@@ -132,9 +129,8 @@ impl StoppedMetadata {
     }
 
     /// Whether the image has all entries up to the last one.
-    pub(super) fn is_complete(&self) -> bool {
-        let covered = self.image.index.cast_signed();
-        !self.image.cluster_id.is_zero() && self.log.losses.iter().all(|loss| loss.offsets.end <= covered)
+    fn is_complete(&self) -> bool {
+        !self.image.cluster_id.is_zero() && !self.has_lost_entries
     }
 
     /// Whether a node that a recovery has made the only voter has been started since. Its first election raises the term.
@@ -171,7 +167,7 @@ impl StoppedMetadata {
             Relation::Unrelated => return Err(RecoveryError::OtherCluster),
         };
         let index = source.position.index.max(self.position.index);
-        (self.image, self.membership) = (source.image, source.membership);
+        (self.image, self.membership, self.has_lost_entries) = (source.image, source.membership, false);
         (self.image.cluster_id, self.term) = (quorum, self.term.max(source.term));
         self.position = self.position.max(source.position);
         // The new snapshot has to cover the node's own, and the membership in its `quorum-state`.

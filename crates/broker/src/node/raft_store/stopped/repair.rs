@@ -8,6 +8,7 @@ use crate::node::raft_store::StoreError;
 use crate::node::raft_store::files::{SNAPSHOT_FILE, STATE_FILE, State, write_snapshot, write_state};
 use base::{LeaderEpoch, PartitionIndex, ProducerId, TopicId, Uuid, planted};
 use cluster::config::ResourceKind;
+use cluster::controller::FEATURES;
 use cluster::{Image, PartitionState, Record, Resource, Topic};
 use quorum::{HardState, Membership, RaftId, SnapshotPoint};
 use seglog::stopped::{StoppedDir, Verified};
@@ -26,6 +27,8 @@ pub struct MetadataRepair {
     pub adopted_topics: Vec<String>,
     /// The partitions that are added to known topics.
     pub adopted_partitions: Vec<String>,
+    /// The feature levels are lost, and are set to the highest of this release.
+    pub finalizes_features: bool,
     /// The first producer id that is handed out afterwards.
     pub next_producer_id: i64,
     image: Image,
@@ -94,6 +97,7 @@ impl StoppedMetadata {
     /// Adds the margins, and makes this node the only member.
     pub(super) fn skip_ahead(mut self, logs: &[Verified], adopted: Adopted) -> MetadataRepair {
         self.skip_epochs(logs);
+        let finalizes_features = self.restore_features();
         let Self { mut image, log, position, directory, term, .. } = self;
         let used = logs.iter().map(|log| log.producer_id).fold(image.next_producer_id.0, i64::max);
         if !planted!(E16) {
@@ -108,6 +112,7 @@ impl StoppedMetadata {
         MetadataRepair {
             adopted_topics: adopted.0,
             adopted_partitions: adopted.1,
+            finalizes_features,
             next_producer_id: image.next_producer_id.0,
             state: State { id, hard_state, membership: Some((image.index, membership.clone())) },
             point: SnapshotPoint {
@@ -119,6 +124,15 @@ impl StoppedMetadata {
             image,
             log,
         }
+    }
+
+    /// The stored data may need any level. The controller would not raise them, because a broker is registered already.
+    fn restore_features(&mut self) -> bool {
+        let are_lost = self.image.features().next().is_none();
+        for (name, _, level) in FEATURES.iter().filter(|_| are_lost) {
+            self.apply(&Record::FeatureLevel { name: (*name).to_owned(), level: *level });
+        }
+        are_lost
     }
 
     fn skip_epochs(&mut self, logs: &[Verified]) {
