@@ -21,4 +21,4 @@ mod txn;
 mod world;
 
 pub use report::{CLUSTER_MARKS, Ends, FAULTS, MARKS, NOT_DEMANDED, OUTAGES, Report};
-pub use world::{Cluster, ConnectError, Omissions, Options, Outcome, Process, nodes_of, run};
+pub use world::{Cluster, ConnectError, Omissions, Options, Outcome, Process, nodes_of, run, run_disaster};

@@ -75,6 +75,10 @@ pub(crate) struct SimNode {
     pub(crate) is_rotten: bool,
     /// It has been a member of its cluster.
     pub(crate) has_served: bool,
+    /// The operator keeps it down.
+    pub(crate) is_held: bool,
+    /// It has the metadata of a quorum that a recovery has replaced.
+    pub(crate) is_outdated: bool,
     settings: Overrides,
     reactors: u16,
     /// Files that it keeps open.
@@ -127,6 +131,8 @@ impl SimNode {
             is_starved: false,
             is_rotten: false,
             has_served: false,
+            is_held: false,
+            is_outdated: false,
             settings: settings(index, layout, swarm, (options, rng)),
             reactors: options.reactors,
             open_files: swarm.open_files,
@@ -234,7 +240,7 @@ impl SimNode {
     /// Simulates a power failure: the process ends, and unflushed data on the disk may be lost.
     pub(crate) fn crash(&mut self, rng: &mut Rng, survive: u8) {
         // A node that crashes during startup may not have removed the marker of a clean shutdown yet.
-        self.crashed |= self.is_listening();
+        self.crashed |= self.booted().is_some();
         self.process = Process::None;
         self.disk.fail_from(None);
         self.disk = self.disk.crash_clone(rng, survive);

@@ -166,6 +166,7 @@ const MEMBERSHIP: &str = "no run changes the members of its cluster; tests of th
 const COMPACTION: &str = "unique keys leave nothing of this kind; the compaction's own tests do";
 const CLASSIC: &str =
     "simulated members use the classic protocol; scripts and the model test of the coordinator do";
+const DISASTER: &str = "the runs with a lost quorum in `tests/disasters.rs` demand it";
 const NO_RESET: &str = "no operator resets the offsets of simulated groups; scripts of the coordinator do";
 
 /// All other marks, with the reason why runs with one node need not reach them. Runs with clusters must reach some of
@@ -295,6 +296,11 @@ pub const NOT_DEMANDED: &[(&str, &str)] = &[
     ("transactional_id_expired", BOUND),
     ("offsets_reset_under_members", NO_RESET),
     ("reset_partition_withheld", NO_RESET),
+    (
+        "committed_records_truncated",
+        "takes a loss of committed records; `crates/cli/tests/lost_quorum.rs` causes one",
+    ),
+    ("replaced_member_ends", DISASTER),
 ];
 
 /// How many transactions ended in each way, as far as their producers know.

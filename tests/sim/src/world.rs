@@ -2,6 +2,7 @@
 //! checks.
 
 mod clients;
+mod disaster;
 mod drive;
 mod faults;
 mod final_checks;
@@ -29,6 +30,7 @@ use crate::report::{Ends, Report};
 use crate::trace::Trace;
 use base::{Instant, Now, Rng, Span, Timestamp, plant};
 use broker::ConnId;
+pub use disaster::run_disaster;
 use layout::Layout;
 use network::Network;
 pub use omissions::Omissions;

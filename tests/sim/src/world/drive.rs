@@ -180,10 +180,13 @@ impl World {
         self.at(delay, Event::Input(to, Input::Mail(mail)));
     }
 
-    /// A node that ends itself has lost its disk, or found damage: both only by a fault that was injected.
+    /// A node that ends itself has lost its disk, or found damage: both only by a fault that was injected. Or its quorum was
+    /// recovered without it.
     fn fatal(&mut self, node: usize, reason: &str) -> Result<(), String> {
         self.report.count("process ended itself");
-        if !self.nodes[node].has_reason(reason) {
+        if self.nodes[node].is_outdated && reason.contains("--join") {
+            self.nodes[node].is_held = true;
+        } else if !self.nodes[node].has_reason(reason) {
             return Err(format!("node {} ended itself without a fault: {reason}", node + 1));
         }
         self.crash(node);

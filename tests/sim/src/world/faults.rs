@@ -271,7 +271,7 @@ impl World {
 }
 
 /// True if a batch's checksum or length detects a change of this byte.
-fn is_covered(log: &[u8], at: u64) -> bool {
+pub(super) fn is_covered(log: &[u8], at: u64) -> bool {
     let mut position = 0;
     for batch in wire::record::parse_batches(log).map_while(Result::ok) {
         let bytes = batch.header().total_bytes();

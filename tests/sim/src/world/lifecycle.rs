@@ -13,6 +13,9 @@ const LOOKS_EVERY: Span = Span::from_millis(50);
 
 impl World {
     pub(super) fn start_node(&mut self, index: usize) -> Result<(), String> {
+        if self.nodes[index].is_held {
+            return Ok(());
+        }
         let now = self.node_now(index);
         let strikes = self.may_strike();
         let node = &mut self.nodes[index];

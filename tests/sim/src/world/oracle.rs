@@ -21,6 +21,8 @@ pub(super) struct Oracle {
     cluster: Option<Uuid>,
     /// A hash of the metadata at each index, and the node that had it first.
     images: BTreeMap<u64, (u64, usize)>,
+    /// Term and index of the last entry that any node has applied.
+    pub(super) newest: (u64, u64),
     /// The index that was checked last, per start of a node.
     looked: BTreeMap<(usize, u64), u64>,
     leaders: BTreeMap<(TopicId, i32, i32), BrokerId>,
@@ -35,6 +37,19 @@ pub(super) struct Oracle {
 }
 
 impl Oracle {
+    /// The metadata start anew from those of a recovery. Clients ignore a leader whose epoch is below one that they have seen.
+    pub(super) fn follow_recovery(&mut self, image: &Image) -> Result<(), String> {
+        for (topic, index, epoch) in self.leaders.keys() {
+            let state = image.topic_by_id(*topic).and_then(|topic| topic.partition(PartitionIndex(*index)));
+            if let Some(state) = state.filter(|state| state.leader_epoch.0 < *epoch) {
+                return Err(format!("a partition had a leader in epoch {epoch}, and is now {state:?}"));
+            }
+        }
+        (self.cluster, self.safety) = (Some(image.cluster_id), super::safety::Safety::default());
+        self.images.clear();
+        Ok(())
+    }
+
     /// True if a groups owner leads `shard` according to its own metadata, and a later epoch has a leader.
     fn is_replaced_coordinator(&self, owner_id: OwnerId, shard: PartitionIndex) -> bool {
         let image = self.coordinators.get(&(owner_id.node, owner_id.incarnation));
@@ -58,6 +73,7 @@ impl World {
         if image.cluster_id != cluster {
             return Err(format!("node {} belongs to another cluster: {}", node.index + 1, image.cluster_id));
         }
+        self.oracle.newest = self.oracle.newest.max((image.term, image.index));
         let hash = hash_of(&image);
         let (first, by) = *self.oracle.images.entry(image.index).or_insert((hash, node.index));
         if first != hash {
@@ -261,9 +277,9 @@ impl World {
     }
 }
 
-/// The metadata of a node.
+/// The metadata of a node, unless a recovery has replaced them.
 pub(super) fn image_of(node: &SimNode) -> Option<Arc<Image>> {
-    node.booted().map(|booted| booted.metadata.view().image.clone())
+    node.booted().filter(|_| !node.is_outdated).map(|booted| booted.metadata.view().image.clone())
 }
 
 fn hash_of(image: &Image) -> u64 {

@@ -39,7 +39,7 @@ impl World {
 
     /// One look at all replicas of all partitions.
     pub(super) fn check_safety(&mut self) -> Result<(), String> {
-        if !self.is_cluster() {
+        if !self.is_cluster() || self.nodes.iter().any(|node| node.is_outdated) {
             return Ok(());
         }
         let known = self.nodes.iter().filter_map(image_of).chain(self.oracle.safety.latest.take());

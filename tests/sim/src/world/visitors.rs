@@ -37,8 +37,8 @@ pub enum ConnectError {
 /// The connections from outside, and what has arrived at their ends there.
 #[derive(Debug, Default)]
 pub(super) struct Visitors {
-    open: BTreeSet<ConnId>,
-    arrived: Vec<(ConnId, Option<Bytes>)>,
+    pub(super) open: BTreeSet<ConnId>,
+    pub(super) arrived: Vec<(ConnId, Option<Bytes>)>,
 }
 
 impl Visitors {

@@ -1,0 +1,88 @@
+//! Damage and repair of single nodes, and lost quorums and their recovery. `SEEDS=100-200` runs other seeds, and `TRACE=200` shows the
+//! latest events of a failure; with `STORY=1`, without the inputs of the nodes.
+
+#![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
+
+use base::plant::{Bug, Takes};
+use ottla_sim::{Options, Report, run_disaster};
+use std::ops::RangeInclusive;
+
+#[expect(clippy::disallowed_methods, reason = "the environment chooses the seeds, not what happens in them")]
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok()
+}
+
+/// Even seeds have five nodes.
+fn options(seed: u64, takes: Takes) -> Options {
+    let nodes = match takes {
+        Takes::Node => 1,
+        Takes::Cluster if seed.is_multiple_of(2) => 5,
+        Takes::Cluster => 3,
+    };
+    let keep_trace = variable("TRACE").map_or(0, |events| events.parse().unwrap());
+    Options { keep_trace, is_story: variable("STORY").is_some(), ..Options::new(seed, nodes) }
+}
+
+/// Runs seeds, which together must reach all of these faults and marks unless `SEEDS` chooses them.
+fn campaign(takes: Takes, seeds: RangeInclusive<u64>, demanded: &[&str]) {
+    let chosen = variable("SEEDS").map(|text| {
+        let (first, last) = text.split_once('-').unwrap_or((&text, &text));
+        first.parse().unwrap()..=last.parse().unwrap()
+    });
+    let (mut total, mut failures) = (Report::default(), Vec::new());
+    for seed in chosen.clone().unwrap_or(seeds) {
+        let outcome = run_disaster(options(seed, takes));
+        total.add(&outcome.report);
+        failures.extend(outcome.failure.map(|failure| format!("seed {seed}: {failure}")));
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    for name in demanded.iter().filter(|_| chosen.is_none()) {
+        assert!(total.faults.contains_key(name) || total.marks.contains_key(name), "never reached: {name}");
+    }
+}
+
+#[test]
+fn a_repair_loses_only_the_damaged_batches() {
+    let demanded = [
+        "batch damaged",
+        "metadata entry damaged",
+        "metadata-snapshot",
+        "quorum-state",
+        "offline command interrupted",
+    ];
+    campaign(Takes::Node, 1..=60, &demanded);
+}
+
+#[test]
+fn a_recovered_cluster_has_what_the_survivors_had() {
+    let demanded = [
+        "recovered with all metadata",
+        "recovered with old metadata",
+        "in-sync replica survived",
+        "no in-sync replica survived",
+        "survivor joined",
+        "newer metadata discarded",
+        "lost node replaced",
+        "lost node joined with its replicas",
+        "offline command interrupted",
+        "replaced_member_ends",
+    ];
+    campaign(Takes::Cluster, 1..=60, &demanded);
+}
+
+#[test]
+fn a_disaster_follows_from_its_seed() {
+    for takes in [Takes::Node, Takes::Cluster] {
+        assert_eq!(run_disaster(options(2, takes)).hash, run_disaster(options(2, takes)).hash);
+    }
+}
+
+#[test]
+fn planted_bugs_spoil_a_repair_or_a_recovery() {
+    for bug in [Bug::B20, Bug::E15, Bug::E16, Bug::E17, Bug::E18, Bug::E19, Bug::E20, Bug::E21] {
+        let fails =
+            |seed, planted| run_disaster(Options { bug: planted, ..options(seed, bug.takes()) }).failure;
+        let caught = (1..=400).find_map(|seed| Some((seed, fails(seed, Some(bug))?)));
+        assert!(caught.is_some_and(|(seed, _)| fails(seed, None).is_none()), "{bug:?} is not caught");
+    }
+}
