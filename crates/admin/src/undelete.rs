@@ -50,7 +50,7 @@ impl Survey {
     pub async fn take<T: Transport>(admin: &Admin<T>, name: Option<&str>) -> Result<Self, AdminError> {
         let (mut survey, mut topics) = (Self::default(), BTreeMap::<Uuid, Vec<_>>::new());
         let brokers = admin.describe_cluster().await?.brokers;
-        admin.transport().ready(PATIENCE).await.map_err(Into::<CallError>::into)?;
+        admin.transport().ready(PATIENCE).await?;
         for broker in brokers {
             let request = DescribeDeletedTopicsRequest { name: name.map(Into::into), ..Default::default() };
             let response = match broker.is_fenced {

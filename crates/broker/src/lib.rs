@@ -40,7 +40,7 @@ pub use node::authorizer::{
 pub use node::caller::{Caller, Principal, Software};
 pub use node::census::Census;
 pub use node::connected::{Connected, ConnectedClient};
-pub use node::directories::{Directories, Directory, DirectoryError, DiskToOpen};
+pub use node::directories::{Directories, Directory, DirectoryError, DiskToOpen, StoppedCatalog};
 pub use node::effects::OwnerLoop;
 pub use node::effects::{Dial, Effects, Input, LinkFailure, LinkId};
 pub use node::failed_logins::{FailedLogins, Turn};

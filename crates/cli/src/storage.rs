@@ -22,7 +22,7 @@ pub(crate) enum Storage {
 /// The argument of all of them.
 #[derive(Debug, Args)]
 struct Directory {
-    /// The data directory (log.dirs).
+    /// The data directory, or several, separated by commas (log.dirs).
     #[arg(value_name = "DIR")]
     path: PathBuf,
 }
@@ -79,14 +79,8 @@ impl From<ServerError> for Failure {
 }
 
 impl Directory {
-    /// Fails unless it has these partitions.
-    fn open(&self, partitions: &[String]) -> Done<StoppedNode> {
-        let node = StoppedNode::open(&self.path)?;
-        let present = node.partitions()?;
-        match partitions.iter().find(|name| !present.contains(name)) {
-            Some(name) => Err(Failure::not_found(format!("{} has no partition {name}", self.path.display()))),
-            None => Ok(node),
-        }
+    fn lacks(&self, partition: &str) -> Failure {
+        Failure::not_found(format!("{} has no partition {partition}", self.path.display()))
     }
 }
 
@@ -103,7 +97,7 @@ pub(crate) fn examine(node: &StoppedNode) -> Done<Examination> {
 
 impl Verify {
     fn run(self) -> Done {
-        let found = examine(&self.directory.open(&[])?)?;
+        let found = examine(&StoppedNode::open(&self.directory.path)?)?;
         let (damage, partitions, bytes) = (found.damage(), found.partitions(), found.bytes());
         let text = || {
             let lines: Vec<_> = damage.iter().map(|(place, what)| format!("{place}: {what}\n")).collect();
@@ -137,7 +131,11 @@ impl Verify {
 impl Dump {
     fn run(self) -> Done {
         let (name, mut printed) = (self.partition.trim_end_matches('/').to_owned(), Ok(()));
-        let is_whole = self.directory.open(std::slice::from_ref(&name))?.dump(&name, self.from, |text| {
+        let node = StoppedNode::open(&self.directory.path)?;
+        if !node.partitions()?.contains(&name) {
+            return Err(self.directory.lacks(&name));
+        }
+        let is_whole = node.dump(&name, self.from, |text| {
             printed = std::mem::replace(&mut printed, Ok(())).and_then(|()| say(&text));
         })?;
         printed.and(if is_whole { Ok(()) } else { Err(Failure::unhealthy(format!("{name} is damaged"))) })
@@ -146,9 +144,12 @@ impl Dump {
 
 impl Repair {
     fn run(self) -> Done {
-        let mut node = self.directory.open(&self.last_replica)?;
+        let mut node = StoppedNode::open(&self.directory.path)?;
         let how = stopped::Repair { is_dry_run: self.dry_run, last_replicas: &self.last_replica };
         let (found, mut repaired, mut left) = (examine(&node)?, 0, 0);
+        if let Some(name) = self.last_replica.iter().find(|name| !found.has(name)) {
+            return Err(self.directory.lacks(name));
+        }
         node.repair(found, how, |step| {
             let (count, text) = match step {
                 Step::Repairs(text) => (&mut repaired, text),

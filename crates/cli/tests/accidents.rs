@@ -337,4 +337,15 @@ fn a_node_outlives_a_disk_whose_records_are_back_with_it() {
     node.produce(lost, 10..20);
     topics.iter().for_each(|topic| node.has(topic, std::slice::from_ref(&(0..20))));
     node.says("cluster info", 0, "0 without a leader");
+
+    node.stop();
+    node.says("storage verify data,second", 0, "damage: 0");
+    node.says("storage verify second", 1, "give all of log.dirs");
+    node.says(&format!("storage dump data,second {lost}-0"), 0, "offsets=10-");
+    std::fs::remove_dir_all(node.path("second")).unwrap();
+    node.says("storage repair data", 4, &format!("add --last-replica {lost}-0"));
+    node.says(&format!("storage repair data --last-replica {lost}-0"), 0, "begins again at offset 0");
+    node.start();
+    node.produce(lost, 0..5);
+    node.has(lost, std::slice::from_ref(&(0..5)));
 }

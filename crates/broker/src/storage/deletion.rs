@@ -28,9 +28,10 @@ impl Storage {
     /// Notes the topics that a delta deletes. `self.view` is still the one before it.
     pub(super) fn note_deletions(&mut self, delta: &Delta, now: Now, fx: &mut Effects) {
         let (own, mut has_unopened) = (self.node.config.node_id, false);
-        for deleted in
-            delta.deleted.iter().filter(|deleted| !self.shared.directories.has_deleted(deleted.topic.id))
-        {
+        for deleted in &delta.deleted {
+            if !self.local.has_roles && self.shared.directories.has_deleted(deleted.topic.id) {
+                continue;
+            }
             let DeletedTopic { topic, configs } = deleted;
             let delay = self
                 .image

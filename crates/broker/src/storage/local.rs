@@ -121,6 +121,7 @@ impl Storage {
 
     fn apply_changes(&mut self, delta: &Delta, opens_missing: bool, now: Now, fx: &mut Effects) {
         let configures_all = self.update_settings(delta);
+        self.note_deletions(delta, now, fx);
         let applied = self.local.applied.take();
         let mut before = applied.as_ref();
         let mut replicas = self.view.replicas.clone();
@@ -131,7 +132,6 @@ impl Storage {
             all = Delta { topics: everything(&self.image).topics, ..delta.clone() };
             (delta, before) = (&all, None);
         }
-        self.note_deletions(delta, now, fx);
         let mut transit = core::mem::take(&mut self.local.transit);
         let sent = fx.mail.len();
         let target = self.target(before, opens_missing);

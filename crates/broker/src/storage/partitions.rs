@@ -77,9 +77,9 @@ pub(super) fn apply(
         fx.log(Level::Info, format!("Topic {name} is deleted"));
     }
     let mut seen = BTreeSet::new();
-    // The creation of a topic is replayed before its deletion.
-    let topics =
-        delta.topics.iter().filter(|id| seen.insert(**id) && !target.shared.directories.has_deleted(**id));
+    // The creation of a topic is replayed before its deletion. It stays only if a repair or a recovery has lost the deletion.
+    let is_deleted = |id: TopicId| !target.has_roles && target.shared.directories.has_deleted(id);
+    let topics = delta.topics.iter().filter(|id| seen.insert(**id) && !is_deleted(**id));
     for topic in topics.filter_map(|id| target.image.topic_by_id(*id)) {
         target.open_topic(topic, replicas, transit, (now, fx), &mut remaining);
     }

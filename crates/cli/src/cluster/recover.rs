@@ -11,7 +11,7 @@ use std::path::PathBuf;
 /// `ottla cluster recover`
 #[derive(Debug, Args)]
 pub(crate) struct Recover {
-    /// The data directory (log.dirs) of a stopped node that has survived.
+    /// The data directory of a stopped node that has survived, or several, separated by commas (log.dirs).
     #[arg(value_name = "DIR")]
     path: PathBuf,
     /// Print what may be lost, and change nothing.

@@ -50,11 +50,11 @@ impl Restore {
         };
         let plan = self.plan(&admin, name).await?;
         let new_name = self.new_name.as_ref().unwrap_or(name);
-        plan.apply(&admin, new_name, self.dry_run).await.map_err(|error| match error.code() {
-            client::ErrorCode::TopicAlreadyExists => {
-                Failure::failed(format!("{error} Use --as NAME, or delete that topic first"))
+        plan.apply(&admin, new_name, self.dry_run).await.map_err(|error| {
+            if error.code() == client::ErrorCode::TopicAlreadyExists {
+                return Failure::failed(format!("{error} Use --as NAME, or delete that topic first"));
             }
-            _ => error.into(),
+            error.into()
         })?;
         let row = |(index, part): (usize, &admin::undelete::Part)| {
             let (broker, end) =

@@ -21,7 +21,8 @@ impl StoppedNode {
     ) -> Result<bool, ServerError> {
         let name = PartitionName::parse(partition)
             .ok_or_else(|| self.failure(format!("{partition} is no partition")))?;
-        let log = self.dir.verify(&name, |piece| match piece {
+        let at = self.listing()?.iter().find(|(_, own)| *own == name).map_or(0, |(at, _)| *at);
+        let log = self.nth(at).1.verify(&name, |piece| match piece {
             Piece::Batch(batch) if batch.header.end_offset().0 <= from => {}
             Piece::Batch(batch) if StoppedMetadata::is_log(&name) => print(describe_entry(&batch)),
             Piece::Batch(batch) => print(describe(&batch)),

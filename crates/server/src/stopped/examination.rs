@@ -3,18 +3,25 @@
 use super::StoppedNode;
 use crate::ServerError;
 use base::{BrokerId, PartitionIndex};
-use broker::StoppedMetadata;
+use broker::{StoppedCatalog, StoppedMetadata};
 use seglog::dir::PartitionKey;
-use seglog::stopped::{Piece, StoppedDir, Verified};
+use seglog::stopped::{Piece, Verified};
 use std::collections::BTreeSet;
 
-/// What a data directory has.
+pub(super) const ELSEWHERE: &str =
+    "it is in another log directory: give all of log.dirs, separated by commas";
+
+/// What the log directories have.
 #[derive(Debug)]
 pub struct Examination {
     pub(super) node: BrokerId,
     pub(super) metadata: Result<StoppedMetadata, String>,
     /// The partitions, without the metadata log.
     pub(super) logs: Vec<Verified>,
+    /// The number of the log directory of each.
+    pub(super) places: Vec<usize>,
+    /// The replicas in log directories that were not given.
+    pub(super) elsewhere: Vec<(String, PartitionKey)>,
     /// Partitions that cannot be examined, with the cause and the remedy.
     pub(super) unusable: Vec<(String, String)>,
 }
@@ -34,35 +41,67 @@ impl StoppedNode {
     /// # Errors
     /// If the directory cannot be listed.
     pub fn examine(&self, mut progress: impl FnMut(Progress)) -> Result<Examination, ServerError> {
-        let (dir, names) = (&self.dir, self.dir.partitions().map_err(|error| self.failure(error))?);
+        let (dir, names) = (&self.dir, self.listing()?);
         let (node, metadata) =
             (BrokerId(dir.identity().node_id), StoppedMetadata::read(dir).map_err(|error| error.to_string()));
-        let mut found = Examination { node, metadata, logs: Vec::new(), unusable: Vec::new() };
-        for (number, name) in (1..).zip(&names).filter(|(_, name)| !StoppedMetadata::is_log(name)) {
+        let mut found = Examination {
+            node,
+            metadata,
+            logs: Vec::new(),
+            places: Vec::new(),
+            elsewhere: Vec::new(),
+            unusable: Vec::new(),
+        };
+        for (number, (at, name)) in (1..).zip(&names).filter(|(_, (_, name))| !StoppedMetadata::is_log(name))
+        {
             progress(Progress::Partition(number, names.len()));
             let count = |piece: Piece<'_>| match piece {
                 Piece::Batch(batch) => progress(Progress::Read(batch.header.total_bytes())),
                 Piece::Loss(_) => {}
             };
-            match dir.verify(name, count) {
-                Ok(log) => found.logs.push(log),
+            match self.nth(*at).1.verify(name, count) {
+                Ok(log) => {
+                    found.logs.push(log);
+                    found.places.push(*at);
+                }
                 Err(error) => found.unusable.push((name.to_string(), error.to_string())),
             }
         }
-        found.compare_with_metadata(dir, &names.iter().map(ToString::to_string).collect());
+        let catalog = StoppedCatalog::read(dir.disk())
+            .map_err(|error| self.failure(format!("{error}: mount all disks, and delete it")))?;
+        found.compare_with_metadata(
+            self,
+            &catalog,
+            &names.iter().map(|(_, name)| name.to_string()).collect(),
+        );
         Ok(found)
     }
 }
 
 impl Examination {
     /// Finds the partitions with durable records whose directory is missing, or does not name their topic.
-    fn compare_with_metadata(&mut self, dir: &StoppedDir, present: &BTreeSet<String>) {
+    fn compare_with_metadata(
+        &mut self,
+        node: &StoppedNode,
+        catalog: &StoppedCatalog,
+        present: &BTreeSet<String>,
+    ) {
         let nameless: BTreeSet<_> =
             self.logs.iter().filter(|log| log.topic.is_none()).map(|log| log.name.to_string()).collect();
         for topic in self.metadata.iter().flat_map(|metadata| metadata.image.topics()) {
             for (index, _) in (0..).zip(&topic.partitions).filter(|(_, state)| state.is_on(self.node)) {
-                let durable = dir.durable(PartitionKey { topic: topic.id, partition: PartitionIndex(index) });
-                let name = format!("{}-{index}", topic.name);
+                let (key, name) = (
+                    PartitionKey { topic: topic.id, partition: PartitionIndex(index) },
+                    format!("{}-{index}", topic.name),
+                );
+                let home = catalog.home((key.topic, key.partition));
+                let Some((_, dir)) =
+                    node.dirs().find(|(_, dir)| home.is_none_or(|id| id == dir.identity().directory_id))
+                else {
+                    self.elsewhere.push((name, key));
+                    continue;
+                };
+                let durable = dir.durable(key);
                 let cause = match (present.contains(&name), nameless.contains(&name)) {
                     (false, _) => format!(
                         "its directory is missing, with the offsets {} to {}: put it back from a backup, or delete the topic",
@@ -107,7 +146,16 @@ impl Examination {
     }
 
     pub(super) fn damaged_partitions(&self) -> Vec<(String, String)> {
-        self.logs.iter().flat_map(losses).chain(self.unusable.iter().cloned()).collect()
+        let elsewhere = self.elsewhere.iter().map(|(name, _)| (name.clone(), ELSEWHERE.to_owned()));
+        self.logs.iter().flat_map(losses).chain(self.unusable.iter().cloned()).chain(elsewhere).collect()
+    }
+
+    /// Whether the node has a replica of this name, with or without a directory.
+    #[must_use]
+    pub fn has(&self, partition: &str) -> bool {
+        let others =
+            self.unusable.iter().map(|(name, _)| name).chain(self.elsewhere.iter().map(|(name, _)| name));
+        self.all_logs().map(|log| log.name.to_string()).chain(others.cloned()).any(|name| name == partition)
     }
 }
 

@@ -1,9 +1,11 @@
 //! Decides which damage can be repaired on this node, and repairs it.
 
+use super::examination::ELSEWHERE;
 use super::{Examination, StoppedNode};
 use crate::ServerError;
 use base::BrokerId;
-use broker::{MetadataRepair, StoppedMetadata};
+use broker::{MetadataRepair, StoppedCatalog, StoppedMetadata};
+use seglog::dir::PartitionKey;
 use seglog::stopped::{StoppedDir, Verified};
 
 const REJOIN: &str = "Move the data directory away, and start the node with an empty one: it copies the metadata and its replicas from the \
@@ -42,8 +44,10 @@ impl StoppedNode {
         how: Repair<'_>,
         mut tell: impl FnMut(Step),
     ) -> Result<(), ServerError> {
-        let Examination { node, metadata, logs, unusable } = found;
-        self.dir.require_writable().map_err(|error| self.failure(error))?;
+        let Examination { node, metadata, logs, places, elsewhere, unusable } = found;
+        self.dirs().try_for_each(|(path, dir)| {
+            dir.require_writable().map_err(|error| ServerError(format!("{}: {error}", path.display())))
+        })?;
         let metadata = metadata.map_err(|cause| {
             self.failure(format!("the metadata cannot be repaired: {cause}. On a single node, restore the directory from a backup. In a cluster: {REJOIN}"))
         })?;
@@ -52,9 +56,9 @@ impl StoppedNode {
             return Err(self.failure(self.way_out(&metadata)));
         }
         unusable.iter().for_each(|(name, why)| tell(Step::Leaves(format!("{name} is not repaired: {why}"))));
-        for log in
-            logs.iter().chain((!is_damaged).then_some(&metadata.log)).filter(|log| !log.losses.is_empty())
-        {
+        self.give_up(&elsewhere, how, &mut tell)?;
+        let all = logs.iter().zip(places).chain((!is_damaged).then_some((&metadata.log, 0)));
+        for (log, at) in all.filter(|(log, _)| !log.losses.is_empty()) {
             let name = log.name.to_string();
             if let Some(remedy) =
                 other_replicas(&metadata, node, log).filter(|_| !how.last_replicas.contains(&name))
@@ -65,14 +69,14 @@ impl StoppedNode {
             let is_covered = StoppedMetadata::is_log(&log.name);
             let covered =
                 if is_covered { "\nthe snapshot has these entries, so no metadata are lost" } else { "" };
-            tell(Step::Repairs(self.losses(log).join("\n") + covered));
+            tell(Step::Repairs(self.losses(log, at).join("\n") + covered));
             if log.has_transactions {
                 tell(Step::Warning(format!(
                     "{name} has transactions. If a marker is lost, consumers may get aborted records, skip committed ones, or stall: see `ottla txn list --hanging`"
                 )));
             }
             if !how.is_dry_run {
-                self.dir.repair(log).map_err(|error| self.failure(error))?;
+                self.nth_mut(at).repair(log).map_err(|error| self.failure(error))?;
             }
         }
         if !is_damaged {
@@ -87,6 +91,33 @@ impl StoppedNode {
             tell(Step::Warning(LOST_CHANGES.to_owned()));
         }
         if how.is_dry_run { Ok(()) } else { plan.apply(&mut self.dir).map_err(|error| self.failure(error)) }
+    }
+
+    /// Lets the replicas on a lost disk begin again, if the operator has named them.
+    fn give_up(
+        &self,
+        elsewhere: &[(String, PartitionKey)],
+        how: Repair<'_>,
+        mut tell: impl FnMut(Step),
+    ) -> Result<(), ServerError> {
+        let catalog = StoppedCatalog::read(self.dir.disk()).map_err(|error| self.failure(error))?;
+        for (name, key) in elsewhere {
+            if !how.last_replicas.contains(name) {
+                tell(Step::Leaves(format!(
+                    "{name} is not repaired: {ELSEWHERE}. If that disk and all other replicas are lost for good, add --last-replica {name}"
+                )));
+                continue;
+            }
+            tell(Step::Repairs(format!(
+                "{name} loses all records on the missing disk. Unless a copy of its directory is in one of the others, it begins again at offset 0: reset its consumer groups"
+            )));
+            if !how.is_dry_run {
+                catalog
+                    .give_up((key.topic, key.partition), self.dir.disk())
+                    .map_err(|error| self.failure(error))?;
+            }
+        }
+        Ok(())
     }
 
     /// The remedy for damaged metadata of a node that is not alone.
@@ -109,15 +140,15 @@ impl StoppedNode {
     pub(super) fn metadata_losses(&self, metadata: &StoppedMetadata) -> Vec<String> {
         let files =
             metadata.damaged_files.iter().map(|file| format!("{file} is rebuilt from the metadata log"));
-        files.chain(self.losses(&metadata.log)).collect()
+        files.chain(self.losses(&metadata.log, 0)).collect()
     }
 
-    fn losses(&self, log: &Verified) -> Vec<String> {
+    fn losses(&self, log: &Verified, at: usize) -> Vec<String> {
         let has_bytes = log.losses.iter().any(|loss| loss.damage.is_some());
         let aside = has_bytes.then(|| {
             format!(
                 "its damaged bytes go to {}",
-                self.path.join(StoppedDir::damaged_dir(&log.name)).display()
+                self.nth(at).0.join(StoppedDir::damaged_dir(&log.name)).display()
             )
         });
         log.losses.iter().map(|loss| format!("{} loses {loss}", log.name)).chain(aside).collect()

@@ -3,8 +3,10 @@
 //! An entry is durable before the replica has files. So a replica whose disk is gone is known to be lost, and is not taken for a new
 //! and empty one. A node that has only ever had one directory has no entries.
 
-use super::saved::Stored;
+use super::saved::{Saved, Stored};
 use base::{PartitionIndex, TopicId, Uuid};
+use seglog::dir::OpenDirError;
+use seglog::disk::{Disk, DiskError};
 use std::collections::BTreeMap;
 use wire::{DecodeError, Reader, Writer};
 
@@ -16,6 +18,35 @@ pub(crate) type Key = (TopicId, PartitionIndex);
 pub(super) struct Catalog {
     pub(super) homes: BTreeMap<Key, Uuid>,
     pub(super) targets: BTreeMap<Key, Uuid>,
+}
+
+/// The same of a stopped node.
+#[derive(Debug)]
+pub struct StoppedCatalog(Saved<Catalog>);
+
+impl StoppedCatalog {
+    /// Reads it from the first log directory.
+    ///
+    /// # Errors
+    /// If the file is damaged, or as the disk.
+    pub fn read(first: &dyn Disk) -> Result<Self, OpenDirError> {
+        Saved::load(first).map(Self)
+    }
+
+    /// The id of the directory that a replica is in; `None` on a node that has only ever had one.
+    #[must_use]
+    pub fn home(&self, key: Key) -> Option<Uuid> {
+        self.0.lock().homes.get(&key).copied()
+    }
+
+    /// Lets a replica begin with whatever files the node has of it, or with none. Waits for the device.
+    ///
+    /// # Errors
+    /// As the disk.
+    pub fn give_up(&self, key: Key, first: &dyn Disk) -> Result<(), DiskError> {
+        self.0.change().homes.remove(&key);
+        self.0.save(first, || ())
+    }
 }
 
 impl Stored for Catalog {

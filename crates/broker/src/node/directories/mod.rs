@@ -7,6 +7,7 @@ mod saved;
 mod trash;
 
 pub(crate) use catalog::Key;
+pub use catalog::StoppedCatalog;
 pub use opening::{DirectoryError, DiskToOpen};
 pub(crate) use placing::{Found, Placer};
 pub(crate) use trash::Deletion;
@@ -157,7 +158,7 @@ impl Directories {
 
     /// Makes the entries durable. Waits for the device.
     pub(crate) fn save_catalog(&self) -> Result<(), DiskError> {
-        self.catalog.save(self.first(), || ())
+        self.first().fence_on_error(self.catalog.save(&**self.first().disk(), || ()))
     }
 
     /// Durably records that a replica has moved. Waits for the device.

@@ -1,7 +1,7 @@
 //! State that is shared between threads, and written as a whole to a file in the first log directory.
 
 use bytes::Bytes;
-use seglog::dir::{LogDir, OpenDirError};
+use seglog::dir::OpenDirError;
 use seglog::disk::{Disk, DiskError};
 use seglog::durable::{read_small, seal, unseal, write_small};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -58,7 +58,7 @@ impl<T: Stored> Saved<T> {
     }
 
     /// Makes all earlier changes durable. `prepare` runs between reading the state and writing it. Waits for the device.
-    pub(super) fn save(&self, dir: &LogDir, prepare: impl FnOnce()) -> Result<(), DiskError> {
+    pub(super) fn save(&self, disk: &dyn Disk, prepare: impl FnOnce()) -> Result<(), DiskError> {
         let _alone = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         if !self.is_dirty() {
             return Ok(());
@@ -70,7 +70,7 @@ impl<T: Stored> Saved<T> {
         prepare();
         let body =
             w.finish().expect("names and settings have passed the same encoder in the metadata log").bytes;
-        dir.fence_on_error(write_small(&**dir.disk(), T::FILE, &seal(T::MAGIC, VERSION, &body)))?;
+        write_small(disk, T::FILE, &seal(T::MAGIC, VERSION, &body))?;
         self.saved.store(changes, Ordering::Release);
         Ok(())
     }

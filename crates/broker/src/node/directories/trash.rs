@@ -171,10 +171,11 @@ impl Directories {
 
     /// Makes the new names of deleted partitions durable, and then the list of them. Waits for the devices.
     pub(crate) fn save_trash(&self) -> Result<(), DiskError> {
-        self.trash.save(self.first(), || {
+        let saved = self.trash.save(&**self.first().disk(), || {
             // A failure fences the directory.
             self.online().for_each(|dir| _ = dir.fence_on_error(dir.disk().sync_dir("")));
-        })
+        });
+        self.first().fence_on_error(saved)
     }
 }
 

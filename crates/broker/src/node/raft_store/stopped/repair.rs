@@ -79,7 +79,7 @@ impl StoppedMetadata {
     }
 
     fn adopt(&mut self, name: &str, id: TopicId) {
-        self.apply(&Record::Topic { name: name.into(), id, implicit_factor: true });
+        self.apply(&Record::Topic { name: name.into(), id, implicit_factor: true, restored_from: None });
         let is_state =
             [cluster::OFFSETS_TOPIC, cluster::TRANSACTIONS_TOPIC, cluster::SCHEMAS_TOPIC].contains(&name);
         let settings: &[_] = match is_state {
