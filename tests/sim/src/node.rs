@@ -19,6 +19,9 @@ pub(crate) const PEERS: SimListener = SimListener { name: "PEERS", port: 9093 };
 /// Nodes that form the cluster; more than these join it.
 pub(crate) const VOTERS: usize = 3;
 
+/// The first seed with the less usual settings. The seeds of planted bugs are below it.
+const SEEDS_FROM: u64 = 1_000;
+
 /// Readers are sent to a replica in their own rack.
 const RACK_AWARE: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
 
@@ -331,6 +334,13 @@ fn settings(index: usize, layout: &Layout, swarm: &Swarm, (options, rng): (&Opti
         set("transaction.state.log.min.isr", "1".into()),
     ]);
     settings.extend(crate::world::outsider::settings(options.seed));
+    if options.seed >= SEEDS_FROM && options.seed.is_multiple_of(3) {
+        settings.extend([
+            set("ottla.scrub.bytes.per.second", rng.fork(2).between(20_000, 2_000_000).to_string()),
+            set("ottla.scrub.interval.ms", rng.fork(3).between(1_000, 10_000).to_string()),
+            set("log.segment.delete.delay.ms", rng.fork(4).between(0, 3_000).to_string()),
+        ]);
+    }
     if options.nodes > 1 {
         settings.extend(cluster_settings(index, layout, swarm, (options, rng)));
         connect_as_in_kafka(&mut settings, index, options.seed);
@@ -389,9 +399,8 @@ fn cluster_settings(
 }
 
 /// In some runs, nodes that are only brokers have no listener for the quorum, and either replication has its own listener or nodes
-/// log in to controllers. The seeds of planted bugs are below those runs.
+/// log in to controllers.
 fn connect_as_in_kafka(settings: &mut Overrides, index: usize, seed: u64) {
-    const SEEDS_FROM: u64 = 1_000;
     const ACCOUNT: &str = "PlainLoginModule required username=node password=secret user_node=secret;";
     let added: &[(&str, &str)] = match seed % 4 {
         _ if seed < SEEDS_FROM => return,

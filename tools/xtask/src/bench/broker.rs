@@ -43,6 +43,8 @@ const KAFKA_JVM: [&str; 5] = [
     "-XX:InitiatingHeapOccupancyPercent=35",
     "-XX:+ExplicitGCInvokesConcurrent",
 ];
+/// The topic of a load is deleted afterwards, and has to free its space.
+const PROMPT_DELETION: &str = "log.segment.delete.delay.ms=1000";
 const CLUSTER: &str = "4L6g3nShT-eMCtK--X86sw";
 /// How long a broker may take to listen.
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -219,7 +221,7 @@ pub(crate) fn free_port() -> Result<u16, String> {
 fn dev(ottla: &Path, data: &Path, address: &str, settings: &[&str]) -> Command {
     let mut command = Command::new(ottla);
     command.args(["dev", "--listen", address, "--http", "127.0.0.1:0", "--data-dir"]).arg(data);
-    settings.iter().for_each(|setting| {
+    [PROMPT_DELETION].iter().chain(settings).for_each(|setting| {
         command.args(["--set", setting]);
     });
     command
@@ -240,7 +242,7 @@ fn kafka(data: &Path, port: u16, settings: &[&str]) -> Result<Command, String> {
          listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}\n\
          controller.listener.names=CONTROLLER\ninter.broker.listener.name=PLAINTEXT\nlog.dirs={}\n\
          offsets.topic.replication.factor=1\n\
-         transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\nlog.segment.delete.delay.ms=1000\n",
+         transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n{PROMPT_DELETION}\n",
         logs.display()
     );
     settings.iter().for_each(|setting| text.push_str(&format!("{setting}\n")));

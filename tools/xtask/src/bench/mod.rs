@@ -14,6 +14,7 @@ mod mirror;
 mod produce;
 mod report;
 mod rows;
+mod scrub;
 mod secure;
 mod series;
 mod sql;

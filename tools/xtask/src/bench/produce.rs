@@ -30,7 +30,7 @@ pub(crate) const FLUSHED: &[&str] = &["flush.messages=1"];
 const RULE: &[&str] = &["flush.messages=9223372036854775807", "message.timestamp.before.max.ms=86400000"];
 
 /// 1 KiB records in batches of 128 KiB, six partitions.
-const LARGE: Shape =
+pub(super) const LARGE: Shape =
     Shape { partitions: 6, record: 1024, batch: 128 << 10, codec: "none", conf: &[], bytes: 2_000_000_000 };
 pub(super) const SMALL: Shape = Shape { record: 100, batch: 16 << 10, bytes: 500_000_000, ..LARGE };
 const SLOW: Shape = Shape { bytes: 600_000_000, ..LARGE };
