@@ -10,7 +10,7 @@ use crate::node::effects::{Effects, Input, Level};
 use crate::node::identity::{Address, Identity};
 use crate::node::logins::NodeLogins;
 use crate::node::raft_store::charter::{self, CharterFile};
-use crate::node::raft_store::{StoreError, become_founder, become_member, has_log};
+use crate::node::raft_store::{StoreError, become_founder, become_member, check_never_member, has_log};
 use crate::peer::{LinkEvent, Links, PeerIdentity, forming_to_wire};
 use base::{BrokerId, Instant, Now, Rng, Span, Uuid, hit};
 use callers::Callers;
@@ -88,19 +88,10 @@ impl Founding {
         }
         let promise = charter::read(&**dir.disk()).map_err(BootError::Metadata)?;
         let successor = promise.as_ref().and_then(|promise| promise.successor);
+        if !needs_other_nodes(boot, dir, promise.as_ref())? {
+            return Ok(None);
+        }
         let is_named = config.voters.iter().any(|voter| voter.id == node_id);
-        let is_alone = config.bootstrap_servers.is_empty() && config.voters.iter().all(|v| v.id == node_id);
-        if successor.is_some() {
-            check_rejoining(dir, is_alone)?;
-        } else if is_alone {
-            return match promise.and_then(|promise| promise.charter) {
-                Some(charter) => Err(BootError::Promised { cluster_id: charter.cluster_id }),
-                None => Ok(None),
-            };
-        }
-        if let (None, Some(identity)) = (&promise, dir.identity()) {
-            return Err(BootError::Foreign { cluster_id: identity.cluster_id.clone() });
-        }
         let mut rng = Rng::new(boot.seed);
         let promise = match promise {
             Some(promise) => promise,
@@ -439,6 +430,24 @@ impl Founding {
             fx.log(level, text.clone());
             self.last_log = text;
         }
+    }
+}
+
+/// False if a directory that is not a member's starts a cluster of its own. Refuses one that can do neither.
+fn needs_other_nodes(boot: &Boot, dir: &LogDir, promise: Option<&CharterFile>) -> Result<bool, BootError> {
+    let is_alone = !boot.config.quorum.has_peers();
+    if promise.is_some_and(|promise| promise.successor.is_some()) {
+        return check_rejoining(dir, is_alone).map(|()| true);
+    }
+    check_never_member(dir).map_err(BootError::Metadata)?;
+    match (promise, dir.identity()) {
+        (Some(CharterFile { charter: Some(charter), .. }), _) if is_alone => {
+            Err(BootError::Promised { cluster_id: charter.cluster_id })
+        }
+        (None, Some(identity)) if !is_alone => {
+            Err(BootError::Foreign { cluster_id: identity.cluster_id.clone() })
+        }
+        _ => Ok(!is_alone),
     }
 }
 

@@ -289,6 +289,14 @@ fn a_survivor_outside_the_isr_names_what_may_be_lost_and_a_replica_that_returns_
     cluster.start_all(&[2]);
     cluster.logs(2, "removes the committed offsets 300 to 319");
     cluster.has("orders", 3, 330);
+
+    cluster.signal("-KILL", &[1, 2]);
+    let said = cluster.says("cluster recover 3 --voters-stopped", 0, "");
+    cluster.says(
+        &format!("cluster recover 1 --join {} --discard-newer-metadata", quorum_id(&said)),
+        1,
+        "cannot be merged",
+    );
 }
 
 #[test]
@@ -321,6 +329,13 @@ fn a_single_node_rebuilds_its_snapshot_and_its_quorum_state() {
     cluster.signal("-TERM", &[1]);
     cluster.start_all(&[1]);
     cluster.produce("orders", 1, 0..10);
+    cluster.signal("-TERM", &[1]);
+    cluster.shell("mv 1/quorum-state kept");
+    cluster.start(1);
+    cluster.logs(1, "'quorum-state' is missing. `ottla storage verify");
+    assert_eq!(cluster.processes.remove(&1).unwrap().wait().unwrap().code(), Some(1));
+    cluster.shell("mv kept 1/quorum-state");
+    cluster.start_all(&[1]);
     // The first repair sets the log aside, so the last one has only the directories of partitions.
     let cases = [("metadata-snapshot", true), ("quorum-state", true), ("metadata-snapshot", false)];
     for (round, (file, keeps_settings)) in (1..).zip(cases) {

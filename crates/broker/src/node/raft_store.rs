@@ -288,6 +288,16 @@ pub(crate) fn is_member(dir: &LogDir) -> Result<bool, StoreError> {
     Ok(read_state(&**dir.disk())?.is_some())
 }
 
+/// Refuses a directory that has lost its `quorum-state`: forming or joining a cluster would overwrite its snapshot. A new member
+/// writes that file after the snapshot and before the log.
+pub(crate) fn check_never_member(dir: &LogDir) -> Result<(), StoreError> {
+    let disk = &**dir.disk();
+    if dir.identity().is_some() && has_entry(disk, files::SNAPSHOT_FILE)? && has_log(disk)? {
+        return Err(StoreError::Scan(format!("'{}' is missing", files::STATE_FILE)));
+    }
+    Ok(())
+}
+
 /// True if the directory has a metadata log.
 pub(crate) fn has_log(disk: &dyn Disk) -> Result<bool, StoreError> {
     has_entry(disk, &log_name()?.to_string())
