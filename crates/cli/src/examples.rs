@@ -124,6 +124,13 @@ ottla doctor
 ottla storage verify /var/lib/ottla
 ottla storage dump /var/lib/ottla orders-0 --from 1200
 ottla storage repair /var/lib/ottla --dry-run
+ottla storage import /mnt/kafka-1 /mnt/kafka-2 --dry-run
+ottla storage import /mnt/snapshot/orders-0 /mnt/snapshot/orders-1 --config retention.ms=-1
+ottla backup create /backups/prod --keep 14
+ottla backup list /backups/prod
+ottla backup verify /backups/prod
+ottla backup restore /backups/prod --dry-run
+ottla backup restore /backups/prod --topic orders --generation 12
 ottla completions bash > /etc/bash_completion.d/ottla
 ottla manual ~/.local/share/man/man1
 "#;

@@ -4,6 +4,7 @@ mod serve;
 mod throttle;
 
 mod acl;
+mod backup;
 mod client_settings;
 mod clock;
 mod cluster;
@@ -128,7 +129,10 @@ enum Command {
     Cluster(cluster::Cluster),
     /// Check a cluster, and print a remedy for each finding. Exits with 4 on a fault, and with 1 if a check could not be made.
     Doctor(cluster::Doctor),
-    /// Verify, dump and repair the data directory of a stopped node.
+    /// Back up a running cluster to a directory, verify the backup, and restore it.
+    #[command(subcommand)]
+    Backup(backup::Backup),
+    /// Verify, dump, repair and import the data directory of a stopped node.
     #[command(subcommand)]
     Storage(storage::Storage),
     /// Print a shell completion script.
@@ -188,6 +192,7 @@ impl Cli {
             Command::Perf(perf) => perf.run(),
             Command::Cluster(cluster) => cluster.run(),
             Command::Doctor(doctor) => doctor.run(),
+            Command::Backup(backup) => backup.run(),
             Command::Storage(storage) => storage.run(),
             Command::Completions(completions) => completions.run(command()),
             Command::Manual(manual) => manual.run(command()),

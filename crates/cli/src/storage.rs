@@ -17,6 +17,8 @@ pub(crate) enum Storage {
     Dump(Dump),
     /// Set damaged bytes aside, so that all other records can be read again. Prints the offsets that are lost.
     Repair(Repair),
+    /// Copy the partitions of stopped brokers, Ottla's or Apache Kafka's, into a running cluster. Changes none of their files.
+    Import(Box<crate::backup::Import>),
 }
 
 /// The argument of all of them.
@@ -68,6 +70,7 @@ impl Storage {
             Self::Verify(verify) => verify.run(),
             Self::Dump(dump) => dump.run(),
             Self::Repair(repair) => repair.run(),
+            Self::Import(import) => import.run(),
         }
     }
 }

@@ -2,6 +2,7 @@
 
 mod follow;
 
+pub use follow::restored_settings;
 pub(crate) use follow::{Retention, Rules};
 
 use crate::node::{Node, TIMEOUT};

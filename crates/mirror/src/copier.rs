@@ -8,8 +8,8 @@ mod markers;
 mod pause;
 mod quota;
 
-pub use log_start::PLACEHOLDER_PRODUCER;
 pub(crate) use log_start::deleted_here;
+pub use log_start::{PLACEHOLDER_PRODUCER, placeholder};
 
 use crate::link::{Link, SILENT};
 use crate::node::{Node, TIMEOUT};

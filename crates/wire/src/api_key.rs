@@ -150,6 +150,8 @@ api_keys! {
         DescribeHealth = 20015;
         DescribeDeletedTopics = 20016;
         RestoreTopic = 20017;
+        ExportConfigs = 20018;
+        RestoreMetadata = 20019;
     }
 }
 
@@ -188,9 +190,13 @@ impl TryFrom<i16> for ApiKey {
     type Error = UnknownApiKey;
 
     fn try_from(key: i16) -> Result<Self, UnknownApiKey> {
-        // The keys have no gaps, so the key is the index.
-        let (all, first) = if key < FIRST_OWN { (Self::ALL, 0) } else { (Self::OWN, FIRST_OWN) };
-        usize::try_from(key - first).ok().and_then(|k| all.get(k)).copied().ok_or(UnknownApiKey(key))
+        let found = if key < FIRST_OWN {
+            // Kafka's keys have no gaps, so the key is the index.
+            usize::try_from(key).ok().and_then(|k| Self::ALL.get(k))
+        } else {
+            Self::OWN.iter().find(|own| own.code() == key)
+        };
+        found.copied().ok_or(UnknownApiKey(key))
     }
 }
 
@@ -221,8 +227,8 @@ mod tests {
         assert_eq!(ApiKey::ALL.len(), 95);
         assert_eq!(ApiKey::try_from(95), Err(UnknownApiKey(95)));
         assert_eq!(ApiKey::try_from(-1), Err(UnknownApiKey(-1)));
-        for (key, api) in (FIRST_OWN..).zip(ApiKey::OWN) {
-            assert_eq!((api.code(), ApiKey::try_from(key)), (key, Ok(*api)));
+        for api in ApiKey::OWN {
+            assert_eq!(ApiKey::try_from(api.code()), Ok(*api));
         }
         assert_eq!(ApiKey::try_from(i16::MIN), Err(UnknownApiKey(i16::MIN)));
     }

@@ -3,17 +3,25 @@
 //! They are stored as they are, with their offsets. The response has the offset after them instead of that of the first. A
 //! partition without records has its copying ended: clients can write to it next. Its response has the offset after the last
 //! copied record.
+//!
+//! A client that restores a backup sends the same requests, to topics that are being restored. It needs the permission of
+//! RestoreMetadata besides that of Produce.
 
-use super::{Malformed, decode};
+use super::restore_metadata::RestoreMetadata;
+use super::{Access, Malformed, decode};
 use crate::node::effects::Effects;
 use crate::node::request::RawRequest;
+use crate::node::view::View;
 use crate::protocol::produce::{Produce, accepted, failed, refused};
 use crate::reactor::Reactor;
 use crate::reactor::produce::{DelayedProduce, Part};
 use base::{Now, PartitionIndex, Span};
 use cluster::Topic;
+use cluster::config::is_being_restored;
 use std::sync::Arc;
-use wire::produce::{PartitionProduceData, PartitionProduceResponse, ProduceResponse, TopicProduceResponse};
+use wire::produce::{
+    PartitionProduceData, PartitionProduceResponse, ProduceResponse, TopicProduceData, TopicProduceResponse,
+};
 use wire::{ErrorCode, Records};
 
 /// The request while its partitions are written.
@@ -38,7 +46,7 @@ pub(super) fn handle(
     let mut copying = Copying { reactor, ticket, now, parts: Vec::new(), fx };
     let mut responses = Vec::new();
     for (at, data) in request.topic_data.into_iter().enumerate() {
-        let topic = view.topic_of(&data.name, data.topic_id);
+        let topic = writable(&view, &raw, &data);
         let parts = data.partition_data.into_iter().enumerate();
         responses.push(TopicProduceResponse {
             name: data.name.detached(),
@@ -54,15 +62,31 @@ pub(super) fn handle(
     Ok(())
 }
 
+fn writable<'a>(
+    view: &'a View,
+    raw: &'a RawRequest,
+    data: &TopicProduceData,
+) -> Result<&'a Arc<Topic>, ErrorCode> {
+    if raw.caller.is_copier(raw.head.client_id.as_deref()) {
+        return view.topic_of(&data.name, data.topic_id).ok_or(ErrorCode::UnknownTopicOrPartition);
+    }
+    Access::of::<RestoreMetadata>(view, &raw.caller).cluster()?;
+    let topic = Access::of::<Produce>(view, &raw.caller).find_topic(&data.name, data.topic_id)?;
+    is_being_restored(&view.image, &topic.name).then_some(topic).ok_or(ErrorCode::InvalidRequest)
+}
+
 impl Copying<'_> {
     fn partition(
         &mut self,
-        topic: Option<&Arc<Topic>>,
+        topic: Result<&Arc<Topic>, ErrorCode>,
         (topic_place, partition_place): (usize, usize),
         data: PartitionProduceData,
     ) -> PartitionProduceResponse {
         let index = data.index;
-        let Some(topic) = topic else { return refused(index, ErrorCode::UnknownTopicOrPartition) };
+        let topic = match topic {
+            Ok(topic) => topic,
+            Err(code) => return refused(index, code),
+        };
         let Some(replica) = self.reactor.view.replica(topic.id, PartitionIndex(index)).cloned() else {
             return refused(index, ErrorCode::NotLeaderOrFollower);
         };

@@ -51,6 +51,7 @@ mod elect_leaders;
 mod end_txn;
 mod envelope;
 mod expire_delegation_token;
+mod export_configs;
 mod fetch;
 mod find_coordinator;
 mod find_sql_keys;
@@ -82,6 +83,7 @@ mod produce;
 mod push_telemetry;
 mod remove_raft_voter;
 mod renew_delegation_token;
+mod restore_metadata;
 mod restore_topic;
 mod sasl_authenticate;
 mod sasl_handshake;
@@ -217,6 +219,8 @@ pub const TABLE: &[Entry] = &[
     view::<describe_health::DescribeHealth>(),
     view::<describe_deleted_topics::DescribeDeletedTopics>(),
     controller::<restore_topic::RestoreTopic>(),
+    view::<export_configs::ExportConfigs>(),
+    controller::<restore_metadata::RestoreMetadata>(),
 ];
 
 /// APIs between nodes, by key. They are not in ApiVersions responses.

@@ -3,12 +3,12 @@
 pub(super) use crate::protocol::produce::Produce;
 
 use super::Malformed;
-use crate::node::caller::COPIER;
 use crate::node::effects::Effects;
 use crate::node::request::RawRequest;
 use crate::reactor::Reactor;
 use crate::reactor::append::verify;
 use base::Now;
+use cluster::config::RESTORE_CLIENT_ID;
 
 pub(super) fn handle(
     reactor: &mut Reactor,
@@ -16,7 +16,8 @@ pub(super) fn handle(
     now: Now,
     fx: &mut Effects,
 ) -> Result<(), Malformed> {
-    if raw.caller.node.is_some() && raw.head.client_id.as_deref() == Some(COPIER) {
+    let client_id = raw.head.client_id.as_deref();
+    if raw.caller.is_copier(client_id) || client_id == Some(RESTORE_CLIENT_ID) {
         return super::copied_records::handle(reactor, raw, now, fx);
     }
     let Some(raw) = reactor.unless_verifying(raw) else { return Ok(()) };

@@ -359,6 +359,7 @@ fn send_command(
         | Command::AlterQuotas { .. }
         | Command::AlterSqlJob(_)
         | Command::RestoreTopic(_)
+        | Command::Restore(_)
         | Command::Delegation(_) => None,
     }
 }

@@ -154,6 +154,7 @@ pub(crate) fn named(command: &Command) -> Vec<String> {
         }
         Command::AlterQuotas { changes, validate_only: false } => changes.iter().map(quota_change).collect(),
         Command::RestoreTopic(topic) => Vec::from_iter((!topic.validate_only).then(|| topic.to_string())),
+        Command::Restore(parts) => parts.subject().into_iter().collect(),
         Command::AlterSqlJob(change) => vec![change.to_string()],
         Command::Delegation(DelegationCommand::Create(new)) => {
             vec![format!("delegation token for {}", new.owner)]

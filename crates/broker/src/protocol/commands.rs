@@ -60,6 +60,7 @@ pub(crate) fn restrict(access: &Access<'_>, command: &mut Command) -> Refusals {
         | Command::RestoreTopic(_)
         // These were checked when the command was made, or depend on the token.
         | Command::AlterSqlJob(_)
+        | Command::Restore(_)
         | Command::Delegation(_) => Refusals::new(),
     }
 }

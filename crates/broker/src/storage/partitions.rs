@@ -8,8 +8,8 @@ use crate::node::mail::StorageMail;
 use crate::node::shared::Shared;
 use crate::node::view::{Node, Replicas};
 use base::{BrokerId, EndOffset, Now, PartitionIndex, Span, TopicId, hit, planted};
+use cluster::config::EPOCH_MARGIN;
 use cluster::config::{Durability, ResourceKind, TopicConfig};
-use cluster::controller::RESTORED_EPOCH_MARGIN;
 use cluster::{Delta, Image, PartitionState, Topic};
 use replica::{Opening, Replica};
 use seglog::{Log, OpenLogError, PartitionName};
@@ -235,7 +235,8 @@ impl Target<'_> {
             transit.opening.insert((topic.id, index));
             transit.names.insert(name);
             let opening = self.opening(topic, index, config);
-            let restored_from = topic.restored_from.filter(|_| state.leader_epoch.0 >= RESTORED_EPOCH_MARGIN);
+            // A partition with a lower epoch was restored empty.
+            let restored_from = topic.restored_from.filter(|_| state.leader_epoch.0 >= EPOCH_MARGIN);
             let own = self.node.config.node_id;
             let needs_files =
                 restored_from.is_some() && state.isr.iter().chain(&state.elr).any(|id| *id == own);

@@ -17,6 +17,7 @@ mod mirror;
 mod node;
 mod own_keys;
 mod registered;
+mod restore;
 mod review;
 mod schemas;
 mod sql_job;
@@ -53,6 +54,9 @@ pub use node::{
 pub use own_keys::{CLUSTER_ID_KEY, KAFKA_ENVIRONMENT_KEY};
 pub use registered::RegisteredSettings;
 pub(crate) use registered::{affects_elections, is_unclean_election_vetoed, sets_durability};
+pub use restore::{
+    EPOCH_MARGIN, PRODUCER_ID_MARGIN, PRODUCER_ID_MAX, RESTORE_CLIENT_ID, RESTORE_LINK, is_being_restored,
+};
 pub use review::{Review, data_dirs, review};
 pub use schemas::{SchemaCheck, SchemaChecks, SubjectName};
 pub use sql_job::{JobOwner, SQL_JOBS_LEVEL, SqlJob};

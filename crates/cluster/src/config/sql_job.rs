@@ -110,7 +110,7 @@ impl SqlJob {
         self.state_topic(image)?.partitions.first()?.leader
     }
 
-    fn read(name: &str, set: &Overrides) -> Option<Self> {
+    pub(crate) fn read(name: &str, set: &Overrides) -> Option<Self> {
         let text = |key: &str| set.get(key).cloned();
         let list = |key: &str| {
             set.get(key).into_iter().flat_map(|list| list.lines()).map(ToString::to_string).collect()

@@ -68,7 +68,7 @@ pub(super) fn alter(
     Reply::Changed(outcomes.collect())
 }
 
-fn alter_one(image: &Image, soft: &VolatileState, subject: &Subject) -> Outcome<Vec<Record>> {
+pub(super) fn alter_one(image: &Image, soft: &VolatileState, subject: &Subject) -> Outcome<Vec<Record>> {
     check_owner(image, &subject.resource)?;
     let empty = Overrides::new();
     let Resource { kind, name } = &subject.resource;

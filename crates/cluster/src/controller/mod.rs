@@ -17,6 +17,7 @@ mod moves;
 mod names;
 mod partitions;
 mod quotas;
+mod restore;
 mod scram;
 mod settings;
 mod sql_jobs;
@@ -48,10 +49,11 @@ pub use moves::{Election, Move};
 pub use names::check_topic_name;
 pub use partitions::{Assignment, PartitionChange};
 pub use quotas::QuotaChange;
+pub use restore::Restoration;
 pub use scram::{CopiedUser, OTHER_PASSWORD, ScramChange};
 pub use sql_jobs::{JobAction, JobChange};
 pub use topics::{CreatedTopic, Factor, GrowTopic, NewTopic, TopicRef};
-pub use undelete::{RESTORED_EPOCH_MARGIN, RestoredPartition, RestoredTopic};
+pub use undelete::{RestoredPartition, RestoredTopic};
 
 /// Producer ids that one allocation hands out.
 pub const PRODUCER_ID_BLOCK: i64 = 1_000;
@@ -206,6 +208,8 @@ pub enum Command {
         /// The users.
         users: Vec<CopiedUser>,
     },
+    /// Write parts of a backup.
+    Restore(alloc::boxed::Box<Restoration>),
     /// Change client quotas.
     AlterQuotas {
         /// What to change.
@@ -377,6 +381,7 @@ impl Machine for Controller {
             Command::AlterQuotas { changes, validate_only } => {
                 quotas::alter(image, &changes, validate_only, &mut records)
             }
+            Command::Restore(parts) => Reply::Done(restore::decide(image, soft, *parts, &mut records)),
             Command::AlterSqlJob(change) => Reply::Done(sql_jobs::alter(image, soft, change, &mut records)),
             Command::Delegation(command) => delegation::decide(image, soft, now.wall, command, &mut records),
         };

@@ -15,7 +15,7 @@ use wire::ErrorCode;
 use wire::limits::STRING_BYTES_MAX;
 
 /// The most jobs. Each node has their definitions in memory.
-const JOBS_MAX: usize = 1_000;
+pub(super) const JOBS_MAX: usize = 1_000;
 
 /// Only closed segments are compacted, and one entry of the state can be larger than a record of the input.
 const STATE_CONFIGS: [(&str, &str); 5] = [

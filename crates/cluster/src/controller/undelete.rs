@@ -6,7 +6,7 @@
 use super::brokers::check_level;
 use super::topics::{check_assignment, check_new_name};
 use super::{CreatedTopic, Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, VolatileState, configs};
-use crate::config::{MIRROR_CUTS_KEY, STORAGE_LEVEL};
+use crate::config::{EPOCH_MARGIN, MIRROR_CUTS_KEY, STORAGE_LEVEL};
 use crate::image::Image;
 use crate::partition::PartitionState;
 use crate::record::Record;
@@ -15,9 +15,6 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use base::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
 use wire::ErrorCode;
-
-/// By how much leader epochs skip ahead. In a restored topic, a partition with a lower epoch has begun empty.
-pub const RESTORED_EPOCH_MARGIN: i32 = 1_000;
 
 /// A topic to restore.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -106,7 +103,7 @@ fn state_of(
             "The broker that is to lead a partition is fenced.",
         ));
     };
-    let epoch = source.map_or(0, |(_, last)| last.0.clamp(0, i32::MAX / 2) + RESTORED_EPOCH_MARGIN);
+    let epoch = source.map_or(0, |(_, last)| last.0.clamp(0, i32::MAX / 2) + EPOCH_MARGIN);
     let (isr, leader_epoch) = (alloc::vec![leader], LeaderEpoch(epoch));
     Ok(PartitionState { isr, leader: Some(leader), leader_epoch, ..PartitionState::new(replicas.clone()) })
 }

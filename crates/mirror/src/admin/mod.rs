@@ -6,8 +6,8 @@ mod state;
 mod target;
 mod verify;
 
-pub use crate::configs::{Rejected, TOPICS_MAX, altered, rejected};
-pub use crate::copier::PLACEHOLDER_PRODUCER;
+pub use crate::configs::{Rejected, TOPICS_MAX, altered, rejected, restored_settings};
+pub use crate::copier::{PLACEHOLDER_PRODUCER, placeholder};
 pub use broker::CopyState;
 pub use failback::{Failback, Found, Step};
 pub use state::{Compared, LinkState, MirrorTopic, Status, Totals};

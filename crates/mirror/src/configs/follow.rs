@@ -62,6 +62,39 @@ pub(crate) struct Followed {
     pub(crate) differences: Vec<String>,
 }
 
+/// The overrides that give a restored topic the settings that it had, on brokers with the settings `defaults`. Also returns the
+/// settings that differ afterwards, in words. `effective` is empty if the settings are unknown; the topic then keeps all records.
+#[must_use]
+pub fn restored_settings(
+    effective: &Overrides,
+    explicit: &Overrides,
+    defaults: &Overrides,
+) -> (Overrides, Vec<String>) {
+    let none = Overrides::new();
+    let rules = Rules {
+        retention: Retention::Source,
+        is_copied: &|_| true,
+        unchanged: &none,
+        layers: &Layers { broker: &none, cluster: &none, fixed: defaults },
+        source_is_ottla: true,
+    };
+    let followed = rules.follow(&Configs { effective: effective.clone(), explicit: explicit.clone() }, &none);
+    let mut set: Overrides =
+        followed.changes.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
+    let mut differences = followed.differences;
+    // Unlike a link, a restore keeps what was set on the topic itself even if that weakens durability or has no effect.
+    let is_kept = |key: &&ConfigKey| {
+        is_portable(key) || !(matches!(key.effect, Effect::Used(_)) || key.name.starts_with("remote."))
+    };
+    for key in topic_keys().filter(is_kept) {
+        if let Some(value) = explicit.get(key.name).filter(|value| key.check(value).is_ok()) {
+            set.insert(key.name.to_owned(), value.clone());
+            differences.retain(|text| text.split('=').next() != Some(key.name));
+        }
+    }
+    (set, differences)
+}
+
 impl Rules<'_> {
     /// `theirs` is empty if the source's settings are unreadable, and `here` is empty for a new topic.
     pub(crate) fn follow(&self, theirs: &Configs, here: &Overrides) -> Followed {

@@ -22,6 +22,12 @@ const ASK_EVERY: Span = Span::from_secs(5);
 /// How many skipped ranges a topic records.
 const SKIPPED_MAX: usize = 400;
 
+/// A batch at `offset` that consumers skip. It moves the end of a log that has no record there.
+#[must_use]
+pub fn placeholder(offset: i64) -> Vec<u8> {
+    abort_marker((PLACEHOLDER_PRODUCER, 0, 0), offset, Timestamp(0))
+}
+
 /// The error of a partition that begins later than its source.
 pub(crate) fn deleted_here(source_start: i64, start: i64) -> String {
     format!(
@@ -108,7 +114,7 @@ impl<N: Node> Copier<N> {
             return None;
         }
         let records = match self.open_transactions(part).as_slice() {
-            [] => Ok(abort_marker((PLACEHOLDER_PRODUCER, 0, 0), next - 1, Timestamp(0))),
+            [] => Ok(placeholder(next - 1)),
             open => abort_all(part, open, end..next),
         };
         let records = records.map_err(|error| self.fail(part, error, LONG_PAUSE)).ok()?;

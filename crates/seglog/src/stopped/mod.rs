@@ -24,7 +24,7 @@ pub struct StoppedDir {
     identity: DirIdentity,
     points: BTreeMap<PartitionKey, FlushPoint>,
     was_kafkas: bool,
-    _lock: Arc<dyn DiskFile>,
+    _lock: Option<Arc<dyn DiskFile>>,
 }
 
 /// Why a directory or a log cannot be read or repaired.
@@ -119,10 +119,19 @@ impl StoppedDir {
     /// # Errors
     /// If it is in use, or not a data directory of this release.
     pub fn open(disk: Arc<dyn Disk>) -> Result<Self, StoppedError> {
-        let was_kafkas = check_format(&*disk)?.ok_or(StoppedError::Foreign)?;
+        check_format(&*disk)?.ok_or(StoppedError::Foreign)?;
         let lock = disk.lock(names::LOCK)?;
+        Ok(Self { _lock: Some(lock), ..Self::open_unlocked(disk)? })
+    }
+
+    /// The same for a caller that only reads, and has a lock of its own. It works on a read-only file system.
+    ///
+    /// # Errors
+    /// If it is not a data directory of this release.
+    pub fn open_unlocked(disk: Arc<dyn Disk>) -> Result<Self, StoppedError> {
+        let was_kafkas = check_format(&*disk)?.ok_or(StoppedError::Foreign)?;
         let identity = LogDir::read_identity(&*disk)?.ok_or(StoppedError::Foreign)?;
-        Ok(Self { points: FlushPoints::read(&*disk)?, disk, identity, was_kafkas, _lock: lock })
+        Ok(Self { points: FlushPoints::read(&*disk)?, disk, identity, was_kafkas, _lock: None })
     }
 
     /// The disk below.

@@ -49,6 +49,7 @@ pub mod elect_leaders;
 pub mod end_txn;
 pub mod envelope;
 pub mod expire_delegation_token;
+pub mod export_configs;
 pub mod fetch;
 pub mod find_coordinator;
 pub mod find_sql_keys;
@@ -83,6 +84,7 @@ pub mod push_telemetry;
 pub(crate) mod records;
 pub mod remove_raft_voter;
 pub mod renew_delegation_token;
+pub mod restore_metadata;
 pub mod restore_topic;
 #[cfg(feature = "testing")]
 mod sample;
@@ -193,6 +195,8 @@ pub mod messages {
     pub use super::envelope::EnvelopeResponse;
     pub use super::expire_delegation_token::ExpireDelegationTokenRequest;
     pub use super::expire_delegation_token::ExpireDelegationTokenResponse;
+    pub use super::export_configs::ExportConfigsRequest;
+    pub use super::export_configs::ExportConfigsResponse;
     pub use super::fetch::FetchRequest;
     pub use super::fetch::FetchResponse;
     pub use super::find_coordinator::FindCoordinatorRequest;
@@ -255,6 +259,8 @@ pub mod messages {
     pub use super::remove_raft_voter::RemoveRaftVoterResponse;
     pub use super::renew_delegation_token::RenewDelegationTokenRequest;
     pub use super::renew_delegation_token::RenewDelegationTokenResponse;
+    pub use super::restore_metadata::RestoreMetadataRequest;
+    pub use super::restore_metadata::RestoreMetadataResponse;
     pub use super::restore_topic::RestoreTopicRequest;
     pub use super::restore_topic::RestoreTopicResponse;
     pub use super::sasl_authenticate::SaslAuthenticateRequest;
@@ -360,6 +366,7 @@ macro_rules! with_requests {
             describe_mirror_links, DescribeMirrorLinksRequest, DescribeMirrorLinksResponse;
             describe_scram_keys, DescribeScramKeysRequest, DescribeScramKeysResponse;
             describe_sql_jobs, DescribeSqlJobsRequest, DescribeSqlJobsResponse;
+            export_configs, ExportConfigsRequest, ExportConfigsResponse;
             find_sql_keys, FindSqlKeysRequest, FindSqlKeysResponse;
             peer_form, PeerFormRequest, PeerFormResponse;
             peer_hello, PeerHelloRequest, PeerHelloResponse;
@@ -369,6 +376,7 @@ macro_rules! with_requests {
             peer_quorum, PeerQuorumRequest, PeerQuorumResponse;
             peer_schemas, PeerSchemasRequest, PeerSchemasResponse;
             peer_snapshot, PeerSnapshotRequest, PeerSnapshotResponse;
+            restore_metadata, RestoreMetadataRequest, RestoreMetadataResponse;
             restore_topic, RestoreTopicRequest, RestoreTopicResponse;
         }
     };

@@ -2552,6 +2552,43 @@ mod expire_delegation_token {
     }
 }
 
+mod export_configs {
+    use super::{Sample, Sampler};
+    use crate::export_configs::*;
+    impl Sample for ExportConfigsRequest {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { include_secrets: s.bool(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for ExportConfigsResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                throttle_time_ms: s.i32(),
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                next_producer_id: s.i64(),
+                resources: s.array(|s| ExportedResource::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for ExportedResource {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                resource_type: s.i8(),
+                name: s.string(),
+                configs: s.array(|s| ExportedConfig::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for ExportedConfig {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { key: s.string(), value: s.opt(true, |s| s.string()), unknown_tags: s.tags(true, 0) }
+        }
+    }
+}
+
 mod fetch {
     use super::{Sample, Sampler};
     use crate::fetch::*;
@@ -4091,6 +4128,57 @@ mod renew_delegation_token {
                 expiry_timestamp_ms: s.i64(),
                 throttle_time_ms: s.i32(),
                 unknown_tags: s.tags(flexible, 0),
+            }
+        }
+    }
+}
+
+mod restore_metadata {
+    use super::{Sample, Sampler};
+    use crate::restore_metadata::*;
+    impl Sample for RestoreMetadataRequest {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                next_producer_id: s.i64(),
+                topics: s.array(|s| RestoredTopic::sample(s, v)),
+                credentials: s.array(|s| RestoredCredential::sample(s, v)),
+                resource_type: s.i8(),
+                resource_name: s.string(),
+                configs: s.array(|s| RestoredConfig::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for RestoredTopic {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { topic_id: s.uuid(), leader_epoch: s.i32(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for RestoredCredential {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                user: s.string(),
+                mechanism: s.i8(),
+                salt: s.bytes(),
+                stored_key: s.bytes(),
+                server_key: s.bytes(),
+                iterations: s.i32(),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for RestoredConfig {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { key: s.string(), value: s.string(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for RestoreMetadataResponse {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                throttle_time_ms: s.i32(),
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                unknown_tags: s.tags(true, 0),
             }
         }
     }

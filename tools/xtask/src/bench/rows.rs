@@ -2,7 +2,7 @@
 
 use super::series::{Series, Spread};
 use super::{
-    BEFORE, Bench, cluster, coordinators, fetching, latency, lifecycle, mirror, produce, secure, sql,
+    BEFORE, Bench, cluster, coordinators, fetching, latency, lifecycle, mirror, produce, scrub, secure, sql,
 };
 use crate::bench::report::{Finding, GoalResult};
 
@@ -43,6 +43,8 @@ const CLIENT_CPU: Figure = ("client_cpu_per_gb", "client CPU-s/GB");
 const MB: Figure = ("mb_per_s", "MB/s");
 const RECORDS: Figure = ("records_per_s", "records/s");
 const READ: Figure = ("read_gb", "GB read");
+const OLD_CACHED: Figure = ("old_percent", "% of old records cached");
+const RECENT_CACHED: Figure = ("recent_percent", "% of recent ones");
 const P50: Figure = ("p50", "µs p50");
 const P99: Figure = ("p99", "µs p99");
 const P999: Figure = ("p999", "µs p99.9");

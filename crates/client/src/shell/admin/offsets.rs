@@ -2,6 +2,7 @@
 
 use super::retry::Failed;
 use super::{Admin, AdminError, Transport};
+use crate::core::consumer::Isolation;
 use crate::core::{CallError, Target};
 use base::{EndOffset, Timestamp};
 use std::collections::BTreeMap;
@@ -61,6 +62,23 @@ impl<T: Transport> Admin<T> {
         partitions: Option<&[i32]>,
         spec: OffsetSpec,
     ) -> Result<Vec<OffsetAt>, AdminError> {
+        self.look_up(topic, partitions, (spec, Isolation::ReadUncommitted)).await
+    }
+
+    /// The last stable offset of each partition of a topic, in order of partition: no transaction before it is open.
+    ///
+    /// # Errors
+    /// The first partition that has none to give.
+    pub async fn last_stable_offsets(&self, topic: &str) -> Result<Vec<OffsetAt>, AdminError> {
+        self.look_up(topic, None, (OffsetSpec::Latest, Isolation::ReadCommitted)).await
+    }
+
+    async fn look_up(
+        &self,
+        topic: &str,
+        partitions: Option<&[i32]>,
+        spec: (OffsetSpec, Isolation),
+    ) -> Result<Vec<OffsetAt>, AdminError> {
         // What the attempts have found, and the partitions that are left for the next one.
         let state = Mutex::new((Vec::new(), partitions.map(<[i32]>::to_vec)));
         let lock = || state.lock().unwrap_or_else(PoisonError::into_inner);
@@ -106,7 +124,7 @@ impl<T: Transport> Admin<T> {
         leader: i32,
         topic: &str,
         partitions: &[i32],
-        spec: OffsetSpec,
+        (spec, isolation): (OffsetSpec, Isolation),
     ) -> Result<ListOffsetsResponse, CallError> {
         let ask = |index: &i32| ListOffsetsPartition {
             partition_index: *index,
@@ -115,6 +133,7 @@ impl<T: Transport> Admin<T> {
         };
         let request = ListOffsetsRequest {
             replica_id: -1,
+            isolation_level: i8::from(isolation == Isolation::ReadCommitted),
             topics: vec![ListOffsetsTopic {
                 name: topic.into(),
                 partitions: partitions.iter().map(ask).collect(),
@@ -123,7 +142,7 @@ impl<T: Transport> Admin<T> {
             timeout_ms: self.timeout_ms(),
             ..ListOffsetsRequest::default()
         };
-        let least = if spec == OffsetSpec::MaxTimestamp { 7 } else { 1 };
+        let least = if spec == OffsetSpec::MaxTimestamp { 7 } else { 1 + i16::from(request.isolation_level) };
         self.call(Target::Broker(leader), least..=11, request).await
     }
 

@@ -6,7 +6,7 @@ mod repair;
 
 pub use recovery::{QuorumRecovery, RecoveredPartition, Recovery, RecoveryError};
 pub use rejoin::Rejoin;
-pub use repair::{EPOCH_MARGIN, MetadataRepair, PRODUCER_ID_MARGIN};
+pub use repair::MetadataRepair;
 
 use super::files::{SNAPSHOT_FILE, STATE_FILE, is_sealed, read_snapshot, read_state};
 use super::{METADATA_TOPIC, StoreError, charter, has_log, log_name, read_entry};

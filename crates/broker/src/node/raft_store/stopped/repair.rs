@@ -7,18 +7,13 @@ use super::StoppedMetadata;
 use crate::node::raft_store::StoreError;
 use crate::node::raft_store::files::{SNAPSHOT_FILE, STATE_FILE, State, write_snapshot, write_state};
 use base::{LeaderEpoch, PartitionIndex, ProducerId, TopicId, Uuid, planted};
-use cluster::config::ResourceKind;
+use cluster::config::{EPOCH_MARGIN, PRODUCER_ID_MARGIN, ResourceKind};
 use cluster::controller::FEATURES;
 use cluster::{Image, PartitionState, Record, Resource, Topic};
 use quorum::{HardState, Membership, RaftId, SnapshotPoint};
 use seglog::stopped::{StoppedDir, Verified};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-/// By how much producer ids skip ahead of all that is known.
-pub const PRODUCER_ID_MARGIN: i64 = 1_000_000;
-/// The same for the leader epoch and the partition epoch of each partition.
-pub const EPOCH_MARGIN: i32 = 1_000;
 
 /// The metadata after a repair.
 #[derive(Debug)]

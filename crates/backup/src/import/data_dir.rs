@@ -1,0 +1,159 @@
+//! What the directory around partitions adds to them: its lock, their offsets, and on an Ottla node their metadata.
+
+use super::Replica;
+use crate::directory::name_of;
+use crate::error::{BackupError, Outcome, at};
+use crate::manifest::{Partition, Topic};
+use base::TopicId;
+use broker::StoppedMetadata;
+use cluster::Image;
+use cluster::config::{Overrides, ResourceKind};
+use rustix::fs::{FlockOperation, fcntl_lock, flock};
+use seglog::dir::PartitionKey;
+use seglog::disk::RealDisk;
+use seglog::stopped::{StoppedDir, StoppedError};
+use seglog::text::{Offsets, decode_offsets};
+use std::fs::File;
+use std::io::ErrorKind;
+use std::path::Path;
+use std::sync::Arc;
+
+/// A directory with partitions. It need not be a broker's.
+#[derive(Debug)]
+pub(super) struct DataDir {
+    /// `None` unless it is an Ottla node's.
+    own: Option<StoppedDir>,
+    image: Option<Image>,
+    starts: Offsets,
+    flushed: Offsets,
+    committed: Offsets,
+    cleaned: Offsets,
+    _lock: Option<File>,
+}
+
+/// What is known about the offsets of a replica.
+#[derive(Debug, Default)]
+pub(super) struct Bounds {
+    /// The records before it are deleted.
+    pub(super) start: i64,
+    /// Whether a segment has to hold `start`. Kafka does not record the deletion of whole segments.
+    pub(super) is_start_exact: bool,
+    /// The records before it were on the disk.
+    pub(super) flushed: i64,
+    /// The records before it were committed.
+    pub(super) committed: Option<i64>,
+    /// Kafka's cleaner may have left gaps between the segments before it.
+    pub(super) cleaned: i64,
+}
+
+impl DataDir {
+    pub(super) fn open(path: &Path) -> Outcome<Self> {
+        let lock = lock(path)?;
+        let failed =
+            |error: &dyn std::fmt::Display| BackupError::Refused(format!("{}: {error}", path.display()));
+        let own = match StoppedDir::open_unlocked(Arc::new(
+            RealDisk::open_root(path).map_err(|error| failed(&error))?,
+        )) {
+            Err(StoppedError::Foreign) => None,
+            opened => Some(opened.map_err(|error| failed(&error))?),
+        };
+        // An import is also the way out of a directory whose metadata is damaged.
+        let metadata = own.as_ref().and_then(|own| StoppedMetadata::read(own).ok());
+        Ok(Self {
+            image: metadata.filter(|metadata| metadata.log.losses.is_empty()).map(|metadata| metadata.image),
+            own,
+            starts: checkpoint(&path.join("log-start-offset-checkpoint"))?,
+            flushed: checkpoint(&path.join("recovery-point-offset-checkpoint"))?,
+            committed: checkpoint(&path.join("replication-offset-checkpoint"))?,
+            cleaned: checkpoint(&path.join("cleaner-offset-checkpoint"))?,
+            _lock: lock,
+        })
+    }
+
+    pub(super) fn bounds(&self, replica: &Replica) -> Bounds {
+        if let Some(own) = &self.own {
+            let key =
+                replica.topic_id.map(|topic| PartitionKey { topic, partition: replica.name.partition() });
+            let durable = key.map_or(0..0, |key| own.durable(key));
+            return Bounds {
+                start: durable.start,
+                is_start_exact: durable.end > 0,
+                flushed: durable.end,
+                ..Bounds::default()
+            };
+        }
+        // The checkpoints of a directory that was set aside are those of its successor.
+        let offset = |all: &Offsets| {
+            all.get(&replica.name)
+                .filter(|_| replica.name.to_string() == name_of(&replica.path))
+                .map(|offset| offset.0)
+        };
+        let [start, flushed, cleaned] =
+            [&self.starts, &self.flushed, &self.cleaned].map(|all| offset(all).unwrap_or(0));
+        Bounds { start, is_start_exact: false, flushed, committed: offset(&self.committed), cleaned }
+    }
+
+    /// A topic as the metadata has it, with empty partitions. The defaults in the node's config file are unknown.
+    pub(super) fn topic(&self, id: TopicId) -> Option<Topic> {
+        let image = self.image.as_ref()?;
+        let topic = image.topic_by_id(id)?;
+        let mut explicit: Overrides =
+            image.overrides(ResourceKind::Topic, &topic.name).map(|set| (**set).clone()).unwrap_or_default();
+        explicit.retain(|key, _| !key.starts_with("ottla.mirror."));
+        let partitions = topic
+            .partitions
+            .iter()
+            .map(|state| Partition { leader_epoch: state.leader_epoch.0, ..Partition::default() });
+        Some(Topic {
+            replication_factor: topic
+                .partitions
+                .first()
+                .and_then(|state| i16::try_from(state.replicas.len()).ok()),
+            effective: explicit.clone(),
+            explicit,
+            partitions: partitions.collect(),
+            ..Topic::default()
+        })
+    }
+
+    pub(super) fn next_producer_id(&self) -> i64 {
+        self.image.as_ref().map_or(0, |image| image.next_producer_id.0)
+    }
+}
+
+/// Takes the locks of Ottla and of Kafka in shared mode, which works on a read-only file system and creates no file.
+fn lock(directory: &Path) -> Outcome<Option<File>> {
+    let path = directory.join(".lock");
+    let file = match File::open(&path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        opened => opened.map_err(at(&path))?,
+    };
+    match flock(&file, FlockOperation::NonBlockingLockShared)
+        .and_then(|()| fcntl_lock(&file, FlockOperation::NonBlockingLockShared))
+    {
+        Ok(()) => Ok(Some(file)),
+        Err(rustix::io::Errno::AGAIN | rustix::io::Errno::ACCESS) => {
+            Err(BackupError::Refused(format!("{} is in use: stop its broker first", directory.display())))
+        }
+        Err(errno) => Err(at(&path)(errno.into())),
+    }
+}
+
+fn checkpoint(path: &Path) -> Outcome<Offsets> {
+    read_text(path, decode_offsets).map(Option::unwrap_or_default)
+}
+
+/// Decodes one of a broker's text files. `None` if it is missing or empty.
+pub(super) fn read_text<T>(path: &Path, decode: fn(&[u8]) -> Option<T>) -> Outcome<Option<T>> {
+    let text = match std::fs::read(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+        read => read.map_err(at(path))?,
+    };
+    let damaged = || {
+        BackupError::Damaged(format!(
+            "{} is not as brokers write it: copy it again byte for byte, or import a copy of the directory without it",
+            path.display()
+        ))
+    };
+    (!text.is_empty()).then(|| decode(&text).ok_or_else(damaged)).transpose()
+}

@@ -1,0 +1,147 @@
+//! Checks the segment files of a replica, and describes them as a backup does its own.
+
+use super::data_dir::Bounds;
+use crate::directory::{entries, name_of};
+use crate::error::{BackupError, Outcome, at};
+use crate::manifest::{Partition, Segment};
+use crate::run::Progress;
+use crate::segment::read_batches;
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+use wire::record::{BatchHeader, Crc32c, HEADER_BYTES, parse_batches};
+
+/// Where all message formats have their version.
+const MAGIC_POSITION: usize = 16;
+
+/// The bytes of a file after its last whole batch.
+struct Rest {
+    bytes: u64,
+    cause: String,
+    /// They may be what a crash leaves: a batch that the file ends in, or zeros.
+    may_be_torn: bool,
+}
+
+/// The base offset of a segment file.
+pub(super) fn base_offset(path: &Path) -> Option<i64> {
+    name_of(path).strip_suffix(".log").filter(|digits| digits.len() == 20)?.parse().ok()
+}
+
+pub(super) fn scan(
+    directory: &Path,
+    bounds: &Bounds,
+    accepts_gaps: bool,
+    notes: &mut Vec<String>,
+    progress: &dyn Fn(Progress),
+) -> Outcome<Partition> {
+    let (all, shown) = (entries(directory)?, directory.display());
+    if all.iter().any(|path| name_of(path).ends_with(".log.swap")) {
+        return Err(BackupError::Refused(format!(
+            "{shown}: a compaction was interrupted. Start and stop its broker, which completes it"
+        )));
+    }
+    let files: Vec<(i64, &Path)> =
+        all.iter().filter_map(|path| Some((base_offset(path)?, path.as_path()))).collect();
+    let files = &files[files.partition_point(|(base, _)| *base <= bounds.start).saturating_sub(1)..];
+    let first = files.first().map_or(0, |(base, _)| *base);
+    let mut partition = Partition { start: bounds.start.max(first), end: first, ..Partition::default() };
+    let mut gaps =
+        Vec::from_iter((bounds.is_start_exact && first > bounds.start).then_some(bounds.start..first));
+    for (place, (base, path)) in files.iter().enumerate() {
+        if *base > partition.end && *base > bounds.cleaned {
+            gaps.push(partition.end..*base);
+        }
+        let empty = Segment {
+            path: (*path).to_owned(),
+            ..Segment::after(partition.segments.last(), partition.end.max(*base))
+        };
+        let (segment, rest) = scan_file(empty, progress)?;
+        // A failed write may have left bytes behind the last batch of a closed segment.
+        if let Some(rest) = rest.filter(|_| files.get(place + 1).is_none_or(|(next, _)| *next != segment.end))
+        {
+            if place + 1 < files.len() || !rest.may_be_torn || segment.end < bounds.flushed {
+                return Err(BackupError::Damaged(format!(
+                    "{} is damaged at position {}, after offset {}: {}. Import another replica, or a copy that `ottla storage repair` or its broker has repaired",
+                    path.display(),
+                    segment.bytes,
+                    segment.end - 1,
+                    rest.cause
+                )));
+            }
+            notes.push(format!(
+                "{}: the last {} bytes are no whole batch, as after a crash, and are left out",
+                path.display(),
+                rest.bytes
+            ));
+        }
+        partition.end = segment.end;
+        partition.segments.extend((segment.bytes > 0).then_some(segment));
+    }
+    partition.end = partition.end.max(partition.start);
+    gaps.extend((bounds.flushed > partition.end).then_some(partition.end..bounds.flushed));
+    for gap in gaps {
+        let text = format!("{shown}: no segment file has the offsets {} to {}", gap.start, gap.end - 1);
+        if !accepts_gaps {
+            return Err(BackupError::Damaged(format!(
+                "{text}. Unless compaction has removed them, a file is missing or truncated. --accept-gaps goes on without them"
+            )));
+        }
+        notes.push(text);
+        partition.end = partition.end.max(gap.end);
+    }
+    if let Some(committed) = bounds.committed.filter(|committed| *committed < partition.end) {
+        notes.push(format!("{shown}: the offsets from {committed} on are imported, although they may never have been acknowledged"));
+    }
+    Ok(partition)
+}
+
+/// Fills an empty segment with the whole batches at the beginning of its file.
+fn scan_file(mut segment: Segment, progress: &dyn Fn(Progress)) -> Outcome<(Segment, Option<Rest>)> {
+    let path = segment.path.clone();
+    let file = File::open(&path).map_err(at(&path))?;
+    let (size, mut crc) = (file.metadata().map_err(at(&path))?.len(), Crc32c::new());
+    let mut rest = None;
+    while segment.bytes < size && rest.is_none() {
+        let batches = read_batches(&file, segment.bytes, size).map_err(at(&path))?;
+        if batches.is_empty() {
+            rest = Some(unreadable(&file, &segment, size)?);
+        }
+        for batch in parse_batches(&batches).map_while(Result::ok) {
+            let header = batch.header();
+            let cause = match header.check().and_then(|()| batch.check_crc()) {
+                Err(error) => error.to_string(),
+                Ok(()) if header.base_offset < segment.end => {
+                    format!("the next batch has the offset {}", header.base_offset)
+                }
+                Ok(()) => {
+                    crc.update(&header.crc.to_be_bytes());
+                    segment.add(header);
+                    continue;
+                }
+            };
+            let bytes = size - segment.bytes;
+            rest = Some(Rest { bytes, cause, may_be_torn: false });
+            break;
+        }
+        progress(Progress::Bytes(batches.len() as u64));
+    }
+    Ok((Segment { crc32c: crc.finish(), ..segment }, rest))
+}
+
+/// Why no batch can be read behind those of a segment.
+fn unreadable(file: &File, segment: &Segment, size: u64) -> Outcome<Rest> {
+    let (mut head, bytes) = ([0; HEADER_BYTES], size - segment.bytes);
+    let read = file.read_at(&mut head, segment.bytes).map_err(at(&segment.path))?;
+    let is_blank = head == [0; HEADER_BYTES];
+    if read > MAGIC_POSITION && !is_blank && head[MAGIC_POSITION] < 2 {
+        return Err(BackupError::Refused(format!(
+            "{} is damaged at position {}, or has records in a format from before Kafka 0.11. Copy such a topic with a consumer and a producer",
+            segment.path.display(),
+            segment.bytes
+        )));
+    }
+    Ok(match BatchHeader::decode(&head[..read]) {
+        Ok(_) => Rest { bytes, cause: "the file ends within a batch".to_owned(), may_be_torn: true },
+        Err(error) => Rest { bytes, cause: error.to_string(), may_be_torn: is_blank || read < HEADER_BYTES },
+    })
+}

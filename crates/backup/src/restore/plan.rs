@@ -1,0 +1,294 @@
+//! Decides what each topic becomes, and how far an earlier run has got with it. Changes nothing.
+
+use super::Restore;
+use crate::error::{BackupError, Outcome};
+use crate::manifest::{Manifest, Topic};
+use crate::run::{Run, each, is_job_state, listed};
+use base::{Timestamp, Uuid};
+use client::{AdminError, ConfigResource, ConfigSource, OffsetSpec, TopicDescription};
+use cluster::config::{
+    MIRROR_ADOPTING_KEY, MIRROR_FOLLOWS_START_KEY, MIRROR_LINK_KEY, MIRROR_ORIGINS_KEY, MIRROR_PROMOTED_KEY,
+    MIRROR_SKIPPED_KEY, MIRROR_SOURCE_ID_KEY, MIRROR_SOURCE_KEY, MIRROR_STATE_KEY, MIRROR_TRIMMED_KEY,
+    Mirroring, Overrides, RESTORE_LINK,
+};
+use std::cell::Cell;
+use wire::record::Crc32c;
+
+const RETENTION: &str = "retention.ms";
+const MIN_ISR: &str = "min.insync.replicas";
+/// The settings by which a mirror topic continues with its link.
+const LINK_KEYS: [&str; 7] = [
+    MIRROR_FOLLOWS_START_KEY,
+    MIRROR_LINK_KEY,
+    MIRROR_ORIGINS_KEY,
+    MIRROR_SKIPPED_KEY,
+    MIRROR_SOURCE_ID_KEY,
+    MIRROR_SOURCE_KEY,
+    MIRROR_TRIMMED_KEY,
+];
+
+/// How far a topic is in the cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Stage {
+    Missing,
+    /// It exists, and never had a record.
+    Empty,
+    /// It is being restored from the same files.
+    Writing,
+    /// It has all records, and is about to become writable.
+    Promoting,
+    /// It was restored from the same files.
+    Finished,
+}
+
+/// A topic that is restored.
+pub(super) struct Planned<'a> {
+    pub(super) source: &'a Topic,
+    /// Its name in the cluster.
+    pub(super) name: String,
+    /// Its id in the cluster. Zero while it is missing.
+    pub(super) id: Uuid,
+    /// Identifies its records in the settings of the topic, so that no run continues it with others.
+    pub(super) token: String,
+    /// As the run has found it.
+    pub(super) stage: Stage,
+    pub(super) replication_factor: Option<i16>,
+    /// Its settings in the end.
+    pub(super) settings: Overrides,
+    pub(super) copied_bytes: Cell<u64>,
+}
+
+/// Fails if a topic cannot be restored, and names all such topics.
+pub(super) async fn plan<'a>(
+    run: &Run<'_>,
+    manifest: &'a Manifest,
+    how: &Restore,
+    now: Timestamp,
+) -> Outcome<Vec<Planned<'a>>> {
+    let brokers = run.admin.brokers().await?;
+    let described = run
+        .admin
+        .describe_configs(&ConfigResource::Broker(brokers.first().copied().unwrap_or(0)), None)
+        .await?;
+    let set = described.into_iter().filter(|entry| entry.source != ConfigSource::Default);
+    let defaults: Overrides = set.filter_map(|entry| Some((entry.name, entry.value?))).collect();
+    let brokers = i16::try_from(brokers.len()).unwrap_or(i16::MAX);
+    if let Some(factor) = how.replication_factor.filter(|factor| *factor > brokers) {
+        return Err(BackupError::Refused(format!(
+            "--replication-factor {factor} needs more than the {brokers} brokers that run"
+        )));
+    }
+    let planned = each(&manifest.topics, async |source| {
+        let name = how.new_name.clone().unwrap_or_else(|| source.name.clone());
+        cluster::controller::check_topic_name(&name)
+            .map_err(|refusal| BackupError::Refused(refusal.message))?;
+        let replication_factor =
+            how.replication_factor.or(source.replication_factor).map(|factor| factor.min(brokers));
+        let (token, settings, copied_bytes) = (token(source), Overrides::new(), Cell::new(0));
+        let mut topic = Planned {
+            source,
+            name,
+            id: Uuid::ZERO,
+            token,
+            stage: Stage::Missing,
+            replication_factor,
+            settings,
+            copied_bytes,
+        };
+        let mut notes = topic.choose_settings(how, &defaults, now);
+        if let Err(conflict) = topic.locate(run, &mut notes).await? {
+            return Ok(Err(format!("{}: {conflict}", topic.name)));
+        }
+        notes.into_iter().for_each(|note| run.note(format!("{}: {note}", topic.name)));
+        Ok(Ok(topic))
+    });
+    let planned = planned.await?;
+    let conflicts: Vec<&str> =
+        planned.iter().filter_map(|topic| topic.as_ref().err().map(String::as_str)).collect();
+    if !conflicts.is_empty() {
+        return Err(BackupError::Refused(format!(
+            "nothing was restored, because topics are in the way:\n  {}\nDelete them, leave them out with --exclude, or give one another name with --topic and --as",
+            conflicts.join("\n  ")
+        )));
+    }
+    Ok(planned.into_iter().flatten().collect())
+}
+
+fn token(topic: &Topic) -> String {
+    let mut crc = Crc32c::new();
+    for partition in &topic.partitions {
+        crc.update(&[partition.start.to_be_bytes(), partition.end.to_be_bytes()].concat());
+        partition.segments.iter().for_each(|segment| crc.update(&segment.crc32c.to_be_bytes()));
+    }
+    format!("{}.{:08x}", topic.id, crc.finish())
+}
+
+impl Planned<'_> {
+    /// Whether it continues as a mirror topic of its link, instead of being promoted.
+    pub(super) fn is_mirror(&self) -> bool {
+        self.settings.contains_key(MIRROR_LINK_KEY)
+    }
+
+    /// Its token until it has all records. If an operator promotes it before that, it does not pass for restored.
+    pub(super) fn incomplete_token(&self) -> String {
+        format!("{}.incomplete", self.token)
+    }
+
+    /// The settings of the topic in the cluster that show its stage.
+    pub(super) async fn marks(&self, run: &Run<'_>) -> Result<Overrides, AdminError> {
+        let keys = [
+            MIRROR_ADOPTING_KEY,
+            MIRROR_LINK_KEY,
+            MIRROR_PROMOTED_KEY,
+            MIRROR_SOURCE_ID_KEY,
+            MIRROR_STATE_KEY,
+        ];
+        let described =
+            run.admin.describe_configs(&ConfigResource::Topic(self.name.clone()), Some(&keys)).await?;
+        let set = described.into_iter().filter(|entry| entry.source == ConfigSource::Topic);
+        Ok(set.filter_map(|entry| Some((entry.name, entry.value?))).collect())
+    }
+
+    /// The stage of a topic with these marks, if a restore of the same files has set them.
+    pub(super) fn stage_of(&self, marks: &Overrides) -> Option<Stage> {
+        let is_same = |key: &str| marks.get(key) == self.settings.get(key);
+        match marks.get(MIRROR_LINK_KEY) {
+            Some(link) if link == RESTORE_LINK => {
+                let (stage, token) = match Mirroring::of(marks) == Mirroring::Ends {
+                    true => (Stage::Promoting, self.token.clone()),
+                    false => (Stage::Writing, self.incomplete_token()),
+                };
+                (marks.get(MIRROR_SOURCE_ID_KEY) == Some(&token)).then_some(stage)
+            }
+            Some(_) => (is_same(MIRROR_LINK_KEY) && is_same(MIRROR_SOURCE_ID_KEY)).then_some(Stage::Finished),
+            None => (marks.get(MIRROR_PROMOTED_KEY)?.split(':').next() == Some(&self.token))
+                .then_some(Stage::Finished),
+        }
+    }
+
+    /// Returns how the topic will differ from its source, in words.
+    fn choose_settings(&mut self, how: &Restore, defaults: &Overrides, now: Timestamp) -> Vec<String> {
+        let source = self.source;
+        let (mut set, differences) =
+            mirror::admin::restored_settings(&source.effective, &source.explicit, defaults);
+        let mut notes: Vec<String> = (!differences.is_empty())
+            .then(|| format!("settings differ: {}", listed(differences)))
+            .into_iter()
+            .collect();
+        if let Some((own, factor)) = source
+            .replication_factor
+            .zip(self.replication_factor)
+            .filter(|(own, factor)| factor < own && how.replication_factor.is_none())
+        {
+            notes.push(format!("its replication factor is {factor} instead of {own}, for lack of brokers; `ottla topic alter` raises it"));
+        }
+        if let Some(factor) = self
+            .replication_factor
+            .filter(|factor| set.get(MIN_ISR).and_then(|least| least.parse().ok()) > Some(*factor))
+        {
+            notes.push(format!("{MIN_ISR} is lowered to {factor}, its replication factor"));
+            set.insert(MIN_ISR.to_owned(), factor.to_string());
+        }
+        let open = source.open_transactions();
+        if Mirroring::of(&source.explicit) == Mirroring::Copies && self.name == source.name {
+            set.extend(
+                LINK_KEYS
+                    .iter()
+                    .filter_map(|key| Some(((*key).to_owned(), source.explicit.get(*key)?.clone()))),
+            );
+            notes
+                .push(format!("it is a mirror topic of the link {} again", source.explicit[MIRROR_LINK_KEY]));
+        } else if !open.is_empty() {
+            notes.push(format!(
+                "open transactions are aborted, although they may be committed in other partitions: {}",
+                listed(open)
+            ));
+        }
+        if Mirroring::of(&source.explicit) == Mirroring::Stopped {
+            notes.push("it was stopped after a move to another cluster, and is writable now".to_owned());
+        }
+        let deletes = source.effective.get("cleanup.policy").is_none_or(|policy| policy.contains("delete"));
+        let retention = source
+            .effective
+            .get(RETENTION)
+            .and_then(|millis| millis.parse::<i64>().ok())
+            .filter(|millis| *millis >= 0);
+        let oldest = source.segments().filter_map(|segment| segment.oldest_ms).min();
+        if let Some((millis, _)) =
+            retention.zip(oldest).filter(|(millis, oldest)| now.0.saturating_sub(*oldest) > *millis)
+            && deletes
+            && !how.configs.contains_key(RETENTION)
+            && !set.contains_key(MIRROR_FOLLOWS_START_KEY)
+        {
+            if how.applies_retention {
+                notes.push(format!("{RETENTION}={millis} deletes restored records at once"));
+            } else {
+                set.insert(RETENTION.to_owned(), "-1".to_owned());
+                notes.push(format!(
+                    "{RETENTION} is -1, because {millis} would delete restored records at once. To set it back: ottla config set --topic {} {RETENTION}={millis}",
+                    self.name
+                ));
+            }
+        }
+        set.extend(how.configs.clone());
+        self.settings = set;
+        notes
+    }
+
+    /// Finds its stage and its id, or why the topic of its name is in the way.
+    async fn locate(&mut self, run: &Run<'_>, notes: &mut Vec<String>) -> Outcome<Result<(), &'static str>> {
+        let present = match run.admin.describe_topics(&[&self.name]).await {
+            Err(error) if error.is_not_found() => None,
+            described => described?.pop(),
+        };
+        if cluster::is_internal(&self.name) {
+            return Ok(Err("the name is that of an internal topic"));
+        }
+        let Some(present) = present else { return Ok(Ok(())) };
+        let marks = self.marks(run).await?;
+        self.id = present.id;
+        self.stage = match self.stage_of(&marks) {
+            Some(stage) => stage,
+            None => match self.obstacle(run, &present, &marks).await? {
+                Some(obstacle) => return Ok(Err(obstacle)),
+                None => Stage::Empty,
+            },
+        };
+        if self.stage == Stage::Empty {
+            notes.push("it exists without records, and keeps its replicas".to_owned());
+        } else if self.stage == Stage::Finished && self.is_mirror() {
+            *notes = vec!["it exists as a mirror topic of the same source, and is left as it is".to_owned()];
+        } else if self.stage == Stage::Finished {
+            notes.push("an earlier run has restored it, and it is left as it is".to_owned());
+        }
+        Ok(Ok(()))
+    }
+
+    async fn obstacle(
+        &self,
+        run: &Run<'_>,
+        present: &TopicDescription,
+        marks: &Overrides,
+    ) -> Outcome<Option<&'static str>> {
+        Ok(Some(match marks.get(MIRROR_LINK_KEY) {
+            Some(link) if link == RESTORE_LINK => {
+                "a restore of other records has begun it, and has not finished"
+            }
+            Some(_) => "it is a mirror topic",
+            // The step that follows an interrupted adoption makes the topic writable again if it has records.
+            None if marks.contains_key(MIRROR_ADOPTING_KEY) => return Ok(None),
+            None => {
+                let ends = run.admin.list_offsets(&self.name, None, OffsetSpec::Latest).await?;
+                if ends.iter().any(|end| end.offset.is_some_and(|offset| offset.0 > 0)) {
+                    "it exists, and has or had records"
+                } else if present.partitions.len() > self.source.partitions.len() {
+                    "it exists with more partitions"
+                } else if is_job_state(&self.name) || marks.contains_key(MIRROR_STATE_KEY) {
+                    "it exists, and is stopped or belongs to the cluster"
+                } else {
+                    return Ok(None);
+                }
+            }
+        }))
+    }
+}

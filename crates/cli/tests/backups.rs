@@ -1,0 +1,19 @@
+//! Follows the sections of `docs/backup.md` with real nodes.
+
+#![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
+
+mod addresses;
+mod eventually;
+mod backups {
+    pub(crate) mod node;
+    mod with_deadlines {
+        mod damage;
+        mod import;
+        mod increments;
+        mod interruptions;
+        mod restore;
+        mod secure;
+    }
+}
+
+use backups::node;

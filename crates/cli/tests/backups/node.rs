@@ -1,0 +1,320 @@
+//! A cluster, and what the tests do with it.
+
+use crate::addresses::free_address;
+pub(crate) use crate::eventually::eventually;
+use base::EndOffset;
+use client::core::{Target, parse_addresses};
+use client::{
+    Admin, ClusterSettings, GroupOffset, ProducerRecord, ProducerSettings, TransactionSettings,
+    TransactionalProducer,
+};
+use std::collections::BTreeMap;
+use std::io::{BufRead as _, BufReader, Lines, Write as _};
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::process::{Child, ChildStdout, Command, Stdio};
+use wire::init_producer_id::InitProducerIdRequest;
+
+const OTTLA: &str = env!("CARGO_BIN_EXE_ottla");
+const SETTINGS: &str = "--set offsets.topic.num.partitions=1 --set transaction.state.log.num.partitions=1 \
+                        --set log.retention.check.interval.ms=200 --set log.cleaner.backoff.ms=200";
+
+/// The directory of a test, in which all commands run.
+pub(crate) struct Site(tempfile::TempDir);
+
+/// A node, or a cluster of `ottla dev`. It ends with the test.
+pub(crate) struct Node<'a> {
+    site: &'a Site,
+    process: Child,
+    output: Lines<BufReader<ChildStdout>>,
+    pub(crate) address: String,
+    registry: String,
+    /// What every command ends with.
+    pub(crate) options: String,
+}
+
+impl Site {
+    pub(crate) fn new() -> Self {
+        Self(tempfile::tempdir().unwrap())
+    }
+
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = Command::new(OTTLA);
+        command.args(line.split_whitespace()).current_dir(&self.0);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command
+    }
+
+    /// Runs a command that needs no cluster.
+    #[track_caller]
+    pub(crate) fn says(&self, line: &str, exit: i32, text: &str) -> String {
+        expect(line, finish(self.command(line).spawn().unwrap(), ""), (exit, text))
+    }
+
+    /// Starts a node with its data in a directory of the site.
+    pub(crate) fn start(&self, data: &str) -> Node<'_> {
+        let registry = format!("http://{}", free_address());
+        let own = format!(
+            "--listen 127.0.0.1:0 --http 127.0.0.1:0 --set ottla.schema.registry.listeners={registry}"
+        );
+        let mut node = self.spawn(&format!("dev {own} --data-dir {data} {SETTINGS}"));
+        (node.address, node.registry) = (node.printed("kafka="), registry);
+        node
+    }
+
+    /// Starts three nodes. Also returns their process ids.
+    pub(crate) fn start_three(&self, data: &str) -> (Node<'_>, Vec<String>) {
+        let (kafka, http) = (free_address(), free_address());
+        let mut nodes = self
+            .spawn(&format!("dev --brokers 3 --listen {kafka} --http {http} --data-dir {data} {SETTINGS}"));
+        nodes.address = nodes.printed("kafka=");
+        nodes.printed("NODE");
+        let pids = (0..3).map(|_| nodes.printed("").split_whitespace().nth(1).unwrap().to_owned()).collect();
+        (nodes, pids)
+    }
+
+    /// Writes certificates and keys for the address of this process's nodes.
+    pub(crate) fn secure_init(&self, files: &str) {
+        self.says(
+            &format!("secure init {files} --host {}", free_address().split(':').next().unwrap()),
+            0,
+            "",
+        );
+    }
+
+    /// Starts a node with the files of `ottla secure init` in a directory. Commands run as its super user.
+    pub(crate) fn start_secure(&self, files: &str, data: &str) -> Node<'_> {
+        let (clients, nodes) = (free_address(), free_address());
+        let mut node = self.spawn(&format!(
+            "server --config {files}/server.properties --set node.id=1 --set log.dirs={data} {SETTINGS} \
+             --set listeners=CLIENTS://{clients},NODES://{nodes} --set advertised.listeners=CLIENTS://{clients}"
+        ));
+        node.printed("");
+        (node.address, node.options) = (clients, format!("--command-config {files}/admin.properties"));
+        node
+    }
+
+    fn spawn(&self, line: &str) -> Node<'_> {
+        let mut process = self.command(line).stderr(Stdio::null()).spawn().unwrap();
+        let output = BufReader::new(process.stdout.take().unwrap()).lines();
+        Node {
+            site: self,
+            process,
+            output,
+            address: String::new(),
+            registry: String::new(),
+            options: String::new(),
+        }
+    }
+
+    pub(crate) fn copy(&self, from: &str, to: &str) {
+        assert!(
+            Command::new("cp").arg("-a").args([self.path(from), self.path(to)]).status().unwrap().success()
+        );
+    }
+
+    /// The content of every file below a directory.
+    pub(crate) fn files(&self, directory: &str) -> BTreeMap<PathBuf, Vec<u8>> {
+        fn add(path: &Path, all: &mut BTreeMap<PathBuf, Vec<u8>>) {
+            match std::fs::read_dir(path) {
+                Ok(entries) => entries.for_each(|entry| add(&entry.unwrap().path(), all)),
+                Err(_) => drop(all.insert(path.to_owned(), std::fs::read(path).unwrap())),
+            }
+        }
+        let mut all = BTreeMap::new();
+        add(&self.path(directory), &mut all);
+        all
+    }
+
+    /// Changes the bytes of a file.
+    pub(crate) fn edit(&self, file: &str, change: impl FnOnce(&mut Vec<u8>)) {
+        let mut bytes = std::fs::read(self.path(file)).unwrap();
+        change(&mut bytes);
+        std::fs::write(self.path(file), bytes).unwrap();
+    }
+}
+
+impl Node<'_> {
+    /// The rest of the next line of its output that begins so.
+    fn printed(&mut self, start: &str) -> String {
+        self.output.find_map(|line| Some(line.ok()?.strip_prefix(start)?.to_owned())).unwrap()
+    }
+
+    pub(crate) fn stop(mut self) {
+        signal("TERM", &self.process.id().to_string());
+        assert!(self.process.wait().unwrap().success());
+    }
+
+    /// Starts a command.
+    pub(crate) fn begin(&self, line: &str) -> Child {
+        let line = match line.starts_with("schema") {
+            true => format!("{line} --registry {}", self.registry),
+            false => format!("{line} -b {} --timeout 60 {}", self.address, self.options),
+        };
+        self.site.command(&line).spawn().unwrap()
+    }
+
+    pub(crate) fn run(&self, line: &str, input: &str) -> (i32, String) {
+        finish(self.begin(line), input)
+    }
+
+    #[track_caller]
+    pub(crate) fn says(&self, line: &str, exit: i32, text: &str) -> String {
+        expect(line, self.run(line, ""), (exit, text))
+    }
+
+    #[track_caller]
+    pub(crate) fn ok(&self, line: &str) -> String {
+        self.says(line, 0, "")
+    }
+
+    #[track_caller]
+    pub(crate) fn feed(&self, line: &str, input: &str) {
+        expect(line, self.run(line, input), (0, ""));
+    }
+
+    /// Writes a record for each key, with an idempotent producer.
+    #[track_caller]
+    pub(crate) fn write(&self, topic: &str, keys: Range<i64>, value: &str) {
+        self.feed(
+            &format!("produce {topic} -K :"),
+            &keys.map(|key| format!("{key}:{value}\n")).collect::<String>(),
+        );
+    }
+
+    /// All committed records of a topic, with their partitions, offsets and timestamps.
+    #[track_caller]
+    pub(crate) fn records(&self, topic: &str) -> Vec<String> {
+        let all =
+            self.ok(&format!("consume {topic} -o beginning -e --read-committed -f %p/%o/%T/%h/%k=%v\\n"));
+        let mut lines: Vec<String> = all.lines().map(str::to_owned).collect();
+        lines.sort();
+        lines
+    }
+
+    /// The topic has exactly these records, and stores those of a new idempotent producer after them.
+    #[track_caller]
+    pub(crate) fn continues(&self, topic: &str, records: &[String]) {
+        assert!(self.records(topic) == records, "{topic} has other records");
+        eventually(
+            || self.run(&format!("produce {topic} -K :"), "-1:new\n-2:new\n-3:new\n"),
+            |(exit, _)| *exit == 0,
+        );
+        let (new, old): (Vec<_>, Vec<_>) =
+            self.records(topic).into_iter().partition(|line| line.ends_with("=new"));
+        assert!(
+            new.len() == 3 && old == records,
+            "{topic} has {} new records and {} others",
+            new.len(),
+            old.len()
+        );
+    }
+
+    fn settings(&self) -> ClusterSettings {
+        ClusterSettings::new(parse_addresses(&self.address).unwrap())
+    }
+
+    pub(crate) fn admin<T>(&self, work: impl AsyncFnOnce(&Admin) -> T) -> T {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.block_on(async { work(&Admin::new(self.settings())).await })
+    }
+
+    pub(crate) fn trim(&self, topic: &str, offset: i64) {
+        self.admin(async |admin| admin.delete_records(topic, 0, EndOffset(offset)).await.unwrap());
+    }
+
+    pub(crate) fn commit(&self, group: &str, topic: &str, offset: i64) {
+        let offset = GroupOffset {
+            topic: topic.into(),
+            partition: 0,
+            offset: EndOffset(offset),
+            metadata: "own".into(),
+        };
+        self.admin(async |admin| admin.set_group_offsets(group, &[offset]).await.unwrap());
+    }
+
+    pub(crate) fn committed(&self, group: &str) -> Vec<GroupOffset> {
+        self.admin(async |admin| admin.group_offsets(group).await.unwrap())
+    }
+
+    /// The log start offset and the end of a topic's first partition, if it exists.
+    pub(crate) fn extent(&self, topic: &str) -> Option<Range<i64>> {
+        self.admin(async |admin| {
+            let offset =
+                async |spec| Some(admin.list_offsets(topic, Some(&[0]), spec).await.ok()?[0].offset?.0);
+            Some(offset(client::OffsetSpec::Earliest).await?..offset(client::OffsetSpec::Latest).await?)
+        })
+    }
+
+    /// The leader of a topic's first partition, and its epoch.
+    pub(crate) fn leader(&self, topic: &str) -> (i32, i32) {
+        let state = self.admin(async |admin| {
+            admin.describe_topics(&[topic]).await.unwrap().remove(0).partitions.remove(0)
+        });
+        (state.leader.unwrap(), state.leader_epoch)
+    }
+
+    pub(crate) fn new_producer_id(&self) -> i64 {
+        let request = InitProducerIdRequest { transactional_id: None, ..InitProducerIdRequest::default() };
+        self.admin(async |admin| admin.call(Target::Any, 4..=4, request).await.unwrap().producer_id)
+    }
+
+    /// Writes a transaction with one record for each outcome: committed, aborted, or left open.
+    pub(crate) fn transact(&self, topic: &str, outcomes: &[Option<bool>]) {
+        self.admin(async |_| {
+            let settings = ProducerSettings { cluster: self.settings(), ..ProducerSettings::new(Vec::new()) };
+            let mut transactions = TransactionSettings::new("ledger");
+            transactions.timeout = base::Span::from_secs(600);
+            let mut producer = TransactionalProducer::init(settings, transactions).await.unwrap();
+            for outcome in outcomes {
+                let value = Some(format!("{outcome:?}").into());
+                let record = ProducerRecord {
+                    topic: topic.into(),
+                    partition: Some(0),
+                    key: None,
+                    value,
+                    headers: Vec::new(),
+                    timestamp: None,
+                };
+                producer.send(record).await.unwrap().await.unwrap();
+                match outcome {
+                    Some(true) => producer.commit().await.unwrap(),
+                    Some(false) => producer.abort().await.unwrap(),
+                    None => {}
+                }
+            }
+        });
+    }
+}
+
+impl Drop for Node<'_> {
+    fn drop(&mut self) {
+        let _gone = (self.process.kill(), self.process.wait());
+    }
+}
+
+/// The exit code of a command, and all that it prints.
+pub(crate) fn finish(mut child: Child, input: &str) -> (i32, String) {
+    let _has_failed_early = child.stdin.take().unwrap().write_all(input.as_bytes());
+    let output = child.wait_with_output().unwrap();
+    (
+        output.status.code().unwrap_or(-1),
+        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned(),
+    )
+}
+
+/// Texts are compared with any spacing.
+#[track_caller]
+fn expect(line: &str, (code, said): (i32, String), (exit, text): (i32, &str)) -> String {
+    let has_text = text.is_empty() || said.split_whitespace().collect::<Vec<_>>().join(" ").contains(text);
+    assert!(code == exit && has_text, "{line}: {code}, {said}");
+    said
+}
+
+pub(crate) fn signal(name: &str, pid: &str) {
+    assert!(Command::new("kill").args(["-s", name, pid]).status().unwrap().success());
+}

@@ -1,0 +1,66 @@
+//! The directories of a stopped node. The lane `mirrors` imports those of Apache Kafka.
+
+use crate::node::Site;
+
+const FIRST: &str = "00000000000000000000.log";
+
+#[test]
+fn the_partitions_of_a_stopped_node_are_imported_and_stay_untouched() {
+    let site = Site::new();
+    let (old, new) = (site.start("old"), site.start("new"));
+    old.ok("topic create orders -p 2 --config max.message.bytes=5000000");
+    old.ok("topic create ledger -p 1");
+    old.write("orders", 0..200, "first");
+    old.trim("orders", 13);
+    old.transact("ledger", &[Some(true), Some(false)]);
+    let records = ["orders", "ledger"].map(|topic| (topic, old.records(topic)));
+    old.transact("ledger", &[None]);
+    new.says("storage import old", 1, "is in use: stop its broker first");
+    new.says("storage import old/orders-0", 1, "is in use");
+    old.stop();
+
+    let before = site.files("old");
+    new.says("storage import old/orders-0", 1, "the directories lack orders-1");
+    new.says("storage import old --topic none", 3, "no partition of the topic none");
+    new.says("storage import old --dry-run", 0, "nothing was changed");
+    assert_eq!(new.extent("orders"), None);
+    new.says("storage import old", 0, "not imported: __cluster_metadata, __transaction_state");
+    assert!(new.new_producer_id() >= 1_000_000 && new.leader("orders").1 >= 1_000);
+    new.says("topic describe orders", 0, "max.message.bytes=5000000");
+    new.says("storage import old", 0, "an earlier run has restored it");
+    for (topic, records) in &records {
+        new.continues(topic, records);
+    }
+    assert!(site.files("old") == before);
+}
+
+#[test]
+fn damage_is_refused_and_the_longest_replica_is_taken() {
+    let site = Site::new();
+    let (old, new) = (site.start("old"), site.start("new"));
+    old.ok("topic create t -p 1");
+    old.write("t", 0..10, "first");
+    std::fs::create_dir(site.path("behind")).unwrap();
+    site.copy("old/t-0", "behind/t-0");
+    old.write("t", 10..20, "second");
+    let records = old.records("t");
+    old.stop();
+
+    for copy in ["flipped", "cut", "missing"] {
+        site.copy("old", copy);
+    }
+    site.edit(&format!("flipped/t-0/{FIRST}"), |bytes| bytes[70] ^= 1);
+    site.edit(&format!("cut/t-0/{FIRST}"), |bytes| bytes.truncate(bytes.len() - 1));
+    site.copy(&format!("behind/t-0/{FIRST}"), &format!("missing/t-0/{FIRST}"));
+    new.says("storage import flipped", 1, "is damaged at position 0");
+    new.says("storage import cut", 1, "the file ends within a batch");
+    new.says("storage import missing", 1, "no segment file has the offsets 10 to 19");
+    assert_eq!(new.extent("t"), None);
+    new.ok("storage import missing --accept-gaps --topic t --as partial");
+    assert!(new.records("partial").len() == 10 && new.extent("partial").unwrap().end >= 20);
+
+    site.copy("old/t-0", "t-0.0123456789abcdef-delete");
+    site.edit(&format!("t-0.0123456789abcdef-delete/{FIRST}"), |bytes| bytes.extend([0; 9]));
+    new.says("storage import t-0.0123456789abcdef-delete behind", 0, "the last 9 bytes are no whole batch");
+    new.continues("t", &records);
+}

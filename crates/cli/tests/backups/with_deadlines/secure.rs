@@ -1,0 +1,69 @@
+//! Users, ACLs and secrets.
+
+use crate::node::{Node, Site};
+use std::os::unix::fs::PermissionsExt as _;
+
+/// Commands run as the SCRAM user `alice` from now on. `files` are those of the node's `ottla secure init`.
+pub(super) fn log_in_as_alice(site: &Site, node: &mut Node<'_>, files: &str) {
+    let settings = format!(
+        "security.protocol=SASL_SSL\nssl.truststore.location={}\nsasl.mechanism=SCRAM-SHA-512\nsasl.username=alice\nsasl.password=secret",
+        site.path(&format!("{files}/ca.pem")).display()
+    );
+    std::fs::write(site.path("alice.properties"), settings).unwrap();
+    node.options = "--command-config alice.properties".to_owned();
+}
+
+#[test]
+fn users_acls_and_the_secrets_of_links_come_back() {
+    let site = Site::new();
+    site.secure_init("keys");
+    site.secure_init("other-keys");
+    let (mut old, mut new) = (site.start_secure("keys", "old"), site.start_secure("keys", "new"));
+    old.ok("topic create orders -p 1");
+    old.write("orders", 0..10, "first");
+    old.feed("user set alice", "secret\n");
+    old.ok("acl add --user alice --operation read,write,describe-configs --topic orders");
+    old.ok("acl add --user alice --operation describe,describe-configs --cluster");
+    old.ok("role create analysts");
+    old.ok("role grant analysts alice");
+    old.ok(&format!(
+        "mirror link create east --from {} --client-config keys/admin.properties --topics none",
+        new.address
+    ));
+    old.says("backup create backup", 0, "users: 1, acls: 5, roles: 1, links: 1");
+    for path in site.files("backup").keys().chain([&site.path("backup")]) {
+        assert_eq!(path.metadata().unwrap().permissions().mode() & 0o077, 0, "{path:?}");
+    }
+
+    new.ok("backup restore backup");
+    for line in ["acl list", "user list", "role describe analysts"] {
+        assert_eq!(new.ok(line), old.ok(line));
+    }
+    let other = site.start_secure("other-keys", "other");
+    other.feed("user set alice", "another\n");
+    let said =
+        other.says("backup restore backup", 1, "Add the key of the old cluster to ottla.secrets.key.file");
+    assert!(said.contains("the user alice exists, and keeps the password that it has here"), "{said}");
+    other.says(
+        "backup restore backup --skip credentials",
+        0,
+        "the link east is paused and lacks its credentials",
+    );
+
+    old.ok("topic create hidden");
+    log_in_as_alice(&site, &mut old, "keys");
+    log_in_as_alice(&site, &mut new, "keys");
+    new.continues("orders", &old.records("orders"));
+    new.says("backup restore backup", 1, "a restore needs the permission Alter on the cluster");
+    old.says("backup create alice", 1, "needs TLS and the permission Alter on the cluster");
+    old.says("backup create alice --skip credentials", 1, "hidden");
+    old.says(
+        "backup create alice --skip credentials --exclude hidden",
+        0,
+        "not in the backup: client.config of the link east",
+    );
+
+    let plain = site.start("plain");
+    plain.says("backup restore backup --skip links", 1, "ACLs not restored: the brokers have no authorizer");
+    plain.says("backup create from-plain", 1, "only given out over encrypted connections");
+}

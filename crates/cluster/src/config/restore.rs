@@ -1,0 +1,24 @@
+//! What brokers and the clients that restore a backup agree on.
+//!
+//! A topic that is being restored is a mirror topic whose link is [`RESTORE_LINK`], and whose records come from a client.
+
+use super::{MIRROR_LINK_KEY, ResourceKind};
+use crate::image::Image;
+
+/// The link of a topic that is being restored. No real link can have this name.
+pub const RESTORE_LINK: &str = "(restore)";
+/// The client id of Produce requests whose batches keep their offsets.
+pub const RESTORE_CLIENT_ID: &str = "ottla-restore";
+/// By how much producer ids skip ahead of all that is known, after a repair, a restore or an import.
+pub const PRODUCER_ID_MARGIN: i64 = 1_000_000;
+/// The same for leader epochs, and after a repair for partition epochs.
+pub const EPOCH_MARGIN: i32 = 1_000;
+/// A restore does not skip beyond this producer id. No cluster assigns such ids, but a client can put any id into a batch.
+pub const PRODUCER_ID_MAX: i64 = 1 << 62;
+
+/// Whether a restore or an import has begun to write a topic, and has not finished.
+#[must_use]
+pub fn is_being_restored(image: &Image, topic: &str) -> bool {
+    let link = image.overrides(ResourceKind::Topic, topic).and_then(|set| set.get(MIRROR_LINK_KEY));
+    link.is_some_and(|link| link == RESTORE_LINK)
+}
