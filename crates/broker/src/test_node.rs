@@ -51,7 +51,7 @@ pub(crate) struct TestNode {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sent {
     pub(crate) conn: ConnId,
-    version: i16,
+    pub(crate) version: i16,
 }
 
 fn settings() -> Overrides {

@@ -7,6 +7,7 @@ mod addresses;
 mod dev;
 mod eventually;
 mod with_worker {
+    mod backups;
     mod connectors;
     mod driven;
     mod faults;

@@ -13,6 +13,7 @@ use crate::node::effects::Effects;
 use crate::node::request::RawRequest;
 use crate::node::view::View;
 use crate::protocol::produce::{Produce, accepted, failed, refused};
+use crate::protocol::throttle_millis;
 use crate::reactor::Reactor;
 use crate::reactor::produce::{DelayedProduce, Part};
 use base::{Now, PartitionIndex, Span};
@@ -42,6 +43,7 @@ pub(super) fn handle(
     let request = decode::<Produce>(&raw)?;
     let ticket = reactor.produces.next_ticket();
     let deadline = now.mono + Span::from_wire_millis(i64::from(request.timeout_ms));
+    let throttle_time_ms = throttle_millis(reactor.throttle_produce(&raw));
     let view = reactor.view.clone();
     let mut copying = Copying { reactor, ticket, now, parts: Vec::new(), fx };
     let mut responses = Vec::new();
@@ -56,7 +58,7 @@ pub(super) fn handle(
         });
     }
     let parts = copying.parts;
-    let response = ProduceResponse { responses, ..ProduceResponse::default() };
+    let response = ProduceResponse { responses, throttle_time_ms, ..ProduceResponse::default() };
     let waiting = DelayedProduce { raw: raw.without_body(), response, parts, deadline };
     reactor.delay_produce(ticket, waiting, fx);
     Ok(())

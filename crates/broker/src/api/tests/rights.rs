@@ -1,5 +1,6 @@
 //! Tests the refusal of every API for each right that the caller lacks.
 
+mod backups;
 mod creation;
 mod jobs;
 mod requests;
@@ -171,6 +172,9 @@ FindSqlKeys, Read on Topic: request 29
 DescribeHealth, Describe on Cluster: request 31
 DescribeDeletedTopics, Alter on Cluster: request 31
 RestoreTopic, Alter on Cluster: request 31
+ExportConfigs, DescribeConfigs on Cluster: request 31
+ExportConfigs, Alter on Cluster: request 31
+RestoreMetadata, Alter on Cluster: request 31
 ";
 
 #[test]

@@ -272,6 +272,8 @@ pub(super) const CASES: &[(ApiKey, Case)] = &[
     }),
     (ApiKey::DescribeScramKeys, users::keys),
     (ApiKey::CopyScramUsers, users::copy),
+    (ApiKey::ExportConfigs, backups::export),
+    (ApiKey::RestoreMetadata, backups::restore),
     (ApiKey::AlterSqlJob, jobs::alter),
     (ApiKey::DescribeSqlJobs, jobs::describe),
     (ApiKey::AlterReplicaLogDirs, storage::move_replica),
