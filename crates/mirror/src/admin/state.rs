@@ -147,6 +147,9 @@ impl Status {
             (_, _, None) => "the partition has no leader",
             (Mirroring::Ends, ..) => "it is being promoted",
             (Mirroring::Off | Mirroring::Stopped, ..) => "it is stopped, or in a failback",
+            (Mirroring::Copies, ..) if topic.link == cluster::config::RESTORE_LINK => {
+                "its restore or import has not finished"
+            }
             (Mirroring::Copies, None, _) => "its link was deleted",
             (Mirroring::Copies, Some(link), Some(leader)) => {
                 link.errors.get(&leader).map_or(CONNECTING, String::as_str)

@@ -3,6 +3,7 @@
 //! Results are only compared within one run: machines, and one machine at two times, differ by a factor of three. The
 //! method is described in ADR 0007; the rows and their goals are in [`rows`].
 
+mod backup;
 mod broker;
 mod cluster;
 mod coordinators;
@@ -156,7 +157,7 @@ impl Selection {
     }
 
     fn has_broker_rows(&self) -> bool {
-        self.rows.iter().any(|row| !row.name.starts_with(SQL))
+        self.rows.iter().any(|row| !row.name.starts_with(SQL) && row.name != backup::NAME)
     }
 }
 
@@ -168,6 +169,9 @@ fn build(selection: &Selection) -> Result<(), String> {
             let worker = ["--manifest-path=crates/worker/Cargo.toml", "--target-dir=target"];
             run("cargo", &[&["build", "--quiet", "--locked", "--profile", "dist"], &worker[..]].concat())?;
         }
+    }
+    if selection.rows.iter().all(|row| row.name == backup::NAME) {
+        return Ok(());
     }
     run(
         "cargo",

@@ -2,7 +2,7 @@
 
 use super::series::{Series, Spread};
 use super::{
-    BEFORE, Bench, cluster, coordinators, fetching, latency, lifecycle, mirror, produce, scrub, secure, sql,
+    BEFORE, Bench, backup, cluster, coordinators, fetching, latency, lifecycle, mirror, produce, scrub, secure, sql,
 };
 use crate::bench::report::{Finding, GoalResult};
 
@@ -51,6 +51,7 @@ const P999: Figure = ("p999", "µs p99.9");
 const IDLE_MIB: Figure = ("idle_mib", "MiB idle");
 const LOAD_MIB: Figure = ("load_mib", "MiB load");
 const MANY_MIB: Figure = ("partitions_mib", "MiB 10,000 partitions");
+const PEAK_MIB: Figure = ("peak_mib", "MiB at most");
 const EMPTY: Figure = ("empty_s", "s empty");
 const THOUSAND: Figure = ("thousand_s", "s 1,000 partitions");
 const KILLED: Figure = ("killed_s", "s after kill -9 (10 GB; Kafka 2 GB)");
@@ -323,6 +324,31 @@ pub(crate) const ROWS: &[Row] = &[
         &[
             ratio("throughput, MirrorMaker", "ours", "mirrormaker", MB, AtLeast(5.0)),
             ratio("CPU, MirrorMaker", "ours", "mirrormaker", CPU, AtMost(0.1)),
+        ],
+    ),
+    row(
+        "scrub",
+        scrub::beside_a_producer,
+        "produce as in `flushed`, while the scrubber reads at its default rate, and without it",
+        &[MB, CPU, READ, OLD_CACHED, RECENT_CACHED],
+        &[
+            ratio("throughput, without", "ours", "without", MB, AtLeast(0.97)),
+            goal("% of old records cached", OLD_CACHED, AtMost(1.0)),
+            goal("% of recent records cached", RECENT_CACHED, AtLeast(99.0)),
+        ],
+    ),
+    row(
+        backup::NAME,
+        backup::copy,
+        "a backup and a restore of 1 GB and of 10 GB in six partitions, and `cp` with `sync` of the same files",
+        &[MB, PEAK_MIB],
+        &[
+            ratio("backup, cp", "backup", "cp", MB, AtLeast(0.5)),
+            ratio("restore, cp", "restore", "cp", MB, AtLeast(0.5)),
+            ratio("backup, cp, 10 GB", "backup ×10", "cp ×10", MB, AtLeast(0.5)),
+            ratio("restore, cp, 10 GB", "restore ×10", "cp ×10", MB, AtLeast(0.5)),
+            ratio("memory of a backup, 10 GB to 1 GB", "backup ×10", "backup", PEAK_MIB, AtMost(1.25)),
+            ratio("memory of a restore, 10 GB to 1 GB", "restore ×10", "restore", PEAK_MIB, AtMost(1.25)),
         ],
     ),
     row(

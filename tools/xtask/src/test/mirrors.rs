@@ -68,8 +68,31 @@ pub(super) fn run(_: Extent) -> Result<(), String> {
     node.cli(&["mirror", "promote", "--link", "kafka", "--producers-stopped", "--timeout", "60"])?;
     produce(&node.address, "none")?;
     say(&format!("{bytes} bytes copied from Apache Kafka, the same in both clusters"));
-    drop(kafka);
+    import(kafka)?;
     there_and_back(&mut node)
+}
+
+/// Kafka's directory is refused while it runs. Once it is killed, an import gives the same records.
+fn import(kafka: Kafka) -> Result<(), String> {
+    let (node, data) = (Node::start("mirrors-import")?, kafka_data());
+    let import = ["storage", "import", &data.to_string_lossy()];
+    let records = |broker: &str| {
+        let format = ["--to", "end", "--read-committed", "-f", "%t %p %o %T %k %v\\n"];
+        let all = cli(broker, &[&["consume", "lines", "payments"], &format[..]].concat())?;
+        Ok::<_, String>(all.lines().map(str::to_owned).collect::<std::collections::BTreeSet<_>>())
+    };
+    let theirs = records(&kafka.address)?;
+    if node.cli(&import).is_ok() {
+        return Err("the directory of a running Kafka is imported".into());
+    }
+    drop(kafka);
+    node.cli(&import)?;
+    if records(&node.address)? != theirs {
+        return Err("the imported records are not Kafka's".into());
+    }
+    produce(&node.address, "none")?;
+    say(&format!("{} records imported from the directory of Apache Kafka", theirs.len()));
+    Ok(())
 }
 
 /// Another cluster takes over while our node has records that it never got. Then our node copies from there, and takes over

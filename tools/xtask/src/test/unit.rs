@@ -49,7 +49,7 @@ pub(super) fn with_worker() -> Result<(), String> {
 
 /// Those that it leaves to the lane `mirrors`. They mostly wait, so several run at once.
 pub(super) fn mirrors() -> Result<(), String> {
-    cargo_test(&["--test", "mirrors", "--", "--test-threads=4"])
+    cargo_test(&["--test", "mirrors", "--test", "backups", "--", "--test-threads=4"])
 }
 
 /// Runs the tests of the Rust client that match a filter, or all, against another broker.
