@@ -139,8 +139,7 @@ pub(crate) fn named(command: &Command) -> Vec<String> {
         }
         Command::UnregisterBroker { id } => vec![format!("broker {}", id.0)],
         Command::CreateAcls { acls } => {
-            let text = |acl: &Outcome<_>| acl.as_ref().map_or("an ACL".to_owned(), ToString::to_string);
-            acls.iter().map(text).collect()
+            acls.iter().map(|acl| acl.as_ref().map_or("an ACL".to_owned(), ToString::to_string)).collect()
         }
         Command::DeleteAcls { filters } => filters.iter().map(|_| "ACLs".to_owned()).collect(),
         Command::UpdateFeatures { updates, validate_only: false } => {
