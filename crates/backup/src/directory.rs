@@ -77,7 +77,8 @@ impl Backup {
         let mut file = None;
         if !is_dry_run {
             create_directory(path)?;
-            fs::set_permissions(path, fs::Permissions::from_mode(0o700)).map_err(at(path))?;
+            // A mount point may belong to another user. Everything in it is private all the same.
+            let _not_the_owner = fs::set_permissions(path, fs::Permissions::from_mode(0o700));
             let lock = private().create(true).truncate(false).open(path.join(LOCK)).map_err(at(path))?;
             locked(path, lock.try_lock())?;
             file = Some(lock);

@@ -172,7 +172,7 @@ async fn extents(
 fn unless_deleted<T>(result: Result<T, AdminError>) -> Outcome<Option<T>> {
     match result {
         Ok(value) => Ok(Some(value)),
-        Err(AdminError::Refused { code, subject, .. }) if code == client::ErrorCode::LeaderNotAvailable => {
+        Err(AdminError::Refused { code: client::ErrorCode::LeaderNotAvailable, subject, .. }) => {
             Err(BackupError::Unready(format!(
                 "{subject} has no leader, so the backup would lack its records. `ottla doctor` shows why; --exclude leaves a topic out"
             )))
