@@ -194,8 +194,8 @@ fn one_of_three_nodes_serves_all_records_again_and_the_former_voters_stay_out() 
     cluster.transact("torn", false);
     let name = cluster.says("cluster info", 0, "0 under-replicated").split(' ').nth(1).unwrap().to_owned();
     cluster.signal("-KILL", &[2, 3]);
-    cluster.soon_says("doctor", 4, "ottla cluster recover ");
     cluster.logs(1, "ottla cluster recover ");
+    cluster.soon_says("doctor --timeout 2", 4, "ottla cluster recover ");
     cluster.says("cluster recover 1 --voters-stopped", 1, "stop the node first");
     cluster.signal("-KILL", &[1]);
 
