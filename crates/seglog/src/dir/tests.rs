@@ -189,6 +189,17 @@ fn a_start_is_durable_at_once_and_no_round_takes_it_back() {
     assert_eq!(start(&dir), EndOffset(30), "a start only grows");
 }
 
+#[test]
+fn a_new_start_is_recorded_with_the_point_that_the_last_round_has_reached() {
+    let disk = MemDisk::new();
+    let dir = open(&disk).unwrap();
+    let _ = dir.flush_round(vec![job(&dir, 0, 50)]).unwrap();
+    dir.set_start(key(0), EndOffset(30)).unwrap();
+    let after = open(&disk.crash_clone(&mut Rng::new(1), 0)).unwrap();
+    let point = after.flush_point(key(0), &name(0)).unwrap();
+    assert_eq!((point.start, point.end), (EndOffset(30), EndOffset(50)));
+}
+
 fn failed_flush(fault: Fault) -> (MemDisk, Arc<LogDir>, bool) {
     let disk = MemDisk::new();
     let dir = open(&disk).unwrap();

@@ -498,8 +498,8 @@ fn trimmed(disk: &MemDisk, batches: &[Vec<u8>], start: i64) -> String {
     for batch in batches {
         append(&mut log, batch).unwrap();
     }
-    flush(&mut log);
     log.delete_records(EndOffset(start), log.end()).unwrap().unwrap().run().unwrap();
+    flush(&mut log);
     format!("t-0/{}", files(disk).into_iter().find(|file| file.ends_with(".log")).unwrap())
 }
 
