@@ -25,6 +25,8 @@ pub(super) fn claim(
     let disk = &**logs.disk();
     let path = format!("{dir}/{PARTITION_METADATA}");
     match read_small(disk, &path)?.and_then(|text| text::decode_partition_metadata(&text)) {
+        // An earlier attempt has written it, and has failed before the first flush.
+        Some(found) if found == topic && !was_flushed => return Ok(Some(disk.open(&path, OpenMode::Write)?)),
         Some(found) if found == topic || planted!(E5) => return Ok(None),
         Some(found) => return Err(OpenLogError::WrongTopic { found }),
         None => {}

@@ -544,3 +544,14 @@ fn a_torn_tail_is_cut_though_the_log_begins_behind_it() {
     let (log, _) = open_with(&crashed(&disk, 1, 0), big()).unwrap();
     assert_eq!((log.start(), log.end()), (EndOffset(30), EndOffset(30)));
 }
+
+#[test]
+fn a_log_that_is_opened_again_before_its_first_flush_survives_a_power_failure() {
+    let disk = MemDisk::new();
+    drop(create_with(&disk, LogConfig::default()));
+    let (mut log, _) = open_with(&disk, LogConfig::default()).unwrap();
+    append(&mut log, &plain(3)).unwrap();
+    flush(&mut log);
+    let (log, _) = open_with(&crashed(&disk, 1, 0), LogConfig::default()).unwrap();
+    assert_eq!(log.end(), EndOffset(3));
+}
