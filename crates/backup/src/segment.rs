@@ -3,7 +3,7 @@
 use crate::error::{BackupError, Outcome, at};
 use crate::manifest::Segment;
 use crate::run::{Progress, blocking, each};
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use cluster::config::PRODUCER_ID_MAX;
 use std::fs::{File, OpenOptions};
 use std::io::{ErrorKind, Write as _};
@@ -60,11 +60,11 @@ impl Segment {
     }
 
     /// The whole batches from a position on. Empty at the end.
-    pub(crate) fn read(&self, position: u64) -> impl Future<Output = Outcome<Bytes>> + use<> {
+    pub(crate) fn read(&self, position: u64, spent: Bytes) -> impl Future<Output = Outcome<Bytes>> + use<> {
         let (path, end) = (self.path.clone(), self.bytes);
         blocking(move || {
-            let batches =
-                read_batches(&File::open(&path).map_err(at(&path))?, position, end).map_err(at(&path))?;
+            let batches = read_batches(&File::open(&path).map_err(at(&path))?, position, end, spent)
+                .map_err(at(&path))?;
             if batches.is_empty() && position < end {
                 return Err(BackupError::Damaged(format!(
                     "{} has no record batch at position {position}",
@@ -146,20 +146,22 @@ pub(crate) async fn damage_of(segments: Vec<&Segment>, progress: &dyn Fn(Progres
     Ok(found.await?.into_iter().flatten().collect())
 }
 
-/// The whole batches that begin at `position` and end up to `end`: a chunk of them, or a larger one.
-pub(crate) fn read_batches(file: &File, position: u64, end: u64) -> std::io::Result<Bytes> {
-    let read = |wanted: u64| {
-        let mut bytes = vec![0; usize::try_from(wanted.min(end - position)).unwrap_or(0)];
-        file.read_exact_at(&mut bytes, position).map(|()| bytes)
+/// The whole batches that begin at `position` and end up to `end`: a chunk of them, or a larger one. They take the memory of
+/// `spent` if nothing else refers to it.
+pub(crate) fn read_batches(file: &File, position: u64, end: u64, spent: Bytes) -> std::io::Result<Bytes> {
+    let read = |wanted: u64, bytes: &mut BytesMut| {
+        bytes.resize(usize::try_from(wanted.min(end - position)).unwrap_or(0), 0);
+        file.read_exact_at(bytes, position)
     };
-    let mut bytes = read(CHUNK_BYTES.into())?;
+    let mut bytes = spent.try_into_mut().unwrap_or_default();
+    read(CHUNK_BYTES.into(), &mut bytes)?;
     let first = BatchHeader::decode(&bytes).map_or(0, |first| first.total_bytes());
     if first > u64::from(CHUNK_BYTES) && first <= end - position {
-        bytes = read(first)?;
+        read(first, &mut bytes)?;
     }
     let whole = parse_batches(&bytes).map_while(Result::ok).map(|batch| batch.bytes().len()).sum();
     bytes.truncate(whole);
-    Ok(bytes.into())
+    Ok(bytes.freeze())
 }
 
 /// Opens files for writing that only their owner can read.

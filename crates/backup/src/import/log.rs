@@ -100,9 +100,9 @@ fn scan_file(mut segment: Segment, progress: &dyn Fn(Progress)) -> Outcome<(Segm
     let path = segment.path.clone();
     let file = File::open(&path).map_err(at(&path))?;
     let (size, mut crc) = (file.metadata().map_err(at(&path))?.len(), Crc32c::new());
-    let mut rest = None;
+    let (mut rest, mut batches) = (None, bytes::Bytes::new());
     while segment.bytes < size && rest.is_none() {
-        let batches = read_batches(&file, segment.bytes, size).map_err(at(&path))?;
+        batches = read_batches(&file, segment.bytes, size, batches).map_err(at(&path))?;
         if batches.is_empty() {
             rest = Some(unreadable(&file, &segment, size)?);
         }

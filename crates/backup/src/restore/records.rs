@@ -52,16 +52,23 @@ impl Writer<'_> {
                     .await?;
             self.end = ends.first().and_then(|end| end.offset).map_or(0, |end| end.0);
         }
+        // One buffer is read into while the other is sent.
+        let mut spent = [Bytes::new(), Bytes::new()];
         for segment in &partition.segments {
             let mut position = if segment.end > self.end.max(partition.start) { 0 } else { segment.bytes };
             (run.progress)(Progress::Bytes(position));
-            let mut reading = segment.read(position);
+            let mut reading = segment.read(position, std::mem::take(&mut spent[0]));
             while position < segment.bytes && !self.is_superseded {
                 let batches = reading.await?;
                 position += batches.len() as u64;
-                reading = segment.read(position);
+                // Nothing is read behind the end, so the next segment gets that buffer.
+                spent.swap(0, 1);
+                let buffer =
+                    if position < segment.bytes { std::mem::take(&mut spent[0]) } else { Bytes::new() };
+                reading = segment.read(position, buffer);
                 (run.progress)(Progress::Bytes(batches.len() as u64));
-                self.append(batches, partition.start).await?;
+                self.append(batches.clone(), partition.start).await?;
+                spent[1] = batches;
             }
         }
         if self.end < partition.end {

@@ -146,6 +146,10 @@ impl Connection {
 
     pub(crate) fn receive(&mut self, bytes: &[u8]) {
         self.inbox.extend_from_slice(bytes);
+        // Growing by doubling would copy a large response several times, and take up to twice its size.
+        if let Ok(Some(size)) = wire::frame::frame_size(&self.inbox, self.frame_bytes_max) {
+            self.inbox.reserve((wire::frame::SIZE_BYTES + size).saturating_sub(self.inbox.len()));
+        }
     }
 
     /// The meaning of the next whole frame and, during the negotiation, bytes to send.
