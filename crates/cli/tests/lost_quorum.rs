@@ -195,7 +195,7 @@ fn one_of_three_nodes_serves_all_records_again_and_the_former_voters_stay_out() 
     let name = cluster.says("cluster info", 0, "0 under-replicated").split(' ').nth(1).unwrap().to_owned();
     cluster.signal("-KILL", &[2, 3]);
     cluster.logs(1, "ottla cluster recover ");
-    cluster.soon_says("doctor --timeout 2", 4, "ottla cluster recover ");
+    cluster.soon_says("doctor", 4, "ottla cluster recover ");
     cluster.says("cluster recover 1 --voters-stopped", 1, "stop the node first");
     cluster.signal("-KILL", &[1]);
 
@@ -297,6 +297,25 @@ fn a_survivor_outside_the_isr_names_what_may_be_lost_and_a_replica_that_returns_
         1,
         "cannot be merged",
     );
+}
+
+#[test]
+fn a_transactional_id_whose_latest_epochs_are_lost_is_not_fenced_by_its_partition() {
+    let mut cluster = Cluster::new(&[BOTH]);
+    cluster.says("topic create ledger -p 1", 0, "");
+    cluster.transact("a", true);
+    cluster.signal("-TERM", &[1]);
+    cluster.shell("mkdir early; cp -a 1/__transaction_state-* early");
+    cluster.start_all(&[1]);
+    ["b", "c", "d"].into_iter().for_each(|value| cluster.transact(value, true));
+    cluster.soon_says("consume ledger -o beginning -e --read-committed -f %v;", 0, "a;b;c;d;");
+    cluster.signal("-TERM", &[1]);
+    cluster.shell("rm -r 1/__transaction_state-*; cp -a early/* 1");
+    cluster.damage("1/quorum-state");
+    cluster.says("storage repair 1", 0, "may have lost producer epochs");
+    cluster.start_all(&[1]);
+    cluster.transact("e", true);
+    cluster.soon_says("consume ledger -o beginning -e --read-committed -f %v;", 0, "a;b;c;d;e;");
 }
 
 #[test]

@@ -135,7 +135,8 @@ impl Inner {
         let text = match self.config.mirroring {
             Mirroring::Off => return Ok(()),
             Mirroring::Copies | Mirroring::Ends => {
-                "The topic is copied from another cluster: write to it there, or end the copying with ottla mirror promote."
+                "The topic is copied from another cluster: write to it there, or end the copying with ottla mirror promote. \
+                 If it is being restored or imported, let that command finish."
             }
             Mirroring::Stopped => {
                 "The topic is stopped, because producers write to it in another cluster now. ottla mirror failback \

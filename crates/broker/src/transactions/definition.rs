@@ -31,6 +31,7 @@ impl Coordinator for TransactionMachine {
         soft.set_config(TransactionConfig {
             timeout_max: config.timeout_max,
             id_expiration: config.id_expiration,
+            producer_id_floor: config.producer_id_floor,
             version: view.transaction_version(),
             record_bytes_max: batch_bytes_max.saturating_sub(BATCH_OVERHEAD) as usize,
         });

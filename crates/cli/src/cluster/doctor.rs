@@ -9,7 +9,9 @@ use admin::tasks;
 use admin::transactions::Plan;
 use clap::Args;
 use client::{Admin, ClusterDescription};
+use cluster::config::RESTORE_LINK;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// `ottla doctor`
 #[derive(Debug, Args)]
@@ -19,6 +21,9 @@ pub(crate) struct Doctor {
     #[command(flatten)]
     connect: Connect,
 }
+
+/// The time limit of a check that may wait for a node that is known to be unreachable.
+const DEGRADED_TIMEOUT: Duration = Duration::from_secs(5);
 
 type Checked = Result<Vec<Finding>, String>;
 
@@ -60,8 +65,14 @@ async fn examine(admin: &Admin) -> Done<Vec<Finding>> {
         let quorum = admin.describe_quorum().await.map_err(|error| error.to_string())?;
         Ok(Vec::from_iter(health::of_quorum(&quorum)))
     };
-    let checked =
-        tokio::join!(quorum, transactions(admin), mirrors(admin), jobs(admin), upgrade(admin, &cluster));
+    let is_degraded = is_lost || reports.values().any(|report| matches!(report, Report::Silent(_)));
+    let checked = tokio::join!(
+        limited(quorum, is_degraded),
+        limited(transactions(admin), is_degraded),
+        limited(mirrors(admin), is_degraded),
+        limited(jobs(admin), is_degraded),
+        limited(upgrade(admin, &cluster), is_degraded)
+    );
     for (check, checked) in ["quorum", "transactions", "mirrors", "jobs", "upgrade"]
         .into_iter()
         .zip(<[Checked; 5]>::from(checked))
@@ -78,6 +89,14 @@ async fn examine(admin: &Admin) -> Done<Vec<Finding>> {
     Ok(findings)
 }
 
+async fn limited(check: impl Future<Output = Checked>, is_degraded: bool) -> Checked {
+    if !is_degraded {
+        return check.await;
+    }
+    let timed_out = |_| Err("a broker or the controller does not respond".to_owned());
+    tokio::time::timeout(DEGRADED_TIMEOUT, check).await.unwrap_or_else(timed_out)
+}
+
 async fn transactions(admin: &Admin) -> Checked {
     let hanging = Plan::find(admin, None).await.map_err(|error| error.to_string())?.hanging;
     let names: Vec<_> = hanging.iter().map(|one| format!("{}-{}", one.topic, one.partition)).collect();
@@ -88,7 +107,18 @@ async fn transactions(admin: &Admin) -> Checked {
 }
 
 async fn mirrors(admin: &Admin) -> Checked {
-    let links = mirror::admin::links(admin).await.map_err(|error| error.to_string())?;
+    let status = mirror::admin::status(admin).await.map_err(|error| error.to_string())?;
+    let restored = Vec::from_iter(status.topics_of(RESTORE_LINK));
+    let unfinished = (!restored.is_empty()).then(|| {
+        Severity::Warning.finding(
+            "mirrors",
+            format!(
+                "Topics are read-only until their restore or import has finished: {}",
+                some_of(&restored)
+            ),
+            "If the command has ended, run it again, or delete the topics",
+        )
+    });
     let finding = |(name, link): (&String, &mirror::admin::LinkState)| {
         let (severity, state) = match link.word() {
             "failed" => (Severity::Fault, "has failed"),
@@ -103,7 +133,7 @@ async fn mirrors(admin: &Admin) -> Checked {
             format!("See `ottla mirror link describe {name}`"),
         ))
     };
-    Ok(links.iter().filter_map(finding).collect())
+    Ok(status.links.iter().filter_map(finding).chain(unfinished).collect())
 }
 
 async fn jobs(admin: &Admin) -> Checked {

@@ -51,7 +51,7 @@ pub use node::{
     SaslConfig, SaslListener, SecurityProtocol, SqlConfig, StoreConfig, TlsConfig,
     TransactionCoordinatorConfig, Voter, is_wildcard, jaas_settings,
 };
-pub use own_keys::{CLUSTER_ID_KEY, KAFKA_ENVIRONMENT_KEY};
+pub use own_keys::{CLUSTER_ID_KEY, KAFKA_ENVIRONMENT_KEY, PRODUCER_ID_FLOOR_KEY};
 pub use registered::RegisteredSettings;
 pub(crate) use registered::{affects_elections, is_unclean_election_vetoed, sets_durability};
 pub use restore::{

@@ -13,6 +13,9 @@ pub const CLUSTER_ID_KEY: &str = "ottla.cluster.id";
 /// The key that says whether a node reads the variables of Kafka's images.
 pub const KAFKA_ENVIRONMENT_KEY: &str = "ottla.kafka.environment.enable";
 
+/// The key with the lowest producer id that a transactional id keeps.
+pub const PRODUCER_ID_FLOOR_KEY: &str = "ottla.producer.id.floor";
+
 /// Keys that Kafka does not have.
 pub(super) const OWN_KEYS: &[ConfigKey] = &[
     row(
@@ -106,6 +109,17 @@ pub(super) const OWN_KEYS: &[ConfigKey] = &[
         None,
         Effect::Used(
             "Whether nodes may connect to each other without TLS. Only while a cluster changes to TLS.",
+        ),
+    ),
+    row(
+        PRODUCER_ID_FLOOR_KEY,
+        Kind::Long,
+        Some("0"),
+        Valid::AtLeast(0),
+        Update::Dynamic,
+        None,
+        Effect::Used(
+            "A transactional id with a lower producer id gets a new one when its next producer starts. `ottla cluster recover` sets it.",
         ),
     ),
     row(

@@ -71,19 +71,21 @@ impl Shard<'_> {
         let epoch = known.producer.epoch;
         let current = request.current.map(|current| current.epoch);
         let last = self.soft.last_epochs.get(&request.id).copied();
-        let producer = if is_exhausted(epoch) && current.is_none_or(|current| current == epoch) {
-            hit!(producer_id_rotated);
-            let id = self.soft.take_producer_id().ok_or(InitError::CoordinatorLoadInProgress)?;
-            Producer { id, epoch: ProducerEpoch(0) }
-        } else if current.is_none_or(|current| current == epoch) {
-            Producer { epoch: ProducerEpoch(epoch.0 + 1), ..known.producer }
-        } else if current == last {
-            // A retry whose first answer was lost: no other producer has been initialized since.
-            hit!(init_repeated);
-            known.producer
-        } else {
-            return Err(InitError::ProducerFenced);
-        };
+        let is_retired = current.is_none() && known.producer.id < self.soft.config.producer_id_floor;
+        let producer =
+            if is_retired || (is_exhausted(epoch) && current.is_none_or(|current| current == epoch)) {
+                hit!(producer_id_rotated);
+                let id = self.soft.take_producer_id().ok_or(InitError::CoordinatorLoadInProgress)?;
+                Producer { id, epoch: ProducerEpoch(0) }
+            } else if current.is_none_or(|current| current == epoch) {
+                Producer { epoch: ProducerEpoch(epoch.0 + 1), ..known.producer }
+            } else if current == last {
+                // A retry whose first answer was lost: no other producer has been initialized since.
+                hit!(init_repeated);
+                known.producer
+            } else {
+                return Err(InitError::ProducerFenced);
+            };
         match current {
             Some(current) => self.soft.last_epochs.insert(request.id.clone(), current),
             None => self.soft.last_epochs.remove(&request.id),

@@ -5,6 +5,7 @@ use super::{Examination, StoppedNode};
 use crate::ServerError;
 use base::BrokerId;
 use broker::{MetadataRepair, StoppedCatalog, StoppedMetadata};
+use cluster::config::PRODUCER_ID_FLOOR_KEY;
 use seglog::dir::PartitionKey;
 use seglog::stopped::{StoppedDir, Verified};
 
@@ -70,11 +71,7 @@ impl StoppedNode {
             let covered =
                 if is_covered { "\nthe snapshot has these entries, so no metadata are lost" } else { "" };
             tell(Step::Repairs(self.losses(log, at).join("\n") + covered));
-            if log.has_transactions {
-                tell(Step::Warning(format!(
-                    "{name} has transactions. If a marker is lost, consumers may get aborted records, skip committed ones, or stall: see `ottla txn list --hanging`"
-                )));
-            }
+            transaction_warning(&metadata, log).into_iter().for_each(|text| tell(Step::Warning(text)));
             if !how.is_dry_run {
                 self.nth_mut(at).repair(log).map_err(|error| self.failure(error))?;
             }
@@ -178,4 +175,18 @@ fn other_replicas(metadata: &StoppedMetadata, node: BrokerId, log: &Verified) ->
             log.name
         )
     })
+}
+
+/// What the losses of a log may do to transactions.
+fn transaction_warning(metadata: &StoppedMetadata, log: &Verified) -> Option<String> {
+    let name = &log.name;
+    if name.topic() == cluster::TRANSACTIONS_TOPIC {
+        return Some(format!(
+            "{name} may have lost producer epochs. After the start, run `ottla config set --brokers {PRODUCER_ID_FLOOR_KEY}={}` and `ottla txn list --hanging`",
+            metadata.image.next_producer_id.0
+        ));
+    }
+    log.has_transactions.then(|| format!(
+        "{name} has transactions. If a marker is lost, consumers may get aborted records, skip committed ones, or stall: see `ottla txn list --hanging`"
+    ))
 }

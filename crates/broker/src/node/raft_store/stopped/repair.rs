@@ -7,8 +7,8 @@ use super::StoppedMetadata;
 use crate::node::raft_store::StoreError;
 use crate::node::raft_store::files::{SNAPSHOT_FILE, STATE_FILE, State, write_snapshot, write_state};
 use base::{LeaderEpoch, PartitionIndex, ProducerId, TopicId, Uuid, planted};
-use cluster::config::{EPOCH_MARGIN, PRODUCER_ID_MARGIN, ResourceKind};
-use cluster::controller::FEATURES;
+use cluster::config::{EPOCH_MARGIN, PRODUCER_ID_FLOOR_KEY, PRODUCER_ID_MARGIN, ResourceKind, STORAGE_LEVEL};
+use cluster::controller::{FEATURES, OTTLA_VERSION};
 use cluster::{Image, PartitionState, Record, Resource, Topic};
 use quorum::{HardState, Membership, RaftId, SnapshotPoint};
 use seglog::stopped::{StoppedDir, Verified};
@@ -93,11 +93,8 @@ impl StoppedMetadata {
     pub(super) fn skip_ahead(mut self, logs: &[Verified], adopted: Adopted) -> MetadataRepair {
         self.skip_epochs(logs);
         let finalizes_features = self.restore_features();
+        self.skip_producer_ids(logs);
         let Self { mut image, log, position, directory, term, .. } = self;
-        let used = logs.iter().map(|log| log.producer_id).fold(image.next_producer_id.0, i64::max);
-        if !planted!(E16) {
-            image.next_producer_id = ProducerId(used.saturating_add(PRODUCER_ID_MARGIN));
-        }
         // The snapshot covers the whole log, so the node ignores a log that an interrupted run has left.
         (image.index, image.term) =
             (image.index.max(position.index).max(log.offsets.end.cast_unsigned()), position.term);
@@ -128,6 +125,22 @@ impl StoppedMetadata {
             self.apply(&Record::FeatureLevel { name: (*name).to_owned(), level: *level });
         }
         are_lost
+    }
+
+    /// Transactional ids get new producer ids too, which makes a margin for producer epochs unnecessary.
+    fn skip_producer_ids(&mut self, logs: &[Verified]) {
+        let used = logs.iter().map(|log| log.producer_id).fold(self.image.next_producer_id.0, i64::max);
+        if !planted!(E16) {
+            self.image.next_producer_id = ProducerId(used.saturating_add(PRODUCER_ID_MARGIN));
+        }
+        // Earlier releases do not know the key.
+        if self.image.feature_level(OTTLA_VERSION) >= STORAGE_LEVEL {
+            self.apply(&Record::Config {
+                resource: Resource { kind: ResourceKind::Broker, name: "".into() },
+                key: PRODUCER_ID_FLOOR_KEY.into(),
+                value: Some(self.image.next_producer_id.0.to_string()),
+            });
+        }
     }
 
     fn skip_epochs(&mut self, logs: &[Verified]) {
