@@ -139,6 +139,9 @@ impl Plan {
             let is_led = source.is_some() || replicas.iter().any(|id| survey.answered.contains(id));
             let leader =
                 source.map(|(broker, _)| broker).or(survey.answered.first().copied().filter(|_| !is_led));
+            if !is_led {
+                replicas.pop();
+            }
             replicas.extend(leader.filter(|leader| !replicas.contains(leader)));
             parts.push(Part {
                 source,

@@ -10,6 +10,7 @@ mod tests;
 use crate::error::{BackupError, Outcome, at};
 use crate::manifest::{Manifest, Segment, Topic};
 use crate::run::Progress;
+use crate::run::Selection;
 use crate::segment::{damage_of, private, sync_parent};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -168,6 +169,22 @@ impl Backup {
         )))
     }
 
+    /// Fails if a generation has only some topics, while another one has the whole cluster.
+    ///
+    /// # Errors
+    /// [`BackupError::Refused`].
+    pub fn require_whole_cluster(&self, manifest: &Manifest) -> Outcome {
+        let is_whole = |manifest: &Manifest| manifest.selection.topics.is_empty();
+        let mut others = self.generations().into_iter().rev().filter(|_| !is_whole(manifest));
+        let whole = others.find(|number| self.manifest(Some(*number)).is_ok_and(|other| is_whole(&other)));
+        whole.map_or(Ok(()), |number| {
+            Err(BackupError::Refused(format!(
+                "generation {0} has only some topics: choose --generation {0}, or --generation {number} for the whole cluster",
+                manifest.generation
+            )))
+        })
+    }
+
     /// The segment files that an interrupted run has finished.
     pub(crate) fn unfinished(&self) -> Option<Manifest> {
         let (_, manifest) = read_sealed::<Manifest>(&self.path.join(UNFINISHED)).ok()??;
@@ -188,11 +205,14 @@ impl Backup {
         self.path.join(TOPICS).join(format!("{topic}-{index}"))
     }
 
-    /// The generations that have to go so that `keep` are left after the next one is added.
-    pub(crate) fn surplus(&self, keep: Option<u32>) -> Vec<u32> {
-        let kept =
-            keep.map_or(usize::MAX, |keep| usize::try_from(keep.saturating_sub(1)).unwrap_or(usize::MAX));
+    /// The generations that have to go so that `keep` with a selection are left after the next one is added. One with an unreadable
+    /// manifest counts for any selection.
+    pub(crate) fn surplus(&self, keep: u32, selection: &Selection) -> Vec<u32> {
+        let kept = usize::try_from(keep.saturating_sub(1)).unwrap_or(usize::MAX);
         let mut all = self.generations();
+        all.retain(|number| {
+            self.manifest(Some(*number)).ok().is_none_or(|manifest| manifest.selection == *selection)
+        });
         all.truncate(all.len().saturating_sub(kept));
         all
     }
@@ -275,7 +295,28 @@ fn locked(path: &Path, attempt: Result<(), TryLockError>) -> Outcome {
 }
 
 fn read_index(path: &Path) -> Outcome<Option<Index>> {
-    Ok(read_sealed(&path.join(INDEX))?.map(|(_, index)| index))
+    match read_sealed(&path.join(INDEX))? {
+        Some((_, index)) => Ok(Some(index)),
+        None if path.is_dir() => rebuild_index(path),
+        None => Ok(None),
+    }
+}
+
+/// The index of a backup that has lost it. A manifest that is unreadable, or of another cluster than the first, counts as damaged.
+fn rebuild_index(path: &Path) -> Outcome<Option<Index>> {
+    let (mut cluster_id, mut generations) = (None, BTreeMap::new());
+    for file in entries(path)? {
+        let Some(number) = name_of(&file).strip_prefix(GENERATION).and_then(|number| number.parse().ok())
+        else {
+            continue;
+        };
+        let found = read_sealed::<Manifest>(&file).ok().flatten();
+        let own = found.filter(|(_, manifest)| {
+            *cluster_id.get_or_insert_with(|| manifest.cluster_id.clone()) == manifest.cluster_id
+        });
+        generations.insert(number, own.map_or(0, |(crc, _)| crc));
+    }
+    Ok(cluster_id.map(|cluster_id| Index { cluster_id, generations }))
 }
 
 /// A first run that is killed early may leave the lock and a temporary index.

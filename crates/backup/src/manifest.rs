@@ -3,7 +3,7 @@
 //! Every later release has to read this format. Never rename or remove a field, and give a new one a default. A change that an
 //! earlier release must not ignore needs a new [`FORMAT`](crate::directory::FORMAT).
 
-use crate::run::{Part, Report, TopicReport};
+use crate::run::{Part, Report, Selection, TopicReport};
 use cluster::config::{Overrides, ResourceKind, secret_place};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -28,6 +28,9 @@ pub struct Manifest {
     pub(crate) quotas: Vec<Quota>,
     /// What the run has left out, in words.
     pub(crate) omissions: Vec<String>,
+    /// What the run was to cover.
+    #[serde(default)]
+    pub(crate) selection: Selection,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

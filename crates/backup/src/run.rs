@@ -3,6 +3,7 @@
 use crate::error::{BackupError, Outcome};
 use base::{Instant, Span};
 use client::{Admin, AdminError, ClusterSettings, ErrorCode, Transport as _};
+use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use wire::Str;
@@ -11,7 +12,8 @@ use wire::Str;
 const PAUSE: Span = Span::from_millis(100);
 
 /// A part of a cluster besides its topics.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum Part {
     /// The committed offsets of groups.
     Offsets,
@@ -30,7 +32,7 @@ pub enum Part {
 }
 
 /// What an operation covers.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Selection {
     /// Only these topics and their committed offsets. If it is empty, the whole cluster.
     pub topics: BTreeSet<String>,

@@ -53,7 +53,7 @@ pub(crate) struct Create {
     /// Copy all records again, instead of sharing files with earlier generations.
     #[arg(long)]
     full: bool,
-    /// Afterwards remove all but this number of generations. Default: keep all.
+    /// Afterwards remove all but this number of generations with the same --topic, --exclude and --skip. Default: keep all.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     keep: Option<u32>,
     /// Print what would be backed up, and write nothing.
@@ -110,7 +110,7 @@ pub(crate) struct Import {
     /// Data directories of stopped brokers (Ottla or Apache Kafka), or directories of partitions.
     #[arg(value_name = "DIR", required = true)]
     paths: Vec<PathBuf>,
-    /// Go on if offsets are missing between or after the segment files.
+    /// Go on if offsets are missing between or after the segment files, or if a partition has no directory.
     #[arg(long)]
     accept_gaps: bool,
     #[command(flatten)]
@@ -234,9 +234,10 @@ impl Verify {
         if report.failures.is_empty() {
             return Ok(());
         }
-        let path = self.path.display();
+        let path = self.path.to_string_lossy();
         Err(Failure::unhealthy(format!(
-            "{path} is damaged; `ottla backup create {path} --full` adds a generation that needs none of its files"
+            "{path} is damaged; `ottla backup create {} --full` adds a generation that needs none of its files",
+            server::stopped::shell_word(&path)
         )))
     }
 }
@@ -247,6 +248,9 @@ impl Restore {
         let backup = backup::Backup::open(&self.path)?;
         let manifest = backup.manifest(self.generation)?;
         backup.require_topics(&manifest, &how.selection.topics)?;
+        if self.generation.is_none() && how.selection.topics.is_empty() {
+            backup.require_whole_cluster(&manifest)?;
+        }
         let report = self.target.write(&manifest, &how).await?;
         self.target.print(
             &report,

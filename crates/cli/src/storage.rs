@@ -62,7 +62,12 @@ pub(crate) struct Repair {
     /// Also repair this partition, although it has other replicas: they are lost for good. May be repeated.
     #[arg(long, value_name = "TOPIC-N")]
     last_replica: Vec<String>,
+    /// Take damaged batches from this copy of a partition's directory. May be repeated, for other partitions.
+    #[arg(long, value_name = "COPY")]
+    from: Vec<PathBuf>,
 }
+
+const ALL_DIRECTORIES: &str = "give all of log.dirs, separated by commas";
 
 impl Storage {
     pub(crate) fn run(self) -> Done {
@@ -83,7 +88,10 @@ impl From<ServerError> for Failure {
 
 impl Directory {
     fn lacks(&self, partition: &str) -> Failure {
-        Failure::not_found(format!("{} has no partition {partition}", self.path.display()))
+        Failure::not_found(format!(
+            "{} has no partition {partition}. If the node has several directories, {ALL_DIRECTORIES}",
+            self.path.display()
+        ))
     }
 }
 
@@ -124,9 +132,15 @@ impl Verify {
         if damage.is_empty() {
             return Ok(());
         }
-        let path = self.directory.path.display();
+        let path = self.directory.path.to_string_lossy();
+        if damage.len() == found.partitions_elsewhere() {
+            return Err(Failure::unhealthy(format!(
+                "{path} lacks partitions of this node: {ALL_DIRECTORIES}"
+            )));
+        }
         Err(Failure::unhealthy(format!(
-            "{path} is damaged; `ottla storage repair {path} --dry-run` shows what can be done"
+            "{path} is damaged; `ottla storage repair {} --dry-run` shows what can be done",
+            stopped::shell_word(&path)
         )))
     }
 }
@@ -148,7 +162,11 @@ impl Dump {
 impl Repair {
     fn run(self) -> Done {
         let mut node = StoppedNode::open(&self.directory.path)?;
-        let how = stopped::Repair { is_dry_run: self.dry_run, last_replicas: &self.last_replica };
+        let how = stopped::Repair {
+            is_dry_run: self.dry_run,
+            last_replicas: &self.last_replica,
+            copies: &self.from,
+        };
         let (found, mut repaired, mut left) = (examine(&node)?, 0, 0);
         if let Some(name) = self.last_replica.iter().find(|name| !found.has(name)) {
             return Err(self.directory.lacks(name));

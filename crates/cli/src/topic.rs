@@ -1,8 +1,10 @@
 //! `ottla topic …`
 
+mod extents;
 mod relocate;
 mod restore;
 
+use self::extents::{available_extents, extents};
 use crate::config::warn_of_ineffective;
 use crate::connect::{Connect, Done, Failure, block_on};
 use crate::moves;
@@ -214,7 +216,15 @@ impl Describe {
             described.push(Described::read(&admin, topic).await?);
         }
         let text = || described.iter().map(Described::text).collect::<Vec<_>>().join("\n\n");
-        show(self.output, text, || described.iter().map(Described::json).collect())
+        show(self.output, text, || described.iter().map(Described::json).collect())?;
+        let unread: Vec<_> = described.iter().flat_map(Described::unread).collect();
+        if unread.is_empty() {
+            return Ok(());
+        }
+        Err(Failure::unhealthy(format!(
+            "the leaders of these partitions give no offsets: {}; `ottla doctor` shows why",
+            admin::health::some_of(&unread)
+        )))
     }
 }
 
@@ -229,17 +239,24 @@ struct Described<'a> {
 impl<'a> Described<'a> {
     async fn read(admin: &Admin, topic: &'a TopicDescription) -> Done<Self> {
         let led: Vec<i32> = topic.partitions.iter().filter(|p| p.leader.is_some()).map(|p| p.index).collect();
-        let starts = admin.list_offsets(&topic.name, Some(&led), client::OffsetSpec::Earliest).await?;
-        let ends = admin.list_offsets(&topic.name, Some(&led), client::OffsetSpec::Latest).await?;
-        let find = |all: &[client::OffsetAt], index: i32| {
-            all.iter().find(|at| at.partition == index).and_then(|at| at.offset).map(|offset| offset.0)
+        let found = match extents(admin, &topic.name, &led).await {
+            Err(error) if matches!(error, client::AdminError::Call(_)) || error.code().is_retriable() => {
+                available_extents(admin, &topic.name, &led).await
+            }
+            found => found?,
         };
-        let both = |index| Some((find(&starts, index)?, find(&ends, index)?));
-        let ends = topic.partitions.iter().map(|p| both(p.index)).collect();
+        let ends = topic.partitions.iter().map(|p| found.get(&p.index).copied()).collect();
         let configs = admin.describe_configs(&ConfigResource::Topic(topic.name.clone()), None).await?;
         let set = configs.into_iter().filter(|config| config.source == client::ConfigSource::Topic);
         let configs = set.map(|config| (config.name, config.value.unwrap_or_default())).collect();
         Ok(Self { topic, ends, configs })
+    }
+
+    /// The partitions that have a leader, and no offsets.
+    fn unread(&self) -> impl Iterator<Item = String> {
+        let all = self.topic.partitions.iter().zip(&self.ends);
+        let unread = all.filter(|(partition, ends)| partition.leader.is_some() && ends.is_none());
+        unread.map(|(partition, _)| format!("{}-{}", self.topic.name, partition.index))
     }
 
     fn text(&self) -> String {

@@ -200,6 +200,28 @@ fn the_scrubber_finds_a_damaged_record_which_is_not_served_until_the_repair() {
 }
 
 #[test]
+fn damaged_batches_are_taken_from_a_copy_that_is_damaged_elsewhere() {
+    let mut node = Node::new();
+    (0..4).for_each(|round| node.produce("t", round * 10..round * 10 + 10));
+    node.stop();
+    let other = "data/t-0.0123456789abcdef0123456789abcdef.0-replaced";
+    copy(&node.path("data/t-0"), &node.path("whole"));
+    let shared = node.damage("t-0", 35, 64);
+    copy(&node.path("data/t-0"), &node.path(other));
+    let lost = node.damage("t-0", 15, 64);
+    let said = node.says(&format!("storage repair data --from {other}"), 1, "does not have all");
+    assert!(said.contains(&format!("gets the offsets {} to {}", lost.start, lost.end - 1)), "{said}");
+    node.says("storage repair data --from whole", 1, "rename it to TOPIC-N");
+    std::fs::rename(node.path("whole"), node.path("t-0")).unwrap();
+    node.says("storage repair data --from t-0 --dry-run", 0, &format!("gets the offsets {}", shared.start));
+    node.says("storage verify data", 4, "damage: 1");
+    node.says("storage repair data --from t-0", 0, "logs repaired: 1");
+    node.start();
+    node.produce("t", 40..50);
+    node.has("t", std::slice::from_ref(&(0..50)));
+}
+
+#[test]
 fn an_older_copy_of_a_partition_is_accepted_and_no_offset_is_used_twice() {
     let mut node = Node::new();
     node.produce("t", 0..10);
@@ -331,6 +353,7 @@ fn a_node_outlives_a_disk_whose_records_are_back_with_it() {
     node.stop();
     node.start();
     eventually(|| node.run("doctor", "").1, |said| said.contains(&format!("{lost}-0 is damaged")));
+    node.says(&format!("topic describe {lost} --timeout 2"), 4, "LOG END OFFSET");
     node.stop();
     copy(&node.path("unmounted"), &node.path("second"));
     node.start();
@@ -342,8 +365,21 @@ fn a_node_outlives_a_disk_whose_records_are_back_with_it() {
     node.says("storage verify data,second", 0, "damage: 0");
     node.says("storage verify second", 1, "give all of log.dirs");
     node.says(&format!("storage dump data,second {lost}-0"), 0, "offsets=10-");
+    node.says("storage verify data", 4, "lacks partitions of this node");
+    std::fs::rename(node.path("data/quorum-state"), node.path("kept")).unwrap();
+    node.says("storage repair data", 1, "the node has partitions in other directories");
+    std::fs::rename(node.path("kept"), node.path("data/quorum-state")).unwrap();
+    let partition = |dir: &str| node.path(&format!("{dir}/{lost}-0"));
+    std::fs::rename(partition("second"), partition("data")).unwrap();
     std::fs::remove_dir_all(node.path("second")).unwrap();
-    node.says("storage repair data", 4, &format!("add --last-replica {lost}-0"));
+    node.says("storage repair data", 4, "a copy in data, with the log end offset 20");
+    node.says(
+        &format!("storage repair data --last-replica {lost}-0 --dry-run"),
+        0,
+        "continues with the copy",
+    );
+    std::fs::remove_dir_all(partition("data")).unwrap();
+    node.says("storage repair data", 4, &format!("with --last-replica {lost}-0"));
     node.says(&format!("storage repair data --last-replica {lost}-0"), 0, "begins again at offset 0");
     node.start();
     node.produce(lost, 0..5);

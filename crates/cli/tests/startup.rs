@@ -88,7 +88,6 @@ fn the_check_names_each_setting_without_effect() {
     assert_eq!(warnings("num.partitions=3 auto.create.topics.enable=False"), "");
     for (settings, expected) in [
         ("num.io.threads=8", "num.io.threads has no effect"),
-        ("log.segment.delete.delay.ms=1", "removed at once"),
         ("inter.broker.protocol.version=3.6", "is unknown and has no effect"),
         ("listener.name.plaintext.max.connections=5", "cannot be set per listener"),
         ("listener.name.outer.ssl.keystore.location=f", "no listener OUTER"),

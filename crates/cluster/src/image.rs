@@ -182,8 +182,12 @@ impl Image {
     /// True for a broker that may get replicas: it is not fenced and not cordoned.
     #[must_use]
     pub fn takes_replicas(&self, broker: &Registration) -> bool {
+        !broker.fenced && !self.is_cordoned(broker)
+    }
+
+    pub(crate) fn is_cordoned(&self, broker: &Registration) -> bool {
         let settings = broker.settings.clone().unwrap_or_default();
-        !broker.fenced && !self.with_layers(broker.id, settings.by_key(), |layers| layers.is_cordoned())
+        self.with_layers(broker.id, settings.by_key(), |layers| layers.is_cordoned())
     }
 
     /// Calls `read` with the settings of each broker that has registered them.

@@ -139,6 +139,12 @@ impl Replica {
         fx.notify(notices);
     }
 
+    /// The leader epoch of its role; `None` once it is closed.
+    #[must_use]
+    pub fn epoch(&self) -> Option<LeaderEpoch> {
+        self.inner().role.epoch()
+    }
+
     /// True if the replica is the leader in that epoch.
     #[must_use]
     pub fn leads_in(&self, epoch: LeaderEpoch) -> bool {

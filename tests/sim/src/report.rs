@@ -227,6 +227,7 @@ pub const NOT_DEMANDED: &[(&str, &str)] = &[
     ("member_asks_for_its_vote", MEMBERSHIP),
     ("member_forgotten", MEMBERSHIP),
     ("moved_partition_swept", SELDOM),
+    ("deleted_partition_kept", SELDOM),
     ("no_member_rejoined", SELDOM),
     ("null_key_refused", NO_CLIENT),
     ("offset_from_replaced_coordinator", SELDOM),

@@ -27,7 +27,7 @@ pub struct Create {
     pub selection: Selection,
     /// Copy all records, also those that an earlier generation has.
     pub is_full: bool,
-    /// Remove all but so many generations afterwards.
+    /// Remove all but so many generations with this selection afterwards.
     pub keep: Option<u32>,
     /// Write nothing.
     pub is_dry_run: bool,
@@ -49,6 +49,7 @@ pub async fn create(
     let topics = metadata::topics(&run, &how.selection, &mut manifest).await?;
     let mut backup = Backup::open_for(path, &manifest.cluster_id, how.is_dry_run)?;
     (manifest.generation, manifest.started_ms) = (backup.next_generation(), now.0);
+    manifest.selection = how.selection.clone();
     if !how.is_dry_run {
         // After a full disk, this makes room. A damaged manifest is reported below.
         let _unremoved = backup.remove_unused();
@@ -70,7 +71,7 @@ pub async fn create(
     if !open.is_empty() {
         report.notes.push(format!("a restore aborts the transactions that are open in {}", listed(open)));
     }
-    let dropped = backup.surplus(how.keep);
+    let dropped = how.keep.map_or_else(Vec::new, |keep| backup.surplus(keep, &how.selection));
     if !dropped.is_empty() {
         report.notes.push(format!("--keep removes the generations {}", listed(&dropped)));
     }
@@ -172,12 +173,12 @@ async fn extents(
 fn unless_deleted<T>(result: Result<T, AdminError>) -> Outcome<Option<T>> {
     match result {
         Ok(value) => Ok(Some(value)),
-        Err(AdminError::Refused { code: client::ErrorCode::LeaderNotAvailable, subject, .. }) => {
+        Err(error) if error.is_not_found() => Ok(None),
+        Err(AdminError::Refused { code, subject, .. }) if code.is_retriable() => {
             Err(BackupError::Unready(format!(
-                "{subject} has no leader, so the backup would lack its records. `ottla doctor` shows why; --exclude leaves a topic out"
+                "{subject} has no leader that serves it, so the backup would lack its records: {code} `ottla doctor` shows why; --exclude leaves a topic out"
             )))
         }
-        Err(error) if error.is_not_found() => Ok(None),
         Err(error) => Err(error.into()),
     }
 }

@@ -132,9 +132,10 @@ fn lock(directory: &Path) -> Outcome<Option<File>> {
         .and_then(|()| fcntl_lock(&file, FlockOperation::NonBlockingLockShared))
     {
         Ok(()) => Ok(Some(file)),
-        Err(rustix::io::Errno::AGAIN | rustix::io::Errno::ACCESS) => {
-            Err(BackupError::Refused(format!("{} is in use: stop its broker first", directory.display())))
-        }
+        Err(rustix::io::Errno::AGAIN | rustix::io::Errno::ACCESS) => Err(BackupError::Refused(format!(
+            "{} is in use: stop its broker first. A directory that the broker does not use can be copied elsewhere instead",
+            directory.display()
+        ))),
         Err(errno) => Err(at(&path)(errno.into())),
     }
 }

@@ -11,9 +11,13 @@ use base::TopicId;
 use cluster::SCHEMAS_TOPIC;
 use data_dir::DataDir;
 use seglog::PartitionName;
+use seglog::stopped::is_backup_segment;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+
+/// The most partitions of a topic that may have no directory.
+const MISSING_MAX: usize = 10_000;
 
 /// What to import.
 #[derive(Clone, Debug, Default)]
@@ -22,7 +26,7 @@ pub struct Import {
     pub paths: Vec<PathBuf>,
     /// The topics among them.
     pub selection: Selection,
-    /// Accept offsets that no segment file has.
+    /// Accept offsets that no segment file has, and partitions without a directory.
     pub accepts_gaps: bool,
 }
 
@@ -98,19 +102,25 @@ impl Source {
             )));
         }
         let path = given.canonicalize().map_err(at(given))?;
-        if path.join("ottla-backup").is_file() {
+        let inside = entries(&path)?;
+        if path.join("ottla-backup").is_file() || inside.iter().any(|file| is_backup_segment(name_of(file))) {
             return Err(BackupError::Refused(format!(
-                "{} is a backup: use `ottla backup restore`",
+                "{} is a backup, or a part of one: use `ottla backup restore`",
                 given.display()
             )));
         }
-        let inside = entries(&path)?;
         let is_partition = inside.iter().any(|file| log::base_offset(file).is_some());
         let root = if is_partition { path.parent().unwrap_or(&path) } else { &path };
         if let Entry::Vacant(vacant) = self.dirs.entry(root.to_owned()) {
             vacant.insert(DataDir::open(root)?);
         }
         if is_partition {
+            if name_of(&path).ends_with("-future") {
+                self.notes.push(format!(
+                    "{} is the target of an unfinished move, and probably lacks the latest records",
+                    given.display()
+                ));
+            }
             let name = PartitionName::parse(name_of(&path)).or_else(|| set_aside(&path));
             let unnamed = || {
                 BackupError::Refused(format!(
@@ -175,11 +185,7 @@ impl Source {
             .next_back()
             .map_or(0, |last| last + 1)
             .max(known.as_ref().map_or(0, |topic| topic.partitions.len()));
-        if let Some(missing) = (0..count).find(|index| !partitions.contains_key(index)) {
-            return Err(BackupError::Refused(format!(
-                "the directories lack {name}-{missing}: add the data directory that has it, or leave the topic out with --exclude"
-            )));
-        }
+        self.fill_missing(&name, &mut partitions, count, how)?;
         let mut topic = known.unwrap_or_else(|| {
             self.notes.push(format!("{name}: its settings and its number of partitions are unknown (found: {count}). It keeps all records unless --config sets a limit"));
             let explicit = (name == SCHEMAS_TOPIC).then(|| ("cleanup.policy".to_owned(), "compact".to_owned()));
@@ -190,6 +196,35 @@ impl Source {
         }
         topic.id = ids.first().map(|id| id.0.to_string()).unwrap_or_default();
         Ok(Topic { name, partitions: partitions.into_values().collect(), ..topic })
+    }
+
+    /// Adds empty partitions for those of a topic that no directory has.
+    fn fill_missing(
+        &mut self,
+        name: &str,
+        partitions: &mut BTreeMap<usize, Partition>,
+        count: usize,
+        how: &Import,
+    ) -> Outcome {
+        let missing: Vec<_> =
+            (0..count).filter(|index| !partitions.contains_key(index)).take(MISSING_MAX + 1).collect();
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let names = listed(missing.iter().map(|index| format!("{name}-{index}")));
+        if missing.len() > MISSING_MAX {
+            return Err(BackupError::Refused(format!(
+                "the directories lack more than {MISSING_MAX} partitions: {names}"
+            )));
+        }
+        if !how.accepts_gaps {
+            return Err(BackupError::Refused(format!(
+                "the directories lack {names}: add the data directory that has them, leave the topic out with --exclude, or let them begin empty with --accept-gaps"
+            )));
+        }
+        self.notes.push(format!("these partitions have no directory, and begin empty: {names}"));
+        partitions.extend(missing.into_iter().map(|index| (index, Partition::default())));
+        Ok(())
     }
 }
 

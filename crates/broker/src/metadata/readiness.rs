@@ -52,7 +52,7 @@ impl Metadata {
     fn last_resort(&self) -> String {
         format!(
             "If a majority of the voters is lost for good, stop all nodes, and run `ottla cluster recover {} --dry-run`",
-            self.node.directory
+            crate::node::health::shell_word(&self.node.directory)
         )
     }
 

@@ -79,3 +79,9 @@ impl Health {
         all.iter().flat_map(|(check, own)| own.iter().map(|finding| (*check, finding.clone()))).collect()
     }
 }
+
+/// A path as one argument of a command that the operator pastes into a shell.
+#[must_use]
+pub fn shell_word(text: &str) -> std::borrow::Cow<'_, str> {
+    shlex::try_quote(text).unwrap_or(text.into())
+}

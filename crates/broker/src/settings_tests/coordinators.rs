@@ -51,7 +51,7 @@ const CASES: &[Case] = &[
     case("transaction.max.timeout.ms", "1000", |t| init(&mut ready(t, ""), "x").error_code == ErrorCode::InvalidTransactionTimeout as i16),
     case("transactional.id.expiration.ms", "1000", |t| id_expires(t, "transaction.remove.expired.transaction.cleanup.interval.ms=1000")),
     case("transaction.remove.expired.transaction.cleanup.interval.ms", "1000", |t| id_expires(t, "transactional.id.expiration.ms=1000")),
-    case("ottla.producer.id.floor", "1", gets_a_new_producer_id),
+    case("ottla.producer.id.floor", "1000", gets_a_new_producer_id),
     case("add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms", "2000", |t| wait_for_the_last_transaction(t) > 500),
 ];
 
@@ -178,9 +178,7 @@ fn one_replica_serves_transactions(trial: &Trial) -> bool {
 
 fn gets_a_new_producer_id(trial: &Trial) -> bool {
     let mut site = ready(trial, "");
-    let [first, second, third] = [(); 3].map(|()| init(&mut site, "x"));
-    assert_eq!((third.producer_id, third.producer_epoch), (second.producer_id, second.producer_epoch + 1));
-    second.producer_id != first.producer_id
+    init(&mut site, "x").producer_id != init(&mut site, "x").producer_id
 }
 
 fn id_expires(trial: &Trial, file: &str) -> bool {

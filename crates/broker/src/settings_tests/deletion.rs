@@ -86,6 +86,8 @@ fn a_topic_is_restored_after_a_power_failure_with_a_replica_that_was_behind() {
     site.kill(1, 0);
     site.bring_up(1);
     site.run(600_000);
+    site.via = usize::try_from(site.leader().unwrap()).unwrap();
+    assert_eq!(site.replica(1).end.0, 6);
     assert_eq!((site.count(), directories(site.other_disk(3, "second"))), (6, vec!["t-0".to_owned()]));
 }
 
@@ -101,6 +103,40 @@ fn a_topic_that_was_deleted_while_its_only_broker_was_down_is_restored() {
     site.via = 2;
     let deleted = site.deleted().remove(0);
     assert_eq!((site.restore(&deleted, 2), site.count()), (ErrorCode::None, 3));
+}
+
+#[test]
+fn a_broker_that_has_missed_the_deletion_and_the_restore_keeps_its_files() {
+    let mut site = Site::start(&["ottla.metadata.snapshot.entries=2"; 3]);
+    site.create("t", &[1, 2, 3], "");
+    site.fill(3, 10).take_down(3);
+    site.delete("t");
+    let deleted = site.deleted().remove(0);
+    assert_eq!(site.restore(&deleted, 1), ErrorCode::None);
+    (0..20).for_each(|number| assert_eq!(site.create(&format!("u{number}"), &[1], ""), 0));
+    site.bring_up(3);
+    site.run(120_000);
+    assert_eq!((site.replica(3).end.0, directories(site.disk(3))), (3, vec!["t-0".to_owned()]));
+}
+
+#[test]
+fn a_partition_that_was_restored_empty_is_restored_again_under_another_name() {
+    let mut site = Site::start(&["", ""]);
+    site.create("t", &[2], "");
+    site.via = 2;
+    site.fill(3, 10).delete("t");
+    let deleted = site.deleted().remove(0);
+    let restore = |site: &mut Site, name: &str, (broker, source)| {
+        let partitions = vec![RestoredPartition { replicas: vec![broker], source, ..Default::default() }];
+        let (name, deleted_topic_id) = (name.into(), deleted.topic_id);
+        let request = RestoreTopicRequest { name, deleted_topic_id, partitions, ..Default::default() };
+        ErrorCode::from_code(site.ask(0, &request).error_code)
+    };
+    assert_eq!(restore(&mut site, "empty", (1, -1)), ErrorCode::None);
+    assert_eq!(restore(&mut site, "t", (2, 2)), ErrorCode::None);
+    assert_eq!(restore(&mut site, "again", (2, 2)), ErrorCode::InvalidRequest);
+    site.run(2_000);
+    assert_eq!(site.count(), 3);
 }
 
 #[test]

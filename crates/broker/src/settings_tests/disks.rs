@@ -112,6 +112,7 @@ fn a_broker_takes_replicas_until_all_of_its_directories_are_cordoned() {
     assert_eq!(site.create("a", &[], ""), 0);
     site.set(ResourceKind::Broker, "1", "cordoned.log.dirs=second,data");
     assert_eq!(site.create("b", &[], ""), ErrorCode::InvalidReplicationFactor as i16);
+    assert_eq!(site.create("b", &[1], ""), ErrorCode::InvalidReplicaAssignment as i16);
 }
 
 #[test]
@@ -215,12 +216,29 @@ fn a_replica_on_a_missing_disk_does_not_begin_empty() {
         site.edit_file(1, "log.dirs", if is_listed { "data,second" } else { "data" });
         site.bring_up(1);
         assert_eq!(site.write_aged(0, b"", None), ErrorCode::NotLeaderOrFollower.code());
-        assert!(site.damage(1)[0].contains("Bring its disk back"), "{:?}", site.damage(1));
+        let remedy = if is_listed { "second was found empty" } else { "Bring its disk back" };
+        assert!(site.damage(1)[0].contains(remedy), "{:?}", site.damage(1));
         site.kill(1, 0);
         *site.other_disk(1, "second") = disk;
         site.edit_file(1, "log.dirs", "data,second");
         site.bring_up(1);
         assert_eq!((site.fill(1, 100).count(), site.damage(1).len()), (4, 0));
+    }
+}
+
+#[test]
+fn the_mount_point_of_a_missing_disk_gets_no_new_partitions() {
+    let mut site = Site::start(&[SECOND]);
+    site.create("t", &[1], "");
+    site.fill(3, 100).kill(1, 0);
+    *site.other_disk(1, "second") = MemDisk::new();
+    site.edit_file(1, "cordoned.log.dirs", "");
+    for topic in ["u", "v"] {
+        site.bring_up(1);
+        site.create(topic, &[1], "");
+        site.create(&topic.repeat(2), &[1], "");
+        assert_eq!(site.log_dirs()[1].topics, []);
+        site.kill(1, 0);
     }
 }
 

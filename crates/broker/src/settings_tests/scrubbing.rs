@@ -58,7 +58,41 @@ fn a_damaged_record_is_repaired_from_another_replica() {
         assert_eq!((site.leader(), site.partition().isr.len(), site.count()), (Some(1), 3, 3));
         let bytes = |node| seglog::durable::read_small(site.disk(node), SEGMENT).unwrap();
         assert_eq!(bytes(node), bytes(3));
+        assert_eq!(replaced(&site, node), 0);
     }
+}
+
+fn replaced(site: &Site, node: usize) -> usize {
+    let entries = seglog::disk::Disk::list(site.disk(node), "").unwrap();
+    entries.iter().filter(|entry| entry.name.ends_with("-replaced")).count()
+}
+
+#[test]
+fn no_batch_is_lost_if_both_replicas_are_damaged_at_different_offsets() {
+    let mut site = Site::start(&[""; 3]);
+    site.create("t", &[1, 2], "");
+    site.fill(3, 1_000).run(70_000);
+    let epoch = site.partition().leader_epoch;
+    damage(&mut site, 1);
+    site.disk(2).flip_bit(SEGMENT, 2_600 * 8).unwrap();
+    site.set(ResourceKind::Broker, "2", "ottla.scrub.interval.ms=1000");
+    for _ in 0..2_000 {
+        site.run(5);
+        let view = site.node(2).unwrap().latest_view.lock().unwrap().clone();
+        let is_whole = view.replicas.values().all(|replica| replica.extent().1.0 == 3);
+        assert!(is_whole || site.partition().isr.len() == 1, "an empty replica is in sync");
+    }
+    assert!(site.partition().leader_epoch > epoch);
+    site.kill(2, 100);
+    site.bring_up(2);
+    site.run(60_000);
+    assert_eq!(
+        (site.leader(), site.replica(1).end.0, replaced(&site, 1), replaced(&site, 2)),
+        (Some(1), 3, 0, 1)
+    );
+    site.delete("t");
+    site.run(2_000);
+    assert_eq!(replaced(&site, 2), 0);
 }
 
 #[test]

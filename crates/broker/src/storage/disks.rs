@@ -97,8 +97,9 @@ impl Storage {
             fx.log(Level::Warn, "Only the first of log.dirs gets replicas until the upgrade is finalized (ottla cluster upgrade)");
         }
         (self.disks.is_surveying, self.disks.next_survey) = (true, now.mono + SURVEY_EVERY);
-        let survey =
-            Survey { replicas: self.view.replicas.clone(), allowed: self.directories_for_new_replicas() };
+        let mut allowed = self.directories_for_new_replicas();
+        allowed.retain(|id| !self.shared.directories.is_mount_point(*id));
+        let survey = Survey { replicas: self.view.replicas.clone(), allowed };
         fx.jobs.push(Upkeep::Survey(survey).into());
     }
 

@@ -204,7 +204,7 @@ impl Storage {
                     let places = (&mut replicas, &mut transit);
                     target.add_opened(opening, log, places, (now, fx), &mut remaining);
                 }
-                Err(error) => target.open_failed(&opening, &error, fx, &mut remaining),
+                Err(error) => target.open_failed(&opening, &error, &transit, fx, &mut remaining),
             }
         }
         self.local.transit = transit;

@@ -96,6 +96,7 @@ impl OwnerLoop for Storage {
             self.scrub_when_due(now, fx);
         }
         if self.is_serving {
+            self.remove_replaced(fx);
             self.purge_when_due(now, fx);
             self.move_when_due(now, fx);
             self.survey_when_due(now, fx);

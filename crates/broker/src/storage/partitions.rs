@@ -7,14 +7,14 @@ use crate::node::job::{Discard, Fate, Files, Wanted};
 use crate::node::mail::StorageMail;
 use crate::node::shared::Shared;
 use crate::node::view::{Node, Replicas};
-use base::{BrokerId, EndOffset, Now, PartitionIndex, Span, TopicId, hit, planted};
+use base::{BrokerId, EndOffset, LeaderEpoch, Now, PartitionIndex, Span, TopicId, hit, planted};
 use cluster::config::EPOCH_MARGIN;
 use cluster::config::{Durability, ResourceKind, TopicConfig};
 use cluster::{Delta, Image, PartitionState, Topic};
 use replica::{Opening, Replica};
 use seglog::{Log, OpenLogError, PartitionName};
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Partitions whose directories are being opened or deleted.
@@ -27,6 +27,16 @@ pub(super) struct InTransit {
     pub(super) names: BTreeSet<PartitionName>,
     /// Topics with partitions that wait for such a name.
     pub(super) blocked: BTreeSet<TopicId>,
+    /// The last leader epoch of each partition that was closed to be opened again.
+    closed_in: BTreeMap<Key, LeaderEpoch>,
+}
+
+impl InTransit {
+    /// True if the leader of this epoch may know progress that a partition has made with its present files. It could add the replica
+    /// to the ISR for that at any time.
+    pub(super) fn has_served_in(&self, key: Key, open: Option<&Arc<Replica>>, epoch: LeaderEpoch) -> bool {
+        open.map_or_else(|| self.closed_in.get(&key).copied(), |replica| replica.epoch()) >= Some(epoch)
+    }
 }
 
 /// The work that remains after a delta was applied.
@@ -131,6 +141,11 @@ pub(super) fn discard(
     transit: &mut InTransit,
     fx: &mut Effects,
 ) -> Option<Discard> {
+    let key = (replica.topic, replica.index);
+    match replica.epoch().filter(|_| matches!(fate, Fate::Reopen)) {
+        Some(epoch) => transit.closed_in.insert(key, epoch),
+        None => transit.closed_in.remove(&key),
+    };
     fx.with_replica(|fx| replica.close(fx));
     let name = PartitionName::new(&replica.name, replica.index)?;
     transit.names.insert(name.clone());
@@ -188,9 +203,12 @@ impl Target<'_> {
                 continue;
             }
             remaining.touched.push(key);
-            if self.damaged.contains(&key) && replicas.contains_key(&key) && self.is_replaceable(state) {
+            if let Some(replica) = replicas.get(&key).filter(|_| self.damaged.contains(&key))
+                && self.is_replaceable(state, transit.has_served_in(key, Some(replica), state.leader_epoch))
+            {
                 self.note_replaced(topic, index, fx, remaining);
-                close_partition(key, replicas, transit, remaining, fx);
+                remaining.discards.extend(discard(replica, Fate::Replace, transit, fx));
+                replicas.remove_mut(&key);
             }
             if let Some(replica) = replicas.get(&key)
                 && replica.has_to_be_cut(config.cuts.get(index), state.leader_epoch)
@@ -242,7 +260,10 @@ impl Target<'_> {
                 restored_from.is_some() && state.isr.iter().chain(&state.elr).any(|id| *id == own);
             remaining.wanted.push(Wanted {
                 opening,
-                is_replaceable: self.is_replaceable(state),
+                is_replaceable: self.is_replaceable(
+                    state,
+                    transit.has_served_in((topic.id, index), None, state.leader_epoch),
+                ),
                 restored_from,
                 needs_files,
             });
@@ -284,13 +305,13 @@ impl Target<'_> {
         remaining.replaced.push((topic.id, index));
     }
 
-    /// True if other replicas have all committed records and this broker is not counted among them: its replica may
+    /// True if other replicas have all committed records and this broker is not counted among them, nor about to be: its replica may
     /// start again without files.
-    fn is_replaceable(&self, state: &PartitionState) -> bool {
+    fn is_replaceable(&self, state: &PartitionState, has_served_in_its_epoch: bool) -> bool {
         let own = self.node.config.node_id;
         let mut holders = state.isr.iter().chain(&state.elr).peekable();
-        self.has_roles
-            && (planted!(E11) || (holders.peek().is_some() && !holders.any(|holder| *holder == own)))
+        let is_spare = holders.peek().is_some() && !holders.any(|holder| *holder == own);
+        self.has_roles && (planted!(E11) || (is_spare && !has_served_in_its_epoch))
     }
 
     /// Adds a partition that was opened, with its current role and settings.
@@ -339,6 +360,7 @@ impl Target<'_> {
         &self,
         opening: &Opening,
         error: &OpenLogError,
+        transit: &InTransit,
         fx: &mut Effects,
         remaining: &mut Remaining,
     ) {
@@ -362,7 +384,10 @@ impl Target<'_> {
                 if matches!(error, OpenLogError::Damaged(_)) {
                     remaining.damaged.push((topic, index));
                     let state = self.image.topic_by_id(topic).and_then(|topic| topic.partition(index));
-                    if state.is_some_and(|state| self.is_replaceable(state)) {
+                    let has_served = |state: &PartitionState| {
+                        transit.has_served_in((topic, index), None, state.leader_epoch)
+                    };
+                    if state.is_some_and(|state| self.is_replaceable(state, has_served(state))) {
                         // It has become replaceable while it was being opened.
                         remaining.wait(topic, None);
                     }

@@ -5,6 +5,7 @@
 use super::partitions::{Key, Remaining};
 use super::{FULL_RETRY, Storage, partitions};
 use crate::node::effects::{Effects, Level};
+use crate::node::health::shell_word;
 use crate::node::health::{Check, Finding};
 use crate::node::job::Fate;
 use crate::node::mail::MetadataMail;
@@ -127,13 +128,36 @@ impl Storage {
         hit!(damage_reported);
         self.damage.from = now.mono + AGAIN;
         self.damage.reported = self.damage.partitions.iter().copied().collect();
-        let lost = |(topic, index): &Key| Assignment { topic: *topic, index: *index, directory: Uuid::LOST };
+        let lost =
+            |key: &Key| Assignment { topic: key.0, index: key.1, directory: self.directory_to_report(*key) };
         let command = Command::AssignReplicas {
             broker: self.node.config.node_id,
             epoch,
             assignments: self.damage.reported.iter().map(lost).collect(),
         };
         fx.send(MetadataMail::Command { from: Owner::Storage, ticket: 0, command });
+    }
+
+    fn directory_to_report(&self, key: Key) -> Uuid {
+        let state = self.image.topic_by_id(key.0).and_then(|topic| topic.partition(key.1));
+        let needs_new_epoch = state.is_some_and(|state| {
+            self.local.transit.has_served_in(key, self.view.replicas.get(&key), state.leader_epoch)
+        });
+        if needs_new_epoch && !self.shared.directories.is_offline(key) {
+            Assignment::TO_BE_REPLACED
+        } else {
+            Uuid::LOST
+        }
+    }
+
+    /// Removes the former files of replicas that are in sync again, or no longer on this node.
+    pub(super) fn remove_replaced(&mut self, fx: &mut Effects) {
+        let own = self.node.config.node_id;
+        let removals = self.shared.directories.take_replaced(|(topic, index), _| {
+            let state = self.image.topic_by_id(topic).and_then(|topic| topic.partition(index));
+            state.is_none_or(|state| state.isr.contains(&own) || !state.is_on(own))
+        });
+        self.remove_files(removals, fx);
     }
 
     /// The controller has processed the report. Its decisions arrive as metadata.
@@ -190,10 +214,36 @@ impl Storage {
 
     fn remedy(&self, key: Key) -> String {
         let paths: Vec<_> = self.shared.directories.all().iter().map(|directory| &*directory.path).collect();
-        let first = match self.shared.directories.is_lost(key) {
-            true => "Bring its disk back and restart this node, or start any broker that has another replica",
-            false => "Start any broker that has another replica",
+        let elsewhere = "any broker that has another replica";
+        let first = match (
+            self.shared.directories.is_lost(key),
+            self.shared.directories.mount_points().first(),
+        ) {
+            (true, Some(empty)) => format!(
+                "{} was found empty, and takes no new partitions. If its disk is not mounted, stop this node and mount it, or start {elsewhere}",
+                empty.path
+            ),
+            (true, None) => format!("Bring its disk back and restart this node, or start {elsewhere}"),
+            (false, _)
+                if self.image.topic_by_id(key.0).is_some_and(|topic| topic.restored_from.is_some()) =>
+            {
+                format!(
+                    "Start {elsewhere}. If this one never got the files of the deleted topic, the topic has to be deleted"
+                )
+            }
+            (false, _) => format!("Start {elsewhere}"),
         };
-        format!("{first}. Otherwise stop this node, and run `ottla storage repair {}`", paths.join(","))
+        let state = self.image.topic_by_id(key.0).and_then(|topic| topic.partition(key.1));
+        let copy = match state.is_some_and(|state| state.replicas.len() > 1) {
+            true => format!(
+                ", with --from a copy of another broker's directory {}.*-replaced if there is one",
+                self.name_of(key)
+            ),
+            false => String::new(),
+        };
+        format!(
+            "{first}. Otherwise stop this node, and run `ottla storage repair {}`{copy}",
+            shell_word(&paths.join(","))
+        )
     }
 }

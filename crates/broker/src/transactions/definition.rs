@@ -31,7 +31,11 @@ impl Coordinator for TransactionMachine {
         soft.set_config(TransactionConfig {
             timeout_max: config.timeout_max,
             id_expiration: config.id_expiration,
-            producer_id_floor: config.producer_id_floor,
+            producer_id_floor: view.image.with_layers(
+                view.node.config.node_id,
+                &view.node.fixed,
+                TransactionCoordinatorConfig::producer_id_floor,
+            ),
             version: view.transaction_version(),
             record_bytes_max: batch_bytes_max.saturating_sub(BATCH_OVERHEAD) as usize,
         });

@@ -75,10 +75,14 @@ impl Restore {
         }
         self.await_records(&admin, new_name, &plan).await?;
         say(&format!("restored {new_name}; the committed offsets of consumer groups were deleted with it"))?;
-        let hanging = admin.hanging_transactions(Some(new_name)).await?.len();
-        if hanging > 0 {
+        let stable = admin.last_stable_offsets(new_name).await?;
+        let is_open = |(part, stable): &(&admin::undelete::Part, &client::OffsetAt)| {
+            part.source.zip(stable.offset).is_some_and(|((_, end), stable)| stable.0 < end)
+        };
+        let open = plan.parts.iter().zip(&stable).filter(is_open).count();
+        if open > 0 {
             note(&format!(
-                "warning: {hanging} transactions were open at the deletion, and hold back consumers: see `ottla txn abort --help`"
+                "warning: in {open} partitions, transactions that were open at the deletion hold back consumers. Abort those that do not end: see `ottla txn list`"
             ));
         }
         Ok(())
@@ -88,6 +92,16 @@ impl Restore {
         let mut attempts = 1..SURVEYS;
         loop {
             let survey = Survey::take(admin, Some(name)).await?;
+            let target = self.new_name.as_deref().unwrap_or(name);
+            if survey.topics.is_empty()
+                && attempts.is_empty()
+                && admin.describe_topics(&[target]).await.is_ok()
+            {
+                return Err(Failure::not_found(format!(
+                    "{target} exists, and no broker has files of a deleted topic {name}.{} If an earlier run has restored it, nothing is left to do",
+                    unasked(&survey)
+                )));
+            }
             let plan = self.choose(&survey, name).map(|topic| Plan::new(topic, &survey));
             if plan.as_ref().is_ok_and(|plan| plan.incomplete().is_empty()) || attempts.next().is_none() {
                 return plan.and_then(|plan| self.accept(plan, &survey));
@@ -145,7 +159,8 @@ impl Restore {
         };
         tokio::time::timeout(self.connect.patience(), wait).await.map_err(|_| {
             Failure::unhealthy(format!(
-                "{name} exists again, but not all of its records can be read yet: see `ottla doctor`"
+                "{name} exists again, but not all of its records can be read yet: see `ottla doctor`. If too few brokers are left for its min.insync.replicas, \
+                 lower that with `ottla topic alter {name} --config min.insync.replicas=1`"
             ))
         })
     }

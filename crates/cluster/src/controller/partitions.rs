@@ -7,7 +7,7 @@ use crate::partition::{IsrChange, IsrChangeError, PartitionState};
 use crate::record::Record;
 use alloc::format;
 use alloc::vec::Vec;
-use base::{BrokerId, PartitionIndex, TopicId, Uuid, planted};
+use base::{BrokerId, LeaderEpoch, PartitionIndex, TopicId, Uuid, planted};
 use wire::ErrorCode;
 
 /// A leader's request for one partition.
@@ -30,6 +30,12 @@ pub struct Assignment {
     pub index: PartitionIndex,
     /// The directory's id.
     pub directory: Uuid,
+}
+
+impl Assignment {
+    /// The directory of a damaged replica that has fetched in the current leader epoch, and needs a new one before it gives up its
+    /// files. Earlier releases take it for [`Uuid::LOST`].
+    pub const TO_BE_REPLACED: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 99]);
 }
 
 /// Decides each partition separately; a repeated partition is decided after its first change.
@@ -117,7 +123,13 @@ fn assign_one(
         return Err(Refusal::new(ErrorCode::EligibleLeadersNotAvailable, message));
     }
     let is_alive = |id: BrokerId| id != broker && image.serves(id);
-    Ok(state.remove_copy(broker, min_isr_of(image, soft, topic, state), is_alive))
+    let mut next = state.remove_copy(broker, min_isr_of(image, soft, topic, state), is_alive);
+    // The leader has to forget the replica's progress, or it would add the replica to the ISR again at once.
+    if next != *state || assigned.directory == Assignment::TO_BE_REPLACED {
+        next.leader_epoch = LeaderEpoch(state.leader_epoch.0 + 1);
+        next.partition_epoch = state.partition_epoch + 1;
+    }
+    Ok(next)
 }
 
 fn alter_one(image: &Image, soft: &VolatileState, wanted: &PartitionChange) -> Outcome<PartitionState> {

@@ -236,8 +236,19 @@ fn place_manually(image: &Image, topic: &NewTopic) -> Outcome<Vec<Vec<BrokerId>>
     let width = topic.assignments[0].1.len();
     by_index
         .values()
-        .map(|replicas| check_assignment(image, replicas, width).map(|()| (*replicas).clone()))
+        .map(|replicas| check_new_assignment(image, replicas, width).map(|()| (*replicas).clone()))
         .collect()
+}
+
+fn check_new_assignment(image: &Image, replicas: &[BrokerId], width: usize) -> Outcome<()> {
+    check_assignment(image, replicas, width)?;
+    let is_cordoned = |id: &&BrokerId| image.broker(**id).is_some_and(|broker| image.is_cordoned(broker));
+    replicas.iter().find(is_cordoned).map_or(Ok(()), |id| {
+        let message = format!(
+            "The manual partition assignment includes broker {id}, but all its log directories are cordoned."
+        );
+        Err(Refusal::new(ErrorCode::InvalidReplicaAssignment, message))
+    })
 }
 
 pub(super) fn check_assignment(image: &Image, replicas: &[BrokerId], width: usize) -> Outcome<()> {
@@ -300,7 +311,7 @@ impl<'a> Placement<'a> {
             return Err(Refusal::new(
                 ErrorCode::InvalidReplicationFactor,
                 format!(
-                    "Unable to replicate the partition {wanted} time(s): The target replication factor of {wanted} cannot be reached because only {usable} broker(s) are registered."
+                    "Unable to replicate the partition {wanted} time(s): The target replication factor of {wanted} cannot be reached because only {usable} broker(s) are registered, unfenced and not cordoned."
                 ),
             ));
         }
@@ -391,7 +402,7 @@ fn grow_one(image: &Image, placement: &mut Placement<'_>, wanted: &GrowTopic) ->
             ));
         }
         Some(lists) => {
-            lists.iter().try_for_each(|list| check_assignment(image, list, width))?;
+            lists.iter().try_for_each(|list| check_new_assignment(image, list, width))?;
             lists.clone()
         }
     };

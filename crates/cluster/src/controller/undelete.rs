@@ -7,11 +7,12 @@ use super::brokers::check_level;
 use super::topics::{check_assignment, check_new_name};
 use super::{CreatedTopic, Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, VolatileState, configs};
 use crate::config::{EPOCH_MARGIN, MIRROR_CUTS_KEY, STORAGE_LEVEL};
-use crate::image::Image;
+use crate::image::{Image, Topic};
 use crate::partition::PartitionState;
 use crate::record::Record;
 use alloc::format;
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use base::{BrokerId, LeaderEpoch, PartitionIndex, TopicId};
 use wire::ErrorCode;
@@ -56,9 +57,15 @@ pub(super) fn restore(
 ) -> Outcome<CreatedTopic> {
     check_level(image, STORAGE_LEVEL, "Restores of deleted topics")?;
     check_new_name(image, &topic.name)?;
-    if let Some(other) = image.topics().find(|other| other.restored_from == Some(topic.deleted)) {
+    // The files of a partition that an earlier restore has left empty are still free.
+    let has_taken_files = |other: &&Arc<Topic>| {
+        let mut both = other.partitions.iter().zip(&topic.partitions);
+        other.restored_from == Some(topic.deleted)
+            && both.any(|(state, wanted)| state.leader_epoch.0 >= EPOCH_MARGIN && wanted.source.is_some())
+    };
+    if let Some(other) = image.topics().find(has_taken_files) {
         let message = format!("The topic is restored already, as {}.", other.name);
-        return Err(Refusal::new(ErrorCode::TopicAlreadyExists, message));
+        return Err(Refusal::new(ErrorCode::InvalidRequest, message));
     }
     let count = i32::try_from(topic.partitions.len()).ok();
     let Some(partitions) = count.filter(|count| (1..=PARTITIONS_PER_REQUEST_MAX).contains(count)) else {

@@ -14,6 +14,9 @@ const DELETED: &str = "-delete";
 /// The same for the copy of a partition that moves here from another log directory.
 pub(crate) const FUTURE: &str = "-future";
 
+/// The same for a damaged replica that is being copied again.
+const REPLACED: &str = "-replaced";
+
 /// What the name of a directory that was set aside ends with, as Kafka has it.
 const STRAY: &str = "-stray";
 /// Most bytes that a file's name may have.
@@ -48,7 +51,42 @@ impl LogDir {
         name: &PartitionName,
         topic: TopicId,
     ) -> Result<RemoveDirJob, DiskError> {
-        let path = self.rename_free(&name.to_string(), topic, DELETED)?;
+        self.take_away(name, topic, DELETED)
+    }
+
+    /// The same for files that a start must not remove.
+    ///
+    /// # Errors
+    /// As the disk.
+    pub fn replace_partition(
+        self: &Arc<Self>,
+        name: &PartitionName,
+        topic: TopicId,
+    ) -> Result<RemoveDirJob, DiskError> {
+        self.take_away(name, topic, REPLACED)
+    }
+
+    /// The directories that [`LogDir::replace_partition`] has left.
+    ///
+    /// # Errors
+    /// As the disk.
+    pub fn replaced_partitions(self: &Arc<Self>) -> Result<Vec<(PartitionKey, RemoveDirJob)>, DiskError> {
+        let key_of = |path: &str| {
+            let mut parts = path.strip_suffix(REPLACED)?.rsplitn(3, '.').skip(1);
+            let topic = TopicId(base::Uuid(hex::decode(parts.next()?).ok()?.try_into().ok()?));
+            Some(PartitionKey { topic, partition: PartitionName::parse(parts.next()?)?.partition() })
+        };
+        let dirs = self.disk.list("")?.into_iter().filter(|entry| entry.is_dir);
+        Ok(dirs.filter_map(|entry| Some((key_of(&entry.name)?, self.removal(entry.name)))).collect())
+    }
+
+    fn take_away(
+        self: &Arc<Self>,
+        name: &PartitionName,
+        topic: TopicId,
+        ending: &str,
+    ) -> Result<RemoveDirJob, DiskError> {
+        let path = self.rename_free(&name.to_string(), topic, ending)?;
         self.points().forget(PartitionKey { topic, partition: name.partition() });
         Ok(self.removal(path))
     }
@@ -85,7 +123,9 @@ impl LogDir {
         let restore = || {
             self.take_over(PartitionKey { topic, partition: name.partition() }, point)?;
             write_small(&*self.disk, &format!("{path}/{PARTITION_METADATA}"), identity.as_bytes())?;
-            self.disk.rename(path, &name.to_string())?;
+            if path != name.to_string() {
+                self.disk.rename(path, &name.to_string())?;
+            }
             self.disk.sync_dir("")
         };
         self.fence_on_error(restore())

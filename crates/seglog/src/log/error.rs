@@ -159,7 +159,7 @@ impl fmt::Display for LogDamage {
             Self::Beheaded { first, start } => {
                 write!(f, "log begins at offset {first} although it should begin at {start}")
             }
-            Self::Missing => f.write_str("its directory is in none of the log directories"),
+            Self::Missing => f.write_str("its directory is missing, or the log directory that had it"),
             Self::Quarantined { start, end } => write!(f, "offsets {start} to {} are damaged", end - 1),
         }
     }

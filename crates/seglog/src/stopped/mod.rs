@@ -1,5 +1,6 @@
 //! The data directory of a node that does not run: its logs are read without being recovered, and can be repaired.
 
+mod patch;
 mod repair;
 #[cfg(test)]
 mod tests;
@@ -36,6 +37,13 @@ pub enum StoppedError {
     Directory(OpenDirError),
     /// A compaction was interrupted, so the segments do not fit together.
     Compacting,
+}
+
+/// Whether a file is named as a segment of `ottla backup`, such as `00000000000000004200.0.log`. A log would ignore it.
+#[must_use]
+pub fn is_backup_segment(name: &str) -> bool {
+    let numbers = name.strip_suffix(".log").and_then(|stem| stem.split_once('.'));
+    numbers.is_some_and(|(base, copy)| base.parse::<u64>().is_ok() && copy.parse::<u64>().is_ok())
 }
 
 /// A batch with a valid checksum.

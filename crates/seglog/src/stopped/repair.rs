@@ -176,7 +176,7 @@ impl StoppedDir {
     }
 
     /// Copies bytes to a file that is named by their first offset.
-    fn save(
+    pub(super) fn save(
         &self,
         name: &PartitionName,
         offset: i64,

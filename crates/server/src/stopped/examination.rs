@@ -5,11 +5,33 @@ use crate::ServerError;
 use base::{BrokerId, PartitionIndex};
 use broker::{StoppedCatalog, StoppedMetadata};
 use seglog::dir::PartitionKey;
-use seglog::stopped::{Piece, Verified};
+use seglog::stopped::{Piece, Verified, is_backup_segment};
 use std::collections::BTreeSet;
 
-pub(super) const ELSEWHERE: &str =
-    "it is in another log directory: give all of log.dirs, separated by commas";
+const FROM_A_BACKUP: &str = "it has files of `ottla backup`, which a node cannot read: remove them, and use `ottla backup restore --topic`";
+
+/// A replica whose log directory was not given.
+#[derive(Debug)]
+pub(super) struct Elsewhere {
+    pub(super) name: String,
+    pub(super) key: PartitionKey,
+    /// Where the given directories have a copy of it, and with which offsets.
+    pub(super) copy: Option<String>,
+}
+
+impl Elsewhere {
+    pub(super) fn remedy(&self) -> String {
+        let name = &self.name;
+        match &self.copy {
+            Some(copy) => format!(
+                "its log directory is gone, but there is a copy in {copy}. If that is the latest one, repair with --last-replica {name}"
+            ),
+            None => format!(
+                "it is in another log directory: give all of log.dirs, separated by commas. If that disk and all other replicas are lost for good, repair with --last-replica {name}"
+            ),
+        }
+    }
+}
 
 /// What the log directories have.
 #[derive(Debug)]
@@ -21,7 +43,7 @@ pub struct Examination {
     /// The number of the log directory of each.
     pub(super) places: Vec<usize>,
     /// The replicas in log directories that were not given.
-    pub(super) elsewhere: Vec<(String, PartitionKey)>,
+    pub(super) elsewhere: Vec<Elsewhere>,
     /// Partitions that cannot be examined, with the cause and the remedy.
     pub(super) unusable: Vec<(String, String)>,
 }
@@ -59,7 +81,16 @@ impl StoppedNode {
                 Piece::Batch(batch) => progress(Progress::Read(batch.header.total_bytes())),
                 Piece::Loss(_) => {}
             };
-            match self.nth(*at).1.verify(name, count) {
+            let (_, dir) = self.nth(*at);
+            if dir
+                .disk()
+                .list(&name.to_string())
+                .is_ok_and(|files| files.iter().any(|file| is_backup_segment(&file.name)))
+            {
+                found.unusable.push((name.to_string(), FROM_A_BACKUP.to_owned()));
+                continue;
+            }
+            match dir.verify(name, count) {
                 Ok(log) => {
                     found.logs.push(log);
                     found.places.push(*at);
@@ -98,7 +129,14 @@ impl Examination {
                 let Some((_, dir)) =
                     node.dirs().find(|(_, dir)| home.is_none_or(|id| id == dir.identity().directory_id))
                 else {
-                    self.elsewhere.push((name, key));
+                    let mut logs = self.logs.iter().zip(&self.places);
+                    let copy = logs.find(|(log, _)| {
+                        log.topic == Some(topic.id) && log.name.partition() == key.partition
+                    });
+                    let copy = copy.map(|(log, at)| {
+                        format!("{}, with the log end offset {}", node.nth(*at).0.display(), log.offsets.end)
+                    });
+                    self.elsewhere.push(Elsewhere { name, key, copy });
                     continue;
                 };
                 let durable = dir.durable(key);
@@ -142,19 +180,34 @@ impl Examination {
         let losses = self.metadata.iter().flat_map(|metadata| losses(&metadata.log));
         let files = self.metadata.iter().flat_map(|metadata| &metadata.damaged_files);
         let files = files.map(|file| ((*file).to_owned(), "it is damaged or missing".to_owned()));
-        unreadable.into_iter().chain(files).chain(losses).chain(self.damaged_partitions()).collect()
+        let elsewhere = self.elsewhere.iter().map(|replica| (replica.name.clone(), replica.remedy()));
+        unreadable
+            .into_iter()
+            .chain(files)
+            .chain(losses)
+            .chain(self.damaged_partitions())
+            .chain(elsewhere)
+            .collect()
+    }
+
+    /// How many partitions are only in directories that were not given.
+    #[must_use]
+    pub fn partitions_elsewhere(&self) -> usize {
+        self.elsewhere.iter().filter(|replica| replica.copy.is_none()).count()
     }
 
     pub(super) fn damaged_partitions(&self) -> Vec<(String, String)> {
-        let elsewhere = self.elsewhere.iter().map(|(name, _)| (name.clone(), ELSEWHERE.to_owned()));
-        self.logs.iter().flat_map(losses).chain(self.unusable.iter().cloned()).chain(elsewhere).collect()
+        self.logs.iter().flat_map(losses).chain(self.unusable.iter().cloned()).collect()
     }
 
     /// Whether the node has a replica of this name, with or without a directory.
     #[must_use]
     pub fn has(&self, partition: &str) -> bool {
-        let others =
-            self.unusable.iter().map(|(name, _)| name).chain(self.elsewhere.iter().map(|(name, _)| name));
+        let others = self
+            .unusable
+            .iter()
+            .map(|(name, _)| name)
+            .chain(self.elsewhere.iter().map(|replica| &replica.name));
         self.all_logs().map(|log| log.name.to_string()).chain(others.cloned()).any(|name| name == partition)
     }
 }

@@ -2,9 +2,11 @@
 
 mod dump;
 mod examination;
+mod patch;
 mod recover;
 mod repair;
 
+pub use broker::health::shell_word;
 pub use examination::{Examination, Progress};
 pub use recover::{PlannedChange, Recover};
 pub use repair::{Repair, Step};

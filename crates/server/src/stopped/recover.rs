@@ -51,12 +51,24 @@ impl StoppedNode {
     /// # Errors
     /// If the metadata are not fit for that. The message says what to do instead.
     pub fn plan_recovery(&self, found: Examination, how: Recover<'_>) -> Result<PlannedChange, ServerError> {
-        let damage = found.damaged_partitions();
+        let damage = found.damaged_partitions().into_iter();
+        let mut damage: Vec<_> = damage
+            .map(|(name, what)| format!("{name} is damaged, and needs `ottla storage repair`: {what}"))
+            .collect();
+        damage.extend((!found.elsewhere.is_empty()).then(|| {
+            format!(
+                "{} partitions are in log directories that were not given, and are not checked",
+                found.elsewhere.len()
+            )
+        }));
         let Examination { node, metadata, logs, .. } = found;
         let metadata =
             metadata.map_err(|cause| self.failure(format!("the metadata cannot be read: {cause}")))?;
         let (current, has_lost) =
             (metadata.image.cluster_id, how.source.is_none() && metadata.has_lost_entries);
+        if has_lost {
+            self.require_all_directories()?;
+        }
         let losses = if how.source.is_none() { self.metadata_losses(&metadata) } else { Vec::new() };
         let lost: Option<Vec<_>> = how.lost.map(|ids| ids.iter().copied().map(BrokerId).collect());
         let source = how.source.map(|source| self.metadata_of(source)).transpose()?;
@@ -72,11 +84,7 @@ impl StoppedNode {
         let mut effects = [overview(node, &plan), losses, partitions(node, &plan, &logs)].concat();
         effects.extend(adoptions(&plan.metadata));
         effects.extend(has_lost.then(|| LOST_CHANGES.to_owned()));
-        effects.extend(
-            damage
-                .iter()
-                .map(|(name, what)| format!("{name} is damaged, and needs `ottla storage repair`: {what}")),
-        );
+        effects.extend(damage);
         let next_steps = next_steps(node, &plan);
         Ok(PlannedChange { effects, next_steps, change: Some(Change::Recover(Box::new(plan.metadata))) })
     }

@@ -1,13 +1,13 @@
 //! Decides which damage can be repaired on this node, and repairs it.
 
-use super::examination::ELSEWHERE;
-use super::{Examination, StoppedNode};
+use super::examination::Elsewhere;
+use super::{Examination, StoppedNode, shell_word};
 use crate::ServerError;
 use base::BrokerId;
 use broker::{MetadataRepair, StoppedCatalog, StoppedMetadata};
 use cluster::config::PRODUCER_ID_FLOOR_KEY;
-use seglog::dir::PartitionKey;
 use seglog::stopped::{StoppedDir, Verified};
+use std::path::PathBuf;
 
 const REJOIN: &str = "Move the data directory away, and start the node with an empty one: it copies the metadata and its replicas from the \
     other nodes. First check that those have another replica of each partition";
@@ -21,6 +21,8 @@ pub struct Repair<'a> {
     pub is_dry_run: bool,
     /// The partitions whose other replicas are lost for good.
     pub last_replicas: &'a [String],
+    /// Other copies of the directories of damaged partitions.
+    pub copies: &'a [PathBuf],
 }
 
 /// What a repair tells the operator, before it does so.
@@ -41,10 +43,11 @@ impl StoppedNode {
     /// If the metadata is damaged and cannot be repaired, or as the disk.
     pub fn repair(
         &mut self,
-        found: Examination,
+        mut found: Examination,
         how: Repair<'_>,
         mut tell: impl FnMut(Step),
     ) -> Result<(), ServerError> {
+        how.copies.iter().try_for_each(|copy| self.patch(&mut found, copy, how, &mut tell))?;
         let Examination { node, metadata, logs, places, elsewhere, unusable } = found;
         self.dirs().try_for_each(|(path, dir)| {
             dir.require_writable().map_err(|error| ServerError(format!("{}: {error}", path.display())))
@@ -55,6 +58,9 @@ impl StoppedNode {
         let is_damaged = metadata.is_damaged();
         if is_damaged && !metadata.is_alone() {
             return Err(self.failure(self.way_out(&metadata)));
+        }
+        if is_damaged {
+            self.require_all_directories()?;
         }
         unusable.iter().for_each(|(name, why)| tell(Step::Leaves(format!("{name} is not repaired: {why}"))));
         self.give_up(&elsewhere, how, &mut tell)?;
@@ -90,24 +96,38 @@ impl StoppedNode {
         if how.is_dry_run { Ok(()) } else { plan.apply(&mut self.dir).map_err(|error| self.failure(error)) }
     }
 
+    /// Lost metadata are derived from the directories of partitions, so a topic would lose those on a disk that is not given.
+    pub(super) fn require_all_directories(&self) -> Result<(), ServerError> {
+        let catalog = StoppedCatalog::read(self.dir.disk()).map_err(|error| self.failure(error))?;
+        let given: Vec<_> = self.dirs().map(|(_, dir)| dir.identity().directory_id).collect();
+        if !catalog.has_others_than(&given) {
+            return Ok(());
+        }
+        Err(self.failure(
+            "the metadata are damaged, and the node has partitions in other directories: give all of log.dirs, separated by commas. \
+             If a disk is lost for good, delete the file replica-dirs, and check the number of partitions of each topic afterwards",
+        ))
+    }
+
     /// Lets the replicas on a lost disk begin again, if the operator has named them.
     fn give_up(
         &self,
-        elsewhere: &[(String, PartitionKey)],
+        elsewhere: &[Elsewhere],
         how: Repair<'_>,
         mut tell: impl FnMut(Step),
     ) -> Result<(), ServerError> {
         let catalog = StoppedCatalog::read(self.dir.disk()).map_err(|error| self.failure(error))?;
-        for (name, key) in elsewhere {
+        for replica @ Elsewhere { name, key, copy } in elsewhere {
             if !how.last_replicas.contains(name) {
-                tell(Step::Leaves(format!(
-                    "{name} is not repaired: {ELSEWHERE}. If that disk and all other replicas are lost for good, add --last-replica {name}"
-                )));
+                tell(Step::Leaves(format!("{name} is not repaired: {}", replica.remedy())));
                 continue;
             }
-            tell(Step::Repairs(format!(
-                "{name} loses all records on the missing disk. Unless a copy of its directory is in one of the others, it begins again at offset 0: reset its consumer groups"
-            )));
+            tell(Step::Repairs(match copy {
+                Some(copy) => format!("{name} continues with the copy in {copy}; any later records are lost"),
+                None => format!(
+                    "{name} loses all records, and begins again at offset 0: reset its consumer groups"
+                ),
+            }));
             if !how.is_dry_run {
                 catalog
                     .give_up((key.topic, key.partition), self.dir.disk())
@@ -121,7 +141,7 @@ impl StoppedNode {
     fn way_out(&self, metadata: &StoppedMetadata) -> String {
         let recover = format!(
             "stop all nodes, copy the metadata of another node here, and run `ottla cluster recover {} --metadata-from COPY --dry-run`",
-            self.path.display()
+            shell_word(&self.path.to_string_lossy())
         );
         if metadata.is_only_voter() {
             format!(

@@ -39,6 +39,12 @@ impl StoppedCatalog {
         self.0.lock().homes.get(&key).copied()
     }
 
+    /// Whether any replica is in a directory besides these.
+    #[must_use]
+    pub fn has_others_than(&self, directories: &[Uuid]) -> bool {
+        self.0.lock().homes.values().any(|home| !directories.contains(home))
+    }
+
     /// Lets a replica begin with whatever files the node has of it, or with none. Waits for the device.
     ///
     /// # Errors

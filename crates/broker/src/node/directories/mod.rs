@@ -3,6 +3,7 @@
 mod catalog;
 mod opening;
 mod placing;
+mod replaced;
 mod saved;
 mod trash;
 
@@ -16,7 +17,7 @@ use base::{EndOffset, Uuid};
 use catalog::Catalog;
 use cluster::load::Room;
 use saved::Saved;
-use seglog::dir::LogDir;
+use seglog::dir::{LogDir, RemoveDirJob};
 use seglog::disk::DiskError;
 use std::sync::{Arc, Mutex, PoisonError};
 use trash::Trash;
@@ -28,6 +29,8 @@ pub struct Directory {
     pub path: String,
     /// Its id and its files, or why it could not be opened.
     opened: Result<(Uuid, Arc<LogDir>), String>,
+    /// It was empty while replicas were on a missing disk, so it may be the mount point of that disk.
+    may_be_unmounted: bool,
 }
 
 /// All of them, in the order of the setting.
@@ -36,6 +39,7 @@ pub struct Directories {
     all: Vec<Directory>,
     catalog: Saved<Catalog>,
     trash: Saved<Trash>,
+    replaced: Mutex<Vec<(Key, RemoveDirJob)>>,
     /// The replica that is being copied, the bytes of its copy, and the offset that this has reached.
     copying: Mutex<Option<(Key, u64, EndOffset)>>,
 }
@@ -121,6 +125,24 @@ impl Directories {
     pub(crate) fn is_lost(&self, key: Key) -> bool {
         let home = self.catalog.lock().homes.get(&key).copied();
         home.is_some_and(|id| self.by_id(id).is_none())
+    }
+
+    /// The directories that may be the mount points of missing disks. Files in them would be hidden once those are mounted.
+    pub(crate) fn mount_points(&self) -> Vec<&Directory> {
+        let mut suspects: Vec<_> = self.all.iter().filter(|directory| directory.may_be_unmounted).collect();
+        if !suspects.is_empty() && !self.misses_a_disk() {
+            suspects.clear();
+        }
+        suspects
+    }
+
+    pub(crate) fn is_mount_point(&self, id: Uuid) -> bool {
+        self.mount_points().iter().any(|directory| directory.opened().is_some_and(|(own, _)| own == id))
+    }
+
+    fn misses_a_disk(&self) -> bool {
+        let present: Vec<_> = self.all.iter().filter_map(|directory| Some(directory.opened()?.0)).collect();
+        self.catalog.lock().homes.values().any(|home| !present.contains(home))
     }
 
     /// The broker epoch in which all directories were closed, if they were.

@@ -2,6 +2,7 @@
 
 use super::saved::Saved;
 use super::{Directories, Directory};
+use crate::node::health::shell_word;
 use base::{Rng, Uuid};
 use seglog::dir::{LogDir, OpenDirError};
 use seglog::disk::{Disk, DiskError};
@@ -12,6 +13,8 @@ use std::sync::{Arc, Mutex};
 
 /// An empty file in the directories that have only partitions.
 const MARK: &str = "ottla-partitions-only";
+/// An empty file in a directory that was new while a disk was missing, until a start finds none missing.
+const REPLACEMENT_MARK: &str = "ottla-replacement";
 
 /// A log directory after the first.
 #[derive(Clone, Debug)]
@@ -55,8 +58,9 @@ impl DiskToOpen {
     pub(crate) fn check_unused(first: &str, more: &[Self]) -> Result<(), DirectoryError> {
         let Some(used) = more.iter().find(|other| other.identity().is_some()) else { return Ok(()) };
         Err(DirectoryError(format!(
-            "{first} is empty, but {0} has partitions of an existing cluster. If the disk of {first} is not mounted, mount it. If it is lost, start the node with empty directories, and run `ottla storage import {0}`",
-            used.path
+            "{first} is empty, but {0} has partitions of an existing cluster. If the disk of {first} is not mounted, mount it. If it is lost, start the node with empty directories, and run `ottla storage import {1}`",
+            used.path,
+            shell_word(&used.path)
         )))
     }
 
@@ -90,7 +94,23 @@ impl DiskToOpen {
             }
             opened => opened.map_err(|error| error.to_string()),
         };
-        Ok(Directory { path: self.path.clone(), opened })
+        Ok(Directory { path: self.path.clone(), opened, may_be_unmounted: false })
+    }
+}
+
+impl Directory {
+    /// Sets or removes [`REPLACEMENT_MARK`].
+    fn mark_replacement(&mut self, misses_a_disk: bool) {
+        let Some((_, dir)) = self.online() else { return };
+        let disk = &**dir.disk();
+        // A directory that this start has initialized was opened without an identity.
+        let (is_new, is_marked) = (dir.identity().is_none(), disk.length(REPLACEMENT_MARK).is_ok());
+        let _fenced = dir.fence_on_error(match (misses_a_disk, is_marked) {
+            (true, false) if is_new => write_small(disk, REPLACEMENT_MARK, &[]),
+            (false, true) => disk.remove(REPLACEMENT_MARK),
+            _ => Ok(()),
+        });
+        self.may_be_unmounted = misses_a_disk && (is_new || is_marked);
     }
 }
 
@@ -126,11 +146,17 @@ impl Directories {
             Saved::load(&**first.disk()).map_err(unreadable)?,
             Saved::load(&**first.disk()).map_err(unreadable)?,
         );
-        let mut all = vec![Directory { path, opened: Ok((own.directory_id, first)) }];
+        let mut all =
+            vec![Directory { path, opened: Ok((own.directory_id, first)), may_be_unmounted: false }];
         for disk in more {
             all.push(disk.open(boot, &DirIdentity { directory_id: rng.uuid(), ..own.clone() }, &all)?);
         }
-        Ok(Self { all, catalog, trash, copying: Mutex::default() })
+        let mut directories =
+            Self { all, catalog, trash, replaced: Mutex::default(), copying: Mutex::default() };
+        let misses_a_disk = directories.misses_a_disk();
+        directories.all[1..].iter_mut().for_each(|directory| directory.mark_replacement(misses_a_disk));
+        directories.find_replaced();
+        Ok(directories)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Finds the log directory of a replica, and chooses one for a new replica.
 
 use super::{Directories, Key};
-use base::Uuid;
+use base::{TopicId, Uuid};
 use seglog::dir::{LogDir, PartitionKey};
 use seglog::{Log, OpenLogError, PartitionName};
 use std::sync::Arc;
@@ -25,6 +25,8 @@ pub(crate) struct Placer<'a> {
     directories: &'a Directories,
     /// The directories that take new replicas, with their free bytes and their replicas.
     candidates: Vec<(Uuid, u64, u64)>,
+    /// Those that take only replicas which are copied again after the loss of their disk.
+    mount_points: Vec<Uuid>,
 }
 
 impl Directories {
@@ -62,6 +64,20 @@ impl Directories {
         Ok(Found::In(dir))
     }
 
+    /// Gives a restored topic the directory of the deleted one, on a node that has missed the deletion. Waits for the devices.
+    pub(crate) fn restore_in_place(
+        &self,
+        deleted: TopicId,
+        (name, topic): (&PartitionName, TopicId),
+    ) -> Result<Found<'_>, OpenLogError> {
+        let (Found::In(dir) | Found::Lost(Some(dir))) = self.find((deleted, name.partition()), name)? else {
+            return Ok(Found::New);
+        };
+        let point = dir.flush_point(PartitionKey { topic: deleted, partition: name.partition() }, name);
+        dir.restore_partition(&name.to_string(), (name, topic), point)?;
+        Ok(Found::In(dir))
+    }
+
     /// Notes where a replica is. [`Directories::save_catalog`] has to follow before it is opened.
     pub(crate) fn assign(&self, key: Key, dir: &Arc<LogDir>) {
         let id = self.describe(dir).0;
@@ -77,7 +93,8 @@ impl Directories {
             Some((*id, free, self.catalog.lock().homes.values().filter(|home| *home == id).count() as u64))
         };
         let candidates = allowed.iter().filter(|_| self.are_several()).filter_map(candidate).collect();
-        Placer { directories: self, candidates }
+        let mount_points = allowed.iter().copied().filter(|id| self.is_mount_point(*id)).collect();
+        Placer { directories: self, candidates, mount_points }
     }
 }
 
@@ -89,7 +106,9 @@ impl<'a> Placer<'a> {
         let rank = |(id, free, replicas): &&mut (Uuid, u64, u64)| {
             (Some(*id) != requested, u64::MAX - free / (replicas + 1))
         };
-        let Some((id, _, replicas)) = self.candidates.iter_mut().min_by_key(rank) else {
+        let is_lost = directories.is_lost(key);
+        let takes = |(id, ..): &&mut (Uuid, u64, u64)| is_lost || !self.mount_points.contains(id);
+        let Some((id, _, replicas)) = self.candidates.iter_mut().filter(takes).min_by_key(rank) else {
             return directories.first();
         };
         *replicas += 1;

@@ -149,7 +149,9 @@ impl Directories {
 
     /// True while there are deleted topics or segments whose files have to be removed at some time.
     pub(crate) fn has_deleted_files(&self) -> bool {
-        !self.trash.lock().topics.is_empty() || self.online().any(|dir| dir.has_retired_segments())
+        !self.trash.lock().topics.is_empty()
+            || self.has_replaced()
+            || self.online().any(|dir| dir.has_retired_segments())
     }
 
     /// Remembers that the node has no directory of these topics under the name of a partition any more.

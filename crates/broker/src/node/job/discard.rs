@@ -35,6 +35,8 @@ pub(crate) enum Fate {
     Remove,
     /// They stay until `file.delete.delay.ms` is over.
     Trash(Arc<Deletion>),
+    /// They are damaged, and stay until the new copy is in sync.
+    Replace,
     /// They are renamed for the operator.
     SetAside,
 }
@@ -62,6 +64,7 @@ impl Discard {
             Fate::Reopen => Ok(None),
             Fate::Remove => directories.take_away(place, None, end),
             Fate::Trash(deletion) => directories.take_away(place, Some(deletion), end),
+            Fate::Replace => directories.replace(place),
             Fate::SetAside => dir.set_aside(&self.name.to_string(), self.topic).map(|()| None),
         };
         let outcome = outcome.or_else(|error| {

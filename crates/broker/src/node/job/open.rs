@@ -107,7 +107,11 @@ impl<'a> Opener<'a> {
         } else if !directories.has_catalog() {
             return Ok(directories.first());
         }
-        let dir = match directories.find(key, name)? {
+        let found = match (directories.find(key, name)?, wanted.restored_from) {
+            (Found::New, Some(deleted)) => directories.restore_in_place(deleted, (name, key.0))?,
+            (found, _) => found,
+        };
+        let dir = match found {
             Found::In(dir) => dir,
             Found::Expected(_) | Found::New if wanted.needs_files => {
                 return Err(OpenLogError::Damaged(LogDamage::Missing));
@@ -182,7 +186,8 @@ impl<'a> Opener<'a> {
                 );
                 self.opened.lines.push(LogLine { level: Level::Warn, text });
                 self.opened.replaced.push((opening.topic, opening.index));
-                self.discard((&opening.dir, name, opening.topic), None)
+                let replaced = self.directories.replace((&opening.dir, name, opening.topic));
+                replaced.map(|removal| self.opened.removals.extend(removal)).is_ok()
             }
             Ok(_) | Err(_) => false,
         };

@@ -13,6 +13,11 @@ pub(super) fn run(directories: &Directories, now: Now) -> Vec<LogLine> {
         text: format!("Deleted files are left for the next start: {error}"),
     };
     lines.extend(directories.online().filter_map(|dir| dir.purge_segments(now.mono).err()).map(left));
+    for removal in directories.take_replaced(|_, dir| dir.is_short_of_space()) {
+        let text = format!("{} is removed early, because the disk is short of space", removal.path());
+        lines.push(LogLine { level: Level::Warn, text });
+        lines.extend(removal.run().err().map(left));
+    }
     while let Some((topic, removals)) = directories.expire_one(now.wall) {
         if topic.expires_at_ms > now.wall.0 && !removals.is_empty() {
             let text = format!(

@@ -40,6 +40,9 @@ fn a_damaged_backup_is_refused_before_anything_is_written() {
     old.says("backup create copy-0", 0, "files of the backup are missing or truncated");
     old.ok("backup create copy-1 --full --keep 1");
     site.says("backup verify copy-1", 0, "damage: 0");
+    old.ok("backup create copy-1 --topic a --keep 1");
+    new.says("backup restore copy-1", 1, "--generation 2 for the whole cluster");
+    std::fs::remove_file(site.path("copy-0/ottla-backup")).unwrap();
     new.ok("backup restore copy-0");
     new.continues("b", &old.records("b"));
 }

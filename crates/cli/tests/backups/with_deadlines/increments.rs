@@ -46,6 +46,8 @@ fn a_run_copies_only_new_records_and_follows_deletions() {
         node.ok(line);
     }
     node.write("t", 0..300, "again");
+    let said = node.ok("backup create backup --skip acls --keep 1 --dry-run");
+    assert!(!said.contains("removes the generations"), "{said}");
     node.says("backup create backup --keep 1", 0, "removes the generations 1, 2, 3, 4, 5");
     restores_the_same(&node, "t", "recreated");
     assert_eq!(site.files("backup").len(), 4, "the index, the lock, a manifest and a segment");

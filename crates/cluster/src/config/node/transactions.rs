@@ -1,8 +1,8 @@
 //! The transaction coordinator: transactional producers and how their transactions end.
 
-use crate::config::PRODUCER_ID_FLOOR_KEY;
 use crate::config::getter::Getter;
 use crate::config::key::{ConfigError, ConfigKey, Effect, Kind, Update, Valid, row};
+use crate::config::{Layers, PRODUCER_ID_FLOOR_KEY};
 use base::{ProducerId, Span};
 
 /// The settings of the transaction coordinator.
@@ -14,8 +14,6 @@ pub struct TransactionCoordinatorConfig {
     pub id_expiration: Span,
     /// How often expired transactional ids are removed.
     pub id_expiration_check_interval: Span,
-    /// A transactional id with a lower producer id gets a new one.
-    pub producer_id_floor: ProducerId,
     /// For how long a write waits for the end of the producer's last transaction.
     pub retry_max: Span,
     /// The pause between two tries.
@@ -31,13 +29,18 @@ pub struct TransactionCoordinatorConfig {
 }
 
 impl TransactionCoordinatorConfig {
+    /// A transactional id with a lower producer id gets a new one.
+    #[must_use]
+    pub fn producer_id_floor(layers: &Layers<'_>) -> ProducerId {
+        ProducerId(Getter { layers }.checked_count(PRODUCER_ID_FLOOR_KEY).cast_signed())
+    }
+
     pub(super) fn resolve(get: &Getter<'_>) -> Result<Self, ConfigError> {
         Ok(Self {
             timeout_max: get.span("transaction.max.timeout.ms")?,
             id_expiration: get.span("transactional.id.expiration.ms")?,
             id_expiration_check_interval: get
                 .span("transaction.remove.expired.transaction.cleanup.interval.ms")?,
-            producer_id_floor: ProducerId(get.int(PRODUCER_ID_FLOOR_KEY)?),
             retry_max: get.span("add.partitions.to.txn.retry.backoff.max.ms")?,
             retry_pause: get.span("add.partitions.to.txn.retry.backoff.ms")?,
             topic_partitions: get.int("transaction.state.log.num.partitions")?,

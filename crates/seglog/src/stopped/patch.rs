@@ -1,0 +1,99 @@
+//! Replaces damaged batches by those of another copy of the partition.
+
+use super::{Loss, StoppedDir, StoppedError, Verified};
+use crate::disk::{Disk, DiskError, OpenMode};
+use crate::durable::read_small;
+use crate::names::{FileKind, PARTITION_METADATA, Stage, parse_segment_file};
+use crate::segment::path;
+use crate::text::decode_partition_metadata;
+use std::io::IoSlice;
+use wire::record::{BatchHeader, HEADER_BYTES, parse_batches};
+
+/// The most bytes of one loss that are replaced.
+const PATCH_BYTES_MAX: usize = 1 << 30;
+
+impl StoppedDir {
+    /// The batches of a loss in `copy`, the directory of a partition. They must have the same topic id, offsets and size, and
+    /// valid checksums.
+    ///
+    /// # Errors
+    /// As the disk of the copy.
+    pub fn find_in_copy(
+        log: &Verified,
+        loss: &Loss,
+        copy: &dyn Disk,
+    ) -> Result<Option<Vec<u8>>, StoppedError> {
+        let topic = read_small(copy, PARTITION_METADATA)?.and_then(|text| decode_partition_metadata(&text));
+        let size = loss
+            .damage
+            .as_ref()
+            .and_then(|damage| usize::try_from(damage.bytes.end - damage.bytes.start).ok());
+        let Some(size) =
+            size.filter(|size| *size <= PATCH_BYTES_MAX && topic.is_some() && topic == log.topic)
+        else {
+            return Ok(None);
+        };
+        let bytes = read_batches(copy, loss, size)?;
+        let (mut next, mut epoch, mut checked) = (loss.offsets.start, loss.epoch, 0);
+        for batch in parse_batches(&bytes).map_while(Result::ok) {
+            let header = batch.header();
+            if batch.check_crc().is_err()
+                || header.base_offset < next
+                || header.partition_leader_epoch < epoch
+            {
+                return Ok(None);
+            }
+            (next, epoch) = (header.end_offset().0, header.partition_leader_epoch);
+            checked += batch.bytes().len();
+        }
+        Ok((checked == size && next <= loss.offsets.end).then_some(bytes))
+    }
+
+    /// Overwrites the damaged bytes of a loss with what [`StoppedDir::find_in_copy`] has found. Waits for the device.
+    ///
+    /// # Errors
+    /// [`StoppedError::Directory`].
+    pub fn patch(&self, log: &Verified, loss: &Loss, batches: &[u8]) -> Result<(), StoppedError> {
+        self.require_writable()?;
+        let Some(damage) = &loss.damage else { return Ok(()) };
+        let segment = path(&log.name.to_string(), damage.segment, FileKind::Log, Stage::Live);
+        let file = self.disk.open(&segment, OpenMode::Write)?;
+        let modified = file.modified()?;
+        self.save(&log.name, loss.offsets.start, &*file, damage.bytes.clone())?;
+        file.write_at(&mut [IoSlice::new(batches)], damage.bytes.start)?;
+        file.set_modified(modified)?;
+        Ok(file.sync_data()?)
+    }
+}
+
+/// The batches that begin within the offsets of a loss, until they have `size` bytes. A damaged header ends its segment.
+fn read_batches(copy: &dyn Disk, loss: &Loss, size: usize) -> Result<Vec<u8>, DiskError> {
+    let mut segments = Vec::new();
+    for entry in copy.list("")? {
+        if let Some((base, FileKind::Log, Stage::Live)) = parse_segment_file(&entry.name) {
+            segments.push((base, entry.name));
+        }
+    }
+    segments.sort();
+    let first = segments.partition_point(|(base, _)| *base <= loss.offsets.start).saturating_sub(1);
+    let mut found = Vec::new();
+    for (_, name) in segments[first..].iter().take_while(|(base, _)| *base < loss.offsets.end) {
+        let (file, mut position, mut head) = (copy.open(name, OpenMode::Read)?, 0, [0; HEADER_BYTES]);
+        while file.read_at(&mut head, position)? == HEADER_BYTES {
+            let Some(header) = BatchHeader::decode(&head).ok().filter(|header| header.check().is_ok()) else {
+                break;
+            };
+            let (at, end) =
+                (found.len(), found.len() + usize::try_from(header.total_bytes()).unwrap_or(size));
+            if loss.offsets.contains(&header.base_offset) {
+                if end > size {
+                    return Ok(found);
+                }
+                found.resize(end, 0);
+                file.read_at(&mut found[at..], position)?;
+            }
+            position += header.total_bytes();
+        }
+    }
+    Ok(found)
+}

@@ -1,0 +1,53 @@
+//! Takes the damaged batches of partitions from other copies of their directories.
+
+use super::{Examination, Repair, Step, StoppedNode};
+use crate::ServerError;
+use seglog::PartitionName;
+use seglog::disk::RealDisk;
+use seglog::stopped::StoppedDir;
+use std::path::Path;
+
+impl StoppedNode {
+    /// Patches what `copy` has of the losses of its partition, and removes those from `found`.
+    pub(super) fn patch(
+        &self,
+        found: &mut Examination,
+        copy: &Path,
+        how: Repair<'_>,
+        mut tell: impl FnMut(Step),
+    ) -> Result<(), ServerError> {
+        let failure = |error: &dyn std::fmt::Display| ServerError(format!("{}: {error}", copy.display()));
+        let disk = RealDisk::open_root(copy).map_err(|error| ServerError(error.to_string()))?;
+        let name = partition_of(copy)
+            .ok_or_else(|| failure(&"it is not named as a partition: rename it to TOPIC-N"))?;
+        let Some((log, at)) = found.logs.iter_mut().zip(&found.places).find(|(log, _)| log.name == name)
+        else {
+            return Err(failure(&format!("the node has no partition {name}")));
+        };
+        for loss in std::mem::take(&mut log.losses) {
+            let Some(batches) =
+                StoppedDir::find_in_copy(log, &loss, &disk).map_err(|error| failure(&error))?
+            else {
+                log.losses.push(loss);
+                continue;
+            };
+            let (first, last) = (loss.offsets.start, loss.offsets.end - 1);
+            tell(Step::Repairs(format!("{name} gets the offsets {first} to {last} from {}", copy.display())));
+            if !how.is_dry_run {
+                self.nth(*at).1.patch(log, &loss, &batches).map_err(|error| self.failure(error))?;
+            }
+        }
+        if log.losses.is_empty() {
+            return Ok(());
+        }
+        Err(failure(&format!(
+            "it does not have all that {name} has lost. Try another copy, or leave out --from to give up the rest"
+        )))
+    }
+}
+
+/// Also for a directory that its node has renamed, as to `orders-0.ID.0-replaced`.
+fn partition_of(directory: &Path) -> Option<PartitionName> {
+    let name = directory.file_name()?.to_str()?;
+    PartitionName::parse(name).or_else(|| PartitionName::parse(name.rsplitn(3, '.').nth(2)?))
+}
