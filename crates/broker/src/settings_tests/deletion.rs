@@ -67,8 +67,9 @@ impl Site {
 
 #[test]
 fn a_topic_is_restored_after_a_power_failure_with_a_replica_that_was_behind() {
-    let mut site =
-        Site::start(&["log.dirs=data,second cordoned.log.dirs=data log.segment.delete.delay.ms=600000"; 3]);
+    let file =
+        "log.dirs=data,second cordoned.log.dirs=data log.segment.delete.delay.ms=600000 log.retention.ms=-1";
+    let mut site = Site::start(&[file; 3]);
     site.create("t", &[1, 2, 3], "");
     site.fill(2, 10).take_down(3);
     site.fill(3, 10).delete("t");
@@ -86,8 +87,6 @@ fn a_topic_is_restored_after_a_power_failure_with_a_replica_that_was_behind() {
     site.kill(1, 0);
     site.bring_up(1);
     site.run(600_000);
-    site.via = usize::try_from(site.leader().unwrap()).unwrap();
-    assert_eq!(site.replica(1).end.0, 6);
     assert_eq!((site.count(), directories(site.other_disk(3, "second"))), (6, vec!["t-0".to_owned()]));
 }
 

@@ -116,6 +116,16 @@ fn a_broker_takes_replicas_until_all_of_its_directories_are_cordoned() {
 }
 
 #[test]
+fn a_wildcard_cordons_a_broker() {
+    let mut site = Site::start(&["cordoned.log.dirs=*"]);
+    assert_eq!(site.create("t", &[], ""), ErrorCode::InvalidReplicationFactor as i16);
+    site.set(ResourceKind::Broker, "1", "cordoned.log.dirs=");
+    assert_eq!(site.create("t", &[], ""), 0);
+    site.set(ResourceKind::Broker, "1", "cordoned.log.dirs=*");
+    assert_eq!(site.create("u", &[], ""), ErrorCode::InvalidReplicationFactor as i16);
+}
+
+#[test]
 fn only_the_first_directory_is_used_until_the_upgrade_is_finalized() {
     let mut site = Site::start(&["log.dirs=data,second test.ottla.version=6"]);
     site.create("t", &[1], "");

@@ -15,7 +15,6 @@ const CASES: &[Case] = &[
     case("num.partitions", "4", |t| auto_created(t) == Some((4, 1))),
     case("default.replication.factor", "2", |t| auto_created(t) == Some((1, 2))),
     case("delete.topic.enable", "FALSE", |t| t.node().delete("t") == ErrorCode::TopicDeletionDisabled as i16),
-    case("cordoned.log.dirs", "*", |t| t.node().create("new", &[], "") == ErrorCode::InvalidReplicationFactor as i16),
     case("ottla.balancer.enable", "false", new_broker_stays_empty),
     case("broker.rack", "east", |t| t.node().look_up("t").brokers[0].rack.as_deref() == Some("east")),
     case("quota.window.num quota.window.size.seconds", "100", burst_of_bytes_passes),

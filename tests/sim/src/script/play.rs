@@ -143,6 +143,11 @@ a: SaslAuthenticate v2 {auth_bytes: 0x00616c69636500736563726574}
 ----
 a: {}
 
+# A transactional id must not get the producer id 0, which responses do not print. The first request may only fetch a block of ids.
+a: InitProducerId v4 {transactional_id: null}
+
+a: InitProducerId v4 {transactional_id: null}
+
 a: FindCoordinator v6 {coordinator_keys: ["a", "b", "c", "d", "e", "f", "g", "h"]}
 
 a: FindCoordinator v6 {coordinator_keys: ["a"], key_type: 1}

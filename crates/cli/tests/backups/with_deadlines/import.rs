@@ -21,7 +21,11 @@ fn the_partitions_of_a_stopped_node_are_imported_and_stay_untouched() {
 
     let before = site.files("old");
     new.says("storage import old/orders-0", 1, "the directories lack orders-1");
-    new.says("storage import old/orders-1 --accept-gaps --as half", 0, "begin empty: orders-0");
+    new.says(
+        "storage import old/orders-1 --accept-gaps --topic orders --as half",
+        0,
+        "begin empty: orders-0",
+    );
     assert_eq!(new.extent("half").map(|extent| extent.end), Some(0));
     new.says("storage import old --topic none", 3, "no partition of the topic none");
     new.says("storage import old --dry-run", 0, "nothing was changed");
