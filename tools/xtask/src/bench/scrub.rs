@@ -4,17 +4,20 @@ use super::broker::{Broker, On};
 use super::produce::{FLUSHED, LARGE, rounds};
 use super::series::Series;
 use super::{Bench, empty, load};
+use crate::clock::sleep;
 use crate::shell::capture;
 use load::Shape;
 use std::path::Path;
+use std::time::Duration;
 
 const LABELS: [&str; 2] = ["ours", "without"];
 /// The default rate, and none.
 const RATES: [&str; 2] = ["ottla.scrub.bytes.per.second=8388608", "ottla.scrub.bytes.per.second=0"];
 /// A new pass begins as soon as one has ended.
 const SETTINGS: [&str; 1] = ["ottla.scrub.interval.ms=1000"];
-/// Small enough for the scrubber to pass over both stored topics in one run.
-const STORED: Shape = Shape { bytes: 100_000_000, ..LARGE };
+/// Small enough for the scrubber to pass over both stored topics within [`PASS`].
+const STORED: Shape = Shape { bytes: 12_000_000, ..LARGE };
+const PASS: Duration = Duration::from_secs(7);
 
 pub(super) fn beside_a_producer(bench: &mut Bench) -> Result<Series, String> {
     bench.stop_all();
@@ -24,7 +27,6 @@ pub(super) fn beside_a_producer(bench: &mut Bench) -> Result<Series, String> {
         node.create(topic, STORED.partitions, FLUSHED)?;
         load::librdkafka(&node.target(), topic, STORED, bench.seconds)?;
     }
-    for_files(&dir, "old", r#"for file; do dd if="$file" iflag=nocache count=0 status=none; done"#)?;
     let measure = |bench: &mut Bench, at: usize| {
         let topic = bench.topic_name(LARGE.partitions);
         node.create(&topic, LARGE.partitions, FLUSHED)?;
@@ -33,9 +35,14 @@ pub(super) fn beside_a_producer(bench: &mut Bench) -> Result<Series, String> {
         let before = read_from_device(node.pid())?;
         let mut sample = load::librdkafka(&node.target(), &topic, LARGE, bench.seconds)?;
         sample.insert("read_gb", (read_from_device(node.pid())? - before) / 1e9);
+        node.delete(&topic)?;
+        // The load has evicted both, because all other memory is taken.
+        for_files(&dir, "old", r#"for file; do dd if="$file" iflag=nocache count=0 status=none; done"#)?;
+        for_files(&dir, "recent", r#"cat "$@" > /dev/null"#)?;
+        sleep(PASS);
         sample.insert("old_percent", cached_percent(&dir, "old")?);
         sample.insert("recent_percent", cached_percent(&dir, "recent")?);
-        node.delete(&topic).map(|()| sample)
+        Ok(sample)
     };
     let series = rounds(bench, &LABELS, |_| false, measure)?;
     drop(node);
