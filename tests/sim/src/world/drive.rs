@@ -249,5 +249,5 @@ impl World {
 
 /// The directory that a log line of a node reports as unknown and kept.
 fn named_stray(line: &str) -> Option<&str> {
-    line.strip_prefix("The directory ")?.strip_suffix(" belongs to no topic; it is left alone")
+    Some(line.strip_prefix("The directory data/")?.split_once(" belongs to no topic; it is left alone")?.0)
 }

@@ -2,7 +2,8 @@
 
 use super::series::{Series, Spread};
 use super::{
-    BEFORE, Bench, backup, cluster, coordinators, fetching, latency, lifecycle, mirror, produce, scrub, secure, sql,
+    BEFORE, Bench, backup, cluster, coordinators, fetching, latency, lifecycle, mirror, produce, scrub,
+    secure, sql,
 };
 use crate::bench::report::{Finding, GoalResult};
 
