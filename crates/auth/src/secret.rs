@@ -81,6 +81,12 @@ impl NodeSecret {
         random.iter().take(SALT_LENGTH).map(character).collect()
     }
 
+    /// A number that clients cannot guess, one for each purpose.
+    #[must_use]
+    pub fn number(&self, purpose: &[u8]) -> u64 {
+        self.derive(b"number", purpose).iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
+    }
+
     /// The salt of a delegation token: the same at each login, as though it was stored.
     pub(crate) fn salt(&self, token_id: &str) -> Vec<u8> {
         let random = self.derive(b"salt", token_id.as_bytes());

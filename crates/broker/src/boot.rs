@@ -28,7 +28,7 @@ use cluster::Endpoint;
 use cluster::acl::AclSet;
 use cluster::config::{NodeConfig, Overrides};
 use replica::Replica;
-use seglog::dir::{LogDir, OpenDirError};
+use seglog::dir::{JournalPlan, LogDir, OpenDirError};
 use seglog::disk::{Disk, DiskError};
 use seglog::text::DirIdentity;
 use std::collections::BTreeMap;
@@ -48,6 +48,8 @@ pub struct Boot {
     pub directory: String,
     /// Its other log directories.
     pub more_disks: Vec<DiskToOpen>,
+    /// The size of the journal of each.
+    pub journal_bytes: u64,
     /// Names this boot of the machine.
     pub boot_id: String,
     /// The addresses that clients receive, by listener.
@@ -287,7 +289,8 @@ fn start(
     let view = metadata.view();
     let mut others = followers_of(view, &shared, &identity, &rng);
     let readers = (0..boot.reactors).map(Owner::Reactor).chain(others.keys().copied()).collect();
-    let storage = Storage::new(view.clone(), shared.clone(), readers, now);
+    let journal = JournalPlan { bytes: boot.journal_bytes, stamp: boot.secret.number(b"journal") };
+    let storage = Storage::new(view.clone(), shared.clone(), readers, journal, now);
     let latest_view = storage.latest_view();
     let reactor = |id| Reactor::new(id, view.clone(), shared.clone(), (api::ROWS, api::reactor_handler));
     let reactors = (0..boot.reactors).map(reactor).collect();

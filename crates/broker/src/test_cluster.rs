@@ -541,6 +541,7 @@ impl Member {
             fixed: self.settings.clone(),
             disk: Arc::new(self.disk.clone()),
             directory: "data".into(),
+            journal_bytes: 16 << 10,
             boot_id: format!("boot-{}", self.start),
             endpoints,
             reactors: 1,

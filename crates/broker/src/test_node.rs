@@ -107,6 +107,7 @@ impl TestNode {
             disk: Arc::new(disk.clone()),
             directory: "data".into(),
             more_disks: Vec::new(),
+            journal_bytes: 16 << 10,
             boot_id: format!("boot-{}", disk.operations()),
             endpoints: vec![Endpoint { listener: "PLAINTEXT".into(), host: "node".into(), port: 9092 }],
             reactors: 1,

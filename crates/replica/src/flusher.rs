@@ -1,7 +1,8 @@
 //! Flushes the partitions of a data directory in rounds: a round flushes all partitions that have new data when it begins.
 //!
 //! An append schedules its partition. If no round is running, one starts; otherwise the partition is part of the next
-//! round, which starts when this one ends. There is no timer and no delay.
+//! round, which starts when this one ends. No round waits for a timer. What rounds leave for later is
+//! done in a turn of its own, a while after them.
 
 use crate::effects::{Effects, Event};
 use crate::jobs::Job;
@@ -14,6 +15,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The pause after a round that lacked disk space, memory or open files.
 const PAUSE: Span = Span::from_millis(100);
+
+/// From a round until the directory is tidied. A crash in between leaves these rounds behind the flush points.
+const TIDY_AFTER: Span = Span::from_millis(500);
 
 /// The flusher of one directory.
 #[derive(Debug)]
@@ -35,6 +39,10 @@ struct State {
     running: bool,
     /// When the next round begins, if the last one lacked space, memory or open files.
     resumes_at: Option<Instant>,
+    /// When the directory has to be tidied.
+    tidies_at: Option<Instant>,
+    /// The next turn does that instead of a round.
+    is_tidying_due: bool,
 }
 
 /// The result of a round.
@@ -43,6 +51,8 @@ pub struct FlushDone {
     pub(crate) flusher: usize,
     flushed: Vec<(Arc<Replica>, FlushOutcome)>,
     failed: Option<(String, Vec<Arc<Replica>>)>,
+    /// This turn has left nothing for later.
+    is_tidy: bool,
 }
 
 impl Flusher {
@@ -74,24 +84,29 @@ impl Flusher {
         }
     }
 
-    /// Runs a round. Waits for the disk.
+    /// Runs a round, or tidies the directory. Waits for the disk.
     pub(crate) fn run(&self) -> FlushDone {
-        let dirty = core::mem::take(&mut self.state().dirty);
+        let done = FlushDone { flusher: self.number, flushed: Vec::new(), failed: None, is_tidy: false };
+        let mut state = self.state();
+        if core::mem::take(&mut state.is_tidying_due) {
+            drop(state);
+            return match self.dir.tidy() {
+                Ok(is_tidy) => FlushDone { is_tidy, ..done },
+                Err(error) => FlushDone { failed: Some((error.to_string(), Vec::new())), ..done },
+            };
+        }
+        let dirty = core::mem::take(&mut state.dirty);
+        drop(state);
         let (replicas, jobs): (Vec<_>, Vec<_>) = dirty
             .into_iter()
             .filter_map(|replica| replica.begin_flush(&self.dir).map(|job| (replica, job)))
             .unzip();
+        if jobs.is_empty() && self.dir.fenced().is_none() {
+            return FlushDone { is_tidy: true, ..done };
+        }
         match self.dir.flush_round(jobs) {
-            Ok(outcomes) => FlushDone {
-                flusher: self.number,
-                flushed: replicas.into_iter().zip(outcomes).collect(),
-                failed: None,
-            },
-            Err(error) => FlushDone {
-                flusher: self.number,
-                flushed: Vec::new(),
-                failed: Some((error.to_string(), replicas)),
-            },
+            Ok(outcomes) => FlushDone { flushed: replicas.into_iter().zip(outcomes).collect(), ..done },
+            Err(error) => FlushDone { failed: Some((error.to_string(), replicas)), ..done },
         }
     }
 
@@ -135,14 +150,18 @@ impl Flusher {
             .and_then(|()| self.dir.close(&ends, &starts, broker_epoch));
     }
 
-    /// Starts the next round if the pause is over, and otherwise returns its end.
+    /// Starts the turn that is due, and returns when the next one will be.
     pub(crate) fn resume(&self, now: Now, fx: &mut Effects) -> Option<Instant> {
         let mut state = self.state();
-        if state.resumes_at.is_some_and(|at| at <= now.mono) {
-            state.resumes_at = None;
+        let mut starts = state.resumes_at.take_if(|at| *at <= now.mono).is_some();
+        if state.tidies_at.take_if(|at| *at <= now.mono).is_some() {
+            state.is_tidying_due = true;
+            starts |= !core::mem::replace(&mut state.running, true);
+        }
+        if starts {
             fx.jobs.push(Job::Flush(self.number));
         }
-        state.resumes_at
+        state.resumes_at.into_iter().chain(state.tidies_at).min()
     }
 
     /// Updates the partitions of a round, and starts the next one if there is more to flush.
@@ -178,7 +197,11 @@ impl Flusher {
             fx.events.push(Event::Progress(reporting));
         }
         let mut state = self.state();
-        state.running = !state.dirty.is_empty() || self.dir.needs_final_round();
+        state.running = !state.dirty.is_empty() || state.is_tidying_due;
+        if !done.is_tidy && !state.is_tidying_due && state.tidies_at.is_none() {
+            state.tidies_at = Some(now.mono + TIDY_AFTER);
+            fx.events.push(Event::NewDeadline);
+        }
         if is_postponed {
             hit!(flusher_pauses);
             state.resumes_at = Some(now.mono + PAUSE);

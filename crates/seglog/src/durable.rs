@@ -62,7 +62,7 @@ impl Replacement {
     }
 
     /// On a full disk an attempt must not take the last bytes.
-    fn drop_file(&self, disk: &dyn Disk) {
+    pub(crate) fn drop_file(&self, disk: &dyn Disk) {
         let _removed_later = disk.remove(&self.temp);
     }
 }

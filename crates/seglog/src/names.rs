@@ -17,8 +17,10 @@ pub(crate) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
 pub(crate) const START_OFFSETS: &str = "log-start-offset-checkpoint";
 /// How far each log has been compacted.
 pub(crate) const CLEANER_OFFSETS: &str = "cleaner-offset-checkpoint";
-/// Our flushed offsets, appended with each flush round.
+/// Our flushed offsets.
 pub(crate) const FLUSH_POINTS: &str = "flush-points";
+/// Recent small appends, until their segments are flushed.
+pub(crate) const JOURNAL: &str = "journal";
 /// Keeps a directory closed after a failed flush.
 pub(crate) const FENCED: &str = "fenced";
 /// Format of the directory.

@@ -1,10 +1,10 @@
 //! The threads that run jobs, in lanes: a flush or a write of the metadata log never waits behind reads and deletions.
 
-use crate::router::{End, Owners};
-use broker::{Input, Job, Lane, Owner, Shared};
+use crate::clock::Clock;
+use crate::router::Router;
+use broker::{Effects, Input, Job, Lane, Owner, Shared};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
-use tokio::sync::mpsc::UnboundedSender;
 
 /// The threads of a lane.
 struct Threads {
@@ -48,32 +48,37 @@ impl Jobs {
 }
 
 /// Starts the threads.
-pub(crate) fn run(
-    queues: Queues,
-    shared: &Arc<Shared>,
-    owners: &Owners,
-    end: &UnboundedSender<End>,
-) -> std::io::Result<()> {
+pub(crate) fn run(queues: Queues, shared: &Arc<Shared>, router: &Router, clock: Clock) -> std::io::Result<()> {
     for (Threads { lane, name, count, nice }, queue) in LANES.into_iter().zip(queues.0) {
         let queue = Arc::new(Mutex::new(queue));
         let count = if lane == Lane::Flush { count * shared.directories.all().len() } else { count };
         for number in 0..count {
-            let (queue, shared, owners) = (queue.clone(), shared.clone(), owners.clone());
+            let (queue, shared, end) = (queue.clone(), shared.clone(), router.end.clone());
+            let router = router.clone();
             let work = move || {
                 // Where this is not allowed all threads are equal.
                 let _equal = rustix::process::setpriority_process(Some(rustix::thread::gettid()), nice);
-                run_lane(&queue, &shared, &owners);
+                run_lane(&queue, &shared, &router, clock);
             };
-            crate::thread::start(&format!("{name}-{number}"), end.clone(), work)?;
+            crate::thread::start(&format!("{name}-{number}"), end, work)?;
         }
     }
     Ok(())
 }
 
-fn run_lane(queue: &Mutex<Receiver<Started>>, shared: &Shared, owners: &Owners) {
+fn run_lane(queue: &Mutex<Receiver<Started>>, shared: &Shared, router: &Router, clock: Clock) {
     loop {
         let next = queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
         let Ok((owner, job)) = next else { return };
-        owners.deliver(owner, Input::JobDone(job.run(shared)));
+        let is_flush = job.lane() == Lane::Flush;
+        let done = job.run(shared);
+        if is_flush {
+            // Waiters are notified, and the next round begins, without a detour through the thread of the owner.
+            let mut effects = Effects::default();
+            shared.job_done(clock.now(), done, &mut effects);
+            router.pass_on(owner, effects);
+        } else {
+            router.owners.deliver(owner, Input::JobDone(done));
+        }
     }
 }

@@ -78,7 +78,7 @@ impl Shell<'_> {
             self.links.note(&effects);
             self.router.links(self.id, &mut effects);
             self.wake_at = self.wake_at.into_iter().chain(effects.wake_at).min();
-            for (owner, mail) in effects.mail {
+            for (owner, mail) in std::mem::take(&mut effects.mail) {
                 if owner == self.id {
                     let mut more = Effects::default();
                     self.owner.handle(self.clock.now(), Input::Mail(mail), &mut more);
@@ -87,13 +87,7 @@ impl Shell<'_> {
                     self.router.mail(owner, mail);
                 }
             }
-            for job in effects.jobs {
-                self.router.job(self.id, job);
-            }
-            log(self.id, &effects.log);
-            if let Some(reason) = effects.fatal {
-                self.router.fatal(reason);
-            }
+            self.router.pass_on(self.id, effects);
         }
     }
 }

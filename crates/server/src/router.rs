@@ -113,6 +113,14 @@ impl Router {
         }
     }
 
+    /// Carries out the mail, the jobs and the log lines of an owner.
+    pub(crate) fn pass_on(&self, owner: Owner, effects: Effects) {
+        effects.mail.into_iter().for_each(|(recipient, mail)| self.mail(recipient, mail));
+        effects.jobs.into_iter().for_each(|job| self.job(owner, job));
+        crate::owner::log(owner, &effects.log);
+        effects.fatal.into_iter().for_each(|reason| self.fatal(reason));
+    }
+
     /// Takes what is for the links out of an owner's effects.
     pub(crate) fn links(&self, owner: Owner, effects: &mut Effects) {
         if let Some(wanted) = ToLinks::take(owner, effects)

@@ -245,6 +245,7 @@ impl Process {
             disk: cached(disk),
             more_disks: config.log.more_dirs.iter().map(open).collect(),
             directory: absolute(&config.log.dir),
+            journal_bytes: seglog::dir::JOURNAL_BYTES,
             boot_id: boot_id(),
             endpoints,
             reactors: reactor_count(),
@@ -446,7 +447,7 @@ impl Running {
         let (senders, boxes): (Vec<_>, Vec<_>) =
             reactors.iter().map(|_| unbounded_channel::<ToReactor>()).unzip();
         let (router, mut mailboxes) = router::new(senders, end.clone());
-        jobs::run(mailboxes.jobs, &shared, &router.owners, &end).map_err(failed)?;
+        jobs::run(mailboxes.jobs, &shared, &router, clock).map_err(failed)?;
         let links = (process.answer_bytes_max(), process.link_security.clone());
         links::start(mailboxes.links, router.owners.clone(), links, end.clone()).map_err(failed)?;
         let limits = process.limits();

@@ -165,6 +165,7 @@ impl SimNode {
             disk: Arc::new(HandleCache::new(Arc::new(self.disk.clone()), self.open_files)),
             directory: "data".into(),
             more_disks: Vec::new(),
+            journal_bytes: 4 << (10 + rng.below(5)),
             boot_id: format!("boot-{}", self.incarnation),
             endpoints,
             reactors: self.reactors,

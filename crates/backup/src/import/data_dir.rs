@@ -70,6 +70,21 @@ impl DataDir {
         })
     }
 
+    /// An import reads segments and changes nothing, so it cannot use what only the journal has.
+    pub(super) fn require_replayed(&self, replica: &Replica) -> Outcome {
+        let own = self.own.as_ref().filter(|_| replica.name.to_string() == name_of(&replica.path));
+        let root = replica.path.parent().unwrap_or(&replica.path).display();
+        match own.map(|own| own.awaits_replay(&replica.name)) {
+            None | Some(Ok(false)) => Ok(()),
+            Some(Ok(true)) => Err(BackupError::Refused(format!(
+                "the latest records of {} are only in the journal of {root}, as after a power failure: run `ottla storage repair` on that \
+                 directory or on a copy of it, and import that",
+                replica.name
+            ))),
+            Some(Err(error)) => Err(BackupError::Refused(format!("{root}: {error}"))),
+        }
+    }
+
     pub(super) fn bounds(&self, replica: &Replica) -> Bounds {
         if let Some(own) = &self.own {
             let key =

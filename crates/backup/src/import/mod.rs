@@ -168,6 +168,7 @@ impl Source {
         let mut partitions: BTreeMap<usize, Partition> = BTreeMap::new();
         for replica in replicas {
             let dir = replica.path.parent().and_then(|root| self.dirs.get(root));
+            dir.map_or(Ok(()), |dir| dir.require_replayed(replica))?;
             let bounds = dir.map(|dir| dir.bounds(replica)).unwrap_or_default();
             let found = log::scan(&replica.path, &bounds, how.accepts_gaps, &mut self.notes, progress)?;
             // As in an election, the replica with the latest leader epoch wins, and then the longest one.

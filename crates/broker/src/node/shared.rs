@@ -127,8 +127,8 @@ impl Shared {
         latencies
     }
 
-    /// Handles the result of a job that any owner can start.
-    pub(crate) fn job_done(&self, now: Now, done: JobDone, fx: &mut Effects) {
+    /// Handles the result of a job that any owner can start. Any thread may do that.
+    pub fn job_done(&self, now: Now, done: JobDone, fx: &mut Effects) {
         crate::node::job::finish(self, now, done, fx);
     }
 

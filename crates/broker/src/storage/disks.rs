@@ -5,8 +5,9 @@ use crate::node::effects::{Effects, Level};
 use crate::node::job::{Fate, Survey, Surveyed, Upkeep};
 use crate::node::view::ViewChanges;
 use base::{Instant, Now, Span, Uuid};
-use cluster::config::{STORAGE_LEVEL, is_balanced};
+use cluster::config::{JOURNAL_LEVEL, STORAGE_LEVEL, is_balanced};
 use cluster::controller::OTTLA_VERSION;
+use seglog::dir::JournalPlan;
 use std::sync::PoisonError;
 
 const SURVEY_EVERY: Span = Span::from_secs(5);
@@ -17,9 +18,25 @@ pub(super) struct Disks {
     offline: Vec<usize>,
     is_surveying: bool,
     next_survey: Instant,
+    /// Until the directories may use it.
+    journal: Option<JournalPlan>,
+}
+
+impl Disks {
+    pub(super) fn new(journal: JournalPlan) -> Self {
+        Self { journal: Some(journal), ..Self::default() }
+    }
 }
 
 impl Storage {
+    /// Lets the directories use journals once no rollback can bring a release that ignores them.
+    pub(super) fn start_journals(&mut self) {
+        let is_finalized = |_: &mut _| self.image.feature_level(OTTLA_VERSION) >= JOURNAL_LEVEL;
+        if let Some(plan) = self.disks.journal.take_if(is_finalized) {
+            self.shared.directories.online().for_each(|dir| dir.use_journal(plan));
+        }
+    }
+
     /// The directories that are online and not cordoned. If there are none, a replica that the controller has assigned anyway goes to
     /// the first.
     pub(super) fn directories_for_new_replicas(&self) -> Vec<Uuid> {

@@ -30,6 +30,7 @@ use local::Local;
 use mover::Mover;
 use repair::Damage;
 use scrubber::Scrubber;
+use seglog::dir::JournalPlan;
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 
@@ -107,7 +108,7 @@ impl OwnerLoop for Storage {
 
 impl Storage {
     /// `view` has no replicas yet.
-    pub(crate) fn new(view: Arc<View>, shared: Arc<Shared>, readers: Vec<Owner>, now: Now) -> Self {
+    pub(crate) fn new(view: Arc<View>, shared: Arc<Shared>, readers: Vec<Owner>, journal: JournalPlan, now: Now) -> Self {
         let (node, image) = (view.node.clone(), Image::clone(&view.image));
         Self {
             local: Local::new(now, node.config.log.retention_check_interval, LiveSettings::of(&node, &image)),
@@ -123,7 +124,7 @@ impl Storage {
             readers,
             damage: Damage::default(),
             scrubber: Scrubber::new(now),
-            disks: Disks::default(),
+            disks: Disks::new(journal),
             mover: Mover::default(),
             purge: Purge::default(),
             opening: VecDeque::new(),
@@ -152,6 +153,7 @@ impl Storage {
         assert_eq!(number, self.published + 1, "updates keep their order");
         (self.image, self.departures, self.published) = (image, departures, number);
         (self.is_current, self.is_registered) = (is_current, is_registered);
+        self.start_journals();
         match change {
             Change::Metadata(delta) => self.apply_delta(&delta, now, fx),
             Change::Departures => self.publish(self.view.replicas.clone(), ViewChanges::default(), fx),

@@ -42,7 +42,7 @@ pub use mirror::{
     MIRROR_SOURCE_KEY, MIRROR_SOURCE_STOPPED, MIRROR_STATE_KEY, MIRROR_STOPPED, MIRROR_STOPPING_SOURCE,
     MIRROR_TRIMMED_KEY, Mirroring, StopFence, is_described_by_name_only, link_secret_place,
 };
-pub use node::log::STORAGE_LEVEL;
+pub use node::log::{JOURNAL_LEVEL, STORAGE_LEVEL};
 pub use node::{
     ClientCertificates, ClientTlsConfig, Connector, ConsoleMode, ControllerConfig, DelegationConfig,
     FetchConfig, GroupCoordinatorConfig, HTTP_LISTENER, HttpConfig, HttpListener, INTER_BROKER_LEVEL,

@@ -16,7 +16,8 @@ pub const GROUP_VERSION: &str = "group.version";
 /// Our own feature, which switches on what Kafka has no feature for. Level 1: ACLs, users of SCRAM and
 /// client quotas and delegation tokens. Level 2: links to other clusters. Level 3: roles. Level 4: the retention
 /// policy of links, and the history of mirror topics. Earlier builds cannot read their records. Level 5: replication
-/// over the inter-broker listener. Level 6: SQL jobs. Level 7: several log directories, and restored topics.
+/// over the inter-broker listener. Level 6: SQL jobs. Level 7: several log directories, and restored topics. Level 8: the
+/// journal of a log directory.
 pub const OTTLA_VERSION: &str = "ottla.version";
 
 /// The feature that switches transactions on.
@@ -29,7 +30,7 @@ pub const FEATURES: &[(&str, i16, i16)] = &[
     (GROUP_VERSION, 0, 1),
     ("kraft.version", 0, 0),
     ("metadata.version", 7, 33),
-    (OTTLA_VERSION, 0, 7),
+    (OTTLA_VERSION, 0, 8),
     ("share.version", 0, 0),
     ("streams.version", 0, 0),
     (TRANSACTION_VERSION, 0, 2),

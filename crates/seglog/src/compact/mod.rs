@@ -285,6 +285,7 @@ impl CompactionJob {
         let renamed = self.lease.hold(|| {
             // Recovery looks byte by byte at what is past the recorded flush point, and there gaps end a log.
             self.dir.points().raise(self.key, self.start, EndOffset(self.bound))?;
+            self.dir.drain_journal_of(self.key)?;
             for group in &compacted.groups {
                 swap::rename(disk, &self.path, group.segment.base, Stage::Cleaned, Stage::Swap)?;
             }

@@ -5,6 +5,7 @@
 
 mod fence;
 mod foreign;
+mod journal;
 mod partition;
 mod points;
 mod reserve;
@@ -15,6 +16,8 @@ mod settle;
 mod tests;
 
 pub use foreign::find_kafka_file;
+pub use journal::{JOURNAL_BYTES, JournalPlan};
+pub(crate) use journal::{Journaled, TAIL_BYTES_MAX, Tail};
 pub use partition::RemoveDirJob;
 pub(crate) use partition::{FUTURE, marked_name};
 pub(crate) use points::FlushPoints;
@@ -35,6 +38,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 const FORMAT_MAGIC: [u8; 4] = *b"OTLD";
 const FORMAT_VERSION: u32 = 1;
+/// The format of a directory that may have a journal.
+const FORMAT_VERSION_JOURNAL: u32 = 2;
 /// In the format file of a directory that was Apache Kafka's.
 const WAS_KAFKAS: u8 = 1;
 /// Files to be flushed from which on the whole file system is flushed instead: measured, 200 files of 1 KiB cost
@@ -50,6 +55,7 @@ pub struct LogDir {
     reserve: Reserve,
     retired: retired::Retired,
     points: Mutex<FlushPoints>,
+    journal: Mutex<journal::Journal>,
     /// How far each log has been compacted.
     cleaned: Mutex<Offsets>,
     imported: Imported,
@@ -60,6 +66,14 @@ pub struct LogDir {
     identity: Option<DirIdentity>,
     /// Held until the directory is closed.
     _lock: Arc<dyn DiskFile>,
+}
+
+/// What the format file says.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Format {
+    version: u32,
+    /// Apache Kafka has written here before.
+    pub(crate) was_kafkas: bool,
 }
 
 /// What Apache Kafka left in a directory that we open for the first time.
@@ -104,23 +118,23 @@ impl LogDir {
         }
         let identity = Self::read_identity(&*disk)?;
         let imported = if format.is_some() { Imported::default() } else { Imported::read(&*disk)? };
-        let was_kafkas = format.unwrap_or(identity.is_some());
+        let was_kafkas = format.map_or(identity.is_some(), |format| format.was_kafkas);
         let clean = consume_clean_shutdown(&*disk)?;
         let points = FlushPoints::open(Arc::clone(&disk))?;
         // Damage here counts as nothing, which only means that more is compacted again.
         let cleaned = read_small(&*disk, names::CLEANER_OFFSETS)?;
         let cleaned = cleaned.and_then(|bytes| text::decode_offsets(&bytes)).unwrap_or_default();
         if format.is_none() {
-            let body: &[u8] = if was_kafkas { &[WAS_KAFKAS] } else { &[] };
-            write_small(&*disk, names::FORMAT, &seal(FORMAT_MAGIC, FORMAT_VERSION, body))?;
+            write_format(&*disk, FORMAT_VERSION, was_kafkas)?;
         }
-        Ok(Arc::new(Self {
+        let dir = Self {
             disk,
             boot: boot.into(),
             fence: Fence::default(),
             reserve: Reserve::default(),
             retired: retired::Retired::default(),
             points: Mutex::new(points),
+            journal: Mutex::default(),
             cleaned: Mutex::new(cleaned),
             imported,
             was_kafkas,
@@ -128,7 +142,16 @@ impl LogDir {
             was_clean: clean.is_some(),
             identity,
             _lock: lock,
-        }))
+        };
+        if format.is_some_and(|format| format.version == FORMAT_VERSION_JOURNAL) {
+            dir.fence_on_error(Journaled::read(&*dir.disk)?.replay(&*dir.disk))?;
+        }
+        Ok(Arc::new(dir))
+    }
+
+    /// Keeps releases away that would ignore the journal. Waits for the device.
+    fn require_journal_support(&self) -> Result<(), DiskError> {
+        write_format(&*self.disk, FORMAT_VERSION_JOURNAL, self.was_kafkas)
     }
 
     /// Reads `meta.properties`, without locking or changing the directory.
@@ -244,6 +267,17 @@ impl LogDir {
         self.fence_on_error(result)
     }
 
+    /// Durably lowers a flush point before its log is cut or replaced (rule B8), and returns the log's new generation. Waits for the
+    /// device.
+    pub(crate) fn lower_point(&self, key: PartitionKey, point: FlushPoint) -> Result<u64, DiskError> {
+        let lowered = self.points().lower(key, point);
+        let generation = self.fence_on_error(lowered)?;
+        if !planted!(B23) {
+            self.drain_journal_of(key)?;
+        }
+        Ok(generation)
+    }
+
     /// The high watermarks that were last written.
     ///
     /// # Errors
@@ -286,6 +320,7 @@ impl LogDir {
         if let Some(cause) = self.fenced() {
             return Err(cause.clone());
         }
+        self.close_journal()?;
         // What the last round reached is not recorded yet.
         self.flush_round(Vec::new())?;
         self.write_text(names::RECOVERY_POINTS, &text::encode_offsets(ends))?;
@@ -352,11 +387,18 @@ fn decode_if_there<T>(
     decode(&bytes).map(Some).ok_or(OpenDirError::Damaged { file })
 }
 
-/// If the directory bears our format already: whether it was Apache Kafka's before.
-pub(crate) fn check_format(disk: &dyn Disk) -> Result<Option<bool>, OpenDirError> {
+fn write_format(disk: &dyn Disk, version: u32, was_kafkas: bool) -> Result<(), DiskError> {
+    let body: &[u8] = if was_kafkas { &[WAS_KAFKAS] } else { &[] };
+    write_small(disk, names::FORMAT, &seal(FORMAT_MAGIC, version, body))
+}
+
+/// The directory's format, if it is ours already.
+pub(crate) fn check_format(disk: &dyn Disk) -> Result<Option<Format>, OpenDirError> {
     let Some(sealed) = read_small(disk, names::FORMAT)? else { return Ok(None) };
     match unseal(FORMAT_MAGIC, &sealed) {
-        Some((FORMAT_VERSION, body)) => Ok(Some(body == [WAS_KAFKAS])),
+        Some((version @ (FORMAT_VERSION | FORMAT_VERSION_JOURNAL), body)) => {
+            Ok(Some(Format { version, was_kafkas: body == [WAS_KAFKAS] }))
+        }
         Some((version, _)) => Err(OpenDirError::UnknownFormat { version }),
         None => Err(OpenDirError::Damaged { file: names::FORMAT }),
     }

@@ -136,8 +136,7 @@ impl LogDir {
     /// # Errors
     /// As the disk.
     pub fn take_over(&self, key: PartitionKey, point: Option<FlushPoint>) -> Result<(), DiskError> {
-        let lowered = self.points().lower(key, point.unwrap_or_default());
-        self.fence_on_error(lowered).map(drop)
+        self.lower_point(key, point.unwrap_or_default()).map(drop)
     }
 
     /// The directories of deleted partitions, and the copies of moves that were interrupted.
@@ -164,6 +163,12 @@ impl LogDir {
     /// Renames a directory to the first free name of its kind. A directory of the same topic may still have the first
     /// one, because a deleted partition reappears when its creation is replayed.
     fn rename_free(&self, name: &str, topic: TopicId, ending: &str) -> Result<String, DiskError> {
+        if let Some(name) = PartitionName::parse(name) {
+            // The journal names a segment by its path.
+            let key = PartitionKey { topic, partition: name.partition() };
+            self.points().outdate(key);
+            self.drain_journal_of(key)?;
+        }
         let mut number = 0;
         loop {
             let target = marked_name(name, topic, &format!("{number}{ending}"));

@@ -1,8 +1,8 @@
 //! Flush points: the part of each log that is known to be on the device.
 //!
-//! One file, appended by every few flush rounds, and by the last before it gets quiet: the points that the rounds
-//! *before* reached, made durable together with what this round flushes. A point on the device therefore never claims what is not there. The
-//! file's torn end is dropped on load: an older, lower point only means more to scan.
+//! One file, appended by every few rounds that flush segments, and by [`super::LogDir::tidy`]: the points that the rounds *before*
+//! reached, in the segments or in the journal. A point on the device therefore never claims what is not there. The file's torn end
+//! is dropped on load: an older, lower point only means more to scan.
 
 use crate::disk::{Disk, DiskError, DiskErrorKind, DiskFile, OpenMode};
 use crate::durable::{read_small, replace, sync_parent, write_small};
@@ -20,7 +20,7 @@ const BLOCK_HEAD_BYTES: usize = 8;
 const ENTRY_BYTES: usize = 53;
 /// Room kept ahead in the file, so that starts can be moved, and segments deleted, on a full disk.
 const ROOM_BYTES: u64 = 64 << 10;
-/// Flush rounds from one record to the next while there is something to flush. A record costs a flush of its own,
+/// Rounds that flush segments from one record to the next. A record costs a flush of its own,
 /// which a lone producer would wait for each time (measured: 284 µs a round with it, 167 µs without); without it
 /// a crash means a few rounds more to check.
 pub(crate) const RECORD_ROUNDS: u32 = 8;
@@ -156,10 +156,14 @@ impl FlushPoints {
 
     /// Durably lowers a partition's point before its log is cut (rule B8). Waits for the device.
     pub(crate) fn lower(&mut self, key: PartitionKey, point: FlushPoint) -> Result<u64, DiskError> {
-        let generation = self.generation(key) + 1;
-        self.lowered.insert(key, generation);
+        self.outdate(key);
         self.set(key, point)?;
-        Ok(generation)
+        Ok(self.generation(key))
+    }
+
+    /// Jobs that were made before no longer move a partition's point, and stay out of the journal.
+    pub(crate) fn outdate(&mut self, key: PartitionKey) {
+        *self.lowered.entry(key).or_default() += 1;
     }
 
     /// Durably moves a log's start before the data in front of it is deleted (rule B15). Waits for the device.
@@ -199,7 +203,7 @@ impl FlushPoints {
     pub(crate) fn forget(&mut self, key: PartitionKey) {
         self.unrecorded.remove(&key);
         self.recorded.remove(&key);
-        *self.lowered.entry(key).or_default() += 1;
+        self.outdate(key);
     }
 
     fn append(&mut self, entries: &[(PartitionKey, FlushPoint)]) -> Result<(), DiskError> {

@@ -1,7 +1,7 @@
 //! A flush round: everything that is dirty in a directory, made durable together.
 
 use super::points::{FlushPoint, PartitionKey};
-use super::{LogDir, SYNC_FS_FILES};
+use super::{LogDir, SYNC_FS_FILES, Tail};
 use crate::disk::{DiskError, DiskFile};
 use crate::durable::Replacement;
 use crate::log::Lease;
@@ -17,6 +17,8 @@ pub struct FlushJob {
     pub(crate) point: FlushPoint,
     pub(crate) generation: u64,
     pub(crate) files: Vec<Arc<dyn DiskFile>>,
+    /// Set if the journal can stand in for the only one of `files`, and nothing else has to be flushed.
+    pub(crate) tail: Option<Tail>,
     /// Indexes of segments that were closed: behind a flush point they are not made anew from the log.
     pub(crate) indexes: Vec<IndexWrite>,
     /// The partition's directory, and whether it has names that are not durable.
@@ -65,6 +67,10 @@ impl FlushJob {
         self.point.end
     }
 
+    const fn done(&self) -> FlushOutcome {
+        FlushOutcome { flushed: Flushed::To(self.point.end), ..self.postponed() }
+    }
+
     const fn postponed(&self) -> FlushOutcome {
         let (key, generation) = (self.key, self.generation);
         FlushOutcome { key, flushed: Flushed::Postponed, generation, epochs: None }
@@ -78,11 +84,16 @@ impl LogDir {
     /// # Errors
     /// As the disk, or the error that fenced the directory. After an error the directory is fenced and nothing
     /// of the round may be acknowledged.
-    pub fn flush_round(&self, jobs: Vec<FlushJob>) -> Result<Vec<FlushOutcome>, DiskError> {
+    pub fn flush_round(&self, mut jobs: Vec<FlushJob>) -> Result<Vec<FlushOutcome>, DiskError> {
         if let Some(cause) = self.fenced() {
             return Err(cause.clone());
         }
-        let outcomes = match self.flush_all(&jobs) {
+        let flushed = match self.journal_tails(&mut jobs) {
+            Ok(true) => Ok(jobs.iter().map(FlushJob::done).collect()),
+            Ok(false) => self.flush_all(&jobs),
+            Err(error) => Err(error),
+        };
+        let outcomes = match flushed {
             Ok(outcomes) => outcomes,
             Err(error) if error.is_retriable() => {
                 hit!(flush_round_postponed);
@@ -105,20 +116,21 @@ impl LogDir {
         Ok(outcomes)
     }
 
-    /// True if an empty round should follow, because nothing else will and flushed offsets are unrecorded.
-    #[must_use]
-    pub fn needs_final_round(&self) -> bool {
-        self.points().has_unrecorded()
+    /// Does what rounds leave for later: records the flush points, and drains a journal that no round has used since the last
+    /// call. False if it has to be called again. Waits for the device.
+    ///
+    /// # Errors
+    /// As [`LogDir::flush_round`].
+    pub fn tidy(&self) -> Result<bool, DiskError> {
+        self.flush_round(Vec::new())?;
+        Ok(self.drain_idle_journal()? && !self.points().has_unrecorded())
     }
 
     fn flush_all(&self, jobs: &[FlushJob]) -> Result<Vec<FlushOutcome>, DiskError> {
         // With nothing else to flush, this is what the round is for.
         let recorded = self.points().record(jobs.is_empty())?;
         let mut written: Vec<Arc<dyn DiskFile>> = recorded.into_iter().collect();
-        let mut outcomes: Vec<FlushOutcome> = jobs
-            .iter()
-            .map(|job| FlushOutcome { flushed: Flushed::To(job.point.end), ..job.postponed() })
-            .collect();
+        let mut outcomes: Vec<FlushOutcome> = jobs.iter().map(FlushJob::done).collect();
         let mut epochs = Vec::new();
         for (job, outcome) in jobs.iter().zip(&mut outcomes) {
             if !written.is_empty() {

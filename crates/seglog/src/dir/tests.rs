@@ -35,6 +35,7 @@ fn job(dir: &LogDir, number: i32, end: i64) -> FlushJob {
         point: point(end),
         generation: dir.points().generation(key(number)),
         files: vec![file],
+        tail: None,
         indexes: Vec::new(),
         dir: "t-0".into(),
         dir_is_dirty: false,
@@ -140,10 +141,10 @@ fn a_later_round_records_what_those_before_reached() {
     }
     let rounds = i64::from(points::RECORD_ROUNDS);
     assert_eq!(known(&disk), Some((rounds - 1) * 10), "not what the round itself reached");
-    assert!(dir.needs_final_round());
+    assert!(dir.points().has_unrecorded());
     let _ = dir.flush_round(vec![]).unwrap();
     assert_eq!(known(&disk), Some(rounds * 10));
-    assert!(!dir.needs_final_round());
+    assert!(!dir.points().has_unrecorded());
 }
 
 #[test]
@@ -256,7 +257,7 @@ fn a_full_disk_postpones_leader_epochs_and_fences_nothing() {
     disk.set_capacity(Some(disk.space().unwrap().total - disk.space().unwrap().free + 20));
     let full = dir.flush_round(vec![FlushJob { epochs: epochs.clone(), ..job(&dir, 0, 9) }]).unwrap();
     assert_eq!((full[0].flushed, full[0].epochs), (Flushed::Postponed, None));
-    assert!(!dir.needs_final_round());
+    assert!(!dir.points().has_unrecorded());
     disk.set_capacity(None);
     let fine = dir.flush_round(vec![FlushJob { epochs, ..job(&dir, 0, 9) }]).unwrap();
     assert_eq!((fine[0].flushed, fine[0].epochs), (Flushed::To(EndOffset(9)), Some(7)));
@@ -356,8 +357,8 @@ fn the_points_file_is_rewritten_when_most_of_it_is_outdated() {
 #[test]
 fn a_directory_of_a_later_version_is_left_alone() {
     let disk = MemDisk::new();
-    write_small(&disk, names::FORMAT, &seal(FORMAT_MAGIC, 2, b"")).unwrap();
-    assert_eq!(open(&disk).unwrap_err(), OpenDirError::UnknownFormat { version: 2 });
+    write_small(&disk, names::FORMAT, &seal(FORMAT_MAGIC, 3, b"")).unwrap();
+    assert_eq!(open(&disk).unwrap_err(), OpenDirError::UnknownFormat { version: 3 });
     disk.flip_bit(names::FORMAT, 70).unwrap();
     assert_eq!(open(&disk).unwrap_err(), OpenDirError::Damaged { file: names::FORMAT });
 }

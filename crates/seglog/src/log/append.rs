@@ -282,6 +282,7 @@ impl Log {
     /// Removes what a failed write has left behind the last batch. Nothing is appended before that.
     fn cut_torn_end(&mut self) -> Result<(), AppendError> {
         if self.active.has_torn_end {
+            self.flush.note_shortened();
             let cut = self.active.file.truncate(self.active.size);
             self.dir.fence_on_error(cut)?;
             self.active.has_torn_end = false;

@@ -2,9 +2,9 @@
 
 use super::Log;
 use super::closed::{Closed, OPEN_MAX};
-use crate::dir::{FlushJob, FlushOutcome, FlushPoint, Flushed, Indexed};
+use crate::dir::{FlushJob, FlushOutcome, FlushPoint, Flushed, Indexed, TAIL_BYTES_MAX, Tail};
 use crate::disk::DiskFile;
-use crate::names::LEADER_EPOCHS;
+use crate::names::{LEADER_EPOCHS, METADATA_TOPIC};
 use crate::segment::{IndexWrite, Segment};
 use crate::text;
 use base::{EndOffset, hit};
@@ -28,6 +28,8 @@ pub(super) struct FlushState {
     epochs_written: Option<u64>,
     /// A checkpoint needs the active segment's index in its files.
     index_wanted: bool,
+    /// The base offset of a segment, and up to which position it is durable. `None` if its file itself has to be flushed next.
+    durable_to: Option<(i64, u64)>,
     in_flight: Option<InFlight>,
 }
 
@@ -38,6 +40,7 @@ struct InFlight {
     sealed: Vec<i64>,
     /// What of the active segment's index went along.
     indexed: Option<Indexed>,
+    durable_to: Option<(i64, u64)>,
     dir_dirty: bool,
     is_new: bool,
 }
@@ -52,6 +55,7 @@ impl FlushState {
             is_new: false,
             epochs_written: Some(0),
             index_wanted: false,
+            durable_to: None,
             in_flight: None,
         }
     }
@@ -77,9 +81,18 @@ impl FlushState {
         self.dir_dirty = true;
     }
 
+    /// The active segment was truncated, which the journal cannot make durable.
+    pub(super) const fn note_shortened(&mut self) {
+        self.durable_to = None;
+        if let Some(taken) = &mut self.in_flight {
+            taken.durable_to = None;
+        }
+    }
+
     /// The log was cut and what is left of it made durable.
     pub(super) fn note_truncated(&mut self, generation: u64, first_gone: i64) {
         self.generation = generation;
+        self.note_shortened();
         self.rolled.clear();
         self.unsealed.retain(|base| *base < first_gone);
     }
@@ -139,8 +152,10 @@ impl Log {
         }
         let mut files: Vec<_> = self.flush.rolled().cloned().collect();
         let rolled = files.len();
+        let mut durable_to = self.flush.durable_to;
         if self.end > self.flushed {
             files.push(Arc::clone(&self.active.file));
+            durable_to = Some((self.active.base, self.active.size));
         }
         let sealed: Vec<i64> = std::mem::take(&mut self.flush.unsealed).into_iter().collect();
         let segments = sealed.iter().filter_map(|base| self.closed.get(base)?.open());
@@ -152,7 +167,9 @@ impl Log {
         }
         let (dir_dirty, is_new) = (self.flush.dir_dirty || !indexes.is_empty(), self.flush.is_new);
         (self.flush.dir_dirty, self.flush.is_new, self.flush.index_wanted) = (false, false, false);
-        self.flush.in_flight = Some(InFlight { files: rolled, sealed, indexed, dir_dirty, is_new });
+        self.flush.in_flight = Some(InFlight { files: rolled, sealed, indexed, durable_to, dir_dirty, is_new });
+        let epochs = self.epochs_to_write();
+        let is_plain = rolled == 0 && !dir_dirty && !is_new && epochs.is_none();
         let no_producers = self.producers.is_empty() && self.aborted.is_saved();
         let mut point = FlushPoint { no_producers, ..self.point() };
         point.indexed = indexed.unwrap_or(point.indexed);
@@ -161,13 +178,22 @@ impl Log {
             point,
             generation: self.flush.generation,
             files,
+            tail: self.tail().filter(|_| is_plain),
             indexes,
             dir: Arc::clone(&self.path),
             dir_is_dirty: dir_dirty,
             is_new,
-            epochs: self.epochs_to_write(),
+            epochs,
             lease: self.checkpoint.lease(),
         })
+    }
+
+    /// What the journal would get of the active segment. The metadata log is complete in its own files, which recovery commands copy.
+    fn tail(&self) -> Option<Tail> {
+        let (base, position) = self.flush.durable_to.filter(|(base, _)| *base == self.active.base)?;
+        let length = u32::try_from(self.active.size.checked_sub(position)?).ok()?;
+        let is_small = (1..=TAIL_BYTES_MAX).contains(&length) && self.end > self.flushed;
+        (is_small && self.name.topic() != METADATA_TOPIC).then_some(Tail { base, position, length })
     }
 
     /// Takes back what became of a flush job.
@@ -179,6 +205,7 @@ impl Log {
                 assert!(end <= self.end, "a log does not shrink without a new generation");
                 self.flushed = self.flushed.max(end);
                 self.flush.rolled.drain(..taken.files);
+                self.flush.durable_to = taken.durable_to;
                 self.mark_indexed(&taken);
                 self.release_closed(OPEN_MAX);
                 if outcome.epochs.is_some() {

@@ -128,6 +128,8 @@ impl Log {
         }
         let path: Arc<str> = name.to_string().into();
         let key = PartitionKey { topic, partition: name.partition() };
+        // Recovery may truncate the log.
+        dir.drain_journal_of(key)?;
         let metadata = claim(dir, &path, topic, dir.flush_point(key, name).is_some())?;
         let mut listing = Listing::read(&**dir.disk(), &path)?;
         if listing.has_swaps {

@@ -45,8 +45,7 @@ impl Log {
         // The start moves back with the end, as in Kafka: nothing can be read in between.
         let start = self.start.min(end);
         let point = FlushPoint { end: end.min(self.flushed), start, ..self.point() };
-        let lowered = self.dir.points().lower(self.key, point);
-        let generation = self.dir.fence_on_error(lowered)?;
+        let generation = self.dir.lower_point(self.key, point)?;
         self.drop_segments_after(base)?;
         self.reopen_active(base, position).map_err(|error| OpenLogError::scan(base, error))?;
         self.epochs.truncate_end(end);
@@ -91,8 +90,7 @@ impl Log {
 
     fn empty_at(&mut self, offset: EndOffset, now: Now) -> Result<EndOffset, OpenLogError> {
         let point = FlushPoint { end: offset, start: offset, ..FlushPoint::default() };
-        let lowered = self.dir.points().lower(self.key, point);
-        let generation = self.dir.fence_on_error(lowered)?;
+        let generation = self.dir.lower_point(self.key, point)?;
         let mut bases = self.closed_bases();
         bases.push(self.active.base);
         self.closed.clear();

@@ -6,7 +6,7 @@ mod repair;
 mod tests;
 mod walk;
 
-use crate::dir::{FlushPoint, FlushPoints, LogDir, OpenDirError, PartitionKey, check_format};
+use crate::dir::{FlushPoint, FlushPoints, Journaled, LogDir, OpenDirError, PartitionKey, check_format};
 use crate::disk::{Disk, DiskError, DiskFile};
 use crate::durable::{read_small, write_small};
 use crate::names::{self, PartitionName};
@@ -15,7 +15,7 @@ use base::TopicId;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use wire::record::{BatchError, BatchHeader};
 
 /// A data directory that no node uses. None can start on it while this exists.
@@ -24,6 +24,8 @@ pub struct StoppedDir {
     disk: Arc<dyn Disk>,
     identity: DirIdentity,
     points: BTreeMap<PartitionKey, FlushPoint>,
+    /// Reads see it until the first write replays it.
+    journal: Mutex<Journaled>,
     was_kafkas: bool,
     _lock: Option<Arc<dyn DiskFile>>,
 }
@@ -137,9 +139,10 @@ impl StoppedDir {
     /// # Errors
     /// If it is not a data directory of this release.
     pub fn open_unlocked(disk: Arc<dyn Disk>) -> Result<Self, StoppedError> {
-        let was_kafkas = check_format(&*disk)?.ok_or(StoppedError::Foreign)?;
+        let was_kafkas = check_format(&*disk)?.ok_or(StoppedError::Foreign)?.was_kafkas;
         let identity = LogDir::read_identity(&*disk)?.ok_or(StoppedError::Foreign)?;
-        Ok(Self { points: FlushPoints::read(&*disk)?, disk, identity, was_kafkas, _lock: None })
+        let journal = Mutex::new(Journaled::read(&*disk)?);
+        Ok(Self { points: FlushPoints::read(&*disk)?, journal, disk, identity, was_kafkas, _lock: None })
     }
 
     /// The disk below.
@@ -174,12 +177,37 @@ impl StoppedDir {
         Ok(text.and_then(|text| text::decode_partition_metadata(&text)))
     }
 
+    fn journal(&self) -> MutexGuard<'_, Journaled> {
+        self.journal.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether the journal has records that the segments of a partition lack, as after a power failure.
+    ///
+    /// # Errors
+    /// As the disk.
+    pub fn awaits_replay(&self, name: &PartitionName) -> Result<bool, DiskError> {
+        self.journal().changes(&*self.disk, &name.to_string())
+    }
+
     /// A repair writes what it has read, and after a failed flush that may not be what the device has.
     ///
     /// # Errors
     /// [`OpenDirError::Fenced`], or as the disk.
     pub fn require_writable(&self) -> Result<(), StoppedError> {
         read_small(&*self.disk, names::FENCED)?.map_or(Ok(()), |_| Err(OpenDirError::Fenced.into()))
+    }
+
+    /// Writes the journal to the segments and removes it, as a start does. Every change of a log begins with this. Waits for the
+    /// device.
+    ///
+    /// # Errors
+    /// As [`StoppedDir::require_writable`].
+    pub fn replay_journal(&self) -> Result<(), StoppedError> {
+        self.require_writable()?;
+        let mut journal = self.journal();
+        journal.replay(&*self.disk)?;
+        *journal = Journaled::default();
+        Ok(())
     }
 }
 

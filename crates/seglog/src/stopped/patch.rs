@@ -54,7 +54,7 @@ impl StoppedDir {
     /// # Errors
     /// [`StoppedError::Directory`].
     pub fn patch(&self, log: &Verified, loss: &Loss, batches: &[u8]) -> Result<(), StoppedError> {
-        self.require_writable()?;
+        self.replay_journal()?;
         let Some(damage) = &loss.damage else { return Ok(()) };
         let segment = path(&log.name.to_string(), damage.segment, FileKind::Log, Stage::Live);
         let file = self.disk.open(&segment, OpenMode::Write)?;

@@ -36,7 +36,7 @@ impl StoppedDir {
     /// # Errors
     /// [`StoppedError::Directory`].
     pub fn repair(&mut self, log: &Verified) -> Result<(), StoppedError> {
-        self.require_writable()?;
+        self.replay_journal()?;
         let (dir, mut damaged) = (log.name.to_string(), BTreeMap::<i64, Vec<&Loss>>::new());
         let bases = self.segments(&dir)?;
         // Indexes are built again from the new segments.
@@ -63,7 +63,7 @@ impl StoppedDir {
     /// # Errors
     /// [`StoppedError::Directory`].
     pub fn set_aside(&mut self, log: &Verified) -> Result<(), StoppedError> {
-        self.require_writable()?;
+        self.replay_journal()?;
         let (dir, bases) = (log.name.to_string(), self.save_segments(&log.name)?);
         let end = EndOffset(log.offsets.end);
         self.set_point(log, |_| FlushPoint { start: end, end, ..FlushPoint::default() })?;
@@ -79,7 +79,7 @@ impl StoppedDir {
     /// # Errors
     /// [`StoppedError::Directory`].
     pub fn discard(&mut self, name: &PartitionName, topic: TopicId) -> Result<(), StoppedError> {
-        self.require_writable()?;
+        self.replay_journal()?;
         self.save_segments(name)?;
         self.change_point(Some(PartitionKey { topic, partition: name.partition() }), |_| {
             FlushPoint::default()
@@ -99,7 +99,7 @@ impl StoppedDir {
     /// # Errors
     /// [`StoppedError::Directory`].
     pub fn save_file(&self, log: &PartitionName, file: &str) -> Result<(), StoppedError> {
-        self.require_writable()?;
+        self.replay_journal()?;
         let Some(content) = read_small(&*self.disk, file)? else { return Ok(()) };
         let copy = format!("{}/{file}.{:08x}", self.create_damaged_dir(log)?, crc32c(&content));
         Ok(write_small(&*self.disk, &copy, &content)?)

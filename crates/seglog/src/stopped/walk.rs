@@ -2,10 +2,9 @@
 
 use super::{Begin, DamagedBytes, Loss, Piece, StoppedDir, StoppedError, Verified, WholeBatch};
 use crate::dir::PartitionKey;
-use crate::disk::{DiskError, DiskFile, OpenMode};
+use crate::disk::{DiskError, DiskFile};
 use crate::names::{FileKind, PartitionName, Stage, parse_segment_file};
 use crate::scan::{ChecksumScan, HeaderScan, LocatedBatch, Order, ScanError};
-use crate::segment::path;
 use std::ops::Range;
 use wire::record::{BatchError, BatchHeader, HEADER_BYTES};
 
@@ -86,7 +85,7 @@ impl StoppedDir {
                 walk.lose(base, None);
             }
             walk.found.offsets.end = base;
-            let file = self.disk.open(&path(&dir, base, FileKind::Log, Stage::Live), OpenMode::Read)?;
+            let file = self.journal().open(&*self.disk, &dir, base)?;
             let segment =
                 SegmentFile { file: &*file, base, size: file.length()?, next: bases.get(at + 1).copied() };
             if !walk.segment(&segment)? {

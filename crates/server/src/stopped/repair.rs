@@ -6,7 +6,7 @@ use crate::ServerError;
 use base::BrokerId;
 use broker::{MetadataRepair, StoppedCatalog, StoppedMetadata};
 use cluster::config::PRODUCER_ID_FLOOR_KEY;
-use seglog::stopped::{StoppedDir, Verified};
+use seglog::stopped::{StoppedDir, StoppedError, Verified};
 use std::path::PathBuf;
 
 const REJOIN: &str = "Move the data directory away, and start the node with an empty one: it copies the metadata and its replicas from the \
@@ -47,11 +47,9 @@ impl StoppedNode {
         how: Repair<'_>,
         mut tell: impl FnMut(Step),
     ) -> Result<(), ServerError> {
+        self.replay_journals(&found, how, &mut tell)?;
         how.copies.iter().try_for_each(|copy| self.patch(&mut found, copy, how, &mut tell))?;
         let Examination { node, metadata, logs, places, elsewhere, unusable } = found;
-        self.dirs().try_for_each(|(path, dir)| {
-            dir.require_writable().map_err(|error| ServerError(format!("{}: {error}", path.display())))
-        })?;
         let metadata = metadata.map_err(|cause| {
             self.failure(format!("the metadata cannot be repaired: {cause}. On a single node, restore the directory from a backup. In a cluster: {REJOIN}"))
         })?;
@@ -94,6 +92,23 @@ impl StoppedNode {
             tell(Step::Warning(LOST_CHANGES.to_owned()));
         }
         if how.is_dry_run { Ok(()) } else { plan.apply(&mut self.dir).map_err(|error| self.failure(error)) }
+    }
+
+    /// Completes the segments from the journals, so that other programs can read them. Fails if a directory must not be changed.
+    fn replay_journals(&self, found: &Examination, how: Repair<'_>, mut tell: impl FnMut(Step)) -> Result<(), ServerError> {
+        for (at, (path, dir)) in self.dirs().enumerate() {
+            let failure = |error: StoppedError| ServerError(format!("{}: {error}", path.display()));
+            dir.require_writable().map_err(failure)?;
+            for (log, _) in found.logs.iter().zip(&found.places).filter(|(_, place)| **place == at) {
+                if dir.awaits_replay(&log.name).map_err(|error| failure(error.into()))? {
+                    tell(Step::Repairs(format!("{} gets its latest records from the journal", log.name)));
+                }
+            }
+            if !how.is_dry_run {
+                dir.replay_journal().map_err(failure)?;
+            }
+        }
+        Ok(())
     }
 
     /// Lost metadata are derived from the directories of partitions, so a topic would lose those on a disk that is not given.

@@ -380,6 +380,7 @@ impl Machine {
             disk: Arc::new(self.disk.clone()),
             directory: "data".into(),
             more_disks: Vec::new(),
+            journal_bytes: 16 << 10,
             boot_id: format!("boot-{}", self.start),
             endpoints: vec![endpoint(CLIENTS), endpoint(PEERS)],
             reactors: 1,

@@ -199,6 +199,7 @@ fn boot(disk: &MemDisk, settings: &Overrides, now: Instant) -> Result<Booted, St
         disk: Arc::new(disk.clone()),
         directory: "data".into(),
         more_disks: Vec::new(),
+        journal_bytes: 16 << 10,
         boot_id: "boot".into(),
         endpoints: vec![endpoint],
         reactors: 2,

@@ -3,15 +3,15 @@
 use super::Bench;
 use super::broker::On;
 use super::load::after;
-use super::produce::{REPLICATED, rounds, warm};
 use super::program;
+use super::rounds::rounds;
 use super::series::{Sample, Series};
 use crate::shell::capture;
 
 const SECONDS: &str = "5";
 /// Kafka does not flush its internal topics. Ours does by default.
 const SIDES: [(&str, On, &str); 3] =
-    [("ours", On::Ours, "replicated"), ("kafka", On::Kafka, ""), ("ours flushed", On::Ours, "flushed")];
+    [("ours", On::Ours, "flushed"), ("ours replicated", On::Ours, "replicated"), ("kafka", On::Kafka, "")];
 const MEMBERS: &str = "10";
 const PARTITIONS: u32 = 900;
 /// The side, its broker, and the setting that chooses the protocol of the group.
@@ -67,7 +67,6 @@ fn each_side(
     let labels = SIDES.map(|(label, _, _)| label);
     let mut side = |bench: &mut Bench, at: usize| {
         let (_, on, durability) = SIDES[at];
-        warm(bench, on)?;
         if on == On::Ours {
             bench.broker(on)?.set(&format!("ottla.durability={durability}"))?;
         }
@@ -86,11 +85,16 @@ fn measure(
     figures: &[&'static str],
     run: impl Fn(&str, &str) -> Result<String, String>,
 ) -> Result<Sample, String> {
-    warm(bench, on)?;
     let topic = bench.topic_name(partitions);
     let broker = bench.broker(on)?;
-    broker.create(&topic, partitions, REPLICATED)?;
+    broker.create(&topic, partitions, &[])?;
+    let before = broker.cpu()?;
     let printed = run(&broker.address, &topic)?;
+    let cpu = broker.cpu()? - before;
     broker.delete(&topic)?;
-    figures.iter().map(|name| Ok((*name, after(&printed, &format!("{name}="))?))).collect()
+    let figure = |name: &&'static str| Ok((*name, after(&printed, &format!("{name}="))?));
+    let mut sample = figures.iter().map(figure).collect::<Result<Sample, String>>()?;
+    let rate = figures.iter().find(|name| name.ends_with("_per_s")).map(|name| sample[name]);
+    sample.extend(rate.map(|rate| ("cpu_per_operation", cpu / rate)));
+    Ok(sample)
 }

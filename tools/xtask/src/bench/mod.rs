@@ -5,6 +5,7 @@
 
 mod backup;
 mod broker;
+mod chart;
 mod cluster;
 mod coordinators;
 mod fetching;
@@ -12,8 +13,10 @@ mod latency;
 mod lifecycle;
 mod load;
 mod mirror;
+mod pages;
 mod produce;
 mod report;
+mod rounds;
 mod rows;
 mod scrub;
 mod secure;
@@ -81,7 +84,7 @@ pub(crate) struct Bench {
 pub(crate) fn main(args: &[&str]) -> Result<(), String> {
     let selection = Selection::parse(args)?;
     if selection.report {
-        return report::show();
+        return pages::write();
     }
     build(&selection)?;
     let is_kept = BEFORE.get().is_none() && selection.sql == sql::Options::default();
@@ -98,7 +101,7 @@ pub(crate) fn main(args: &[&str]) -> Result<(), String> {
         say(&report::row(&finding));
     }
     bench.end();
-    if is_kept { report::show() } else { Ok(()) }
+    if is_kept { pages::write() } else { Ok(()) }
 }
 
 struct Selection {

@@ -3,8 +3,8 @@
 use super::Bench;
 use super::broker::On;
 use super::load::{self, Shape};
+pub(super) use super::rounds::{brief, rounds};
 use super::series::{Sample, Series};
-use crate::shell::say;
 
 /// One side of a row.
 #[derive(Clone, Copy, Debug)]
@@ -26,6 +26,9 @@ enum Client {
 pub(crate) const REPLICATED: &[&str] = &["flush.messages=9223372036854775807"];
 /// One whose acknowledgements wait for the disk.
 pub(crate) const FLUSHED: &[&str] = &["flush.messages=1"];
+/// Both brokers at their defaults, and ours with Kafka's durability: the label, the broker and the settings of the topic.
+pub(crate) const DEFAULTS: [(&str, On, &[&str]); 3] =
+    [("ours", On::Ours, &[]), ("ours replicated", On::Ours, REPLICATED), ("kafka", On::Kafka, &[])];
 /// A rule for which the broker has to look at every record's timestamp.
 const RULE: &[&str] = &["flush.messages=9223372036854775807", "message.timestamp.before.max.ms=86400000"];
 
@@ -45,10 +48,9 @@ const fn side(label: &'static str, on: On, shape: Shape, configs: &'static [&'st
 
 const FLOOR: Side = side("floor", On::Floor, LARGE, &[]);
 
-pub(super) fn replicated(bench: &mut Bench) -> Result<Series, String> {
-    let sides =
-        [FLOOR, side("ours", On::Ours, LARGE, REPLICATED), side("kafka", On::Kafka, LARGE, REPLICATED)];
-    interleave(bench, &sides)
+pub(super) fn large(bench: &mut Bench) -> Result<Series, String> {
+    let [ours, replicated, kafka] = DEFAULTS.map(|(label, on, configs)| side(label, on, LARGE, configs));
+    interleave(bench, &[FLOOR, ours, replicated, kafka])
 }
 
 /// What idempotence and transactions cost a producer.
@@ -58,15 +60,6 @@ pub(super) fn guarantees(bench: &mut Bench) -> Result<Series, String> {
         side("ours", On::Ours, LARGE, REPLICATED),
         side("ours idempotent", On::Ours, with(&["enable.idempotence=true"]), REPLICATED),
         side("ours transactional", On::Ours, with(&["transactional.id=bench"]), REPLICATED),
-    ];
-    interleave(bench, &sides)
-}
-
-pub(super) fn flushed(bench: &mut Bench) -> Result<Series, String> {
-    let sides = [
-        FLOOR,
-        side("ours", On::Ours, LARGE, FLUSHED),
-        side("kafka unflushed", On::Kafka, LARGE, REPLICATED),
     ];
     interleave(bench, &sides)
 }
@@ -84,17 +77,12 @@ pub(super) fn flushed_partitions(bench: &mut Bench) -> Result<Series, String> {
 }
 
 pub(super) fn java(bench: &mut Bench) -> Result<Series, String> {
-    let side = |label, on| Side { client: Client::Java, ..side(label, on, SLOW, REPLICATED) };
-    interleave(bench, &[side("ours", On::Ours), side("kafka", On::Kafka)])
+    let side = |(label, on, configs)| Side { client: Client::Java, ..side(label, on, SLOW, configs) };
+    interleave(bench, &DEFAULTS.map(side))
 }
 
 pub(super) fn small(bench: &mut Bench) -> Result<Series, String> {
-    let sides = [
-        side("floor", On::Floor, SMALL, &[]),
-        side("ours", On::Ours, SMALL, REPLICATED),
-        side("kafka", On::Kafka, SMALL, REPLICATED),
-    ];
-    interleave(bench, &sides)
+    interleave(bench, &DEFAULTS.map(|(label, on, configs)| side(label, on, SMALL, configs)))
 }
 
 pub(super) fn codecs(bench: &mut Bench) -> Result<Series, String> {
@@ -127,49 +115,7 @@ fn interleave(bench: &mut Bench, sides: &[Side]) -> Result<Series, String> {
     rounds(bench, &labels, void, |bench, at| measure(bench, &sides[at]))
 }
 
-/// Measures each label in turn, forth and back, until there are enough blocks.
-pub(super) fn rounds(
-    bench: &mut Bench,
-    labels: &[&'static str],
-    void: impl Fn(&[(&'static str, Sample)]) -> bool,
-    mut measure: impl FnMut(&mut Bench, usize) -> Result<Sample, String>,
-) -> Result<Series, String> {
-    let mut series = Series::default();
-    let (mut kept, mut round) = (0, 0);
-    while kept < bench.blocks && series.void <= bench.blocks {
-        let mut order: Vec<usize> = (0..labels.len()).collect();
-        if round % 2 == 1 {
-            order.reverse();
-        }
-        let mut block = Vec::new();
-        for at in order {
-            let sample = measure(bench, at)?;
-            say(&format!("  {} {}", labels[at], brief(&sample)));
-            block.push((at, sample));
-        }
-        block.sort_by_key(|(at, _)| *at);
-        let block: Vec<_> = block.into_iter().map(|(at, sample)| (labels[at], sample)).collect();
-        round += 1;
-        if round == 1 {
-            continue;
-        }
-        if void(&block) {
-            series.void += 1;
-            continue;
-        }
-        kept += 1;
-        series.push(block);
-    }
-    Ok(series)
-}
-
-pub(super) fn brief(sample: &Sample) -> String {
-    let figures: Vec<_> = sample.iter().map(|(name, value)| format!("{name}={value:.3}")).collect();
-    figures.join(" ")
-}
-
 fn measure(bench: &mut Bench, side: &Side) -> Result<Sample, String> {
-    warm(bench, side.on)?;
     let topic = bench.topic_name(side.shape.partitions);
     if side.on != On::Floor {
         bench.broker(side.on)?.create(&topic, side.shape.partitions, side.configs)?;
@@ -185,7 +131,7 @@ fn measure(bench: &mut Bench, side: &Side) -> Result<Sample, String> {
     Ok(sample)
 }
 
-/// The JVM gets half a minute of load before anything of it counts.
+/// Starts a broker. A JVM gets a producer's load first, for rows in which it does other work than what is measured.
 pub(super) fn warm(bench: &mut Bench, on: On) -> Result<(), String> {
     const WARM_SECONDS: u32 = 20;
     if bench.runs(on) {

@@ -1,10 +1,12 @@
 //! Findings as a Markdown table and as JSON under `tools/bench/results`, one file per row.
 
 use super::machine;
-use super::rows::ROWS;
-use super::series::{Series, Spread};
-use crate::shell::{root, say};
+use super::rows::Row;
+use super::series::{Sample, Series, Spread};
+use crate::shell::root;
+use serde_json::Value;
 use std::fmt::Write as _;
+use std::path::PathBuf;
 
 /// A measured row.
 #[derive(Debug)]
@@ -26,8 +28,6 @@ pub(crate) struct GoalResult {
     pub(crate) bound: String,
     pub(crate) verdict: &'static str,
 }
-
-const HEAD: &str = "| row | measured (median) | goals: median (range) |\n|---|---|---|";
 
 /// A finding as a line of the table.
 pub(crate) fn row(finding: &Finding) -> String {
@@ -56,7 +56,7 @@ fn side(finding: &Finding, label: &str) -> Option<String> {
     (!figures.is_empty()).then(|| format!("{label}: {}", figures.join(", ")))
 }
 
-fn goal_result(goal_result: &GoalResult) -> String {
+pub(super) fn goal_result(goal_result: &GoalResult) -> String {
     let GoalResult { text, spread: Spread { median, low, high }, unit, bound, verdict } = goal_result;
     let (median, low, high) = (number(*median), number(*low), number(*high));
     let verdict = if *verdict == "missed" { "**missed**" } else { verdict };
@@ -64,7 +64,7 @@ fn goal_result(goal_result: &GoalResult) -> String {
 }
 
 /// Three digits that matter.
-fn number(value: f64) -> String {
+pub(super) fn number(value: f64) -> String {
     match value.abs() {
         large if large >= 1_000.0 => {
             let digits = format!("{value:.0}");
@@ -79,16 +79,46 @@ fn number(value: f64) -> String {
         }
         large if large >= 100.0 => format!("{value:.0}"),
         middle if middle >= 10.0 => format!("{value:.1}"),
+        small if small >= 1.0 => format!("{value:.2}"),
         _ => format!("{value:.3}"),
     }
 }
 
 /// Writes a finding where the next report finds it.
 pub(crate) fn keep(finding: &Finding) -> Result<(), String> {
-    let dir = root().join("tools/bench/results");
-    std::fs::create_dir_all(&dir).map_err(|error| error.to_string())?;
-    let path = dir.join(format!("{}.json", finding.name));
+    let path = path(finding.name);
     std::fs::write(&path, json(finding)).map_err(|error| format!("{}: {error}", path.display()))
+}
+
+fn path(row: &str) -> PathBuf {
+    root().join("tools/bench/results").join(format!("{row}.json"))
+}
+
+/// A finding as it was kept.
+pub(super) struct Kept {
+    /// Its line of the table.
+    pub(super) line: String,
+    /// Only the figures that the row shows.
+    pub(super) series: Series,
+    pub(super) blocks: u64,
+    pub(super) machine: String,
+}
+
+/// `None` if the row was never measured.
+pub(super) fn kept(row: &Row) -> Result<Option<Kept>, String> {
+    let path = path(row.name);
+    let Ok(text) = std::fs::read_to_string(&path) else { return Ok(None) };
+    let json: Value = serde_json::from_str(&text).map_err(|error| format!("{}: {error}", path.display()))?;
+    let sample = |sample: &Value| -> Sample {
+        row.shown.iter().filter_map(|(name, _)| Some((*name, sample[name].as_f64()?))).collect()
+    };
+    let side = |(label, samples): (&String, &Value)| {
+        (&*label.clone().leak(), samples.as_array().into_iter().flatten().map(sample).collect())
+    };
+    let sides = json["sides"].as_object().into_iter().flatten().map(side).collect();
+    let text = |key: &str| json[key].as_str().unwrap_or_default().to_owned();
+    let blocks = json["blocks"].as_u64().unwrap_or_default();
+    Ok(Some(Kept { line: text("line"), series: Series { sides, void: 0 }, blocks, machine: text("machine") }))
 }
 
 fn json(finding: &Finding) -> String {
@@ -126,21 +156,6 @@ fn goal_json(goal_result: &GoalResult) -> String {
         "    {{ \"goal\": {text:?}, \"bound\": {bound:?}, \"median\": {median:.6}, \"low\": {low:.6}, \
          \"high\": {high:.6}, \"verdict\": {verdict:?} }}"
     )
-}
-
-/// Prints the table of all rows that were ever measured here.
-pub(crate) fn show() -> Result<(), String> {
-    say(&format!("\n{HEAD}"));
-    for row in ROWS {
-        let path = root().join("tools/bench/results").join(format!("{}.json", row.name));
-        let text = std::fs::read_to_string(path).unwrap_or_default();
-        let line = text.lines().find_map(|line| line.trim().strip_prefix("\"line\": \""));
-        match line.and_then(|line| line.strip_suffix("\",")) {
-            Some(line) => say(line),
-            None => say(&format!("| `{}`: {} | not measured | |", row.name, row.title)),
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

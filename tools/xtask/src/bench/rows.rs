@@ -14,7 +14,7 @@ pub(crate) struct Row {
     pub(crate) title: &'static str,
     run: fn(&mut Bench) -> Result<Series, String>,
     /// Figures to show: name and unit.
-    shown: &'static [Figure],
+    pub(super) shown: &'static [Figure],
     goals: &'static [Goal],
 }
 
@@ -86,6 +86,7 @@ const PRIVATE: Figure = ("private_mib", "MiB private");
 const RESIDENT: Figure = ("resident_mib", "MiB resident");
 const WRITTEN: Figure = ("written_bytes", "bytes written");
 const RESTORED: Figure = ("restored_s", "s until the next result");
+const RUN_CPU: Figure = ("cpu", "CPU-s");
 const RESTORE_CPU: Figure = ("cpu_s", "CPU-s");
 const THIRD: f64 = 1.0 / 3.0;
 
@@ -109,6 +110,17 @@ const fn kafka(text: &'static str, figure: Figure, bound: Bound) -> Goal {
     ratio(text, "ours", "kafka", figure, bound)
 }
 
+/// The same for ours with Kafka's durability.
+const fn replicated(text: &'static str, figure: Figure, bound: Bound) -> Goal {
+    ratio(text, "ours replicated", "kafka", figure, bound)
+}
+
+const END_TO_END: &[Goal] = &[
+    kafka("p50, Kafka", P50, AtMost(1.3)),
+    kafka("p99, Kafka", P99, AtMost(0.7)),
+    kafka("CPU, Kafka", RUN_CPU, AtMost(0.6)),
+];
+
 const fn row(
     name: &'static str,
     run: fn(&mut Bench) -> Result<Series, String>,
@@ -123,23 +135,15 @@ const fn row(
 pub(crate) const ROWS: &[Row] = &[
     row(
         "produce",
-        produce::replicated,
-        "produce, 1 KiB records, 128 KiB batches, 6 partitions, acks=all, `replicated`, librdkafka",
+        produce::large,
+        "produce, 1 KiB records, 128 KiB batches, 6 partitions, acks=all, librdkafka",
         &[CPU, MB, CLIENT_CPU],
         &[
+            kafka("throughput, Kafka", MB, AtLeast(1.5)),
             ratio("CPU, floor", "ours", "floor", CPU, AtMost(1.4)),
-            kafka("CPU, Kafka", CPU, AtMost(0.25)),
-            kafka("throughput, Kafka", MB, AtLeast(3.0)),
-        ],
-    ),
-    row(
-        "flushed",
-        produce::flushed,
-        "the same `flushed`, beside Kafka that does not flush",
-        &[CPU, MB],
-        &[
-            ratio("CPU, floor", "ours", "floor", CPU, AtMost(1.8)),
-            ratio("throughput, Kafka unflushed", "ours", "kafka unflushed", MB, AtLeast(1.5)),
+            ratio("`replicated` CPU, floor", "ours replicated", "floor", CPU, AtMost(1.4)),
+            replicated("`replicated` CPU, Kafka", CPU, AtMost(0.25)),
+            replicated("`replicated` throughput, Kafka", MB, AtLeast(3.0)),
         ],
     ),
     row(
@@ -159,14 +163,14 @@ pub(crate) const ROWS: &[Row] = &[
         produce::java,
         "the first row with Kafka's Java producer",
         &[MB, CPU],
-        &[kafka("throughput, Kafka", MB, AtLeast(1.4))],
+        &[replicated("`replicated` throughput, Kafka", MB, AtLeast(1.4))],
     ),
     row(
         "small",
         produce::small,
         "100 B records, 16 KiB batches, librdkafka",
         &[RECORDS, CPU],
-        &[kafka("records/s, Kafka", RECORDS, AtLeast(2.5)), kafka("CPU, Kafka", CPU, AtMost(0.2))],
+        &[replicated("`replicated` records/s, Kafka", RECORDS, AtLeast(2.5)), replicated("`replicated` CPU, Kafka", CPU, AtMost(0.2))],
     ),
     row(
         "codecs",
@@ -210,16 +214,19 @@ pub(crate) const ROWS: &[Row] = &[
         &[kafka("p50, Kafka", P50, AtMost(THIRD)), kafka("p99, Kafka", P99, AtMost(THIRD))],
     ),
     row(
-        "e2e",
-        latency::end_to_end,
-        "end to end at 5,000 records/s, acks=all, `replicated`; `flushed` and the raw disk beside",
-        &[P50, P99, P999],
+        "e2e-5000",
+        latency::at_a_high_rate,
+        "end to end at 5,000 records/s, 6 partitions",
+        &[P50, P99, P999, RECORDS, RUN_CPU],
         &[
-            kafka("p50, Kafka", P50, AtMost(THIRD)),
-            kafka("p99, Kafka", P99, AtMost(THIRD)),
-            kafka("p99.9, Kafka", P999, AtMost(0.2)),
+            goal("records/s", RECORDS, AtLeast(4_950.0)),
+            replicated("`replicated` p50, Kafka", P50, AtMost(THIRD)),
+            replicated("`replicated` p99, Kafka", P99, AtMost(THIRD)),
+            replicated("`replicated` p99.9, Kafka", P999, AtMost(0.2)),
         ],
     ),
+    row("e2e", latency::end_to_end, "end to end at 1,000 records/s, 6 partitions", &[P50, P99, RUN_CPU], END_TO_END),
+    row("e2e-partitions", latency::with_many_partitions, "the same with 200 partitions", &[P50, P99, RUN_CPU], END_TO_END),
     row(
         "guarantees",
         produce::guarantees,
@@ -233,11 +240,11 @@ pub(crate) const ROWS: &[Row] = &[
     row(
         "transactions",
         coordinators::transactions,
-        "transactions one after the other, ten records of 1 KiB on each of three partitions, `replicated`",
+        "transactions one after the other, ten records of 1 KiB on each of three partitions",
         &[TRANSACTIONS, P50, P99],
         &[
-            kafka("transactions/s, Kafka", TRANSACTIONS, AtLeast(3.0)),
-            kafka("p99, Kafka", P99, AtMost(THIRD)),
+            replicated("`replicated` transactions/s, Kafka", TRANSACTIONS, AtLeast(3.0)),
+            replicated("`replicated` p99, Kafka", P99, AtMost(THIRD)),
         ],
     ),
     row(
@@ -245,7 +252,7 @@ pub(crate) const ROWS: &[Row] = &[
         coordinators::commits,
         "32 consumers commit an offset at a time, each in a group of its own",
         &[COMMITS],
-        &[kafka("commits/s, Kafka", COMMITS, AtLeast(5.0))],
+        &[kafka("commits/s, Kafka", COMMITS, AtLeast(2.0)), replicated("`replicated` commits/s, Kafka", COMMITS, AtLeast(5.0))],
     ),
     row(
         "rebalance",
@@ -330,7 +337,7 @@ pub(crate) const ROWS: &[Row] = &[
     row(
         "scrub",
         scrub::beside_a_producer,
-        "produce as in `flushed`, while the scrubber reads at its default rate, and without it",
+        "produce as in the first row, while the scrubber reads at its default rate, and without it",
         &[MB, CPU, READ, OLD_CACHED, RECENT_CACHED],
         &[
             ratio("throughput, without", "ours", "without", MB, AtLeast(0.97)),
@@ -375,25 +382,21 @@ pub(crate) const ROWS: &[Row] = &[
     ),
     row(
         "cluster-produce",
-        cluster::replicated,
-        "produce, three replicas, min.insync.replicas 2, acks=all, 1 KiB records, 128 KiB batches, 6 partitions, \
-         `replicated`, librdkafka; CPU of all three brokers",
+        cluster::produce,
+        "produce as in the first row, with three replicas and min.insync.replicas 2; CPU of all three brokers",
         &[CPU, MB, CLIENT_CPU, QUIET],
-        &[kafka("throughput, Kafka", MB, AtLeast(3.0)), kafka("CPU, Kafka", CPU, AtMost(0.25))],
-    ),
-    row(
-        "cluster-flushed",
-        cluster::flushed,
-        "the same `flushed`, beside Kafka that does not flush",
-        &[CPU, MB],
-        &[ratio("throughput, Kafka unflushed", "ours", "kafka unflushed", MB, AtLeast(2.0))],
+        &[
+            kafka("throughput, Kafka", MB, AtLeast(2.0)),
+            replicated("`replicated` throughput, Kafka", MB, AtLeast(3.0)),
+            replicated("`replicated` CPU, Kafka", CPU, AtMost(0.25)),
+        ],
     ),
     row(
         "cluster-single",
         cluster::single,
-        "one 100 B record at a time, three replicas, acks=all, closed loop, `replicated`; `flushed` beside",
+        "one 100 B record at a time, three replicas, acks=all, closed loop",
         &[P50, P99, QUIET],
-        &[kafka("p50, Kafka", P50, AtMost(THIRD)), kafka("p99, Kafka", P99, AtMost(THIRD))],
+        &[replicated("`replicated` p50, Kafka", P50, AtMost(THIRD)), replicated("`replicated` p99, Kafka", P99, AtMost(THIRD))],
     ),
     row(
         "cluster-memory",
@@ -496,6 +499,12 @@ impl Row {
         let goals = goals.iter().filter_map(|goal| goal.judge(&series)).collect();
         let blocks = bench.blocks;
         Ok(Finding { name: self.name, title: self.title, shown: self.shown, goals, series, blocks })
+    }
+
+    /// The goals with their results, and for each the figure if it compares the defaults of ours and Kafka.
+    pub(super) fn judge(&self, series: &Series) -> Vec<(Option<&'static str>, GoalResult)> {
+        let figure = |goal: &Goal| (goal.of.0 == "ours" && goal.by == Some(("kafka", goal.of.1))).then_some(goal.of.1);
+        self.goals.iter().filter_map(|goal| Some((figure(goal), goal.judge(series)?))).collect()
     }
 }
 

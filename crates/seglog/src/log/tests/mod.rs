@@ -1,6 +1,7 @@
 mod basics;
 mod damage;
 mod golden;
+mod journal;
 mod model;
 mod real;
 mod recovery;

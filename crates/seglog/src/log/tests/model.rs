@@ -1,7 +1,7 @@
 //! A log under random operations, faults and crashes, beside a plain list of what it should hold.
 
 use super::*;
-use crate::dir::{FlushJob, FlushOutcome};
+use crate::dir::{FlushJob, FlushOutcome, JournalPlan};
 use base::ProducerId;
 use base::Rng;
 use std::collections::BTreeMap as Map;
@@ -80,12 +80,19 @@ impl Drop for Rig {
     }
 }
 
+fn use_journal_if_odd(seed: u64, dir: &LogDir) {
+    if seed % 2 == 1 {
+        dir.use_journal(JournalPlan { bytes: 4 << 10, stamp: seed });
+    }
+}
+
 impl Rig {
     fn new(seed: u64) -> Self {
         let rng = Rng::new(seed);
         let disk = MemDisk::new();
         let config = LogConfig { segment_bytes: 1_500, index_interval_bytes: 100, ..LogConfig::default() };
         let mut log = create_with(&disk, config.clone());
+        use_journal_if_odd(seed, log.dir());
         flush_twice(&mut log);
         let model = Model::default();
         let (flushing, checkpointing) = (None, None);
@@ -138,6 +145,8 @@ impl Rig {
             }
             80..81 => self.start_over(),
             81..83 => self.reopen(),
+            83..85 => self.log().dir().tidy().map(drop).map_err(drop),
+            85..91 => self.append().and_then(|()| self.flush()).and_then(|()| self.flush()),
             _ => self.check_reads(),
         }
     }
@@ -287,6 +296,7 @@ impl Rig {
     fn open(&mut self) -> Option<()> {
         let now = self.now();
         let dir = LogDir::open(Arc::new(self.disk.clone()), "boot").ok()?;
+        use_journal_if_odd(self.seed, &dir);
         match Log::open(&dir, &name(), TOPIC, self.config.clone(), now) {
             Ok((log, _)) => self.log = Some(log),
             Err(OpenLogError::Disk(error)) => {
@@ -458,7 +468,7 @@ impl Rig {
 
 #[test]
 fn random_operations_and_crashes_agree_with_the_model() {
-    let seeds: u64 = std::option_env!("OTTLA_SEEDS").and_then(|text| text.parse().ok()).unwrap_or(150);
+    let seeds: u64 = std::option_env!("OTTLA_SEEDS").and_then(|text| text.parse().ok()).unwrap_or(300);
     let mut crashes = 0;
     let _ = base::marks::take();
     for seed in 0..seeds {
@@ -475,6 +485,9 @@ fn random_operations_and_crashes_agree_with_the_model() {
         "log_started_over",
         "segment_rolled",
         "log_start_moved",
+        "round_journaled",
+        "journal_replayed",
+        "journal_drained_for_a_partition",
     ] {
         assert!(marks.contains_key(mark), "{mark} was never reached: {marks:?}");
     }

@@ -13,7 +13,7 @@ use super::Bench;
 use super::broker::On;
 pub(in crate::bench) use changes::controller;
 pub(in crate::bench) use gaps::gap;
-pub(in crate::bench) use loads::{flushed, replicated, single};
+pub(in crate::bench) use loads::{produce, single};
 pub(in crate::bench) use sizes::{memory, start};
 
 impl Bench {
@@ -28,9 +28,6 @@ impl Bench {
     }
 
     /// True if it runs already.
-    fn has_cluster(&mut self, on: On) -> bool {
-        self.cluster_place(on).is_some()
-    }
 
     /// User and system time so far of the cluster that is quiet while this kind is measured.
     fn quiet_cpu(&mut self, measured: On) -> Result<f64, String> {

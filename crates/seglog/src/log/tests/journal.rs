@@ -1,0 +1,248 @@
+//! Small appends that are durable only in the journal.
+
+use super::*;
+use crate::dir::{JournalPlan, OpenDirError};
+use crate::disk::{Fault, Operation};
+use crate::durable::{read_small, unseal, write_small};
+use crate::stopped::StoppedDir;
+use crate::text::DirIdentity;
+use base::Rng;
+
+const SEGMENT: &str = "t-0/00000000000000000000.log";
+
+/// Partitions with one batch in their segments, in a directory that uses a journal from now on.
+fn logs(disk: &MemDisk, count: i32) -> Vec<Log> {
+    let dir = LogDir::open(Arc::new(disk.clone()), "boot").unwrap();
+    dir.write_identity(&DirIdentity { cluster_id: "c".into(), node_id: 1, directory_id: Uuid([1; 16]) }).unwrap();
+    dir.use_journal(JournalPlan { bytes: 32 << 10, stamp: 7 });
+    let create = |index| Log::create(&dir, &partition(index), TOPIC, LogConfig::default(), at(0)).unwrap();
+    let mut logs: Vec<Log> = (0..count).map(create).collect();
+    round(&mut logs, &plain(1));
+    logs
+}
+
+fn partition(index: i32) -> PartitionName {
+    PartitionName::new("t", PartitionIndex(index)).unwrap()
+}
+
+fn round(logs: &mut [Log], bytes: &[u8]) {
+    logs.iter_mut().for_each(|log| _ = append(log, bytes).unwrap());
+    let jobs = logs.iter_mut().filter_map(Log::flush_job).collect();
+    let outcomes = logs[0].dir().flush_round(jobs).unwrap();
+    for (log, outcome) in logs.iter_mut().zip(&outcomes) {
+        log.flushed_to(outcome);
+        assert_eq!(log.flushed(), log.end());
+    }
+}
+
+fn power_failure(disk: &MemDisk) -> MemDisk {
+    disk.crash_clone(&mut Rng::new(0), 0)
+}
+
+fn ends(disk: &MemDisk, count: i32) -> Vec<i64> {
+    let dir = LogDir::open(Arc::new(disk.clone()), "boot").unwrap();
+    let end = |index| {
+        let (mut log, _) = Log::open(&dir, &partition(index), TOPIC, LogConfig::default(), at(0)).unwrap();
+        read_all(&mut log, EndOffset::ZERO).unwrap();
+        log.end().0
+    };
+    (0..count).map(end).collect()
+}
+
+fn flushes(disk: &MemDisk, work: impl FnOnce()) -> u64 {
+    for operation in [Operation::Sync, Operation::SyncDir, Operation::SyncFs] {
+        disk.set_latency(operation, Span::from_millis(1));
+    }
+    let _ = disk.take_latency();
+    work();
+    disk.take_latency().as_millis()
+}
+
+#[test]
+fn a_round_of_small_appends_is_one_flush_and_survives_a_power_failure() {
+    for count in [1, 6, 20] {
+        let disk = MemDisk::new();
+        let mut logs = logs(&disk, count);
+        round(&mut logs, &plain(1));
+        assert_eq!(flushes(&disk, || (0..9).for_each(|_| round(&mut logs, &plain(1)))), 9);
+        let after = power_failure(&disk);
+        assert_eq!(length(&after, SEGMENT), plain(1).len() as u64, "only the journal has the rest");
+        assert!(ends(&after, count).iter().all(|end| *end == 11));
+        assert!(after.length("journal").is_err());
+        assert!(ends(&power_failure(&after), count).iter().all(|end| *end == 11));
+    }
+}
+
+#[test]
+fn nothing_is_lost_when_the_journal_is_reused_or_large_appends_pass_it_by() {
+    let disk = MemDisk::new();
+    let (mut logs, mut rng) = (logs(&disk, 3), Rng::new(1));
+    let _ = base::marks::take();
+    for end in 2..200 {
+        let bytes = if end % 17 == 0 { 60_000 } else { 200 };
+        round(&mut logs, &batch(BatchMeta::default(), 1, bytes, 1_000_000, b'x'));
+        assert_eq!(ends(&disk.crash_clone(&mut rng, 50), 3), [end; 3]);
+    }
+    assert!(base::marks::take().contains_key("journal_filled"));
+}
+
+#[test]
+fn a_replay_that_is_interrupted_at_any_point_is_repeated() {
+    for count in [2, 13] {
+        let disk = MemDisk::new();
+        let (mut logs, mut rng) = (logs(&disk, count), Rng::new(2));
+        (0..3).for_each(|_| round(&mut logs, &plain(1)));
+        for operations in 0.. {
+            let after = power_failure(&disk);
+            after.fail_from(Some(after.operations() + operations));
+            let is_open = LogDir::open(Arc::new(after.clone()), "boot").is_ok();
+            assert!(ends(&after.crash_clone(&mut rng, 50), count).iter().all(|end| *end == 4), "{operations}");
+            if is_open {
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn a_truncated_batch_does_not_come_back_over_its_successor() {
+    let disk = MemDisk::new();
+    let mut logs = logs(&disk, 1);
+    round(&mut logs, &plain(1));
+    append(&mut logs[0], &plain(1)).unwrap();
+    let late = logs[0].flush_job().unwrap();
+    logs[0].truncate_to(EndOffset(1), at(0)).unwrap();
+    append(&mut logs[0], &plain(9)).unwrap();
+    let outcomes = logs[0].dir().flush_round(vec![late]).unwrap();
+    logs[0].flushed_to(&outcomes[0]);
+    flush(&mut logs[0]);
+    assert_eq!(ends(&power_failure(&disk), 1), [10]);
+}
+
+#[test]
+fn a_deleted_partition_has_all_its_records_in_its_own_files() {
+    let disk = MemDisk::new();
+    let mut logs = logs(&disk, 1);
+    round(&mut logs, &plain(1));
+    logs[0].abandon();
+    let removal = logs[0].dir().delete_partition(&name(), TOPIC).unwrap();
+    disk.sync_dir("").unwrap();
+    let segment = SEGMENT.replace("t-0", removal.path());
+    assert_eq!(length(&power_failure(&disk), &segment), 2 * plain(1).len() as u64);
+}
+
+#[test]
+fn the_files_of_another_topic_are_left_alone() {
+    let disk = MemDisk::new();
+    round(&mut logs(&disk, 1), &plain(1));
+    let after = power_failure(&disk);
+    let other = crate::text::encode_partition_metadata(TopicId(Uuid([6; 16])));
+    write_small(&after, "t-0/partition.metadata", other.as_bytes()).unwrap();
+    drop(open_dir(&after));
+    assert_eq!(length(&after, SEGMENT), plain(1).len() as u64);
+}
+
+#[test]
+fn an_idle_journal_is_drained_and_a_closed_directory_has_none() {
+    let disk = MemDisk::new();
+    let mut logs = logs(&disk, 1);
+    round(&mut logs, &plain(1));
+    let dir = Arc::clone(logs[0].dir());
+    assert_eq!([dir.tidy(), dir.tidy()], [Ok(false), Ok(true)]);
+    assert_eq!(length(&power_failure(&disk), SEGMENT), 2 * plain(1).len() as u64);
+    round(&mut logs, &plain(1));
+    dir.close(&crate::text::Offsets::new(), &crate::text::Offsets::new(), 1).unwrap();
+    let after = power_failure(&disk);
+    assert!(after.length("journal").is_err());
+    assert_eq!(length(&after, SEGMENT), 3 * plain(1).len() as u64);
+}
+
+#[test]
+fn a_directory_gets_the_new_format_only_with_its_first_journal() {
+    let disk = MemDisk::new();
+    let format = || unseal(*b"OTLD", &read_small(&disk, "ottla-format").unwrap().unwrap()).unwrap().0;
+    let mut logs = logs(&disk, 1);
+    assert_eq!(format(), 1);
+    round(&mut logs, &plain(1));
+    assert_eq!(format(), 2);
+}
+
+#[test]
+fn without_room_for_the_journal_segments_are_flushed() {
+    let disk = MemDisk::new();
+    let mut logs = logs(&disk, 1);
+    disk.set_capacity(Some(disk.space().unwrap().total - disk.space().unwrap().free + 2_000));
+    round(&mut logs, &plain(1));
+    assert!(disk.length("journal").is_err() && disk.length("journal.tmp").is_err());
+    disk.set_capacity(None);
+    round(&mut logs, &plain(1));
+    assert_eq!(logs[0].dir().tidy(), Ok(false));
+    // The block, and then the new stamp that the truncation needs.
+    append(&mut logs[0], &plain(1)).unwrap();
+    disk.inject(Operation::Write, 0, Fault::NoSpace);
+    flush(&mut logs[0]);
+    assert_eq!(ends(&power_failure(&disk), 1), [4]);
+    disk.inject(Operation::Write, 1, Fault::NoSpace);
+    logs[0].truncate_to(EndOffset(2), at(0)).unwrap();
+    assert!(disk.length("journal").is_err());
+    assert_eq!(ends(&power_failure(&disk), 1), [2]);
+}
+
+#[test]
+fn a_failed_flush_of_a_segment_fences_the_directory_and_keeps_the_journal() {
+    let disk = MemDisk::new();
+    let mut logs = logs(&disk, 1);
+    round(&mut logs, &plain(1));
+    assert_eq!(logs[0].dir().tidy(), Ok(false));
+    disk.inject(Operation::Sync, 0, Fault::LostSync);
+    assert!(logs[0].dir().tidy().is_err());
+    let after = power_failure(&disk);
+    assert_eq!(LogDir::open(Arc::new(after.clone()), "boot").err(), Some(OpenDirError::Fenced));
+    drop(LogDir::open(Arc::new(after.clone()), "next boot").unwrap());
+    assert_eq!(ends(&after, 1), [2]);
+}
+
+#[test]
+fn records_that_a_damaged_journal_has_lost_are_missed() {
+    let disk = MemDisk::new();
+    let mut logs = logs(&disk, 1);
+    round(&mut logs, &plain(1));
+    assert_eq!(logs[0].dir().tidy(), Ok(false));
+    let after = power_failure(&disk);
+    after.flip_bit("journal", (4096 + 100) * 8).unwrap();
+    let missing = LogDamage::Short { end: EndOffset(1), flushed: EndOffset(2) };
+    assert_eq!(open_with(&after, LogConfig::default()).err(), Some(OpenLogError::Damaged(missing)));
+}
+
+#[test]
+fn a_stopped_directory_is_read_with_its_journal_and_changed_only_by_a_replay() {
+    let disk = MemDisk::new();
+    let (mut logs, mut rng) = (logs(&disk, 1), Rng::new(3));
+    for bytes in [100, 100, 60_000, 700, 700] {
+        round(&mut logs, &batch(BatchMeta::default(), 1, bytes, 1_000_000, b'x'));
+    }
+    assert_eq!(logs[0].dir().tidy(), Ok(false));
+    for survive in [0, 30, 60, 100] {
+        let after = disk.crash_clone(&mut rng, survive);
+        let before = read_small(&after, SEGMENT).unwrap();
+        let dir = StoppedDir::open(Arc::new(after.clone())).unwrap();
+        let found = dir.verify(&name(), |_| {}).unwrap();
+        assert_eq!((&found.offsets, &found.losses[..]), (&(0..6), &[][..]));
+        assert_eq!(read_small(&after, SEGMENT).unwrap(), before);
+        assert_eq!(dir.awaits_replay(&name()), Ok(before != read_small(&disk, SEGMENT).unwrap()));
+        dir.replay_journal().unwrap();
+        assert_eq!(read_small(&power_failure(&after), SEGMENT), read_small(&disk, SEGMENT));
+        assert_eq!((dir.awaits_replay(&name()), dir.verify(&name(), |_| {})), (Ok(false), Ok(found)));
+    }
+}
+
+/// A journal as `ottla.version` 8 writes it.
+#[test]
+fn the_format_of_the_journal_is_pinned() {
+    let disk = MemDisk::new();
+    round(&mut logs(&disk, 1), &plain(1));
+    let journal = read_small(&disk, "journal").unwrap().unwrap();
+    assert_eq!(hex::encode(&journal[..20]), "4f544a4c0000000158e2d6610000000000000007");
+    assert_eq!(hex::encode(&journal[4096..][..57]), "BLOCK");
+    assert_eq!(journal[4096 + 57..][..88], read_small(&disk, SEGMENT).unwrap().unwrap()[88..]);
+}
