@@ -43,7 +43,7 @@ const USAGE: &str = "usage: cargo xtask CHORE
   tidy                the rules of the house: edges, fences, sizes
   bench [cluster | sql | ROW]... [--blocks N] [--seconds S] [--kills N] [--rest S] [--report]
                       this broker, Apache Kafka and the floor, interleaved; `cluster` are the rows of three brokers
-                      each, and docs/performance.md has the options of `sql`; --report prints the last results
+                      each, and docs/benchmarks.md has the options of `sql`; --report writes the last results to the docs
   licences            write docs/third-party.md
   tour [--file F] [--key-field N]
                       a real log through a broker, with consumer groups and kills; `-` is standard input

@@ -192,6 +192,9 @@ fn segment(cluster: &TestCluster, id: usize) -> Vec<u8> {
     bytes
 }
 
+/// A start would replace a damaged batch by its copy in the journal.
+const UNTIL_JOURNAL_IS_DRAINED: u64 = 1_100;
+
 /// A bit of the last batch changes, which is what a start looks at.
 fn rot(cluster: &TestCluster, id: usize) {
     let length = segment(cluster, id).len() as u64;
@@ -209,6 +212,7 @@ fn a_replica_with_a_damaged_batch_is_copied_again() {
         assert_eq!(produce(&mut cluster, first, value), (0, at));
     }
     let other = first % 3 + 1;
+    cluster.run(UNTIL_JOURNAL_IS_DRAINED);
     cluster.kill(first, 0);
     rot(&cluster, first);
     cluster.run(500);
@@ -235,6 +239,7 @@ fn a_damaged_replica_does_not_lead_until_a_complete_one_returns() {
     for at in 0..5 {
         assert_eq!(produce(&mut cluster, first, &format!("v{at}")), (0, at));
     }
+    cluster.run(UNTIL_JOURNAL_IS_DRAINED);
     // All go: the second comes back while the two others count as in sync, so that it may have missed something.
     (1..=3).for_each(|id| cluster.kill(id, 0));
     rot(&cluster, first);
@@ -264,6 +269,7 @@ fn a_damaged_replica_without_another_copy_is_kept() {
     }
     // Until the point that is flushed is known durably, what is broken at the end may be a write that was never acknowledged.
     cluster.run(10_000);
+    cluster.run(UNTIL_JOURNAL_IS_DRAINED);
     cluster.kill(first, 0);
     rot(&cluster, first);
     let before = segment(&cluster, first);

@@ -12,6 +12,8 @@ use std::sync::Arc;
 
 /// The kernel reads ahead, and forgets, in pieces of about this size.
 const PROBE_BYTES: usize = 128 << 10;
+/// The smallest unit of the page cache.
+const PAGE_BYTES: u64 = 4096;
 /// Most slices that one vectored write may have on Linux.
 const IOV_MAX: usize = 1024;
 /// Direct I/O needs positions, lengths and buffers that are multiples of the device's block size.
@@ -82,7 +84,13 @@ impl Disk for RealDisk {
             OpenMode::Create => OFlags::RDWR | OFlags::CREATE | OFlags::EXCL,
             OpenMode::Replace => OFlags::RDWR | OFlags::CREATE | OFlags::TRUNC,
         };
-        let file = self.open_at(path, flags, Operation::Open)?;
+        // Otherwise the first read after each append writes the inode. Only the owner of a file may ask for this.
+        let file = match self.open_at(path, flags | OFlags::NOATIME, Operation::Open) {
+            Err(error) if error.kind == DiskErrorKind::Io(Errno::PERM.raw_os_error()) => {
+                self.open_at(path, flags, Operation::Open)?
+            }
+            opened => opened?,
+        };
         Ok(Arc::new(RealFile { file, path: path.into(), is_direct: false }))
     }
 
@@ -233,7 +241,8 @@ impl DiskFile for RealFile {
             // Other errors are reported by the read itself.
             !matches!(read, Err(Errno::AGAIN))
         };
-        (at..last).step_by(PROBE_BYTES).chain([last]).all(&mut there)
+        let last_page = last - last % PAGE_BYTES;
+        (at..last_page).step_by(PROBE_BYTES).chain([last]).all(&mut there)
     }
 
     fn read_ahead(&self, at: u64, length: u64) {

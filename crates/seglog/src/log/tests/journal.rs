@@ -243,6 +243,6 @@ fn the_format_of_the_journal_is_pinned() {
     round(&mut logs(&disk, 1), &plain(1));
     let journal = read_small(&disk, "journal").unwrap().unwrap();
     assert_eq!(hex::encode(&journal[..20]), "4f544a4c0000000158e2d6610000000000000007");
-    assert_eq!(hex::encode(&journal[4096..][..57]), "BLOCK");
+    assert_eq!(hex::encode(&journal[4096..][..57]), concat!("0000000000000007", "00000081", "32d21ffd", "05050505050505050505050505050505", "0000000000000000", "0000000000000058", "00000058", "0003", "742d30"));
     assert_eq!(journal[4096 + 57..][..88], read_small(&disk, SEGMENT).unwrap().unwrap()[88..]);
 }

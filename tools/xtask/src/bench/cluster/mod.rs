@@ -27,8 +27,6 @@ impl Bench {
         self.cluster_place(on).as_ref().ok_or_else(|| "a cluster has vanished".to_owned())
     }
 
-    /// True if it runs already.
-
     /// User and system time so far of the cluster that is quiet while this kind is measured.
     fn quiet_cpu(&mut self, measured: On) -> Result<f64, String> {
         let quiet = if measured == On::Kafka { On::Ours } else { On::Kafka };
