@@ -7,6 +7,7 @@ mod differential;
 mod full_disk;
 mod grow;
 pub(crate) mod install;
+mod journal;
 mod kafka;
 mod lanes;
 mod leaders;

@@ -157,8 +157,12 @@ impl Node {
 
 /// Runs our command line against any broker and returns what that prints.
 pub(crate) fn cli(broker: &str, arguments: &[&str]) -> Result<String, String> {
-    let binary = root().join("target/debug/ottla");
-    crate::shell::capture(&binary.to_string_lossy(), &[arguments, &["-b", broker]].concat())
+    offline(&[arguments, &["-b", broker]].concat())
+}
+
+/// Runs a command that names no broker.
+pub(crate) fn offline(arguments: &[&str]) -> Result<String, String> {
+    crate::shell::capture(&root().join("target/debug/ottla").to_string_lossy(), arguments)
 }
 
 impl Drop for Node {

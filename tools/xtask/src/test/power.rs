@@ -111,6 +111,7 @@ fn cut_power(durability: &str, cuts: usize) -> Result<usize, String> {
         // Another client writes during the power failure.
         let noise = Noise::start(&node.address, cut)?;
         let lines: Vec<String> = (0..LINES).map(|line| format!("line-{cut}-{line}")).collect();
+        let produce = if cut % 2 == 0 { produce } else { produce_singly };
         produce(&node.address, "kept", &lines)?;
         kept.extend(lines);
         // From right after the acknowledgement to a while later.
@@ -179,7 +180,16 @@ pub(super) fn feed(producer: &mut Child, lines: &[String]) -> Result<(), String>
 
 /// Sends lines and waits until all of them are acknowledged.
 pub(super) fn produce(address: &str, topic: &str, lines: &[String]) -> Result<(), String> {
-    let mut producer = producer(address, topic, &["-X", "message.timeout.ms=30000"])?;
+    produce_with(address, topic, lines, &[])
+}
+
+/// The same with a request for each line, and one at a time: many small flush rounds, which go through the journal.
+pub(super) fn produce_singly(address: &str, topic: &str, lines: &[String]) -> Result<(), String> {
+    produce_with(address, topic, lines, &["-X", "batch.num.messages=1", "-X", "max.in.flight=1"])
+}
+
+fn produce_with(address: &str, topic: &str, lines: &[String], more: &[&str]) -> Result<(), String> {
+    let mut producer = producer(address, topic, &[&["-X", "message.timeout.ms=30000"], more].concat())?;
     feed(&mut producer, lines)?;
     let ended = producer.wait_with_output().map_err(|error| error.to_string())?;
     if ended.status.success() {

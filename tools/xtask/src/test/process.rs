@@ -23,6 +23,7 @@ pub(super) fn run(extent: Extent) -> Result<(), String> {
         &|| {
             kill_loop(extent.choose(KILLS[0], KILLS[1]))?;
             super::power::run_all(extent)?;
+            super::journal::run()?;
             super::full_disk::run_all()?;
             super::outage::run(extent)
         },
