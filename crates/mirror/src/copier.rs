@@ -1,8 +1,9 @@
 //! Copies the partitions that one broker of the other cluster leads.
 //!
 //! One fetch is under way at a time. Its records are stored in one request, and the next fetch continues where the logs here
-//! end. A partition that begins anew first fetches the last batch that is here already: the log compares the two.
+//! end, or will end after that request. A partition that begins anew first fetches the last batch that is here already: the log compares the two.
 
+mod fetches;
 mod log_start;
 mod markers;
 mod pause;
@@ -11,20 +12,20 @@ mod quota;
 pub(crate) use log_start::deleted_here;
 pub use log_start::{PLACEHOLDER_PRODUCER, placeholder};
 
-use crate::link::{Link, SILENT};
+use crate::link::Link;
 use crate::node::{Node, TIMEOUT};
 use crate::plan::Parts;
-use crate::source;
+use crate::views::NewViews;
 use base::{EndOffset, Instant, PartitionIndex, Span, Uuid};
 use broker::LinkNote;
 use broker::loggers::MIRRORS;
 use bytes::Bytes;
-use client::CallError;
 use client::Transport as _;
 use client::core::Target;
 use client::core::consumer::session::{Asked, Session};
 use client::{Admin, ErrorCode, TopicPartition};
 use cluster::Topic;
+use fetches::{Positions, SentFetch};
 use quota::Quota;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -32,14 +33,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use wire::Records;
-use wire::fetch::{FetchRequest, FetchResponse, PartitionData};
+use wire::fetch::PartitionData;
 use wire::produce::{PartitionProduceData, PartitionProduceResponse, ProduceRequest, TopicProduceData};
 
-/// How long a fetch waits for records, and how long after one that has found none.
-const WAIT_MS: i32 = 500;
-const IDLE_WAIT_MS: i32 = 5_000;
-/// After this time without a response, the lag of a fetch's partitions is unknown.
-const OVERDUE: Duration = Duration::from_secs(10);
 /// The most bytes of one partition in a fetch.
 const PARTITION_BYTES_MAX: i32 = 1 << 20;
 /// The pause after a failure that passes by itself, and after one that may need an operator.
@@ -72,6 +68,9 @@ struct Copier<N> {
     source: Rc<Admin>,
     broker: i32,
     session: Session,
+    /// The next fetch, if it was sent already.
+    ahead: Option<SentFetch>,
+    views: NewViews,
     parts: BTreeMap<TopicPartition, Part>,
     /// The last fetch has found nothing, and no partition waits for anything else.
     is_idle: bool,
@@ -104,6 +103,8 @@ async fn copy<N: Node>(link: Arc<Link<N>>, broker: i32, mut wanted: watch::Recei
         starts_due: None,
         quota: Quota::default(),
         fetches: 0,
+        ahead: None,
+        views: link.views.clone(),
         link,
         source,
         broker,
@@ -128,7 +129,7 @@ async fn copy<N: Node>(link: Arc<Link<N>>, broker: i32, mut wanted: watch::Recei
                 outcome = outcome => outcome,
                 // Other partitions have to be fetched at once. What this fetch may have found is fetched again.
                 _ = wanted.changed() => {
-                    copier.session.reset();
+                    copier.reset_session();
                     continue;
                 }
             }
@@ -137,7 +138,7 @@ async fn copy<N: Node>(link: Arc<Link<N>>, broker: i32, mut wanted: watch::Recei
         };
         is_connected = outcome.is_ok();
         if let Err(error) = outcome {
-            copier.session.reset();
+            copier.reset_session();
             copier.is_idle = false;
             // The source may come back with other records, so the last batch is compared again.
             copier.parts.values_mut().for_each(|part| part.next = None);
@@ -172,11 +173,12 @@ impl<N: Node> Copier<N> {
         let asked = self.positions();
         if asked.is_empty() {
             // A session would not report partitions that are unchanged when they return.
-            self.session.reset();
-            rest(Span::from_millis(100)).await;
+            self.reset_session();
+            // The replicas are not open yet, or the partitions pause after an error.
+            let _elapsed = tokio::time::timeout(Duration::from_millis(100), self.views.next()).await;
             return Ok(());
         }
-        let response = self.fetch(asked).await.map_err(|error| error.to_string())?;
+        let response = self.fetch(asked).await?;
         let is_empty = response.responses.is_empty();
         let throttled = self.quota.responded(response.throttle_time_ms, is_empty, self.responded_at);
         self.note_throttling();
@@ -193,6 +195,7 @@ impl<N: Node> Copier<N> {
         self.is_idle = records.is_empty() && !self.parts.values().any(waits);
         let bytes: usize = records.iter().map(|fetched| fetched.records.len()).sum();
         if !records.is_empty() {
+            self.fetch_ahead(&records);
             self.store(records).await?;
         }
         self.follow_starts().await?;
@@ -206,49 +209,8 @@ impl<N: Node> Copier<N> {
         Ok(())
     }
 
-    async fn fetch(&mut self, asked: BTreeMap<TopicPartition, Asked>) -> Result<FetchResponse, CallError> {
-        let mut said = self.session.say(asked);
-        // Without a session, the broker fills a response in the order of the request.
-        self.fetches = self.fetches.wrapping_add(1);
-        let count = said.topics.len().max(1);
-        said.topics.rotate_left(self.fetches % count);
-        for topic in &mut said.topics {
-            let first = self.fetches / count % topic.partitions.len().max(1);
-            topic.partitions.rotate_left(first);
-        }
-        let request = FetchRequest {
-            max_wait_ms: if self.is_idle { IDLE_WAIT_MS } else { WAIT_MS },
-            min_bytes: 1,
-            max_bytes: self.quota.fetch_bytes(),
-            session_id: said.session_id,
-            session_epoch: said.session_epoch,
-            topics: said.topics,
-            forgotten_topics_data: said.forgotten,
-            ..FetchRequest::default()
-        };
-        let admin = self.source.clone();
-        let mut call =
-            std::pin::pin!(admin.call(Target::Broker(self.broker), source::FETCH_VERSIONS, request));
-        let (response, is_overdue) = match tokio::time::timeout(OVERDUE, &mut call).await {
-            Ok(response) => (response?, false),
-            Err(_) => {
-                self.fail_all(SILENT);
-                (call.await?, true)
-            }
-        };
-        self.responded_at = self.link.node.now();
-        self.link.responded_at.set(self.responded_at);
-        if response.error_code != 0 || is_overdue {
-            // The next request begins another session, whose first response has all partitions.
-            self.session.reset();
-        } else {
-            self.session.answered(response.session_id);
-        }
-        Ok(response)
-    }
-
     /// What to fetch: each partition from where its log here ends.
-    fn positions(&mut self) -> BTreeMap<TopicPartition, Asked> {
+    fn positions(&mut self) -> Positions {
         let view = self.link.node.view();
         let now = self.link.node.now();
         let mut asked = BTreeMap::new();

@@ -23,6 +23,7 @@ mod source;
 mod stop;
 mod throttle;
 mod topics;
+mod views;
 
 pub use node::Node;
 pub use settings::{selected_topics, without_files};
@@ -34,9 +35,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
+use views::NewViews;
 
-/// How often the links in the metadata are looked at.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// How often lags are brought up to date, and an unfinished promotion is tried again.
+const TICK: Duration = Duration::from_millis(500);
 
 /// A link whose work runs on this node.
 struct Running {
@@ -49,11 +51,12 @@ pub async fn run<N: Node>(node: N) {
     let mut running: BTreeMap<String, Running> = BTreeMap::new();
     let mut work = JoinSet::new();
     let mut seen: Option<Arc<View>> = None;
+    let mut views = NewViews::of(&node);
     loop {
-        let view = node.view();
+        let (began, view) = (node.now(), node.view());
         // Nothing is looked through as long as the metadata are the same.
         if seen.as_ref().is_none_or(|seen| !Arc::ptr_eq(seen, &view)) {
-            follow_links(&node, &view, &mut running, &mut work);
+            follow_links(&node, (&view, &views), &mut running, &mut work);
             let is_finished = !is_in_charge(&view) || promotion::finish(&node, &view).await;
             seen = is_finished.then_some(view);
         }
@@ -63,14 +66,18 @@ pub async fn run<N: Node>(node: N) {
         }
         // Links end when they are aborted; there is nothing to learn from it.
         while work.try_join_next().is_some() {}
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::select! {
+            biased;
+            () = views.next_after_work(began, node.now()) => {}
+            () = tokio::time::sleep(TICK), if !running.is_empty() || seen.is_none() => {}
+        }
     }
 }
 
 /// Starts the work of new links, and ends that of links that are gone or have other settings.
 fn follow_links<N: Node>(
     node: &N,
-    view: &View,
+    (view, views): (&View, &NewViews),
     running: &mut BTreeMap<String, Running>,
     work: &mut JoinSet<()>,
 ) {
@@ -87,7 +94,7 @@ fn follow_links<N: Node>(
     });
     for (name, settings) in wanted {
         running.entry(name).or_insert_with_key(|name| {
-            let link = link::run(node.clone(), name.as_str().into(), settings.clone());
+            let link = link::run(node.clone(), name.as_str().into(), settings.clone(), views.clone());
             Running { settings, work: work.spawn_local(link) }
         });
     }

@@ -3,6 +3,7 @@
 use crate::node::Node;
 use crate::settings::Settings;
 use crate::throttle::Throttle;
+use crate::views::NewViews;
 use crate::{access, compare, groups, plan, stop, topics};
 use base::{Instant, Span};
 use broker::loggers::MIRRORS;
@@ -33,6 +34,8 @@ pub(crate) struct Link<N> {
     pub(crate) source: Admin,
     /// Shared by all that fetch for the link on this node.
     pub(crate) throttle: Throttle,
+    /// Each task that waits for views has a clone.
+    pub(crate) views: NewViews,
     /// The topics of the other cluster have to be looked at again.
     pub(crate) is_outdated: Notify,
     /// The id of the source cluster.
@@ -46,11 +49,11 @@ pub(crate) struct Link<N> {
 }
 
 /// Works until it is aborted.
-pub(crate) async fn run<N: Node>(node: N, name: Arc<str>, set: Arc<Overrides>) {
+pub(crate) async fn run<N: Node>(node: N, name: Arc<str>, set: Arc<Overrides>, views: NewViews) {
     let mut last = String::new();
     plan::show_idle(&node, &name, plan::CONNECTING);
     loop {
-        let error = follow(&node, &name, &set).await;
+        let error = follow(&node, &name, &set, &views).await;
         node.links().update(&name, |state| {
             state.error = Some(error.clone());
             // A promotion or a failback must not rely on what is no longer checked.
@@ -67,7 +70,7 @@ pub(crate) async fn run<N: Node>(node: N, name: Arc<str>, set: Arc<Overrides>) {
 }
 
 /// Copies until something fails that concerns the whole link, and returns what.
-async fn follow<N: Node>(node: &N, name: &Arc<str>, set: &Overrides) -> String {
+async fn follow<N: Node>(node: &N, name: &Arc<str>, set: &Overrides, views: &NewViews) -> String {
     let settings = match Settings::read(node, name, set) {
         Ok(settings) => settings,
         Err(error) => return error,
@@ -101,6 +104,7 @@ async fn follow<N: Node>(node: &N, name: &Arc<str>, set: &Overrides) -> String {
         throttle: Throttle::new(settings.rate_max),
         settings,
         source,
+        views: views.clone(),
         is_outdated: Notify::new(),
         source_cluster: cluster,
         responded_at: Cell::new(node.now()),

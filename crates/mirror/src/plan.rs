@@ -10,14 +10,11 @@ use cluster::config::{
     MIRROR_LINK_KEY, MIRROR_SOURCE_ID_KEY, MIRROR_SOURCE_KEY, Mirroring, Overrides, ResourceKind,
 };
 use cluster::{Resource, Topic};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// How often it is noticed that partitions have other leaders here.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// The state of a partition before the first response of its source.
 pub(crate) const CONNECTING: &str = "connecting";
 
@@ -31,6 +28,8 @@ struct Plan {
     brokers: BTreeMap<i32, Parts>,
     /// What cannot be copied now, with the reason.
     errors: BTreeMap<(Arc<str>, i32), String>,
+    /// The mirror topics with a partition that is missing in the source cluster's metadata.
+    unknown: BTreeSet<Arc<str>>,
 }
 
 /// Keeps a task for each broker of the other cluster that leads partitions of the copies here.
@@ -41,16 +40,24 @@ pub(crate) async fn follow<N: Node>(
     let mut copiers: BTreeMap<i32, watch::Sender<Arc<Parts>>> = BTreeMap::new();
     let mut work = JoinSet::new();
     let mut last: Option<(Arc<View>, Arc<SourceTopics>)> = None;
+    let mut views = link.views.clone();
+    let mut unknown = BTreeSet::new();
     if topics.changed().await.is_err() {
         return "the link has ended".to_owned();
     }
     loop {
+        let began = link.node.now();
         let (view, known) = (link.node.view(), topics.borrow_and_update().clone());
         let is_same =
             last.as_ref().is_some_and(|last| Arc::ptr_eq(&last.0, &view) && Arc::ptr_eq(&last.1, &known));
         if !is_same {
             let plan = plan(&view, &link.name, &known);
             show(&link.node, &link.name, &plan);
+            // Another node may have found a new source topic first.
+            if !plan.unknown.is_subset(&unknown) {
+                link.is_outdated.notify_one();
+            }
+            unknown = plan.unknown;
             // A copier ends when its sender is dropped.
             copiers.retain(|broker, _| plan.brokers.contains_key(broker));
             for (broker, parts) in plan.brokers {
@@ -73,7 +80,7 @@ pub(crate) async fn follow<N: Node>(
         tokio::select! {
             biased;
             changed = topics.changed() => if changed.is_err() { return "the link has ended".to_owned() },
-            () = tokio::time::sleep(LOOK_EVERY) => {}
+            () = views.next_after_work(began, link.node.now()) => {}
         }
     }
 }
@@ -103,8 +110,11 @@ fn plan(view: &View, link: &str, known: &SourceTopics) -> Plan {
             if state.leader != Some(own) {
                 continue;
             }
-            let leader =
-                theirs.and_then(|theirs| theirs.partitions.get(usize::try_from(index).ok()?)?.leader);
+            let partition = theirs.and_then(|theirs| theirs.partitions.get(usize::try_from(index).ok()?));
+            if partition.is_none() {
+                plan.unknown.insert(topic.name.clone());
+            }
+            let leader = partition.and_then(|partition| partition.leader);
             let error = match (theirs, leader) {
                 (None, _) => format!(
                     "{source} is not in the source cluster, may not be read there, or is excluded from the link. To detach it, use `ottla mirror failover` or delete it here"
@@ -142,7 +152,7 @@ pub(crate) fn show_idle<N: Node>(node: &N, link: &str, error: &str) {
 /// Forgets the state of partitions that are copied by others now, and notes what cannot be copied.
 fn show<N: Node>(node: &N, link: &str, plan: &Plan) {
     let here = plan.brokers.values().flatten().map(|(part, topic)| (topic.name.clone(), part.partition));
-    let here: std::collections::BTreeSet<_> = here.collect();
+    let here: BTreeSet<_> = here.collect();
     let view = node.view();
     node.links().update(link, |state| {
         state.partitions.retain(|key, _| here.contains(key) || plan.errors.contains_key(key));

@@ -27,6 +27,8 @@ use wire::limits::STRING_BYTES_MAX;
 
 /// How often the other cluster is looked at.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
+/// The shortest pause between two looks, if the topics are known to be outdated.
+const PAUSE_MIN: Duration = Duration::from_millis(250);
 /// Why a topic that both clusters have is no longer mirrored.
 pub(crate) const PROMOTED: &str = "it was promoted here";
 /// Why a topic that both clusters have is not mirrored yet.
@@ -62,10 +64,11 @@ pub(crate) async fn follow<N: Node>(link: &Link<N>, known: &watch::Sender<Arc<So
         } else if let Err(error) = sync(link, &all).await {
             tracing::warn!(target: MIRRORS, link = %link.name, "topics are not created or changed: {error}");
         }
+        let pause = tokio::time::sleep(PAUSE_MIN);
         tokio::select! {
             biased;
             () = tokio::time::sleep(LOOK_EVERY) => {}
-            () = link.is_outdated.notified() => tokio::time::sleep(LOOK_EVERY / 20).await,
+            () = link.is_outdated.notified() => pause.await,
         }
     }
 }

@@ -4,13 +4,23 @@ pub use coordinator::group::MIRRORED_OFFSET_EPOCH;
 
 use base::Instant;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use wire::describe_mirror_links::{DescribedMirrorLink, MirrorConflict};
 use wire::{Message as _, Reader, Writer};
 
 /// The links on this node, by name.
-#[derive(Debug, Default)]
-pub struct MirrorLinks(Mutex<BTreeMap<String, LinkState>>);
+#[derive(Default)]
+pub struct MirrorLinks {
+    links: Mutex<BTreeMap<String, LinkState>>,
+    /// Wakes the thread that copies. It is not an owner, so it gets no mail.
+    on_new_view: OnceLock<Box<dyn Fn() + Send + Sync>>,
+}
+
+impl core::fmt::Debug for MirrorLinks {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_struct("MirrorLinks").field("links", &self.links).finish_non_exhaustive()
+    }
+}
 
 /// What is known of a link.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -130,20 +140,32 @@ pub struct Compared {
 }
 
 impl MirrorLinks {
+    /// Has `notify` called whenever the node has a new view. It must not block. Only the first call has an effect.
+    pub fn on_new_view(&self, notify: impl Fn() + Send + Sync + 'static) {
+        self.on_new_view.get_or_init(|| Box::new(notify));
+    }
+
+    /// The node has a new view.
+    pub(crate) fn view_changed(&self) {
+        if let Some(notify) = self.on_new_view.get() {
+            notify();
+        }
+    }
+
     /// Changes what is known of a link.
     pub fn update(&self, link: &str, change: impl FnOnce(&mut LinkState)) {
-        let mut links = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut links = self.links.lock().unwrap_or_else(PoisonError::into_inner);
         change(links.entry(link.to_owned()).or_default());
     }
 
     /// Forgets a link that was deleted.
     pub fn remove(&self, link: &str) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(link);
+        self.links.lock().unwrap_or_else(PoisonError::into_inner).remove(link);
     }
 
     /// All links.
     #[must_use]
     pub fn snapshot(&self) -> BTreeMap<String, LinkState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.links.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }

@@ -284,6 +284,7 @@ impl Storage {
             changes: Arc::new(changes),
         });
         *self.latest_view.lock().unwrap_or_else(PoisonError::into_inner) = self.view.clone();
+        self.shared.mirrors.view_changed();
         for reader in &self.readers {
             fx.mail.push((*reader, Mail::View(self.view.clone())));
         }

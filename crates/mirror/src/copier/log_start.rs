@@ -105,7 +105,7 @@ impl<N: Node> Copier<N> {
         let (next, source_end) = found.map_err(|(error, pause)| self.fail(part, error, pause)).ok()?;
         self.parts.get_mut(part)?.next = Some(next);
         // The next response has to report the partition even if nothing has changed.
-        self.session.reset();
+        self.reset_session();
         let (start, end) = self.extent(part)?;
         if start == end {
             self.parts.get_mut(part)?.first_start = next;

@@ -136,7 +136,7 @@ fn first_hole(records: &[u8], mut end: i64) -> Option<(usize, Range<i64>)> {
 }
 
 /// The whole batches of a response, with their positions.
-fn headers(records: &[u8]) -> impl Iterator<Item = (usize, BatchHeader)> {
+pub(super) fn headers(records: &[u8]) -> impl Iterator<Item = (usize, BatchHeader)> {
     let mut next = 0;
     std::iter::from_fn(move || {
         let position = next;

@@ -41,7 +41,7 @@ impl<N: Node> Copier<N> {
                 (_, None) | (None, _) => {
                     self.set_error(&part, SILENT.to_owned(), Span::ZERO);
                     // The next response has to report the partition even if nothing has changed.
-                    self.session.reset();
+                    self.reset_session();
                 }
             }
         }
