@@ -286,7 +286,8 @@ fn start(
     let metadata = Metadata::new(start).map_err(BootError::Quorum)?;
     let view = metadata.view();
     let mut others = followers_of(view, &shared, &identity, &rng);
-    let readers = (0..boot.reactors).map(Owner::Reactor).chain(others.keys().copied()).collect();
+    // Reactors get a view last, so that the requests that it releases reach owners that have it too.
+    let readers = others.keys().copied().chain((0..boot.reactors).map(Owner::Reactor)).collect();
     let storage = Storage::new(view.clone(), shared.clone(), readers, now);
     let latest_view = storage.latest_view();
     let reactor = |id| Reactor::new(id, view.clone(), shared.clone(), (api::ROWS, api::reactor_handler));

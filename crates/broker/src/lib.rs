@@ -29,6 +29,8 @@ mod test_keys;
 #[cfg(test)]
 mod test_node;
 mod transactions;
+#[cfg(test)]
+mod waiting_tests;
 
 pub use api::TABLE;
 pub use boot::{Boot, BootError, Booted, OpenedDirectory, boot, check_forming, check_identity, close, open};

@@ -97,7 +97,7 @@ pub const MARKS: &[&str] = &[
     "transaction_committed",
     "transaction_taken_over",
     "transaction_timed_out",
-    "waits_for_the_last_transaction",
+    "command_waits",
 ];
 
 /// The marks that a campaign of clusters must reach.
@@ -146,7 +146,7 @@ pub const CLUSTER_MARKS: &[&str] = &[
     "transaction_committed",
     "transaction_taken_over",
     "transaction_timed_out",
-    "waits_for_the_last_transaction",
+    "command_waits",
 ];
 
 /// Held by `every_script_holds_on_the_machine`.

@@ -8,7 +8,7 @@ use crate::node::effects::Effects;
 use crate::node::request::RawRequest;
 use crate::protocol::list_offsets::{LATEST, MAX_TIMESTAMP};
 use crate::reactor::Reactor;
-use base::Now;
+use base::{Now, Uuid};
 
 pub(super) fn handle(
     reactor: &mut Reactor,
@@ -17,6 +17,10 @@ pub(super) fn handle(
     fx: &mut Effects,
 ) -> Result<(), Malformed> {
     let mut request = super::decode::<ListOffsets>(&raw)?;
+    let partitions = request.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|part| (topic.name.as_str(), Uuid::ZERO, part.partition_index))
+    });
+    let Some(raw) = reactor.unless_about_to_lead::<ListOffsets>(raw, partitions) else { return Ok(()) };
     if raw.head.version == 0 {
         // The end of the log counts as a segment that is written to now.
         let parts = request.topics.iter_mut().flat_map(|topic| &mut topic.partitions);

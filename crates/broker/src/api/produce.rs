@@ -22,6 +22,10 @@ pub(super) fn handle(
     }
     let Some(raw) = reactor.unless_verifying(raw) else { return Ok(()) };
     let request = super::decode::<Produce>(&raw)?;
+    let partitions = request.topic_data.iter().flat_map(|topic| {
+        topic.partition_data.iter().map(|part| (topic.name.as_str(), topic.topic_id, part.index))
+    });
+    let Some(raw) = reactor.unless_about_to_lead::<Produce>(raw, partitions) else { return Ok(()) };
     let verdicts = match reactor.check_schemas(&request, &raw, now) {
         Ok(verdicts) => verdicts,
         Err(schemas) => {

@@ -17,8 +17,8 @@ use cluster::OFFSETS_TOPIC;
 use cluster::config::{ConsumerGroupConfig, GroupCoordinatorConfig, NodeConfig};
 use coordinator::group::codec::{self, Decoded};
 use coordinator::group::{
-    Assignor, Command, ConsumerConfig, DeletedTopic, Event, GroupConfig, GroupMachine, MetadataChange,
-    Record, Reply, Soft, TopicName,
+    Assignor, Command, ConsumerConfig, DeletedTopic, Event, FetchedOffset, GroupConfig, GroupMachine,
+    MetadataChange, Record, Reply, Soft, TopicName,
 };
 use coordinator::{Encoded, Producer, Token};
 use std::collections::BTreeMap;
@@ -107,7 +107,8 @@ impl Groups {
         self.last_ending += 1;
         self.ending.insert(self.last_ending, (ticket, part));
         let command = |token| Command::EndTransaction(token, producer, marker);
-        self.runtime.command(now, shard, self.last_ending, command, fx);
+        // A marker must not wait: offsets of its transaction would pass their verification meanwhile, and be appended after it.
+        self.runtime.command(now, shard, (self.last_ending, None), command, fx);
         self.runtime.handle(now, Input::Tick, fx);
     }
 
@@ -198,6 +199,22 @@ impl Coordinator for GroupMachine {
 
     fn expiry(config: &GroupCoordinatorConfig, token: Token) -> Option<(Span, Command)> {
         Some((config.offsets_retention_check_interval, Command::ExpireOffsets(token)))
+    }
+
+    fn is_repeatable(command: &Command) -> bool {
+        matches!(command, Command::FetchOffsets(_, request) if request.is_stable_required)
+    }
+
+    fn is_temporary(reply: &Reply) -> bool {
+        let Reply::FetchOffsets(topics) = reply else { return false };
+        topics
+            .iter()
+            .flat_map(|topic| &topic.partitions)
+            .any(|(_, offset)| *offset == FetchedOffset::Unstable)
+    }
+
+    fn ends_wait(record: &Record, _command: &Command) -> bool {
+        matches!(record, Record::TransactionEnd { .. })
     }
 
     fn has_more_to_expire(reply: &Reply) -> bool {

@@ -8,6 +8,9 @@ use std::sync::Arc;
 use wire::frame::SIZE_BYTES;
 use wire::{DecodeError, EncodeError, ErrorCode, RequestHead};
 
+/// The longest that a request waits instead of getting a retriable error (ADR 0006).
+pub(crate) const WAIT_MAX: Span = Span::from_millis(500);
+
 /// A connection, unique within its reactor for the life of the process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnId(pub u64);
@@ -47,6 +50,8 @@ pub struct Checks {
     pub refusals: Vec<Option<ErrorCode>>,
     /// The schemas that were looked up for this request.
     pub(crate) schemas: std::collections::BTreeSet<crate::node::known_schemas::SchemaRef>,
+    /// The topics that the controller has created for this request. This node may not have them yet.
+    pub(crate) created: Box<[String]>,
     /// The throttle time of a client that is over its quota for changes of the metadata.
     pub throttle_time: Span,
     /// The changes for the audit log, in the order of the response.
@@ -54,6 +59,12 @@ pub struct Checks {
 }
 
 impl RawRequest {
+    /// Whether it may wait instead of getting a retriable error. A node's request may not: its link carries the requests of
+    /// many clients, and the transaction markers that others wait for.
+    pub(crate) fn may_wait(&self) -> bool {
+        self.caller.node.is_none()
+    }
+
     /// The request without its body: what the response needs. It does not share the request's memory, which the
     /// connection can reuse at once.
     pub(crate) fn without_body(self) -> Self {

@@ -86,7 +86,9 @@ pub struct Reactor {
 struct Asking {
     token: Token,
     caller: Arc<Caller>,
-    /// The topics that are created automatically for it, for the audit log.
+    /// The topics that are created automatically for it.
+    topics: Vec<String>,
+    /// The same for the audit log.
     changes: Vec<String>,
 }
 
@@ -328,11 +330,13 @@ impl Reactor {
         fx: &mut Effects,
     ) {
         let conn = raw.token.conn;
+        if let Some(until) = self.waits_until(&raw) {
+            return self.await_leaders(raw, until, controller_replied);
+        }
         let done = match row.run {
             Run::View(handle) => {
                 let caller = raw.caller.clone();
-                let received_at = self.connections.get(&conn).and_then(|open| open.arrival(raw.token.slot));
-                let received_at = received_at.map_or(now.mono, |arrival| arrival.at);
+                let received_at = self.received_at(raw.token);
                 let cx = ViewContext::new(&self.view, &self.shared, &caller, now.mono);
                 let cx = ViewContext { controller_replied, received_at, ..cx };
                 handle(&cx, &raw).map(|handled| self.handled(raw, handled, controller_replied, fx))
@@ -343,7 +347,7 @@ impl Reactor {
                 handle(self, raw, now, fx)
             }
             Run::Owner(owner) => {
-                fx.send_mail(owner, Mail::Request(raw));
+                self.forward(owner, raw, fx);
                 Ok(())
             }
             Run::Controller { .. } | Run::Metadata
@@ -385,6 +389,17 @@ impl Reactor {
         }
     }
 
+    fn received_at(&self, token: Token) -> Instant {
+        let arrival = self.connections.get(&token.conn).and_then(|open| open.arrival(token.slot));
+        arrival.map_or(self.now, |arrival| arrival.at)
+    }
+
+    fn forward(&mut self, owner: Owner, raw: RawRequest, fx: &mut Effects) {
+        if let Some(raw) = self.unless_about_to_coordinate(owner, raw) {
+            fx.send_mail(owner, Mail::Request(raw));
+        }
+    }
+
     fn handled(
         &mut self,
         raw: RawRequest,
@@ -395,7 +410,7 @@ impl Reactor {
         match handled {
             Handled::Response(bytes) => self.complete(raw.token, EncodedFrame::bytes(bytes), fx),
             Handled::Command(command) => self.send_to_controller(raw, command, fx),
-            Handled::Forward(owner) => fx.send_mail(owner, Mail::Request(raw)),
+            Handled::Forward(owner) => self.forward(owner, raw, fx),
             Handled::AwaitLeaders(until) => self.await_leaders(raw, until, controller_replied),
         }
     }
@@ -404,7 +419,9 @@ impl Reactor {
     pub(crate) fn send_to_controller(&mut self, raw: RawRequest, command: Command, fx: &mut Effects) {
         let token = raw.token;
         let Some(connection) = self.connections.get_mut(&token.conn) else { return };
-        let asking = Asking { token, caller: raw.caller.clone(), changes: audit::named(&command) };
+        let topics = if let Command::CreateTopics { topics, .. } = &command { &topics[..] } else { &[] };
+        let topics = topics.iter().map(|topic| topic.name.clone()).collect();
+        let asking = Asking { token, caller: raw.caller.clone(), topics, changes: audit::named(&command) };
         connection.keep(raw);
         let ticket = self.next_ticket;
         self.next_ticket += 1;
@@ -428,6 +445,7 @@ impl Reactor {
     }
 
     fn new_view(&mut self, now: Now, view: Arc<View>, fx: &mut Effects) {
+        self.awaiting_leaders.note_changes(&self.view, &view, now.mono);
         self.view = view;
         // Leaders may have changed and topics may have been deleted, which waiting fetches have to report.
         self.recheck_fetches(now, fx);
@@ -438,25 +456,28 @@ impl Reactor {
         if let cluster::controller::Reply::ProducerIds { first, count } = reply {
             self.shared.producer_ids.refill(first, count);
         }
-        if let Some(Asking { token, caller, changes }) = self.asking.remove(&ticket) {
-            audit::record(&self.view, &caller, ApiKey::CreateTopics, audit::decided(&changes, &reply));
-            self.run_kept(now, token, true, fx);
-        }
+        let Some(Asking { token, caller, changes, topics }) = self.asking.remove(&ticket) else { return };
+        audit::record(&self.view, &caller, ApiKey::CreateTopics, audit::decided(&changes, &reply));
+        let Some(mut raw) = self.take_kept(token) else { return };
+        raw.checks.created = awaiting_leaders::existing(topics, &reply);
+        self.run_again(now, raw, true, fx);
     }
 
     /// Handles a request again that was kept, unless its connection was closed.
     fn run_kept(&mut self, now: Now, token: Token, controller_replied: bool, fx: &mut Effects) {
-        let Some(connection) = self.connections.get_mut(&token.conn) else { return };
-        let Some(raw) = connection.take_kept(token.slot) else { return };
-        if let Some(row) = self.rows.client(raw.head.api_key) {
-            self.run(now, row, raw, controller_replied, fx);
+        if let Some(raw) = self.take_kept(token) {
+            self.run_again(now, raw, controller_replied, fx);
         }
     }
 
-    /// Handles a request that has waited for an earlier one of its connection.
-    fn run_again(&mut self, now: Now, raw: RawRequest, fx: &mut Effects) {
-        if let Some(row) = self.rows.client(raw.head.api_key) {
-            self.run(now, row, raw, false, fx);
+    fn take_kept(&mut self, token: Token) -> Option<RawRequest> {
+        self.connections.get_mut(&token.conn)?.take_kept(token.slot)
+    }
+
+    /// Handles a request that has waited.
+    fn run_again(&mut self, now: Now, raw: RawRequest, controller_replied: bool, fx: &mut Effects) {
+        if let Some(row) = self.rows.any(raw.head.api_key) {
+            self.run(now, row, raw, controller_replied, fx);
         }
     }
 

@@ -110,7 +110,7 @@ impl Reactor {
         let Some(conn) = self.verifying.connections.remove(&ticket) else { return };
         let Some(Waiting { raw, later, .. }) = self.verifying.waiting.remove(&conn) else { return };
         for raw in core::iter::once(raw).chain(later) {
-            self.run_again(now, raw, fx);
+            self.run_again(now, raw, false, fx);
         }
     }
 
@@ -122,7 +122,7 @@ impl Reactor {
             return self.refuse(conn, &format!("Produce cannot be answered: {malformed:?}"), fx);
         }
         for raw in later {
-            self.run_again(now, raw, fx);
+            self.run_again(now, raw, false, fx);
         }
     }
 
@@ -140,7 +140,7 @@ impl Reactor {
             return self.refuse(conn, &format!("Produce cannot be answered: {malformed:?}"), fx);
         }
         for raw in later {
-            self.run_again(now, raw, fx);
+            self.run_again(now, raw, false, fx);
         }
     }
 }

@@ -115,6 +115,29 @@ pub(crate) trait Coordinator:
         None
     }
 
+    // --- commands that wait ---
+
+    /// True for a command that may get a reply of [`Self::is_temporary`]. Deciding it again has to be as safe as a retry
+    /// by the client.
+    fn is_repeatable(_command: &Self::Command) -> bool {
+        false
+    }
+
+    /// True for a retriable error that a short wait may avoid.
+    fn is_temporary(_reply: &Self::Reply) -> bool {
+        false
+    }
+
+    /// True if a waiting command may succeed after this record.
+    fn ends_wait(_record: &Self::Record, _command: &Self::Command) -> bool {
+        false
+    }
+
+    /// True for a command that has to be decided again before the others that wait.
+    fn is_repeated_first(_command: &Self::Command) -> bool {
+        false
+    }
+
     // --- replies ---
 
     /// True for a reply to the command of [`Self::expiry`] that has not removed everything yet.

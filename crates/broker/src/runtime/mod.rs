@@ -7,6 +7,7 @@
 //!   resigns when another node becomes the leader.
 //! - A request is translated into commands for one shard or several; their replies become one response.
 //! - The records of a decision are appended, and its replies are held back until the records are committed.
+//! - A command that would get a retriable error waits in its shard for a short time ([`waiting`]).
 //! - Shards are woken at their deadlines, and remove what has expired while the wall clock can be trusted.
 //! - After a failed append the shard drops its state and loads the log again.
 //!
@@ -19,15 +20,18 @@ mod handler;
 mod load;
 mod requests;
 mod shard;
+mod waiting;
 
 pub(crate) use definition::{Coordinator, StoredRecord};
 pub(crate) use handler::{CoordinatorContext, OnCoordinator};
 pub(crate) use requests::ShardCommands;
+#[cfg(test)]
+pub(crate) use waiting::WAITING_MAX;
 
 use crate::node::effects::{Effects, Input, Level};
 use crate::node::job::JobDone;
 use crate::node::mail::Mail;
-use crate::node::request::RawRequest;
+use crate::node::request::{RawRequest, WAIT_MAX};
 use crate::node::shared::Shared;
 use crate::node::view::View;
 use crate::node::wall_clock::{ClockState, WallClock};
@@ -39,6 +43,7 @@ use requests::Requests;
 use shard::{CommandResult, Shard, ShardContext};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use waiting::WaitLimit;
 use wire::ErrorCode;
 
 /// Carries out an API of a coordinator.
@@ -128,17 +133,19 @@ impl<C: Coordinator> Runtime<C> {
         !self.shards.is_empty()
     }
 
-    /// Passes a command of the owner to a shard. The reply is among [`Self::take_replies`] under this number.
+    /// Passes a command of the owner to a shard. The reply is among [`Self::take_replies`] under this number. The command
+    /// may wait until `until`.
     pub(crate) fn command(
         &mut self,
         now: Now,
         shard: PartitionIndex,
-        number: u64,
+        (number, until): (u64, Option<Instant>),
         command: impl FnOnce(Token) -> C::Command,
         fx: &mut Effects,
     ) {
         let token = Token(FIRST_OWN | number);
-        let results = self.with(now, shard, fx, |shard, cx| shard.request(token, command(token), cx));
+        let limit = until.map(|until| WaitLimit { until, request: None });
+        let results = self.with(now, shard, fx, |shard, cx| shard.request(token, command(token), limit, cx));
         match results {
             Some(results) => self.dispatch(now, shard, results, fx),
             None => self.to_owner.push(ToOwner {
@@ -154,6 +161,14 @@ impl<C: Coordinator> Runtime<C> {
     pub(crate) fn notify(&mut self, now: Now, shard: PartitionIndex, command: C::Command, fx: &mut Effects) {
         let results = self.with(now, shard, fx, |shard, cx| shard.command(command, cx));
         self.dispatch(now, shard, results.unwrap_or_default(), fx);
+    }
+
+    /// Decides all waiting commands again, because [`Coordinator::provide`] has more to give.
+    pub(crate) fn repeat_waiting(&mut self, now: Now, fx: &mut Effects) {
+        self.shards.values_mut().for_each(Shard::release_all);
+        for index in self.shards.keys().copied().collect::<Vec<_>>() {
+            self.dispatch(now, index, Vec::new(), fx);
+        }
     }
 
     /// Takes an input of the owner.
@@ -212,8 +227,10 @@ impl<C: Coordinator> Runtime<C> {
         let response = A::start(&mut cx, request, &mut shard_commands);
         let commands = core::mem::take(&mut shard_commands.commands);
         self.requests.add::<A>(&raw, response, shard_commands, fx);
+        let limit =
+            raw.may_wait().then_some(WaitLimit { until: now.mono + WAIT_MAX, request: Some(raw.token) });
         for (token, (shard, command)) in (first..).map(Token).zip(commands) {
-            let results = self.with(now, shard, fx, |shard, cx| shard.request(token, command, cx));
+            let results = self.with(now, shard, fx, |shard, cx| shard.request(token, command, limit, cx));
             let results = results.unwrap_or_else(|| vec![(token, Err(ErrorCode::NotCoordinator))]);
             self.dispatch(now, shard, results, fx);
         }
@@ -233,8 +250,8 @@ impl<C: Coordinator> Runtime<C> {
         Some(step(shard, &mut ShardContext { view, shared: &self.shared, now, tickets, fx }))
     }
 
-    /// Passes replies on to their requests and to the owner. The runtime itself waits only for the replies to its expiry
-    /// commands.
+    /// Ends a step of a shard: resumes the commands that have waited for it, and passes replies on to their requests and to
+    /// the owner. The runtime itself waits only for the replies to its expiry commands.
     fn dispatch(
         &mut self,
         now: Now,
@@ -243,6 +260,7 @@ impl<C: Coordinator> Runtime<C> {
         fx: &mut Effects,
     ) {
         let mut results = VecDeque::from(results);
+        results.extend(self.with(now, index, fx, Shard::resume).unwrap_or_default());
         while let Some((token, outcome)) = results.pop_front() {
             if token.0 < FIRST_OWN {
                 self.requests.reply(&self.view, token, outcome, fx);
@@ -331,6 +349,7 @@ impl<C: Coordinator> Runtime<C> {
     fn job_done(&mut self, now: Now, done: JobDone, fx: &mut Effects) {
         if let JobDone::ShardLoaded { shard, number, outcome } = done {
             self.with(now, shard, fx, |shard, cx| shard.loaded(number, outcome, cx));
+            self.dispatch(now, shard, Vec::new(), fx);
         } else {
             self.shared.job_done(now, done, fx);
         }

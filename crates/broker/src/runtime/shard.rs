@@ -3,10 +3,11 @@
 //! A shard is loaded, then serves requests until its partition is lost or an append fails. In both cases the machine is
 //! dropped with all of its state; after a failed append the log is loaded again. A reply leaves once the records that it
 //! rests on are committed (D1). A reply without records of its own waits for all records that were appended before it.
-//! Only a shard that has been loaded takes requests (D5).
+//! Only a shard that has been loaded takes requests (D5); until then they wait.
 
 use super::Coordinator;
 use super::append::{Appended, append, client_error};
+use super::waiting::{WaitLimit, WaitingCommand, WaitingCommands};
 use crate::node::effects::{Effects, Level};
 use crate::node::job::{Job, Load, Loaded};
 use crate::node::owner::Owner;
@@ -53,6 +54,7 @@ pub(super) struct Shard<C: Coordinator> {
     /// The leader epoch in which this node leads the partition.
     epoch: LeaderEpoch,
     phase: Phase<C>,
+    waiting: WaitingCommands<C>,
 }
 
 #[derive(Debug)]
@@ -88,7 +90,8 @@ impl<C: Coordinator> Shard<C> {
         epoch: LeaderEpoch,
         cx: &mut ShardContext<'_>,
     ) -> Self {
-        let mut shard = Self { index, replica, epoch, phase: Phase::Failed { retry_at: cx.now.mono } };
+        let phase = Phase::Failed { retry_at: cx.now.mono };
+        let mut shard = Self { index, replica, epoch, phase, waiting: WaitingCommands::new() };
         shard.load(cx);
         shard
     }
@@ -169,7 +172,7 @@ impl<C: Coordinator> Shard<C> {
         self.configure(cx);
         if let Some(command) = C::metadata_changed(cx.view) {
             // There are no requests yet, so there are no replies.
-            let _none = self.decide(command, cx);
+            let _none = self.decide(command, None, cx);
         }
         if let Phase::Active(active) = &mut self.phase {
             // The next command is a tick, by which the machine sets its deadlines and asks for what was under way.
@@ -186,11 +189,61 @@ impl<C: Coordinator> Shard<C> {
 
     // --- commands ---
 
-    /// Passes the command of a request to the machine, or refuses it.
+    /// Passes the command of a request to the machine, refuses it, or lets it wait within `limit`.
     pub(super) fn request(
         &mut self,
         token: Token,
         command: C::Command,
+        limit: Option<WaitLimit>,
+        cx: &mut ShardContext<'_>,
+    ) -> Vec<CommandResult<C>> {
+        let mut results = Vec::new();
+        // A request does not overtake an earlier one of its connection: that one stops waiting.
+        while !self.is_loading()
+            && let Some(earlier) = limit.and_then(|limit| self.waiting.take_before(limit.request?))
+        {
+            results.extend(self.attempt(earlier.token, earlier.command, None, cx));
+        }
+        let limit = limit.filter(|limit| self.waiting.admits(limit, cx.now.mono));
+        match limit {
+            Some(limit) if self.is_loading() => {
+                self.waiting.await_load(WaitingCommand { token, command, limit })
+            }
+            Some(_) | None => results.extend(self.attempt(token, command, limit, cx)),
+        }
+        results
+    }
+
+    /// Decides the waiting commands that may succeed now, and those whose time is over.
+    pub(super) fn resume(&mut self, cx: &mut ShardContext<'_>) -> Vec<CommandResult<C>> {
+        if self.waiting.is_empty() {
+            return Vec::new();
+        }
+        // A machine that was just loaded gets its tick first.
+        let mut results = self.wake(cx);
+        while let Some(due) = self.waiting.take_due(self.is_loading(), cx.now.mono) {
+            results.extend(self.request(due.token, due.command, Some(due.limit), cx));
+        }
+        if let Some(at) = self.waiting.next_deadline() {
+            cx.fx.wake(at);
+        }
+        results
+    }
+
+    /// Ends the wait of all commands: the next [`Self::resume`] decides them again.
+    pub(super) fn release_all(&mut self) {
+        self.waiting.release(|_| true);
+    }
+
+    const fn is_loading(&self) -> bool {
+        matches!(self.phase, Phase::Loading { .. } | Phase::Committing { .. })
+    }
+
+    fn attempt(
+        &mut self,
+        token: Token,
+        command: C::Command,
+        limit: Option<WaitLimit>,
         cx: &mut ShardContext<'_>,
     ) -> Vec<CommandResult<C>> {
         let refused = match &self.phase {
@@ -209,7 +262,11 @@ impl<C: Coordinator> Shard<C> {
                 let results = self.drop_machine(C::lost_reply, cx);
                 results.into_iter().chain([refused]).collect()
             }
-            None => self.decide(command, cx),
+            None => {
+                let limit = limit.filter(|_| C::is_repeatable(&command));
+                let again = limit.map(|limit| WaitingCommand { token, command: command.clone(), limit });
+                self.decide(command, again, cx)
+            }
         }
     }
 
@@ -220,7 +277,7 @@ impl<C: Coordinator> Shard<C> {
         cx: &mut ShardContext<'_>,
     ) -> Vec<CommandResult<C>> {
         match &self.phase {
-            Phase::Active(_) if self.replica.check_appendable().is_ok() => self.decide(command, cx),
+            Phase::Active(_) if self.replica.check_appendable().is_ok() => self.decide(command, None, cx),
             Phase::Active(_) | Phase::Loading { .. } | Phase::Committing { .. } | Phase::Failed { .. } => {
                 Vec::new()
             }
@@ -233,11 +290,24 @@ impl<C: Coordinator> Shard<C> {
         C::HAS_OTHER_WRITERS && active.end != self.replica.extent().1
     }
 
-    fn decide(&mut self, command: C::Command, cx: &mut ShardContext<'_>) -> Vec<CommandResult<C>> {
+    /// `again` waits in place of a reply that is a temporary error.
+    fn decide(
+        &mut self,
+        command: C::Command,
+        again: Option<WaitingCommand<C>>,
+        cx: &mut ShardContext<'_>,
+    ) -> Vec<CommandResult<C>> {
         let Phase::Active(active) = &mut self.phase else { return Vec::new() };
         C::provide(&mut active.soft, cx.shared);
-        let decision = C::decide(&active.hard, &mut active.soft, cx.now, command);
+        let mut decision = C::decide(&active.hard, &mut active.soft, cx.now, command);
         active.wake_at = decision.wake_at;
+        if let Some(again) = again
+            && let Some(at) =
+                decision.replies.iter().position(|(to, reply)| *to == again.token && C::is_temporary(reply))
+        {
+            decision.replies.remove(at);
+            self.waiting.await_change(again);
+        }
         for line in C::take_log_lines(&mut active.soft) {
             cx.fx.log(Level::Info, line);
         }
@@ -248,6 +318,7 @@ impl<C: Coordinator> Shard<C> {
             Ok(appended) => {
                 for record in &decision.records {
                     C::replay(&mut active.hard, record);
+                    self.waiting.release(|command| C::ends_wait(record, command));
                 }
                 active.end = EndOffset(active.end.0 + decision.records.len() as i64);
                 active.appended(appended, decision.replies)
@@ -277,7 +348,9 @@ impl<C: Coordinator> Shard<C> {
 
     /// Another node leads the partition: refuses all requests that wait.
     pub(super) fn resign(&mut self, cx: &mut ShardContext<'_>) -> Vec<CommandResult<C>> {
-        self.drop_machine(|_reply| ErrorCode::NotCoordinator, cx)
+        let mut results = self.drop_machine(|_reply| ErrorCode::NotCoordinator, cx);
+        results.extend(self.waiting.take_all().map(|token| (token, Err(ErrorCode::NotCoordinator))));
+        results
     }
 
     fn drop_machine(
@@ -285,6 +358,7 @@ impl<C: Coordinator> Shard<C> {
         refusal: impl Fn(&C::Reply) -> ErrorCode,
         cx: &mut ShardContext<'_>,
     ) -> Vec<CommandResult<C>> {
+        self.release_all();
         let retry_at = cx.now.mono;
         let phase = core::mem::replace(&mut self.phase, Phase::Failed { retry_at });
         let Phase::Active(mut active) = phase else { return Vec::new() };
@@ -326,7 +400,7 @@ impl<C: Coordinator> Shard<C> {
 
     /// Does what is due by now.
     pub(super) fn wake(&mut self, cx: &mut ShardContext<'_>) -> Vec<CommandResult<C>> {
-        if self.wake_at().is_none_or(|at| at > cx.now.mono) {
+        if self.due_at().is_none_or(|at| at > cx.now.mono) {
             return Vec::new();
         }
         let Phase::Active(active) = &mut self.phase else {
@@ -340,6 +414,11 @@ impl<C: Coordinator> Shard<C> {
 
     /// When something is due.
     pub(super) fn wake_at(&self) -> Option<Instant> {
+        self.due_at().into_iter().chain(self.waiting.next_deadline()).min()
+    }
+
+    /// When the machine needs a tick, or the log is loaded again.
+    fn due_at(&self) -> Option<Instant> {
         match &self.phase {
             Phase::Active(active) => active.wake_at,
             Phase::Failed { retry_at } => Some(*retry_at),

@@ -269,7 +269,7 @@ impl Schemas {
         }
         match self.leader() {
             Some(leader) if leader == self.view.node.config.node_id => {
-                self.runtime.command(now, SHARD, number, |token| Command::Call(token, request), fx);
+                self.runtime.command(now, SHARD, (number, None), |token| Command::Call(token, request), fx);
             }
             Some(leader) if self.is_linked(leader, fx) => {
                 match self.links.send_request(leader, &for_peer(&request), fx) {

@@ -1,7 +1,7 @@
 //! Groups, committed offsets and transactions.
 
 use super::requests::{batch, produce_request};
-use super::{Case, Site, Trial, case, check};
+use super::{Case, Place, Site, Trial, case, check};
 use cluster::config::ResourceKind;
 use cluster::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use wire::ErrorCode;
@@ -52,7 +52,8 @@ const CASES: &[Case] = &[
     case("transactional.id.expiration.ms", "1000", |t| id_expires(t, "transaction.remove.expired.transaction.cleanup.interval.ms=1000")),
     case("transaction.remove.expired.transaction.cleanup.interval.ms", "1000", |t| id_expires(t, "transactional.id.expiration.ms=1000")),
     case("ottla.producer.id.floor", "1000", gets_a_new_producer_id),
-    case("add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms", "2000", |t| wait_for_the_last_transaction(t) > 500),
+    case("add.partitions.to.txn.retry.backoff.max.ms", "2000", |t| wait_for_the_last_transaction(t, "", 1) > 500),
+    case("add.partitions.to.txn.retry.backoff.ms", "2000", remote_coordinator_is_asked_less_often),
 ];
 
 #[test]
@@ -188,13 +189,23 @@ fn id_expires(trial: &Trial, file: &str) -> bool {
     site.ask(0, &ListTransactionsRequest::default()).transaction_states.is_empty()
 }
 
-/// How long a write waits while a silent follower delays the marker of the previous transaction by about a second.
-fn wait_for_the_last_transaction(trial: &Trial) -> i64 {
+fn remote_coordinator_is_asked_less_often(trial: &Trial) -> bool {
+    let wait =
+        |trial| wait_for_the_last_transaction(trial, "add.partitions.to.txn.retry.backoff.max.ms=5000", 2);
+    let default = Trial { setting: String::new(), place: Place::Nowhere };
+    wait(trial) > wait(&default)
+}
+
+/// How long a write to `leader` waits while a silent follower delays the marker of the previous transaction by about a second.
+/// Node 1 is the coordinator.
+fn wait_for_the_last_transaction(trial: &Trial, file: &str, leader: usize) -> i64 {
     let fixed =
         "transaction.state.log.replication.factor=1 ottla.balancer.enable=false replica.lag.time.max.ms=1000";
-    let mut site = ready(trial, fixed);
-    site.join("");
-    site.reassign(&[1, 2]);
+    let fixed = format!("{fixed} {file}");
+    let mut site = ready(trial, &fixed);
+    let setting = if trial.place == Place::File { &trial.setting } else { "" };
+    (0..leader).for_each(|_| site.join(&format!("{fixed} {setting}")));
+    site.reassign(&[leader, leader + 1].map(|id| i32::try_from(id).unwrap()));
     site.run(1_000);
     let InitProducerIdResponse { producer_id, producer_epoch, .. } = init(&mut site, "x");
     let write = |site: &mut Site, producer_epoch| {
@@ -206,10 +217,10 @@ fn wait_for_the_last_transaction(trial: &Trial) -> i64 {
             ..Default::default()
         };
         let request = produce_request(batch(meta, site.now(), b"", None).finish());
-        site.ask(12, &ProduceRequest { transactional_id: Some("x".into()), ..request })
+        site.call(leader, 12, &ProduceRequest { transactional_id: Some("x".into()), ..request })
     };
     assert_eq!(write(&mut site, producer_epoch).responses[0].partition_responses[0].error_code, 0);
-    site.stop(2);
+    site.stop(leader + 1);
     let ended = site.ask(
         5,
         &EndTxnRequest {

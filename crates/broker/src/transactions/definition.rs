@@ -9,7 +9,8 @@ use bytes::Bytes;
 use cluster::TRANSACTIONS_TOPIC;
 use cluster::config::{NodeConfig, TransactionCoordinatorConfig};
 use coordinator::transaction::{
-    Command, Record, Reply, TransactionConfig, TransactionMachine, Volatile, codec,
+    AddPartitionsError, Command, EndError, InitError, Record, Reply, TransactionConfig, TransactionMachine,
+    TransactionalId, Volatile, codec,
 };
 use coordinator::{Encoded, Producer, Token};
 use wire::{DecodeError, EncodeError};
@@ -73,11 +74,51 @@ impl Coordinator for TransactionMachine {
         Some((config.id_expiration_check_interval, Command::Expire(token)))
     }
 
+    fn is_repeatable(command: &Command) -> bool {
+        changed_id(command).is_some()
+    }
+
+    /// The previous transaction is not complete, or the node is getting more producer ids.
+    fn is_temporary(reply: &Reply) -> bool {
+        matches!(
+            reply,
+            Reply::Init(Err(InitError::ConcurrentTransactions | InitError::CoordinatorLoadInProgress))
+                | Reply::AddPartitions(Err(AddPartitionsError::ConcurrentTransactions))
+                | Reply::End(Err(EndError::ConcurrentTransactions | EndError::CoordinatorLoadInProgress))
+        )
+    }
+
+    fn ends_wait(record: &Record, command: &Command) -> bool {
+        changed_id(command) == Some(&record.id)
+    }
+
+    /// Before version 2, consecutive transactions share an epoch. A late duplicate of an EndTxn would end the next
+    /// transaction if the command that opens it were decided first.
+    fn is_repeated_first(command: &Command) -> bool {
+        matches!(command, Command::End(..))
+    }
+
     fn has_more_to_expire(reply: &Reply) -> bool {
         matches!(reply, Reply::Expired { is_more: true })
     }
 
     fn take_log_lines(soft: &mut Volatile) -> Vec<String> {
         soft.take_events().iter().map(ToString::to_string).collect()
+    }
+}
+
+/// The transactional id that a producer's command changes.
+const fn changed_id(command: &Command) -> Option<&TransactionalId> {
+    match command {
+        Command::Init(_, request) => Some(&request.id),
+        Command::AddPartitions(_, request) => Some(&request.id),
+        Command::End(_, request) => Some(&request.id),
+        Command::VerifyPartitions(..)
+        | Command::MarkersWritten { .. }
+        | Command::Describe(..)
+        | Command::List(..)
+        | Command::Tick
+        | Command::Expire(_)
+        | Command::Resign => None,
     }
 }

@@ -102,7 +102,11 @@ impl MarkerSender {
     /// Drops what another node coordinates now.
     pub(super) fn new_view(&mut self, runtime: &Runtime<TransactionMachine>, now: Instant) {
         self.jobs.retain(|_, job| runtime.leads(job.shard, job.epoch));
-        // Leaders may have changed: what rests is looked at now.
+        self.retry_now(now);
+    }
+
+    /// Ends all pauses, because a leader has changed or can be reached now.
+    pub(super) fn retry_now(&mut self, now: Instant) {
         self.wake(now + RETRY_AFTER);
     }
 

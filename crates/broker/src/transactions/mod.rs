@@ -92,6 +92,7 @@ impl OwnerLoop for Transactions {
                 self.awaits_producer_ids = false;
                 if let ControllerReply::ProducerIds { first, count } = reply {
                     self.shared.producer_ids.refill(first, count);
+                    self.runtime.repeat_waiting(now, fx);
                 }
             }
             input @ Input::Mail(_) => self.runtime.handle(now, input, fx),
@@ -227,7 +228,8 @@ impl Transactions {
                     self.link_event(now, Some(down), fx);
                 }
             }
-            Some(LinkEvent::Up { .. }) | None => {}
+            Some(LinkEvent::Up { .. }) => self.markers.retry_now(now.mono),
+            None => {}
         }
     }
 
@@ -272,7 +274,6 @@ impl Transactions {
                 break;
             }
             for (shard, id, producer) in written {
-                self.verifications.has_ended(&id);
                 self.runtime.notify(now, shard, Command::MarkersWritten { id, producer }, fx);
             }
         }

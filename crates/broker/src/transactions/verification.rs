@@ -3,6 +3,9 @@
 //!
 //! The coordinator adds the partition on behalf of newer clients. Older clients have added it themselves, which is checked.
 //! Without this, a delayed write could open a transaction that has no end.
+//!
+//! A check waits in a coordinator on this node as a client's request does. A coordinator on another node answers at once,
+//! because the link is shared, and is asked again after a pause.
 
 use super::{Context, UNAVAILABLE};
 use crate::node::mail::{AddOrVerify, Mail, PartitionsToAdd};
@@ -11,9 +14,7 @@ use crate::runtime::Runtime;
 use base::{BrokerId, Instant, PartitionIndex, Span, hit, planted};
 use coordinator::Token;
 use coordinator::group::TopicName;
-use coordinator::transaction::{
-    AddPartitions, Command, Reply, TransactionMachine, TransactionVersion, TransactionalId,
-};
+use coordinator::transaction::{AddPartitions, Command, Reply, TransactionMachine, TransactionVersion};
 use std::collections::{BTreeMap, BTreeSet};
 use wire::ErrorCode;
 use wire::add_partitions_to_txn::{
@@ -23,6 +24,8 @@ use wire::add_partitions_to_txn::{
 
 /// How long another node may take to respond.
 const TIMEOUT: Span = Span::from_secs(5);
+/// The pause before a check is repeated is a quarter of the time that it has taken so far, and at least this.
+const PAUSE_MIN: Span = Span::from_micros(500);
 
 #[derive(Debug)]
 struct Check {
@@ -65,16 +68,6 @@ impl Verifications {
         self.ready.push(self.last);
     }
 
-    /// A transaction of this coordinator has ended: the checks that waited for that are repeated at once.
-    pub(super) fn has_ended(&mut self, id: &TransactionalId) {
-        let waits = |number| self.checks.get(number).is_some_and(|check| check.wanted.id == *id);
-        let ready: Vec<_> = self.resting.iter().filter(|(_, number)| waits(number)).copied().collect();
-        for rested in ready {
-            self.resting.remove(&rested);
-            self.ready.push(rested.1);
-        }
-    }
-
     /// Sends checks to the coordinators, and passes on the results.
     pub(super) fn run_due(&mut self, runtime: &mut Runtime<TransactionMachine>, cx: &mut Context<'_>) {
         while let Some((at, _)) = self.resting.first()
@@ -96,7 +89,8 @@ impl Verifications {
                 Some((shard, leader)) if leader == cx.view.node.config.node_id => {
                     if all_known(&check.wanted, cx) {
                         let command = |token| command(token, &check.wanted);
-                        runtime.command(cx.now, shard, number, command, cx.fx);
+                        let until = check.since + cx.view.node.config.transaction_coordinator.retry_max;
+                        runtime.command(cx.now, shard, (number, Some(until)), command, cx.fx);
                     } else {
                         self.fail(number);
                     }
@@ -126,7 +120,7 @@ impl Verifications {
         }
     }
 
-    /// The coordinator cannot be reached: the client tries again.
+    /// The coordinator cannot be reached.
     fn fail(&mut self, number: u64) {
         let Some(check) = self.checks.get(&number) else { return };
         self.decided.push((number, vec![UNAVAILABLE; check.wanted.partitions.len()]));
@@ -187,22 +181,28 @@ impl Verifications {
         }
     }
 
-    /// Returns the result, or tries again after a pause while the producer's previous transaction is still ending.
+    /// Returns the result, or tries again after a pause if the error may pass.
     fn pass_on(&mut self, number: u64, codes: Vec<ErrorCode>, cx: &mut Context<'_>) {
         let Some(check) = self.checks.get(&number) else { return };
         let config = &cx.view.node.config.transaction_coordinator;
-        let waits = check.wanted.what == AddOrVerify::Add
-            && codes.contains(&ErrorCode::ConcurrentTransactions)
-            && cx.now.mono.since(check.since) < config.retry_max;
-        if waits {
-            hit!(waits_for_the_last_transaction);
-            self.resting.insert((cx.now.mono + config.retry_pause, number));
+        let waited = cx.now.mono.since(check.since);
+        if waited < config.retry_max && codes.iter().any(|code| is_temporary(*code, check.wanted.what)) {
+            let pause = Span::from_nanos(waited.as_nanos() / 4).max(PAUSE_MIN).min(config.retry_pause);
+            self.resting.insert(((cx.now.mono + pause).min(check.since + config.retry_max), number));
             return;
         }
         if let Some(Check { wanted, .. }) = self.checks.remove(&number) {
             cx.fx.send_mail(wanted.from, Mail::PartitionsAdded { ticket: wanted.ticket, codes });
         }
     }
+}
+
+/// True for the result of a check that may succeed soon. An older client adds its partitions before it writes, so its write
+/// belongs to the transaction that is ending, and must not wait for the next one.
+fn is_temporary(code: ErrorCode, what: AddOrVerify) -> bool {
+    use ErrorCode::{CoordinatorLoadInProgress, NotCoordinator, UnknownTopicOrPartition};
+    matches!(code, UNAVAILABLE | CoordinatorLoadInProgress | NotCoordinator | UnknownTopicOrPartition)
+        || (code == ErrorCode::ConcurrentTransactions && what == AddOrVerify::Add)
 }
 
 /// True if all partitions exist in this node's metadata. A coordinator adds no others, so that it can find their

@@ -4,33 +4,44 @@ use super::{
     begin_join, commit, commit_codes, commit_request, committed, fetch_request, heartbeat, join, join_request,
 };
 use crate::node::owner::Owner;
+use crate::node::request::WAIT_MAX;
 use crate::test_node::{Hold, TestNode};
 use cluster::OFFSETS_TOPIC;
 use wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
-use wire::join_group::JoinGroupRequest;
+use wire::heartbeat::HeartbeatRequest;
+use wire::join_group::{JoinGroupRequest, JoinGroupResponse};
 use wire::list_groups::ListGroupsRequest;
 use wire::offset_commit::OffsetCommitRequest;
 use wire::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use wire::record::{BatchBuilder, BatchMeta, CheckedBatches, Compression, RecordFields};
 use wire::{ErrorCode, Records, Str};
 
+/// The response to a request that waits for as long as it may.
+fn after_waiting<R: wire::Request>(node: &mut TestNode, version: i16, request: &R) -> R::Response {
+    let sent = node.send(version, request);
+    node.pass(WAIT_MAX);
+    node.reply::<R>(sent).unwrap()
+}
+
 #[test]
-fn requests_fail_until_the_group_is_loaded() {
+fn requests_fail_if_the_group_is_not_loaded_in_time() {
     let mut node = TestNode::new();
     let member = join(&mut node, "g");
     commit(&mut node, "h", "t", 3);
     node.restart(Hold::Loads);
     let loading = ErrorCode::CoordinatorLoadInProgress;
-    assert_eq!(node.latest(&join_request("g", &Str::EMPTY)).error_code, loading.code());
+    assert_eq!(after_waiting(&mut node, 9, &join_request("g", &Str::EMPTY)).error_code, loading.code());
     assert_eq!(
-        commit_codes(&node.call(9, &commit_request("h", "t", &[0, 1], 4))),
+        commit_codes(&after_waiting(&mut node, 9, &commit_request("h", "t", &[0, 1], 4))),
         [(0, loading), (1, loading)]
     );
-    let fetched = node.call(9, &fetch_request(&["h", "empty shard"], "t"));
+    let fetched = after_waiting(&mut node, 9, &fetch_request(&["h", "empty shard"], "t"));
     assert_eq!(fetched.groups.iter().map(|group| group.error_code).collect::<Vec<_>>(), [loading.code(), 0]);
-    assert_eq!(node.latest(&ListGroupsRequest::default()).error_code, loading.code());
+    assert_eq!(after_waiting(&mut node, 5, &ListGroupsRequest::default()).error_code, loading.code());
     // A member that shows up meanwhile is not alarmed.
-    assert_eq!(heartbeat(&mut node, "g", &member), ErrorCode::None);
+    let JoinGroupResponse { member_id, generation_id, .. } = member;
+    let alive = HeartbeatRequest { group_id: "g".into(), member_id, generation_id, ..Default::default() };
+    assert_eq!(after_waiting(&mut node, 4, &alive).error_code, 0);
     node.release();
     assert_eq!(committed(&mut node, "h", "t"), 3);
     assert_eq!(node.latest(&ListGroupsRequest::default()).groups.len(), 2);

@@ -78,6 +78,8 @@ fn followers_have_the_records_and_the_high_watermark_of_their_leader() {
     check_same(&world);
     assert_eq!(world.isr(), [0, 1, 2]);
     let refused = produce(&mut world, 1, "to a follower", ALL);
+    // The follower first waits in case it is about to become the leader.
+    world.advance(100);
     let refused = produced(&mut world, refused).unwrap();
     assert_eq!((refused.error_code, refused.current_leader.leader_id), (NOT_LEADER, 0));
 }

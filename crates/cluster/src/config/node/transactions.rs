@@ -54,8 +54,8 @@ impl TransactionCoordinatorConfig {
 /// The keys, sorted by name.
 #[rustfmt::skip] // one row per key reads as the table it is
 pub(super) const KEYS: &[ConfigKey] = &[
-    row("add.partitions.to.txn.retry.backoff.max.ms", Kind::Int, Some("100"), Valid::AtLeast(0), Update::ReadOnly, None, Effect::Used("How long a write waits for the producer's previous transaction to complete.")),
-    row("add.partitions.to.txn.retry.backoff.ms", Kind::Int, Some("20"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("The backoff before a write checks again whether the producer's previous transaction has completed.")),
+    row("add.partitions.to.txn.retry.backoff.max.ms", Kind::Int, Some("100"), Valid::AtLeast(0), Update::ReadOnly, None, Effect::Used("How long a write waits for its transaction coordinator, and for the producer's previous transaction to complete.")),
+    row("add.partitions.to.txn.retry.backoff.ms", Kind::Int, Some("20"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("The longest backoff before a waiting write asks its transaction coordinator again.")),
     row("transaction.abort.timed.out.transaction.cleanup.interval.ms", Kind::Int, Some("10000"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("transaction.max.timeout.ms", Kind::Int, Some("900000"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("The maximum transaction timeout that a producer may request.")),
     row("transaction.partition.verification.enable", Kind::Boolean, Some("true"), Valid::Any, Update::Dynamic, None, Effect::None),

@@ -1,0 +1,113 @@
+//! Commands that wait in a shard instead of getting a retriable error, after which clients would back off (ADR 0006).
+//!
+//! A waiting command has no reply yet. It is decided again from the start, with all checks, as if the network had
+//! delayed it.
+
+use super::Coordinator;
+use crate::node::request::Token as RequestToken;
+use base::{Instant, hit};
+use coordinator::Token;
+use std::collections::VecDeque;
+
+/// The most commands that wait in a shard. Further ones get their error at once.
+pub(crate) const WAITING_MAX: usize = 256;
+
+/// Allows a command to wait.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WaitLimit {
+    /// From then on the command gets its error.
+    pub(crate) until: Instant,
+    /// The client's request that the command belongs to.
+    pub(crate) request: Option<RequestToken>,
+}
+
+/// A command that waits.
+#[derive(Debug)]
+pub(super) struct WaitingCommand<C: Coordinator> {
+    pub(super) token: Token,
+    pub(super) command: C::Command,
+    pub(super) limit: WaitLimit,
+}
+
+/// What a command waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Awaited {
+    /// A shard that takes requests, and nothing else.
+    Shard,
+    /// A change of the machine's state.
+    Change,
+}
+
+/// The waiting commands of a shard, in the order in which they are decided.
+pub(super) struct WaitingCommands<C: Coordinator>(VecDeque<(Awaited, WaitingCommand<C>)>);
+
+impl<C: Coordinator> core::fmt::Debug for WaitingCommands<C> {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.debug_tuple("WaitingCommands").field(&self.0.len()).finish()
+    }
+}
+
+impl<C: Coordinator> WaitingCommands<C> {
+    pub(super) const fn new() -> Self {
+        Self(VecDeque::new())
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// True if a command with this limit may wait now.
+    pub(super) fn admits(&self, limit: &WaitLimit, now: Instant) -> bool {
+        now < limit.until && self.0.len() < WAITING_MAX
+    }
+
+    /// Keeps a command until the shard is loaded.
+    pub(super) fn await_load(&mut self, waiting: WaitingCommand<C>) {
+        self.0.push_back((Awaited::Shard, waiting));
+    }
+
+    /// Keeps a command that the machine has refused for the moment.
+    pub(super) fn await_change(&mut self, waiting: WaitingCommand<C>) {
+        hit!(command_waits);
+        if C::is_repeated_first(&waiting.command) {
+            self.0.push_front((Awaited::Change, waiting));
+        } else {
+            self.0.push_back((Awaited::Change, waiting));
+        }
+    }
+
+    /// Ends the wait of the commands that may succeed now.
+    pub(super) fn release(&mut self, may_succeed: impl Fn(&C::Command) -> bool) {
+        for (awaited, _) in self.0.iter_mut().filter(|(_, waiting)| may_succeed(&waiting.command)) {
+            *awaited = Awaited::Shard;
+        }
+    }
+
+    /// Removes the first command that is to be decided now.
+    pub(super) fn take_due(&mut self, is_loading: bool, now: Instant) -> Option<WaitingCommand<C>> {
+        self.take(|awaited, limit| limit.until <= now || (!is_loading && awaited == Awaited::Shard))
+    }
+
+    /// Removes the first command of a request that came before `later` on its connection.
+    pub(super) fn take_before(&mut self, later: RequestToken) -> Option<WaitingCommand<C>> {
+        let is_before = |earlier: RequestToken| {
+            (earlier.reactor, earlier.conn) == (later.reactor, later.conn) && earlier.slot < later.slot
+        };
+        self.take(|_, limit| limit.request.is_some_and(is_before))
+    }
+
+    /// Removes all commands.
+    pub(super) fn take_all(&mut self) -> impl Iterator<Item = Token> {
+        self.0.drain(..).map(|(_, waiting)| waiting.token)
+    }
+
+    /// When the first wait ends at the latest.
+    pub(super) fn next_deadline(&self) -> Option<Instant> {
+        self.0.iter().map(|(_, waiting)| waiting.limit.until).min()
+    }
+
+    fn take(&mut self, is_wanted: impl Fn(Awaited, &WaitLimit) -> bool) -> Option<WaitingCommand<C>> {
+        let at = self.0.iter().position(|(awaited, waiting)| is_wanted(*awaited, &waiting.limit))?;
+        self.0.remove(at).map(|(_, waiting)| waiting)
+    }
+}
