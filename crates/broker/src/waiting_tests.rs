@@ -147,6 +147,18 @@ fn the_next_transaction_waits_for_the_markers_of_the_previous_one() {
 }
 
 #[test]
+fn requests_of_one_connection_wait_together_and_keep_their_order() {
+    let (mut node, producer) = ending();
+    let first = node.send(3, &add(producer));
+    let second = node.send_on(first.conn, 3, &add(producer));
+    let third = node.send_on(first.conn, 3, &EndTxnRequest { committed: false, ..end(producer) });
+    node.release();
+    assert_eq!([added(&mut node, first), added(&mut node, second)], [0, 0]);
+    assert_eq!(node.reply::<EndTxnRequest>(third).unwrap().error_code, 0);
+    assert_eq!(state(&mut node), "CompleteAbort");
+}
+
+#[test]
 fn offsets_of_version_2_wait_for_the_markers_of_the_previous_transaction() {
     let (mut node, (id, epoch)) = in_transaction();
     node.hold = Hold::Flushes;
@@ -220,7 +232,7 @@ fn a_stable_offset_waits_for_the_end_of_its_transaction() {
 }
 
 #[test]
-fn a_later_request_of_the_connection_ends_the_wait() {
+fn a_later_request_that_cannot_wait_ends_the_wait_of_its_connection() {
     let (mut node, _) = in_transaction();
     let first = node.send(7, &stable_offset());
     let second = node.send_on(first.conn, 8, &commit(9));

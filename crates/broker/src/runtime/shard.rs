@@ -197,20 +197,21 @@ impl<C: Coordinator> Shard<C> {
         limit: Option<WaitLimit>,
         cx: &mut ShardContext<'_>,
     ) -> Vec<CommandResult<C>> {
+        let admitted = limit.filter(|limit| self.waiting.admits(limit, cx.now.mono));
+        if let Some(limit) = admitted
+            && (self.is_loading() || self.waiting.is_behind(&command, &limit))
+        {
+            self.waiting.await_turn(WaitingCommand { token, command, limit });
+            return Vec::new();
+        }
         let mut results = Vec::new();
         // A request does not overtake an earlier one of its connection: that one stops waiting.
         while !self.is_loading()
-            && let Some(earlier) = limit.and_then(|limit| self.waiting.take_before(limit.request?))
+            && let Some(earlier) = limit.and_then(|limit| self.waiting.take_before(&limit))
         {
             results.extend(self.attempt(earlier.token, earlier.command, None, cx));
         }
-        let limit = limit.filter(|limit| self.waiting.admits(limit, cx.now.mono));
-        match limit {
-            Some(limit) if self.is_loading() => {
-                self.waiting.await_load(WaitingCommand { token, command, limit })
-            }
-            Some(_) | None => results.extend(self.attempt(token, command, limit, cx)),
-        }
+        results.extend(self.attempt(token, command, admitted, cx));
         results
     }
 

@@ -21,6 +21,15 @@ pub(crate) struct WaitLimit {
     pub(crate) request: Option<RequestToken>,
 }
 
+impl WaitLimit {
+    /// True if this request came before another one on the same connection.
+    fn precedes(&self, later: &Self) -> bool {
+        self.request.zip(later.request).is_some_and(|(own, later)| {
+            (own.reactor, own.conn) == (later.reactor, later.conn) && own.slot < later.slot
+        })
+    }
+}
+
 /// A command that waits.
 #[derive(Debug)]
 pub(super) struct WaitingCommand<C: Coordinator> {
@@ -32,8 +41,8 @@ pub(super) struct WaitingCommand<C: Coordinator> {
 /// What a command waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Awaited {
-    /// A shard that takes requests, and nothing else.
-    Shard,
+    /// A shard that takes requests, and the earlier commands of its connection.
+    Turn,
     /// A change of the machine's state.
     Change,
 }
@@ -61,9 +70,9 @@ impl<C: Coordinator> WaitingCommands<C> {
         now < limit.until && self.0.len() < WAITING_MAX
     }
 
-    /// Keeps a command until the shard is loaded.
-    pub(super) fn await_load(&mut self, waiting: WaitingCommand<C>) {
-        self.0.push_back((Awaited::Shard, waiting));
+    /// Keeps a command that cannot be passed to the machine yet.
+    pub(super) fn await_turn(&mut self, waiting: WaitingCommand<C>) {
+        self.0.push_back((Awaited::Turn, waiting));
     }
 
     /// Keeps a command that the machine has refused for the moment.
@@ -79,21 +88,30 @@ impl<C: Coordinator> WaitingCommands<C> {
     /// Ends the wait of the commands that may succeed now.
     pub(super) fn release(&mut self, may_succeed: impl Fn(&C::Command) -> bool) {
         for (awaited, _) in self.0.iter_mut().filter(|(_, waiting)| may_succeed(&waiting.command)) {
-            *awaited = Awaited::Shard;
+            *awaited = Awaited::Turn;
         }
+    }
+
+    /// True if a command waits behind an earlier one of its connection instead of ending that one's wait, because it
+    /// probably needs the same change. librdkafka sends AddPartitionsToTxn and AddOffsetsToTxn together.
+    pub(super) fn is_behind(&self, command: &C::Command, limit: &WaitLimit) -> bool {
+        C::is_repeatable(command) && self.0.iter().any(|(_, waiting)| waiting.limit.precedes(limit))
     }
 
     /// Removes the first command that is to be decided now.
     pub(super) fn take_due(&mut self, is_loading: bool, now: Instant) -> Option<WaitingCommand<C>> {
-        self.take(|awaited, limit| limit.until <= now || (!is_loading && awaited == Awaited::Shard))
+        let at = self.0.iter().position(|(awaited, WaitingCommand { command, limit, .. })| {
+            limit.until <= now
+                || (!is_loading && *awaited == Awaited::Turn && !self.is_behind(command, limit))
+        })?;
+        self.0.remove(at).map(|(_, waiting)| waiting)
     }
 
-    /// Removes the first command of a request that came before `later` on its connection.
-    pub(super) fn take_before(&mut self, later: RequestToken) -> Option<WaitingCommand<C>> {
-        let is_before = |earlier: RequestToken| {
-            (earlier.reactor, earlier.conn) == (later.reactor, later.conn) && earlier.slot < later.slot
-        };
-        self.take(|_, limit| limit.request.is_some_and(is_before))
+    /// Removes the first command among the requests that came before `later` on its connection.
+    pub(super) fn take_before(&mut self, later: &WaitLimit) -> Option<WaitingCommand<C>> {
+        let earlier = self.0.iter().enumerate().filter(|(_, (_, waiting))| waiting.limit.precedes(later));
+        let (at, _) = earlier.min_by_key(|(_, (_, waiting))| waiting.limit.request)?;
+        self.0.remove(at).map(|(_, waiting)| waiting)
     }
 
     /// Removes all commands.
@@ -104,10 +122,5 @@ impl<C: Coordinator> WaitingCommands<C> {
     /// When the first wait ends at the latest.
     pub(super) fn next_deadline(&self) -> Option<Instant> {
         self.0.iter().map(|(_, waiting)| waiting.limit.until).min()
-    }
-
-    fn take(&mut self, is_wanted: impl Fn(Awaited, &WaitLimit) -> bool) -> Option<WaitingCommand<C>> {
-        let at = self.0.iter().position(|(awaited, waiting)| is_wanted(*awaited, &waiting.limit))?;
-        self.0.remove(at).map(|(_, waiting)| waiting)
     }
 }
