@@ -212,6 +212,15 @@ fn a_new_producer_takes_over_in_one_request_and_fences_one_that_waits() {
 }
 
 #[test]
+fn the_first_offsets_of_a_cluster_may_be_those_of_a_transaction() {
+    let mut node = TestNode::new();
+    node.delete(cluster::OFFSETS_TOPIC);
+    node.call(3, &find(TRANSACTION, "x"));
+    let begun = node.call(4, &init("x"));
+    assert_eq!(node.call(3, &add((begun.producer_id, begun.producer_epoch))).error_code, 0);
+}
+
+#[test]
 fn a_waiting_request_is_refused_when_its_shard_is_lost() {
     let (mut node, producer) = ending();
     let next = node.send(3, &add(producer));

@@ -1,12 +1,19 @@
 //! AddOffsetsToTxn (25): the transaction will have committed offsets of a group.
 //!
+//! The request creates `__consumer_offsets`, because a producer sends it before it looks for the group's coordinator.
+//!
 //! Version notes: version 1 and below know no PRODUCER_FENCED. Newer clients do not send it at all: TxnOffsetCommit adds the
 //! group's partition (KIP-890).
 
-use super::{Api, CoordinatorContext, Need, OnCoordinator, Operation, ResourceType, fenced_before};
+use super::{
+    Api, CoordinatorContext, Handled, Need, OnCoordinator, OnView, Operation, ResourceType, ViewContext,
+    fenced_before,
+};
+use crate::node::owner::Owner;
 use crate::node::view::View;
 use crate::runtime::ShardCommands;
 use cluster::OFFSETS_TOPIC;
+use cluster::controller::Command as ControllerCommand;
 use coordinator::Producer;
 use coordinator::transaction::{AddPartitions, Command, Reply, TransactionMachine, TransactionVersion};
 use wire::ErrorCode;
@@ -23,6 +30,23 @@ impl Api for AddOffsetsToTxn {
 
     fn downgrade(version: i16, response: &mut AddOffsetsToTxnResponse) {
         fenced_before(2, version, &mut response.error_code);
+    }
+}
+
+impl OnView for AddOffsetsToTxn {
+    fn handle(cx: &ViewContext<'_>, request: AddOffsetsToTxnRequest) -> Handled<AddOffsetsToTxnResponse> {
+        let access = cx.access::<Self>().silent();
+        let creates = cx.view.image.topic(OFFSETS_TOPIC).is_none()
+            && !cx.controller_replied
+            && access
+                .transactional_id(&request.transactional_id)
+                .and(access.group(&request.group_id))
+                .is_ok();
+        if !creates {
+            return Handled::Forward(Owner::Transactions);
+        }
+        let topics = vec![cx.view.auto_created(OFFSETS_TOPIC)];
+        Handled::Command(ControllerCommand::CreateTopics { topics, validate_only: false })
     }
 }
 

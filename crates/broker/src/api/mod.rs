@@ -166,7 +166,7 @@ pub const TABLE: &[Entry] = &[
     view::<init_producer_id::InitProducerId>(),
     view::<offset_for_leader_epoch::OffsetForLeaderEpoch>(),
     transactions::<add_partitions_to_txn::AddPartitionsToTxn>(),
-    transactions::<add_offsets_to_txn::AddOffsetsToTxn>(),
+    view_then_transactions::<add_offsets_to_txn::AddOffsetsToTxn>(),
     transactions::<end_txn::EndTxn>(),
     txn_markers::<write_txn_markers::WriteTxnMarkers>(write_txn_markers::handle),
     groups::<txn_offset_commit::TxnOffsetCommit>(),
@@ -323,6 +323,11 @@ const fn groups<A: OnCoordinator>() -> Entry {
 const fn transactions<A: OnCoordinator<TransactionMachine>>() -> Entry {
     let handler = Handler::Transactions(Runtime::run::<A>);
     entry::<A>(StateOwner::Transactions, Run::Owner(Owner::Transactions), handler)
+}
+
+/// The view handler passes the request on to the transaction coordinator.
+const fn view_then_transactions<A: OnView + OnCoordinator<TransactionMachine>>() -> Entry {
+    entry::<A>(StateOwner::Transactions, Run::View(run_view::<A>), Handler::Transactions(Runtime::run::<A>))
 }
 
 const fn txn_markers<A: Api>(handle: crate::transactions::OwnHandler) -> Entry {

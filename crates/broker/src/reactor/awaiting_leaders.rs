@@ -1,7 +1,7 @@
 //! Requests that wait for a view with other leaders (ADR 0006).
 //!
 //! - Metadata waits for new leaders of partitions whose leader has failed.
-//! - Metadata and FindCoordinator wait for the topics that the controller has created for them.
+//! - Requests wait for the topics that the controller has created for them.
 //! - Produce, ListOffsets and the requests to coordinators wait while this node is about to lead their partitions. Later
 //!   requests of the connection wait behind them.
 
