@@ -7,6 +7,7 @@
 //! `load steady` writes, and `load change` changes metadata, all the time, and both say how long that stood still; `load up`
 //! waits for a node of a cluster to come back, `load elect` moves leaders to where they should be.
 //! `load transactions` commits small transactions, `load commits` offsets, and `load rebalance` forms a group.
+//! `load offsets-loop` commits small transactions with an offset each.
 //! `load members` is a group of very many, and `load failover` waits for the coordinators of very many groups.
 //! `load sql` writes the inputs of SQL jobs and reads their results.
 
@@ -47,6 +48,7 @@ const USAGE: &str = "usage: load produce KEY=VALUE...
   load ack HOST:PORT TOPIC
   load sync FILE
   load transactions TOPIC PARTITIONS SECONDS KEY=VALUE...
+  load offsets-loop SERVERS TOPIC PARTITIONS SECONDS
   load commits HOST:PORT TOPIC SECONDS
   load rebalance TOPIC PARTITIONS MEMBERS KEY=VALUE...
   load members HOST:PORT TOPIC PARTITIONS MEMBERS
@@ -70,6 +72,9 @@ pub fn run() -> Done {
         }
         ["transactions", topic, partitions, seconds, settings @ ..] => {
             transactions::commit(topic, partitions.parse()?, seconds.parse()?, &pairs(settings)?)
+        }
+        ["offsets-loop", servers, topic, partitions, seconds] => {
+            transactions::commit_with_offsets(servers, topic, partitions.parse()?, seconds.parse()?)
         }
         ["commits", node, topic, seconds] => groups::commits(node, topic, seconds.parse()?),
         ["rebalance", topic, partitions, members, settings @ ..] => {

@@ -46,11 +46,31 @@ impl Message {
 
 impl Producer {
     pub fn new(settings: &BTreeMap<String, String>, topic: &str) -> Result<Self, String> {
+        // SAFETY: the settings are live.
+        Self::open(settings, topic, |conf| unsafe {
+            rd::rd_kafka_conf_set_events(conf, rd::RD_KAFKA_EVENT_DR)
+        })
+    }
+
+    /// A producer for [`Self::commit_with_offset`]: librdkafka takes the delivery reports itself when it commits, and does not
+    /// wait for `linger.ms` then.
+    pub fn without_events(settings: &BTreeMap<String, String>, topic: &str) -> Result<Self, String> {
+        // A record that fails also fails its transaction. Without a callback, a commit would poll for its records' reports.
+        extern "C" fn ignore(_: *mut rd::rd_kafka_t, _: *const rd::rd_kafka_message_t, _: *mut c_void) {}
+        // SAFETY: the settings are live.
+        Self::open(settings, topic, |conf| unsafe { rd::rd_kafka_conf_set_dr_msg_cb(conf, Some(ignore)) })
+    }
+
+    fn open(
+        settings: &BTreeMap<String, String>,
+        topic: &str,
+        choose_reports: impl FnOnce(*mut rd::rd_kafka_conf_t),
+    ) -> Result<Self, String> {
         let mut why = [0; 512];
         // SAFETY: plain calls of a C library with valid pointers; strings outlive the calls.
         unsafe {
             let conf = settings_of(settings)?;
-            rd::rd_kafka_conf_set_events(conf, rd::RD_KAFKA_EVENT_DR);
+            choose_reports(conf);
             let kind = rd::rd_kafka_type_t::RD_KAFKA_PRODUCER;
             let client = rd::rd_kafka_new(kind, conf, why.as_mut_ptr(), why.len());
             if client.is_null() {
@@ -81,6 +101,26 @@ impl Producer {
         // SAFETY: the client lives as long as `self`.
         unsafe { check(rd::rd_kafka_commit_transaction(self.client, TRANSACTION_MS)) }?;
         Ok(acked)
+    }
+
+    /// Adds a group's offset in partition 0 of the topic to the transaction, and commits it.
+    pub fn commit_with_offset(&mut self, group: &str, offset: i64) -> Result<(), String> {
+        let group = text(group)?;
+        // SAFETY: the client and the topic live as long as `self`; the list and the metadata are destroyed once.
+        unsafe {
+            let offsets = rd::rd_kafka_topic_partition_list_new(1);
+            (*rd::rd_kafka_topic_partition_list_add(offsets, rd::rd_kafka_topic_name(self.topic), 0))
+                .offset = offset;
+            let metadata = rd::rd_kafka_consumer_group_metadata_new(group.as_ptr());
+            let sent =
+                rd::rd_kafka_send_offsets_to_transaction(self.client, offsets, metadata, TRANSACTION_MS);
+            rd::rd_kafka_consumer_group_metadata_destroy(metadata);
+            rd::rd_kafka_topic_partition_list_destroy(offsets);
+            check(sent)?;
+            check(rd::rd_kafka_commit_transaction(self.client, TRANSACTION_MS))?;
+        }
+        self.unacked = 0;
+        Ok(())
     }
 
     /// Hands over messages; those that the queue has no room for are moved to the end. Says how many went.

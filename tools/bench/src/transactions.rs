@@ -13,7 +13,27 @@ const WARM: Duration = Duration::from_secs(2);
 
 /// Prints how many transactions per second were committed, and how long each took from its first record.
 pub fn commit(topic: &str, partitions: i32, seconds: f64, settings: &BTreeMap<String, String>) -> Done {
-    let mut producer = Producer::new(settings, topic)?;
+    repeat(Producer::new(settings, topic)?, partitions, seconds, |producer| producer.commit().map(drop))
+}
+
+/// The same with an offset in each transaction, and librdkafka's default settings. The group and the transactional id have the
+/// topic's name.
+pub fn commit_with_offsets(servers: &str, topic: &str, partitions: i32, seconds: f64) -> Done {
+    let settings = [("bootstrap.servers", servers), ("transactional.id", topic)];
+    let settings = settings.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
+    let mut offset = 0;
+    repeat(Producer::without_events(&settings, topic)?, partitions, seconds, |producer| {
+        offset += 1;
+        producer.commit_with_offset(topic, offset)
+    })
+}
+
+fn repeat(
+    mut producer: Producer,
+    partitions: i32,
+    seconds: f64,
+    mut commit: impl FnMut(&mut Producer) -> Result<(), String>,
+) -> Done {
     producer.begin_transactions()?;
     let (start, mut times) = (Instant::now(), Vec::new());
     while start.elapsed().as_secs_f64() < WARM.as_secs_f64() + seconds {
@@ -22,7 +42,7 @@ pub fn commit(topic: &str, partitions: i32, seconds: f64, settings: &BTreeMap<St
         for partition in 0..partitions {
             producer.produce(partition, &mut [Message::of(VALUE); RECORDS])?;
         }
-        producer.commit()?;
+        commit(&mut producer)?;
         if start.elapsed() > WARM {
             times.push(begin.elapsed().as_micros());
         }

@@ -12,6 +12,7 @@ mod latency;
 mod lifecycle;
 mod load;
 mod mirror;
+mod offsets_loop;
 mod produce;
 mod report;
 mod rows;

@@ -2,8 +2,8 @@
 
 use super::series::{Series, Spread};
 use super::{
-    BEFORE, Bench, backup, cluster, coordinators, fetching, latency, lifecycle, mirror, produce, scrub,
-    secure, sql,
+    BEFORE, Bench, backup, cluster, coordinators, fetching, latency, lifecycle, mirror, offsets_loop,
+    produce, scrub, secure, sql,
 };
 use crate::bench::report::{Finding, GoalResult};
 
@@ -241,6 +241,20 @@ pub(crate) const ROWS: &[Row] = &[
         ],
     ),
     row(
+        "offsets-loop",
+        offsets_loop::librdkafka,
+        "transactions of 30 records of 1 KiB and an offset, one after the other; librdkafka and brokers at their defaults",
+        &[TRANSACTIONS, P50, P99],
+        &[kafka("transactions/s, Kafka", TRANSACTIONS, AtLeast(15.0))],
+    ),
+    row(
+        "offsets-loop-java",
+        offsets_loop::java,
+        "the same with Kafka's Java producer",
+        &[TRANSACTIONS, P50, P99],
+        &[kafka("transactions/s, Kafka", TRANSACTIONS, AtLeast(15.0))],
+    ),
+    row(
         "commits",
         coordinators::commits,
         "32 consumers commit an offset at a time, each in a group of its own",
@@ -394,6 +408,13 @@ pub(crate) const ROWS: &[Row] = &[
         "one 100 B record at a time, three replicas, acks=all, closed loop, `replicated`; `flushed` beside",
         &[P50, P99, QUIET],
         &[kafka("p50, Kafka", P50, AtMost(THIRD)), kafka("p99, Kafka", P99, AtMost(THIRD))],
+    ),
+    row(
+        "cluster-offsets-loop",
+        cluster::offsets_loop,
+        "the row `offsets-loop` on three nodes, with three replicas",
+        &[TRANSACTIONS, P50, P99],
+        &[kafka("transactions/s, Kafka", TRANSACTIONS, AtLeast(15.0))],
     ),
     row(
         "cluster-memory",

@@ -12,7 +12,7 @@ use crate::shell::say;
 
 const LOAD: Shape =
     Shape { partitions: 6, record: 1024, batch: 128 << 10, codec: "none", conf: &[], bytes: 800_000_000 };
-const IN_SYNC: &str = "min.insync.replicas=2";
+pub(super) const IN_SYNC: &str = "min.insync.replicas=2";
 const WARM_SECONDS: u32 = 30;
 
 /// One side of a row.
@@ -74,7 +74,7 @@ fn measure(
 }
 
 /// Starts a cluster when it is first needed; JVMs get half a minute of load before anything of them counts.
-fn warm(bench: &mut Bench, on: On) -> Result<(), String> {
+pub(super) fn warm(bench: &mut Bench, on: On) -> Result<(), String> {
     if bench.has_cluster(on) {
         return Ok(());
     }

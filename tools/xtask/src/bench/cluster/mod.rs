@@ -5,6 +5,7 @@ mod gaps;
 mod loads;
 mod nodes;
 mod sizes;
+mod transactions;
 mod watch;
 
 pub(crate) use nodes::Nodes;
@@ -15,6 +16,7 @@ pub(in crate::bench) use changes::controller;
 pub(in crate::bench) use gaps::gap;
 pub(in crate::bench) use loads::{flushed, replicated, single};
 pub(in crate::bench) use sizes::{memory, start};
+pub(in crate::bench) use transactions::offsets_loop;
 
 impl Bench {
     /// The long-lived cluster of a kind, started when first needed.

@@ -1,0 +1,76 @@
+//! Rows about the loop of an exactly-once application: records, the consumed offsets, commit. Clients have their default
+//! settings, so each retriable error costs their back-off.
+
+use super::broker::{On, class_path};
+use super::load::after;
+use super::produce::{rounds, warm};
+use super::series::{Sample, Series};
+use super::{Bench, program};
+use crate::shell::capture;
+
+/// Each gets ten records of 1 KiB per transaction.
+pub(super) const PARTITIONS: u32 = 3;
+const SECONDS: &str = "4";
+/// The side, its broker, and the `ottla.durability` of all topics if it is not the default.
+const SIDES: [(&str, On, Option<&str>); 3] =
+    [("ours", On::Ours, None), ("ours replicated", On::Ours, Some("replicated")), ("kafka", On::Kafka, None)];
+
+/// The brokers that a row measures.
+pub(super) trait Brokers {
+    /// Starts them if necessary, and creates a topic. Returns their addresses.
+    fn prepare(bench: &mut Bench, on: On, topic: &str) -> Result<String, String>;
+    /// Changes a setting of all of them.
+    fn set(bench: &mut Bench, on: On, setting: &str) -> Result<(), String>;
+    fn delete(bench: &mut Bench, on: On, topic: &str) -> Result<(), String>;
+}
+
+struct OneNode;
+
+impl Brokers for OneNode {
+    fn prepare(bench: &mut Bench, on: On, topic: &str) -> Result<String, String> {
+        warm(bench, on)?;
+        let broker = bench.broker(on)?;
+        broker.create(topic, PARTITIONS, &[])?;
+        Ok(broker.address.clone())
+    }
+
+    fn set(bench: &mut Bench, on: On, setting: &str) -> Result<(), String> {
+        bench.broker(on)?.set(setting)
+    }
+
+    fn delete(bench: &mut Bench, on: On, topic: &str) -> Result<(), String> {
+        bench.broker(on)?.delete(topic)
+    }
+}
+
+pub(super) fn librdkafka(bench: &mut Bench) -> Result<Series, String> {
+    librdkafka_on::<OneNode>(bench)
+}
+
+pub(super) fn librdkafka_on<B: Brokers>(bench: &mut Bench) -> Result<Series, String> {
+    each_side::<B>(bench, &program("load").to_string_lossy(), &["offsets-loop"])
+}
+
+pub(super) fn java(bench: &mut Bench) -> Result<Series, String> {
+    each_side::<OneNode>(bench, "java", &["-cp", &class_path("tools"), "tools/bench/java/OffsetsLoop.java"])
+}
+
+fn each_side<B: Brokers>(bench: &mut Bench, client: &str, options: &[&str]) -> Result<Series, String> {
+    let side = |bench: &mut Bench, at: usize| -> Result<Sample, String> {
+        let (_, on, durability) = SIDES[at];
+        let topic = bench.topic_name(PARTITIONS);
+        let servers = B::prepare(bench, on, &topic)?;
+        if let Some(durability) = durability {
+            B::set(bench, on, &format!("ottla.durability={durability}"))?;
+        }
+        let printed =
+            capture(client, &[options, &[&servers, &topic, &PARTITIONS.to_string(), SECONDS]].concat())?;
+        if durability.is_some() {
+            B::set(bench, on, "ottla.durability=flushed")?;
+        }
+        B::delete(bench, on, &topic)?;
+        let figure = |name| Ok((name, after(&printed, &format!("{name}="))?));
+        ["transactions_per_s", "p50", "p99"].into_iter().map(figure).collect()
+    };
+    rounds(bench, &SIDES.map(|(label, _, _)| label), |_| false, side)
+}
