@@ -15,7 +15,7 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    fn cpu(&self) -> Result<f64, String> {
+    pub(crate) fn cpu(&self) -> Result<f64, String> {
         self.pids.iter().copied().map(cpu_of).sum()
     }
 }

@@ -13,6 +13,7 @@ mod latency;
 mod lifecycle;
 mod load;
 mod mirror;
+mod offsets_loop;
 mod pages;
 mod produce;
 mod report;

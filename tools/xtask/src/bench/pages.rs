@@ -28,6 +28,9 @@ const HEADLINES: &[(&str, &str, &str)] = &[
     ("end to end, 5,000 records/s, p99 in µs", "e2e-5000", "p99"),
     ("acknowledgement, three replicas, p50 in µs", "cluster-single", "p50"),
     ("transactions/s", "transactions", "transactions_per_s"),
+    ("transactions/s with offsets", "offsets-loop", "transactions_per_s"),
+    ("transactions/s with offsets, Java client", "offsets-loop-java", "transactions_per_s"),
+    ("transactions/s with offsets, three replicas", "cluster-offsets-loop", "transactions_per_s"),
     ("offset commits/s", "commits", "commits_per_s"),
 ];
 
