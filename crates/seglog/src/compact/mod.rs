@@ -17,9 +17,12 @@
 mod keys;
 mod outcomes;
 mod rewrite;
+mod scratch;
+mod spill;
 mod swap;
 #[cfg(test)]
 mod tests;
+mod voids;
 
 pub(crate) use rewrite::read_sound;
 pub(crate) use swap::{Swap, complete_swaps, remove_unfinished};
@@ -31,12 +34,12 @@ use crate::names::{FileKind, Stage};
 use crate::scan::{Damage, HeaderScan, LocatedBatch, ScanError};
 use crate::segment::{Segment, path};
 use base::{EndOffset, Timestamp, hit};
-use keys::LatestKeys;
 use outcomes::Outcomes;
 use rewrite::Rewriter;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
+use voids::{VoidSearch, Voids};
 
 /// Segments to be compacted; made by the log under its lock, run without.
 #[derive(Debug)]
@@ -76,12 +79,13 @@ pub struct Compacted {
 struct Findings<'j> {
     codec: &'j dyn RecordCodec,
     outcomes: Outcomes,
-    keys: LatestKeys,
+    /// The keys of all batches before this offset were noted.
+    cleaned_to: i64,
 }
 
 /// What is kept from one segment to the next while they are copied.
-#[derive(Debug, Default)]
-struct Progress {
+struct Progress<'j> {
+    voids: Voids<'j>,
     /// Bytes of the segments before and after.
     bytes: (u64, u64),
     /// Producers with batches of a transaction in the part that was read, and no marker yet.
@@ -107,8 +111,8 @@ pub enum CompactError {
 }
 
 impl CompactionJob {
-    /// What is kept in memory of keys and aborted transactions takes at most about `memory` bytes each; what does not fit
-    /// waits for the next time. Waits for the device.
+    /// What is kept in memory of keys and aborted transactions takes at most about `memory` bytes each. More keys go to a
+    /// temporary file; what does not fit there either waits for the next time. Waits for the device.
     ///
     /// # Errors
     /// Any [`CompactError`].
@@ -122,8 +126,8 @@ impl CompactionJob {
 
     fn compact_all(&self, codec: &dyn RecordCodec, memory: usize) -> Result<Compacted, CompactError> {
         let (outcomes, bound) = self.find_outcomes(memory)?;
-        let keys = self.find_keys(codec, &outcomes, bound, memory)?;
-        let cleaned_to = keys.end();
+        let (voids, cleaned_to) =
+            VoidSearch { job: self, codec, outcomes: &outcomes, bound, memory }.run()?;
         let mut compacted = Compacted {
             groups: Vec::new(),
             cleaned_to: EndOffset(cleaned_to),
@@ -133,8 +137,8 @@ impl CompactionJob {
         if cleaned_to <= self.dirty_from {
             return Ok(compacted);
         }
-        let findings = Findings { codec, outcomes, keys };
-        let mut progress = Progress::default();
+        let findings = Findings { codec, outcomes, cleaned_to };
+        let mut progress = Progress { voids, bytes: (0, 0), in_transaction: BTreeSet::new() };
         for sources in self.group(cleaned_to)? {
             compacted.groups.push(self.compact(&findings, sources, &mut progress)?);
         }
@@ -163,33 +167,6 @@ impl CompactionJob {
         })?;
         let bound = outcomes.bound(end);
         Ok((outcomes, bound))
-    }
-
-    /// The latest offset of each key in the dirty part, as far as memory allows.
-    fn find_keys(
-        &self,
-        codec: &dyn RecordCodec,
-        outcomes: &Outcomes,
-        bound: i64,
-        memory: usize,
-    ) -> Result<LatestKeys, CompactError> {
-        let mut keys = LatestKeys::new(self.dirty_from, memory);
-        self.each_batch(self.dirty_from, bound, |segment, located| {
-            let header = &located.header;
-            if header.attributes.is_control() || outcomes.is_aborted(header) {
-                keys.pass(header.end_offset().0);
-                return Ok(true);
-            }
-            match rewrite::read_sound(segment, located, codec)? {
-                Some(records) => Ok(keys.note(header, &records)),
-                // What cannot be read voids nothing and is not touched.
-                None => {
-                    keys.pass(header.end_offset().0);
-                    Ok(true)
-                }
-            }
-        })?;
-        Ok(keys)
     }
 
     /// Calls `visit` for each batch that ends after `from` and at or before `until`, as long as it returns true.
@@ -261,7 +238,7 @@ impl CompactionJob {
         &self,
         findings: &Findings<'_>,
         sources: Vec<i64>,
-        progress: &mut Progress,
+        progress: &mut Progress<'_>,
     ) -> Result<Group, CompactError> {
         let (Some(first), Some(last)) = (sources.first().copied(), sources.last().copied()) else {
             return Err(CompactError::Overtaken);
@@ -271,7 +248,7 @@ impl CompactionJob {
         for base in &sources {
             let segment = self.open(*base).map_err(|error| CompactError::scan(*base, error))?;
             progress.bytes.0 += segment.size;
-            let copied = rewriter.copy(&segment, end, &mut progress.in_transaction);
+            let copied = rewriter.copy(&segment, end, progress);
             copied.map_err(|error| CompactError::scan(*base, error))?;
         }
         let segment = rewriter.finish(end)?;

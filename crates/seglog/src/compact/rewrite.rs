@@ -1,6 +1,7 @@
 //! Writing the copy: batch by batch, whole, thinned, emptied or not at all.
 
-use super::{CompactError, CompactionJob, Findings};
+use super::voids::Voids;
+use super::{CompactError, CompactionJob, Findings, Progress};
 use crate::dir::Priority;
 use crate::disk::{DiskError, OpenMode};
 use crate::index::{SegmentIndex, relative};
@@ -9,12 +10,11 @@ use crate::names::{FileKind, Stage};
 use crate::scan::{Damage, LocatedBatch, ScanError, read_marker};
 use crate::segment::{Index, Segment, path};
 use base::{Timestamp, hit};
-use std::collections::BTreeSet;
 use std::io::IoSlice;
 use std::sync::Arc;
 use wire::record::{
-    Batch, BatchBuilder, BatchHeader, BatchMeta, Compression, Record, RecordFields, RecordHeader, Records,
-    TimestampType,
+    Batch, BatchBuilder, BatchHeader, BatchMeta, Compression, HEADER_BYTES, Record, RecordFields,
+    RecordHeader, Records, TimestampType,
 };
 
 /// Bytes that are written at a time.
@@ -59,14 +59,14 @@ impl<'j> Rewriter<'j> {
     }
 
     /// Copies the remaining batches of a source. The batch that ends at `end`, the end of the group, is always kept in
-    /// some form, so that the copy covers the same offsets. `in_transaction` has the producers with batches of an open
-    /// transaction.
+    /// some form, so that the copy covers the same offsets.
     pub(super) fn copy(
         &mut self,
         source: &Segment,
         end: i64,
-        in_transaction: &mut BTreeSet<i64>,
+        progress: &mut Progress<'_>,
     ) -> Result<(), ScanError> {
+        let Progress { voids, in_transaction, .. } = progress;
         let file = Arc::clone(&source.file);
         self.modified = self.modified.max(file.modified()?);
         let mut header_scan = crate::scan::HeaderScan::new(&*file, 0, source.size, source.base);
@@ -82,7 +82,7 @@ impl<'j> Rewriter<'j> {
                 if header.attributes.is_transactional() {
                     in_transaction.insert(header.producer_id);
                 }
-                self.action(source, &located, must_stay)?
+                self.action(source, &located, must_stay, voids)?
             };
             match action {
                 BatchAction::Keep => self.copy_batch(source, &located)?,
@@ -135,13 +135,14 @@ impl<'j> Rewriter<'j> {
         source: &Segment,
         located: &LocatedBatch,
         must_stay: bool,
+        voids: &mut Voids<'_>,
     ) -> Result<BatchAction, ScanError> {
         let header = &located.header;
         let gone = || if must_stay { BatchAction::Replace(emptied(header)) } else { BatchAction::Remove };
         if self.findings.outcomes.is_aborted(header) {
             return Ok(gone());
         }
-        if header.end_offset().0 > self.findings.keys.end() {
+        if header.end_offset().0 > self.findings.cleaned_to {
             return Ok(BatchAction::Keep);
         }
         if header.record_count == 0 {
@@ -150,10 +151,12 @@ impl<'j> Rewriter<'j> {
         let Some(records) = read_sound(source, located, self.findings.codec)? else {
             return Ok(BatchAction::Keep);
         };
-        let kept: Vec<Record<'_>> = Records::new(&records, header.record_count)
-            .map_while(Result::ok)
-            .filter(|record| self.stays(header, record))
-            .collect();
+        let mut kept = Vec::new();
+        for record in Records::new(&records, header.record_count).map_while(Result::ok) {
+            if self.stays(header, &record, voids)? {
+                kept.push(record);
+            }
+        }
         if kept.is_empty() {
             return Ok(gone());
         }
@@ -165,14 +168,16 @@ impl<'j> Rewriter<'j> {
         Ok(self.thinned(header, &kept, horizon).map_or(BatchAction::Keep, BatchAction::Replace))
     }
 
-    fn stays(&self, header: &BatchHeader, record: &Record<'_>) -> bool {
+    fn stays(
+        &self,
+        header: &BatchHeader,
+        record: &Record<'_>,
+        voids: &mut Voids<'_>,
+    ) -> Result<bool, DiskError> {
         // A record without a key has no place in a compacted log; Kafka drops it too.
-        let Some(key) = record.key else { return false };
+        let Some(key) = record.key else { return Ok(false) };
         let offset = header.base_offset + i64::from(record.offset_delta);
-        if self.findings.keys.is_void(key, offset) {
-            return false;
-        }
-        record.value.is_some() || !self.is_removable(header)
+        Ok(!voids.contains(key, offset)? && (record.value.is_some() || !self.is_removable(header)))
     }
 
     /// True if the tombstones of a batch, or the marker that it is, may go. The base timestamp of such a batch is its delete
@@ -264,11 +269,17 @@ pub(crate) fn read_sound(
     located: &LocatedBatch,
     codec: &dyn RecordCodec,
 ) -> Result<Option<Vec<u8>>, ScanError> {
-    let Some(bytes) = read_batch(segment, located)? else { return Ok(None) };
+    let Some(mut bytes) = read_batch(segment, located)? else { return Ok(None) };
     let damaged = |cause| ScanError::Damaged(Damage { position: located.position, cause });
     let batch = Batch::parse(&bytes).map_err(damaged)?;
     batch.check_crc().map_err(damaged)?;
-    let Some(records) = read_records(segment, located, codec)? else { return Ok(None) };
+    let records = if batch.header().attributes.compression() == Ok(Compression::None) {
+        bytes.drain(..HEADER_BYTES);
+        Some(bytes)
+    } else {
+        read_records(segment, located, codec)?
+    };
+    let Some(records) = records else { return Ok(None) };
     let readable = Records::new(&records, located.header.record_count).all(|record| record.is_ok());
     Ok(readable.then_some(records))
 }

@@ -1,5 +1,6 @@
 mod crash;
 mod model;
+mod spill;
 
 use crate::compact::CompactionJob;
 use crate::dir::LogDir;
