@@ -14,6 +14,7 @@ use rustix::io::Errno;
 use std::fmt;
 use std::future::Future;
 use std::io;
+use std::pin::{Pin, pin};
 use std::time::Duration;
 
 /// Where `ottla dev` listens.
@@ -110,6 +111,11 @@ pub(crate) fn span(duration: Duration) -> Span {
 
 /// Runs a command on a runtime of its own.
 pub(crate) fn block_on<T>(work: impl Future<Output = Done<T>>) -> Done<T> {
+    block_on_any(pin!(work))
+}
+
+/// With a trait object, the runtime is not compiled again for each command.
+fn block_on_any<T>(work: Pin<&mut dyn Future<Output = Done<T>>>) -> Done<T> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::failed(format!("cannot start: {error}")))?;
     let done = runtime.block_on(work);

@@ -11,6 +11,7 @@ mod assets;
 mod brokers;
 mod changes;
 mod drain;
+mod erased;
 mod events;
 mod facts;
 mod figures;
@@ -43,6 +44,7 @@ mod who_can;
 mod written;
 
 pub use assets::{CONTENT_SECURITY_POLICY, File, file};
+pub use erased::NodeConsole;
 pub use events::Events;
 pub use formats::files::{FileFormat, FileHeader, FileRecord, RecordFile, Remarks};
 pub use node::Cluster;

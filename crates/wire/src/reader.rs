@@ -30,6 +30,9 @@ pub struct Reader {
     budget: usize,
 }
 
+/// Reads the value of a known tag, and returns false for another.
+type KnownTags<'a> = dyn FnMut(&mut Reader, u32) -> Result<bool, DecodeError> + 'a;
+
 macro_rules! fixed {
     ($($name:ident: $type:ty),* $(,)?) => {$(
         #[doc = concat!("The next `", stringify!($type), "`, big-endian.")]
@@ -258,10 +261,8 @@ impl Reader {
         bytes_min: usize,
         mut read: impl FnMut(&mut Self) -> Result<T, DecodeError>,
     ) -> Result<Option<Vec<T>>, DecodeError> {
-        let count = self.long_length(compact)?;
-        let Some(count) = self.or_null(count, nullable)? else { return Ok(None) };
         let size = size_of::<T>().max(1);
-        self.charge_elements(count, bytes_min, size)?;
+        let Some(count) = self.array_length(compact, nullable, bytes_min, size)? else { return Ok(None) };
         // What is reserved at once never exceeds the bytes that are there; wider elements grow by doubling,
         // never past the count.
         let mut elements = Vec::with_capacity(count.min(self.remaining() / size));
@@ -274,7 +275,17 @@ impl Reader {
         Ok(Some(elements))
     }
 
-    fn charge_elements(&mut self, count: usize, bytes_min: usize, size: usize) -> Result<(), DecodeError> {
+    /// Reads the number of elements, and charges their memory. Inlined, this would be compiled for hundreds of arrays.
+    #[inline(never)]
+    fn array_length(
+        &mut self,
+        compact: bool,
+        nullable: bool,
+        bytes_min: usize,
+        size: usize,
+    ) -> Result<Option<usize>, DecodeError> {
+        let count = self.long_length(compact)?;
+        let Some(count) = self.or_null(count, nullable)? else { return Ok(None) };
         if count > self.remaining() / bytes_min.max(1) {
             return Err(self.error(DecodeReason::Short));
         }
@@ -283,7 +294,7 @@ impl Reader {
             Some(budget) if count <= ARRAY_ELEMENTS_MAX => self.budget = budget,
             _ => return Err(self.error(DecodeReason::TooManyElements)),
         }
-        Ok(())
+        Ok(Some(count))
     }
 
     /// The tagged fields that end a struct. `known` reads the value of a tag it knows and says so; other
@@ -296,19 +307,33 @@ impl Reader {
         unknown: &mut UnknownTags,
         mut known: impl FnMut(&mut Self, u32) -> Result<bool, DecodeError>,
     ) -> Result<(), DecodeError> {
+        self.any_tags(unknown, &mut known)
+    }
+
+    /// The tagged fields that end a struct without known ones.
+    ///
+    /// # Errors
+    /// As [`Reader::tags`].
+    pub fn unknown_tags(&mut self, unknown: &mut UnknownTags) -> Result<(), DecodeError> {
+        self.any_tags(unknown, &mut |_, _| Ok(false))
+    }
+
+    /// Compiled once instead of for each struct.
+    #[inline(never)]
+    fn any_tags(&mut self, unknown: &mut UnknownTags, known: &mut KnownTags<'_>) -> Result<(), DecodeError> {
         let count = self.uvarint()? as usize;
         if count > TAGGED_FIELDS_MAX {
             return Err(self.error(DecodeReason::TooManyTags));
         }
         // Separate, so that the usual struct without tagged fields clears no table.
-        if count == 0 { Ok(()) } else { self.some_tags(count, unknown, &mut known) }
+        if count == 0 { Ok(()) } else { self.some_tags(count, unknown, known) }
     }
 
     fn some_tags(
         &mut self,
         count: usize,
         unknown: &mut UnknownTags,
-        known: &mut impl FnMut(&mut Self, u32) -> Result<bool, DecodeError>,
+        known: &mut KnownTags<'_>,
     ) -> Result<(), DecodeError> {
         let mut seen = [0; TAGGED_FIELDS_MAX];
         for k in 0..count {
@@ -331,7 +356,7 @@ impl Reader {
         tag: u32,
         length: usize,
         unknown: &mut UnknownTags,
-        known: &mut impl FnMut(&mut Self, u32) -> Result<bool, DecodeError>,
+        known: &mut KnownTags<'_>,
     ) -> Result<(), DecodeError> {
         let outer = self.end;
         self.end = self.at + length;

@@ -237,7 +237,7 @@ fn check_marks(wrong: &mut Vec<String>) {
 /// Every API of the table has a folder with scripts.
 fn check_scripts(wrong: &mut Vec<String>) {
     let apis = read(&root().join("crates/broker/src/api/mod.rs"));
-    let table = apis.split("pub const TABLE").nth(1).and_then(|rest| rest.split("];").next());
+    let table = apis.split("pub static TABLE").nth(1).and_then(|rest| rest.split("];").next());
     for row in table.unwrap_or_default().lines().filter_map(|line| line.trim().split_once("::<")) {
         let api = row.1.split("::").next().unwrap_or_default();
         let folder = root().join("crates/broker/tests/scripts").join(api);

@@ -143,8 +143,8 @@ enum Handler {
     Metadata(crate::metadata::Handler),
 }
 
-/// All APIs for clients, by key.
-pub const TABLE: &[Entry] = &[
+/// All APIs for clients, by key. As a constant, it would have the handlers compiled again in each crate that reads it.
+pub static TABLE: &[Entry] = &[
     reactor::<produce::Produce>(produce::handle),
     reactor::<fetch::Fetch>(fetch::handle),
     reactor::<list_offsets::ListOffsets>(list_offsets::handle),
@@ -224,7 +224,7 @@ pub const TABLE: &[Entry] = &[
 ];
 
 /// APIs between nodes, by key. They are not in ApiVersions responses.
-pub(crate) const PEER_TABLE: &[Entry] = &[
+pub(crate) static PEER_TABLE: &[Entry] = &[
     controller::<alter_partition::AlterPartition>(),
     reactor::<envelope::Envelope>(envelope::handle),
     controller::<broker_registration::BrokerRegistration>(),

@@ -15,7 +15,7 @@ use client::core::{ClusterSettings, parse_addresses};
 use client::{Admin, Security};
 use cluster::config::{ConsoleMode, Overrides, TopicConfig};
 use cluster::{Image, SCHEMAS_TOPIC};
-use console::{Access, Cluster, Console, Method, Origin};
+use console::{Access, Cluster, Method, NodeConsole, Origin};
 use hyper::body::Incoming;
 use hyper::header::{self, HeaderValue};
 use hyper::http::request::Parts;
@@ -55,9 +55,9 @@ pub(super) struct ConsoleService {
 #[derive(Default)]
 struct Shared {
     /// Empty until there is a node.
-    console: OnceLock<Console<ConsoleNode>>,
+    console: OnceLock<NodeConsole>,
     /// It only writes posted records, also where the console is off.
-    writer: OnceLock<Console<ConsoleNode>>,
+    writer: OnceLock<NodeConsole>,
     scripts: sql::Scripts,
     logins: Logins,
     ended: EndedTickets,
@@ -168,11 +168,11 @@ impl ConsoleService {
     }
 
     /// `None` if the console is off on this listener.
-    fn console(&self, node: &State) -> Option<&Console<ConsoleNode>> {
+    fn console(&self, node: &State) -> Option<&NodeConsole> {
         let access = access(&node.view(), self.is_local)?;
         let new = || {
             let node = ConsoleNode { state: node.clone(), schemas: self.schemas.clone() };
-            Console::new(node, access)
+            NodeConsole::new(node, access)
         };
         Some(self.shared.console.get_or_init(new))
     }
@@ -181,7 +181,7 @@ impl ConsoleService {
     pub(super) async fn ingest(&self, node: &State, caller: Caller, request: console::Request<'_>) -> Answer {
         let new = || {
             let node = ConsoleNode { state: node.clone(), schemas: self.schemas.clone() };
-            Console::new(node, Access { is_read_only: false, needs_login: false, has_schemas: false })
+            NodeConsole::new(node, Access { is_read_only: false, needs_login: false, has_schemas: false })
         };
         respond(self.shared.writer.get_or_init(new).ingest(Arc::new(caller), request).await)
     }
@@ -246,7 +246,7 @@ impl ConsoleService {
 
     async fn data(
         &self,
-        console: &Console<ConsoleNode>,
+        console: &NodeConsole,
         (node, client): (&State, &HttpClient),
         method: Method,
         request: Request<Incoming>,
@@ -282,7 +282,7 @@ impl ConsoleService {
 
     async fn data_for(
         &self,
-        console: &Console<ConsoleNode>,
+        console: &NodeConsole,
         node: &State,
         caller: Caller,
         (head, method, path): (&Parts, Method, &str),
@@ -311,7 +311,7 @@ impl ConsoleService {
 
     async fn sql(
         &self,
-        console: &Console<ConsoleNode>,
+        console: &NodeConsole,
         (node, client): (&State, &HttpClient),
         request: Request<Incoming>,
     ) -> Result<Answer, Refused> {

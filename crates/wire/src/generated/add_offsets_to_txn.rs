@@ -36,7 +36,7 @@ impl Message for AddOffsetsToTxnRequest {
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }
@@ -82,7 +82,7 @@ impl Message for AddOffsetsToTxnResponse {
         let mut m =
             Self { throttle_time_ms: r.i32()?, error_code: r.i16()?, unknown_tags: UnknownTags::default() };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }

@@ -30,7 +30,7 @@ impl Message for AllocateProducerIdsRequest {
         r.check_version(v, 0, 0)?;
         let mut m =
             Self { broker_id: r.i32()?, broker_epoch: r.i64()?, unknown_tags: UnknownTags::default() };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -75,7 +75,7 @@ impl Message for AllocateProducerIdsResponse {
             producer_id_len: r.i32()?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

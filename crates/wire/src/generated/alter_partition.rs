@@ -38,7 +38,7 @@ impl Message for AlterPartitionRequest {
             topics: r.array(true, 18, |r| RequestTopicData::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -77,7 +77,7 @@ impl Message for RequestTopicData {
             partitions: r.array(true, 15, |r| RequestPartitionData::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -122,7 +122,7 @@ impl Message for RequestPartitionData {
             partition_epoch: r.i32()?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -166,7 +166,7 @@ impl Message for BrokerState {
     fn decode(r: &mut Reader, _v: i16) -> Result<Self, DecodeError> {
         let mut m =
             Self { broker_id: r.i32()?, broker_epoch: r.i64()?, unknown_tags: UnknownTags::default() };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -199,7 +199,7 @@ impl Message for AlterPartitionResponse {
             topics: r.array(true, 18, |r| TopicData::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -230,7 +230,7 @@ impl Message for TopicData {
             partitions: r.array(true, 21, |r| PartitionData::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

@@ -43,7 +43,7 @@ impl Message for AlterPartitionReassignmentsRequest {
             topics: r.array(true, 3, |r| ReassignableTopic::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -86,7 +86,7 @@ impl Message for ReassignableTopic {
             partitions: r.array(true, 6, |r| ReassignablePartition::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -115,7 +115,7 @@ impl Message for ReassignablePartition {
             replicas: r.opt_array(true, true, 4, Reader::i32)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -167,7 +167,7 @@ impl Message for AlterPartitionReassignmentsResponse {
             responses: r.array(true, 3, |r| ReassignableTopicResponse::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -202,7 +202,7 @@ impl Message for ReassignableTopicResponse {
             partitions: r.array(true, 8, |r| ReassignablePartitionResponse::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -245,7 +245,7 @@ impl Message for ReassignablePartitionResponse {
             error_message: r.opt_string(true, true)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

@@ -67,7 +67,7 @@ impl Message for AlterSqlJobRequest {
             declaration: r.opt_string(true, true)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -127,7 +127,7 @@ impl Message for AlterSqlJobResponse {
             error_message: r.opt_string(true, true)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

@@ -30,7 +30,7 @@ impl Message for AlterUserScramCredentialsRequest {
             upsertions: r.array(true, 9, |r| ScramCredentialUpsertion::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -64,7 +64,7 @@ pub struct ScramCredentialDeletion {
 impl Message for ScramCredentialDeletion {
     fn decode(r: &mut Reader, _v: i16) -> Result<Self, DecodeError> {
         let mut m = Self { name: r.string(true)?, mechanism: r.i8()?, unknown_tags: UnknownTags::default() };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -102,7 +102,7 @@ impl Message for ScramCredentialUpsertion {
             salted_password: r.bytes(true)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -135,7 +135,7 @@ impl Message for AlterUserScramCredentialsResponse {
             results: r.array(true, 5, |r| AlterUserScramCredentialsResult::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -179,7 +179,7 @@ impl Message for AlterUserScramCredentialsResult {
             error_message: r.opt_string(true, true)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

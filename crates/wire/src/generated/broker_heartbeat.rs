@@ -141,7 +141,7 @@ impl Message for BrokerHeartbeatResponse {
             should_shut_down: r.bool()?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

@@ -140,7 +140,7 @@ impl Message for Listener {
             security_protocol: r.i16()?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -174,7 +174,7 @@ impl Message for Feature {
             max_supported_version: r.i16()?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -214,7 +214,7 @@ impl Message for BrokerRegistrationResponse {
             broker_epoch: r.i64()?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

@@ -30,7 +30,7 @@ impl Message for ConsumerGroupDescribeRequest {
             include_authorized_operations: r.bool()?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -69,7 +69,7 @@ impl Message for ConsumerGroupDescribeResponse {
             groups: r.array(true, 20, |r| DescribedGroup::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -137,7 +137,7 @@ impl Message for DescribedGroup {
             authorized_operations: r.i32()?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -219,7 +219,7 @@ impl Message for Member {
             member_type: if v >= 1 { r.i8()? } else { -1 },
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -256,7 +256,7 @@ impl Message for Assignment {
             topic_partitions: r.array(true, 19, |r| TopicPartitions::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -287,7 +287,7 @@ impl Message for TopicPartitions {
             partitions: r.array(true, 4, Reader::i32)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

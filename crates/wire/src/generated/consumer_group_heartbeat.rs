@@ -72,7 +72,7 @@ impl Message for ConsumerGroupHeartbeatRequest {
             topic_partitions: r.opt_array(true, true, 18, |r| RequestTopicPartitions::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -123,7 +123,7 @@ impl Message for RequestTopicPartitions {
             partitions: r.array(true, 4, Reader::i32)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -168,7 +168,7 @@ impl Message for ConsumerGroupHeartbeatResponse {
             assignment: r.opt_struct(true, |r| Assignment::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -200,7 +200,7 @@ impl Message for Assignment {
             topic_partitions: r.array(true, 18, |r| TopicPartitions::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -228,7 +228,7 @@ impl Message for TopicPartitions {
             partitions: r.array(true, 4, Reader::i32)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

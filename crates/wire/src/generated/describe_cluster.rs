@@ -43,7 +43,7 @@ impl Message for DescribeClusterRequest {
             include_fenced_brokers: if v >= 2 { r.bool()? } else { false },
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -125,7 +125,7 @@ impl Message for DescribeClusterResponse {
             cluster_authorized_operations: r.i32()?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -174,7 +174,7 @@ impl Message for DescribeClusterBroker {
             is_fenced: if v >= 2 { r.bool()? } else { false },
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

@@ -32,7 +32,7 @@ impl Message for DescribeGroupsRequest {
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }
@@ -83,7 +83,7 @@ impl Message for DescribeGroupsResponse {
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }
@@ -157,7 +157,7 @@ impl Message for DescribedGroup {
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }
@@ -221,7 +221,7 @@ impl Message for DescribedGroupMember {
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }

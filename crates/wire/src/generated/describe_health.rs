@@ -21,7 +21,7 @@ impl Message for DescribeHealthRequest {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
         r.check_version(v, 0, 0)?;
         let mut m = Self { unknown_tags: UnknownTags::default() };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -61,7 +61,7 @@ impl Message for DescribeHealthResponse {
             findings: r.array(true, 5, |r| DescribedFinding::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -98,7 +98,7 @@ impl Message for DescribedFinding {
             remedy: r.string(true)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

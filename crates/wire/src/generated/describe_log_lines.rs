@@ -43,7 +43,7 @@ impl Message for DescribeLogLinesRequest {
             max_lines: r.i32()?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -86,7 +86,7 @@ impl Message for DescribeLogLinesResponse {
             lines: r.array(true, 20, |r| DescribedLogLine::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -126,7 +126,7 @@ impl Message for DescribedLogLine {
             text: r.string(true)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

@@ -26,7 +26,7 @@ impl Message for DescribeProducersRequest {
             topics: r.array(true, 3, |r| TopicRequest::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -63,7 +63,7 @@ impl Message for TopicRequest {
             partition_indexes: r.array(true, 4, Reader::i32)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -93,7 +93,7 @@ impl Message for DescribeProducersResponse {
             topics: r.array(true, 3, |r| TopicResponse::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -123,7 +123,7 @@ impl Message for TopicResponse {
             partitions: r.array(true, 9, |r| PartitionResponse::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -158,7 +158,7 @@ impl Message for PartitionResponse {
             active_producers: r.array(true, 37, |r| ProducerState::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -215,7 +215,7 @@ impl Message for ProducerState {
             current_txn_start_offset: r.i64()?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

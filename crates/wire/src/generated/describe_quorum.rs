@@ -27,7 +27,7 @@ impl Message for DescribeQuorumRequest {
             topics: r.array(true, 3, |r| RequestTopicData::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -64,7 +64,7 @@ impl Message for RequestTopicData {
             partitions: r.array(true, 5, |r| RequestPartitionData::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -87,7 +87,7 @@ pub struct RequestPartitionData {
 impl Message for RequestPartitionData {
     fn decode(r: &mut Reader, _v: i16) -> Result<Self, DecodeError> {
         let mut m = Self { partition_index: r.i32()?, unknown_tags: UnknownTags::default() };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -134,7 +134,7 @@ impl Message for DescribeQuorumResponse {
             nodes: if v >= 2 { r.array(true, 6, |r| Node::decode(r, v))? } else { Vec::new() },
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -173,7 +173,7 @@ impl Message for TopicData {
             partitions: r.array(true, 25, |r| PartitionData::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -236,7 +236,7 @@ impl Message for PartitionData {
             observers: r.array(true, 13, |r| ReplicaState::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -296,7 +296,7 @@ impl Message for ReplicaState {
             last_caught_up_timestamp: if v >= 1 { r.i64()? } else { -1 },
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -336,7 +336,7 @@ impl Message for Node {
             listeners: r.array(true, 5, |r| Listener::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -368,7 +368,7 @@ impl Message for Listener {
             port: r.u16()?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

@@ -32,7 +32,7 @@ impl Message for DescribeSqlJobsRequest {
             names: r.opt_array(true, true, 1, |r| r.string(true))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -70,7 +70,7 @@ impl Message for DescribeSqlJobsResponse {
             jobs: r.array(true, 23, |r| DescribedSqlJob::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -150,7 +150,7 @@ impl Message for DescribedSqlJob {
             status: r.opt_string(true, true)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

@@ -44,7 +44,7 @@ impl Message for DescribeTopicPartitionsRequest {
             cursor: r.opt_struct(true, |r| Cursor::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -77,7 +77,7 @@ pub struct TopicRequest {
 impl Message for TopicRequest {
     fn decode(r: &mut Reader, _v: i16) -> Result<Self, DecodeError> {
         let mut m = Self { name: r.string(true)?, unknown_tags: UnknownTags::default() };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -105,7 +105,7 @@ impl Message for Cursor {
             partition_index: r.i32()?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -138,7 +138,7 @@ impl Message for DescribeTopicPartitionsResponse {
             next_cursor: r.opt_struct(true, |r| Cursor::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -195,7 +195,7 @@ impl Message for DescribeTopicPartitionsResponseTopic {
             topic_authorized_operations: r.i32()?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -266,7 +266,7 @@ impl Message for DescribeTopicPartitionsResponsePartition {
             offline_replicas: r.array(true, 4, Reader::i32)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

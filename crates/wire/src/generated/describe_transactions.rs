@@ -26,7 +26,7 @@ impl Message for DescribeTransactionsRequest {
             transactional_ids: r.array(true, 1, |r| r.string(true))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -64,7 +64,7 @@ impl Message for DescribeTransactionsResponse {
             transaction_states: r.array(true, 28, |r| TransactionState::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -112,7 +112,7 @@ impl Message for TransactionState {
             topics: r.array(true, 3, |r| TopicData::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -147,7 +147,7 @@ impl Message for TopicData {
             partitions: r.array(true, 4, Reader::i32)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

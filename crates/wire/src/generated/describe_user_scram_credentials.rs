@@ -32,7 +32,7 @@ impl Message for DescribeUserScramCredentialsRequest {
             users: r.opt_array(true, true, 2, |r| UserName::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -63,7 +63,7 @@ pub struct UserName {
 impl Message for UserName {
     fn decode(r: &mut Reader, _v: i16) -> Result<Self, DecodeError> {
         let mut m = Self { name: r.string(true)?, unknown_tags: UnknownTags::default() };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -110,7 +110,7 @@ impl Message for DescribeUserScramCredentialsResponse {
             results: r.array(true, 6, |r| DescribeUserScramCredentialsResult::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -160,7 +160,7 @@ impl Message for DescribeUserScramCredentialsResult {
             credential_infos: r.array(true, 6, |r| CredentialInfo::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -187,7 +187,7 @@ pub struct CredentialInfo {
 impl Message for CredentialInfo {
     fn decode(r: &mut Reader, _v: i16) -> Result<Self, DecodeError> {
         let mut m = Self { mechanism: r.i8()?, iterations: r.i32()?, unknown_tags: UnknownTags::default() };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

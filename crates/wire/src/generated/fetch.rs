@@ -175,7 +175,7 @@ impl Message for ReplicaState {
     fn decode(r: &mut Reader, _v: i16) -> Result<Self, DecodeError> {
         let mut m =
             Self { replica_id: r.i32()?, replica_epoch: r.i64()?, unknown_tags: UnknownTags::default() };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -209,7 +209,7 @@ impl Message for FetchTopic {
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }
@@ -349,7 +349,7 @@ impl Message for ForgottenTopic {
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }
@@ -464,7 +464,7 @@ impl Message for FetchableTopicResponse {
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }
@@ -631,7 +631,7 @@ impl Default for EpochEndOffset {
 impl Message for EpochEndOffset {
     fn decode(r: &mut Reader, _v: i16) -> Result<Self, DecodeError> {
         let mut m = Self { epoch: r.i32()?, end_offset: r.i64()?, unknown_tags: UnknownTags::default() };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -663,7 +663,7 @@ impl Message for LeaderIdAndEpoch {
     fn decode(r: &mut Reader, _v: i16) -> Result<Self, DecodeError> {
         let mut m =
             Self { leader_id: r.i32()?, leader_epoch: r.i32()?, unknown_tags: UnknownTags::default() };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -694,7 +694,7 @@ impl Default for SnapshotId {
 impl Message for SnapshotId {
     fn decode(r: &mut Reader, _v: i16) -> Result<Self, DecodeError> {
         let mut m = Self { end_offset: r.i64()?, epoch: r.i32()?, unknown_tags: UnknownTags::default() };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -722,7 +722,7 @@ impl Message for AbortedTransaction {
         let mut m =
             Self { producer_id: r.i64()?, first_offset: r.i64()?, unknown_tags: UnknownTags::default() };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }
@@ -763,7 +763,7 @@ impl Message for NodeEndpoint {
             rack: r.opt_string(true, true)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

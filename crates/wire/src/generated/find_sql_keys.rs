@@ -29,7 +29,7 @@ impl Message for FindSqlKeysRequest {
             keys: r.array(true, 1, |r| r.string(true))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -86,7 +86,7 @@ impl Message for FindSqlKeysResponse {
             records: r.array(true, 13, |r| FoundSqlRecord::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -114,7 +114,7 @@ pub struct FoundSqlRecord {
 impl Message for FoundSqlRecord {
     fn decode(r: &mut Reader, _v: i16) -> Result<Self, DecodeError> {
         let mut m = Self { partition: r.i32()?, offset: r.i64()?, unknown_tags: UnknownTags::default() };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

@@ -31,7 +31,7 @@ impl Message for IncrementalAlterConfigsRequest {
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }
@@ -80,7 +80,7 @@ impl Message for AlterConfigsResource {
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }
@@ -132,7 +132,7 @@ impl Message for AlterableConfig {
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }
@@ -171,7 +171,7 @@ impl Message for IncrementalAlterConfigsResponse {
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }
@@ -227,7 +227,7 @@ impl Message for AlterConfigsResourceResponse {
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }

@@ -48,7 +48,7 @@ impl Message for InitProducerIdRequest {
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }
@@ -123,7 +123,7 @@ impl Message for InitProducerIdResponse {
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }

@@ -26,7 +26,7 @@ impl Message for ListConfigResourcesRequest {
             resource_types: if v >= 1 { r.array(true, 1, Reader::i8)? } else { Vec::new() },
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -71,7 +71,7 @@ impl Message for ListConfigResourcesResponse {
             config_resources: r.array(true, 2, |r| ConfigResource::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -108,7 +108,7 @@ impl Message for ConfigResource {
             resource_type: if v >= 1 { r.i8()? } else { 16 },
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

@@ -35,7 +35,7 @@ impl Message for ListPartitionReassignmentsRequest {
             topics: r.opt_array(true, true, 3, |r| ListPartitionReassignmentsTopics::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -73,7 +73,7 @@ impl Message for ListPartitionReassignmentsTopics {
             partition_indexes: r.array(true, 4, Reader::i32)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -121,7 +121,7 @@ impl Message for ListPartitionReassignmentsResponse {
             topics: r.array(true, 3, |r| OngoingTopicReassignment::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -153,7 +153,7 @@ impl Message for OngoingTopicReassignment {
             partitions: r.array(true, 8, |r| OngoingPartitionReassignment::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -188,7 +188,7 @@ impl Message for OngoingPartitionReassignment {
             removing_replicas: r.array(true, 4, Reader::i32)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

@@ -47,7 +47,7 @@ impl Message for ListTransactionsRequest {
             transactional_id_pattern: if v >= 2 { r.opt_string(true, v >= 2)? } else { None },
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -103,7 +103,7 @@ impl Message for ListTransactionsResponse {
             transaction_states: r.array(true, 11, |r| TransactionState::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -138,7 +138,7 @@ impl Message for TransactionState {
             transaction_state: r.string(true)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

@@ -37,7 +37,7 @@ impl Message for OffsetForLeaderEpochRequest {
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }
@@ -85,7 +85,7 @@ impl Message for OffsetForLeaderTopic {
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }
@@ -131,7 +131,7 @@ impl Message for OffsetForLeaderPartition {
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }
@@ -172,7 +172,7 @@ impl Message for OffsetForLeaderEpochResponse {
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }
@@ -212,7 +212,7 @@ impl Message for OffsetForLeaderTopicResult {
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }
@@ -267,7 +267,7 @@ impl Message for EpochEndOffset {
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }

@@ -38,7 +38,7 @@ impl Message for PeerFormRequest {
             founders: r.array(true, 21, |r| Founder::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -75,7 +75,7 @@ pub struct Founder {
 impl Message for Founder {
     fn decode(r: &mut Reader, _v: i16) -> Result<Self, DecodeError> {
         let mut m = Self { node_id: r.i32()?, directory_id: r.uuid()?, unknown_tags: UnknownTags::default() };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -99,7 +99,7 @@ impl Message for PeerFormResponse {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
         r.check_version(v, 0, 0)?;
         let mut m = Self { error_code: r.i16()?, unknown_tags: UnknownTags::default() };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

@@ -42,7 +42,7 @@ impl Message for PeerHelloRequest {
             is_controller: r.bool()?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -97,7 +97,7 @@ impl Message for PeerHelloResponse {
             apis: r.array(true, 7, |r| PeerApi::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -134,7 +134,7 @@ impl Message for PeerApi {
             max_version: r.i16()?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

@@ -25,7 +25,7 @@ impl Message for PeerJoinRequest {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
         r.check_version(v, 0, 0)?;
         let mut m = Self { node_id: r.i32()?, directory_id: r.uuid()?, unknown_tags: UnknownTags::default() };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -90,7 +90,7 @@ impl Message for PeerJoinResponse {
             leader_port: r.u16()?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

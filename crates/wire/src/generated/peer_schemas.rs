@@ -36,7 +36,7 @@ impl Message for PeerSchemasRequest {
             body: r.bytes(true)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -83,7 +83,7 @@ impl Message for PeerSchemasResponse {
             subjects: r.array(true, 1, |r| r.string(true))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

@@ -34,7 +34,7 @@ impl Message for PeerSnapshotRequest {
             max_bytes: r.i32()?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -78,7 +78,7 @@ impl Message for PeerSnapshotResponse {
             chunk: r.bytes(true)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

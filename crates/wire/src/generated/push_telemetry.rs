@@ -38,7 +38,7 @@ impl Message for PushTelemetryRequest {
             metrics: r.bytes(true)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -77,7 +77,7 @@ impl Message for PushTelemetryResponse {
         r.check_version(v, 0, 0)?;
         let mut m =
             Self { throttle_time_ms: r.i32()?, error_code: r.i16()?, unknown_tags: UnknownTags::default() };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

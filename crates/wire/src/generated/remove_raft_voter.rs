@@ -43,7 +43,7 @@ impl Message for RemoveRaftVoterRequest {
             voter_directory_id: r.uuid()?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -97,7 +97,7 @@ impl Message for RemoveRaftVoterResponse {
             error_message: r.opt_string(true, true)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

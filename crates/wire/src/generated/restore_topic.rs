@@ -42,7 +42,7 @@ impl Message for RestoreTopicRequest {
             validate_only: r.bool()?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -81,7 +81,7 @@ impl Message for RestoredConfig {
     fn decode(r: &mut Reader, _v: i16) -> Result<Self, DecodeError> {
         let mut m =
             Self { name: r.string(true)?, value: r.string(true)?, unknown_tags: UnknownTags::default() };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -119,7 +119,7 @@ impl Message for RestoredPartition {
             leader_epoch: r.i32()?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -156,7 +156,7 @@ impl Message for RestoreTopicResponse {
             topic_id: r.uuid()?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

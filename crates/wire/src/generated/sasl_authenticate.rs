@@ -25,7 +25,7 @@ impl Message for SaslAuthenticateRequest {
         let flexible = v >= 2;
         let mut m = Self { auth_bytes: r.bytes(flexible)?, unknown_tags: UnknownTags::default() };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }
@@ -89,7 +89,7 @@ impl Message for SaslAuthenticateResponse {
             unknown_tags: UnknownTags::default(),
         };
         if flexible {
-            r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+            r.unknown_tags(&mut m.unknown_tags)?;
         }
         Ok(m)
     }

@@ -22,7 +22,7 @@ impl Message for UnregisterBrokerRequest {
     fn decode(r: &mut Reader, v: i16) -> Result<Self, DecodeError> {
         r.check_version(v, 0, 0)?;
         let mut m = Self { broker_id: r.i32()?, unknown_tags: UnknownTags::default() };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -74,7 +74,7 @@ impl Message for UnregisterBrokerResponse {
             error_message: r.opt_string(true, true)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

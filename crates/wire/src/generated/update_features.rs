@@ -43,7 +43,7 @@ impl Message for UpdateFeaturesRequest {
             validate_only: if v >= 1 { r.bool()? } else { false },
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -104,7 +104,7 @@ impl Message for FeatureUpdateKey {
             upgrade_type: if v >= 1 { r.i8()? } else { 1 },
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -166,7 +166,7 @@ impl Message for UpdateFeaturesResponse {
             },
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -214,7 +214,7 @@ impl Message for UpdatableFeatureResult {
             error_message: r.opt_string(true, true)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

@@ -26,7 +26,7 @@ impl Message for WriteTxnMarkersRequest {
             markers: r.array(true, 17, |r| WritableTxnMarker::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -75,7 +75,7 @@ impl Message for WritableTxnMarker {
             transaction_version: if v >= 2 { r.i8()? } else { 0 },
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -110,7 +110,7 @@ impl Message for WritableTxnMarkerTopic {
             partition_indexes: r.array(true, 4, Reader::i32)?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -137,7 +137,7 @@ impl Message for WriteTxnMarkersResponse {
             markers: r.array(true, 10, |r| WritableTxnMarkerResult::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -166,7 +166,7 @@ impl Message for WritableTxnMarkerResult {
             topics: r.array(true, 3, |r| WritableTxnMarkerTopicResult::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -195,7 +195,7 @@ impl Message for WritableTxnMarkerTopicResult {
             partitions: r.array(true, 7, |r| WritableTxnMarkerPartitionResult::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -221,7 +221,7 @@ impl Message for WritableTxnMarkerPartitionResult {
     fn decode(r: &mut Reader, _v: i16) -> Result<Self, DecodeError> {
         let mut m =
             Self { partition_index: r.i32()?, error_code: r.i16()?, unknown_tags: UnknownTags::default() };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

@@ -58,7 +58,7 @@ impl Message for LeaderChangeMessage {
             granting_voters: r.array(true, 5, |r| Voter::decode(r, v))?,
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 
@@ -95,7 +95,7 @@ impl Message for Voter {
             voter_directory_id: if v >= 1 { r.uuid()? } else { Uuid::ZERO },
             unknown_tags: UnknownTags::default(),
         };
-        r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;
+        r.unknown_tags(&mut m.unknown_tags)?;
         Ok(m)
     }
 

@@ -64,7 +64,7 @@ fn tags(laid: &Struct, module: &Module) -> String {
         let _ = write!(arms, "{tag} {guard} => m.{name} = {},", read(field, laid, module));
     }
     if arms.is_empty() {
-        return "r.tags(&mut m.unknown_tags, |_, _| Ok(false))?;".to_owned();
+        return "r.unknown_tags(&mut m.unknown_tags)?;".to_owned();
     }
     format!(
         "r.tags(&mut m.unknown_tags, |r, tag| {{ match tag {{ {arms} _ => return Ok(false), }} Ok(true) }})?;"
