@@ -4,6 +4,7 @@ mod serve;
 mod throttle;
 
 mod acl;
+mod allocator;
 mod backup;
 mod client_settings;
 mod clock;

@@ -231,7 +231,7 @@ fn host_port(text: &str, flag: &str) -> Result<(String, u16), Box<dyn Error>> {
 
 fn run(settings: Sources, logging: Logging, shutdown_timeout: Duration, announce: fn(&Announced)) -> Done {
     let announce = Box::new(announce);
-    server::run(Options { settings, logging, shutdown_timeout, announce })?;
+    server::run(Options { settings, logging, shutdown_timeout, announce, trim: crate::allocator::trim })?;
     Ok(())
 }
 

@@ -11,6 +11,7 @@ mod data_dir;
 mod descriptors;
 mod disk_space;
 mod forming;
+mod free_memory;
 mod gateway;
 mod http;
 mod idle_timeout;

@@ -18,7 +18,9 @@ use crate::reactor::{self, Limits};
 use crate::router::{self, End, Router, ToReactor};
 use crate::settings::{Checked, Sources, Validation};
 use crate::tls_files::ListenerTls;
-use crate::{advertised, data_dir, disk_space, jobs, links, mirrors, settings, sql, thread, tls_files};
+use crate::{
+    advertised, data_dir, disk_space, free_memory, jobs, links, mirrors, settings, sql, thread, tls_files,
+};
 use auth::{Encryption, NoEncryption, NodeSecret};
 use base::Span;
 use broker::loggers::NODE;
@@ -49,6 +51,8 @@ pub struct Options {
     pub shutdown_timeout: Duration,
     /// Called once the node serves.
     pub announce: Box<dyn FnOnce(&Announced) + Send>,
+    /// Returns the allocator's free memory to the system.
+    pub trim: fn(),
 }
 
 /// Where a node can be reached.
@@ -89,7 +93,7 @@ fn failed(error: impl fmt::Display) -> ServerError {
 /// # Errors
 /// When it cannot start, or must not go on.
 pub fn run(options: Options) -> Result<(), ServerError> {
-    let Options { settings, logging, shutdown_timeout, announce } = options;
+    let Options { settings, logging, shutdown_timeout, announce, trim } = options;
     let Checked { settings, config } = checked(&settings)?;
     let descriptors = Descriptors::of_process();
     let listening = listen::open(&config).map_err(ServerError)?;
@@ -119,6 +123,7 @@ pub fn run(options: Options) -> Result<(), ServerError> {
         process.http.show(node.http_state(encrypted.clone()));
         let mut accepting = JoinSet::new();
         node.watch_resources(encrypted.clone(), &mut accepting);
+        accepting.spawn(free_memory::watch(trim));
         process.issuers.watch(&mut accepting);
         if let Some(key_file) = process.key_file.clone() {
             accepting.spawn(key_file.watch());
