@@ -3,7 +3,7 @@
 //! The allocator keeps freed pages, so a node would stay as large as it ever was. Returning them blocks other allocations for
 //! some milliseconds, and a busy node would only need them again.
 
-use rustix::time::{ClockId, clock_gettime};
+use crate::http::process::cpu_seconds;
 use std::time::Duration;
 
 const CHECK_EVERY: Duration = Duration::from_secs(5);
@@ -44,7 +44,7 @@ impl Schedule {
 }
 
 fn cpu_time() -> Duration {
-    clock_gettime(ClockId::ProcessCPUTime).try_into().unwrap_or_default()
+    Duration::from_secs_f64(cpu_seconds())
 }
 
 #[cfg(test)]

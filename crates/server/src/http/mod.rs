@@ -10,7 +10,7 @@ mod ingest;
 mod job_metrics;
 mod login;
 mod metrics;
-mod process;
+pub(crate) mod process;
 mod schemas;
 mod scripts;
 mod window;

@@ -18,19 +18,27 @@ pub(super) struct Process {
 
 impl Process {
     pub(super) fn read() -> Self {
-        let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-        // The name of the program, in parentheses, may hold spaces.
-        let after_name = stat.rsplit(')').next().unwrap_or_default();
-        let field =
-            |at: usize| after_name.split_whitespace().nth(at).and_then(|text| text.parse::<u64>().ok());
-        let ticks = field(11).unwrap_or(0) + field(12).unwrap_or(0);
+        let [resident_pages] = stat([21]);
         Self {
-            cpu_seconds: ratio(ticks, clock_ticks_per_second()),
-            resident_bytes: field(21).unwrap_or(0) * page_size() as u64,
+            cpu_seconds: cpu_seconds(),
+            resident_bytes: resident_pages * page_size() as u64,
             open_files: descriptors::count_open(),
             open_files_max: descriptors::open_max(),
         }
     }
+}
+
+/// User and system time.
+pub(crate) fn cpu_seconds() -> f64 {
+    ratio(stat([11, 12]).iter().sum(), clock_ticks_per_second())
+}
+
+/// Fields of `/proc/self/stat`, counted from the one after the name.
+fn stat<const N: usize>(fields: [usize; N]) -> [u64; N] {
+    let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    // The name of the program, in parentheses, may hold spaces.
+    let after_name = stat.rsplit(')').next().unwrap_or_default();
+    fields.map(|at| after_name.split_whitespace().nth(at).and_then(|text| text.parse().ok()).unwrap_or(0))
 }
 
 #[expect(clippy::cast_precision_loss, reason = "ticks of a process stay far below 2^52")]
