@@ -8,13 +8,16 @@
 //! waits for a node of a cluster to come back, `load elect` moves leaders to where they should be.
 //! `load transactions` commits small transactions, `load commits` offsets, and `load rebalance` forms a group.
 //! `load members` is a group of very many, and `load failover` waits for the coordinators of very many groups.
+//! `load churn` creates and removes topics, groups, producer ids and connections; `load keys` writes a log to be compacted.
 //! `load sql` writes the inputs of SQL jobs and reads their results.
 
 mod admin;
+mod churn;
 mod consumer;
 mod failover;
 mod first;
 mod groups;
+mod keys;
 mod members;
 mod process;
 mod producer;
@@ -51,6 +54,8 @@ const USAGE: &str = "usage: load produce KEY=VALUE...
   load rebalance TOPIC PARTITIONS MEMBERS KEY=VALUE...
   load members HOST:PORT TOPIC PARTITIONS MEMBERS
   load failover HOST:PORT VICTIM_HOST:PORT TOPIC COUNT
+  load churn HOST:PORT TOPIC ROUND WAVES
+  load keys HOST:PORT TOPIC KEYS
   load steady TOPIC PARTITIONS RATE KEY=VALUE...
   load change TOPIC HOST:PORT...
   load elect HOST:PORT TOPIC PARTITIONS
@@ -79,6 +84,8 @@ pub fn run() -> Done {
             members::reconcile(node, topic, partitions.parse()?, members.parse()?)
         }
         ["failover", node, victim, topic, count] => failover::measure(node, victim, topic, count.parse()?),
+        ["churn", node, topic, round, waves] => churn::round(node, topic, round.parse()?, waves.parse()?),
+        ["keys", node, topic, count] => keys::write(node, topic, count.parse()?),
         ["change", topic, nodes @ ..] => admin::change(topic, nodes),
         ["elect", node, topic, partitions] => admin::elect(node, topic, partitions.parse()?),
         ["up", other, node, id, topic] => admin::up(other, node, id.parse()?, topic),

@@ -5,7 +5,9 @@
 
 mod backup;
 mod broker;
+mod churn;
 mod cluster;
+mod compaction;
 mod coordinators;
 mod fetching;
 mod latency;

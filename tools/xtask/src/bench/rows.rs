@@ -2,8 +2,8 @@
 
 use super::series::{Series, Spread};
 use super::{
-    BEFORE, Bench, backup, cluster, coordinators, fetching, latency, lifecycle, mirror, produce, scrub,
-    secure, sql,
+    BEFORE, Bench, backup, churn, cluster, compaction, coordinators, fetching, latency, lifecycle, mirror,
+    produce, scrub, secure, sql,
 };
 use crate::bench::report::{Finding, GoalResult};
 
@@ -87,6 +87,10 @@ const RESIDENT: Figure = ("resident_mib", "MiB resident");
 const WRITTEN: Figure = ("written_bytes", "bytes written");
 const RESTORED: Figure = ("restored_s", "s until the next result");
 const RESTORE_CPU: Figure = ("cpu_s", "CPU-s");
+const ANON: Figure = ("anon_mib", "MiB of it anonymous");
+const FILE: Figure = ("file_mib", "MiB of it files");
+const COMPACTED: Figure = ("mb_per_cpu_s", "MB per CPU-s");
+const PER_MILLION: Figure = ("s_per_million", "s per million keys");
 const THIRD: f64 = 1.0 / 3.0;
 
 /// Our figure as it is.
@@ -275,6 +279,13 @@ pub(crate) const ROWS: &[Row] = &[
         ],
     ),
     row(
+        "memory-returns",
+        churn::memory_returns,
+        "resident memory before and after six rounds of 3,000 topics, 40,000 groups, 60,000 producer ids and 8,000 connections",
+        &[RESIDENT, ANON, FILE, PEAK],
+        &[ratio("after : at first", "ours", "ours at first", RESIDENT, AtMost(1.5))],
+    ),
+    row(
         "start",
         lifecycle::start,
         "process start to first acknowledged record (acks=all)",
@@ -325,6 +336,17 @@ pub(crate) const ROWS: &[Row] = &[
         &[
             ratio("throughput, MirrorMaker", "ours", "mirrormaker", MB, AtLeast(5.0)),
             ratio("CPU, MirrorMaker", "ours", "mirrormaker", CPU, AtMost(0.1)),
+        ],
+    ),
+    row(
+        "compaction",
+        compaction::by_keys,
+        "compacting a partition with 1 million and 10 million keys of 16 B, each with two values of 100 B",
+        &[COMPACTED, PER_MILLION],
+        &[
+            kafka("MB per CPU-s, Kafka", COMPACTED, AtLeast(2.0)),
+            ratio("MB per CPU-s, Kafka, 10 million keys", "ours ×10", "kafka ×10", COMPACTED, AtLeast(2.0)),
+            ratio("time per key, 10 million : 1 million", "ours ×10", "ours", PER_MILLION, AtMost(1.25)),
         ],
     ),
     row(
