@@ -48,7 +48,12 @@ impl Jobs {
 }
 
 /// Starts the threads.
-pub(crate) fn run(queues: Queues, shared: &Arc<Shared>, router: &Router, clock: Clock) -> std::io::Result<()> {
+pub(crate) fn run(
+    queues: Queues,
+    shared: &Arc<Shared>,
+    router: &Router,
+    clock: Clock,
+) -> std::io::Result<()> {
     for (Threads { lane, name, count, nice }, queue) in LANES.into_iter().zip(queues.0) {
         let queue = Arc::new(Mutex::new(queue));
         let count = if lane == Lane::Flush { count * shared.directories.all().len() } else { count };

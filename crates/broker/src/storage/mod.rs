@@ -108,7 +108,13 @@ impl OwnerLoop for Storage {
 
 impl Storage {
     /// `view` has no replicas yet.
-    pub(crate) fn new(view: Arc<View>, shared: Arc<Shared>, readers: Vec<Owner>, journal: JournalPlan, now: Now) -> Self {
+    pub(crate) fn new(
+        view: Arc<View>,
+        shared: Arc<Shared>,
+        readers: Vec<Owner>,
+        journal: JournalPlan,
+        now: Now,
+    ) -> Self {
         let (node, image) = (view.node.clone(), Image::clone(&view.image));
         Self {
             local: Local::new(now, node.config.log.retention_check_interval, LiveSettings::of(&node, &image)),

@@ -167,7 +167,8 @@ impl Log {
         }
         let (dir_dirty, is_new) = (self.flush.dir_dirty || !indexes.is_empty(), self.flush.is_new);
         (self.flush.dir_dirty, self.flush.is_new, self.flush.index_wanted) = (false, false, false);
-        self.flush.in_flight = Some(InFlight { files: rolled, sealed, indexed, durable_to, dir_dirty, is_new });
+        self.flush.in_flight =
+            Some(InFlight { files: rolled, sealed, indexed, durable_to, dir_dirty, is_new });
         let epochs = self.epochs_to_write();
         let is_plain = rolled == 0 && !dir_dirty && !is_new && epochs.is_none();
         let no_producers = self.producers.is_empty() && self.aborted.is_saved();

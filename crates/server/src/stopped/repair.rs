@@ -95,7 +95,12 @@ impl StoppedNode {
     }
 
     /// Completes the segments from the journals, so that other programs can read them. Fails if a directory must not be changed.
-    fn replay_journals(&self, found: &Examination, how: Repair<'_>, mut tell: impl FnMut(Step)) -> Result<(), ServerError> {
+    fn replay_journals(
+        &self,
+        found: &Examination,
+        how: Repair<'_>,
+        mut tell: impl FnMut(Step),
+    ) -> Result<(), ServerError> {
         for (at, (path, dir)) in self.dirs().enumerate() {
             let failure = |error: StoppedError| ServerError(format!("{}: {error}", path.display()));
             dir.require_writable().map_err(failure)?;

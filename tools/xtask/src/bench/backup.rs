@@ -1,7 +1,7 @@
 //! A backup and a restore of one node, beside `cp` and `sync` of its files. All read from the page cache, and write to one disk.
 
 use super::broker::{Broker, On, memory_of};
-use super::produce::rounds;
+use super::rounds::rounds;
 use super::series::{Sample, Series};
 use super::{Bench, empty, load, ottla};
 use crate::clock::{now, sleep};

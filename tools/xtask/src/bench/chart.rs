@@ -25,7 +25,10 @@ pub(super) fn svg(bars: &[(&str, f64)]) -> String {
     // Writing to a string cannot fail.
     for ratio in [0.5, 1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0] {
         let (x, y) = (x_of(ratio), bottom + 16.0);
-        let _ = writeln!(svg, "<path d='M{x} {TOP}V{bottom}' stroke='#ddd'/><text x='{x}' y='{y}' text-anchor='middle'>{ratio}×</text>");
+        let _ = writeln!(
+            svg,
+            "<path d='M{x} {TOP}V{bottom}' stroke='#ddd'/><text x='{x}' y='{y}' text-anchor='middle'>{ratio}×</text>"
+        );
     }
     for (at, (label, ratio)) in bars.iter().enumerate() {
         let (x, top) = (x_of(*ratio), TOP + ROW_HEIGHT * at as f64 + 3.0);

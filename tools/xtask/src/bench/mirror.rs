@@ -3,7 +3,8 @@
 use super::Bench;
 use super::broker::{Broker, On, class_path, cpu_of};
 use super::load::{self, Shape};
-use super::produce::{REPLICATED, rounds, warm};
+use super::produce::{REPLICATED, warm};
+use super::rounds::rounds;
 use super::series::{Sample, Series};
 use crate::bench::ottla;
 use crate::clock::{now, sleep};

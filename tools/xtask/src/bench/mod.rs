@@ -6,7 +6,9 @@
 mod backup;
 mod broker;
 mod chart;
+mod churn;
 mod cluster;
+mod compaction;
 mod coordinators;
 mod fetching;
 mod latency;

@@ -63,14 +63,20 @@ fn each_side<B: Brokers>(bench: &mut Bench, client: &str, options: &[&str]) -> R
             B::set(bench, on, &format!("ottla.durability={durability}"))?;
         }
         let before = brokers.cpu()?;
-        let printed = capture(client, &[options, &[&brokers.servers, &topic, &PARTITIONS.to_string(), SECONDS]].concat())?;
+        let printed = capture(
+            client,
+            &[options, &[&brokers.servers, &topic, &PARTITIONS.to_string(), SECONDS]].concat(),
+        )?;
         let cpu = brokers.cpu()? - before;
         if durability.is_some() {
             B::set(bench, on, "ottla.durability=flushed")?;
         }
         B::delete(bench, on, &topic)?;
         let figure = |name| Ok((name, after(&printed, &format!("{name}="))?));
-        let mut sample = ["transactions_per_s", "p50", "p99"].into_iter().map(figure).collect::<Result<Sample, String>>()?;
+        let mut sample = ["transactions_per_s", "p50", "p99"]
+            .into_iter()
+            .map(figure)
+            .collect::<Result<Sample, String>>()?;
         sample.insert("cpu_per_operation", cpu / sample["transactions_per_s"]);
         Ok(sample)
     };

@@ -67,7 +67,8 @@ fn headline(row: &Row, kept: &Kept, figure: &str) -> Option<(String, Option<f64>
     let [ours, replicated, kafka] = DEFAULTS.map(median);
     let Spread { median, low, high } = kept.series.ratio(("ours", figure), ("kafka", figure))?;
     let goal = row.judge(&kept.series).into_iter().find(|(of, _)| *of == Some(figure));
-    let goal = goal.map(|(_, goal)| format!("{}×: {}", goal.bound, goal.verdict.replace("missed", "**missed**")));
+    let goal =
+        goal.map(|(_, goal)| format!("{}×: {}", goal.bound, goal.verdict.replace("missed", "**missed**")));
     let ratio = format!("{}× ({}–{})", number(median), number(low), number(high));
     let cells = [ours?, replicated?, kafka?, ratio, goal.unwrap_or_default()];
     Some((cells.join(" | "), Some(if figure.ends_with("_per_s") { median } else { 1.0 / median })))
@@ -82,11 +83,17 @@ fn other_rows() -> Result<String, String> {
             text += &format!("| `{}`: {} | not measured | |\n", row.name, row.title);
             continue;
         };
-        let is_headline = |figure| HEADLINES.iter().any(|(_, name, of)| *name == row.name && Some(*of) == figure);
+        let is_headline =
+            |figure| HEADLINES.iter().any(|(_, name, of)| *name == row.name && Some(*of) == figure);
         if HEADLINES.iter().any(|(_, name, _)| *name == row.name) {
             let others = row.judge(&kept.series).into_iter().filter(|(figure, _)| !is_headline(*figure));
             let goals: Vec<_> = others.map(|(_, goal)| report::goal_result(&goal)).collect();
-            text += &format!("| `{}`: {} | in [performance](performance.md) | {} |\n", row.name, row.title, goals.join("<br>"));
+            text += &format!(
+                "| `{}`: {} | in [performance](performance.md) | {} |\n",
+                row.name,
+                row.title,
+                goals.join("<br>")
+            );
         } else {
             text += &format!("{}\n", kept.line);
         }

@@ -3,7 +3,7 @@
 use super::Bench;
 use super::broker::On;
 use super::load::{self, Shape};
-pub(super) use super::rounds::{brief, rounds};
+use super::rounds::rounds;
 use super::series::{Sample, Series};
 
 /// One side of a row.

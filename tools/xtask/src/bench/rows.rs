@@ -2,8 +2,8 @@
 
 use super::series::{Series, Spread};
 use super::{
-    BEFORE, Bench, backup, cluster, coordinators, fetching, latency, lifecycle, mirror, offsets_loop,
-    produce, scrub, secure, sql,
+    BEFORE, Bench, backup, churn, cluster, compaction, coordinators, fetching, latency, lifecycle, mirror,
+    offsets_loop, produce, scrub, secure, sql,
 };
 use crate::bench::report::{Finding, GoalResult};
 
@@ -88,6 +88,10 @@ const WRITTEN: Figure = ("written_bytes", "bytes written");
 const RESTORED: Figure = ("restored_s", "s until the next result");
 const RUN_CPU: Figure = ("cpu", "CPU-s");
 const RESTORE_CPU: Figure = ("cpu_s", "CPU-s");
+const ANON: Figure = ("anon_mib", "MiB of it anonymous");
+const FILE: Figure = ("file_mib", "MiB of it files");
+const COMPACTED: Figure = ("mb_per_cpu_s", "MB per CPU-s");
+const PER_MILLION: Figure = ("s_per_million", "s per million keys");
 const THIRD: f64 = 1.0 / 3.0;
 
 /// Our figure as it is.
@@ -170,7 +174,10 @@ pub(crate) const ROWS: &[Row] = &[
         produce::small,
         "100 B records, 16 KiB batches, librdkafka",
         &[RECORDS, CPU],
-        &[replicated("`replicated` records/s, Kafka", RECORDS, AtLeast(2.5)), replicated("`replicated` CPU, Kafka", CPU, AtMost(0.2))],
+        &[
+            replicated("`replicated` records/s, Kafka", RECORDS, AtLeast(2.5)),
+            replicated("`replicated` CPU, Kafka", CPU, AtMost(0.2)),
+        ],
     ),
     row(
         "codecs",
@@ -225,8 +232,20 @@ pub(crate) const ROWS: &[Row] = &[
             replicated("`replicated` p99.9, Kafka", P999, AtMost(0.2)),
         ],
     ),
-    row("e2e", latency::end_to_end, "end to end at 1,000 records/s, 6 partitions", &[P50, P99, RUN_CPU], END_TO_END),
-    row("e2e-partitions", latency::with_many_partitions, "the same with 200 partitions", &[P50, P99, RUN_CPU], END_TO_END),
+    row(
+        "e2e",
+        latency::end_to_end,
+        "end to end at 1,000 records/s, 6 partitions",
+        &[P50, P99, RUN_CPU],
+        END_TO_END,
+    ),
+    row(
+        "e2e-partitions",
+        latency::with_many_partitions,
+        "the same with 200 partitions",
+        &[P50, P99, RUN_CPU],
+        END_TO_END,
+    ),
     row(
         "guarantees",
         produce::guarantees,
@@ -266,7 +285,10 @@ pub(crate) const ROWS: &[Row] = &[
         coordinators::commits,
         "32 consumers commit an offset at a time, each in a group of its own",
         &[COMMITS],
-        &[kafka("commits/s, Kafka", COMMITS, AtLeast(2.0)), replicated("`replicated` commits/s, Kafka", COMMITS, AtLeast(5.0))],
+        &[
+            kafka("commits/s, Kafka", COMMITS, AtLeast(2.0)),
+            replicated("`replicated` commits/s, Kafka", COMMITS, AtLeast(5.0)),
+        ],
     ),
     row(
         "rebalance",
@@ -294,6 +316,13 @@ pub(crate) const ROWS: &[Row] = &[
             goal("MiB under load", LOAD_MIB, AtMost(60.0)),
             goal("MiB, 10,000 partitions", MANY_MIB, AtMost(100.0)),
         ],
+    ),
+    row(
+        "memory-returns",
+        churn::memory_returns,
+        "resident memory before and after six rounds of 3,000 topics, 40,000 groups, 60,000 producer ids and 8,000 connections",
+        &[RESIDENT, ANON, FILE, PEAK],
+        &[ratio("after : at first", "ours", "ours at first", RESIDENT, AtMost(1.5))],
     ),
     row(
         "start",
@@ -346,6 +375,17 @@ pub(crate) const ROWS: &[Row] = &[
         &[
             ratio("throughput, MirrorMaker", "ours", "mirrormaker", MB, AtLeast(5.0)),
             ratio("CPU, MirrorMaker", "ours", "mirrormaker", CPU, AtMost(0.1)),
+        ],
+    ),
+    row(
+        "compaction",
+        compaction::by_keys,
+        "compacting a partition with 1 million and 10 million keys of 16 B, each with two values of 100 B",
+        &[COMPACTED, PER_MILLION],
+        &[
+            kafka("MB per CPU-s, Kafka", COMPACTED, AtLeast(2.0)),
+            ratio("MB per CPU-s, Kafka, 10 million keys", "ours ×10", "kafka ×10", COMPACTED, AtLeast(2.0)),
+            ratio("time per key, 10 million : 1 million", "ours ×10", "ours", PER_MILLION, AtMost(1.25)),
         ],
     ),
     row(
@@ -410,7 +450,10 @@ pub(crate) const ROWS: &[Row] = &[
         cluster::single,
         "one 100 B record at a time, three replicas, acks=all, closed loop",
         &[P50, P99, QUIET],
-        &[replicated("`replicated` p50, Kafka", P50, AtMost(THIRD)), replicated("`replicated` p99, Kafka", P99, AtMost(THIRD))],
+        &[
+            replicated("`replicated` p50, Kafka", P50, AtMost(THIRD)),
+            replicated("`replicated` p99, Kafka", P99, AtMost(THIRD)),
+        ],
     ),
     row(
         "cluster-offsets-loop",
@@ -524,7 +567,8 @@ impl Row {
 
     /// The goals with their results, and for each the figure if it compares the defaults of ours and Kafka.
     pub(super) fn judge(&self, series: &Series) -> Vec<(Option<&'static str>, GoalResult)> {
-        let figure = |goal: &Goal| (goal.of.0 == "ours" && goal.by == Some(("kafka", goal.of.1))).then_some(goal.of.1);
+        let figure =
+            |goal: &Goal| (goal.of.0 == "ours" && goal.by == Some(("kafka", goal.of.1))).then_some(goal.of.1);
         self.goals.iter().filter_map(|goal| Some((figure(goal), goal.judge(series)?))).collect()
     }
 }

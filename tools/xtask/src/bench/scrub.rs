@@ -1,7 +1,8 @@
 //! What the scrubber costs a producer, and what it does to the page cache.
 
 use super::broker::{Broker, On};
-use super::produce::{FLUSHED, LARGE, rounds};
+use super::produce::{FLUSHED, LARGE};
+use super::rounds::rounds;
 use super::series::Series;
 use super::{Bench, empty, load};
 use crate::clock::sleep;

@@ -3,7 +3,8 @@
 use super::Bench;
 use super::broker::{Broker, On, class_path, cpu_of};
 use super::load::{self, Shape, after};
-use super::produce::{REPLICATED, SMALL, rounds};
+use super::produce::{REPLICATED, SMALL};
+use super::rounds::rounds;
 use super::series::{Sample, Series};
 use crate::bench::ottla;
 use crate::shell::capture;

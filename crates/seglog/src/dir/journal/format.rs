@@ -54,7 +54,9 @@ impl Block {
         block.extend_from_slice(&place.base.to_be_bytes());
         block.extend_from_slice(&place.position.to_be_bytes());
         block.extend_from_slice(&length.to_be_bytes());
-        block.extend_from_slice(&u16::try_from(place.dir.len()).expect("a file's name is short").to_be_bytes());
+        block.extend_from_slice(
+            &u16::try_from(place.dir.len()).expect("a file's name is short").to_be_bytes(),
+        );
         block.extend_from_slice(place.dir.as_bytes());
         let at = block.len();
         block.resize(at + length as usize, 0);

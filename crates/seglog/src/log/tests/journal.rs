@@ -13,7 +13,8 @@ const SEGMENT: &str = "t-0/00000000000000000000.log";
 /// Partitions with one batch in their segments, in a directory that uses a journal from now on.
 fn logs(disk: &MemDisk, count: i32) -> Vec<Log> {
     let dir = LogDir::open(Arc::new(disk.clone()), "boot").unwrap();
-    dir.write_identity(&DirIdentity { cluster_id: "c".into(), node_id: 1, directory_id: Uuid([1; 16]) }).unwrap();
+    dir.write_identity(&DirIdentity { cluster_id: "c".into(), node_id: 1, directory_id: Uuid([1; 16]) })
+        .unwrap();
     dir.use_journal(JournalPlan { bytes: 32 << 10, stamp: 7 });
     let create = |index| Log::create(&dir, &partition(index), TOPIC, LogConfig::default(), at(0)).unwrap();
     let mut logs: Vec<Log> = (0..count).map(create).collect();
@@ -96,7 +97,10 @@ fn a_replay_that_is_interrupted_at_any_point_is_repeated() {
             let after = power_failure(&disk);
             after.fail_from(Some(after.operations() + operations));
             let is_open = LogDir::open(Arc::new(after.clone()), "boot").is_ok();
-            assert!(ends(&after.crash_clone(&mut rng, 50), count).iter().all(|end| *end == 4), "{operations}");
+            assert!(
+                ends(&after.crash_clone(&mut rng, 50), count).iter().all(|end| *end == 4),
+                "{operations}"
+            );
             if is_open {
                 break;
             }
@@ -243,6 +247,19 @@ fn the_format_of_the_journal_is_pinned() {
     round(&mut logs(&disk, 1), &plain(1));
     let journal = read_small(&disk, "journal").unwrap().unwrap();
     assert_eq!(hex::encode(&journal[..20]), "4f544a4c0000000158e2d6610000000000000007");
-    assert_eq!(hex::encode(&journal[4096..][..57]), concat!("0000000000000007", "00000081", "32d21ffd", "05050505050505050505050505050505", "0000000000000000", "0000000000000058", "00000058", "0003", "742d30"));
+    assert_eq!(
+        hex::encode(&journal[4096..][..57]),
+        concat!(
+            "0000000000000007",
+            "00000081",
+            "32d21ffd",
+            "05050505050505050505050505050505",
+            "0000000000000000",
+            "0000000000000058",
+            "00000058",
+            "0003",
+            "742d30"
+        )
+    );
     assert_eq!(journal[4096 + 57..][..88], read_small(&disk, SEGMENT).unwrap().unwrap()[88..]);
 }

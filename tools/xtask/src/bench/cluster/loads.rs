@@ -15,9 +15,7 @@ pub(super) const IN_SYNC: &str = "min.insync.replicas=2";
 
 pub(in crate::bench) fn produce(bench: &mut Bench) -> Result<Series, String> {
     let seconds = bench.seconds;
-    measure(bench, LOAD.partitions, |nodes, topic| {
-        load::librdkafka(&nodes.target(), topic, LOAD, seconds)
-    })
+    measure(bench, LOAD.partitions, |nodes, topic| load::librdkafka(&nodes.target(), topic, LOAD, seconds))
 }
 
 /// One record at a time, the next when the last is acknowledged by all.

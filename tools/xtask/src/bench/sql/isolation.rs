@@ -2,7 +2,7 @@
 
 use super::node::{Node, clicks, totals};
 use crate::bench::broker::{cpu_of, memory_of};
-use crate::bench::produce::rounds;
+use crate::bench::rounds::rounds;
 use crate::bench::series::{Sample, Series};
 use crate::bench::{Bench, load};
 use crate::clock::{now, sleep};

@@ -1,7 +1,7 @@
 //! How long the results of a job take, normally and after its worker was killed.
 
 use super::node::{Node, totals};
-use crate::bench::produce::rounds;
+use crate::bench::rounds::rounds;
 use crate::bench::series::Series;
 use crate::bench::{Bench, load};
 

@@ -2,7 +2,7 @@
 
 use super::node::{Node, totals};
 use crate::bench::Bench;
-use crate::bench::produce::rounds;
+use crate::bench::rounds::rounds;
 use crate::bench::series::{Sample, Series};
 use crate::clock::now;
 use std::io::{Read as _, Write as _};

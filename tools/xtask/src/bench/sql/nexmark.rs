@@ -3,7 +3,7 @@
 use super::node::Node;
 use super::peer::Peer;
 use crate::bench::Bench;
-use crate::bench::produce::brief;
+use crate::bench::rounds::brief;
 use crate::bench::series::{Sample, Series};
 use crate::shell::{root, say};
 use std::collections::BTreeMap;

@@ -4,7 +4,7 @@ use super::Cost;
 use super::node::{Node, clicks};
 use super::peer::Peer;
 use crate::bench::broker::cpu_of;
-use crate::bench::produce::{brief, rounds};
+use crate::bench::rounds::{brief, rounds};
 use crate::bench::series::{Sample, Series};
 use crate::bench::{Bench, empty, load};
 use crate::clock::now;

@@ -3,7 +3,7 @@
 use super::node::{Node, clicks};
 use super::peer::Peer;
 use crate::bench::Bench;
-use crate::bench::produce::rounds;
+use crate::bench::rounds::rounds;
 use crate::bench::series::Series;
 
 /// Five minutes of event time.
