@@ -78,8 +78,10 @@ pub(crate) struct FlushPoints {
     unrecorded: BTreeMap<PartitionKey, FlushPoint>,
     /// Rounds since the file was last appended.
     rounds: u32,
-    /// Counts the lowerings of each partition's point; a round that began before one must not raise it again.
-    lowered: BTreeMap<PartitionKey, u64>,
+    /// The generation of each log that was opened. A lowered point begins a new one: a round that began before must not raise it again.
+    generations: BTreeMap<PartitionKey, u64>,
+    /// No generation is used twice, so a deleted partition needs no entry.
+    last_generation: u64,
 }
 
 impl FlushPoints {
@@ -93,10 +95,20 @@ impl FlushPoints {
             other => other?,
         };
         let Loaded { recorded, length, allocated } = load(&*file)?;
-        let (unrecorded, lowered) = (BTreeMap::new(), BTreeMap::new());
+        let (unrecorded, generations) = (BTreeMap::new(), BTreeMap::new());
         let is_renamed = false;
-        let mut points =
-            Self { disk, file, is_renamed, length, allocated, recorded, unrecorded, rounds: 0, lowered };
+        let mut points = Self {
+            disk,
+            file,
+            is_renamed,
+            length,
+            allocated,
+            recorded,
+            unrecorded,
+            rounds: 0,
+            generations,
+            last_generation: 0,
+        };
         if points.length == 0 {
             // The head is damaged, so nothing in the file can be used.
             points.rewrite()?;
@@ -115,9 +127,17 @@ impl FlushPoints {
         self.recorded.get(&key).copied()
     }
 
-    /// How often a partition's point has been lowered.
+    /// The generation of a partition's log; zero if it has none.
     pub(crate) fn generation(&self, key: PartitionKey) -> u64 {
-        self.lowered.get(&key).copied().unwrap_or(0)
+        self.generations.get(&key).copied().unwrap_or(0)
+    }
+
+    /// The generation of a log that is being opened.
+    pub(crate) fn open_generation(&mut self, key: PartitionKey) -> u64 {
+        *self.generations.entry(key).or_insert_with(|| {
+            self.last_generation += 1;
+            self.last_generation
+        })
     }
 
     /// True if a round would have something to record although nothing is dirty.
@@ -157,13 +177,14 @@ impl FlushPoints {
     /// Durably lowers a partition's point before its log is cut (rule B8). Waits for the device.
     pub(crate) fn lower(&mut self, key: PartitionKey, point: FlushPoint) -> Result<u64, DiskError> {
         self.outdate(key);
+        let generation = self.open_generation(key);
         self.set(key, point)?;
-        Ok(self.generation(key))
+        Ok(generation)
     }
 
     /// Jobs that were made before no longer move a partition's point, and stay out of the journal.
     pub(crate) fn outdate(&mut self, key: PartitionKey) {
-        *self.lowered.entry(key).or_default() += 1;
+        self.generations.remove(&key);
     }
 
     /// Durably moves a log's start before the data in front of it is deleted (rule B15). Waits for the device.

@@ -358,7 +358,7 @@ impl<'d> Recovery<'d> {
         }
         let first = self.closed.first_key_value().map_or(active.base, |(base, _)| *base);
         let end = EndOffset(self.end);
-        let generation = dir.points().generation(key);
+        let generation = dir.points().open_generation(key);
         let cleaned = dir.cleaned(&name);
         Ok(Log {
             flush: FlushState::new(generation, unsealed),

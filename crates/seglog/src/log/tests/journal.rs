@@ -7,6 +7,7 @@ use crate::durable::{read_small, unseal, write_small};
 use crate::stopped::StoppedDir;
 use crate::text::DirIdentity;
 use base::Rng;
+use base::plant::{Bug, arm};
 
 const SEGMENT: &str = "t-0/00000000000000000000.log";
 
@@ -110,6 +111,14 @@ fn a_replay_that_is_interrupted_at_any_point_is_repeated() {
 
 #[test]
 fn a_truncated_batch_does_not_come_back_over_its_successor() {
+    assert_eq!(end_after_a_truncation(), 10);
+    arm(Some(Bug::B23));
+    assert_eq!(end_after_a_truncation(), 2, "planted bug B23 does its harm");
+    arm(None);
+}
+
+/// A round that began before the truncation ends after it.
+fn end_after_a_truncation() -> i64 {
     let disk = MemDisk::new();
     let mut logs = logs(&disk, 1);
     round(&mut logs, &plain(1));
@@ -120,7 +129,7 @@ fn a_truncated_batch_does_not_come_back_over_its_successor() {
     let outcomes = logs[0].dir().flush_round(vec![late]).unwrap();
     logs[0].flushed_to(&outcomes[0]);
     flush(&mut logs[0]);
-    assert_eq!(ends(&power_failure(&disk), 1), [10]);
+    ends(&power_failure(&disk), 1)[0]
 }
 
 #[test]
