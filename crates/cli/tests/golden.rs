@@ -109,7 +109,10 @@ fn check_keys_of_cluster_info(node: &Node) {
         "stale",
         "findings",
     ];
-    assert_eq!(keys(&info), expected);
+    // The disk of the machine may be nearly full.
+    let finding = ["severity", "check", "broker", "what", "remedy"];
+    let findings = finding.repeat(info.matches("\"severity\":").count());
+    assert_eq!(keys(&info), [&expected[..], &findings].concat());
 }
 
 #[test]
