@@ -3,7 +3,7 @@
 use super::Bench;
 use super::broker::On;
 use super::load;
-use super::produce::{DEFAULTS, REPLICATED};
+use super::produce::{DEFAULTS, REPLICATED, warm};
 use super::program;
 use super::rounds::rounds;
 use super::series::{Sample, Series};
@@ -53,6 +53,8 @@ fn measure(
         |_| false,
         |bench, at| {
             let (_, on, configs) = sides[at];
+            warm(bench, on)?;
+            bench.settle()?;
             let topic = bench.topic_name(partitions);
             let broker = bench.broker(on)?;
             broker.create(&topic, partitions, configs)?;

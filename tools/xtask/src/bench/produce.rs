@@ -131,7 +131,7 @@ fn measure(bench: &mut Bench, side: &Side) -> Result<Sample, String> {
     Ok(sample)
 }
 
-/// Starts a broker. A JVM gets a producer's load first, for rows in which it does other work than what is measured.
+/// Starts a broker. A JVM gets a producer's load first, for rows that a cold one could not even run.
 pub(super) fn warm(bench: &mut Bench, on: On) -> Result<(), String> {
     const WARM_SECONDS: u32 = 20;
     if bench.runs(on) {

@@ -221,18 +221,6 @@ pub(crate) const ROWS: &[Row] = &[
         &[kafka("p50, Kafka", P50, AtMost(THIRD)), kafka("p99, Kafka", P99, AtMost(THIRD))],
     ),
     row(
-        "e2e-5000",
-        latency::at_a_high_rate,
-        "end to end at 5,000 records/s, 6 partitions",
-        &[P50, P99, P999, RECORDS, RUN_CPU],
-        &[
-            goal("records/s", RECORDS, AtLeast(4_950.0)),
-            replicated("`replicated` p50, Kafka", P50, AtMost(THIRD)),
-            replicated("`replicated` p99, Kafka", P99, AtMost(THIRD)),
-            replicated("`replicated` p99.9, Kafka", P999, AtMost(0.2)),
-        ],
-    ),
-    row(
         "e2e",
         latency::end_to_end,
         "end to end at 1,000 records/s, 6 partitions",
@@ -245,6 +233,18 @@ pub(crate) const ROWS: &[Row] = &[
         "the same with 200 partitions",
         &[P50, P99, RUN_CPU],
         END_TO_END,
+    ),
+    row(
+        "e2e-5000",
+        latency::at_a_high_rate,
+        "end to end at 5,000 records/s, 6 partitions",
+        &[P50, P99, P999, RECORDS, RUN_CPU],
+        &[
+            goal("records/s", RECORDS, AtLeast(4_950.0)),
+            replicated("`replicated` p50, Kafka", P50, AtMost(THIRD)),
+            replicated("`replicated` p99, Kafka", P99, AtMost(THIRD)),
+            replicated("`replicated` p99.9, Kafka", P999, AtMost(0.2)),
+        ],
     ),
     row(
         "guarantees",
