@@ -143,7 +143,15 @@ impl Broker {
         let partitions = partitions.to_string();
         let mut args = vec!["topic", "create", topic, "-b", &self.address, "-p", &partitions];
         configs.iter().for_each(|config| args.extend(["-c", config]));
-        self.command(&args)
+        self.command(&args)?;
+        // Kafka responds before its broker has the topic.
+        let start = now();
+        loop {
+            match self.command(&["topic", "describe", topic, "-b", &self.address]) {
+                Err(_) if start.elapsed() < TIMEOUT => sleep(Duration::from_millis(100)),
+                described => return described,
+            }
+        }
     }
 
     /// Runs our command line with the settings of this broker's clients.

@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 use std::io::IoSlice;
 use std::sync::{Arc, MutexGuard, PoisonError, Weak};
 
-/// The size of a node's journals. Draining one takes about as long as ten flushes.
+/// The size of a node's journals. Rounds wait while this much is flushed in a drain.
 pub const JOURNAL_BYTES: u64 = 4 << 20;
 /// The most new bytes of a segment that are journaled. Writing more of them twice costs more than flushing the segment.
 pub(crate) const TAIL_BYTES_MAX: u32 = 48 << 10;
