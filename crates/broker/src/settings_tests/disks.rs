@@ -137,6 +137,16 @@ fn only_the_first_directory_is_used_until_the_upgrade_is_finalized() {
 }
 
 #[test]
+fn a_journal_is_used_only_once_the_upgrade_is_finalized() {
+    for (level, has_journal) in [(7, false), (8, true)] {
+        let mut site = Site::start(&[&format!("test.ottla.version={level}")]);
+        site.create("t", &[1], "");
+        site.fill(30, 100);
+        assert_eq!(site.disk(1).length("journal").is_ok(), has_journal, "level {level}");
+    }
+}
+
+#[test]
 fn a_leader_and_a_follower_move_while_records_are_written() {
     let mut site = Site::with_topic("replica.alter.log.dirs.io.max.bytes.per.second=1000000", &[1, 2]);
     site.fill(30, 100_000);

@@ -33,7 +33,7 @@ use crate::log::{LogConfig, LogDamage, ReadError, RecordCodec};
 use crate::names::{FileKind, Stage};
 use crate::scan::{Damage, HeaderScan, LocatedBatch, ScanError};
 use crate::segment::{Segment, path};
-use base::{EndOffset, Timestamp, hit};
+use base::{EndOffset, Timestamp, hit, planted};
 use outcomes::Outcomes;
 use rewrite::Rewriter;
 use std::collections::BTreeSet;
@@ -262,7 +262,9 @@ impl CompactionJob {
         let renamed = self.lease.hold(|| {
             // Recovery looks byte by byte at what is past the recorded flush point, and there gaps end a log.
             self.dir.points().raise(self.key, self.start, EndOffset(self.bound))?;
-            self.dir.drain_journal_of(self.key)?;
+            if !planted!(B25) {
+                self.dir.drain_journal_of(self.key)?;
+            }
             for group in &compacted.groups {
                 swap::rename(disk, &self.path, group.segment.base, Stage::Cleaned, Stage::Swap)?;
             }

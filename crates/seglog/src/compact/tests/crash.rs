@@ -1,6 +1,7 @@
 //! Compaction that is interrupted: by damage, by a cut, by a crash, by a full disk.
 
 use super::*;
+use base::plant::{Bug, arm};
 
 #[test]
 fn damage_is_not_given_a_fresh_checksum() {
@@ -206,4 +207,33 @@ fn a_full_disk_stops_compaction_and_nothing_else() {
     assert_eq!(consume(&mut log).unwrap().0, before);
     disk.set_capacity(None);
     assert!(compact(&mut log, at(200), MEMORY));
+}
+
+#[test]
+fn the_journal_is_not_replayed_over_a_compacted_segment() {
+    assert!(survives_a_power_failure_after_compaction());
+    arm(Some(Bug::B25));
+    assert!(!survives_a_power_failure_after_compaction(), "planted bug B25 does its harm");
+    arm(None);
+}
+
+fn survives_a_power_failure_after_compaction() -> bool {
+    let disk = MemDisk::new();
+    let mut log = open(&disk, at(0));
+    for key in [b"a", b"a", b"b", b"c"] {
+        let mut batch = BatchBuilder::new(BatchMeta::default());
+        batch.push(&RecordFields { key: Some(key), value: Some(b"value"), ..RecordFields::default() });
+        let bytes = batch.finish();
+        log.append(&CheckedBatches::from_broker(&bytes).unwrap(), Origin::Broker, LeaderEpoch(1), at(0))
+            .unwrap();
+        flush(&mut log);
+    }
+    log.roll(at(0)).unwrap();
+    assert!(compact(&mut log, at(1), MEMORY));
+    let compacted = consume(&mut log).unwrap();
+    assert_eq!(compacted.0.len(), 3);
+    let after = disk.crash_clone(&mut Rng::new(0), 0);
+    let dir = LogDir::open(Arc::new(after), "boot").unwrap();
+    Log::open(&dir, &name(), TOPIC, config(), at(2))
+        .is_ok_and(|(mut log, _)| consume(&mut log) == Ok(compacted))
 }
