@@ -112,6 +112,10 @@ pub(super) fn collect(binary: &Path, level: &str, surface: &mut Surface) -> Resu
     for line in ["topic create binary", "produce binary binary -K :", "profile set here -b ADDRESS"] {
         node.run(line)?;
     }
+    // The producers in the data directory expire, and no setting keeps them for more than 25 days.
+    if level != "0" {
+        node.run("produce ledger binary -K :")?;
+    }
     let source = if level == "0" { None } else { Some(mirror_a_topic(binary, &folder, &node)?) };
     let member = node.spawn("consume orders -G watchers")?;
     add_fields(&node, COMMANDS, "", surface)?;
