@@ -5,6 +5,7 @@ use super::{Extent, packages};
 use crate::clock::now;
 use crate::shell::{root, say};
 use std::fs::File;
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -65,9 +66,9 @@ impl Lane {
     }
 
     /// Runs it in a process of its own and prints the output once it has ended.
-    fn run_beside(&'static self, extent: Extent) -> LaneResult {
+    fn run_beside(&'static self, program: &Path, extent: Extent) -> LaneResult {
         self.timed(|| {
-            let outcome = self.spawn(extent);
+            let outcome = self.spawn(program, extent);
             say(&std::fs::read_to_string(root().join(self.output())).unwrap_or_default());
             outcome
         })
@@ -92,13 +93,12 @@ impl Lane {
         format!("target/lanes/{}.out", self.name)
     }
 
-    fn spawn(&self, extent: Extent) -> Result<(), String> {
+    fn spawn(&self, program: &Path, extent: Extent) -> Result<(), String> {
         let failed = |error: std::io::Error| format!("{}: {error}", self.output());
         // A fresh clone has no such folder.
         std::fs::create_dir_all(root().join("target/lanes")).map_err(failed)?;
         let output = File::create(root().join(self.output())).map_err(failed)?;
         let errors = output.try_clone().map_err(failed)?;
-        let program = std::env::current_exe().map_err(failed)?;
         let priority = if self.schedule == Schedule::Computing { "19" } else { "0" };
         let mut command = Command::new("nice");
         command.args(["-n", priority]).arg(program).args(["test", "--lane", self.name]);
@@ -127,10 +127,13 @@ fn failures(printed: &str) -> Vec<String> {
 }
 
 /// Runs all of them; how each ended, in their order.
-pub(super) fn run_all(lanes: &[&'static Lane], extent: Extent) -> Vec<LaneResult> {
+pub(super) fn run_all(lanes: &[&'static Lane], extent: Extent) -> Result<Vec<LaneResult>, String> {
+    // The lane `build` may replace this program, whose path then reads as deleted.
+    let program = std::env::current_exe().map_err(|error| error.to_string())?;
     let of = |schedule: Schedule| lanes.iter().copied().filter(move |lane| lane.schedule == schedule);
     let here = |schedule: Schedule| of(schedule).map(|lane| lane.run_here(extent)).collect::<Vec<_>>();
-    let beside = |schedule: Schedule| of(schedule).map(|lane| lane.run_beside(extent)).collect::<Vec<_>>();
+    let beside =
+        |schedule: Schedule| of(schedule).map(|lane| lane.run_beside(&program, extent)).collect::<Vec<_>>();
     let mut ended = std::thread::scope(|scope| {
         // Compilers leave the network idle.
         scope.spawn(packages::fetch_all);
@@ -143,7 +146,7 @@ pub(super) fn run_all(lanes: &[&'static Lane], extent: Extent) -> Vec<LaneResult
         waiting.into_iter().chain(computing)
     }));
     ended.extend(here(Schedule::OnlyLong));
-    ended
+    Ok(ended)
 }
 
 #[cfg(test)]

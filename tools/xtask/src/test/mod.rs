@@ -228,7 +228,7 @@ pub(crate) fn main(arguments: &[&str]) -> Result<(), String> {
     provide(&selection)?;
     let ended = match selection.lanes.as_slice() {
         [lane] => vec![lane.run_here(selection.extent)],
-        lanes => lanes::run_all(lanes, selection.extent),
+        lanes => lanes::run_all(lanes, selection.extent)?,
     };
     print_table(&ended);
     let failed: Vec<&LaneResult> = ended.iter().filter(|ended| ended.outcome.is_err()).collect();
