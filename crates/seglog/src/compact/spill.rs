@@ -4,10 +4,9 @@
 //! memory, and give the offsets of its void records in ascending order. The copy reads these lists as it advances.
 
 use super::CompactionJob;
-use super::keys::{KeyHasher, LatestKeys, keyed};
+use super::keys::{Key, KeyHasher, LatestKeys};
 use super::scratch::Scratch;
 use crate::disk::DiskError;
-use std::hash::BuildHasher;
 use wire::record::BatchHeader;
 
 /// There is a bucket for so many bytes of memory, and its buffer takes half of them.
@@ -16,7 +15,7 @@ const BUCKETS_MIN: usize = 2;
 /// Bytes on the disk for each byte of memory, at most: the positions of their chunks are kept in memory.
 const DISK_PER_MEMORY: u64 = 256;
 
-/// The keys of a log in buckets. An entry is an offset, the length of the key, and the key.
+/// The keys of a log in buckets. An entry is an offset, the hash and the length of the key, and the key.
 pub(super) struct SpilledKeys<'j> {
     job: &'j CompactionJob,
     buckets: Buckets,
@@ -61,9 +60,11 @@ impl<'j> SpilledKeys<'j> {
         if self.entries.length() >= self.bytes_max {
             return Ok(false);
         }
-        for (key, offset) in keyed(header, records) {
-            let length = u32::try_from(key.len()).expect("the length of a key is an i32");
-            self.entries.push(self.buckets.of(key), [&offset.to_le_bytes(), &length.to_le_bytes(), key])?;
+        for (key, offset) in self.buckets.hasher.keys(header, records) {
+            let length = u32::try_from(key.bytes.len()).expect("the length of a key is an i32");
+            let entry: [&[u8]; 4] =
+                [&offset.to_le_bytes(), &key.hash.to_le_bytes(), &length.to_le_bytes(), key.bytes];
+            self.entries.push(self.buckets.of(key), entry)?;
         }
         Ok(true)
     }
@@ -73,7 +74,7 @@ impl<'j> SpilledKeys<'j> {
         let Buckets { count, chunk_bytes, .. } = self.buckets;
         (0..count).try_for_each(|bucket| self.entries.release(bucket))?;
         let mut offsets = Scratch::create(self.job, count, chunk_bytes)?;
-        let mut keys = LatestKeys::new(self.buckets.hasher.clone(), self.memory);
+        let mut keys = LatestKeys::new(self.memory);
         let mut left_out: Option<i64> = None;
         for bucket in 0..count {
             keys.clear();
@@ -103,7 +104,7 @@ impl<'j> SpilledKeys<'j> {
     fn each_entry(
         &self,
         bucket: usize,
-        mut visit: impl FnMut(&[u8], i64) -> Result<bool, DiskError>,
+        mut visit: impl FnMut(Key<'_>, i64) -> Result<bool, DiskError>,
     ) -> Result<(), DiskError> {
         let (mut chunk, mut index) = (Vec::new(), 0);
         while self.entries.read(bucket, index, &mut chunk)? {
@@ -122,7 +123,7 @@ impl<'j> SpilledKeys<'j> {
 impl VoidOffsets<'_> {
     /// True if a later record has the same key. The offsets of successive calls must ascend.
     pub(super) fn is_void(&mut self, key: &[u8], offset: i64) -> Result<bool, DiskError> {
-        let bucket = self.buckets.of(key);
+        let bucket = self.buckets.of(self.buckets.hasher.key(key));
         let cursor = &mut self.cursors[bucket];
         loop {
             match cursor.chunk[cursor.at..].first_chunk().copied().map(i64::from_le_bytes) {
@@ -138,16 +139,17 @@ impl VoidOffsets<'_> {
 }
 
 impl Buckets {
-    fn of(&self, key: &[u8]) -> usize {
+    const fn of(&self, key: Key<'_>) -> usize {
         // The hash table of a bucket uses the lowest and the highest bits.
-        (self.hasher.hash_one(key) >> 32) as usize % self.count
+        (key.hash >> 32) as usize % self.count
     }
 }
 
-fn take_entry<'c>(chunk: &mut &'c [u8]) -> Option<(&'c [u8], i64)> {
+fn take_entry<'c>(chunk: &mut &'c [u8]) -> Option<(Key<'c>, i64)> {
     let (offset, rest) = chunk.split_first_chunk()?;
+    let (hash, rest) = rest.split_first_chunk()?;
     let (length, rest) = rest.split_first_chunk()?;
-    let (key, rest) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
+    let (bytes, rest) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;
     *chunk = rest;
-    Some((key, i64::from_le_bytes(*offset)))
+    Some((Key { hash: u64::from_le_bytes(*hash), bytes }, i64::from_le_bytes(*offset)))
 }

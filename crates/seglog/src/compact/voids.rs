@@ -10,7 +10,7 @@ use wire::record::BatchHeader;
 
 /// The void records of a log.
 pub(super) enum Voids<'j> {
-    InMemory(LatestKeys),
+    InMemory(KeyHasher, LatestKeys),
     Spilled(VoidOffsets<'j>),
 }
 
@@ -36,7 +36,7 @@ impl Voids<'_> {
     /// True if a later record has the same key. The offsets of successive calls must ascend.
     pub(super) fn contains(&mut self, key: &[u8], offset: i64) -> Result<bool, DiskError> {
         match self {
-            Self::InMemory(keys) => Ok(keys.is_void(key, offset)),
+            Self::InMemory(hasher, keys) => Ok(keys.is_void(hasher.key(key), offset)),
             Self::Spilled(offsets) => offsets.is_void(key, offset),
         }
     }
@@ -61,9 +61,10 @@ impl<'j> VoidSearch<'j, '_> {
 
     /// Reads only the dirty part.
     fn in_memory(&self) -> Result<(Voids<'j>, Reach), CompactError> {
-        let mut keys = LatestKeys::new(KeyHasher::new(self.job.now), self.memory);
-        let reach = self.scan(self.job.dirty_from, |header, records| Ok(keys.note_batch(header, records)))?;
-        Ok((Voids::InMemory(keys), reach))
+        let (hasher, mut keys) = (KeyHasher::new(self.job.now), LatestKeys::new(self.memory));
+        let reach =
+            self.scan(self.job.dirty_from, |header, records| Ok(keys.note_batch(&hasher, header, records)))?;
+        Ok((Voids::InMemory(hasher, keys), reach))
     }
 
     /// Reads the compacted part as well.
