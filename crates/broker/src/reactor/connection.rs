@@ -8,10 +8,14 @@ use crate::session::Session;
 use base::Instant;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use wire::Str;
+use wire::{ApiKey, Str};
 
 /// Requests of one connection that may wait for their replies. The shell stops reading beyond it.
 pub const IN_FLIGHT_MAX: usize = 64;
+/// What a request counts as, in bytes. A smaller produce request counts as its size, but at least as `WEIGHT_MIN`:
+/// librdkafka sends one for each batch, and a flush round would otherwise cover little data.
+const WEIGHT_MAX: usize = 128 << 10;
+const WEIGHT_MIN: usize = 8 << 10;
 
 /// One client's connection.
 #[derive(Debug)]
@@ -29,12 +33,15 @@ pub(crate) struct Connection {
     /// The slot of the oldest request whose response was not sent.
     first: u64,
     waiting: VecDeque<PendingResponse>,
+    /// The sum of their weights.
+    weight: usize,
 }
 
 /// A request without a response, or a response that waits for those before it.
 #[derive(Debug)]
 struct PendingResponse {
     arrival: Arrival,
+    weight: usize,
     slot: Slot,
 }
 
@@ -65,6 +72,7 @@ impl Connection {
             has_logged_old_records: false,
             first: 0,
             waiting: VecDeque::new(),
+            weight: 0,
         }
     }
 
@@ -90,18 +98,26 @@ impl Connection {
 
     /// Adds a message of a login, which has no version.
     pub(crate) fn open_slot(&mut self, api_key: i16, at: Instant) -> u64 {
-        self.open(Arrival { api_key, version: 0, at })
+        self.open(Arrival { api_key, version: 0, at }, WEIGHT_MAX)
     }
 
-    /// Adds a request.
-    pub(crate) fn open(&mut self, arrival: Arrival) -> u64 {
-        self.waiting.push_back(PendingResponse { arrival, slot: Slot::Empty });
+    /// Adds a request of so many bytes.
+    pub(crate) fn open(&mut self, arrival: Arrival, bytes: usize) -> u64 {
+        let is_produce = arrival.api_key == ApiKey::Produce.code();
+        let weight = if is_produce { bytes.clamp(WEIGHT_MIN, WEIGHT_MAX) } else { WEIGHT_MAX };
+        self.weight += weight;
+        self.waiting.push_back(PendingResponse { arrival, weight, slot: Slot::Empty });
         self.first + self.waiting.len() as u64 - 1
     }
 
     /// Requests without a reply.
     pub(crate) fn in_flight(&self) -> usize {
         self.waiting.len()
+    }
+
+    /// True if the client may send another request.
+    pub(crate) const fn has_room(&self) -> bool {
+        self.weight < IN_FLIGHT_MAX * WEIGHT_MAX
     }
 
     /// The position of a request among those in flight.
@@ -144,7 +160,10 @@ impl Connection {
             *place = Slot::Ready(response);
         }
         let mut ready = Vec::new();
-        while let Some(PendingResponse { arrival, slot: Slot::Ready(response) }) = self.waiting.front_mut() {
+        while let Some(PendingResponse { arrival, weight, slot: Slot::Ready(response) }) =
+            self.waiting.front_mut()
+        {
+            self.weight -= *weight;
             ready.push((*arrival, core::mem::take(response)));
             self.waiting.pop_front();
             self.first += 1;
@@ -168,7 +187,7 @@ mod tests {
         let response = |text: &'static str| EncodedFrame::bytes(Bytes::from_static(text.as_bytes()));
         let mut connection = connection();
         let arrival = |at| Arrival { api_key: 3, version: 0, at: Instant::from_nanos(at) };
-        let slots: Vec<u64> = (0..3).map(|at| connection.open(arrival(at))).collect();
+        let slots: Vec<u64> = (0..3).map(|at| connection.open(arrival(at), 100)).collect();
         assert!(connection.complete(slots[2], response("c")).is_empty());
         assert!(connection.complete(slots[1], response("b")).is_empty());
         let left: Vec<_> =
@@ -176,6 +195,23 @@ mod tests {
         assert_eq!(left, [arrival(0), arrival(1), arrival(2)]);
         assert_eq!(connection.in_flight(), 0);
         assert!(connection.complete(slots[0], response("late")).is_empty(), "a late reply is dropped");
+    }
+
+    #[test]
+    fn more_requests_may_be_in_flight_if_they_are_small_produce_requests() {
+        let limit = |api: ApiKey, bytes| {
+            let mut connection = connection();
+            let arrival = Arrival { api_key: api.code(), version: 0, at: Instant::from_nanos(0) };
+            while connection.has_room() {
+                connection.open(arrival, bytes);
+            }
+            let limit = connection.in_flight();
+            connection.complete(0, EncodedFrame::default());
+            assert!(connection.has_room());
+            limit
+        };
+        assert_eq!(limit(ApiKey::Metadata, 100), 64);
+        assert_eq!([100, 16 << 10, 1 << 20].map(|bytes| limit(ApiKey::Produce, bytes)), [1024, 512, 64]);
     }
 
     #[test]

@@ -141,8 +141,7 @@ impl Reactor {
     /// True while `conn` may send more requests.
     #[must_use]
     pub fn may_read(&self, conn: ConnId) -> bool {
-        let has_room = |connection: &Connection| connection.in_flight() < IN_FLIGHT_MAX;
-        self.connections.get(&conn).is_some_and(has_room) && !self.muted.contains(conn)
+        self.connections.get(&conn).is_some_and(Connection::has_room) && !self.muted.contains(conn)
     }
 
     /// The largest request of a client that still has to log in; `None` if it has, or need not.
@@ -230,7 +229,7 @@ impl Reactor {
             Err(error) => return self.refuse(conn, &format!("a request header cannot be read: {error}"), fx),
         };
         let arrival = Arrival { api_key: head.api_key, version: head.version, at: now.mono };
-        let token = Token { reactor: self.id, conn, slot: connection.open(arrival) };
+        let token = Token { reactor: self.id, conn, slot: connection.open(arrival, reader.remaining()) };
         if token.slot >= LOGIN_REQUESTS_MAX
             && connection.session.as_ref().is_some_and(|session| !session.is_open())
         {
