@@ -80,6 +80,8 @@ pub(crate) struct Runtime<C: Coordinator> {
     tickets: u64,
     /// When to look for what has expired; `None` before the first input.
     next_expiry: Option<Instant>,
+    /// No shard has anything due before this, so most inputs need not look at all of them.
+    next_wake: Option<Instant>,
     wall_clock: Option<WallClock>,
 }
 
@@ -100,6 +102,7 @@ impl<C: Coordinator> Runtime<C> {
             to_owner: Vec::new(),
             tickets: 0,
             next_expiry: None,
+            next_wake: None,
             wall_clock: None,
         }
     }
@@ -247,7 +250,9 @@ impl<C: Coordinator> Runtime<C> {
     ) -> Option<T> {
         let shard = self.shards.get_mut(&index)?;
         let (view, tickets) = (&*self.view, &mut self.tickets);
-        Some(step(shard, &mut ShardContext { view, shared: &self.shared, now, tickets, fx }))
+        let result = step(shard, &mut ShardContext { view, shared: &self.shared, now, tickets, fx });
+        self.next_wake = self.next_wake.into_iter().chain(shard.wake_at()).min();
+        Some(result)
     }
 
     /// Ends a step of a shard: resumes the commands that have waited for it, and passes replies on to their requests and to
@@ -334,6 +339,7 @@ impl<C: Coordinator> Runtime<C> {
                 None => drop(self.shards.insert(index, Shard::new(index, replica, epoch, &mut cx))),
             }
         }
+        self.next_wake = Some(now.mono);
     }
 
     fn command_all(&mut self, now: Now, command: &C::Command, fx: &mut Effects) {
@@ -390,14 +396,17 @@ impl<C: Coordinator> Runtime<C> {
     }
 
     fn wake_shards(&mut self, now: Now, fx: &mut Effects) {
-        let is_due = |shard: &Shard<C>| shard.wake_at().is_some_and(|at| at <= now.mono);
-        let due: Vec<_> =
-            self.shards.iter().filter(|(_, shard)| is_due(shard)).map(|(index, _)| *index).collect();
-        for index in due {
-            let results = self.with(now, index, fx, |shard, cx| shard.wake(cx));
-            self.dispatch(now, index, results.unwrap_or_default(), fx);
+        if self.next_wake.is_some_and(|at| at <= now.mono) {
+            let is_due = |shard: &Shard<C>| shard.wake_at().is_some_and(|at| at <= now.mono);
+            let due: Vec<_> =
+                self.shards.iter().filter(|(_, shard)| is_due(shard)).map(|(index, _)| *index).collect();
+            for index in due {
+                let results = self.with(now, index, fx, |shard, cx| shard.wake(cx));
+                self.dispatch(now, index, results.unwrap_or_default(), fx);
+            }
+            self.next_wake = self.shards.values().filter_map(Shard::wake_at).min();
         }
-        if let Some(at) = self.shards.values().filter_map(Shard::wake_at).min() {
+        if let Some(at) = self.next_wake {
             fx.wake(at);
         }
     }
