@@ -5,9 +5,13 @@
 
 use crate::entry::RaftId;
 use crate::entry::{Membership, SnapshotPoint};
+use bytes::BytesMut;
 use core::cell::Cell;
 use raft::eraftpb::{Entry, HardState, Snapshot};
 use raft::{Error, GetEntriesContext, RaftState, StorageError};
+
+/// Smaller entries share buffers of this size. Allocations of their own would each keep a page of the heap from being returned.
+const CHUNK_BYTES: usize = 64 << 10;
 
 pub(crate) struct Memory {
     pub(crate) hard_state: HardState,
@@ -15,18 +19,27 @@ pub(crate) struct Memory {
     pub(crate) membership: Membership,
     snapshot: SnapshotPoint,
     entries: Vec<Entry>,
+    /// The rest of the latest buffer.
+    chunk: BytesMut,
     /// Somebody needs a snapshot in which it is a member, and ours is older than that.
     snapshot_wanted: Cell<bool>,
 }
 
 impl Memory {
-    pub(crate) const fn new(
+    pub(crate) fn new(
         hard_state: HardState,
         membership: Membership,
         snapshot: SnapshotPoint,
         entries: Vec<Entry>,
     ) -> Self {
-        Self { hard_state, membership, snapshot, entries, snapshot_wanted: Cell::new(false) }
+        Self {
+            hard_state,
+            membership,
+            snapshot,
+            entries,
+            chunk: BytesMut::new(),
+            snapshot_wanted: Cell::new(false),
+        }
     }
 
     fn first(&self) -> u64 {
@@ -48,7 +61,16 @@ impl Memory {
         assert!(front.index >= self.first(), "an entry below the snapshot came back");
         assert!(front.index <= self.last() + 1, "a gap before entry {}", front.index);
         self.entries.truncate(self.at(front.index));
-        self.entries.extend_from_slice(entries);
+        for mut entry in entries.iter().cloned() {
+            if entry.data.len() < CHUNK_BYTES / 4 {
+                if self.chunk.capacity() < entry.data.len() {
+                    self.chunk = BytesMut::with_capacity(CHUNK_BYTES);
+                }
+                self.chunk.extend_from_slice(&entry.data);
+                entry.data = self.chunk.split().freeze();
+            }
+            self.entries.push(entry);
+        }
     }
 
     /// Forgets the entries up to a point, which a durable snapshot now covers.

@@ -25,10 +25,6 @@ pub struct RecentLine {
 }
 
 impl RecentLine {
-    fn bytes(&self) -> usize {
-        size_of::<Self>() + self.text.capacity()
-    }
-
     fn contains(&self, lowercase: &str) -> bool {
         self.logger.contains(lowercase) || self.text.to_lowercase().contains(lowercase)
     }
@@ -40,23 +36,39 @@ pub struct RecentLog(Mutex<Lines>);
 
 #[derive(Debug, Default)]
 struct Lines {
-    kept: VecDeque<RecentLine>,
-    bytes: usize,
+    /// Each without its text, and with the length of that.
+    kept: VecDeque<(RecentLine, usize)>,
+    /// All texts. Allocations of their own would each keep a page of the heap from being returned.
+    texts: VecDeque<u8>,
     /// How many lines there were before the first one that is kept.
     dropped: i64,
+}
+
+impl Lines {
+    fn bytes(&self) -> usize {
+        self.kept.len() * size_of::<(RecentLine, usize)>() + self.texts.len()
+    }
+
+    fn iter(&self) -> impl Iterator<Item = RecentLine> {
+        let mut texts = self.texts.iter().copied();
+        self.kept.iter().map(move |(line, length)| {
+            let text: Vec<u8> = texts.by_ref().take(*length).collect();
+            RecentLine { text: String::from_utf8_lossy(&text).into_owned(), ..*line }
+        })
+    }
 }
 
 impl RecentLog {
     /// Adds a line. Older ones make room for it.
     pub fn add(&self, mut line: RecentLine) {
-        line.text.truncate(line.text.floor_char_boundary(TEXT_BYTES_MAX));
-        line.text.shrink_to_fit();
+        let text = core::mem::take(&mut line.text);
+        let text = &text.as_bytes()[..text.floor_char_boundary(TEXT_BYTES_MAX)];
         let mut lines = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        lines.bytes += line.bytes();
-        lines.kept.push_back(line);
-        while lines.kept.len() > LINES_MAX || lines.bytes > BYTES_MAX {
-            let Some(oldest) = lines.kept.pop_front() else { return };
-            lines.bytes -= oldest.bytes();
+        lines.kept.push_back((line, text.len()));
+        lines.texts.extend(text);
+        while lines.kept.len() > LINES_MAX || lines.bytes() > BYTES_MAX {
+            let Some((_, length)) = lines.kept.pop_front() else { return };
+            lines.texts.drain(..length);
             lines.dropped += 1;
         }
     }
@@ -65,11 +77,10 @@ impl RecentLog {
     pub(crate) fn find(&self, level: LogLevel, text: &str, lines_max: usize) -> Vec<(i64, RecentLine)> {
         let text = text.to_lowercase();
         let lines = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let numbered = (lines.dropped..).zip(&lines.kept);
-        let wanted = numbered.filter(|(_, line)| line.level <= level && line.contains(&text));
-        let wanted: Vec<_> = wanted.collect();
-        let latest = &wanted[wanted.len().saturating_sub(lines_max)..];
-        latest.iter().map(|(number, line)| (*number, (*line).clone())).collect()
+        let numbered = (lines.dropped..).zip(lines.iter());
+        let mut wanted: Vec<_> =
+            numbered.filter(|(_, line)| line.level <= level && line.contains(&text)).collect();
+        wanted.split_off(wanted.len().saturating_sub(lines_max))
     }
 }
 
@@ -109,7 +120,7 @@ mod tests {
             log.add(line(number, LogLevel::Info, &"ñ".repeat(100_000)));
         }
         let lines = log.0.lock().unwrap();
-        assert!(lines.bytes <= BYTES_MAX && lines.kept.len() > 50, "{} lines", lines.kept.len());
-        assert_eq!(lines.bytes, lines.kept.iter().map(RecentLine::bytes).sum::<usize>());
+        assert!(lines.bytes() <= BYTES_MAX && lines.kept.len() > 50, "{} lines", lines.kept.len());
+        assert!(lines.iter().all(|line| line.text == "ñ".repeat(TEXT_BYTES_MAX / 2)));
     }
 }
