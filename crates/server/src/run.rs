@@ -291,9 +291,14 @@ impl Process {
         boot: &Boot,
         lifecycle: &mut Lifecycle,
     ) -> Result<Option<Box<Booted>>, ServerError> {
+        let dirs = || self.config.log.dirs().map(AsRef::as_ref);
+        crate::stopped::replay_moved(dirs());
         loop {
             let founding = match broker::open(boot.clone(), self.clock.now()).map_err(failed)? {
-                OpenedDirectory::Node(booted) => return Ok(Some(booted)),
+                OpenedDirectory::Node(booted) => {
+                    crate::stopped::warn_of_saved(dirs());
+                    return Ok(Some(booted));
+                }
                 OpenedDirectory::Founding(founding) => founding,
             };
             self.http.enter(Phase::Founding);

@@ -16,8 +16,8 @@ mod settle;
 mod tests;
 
 pub use foreign::find_kafka_file;
-pub use journal::{JOURNAL_BYTES, JournalPlan};
-pub(crate) use journal::{Journaled, TAIL_BYTES_MAX, Tail};
+pub use journal::{JOURNAL_BYTES, JournalFault, JournalPlan};
+pub(crate) use journal::{Journaled, TAIL_BYTES_MAX, Tail, topic_in};
 pub use partition::RemoveDirJob;
 pub(crate) use partition::{FUTURE, marked_name};
 pub(crate) use points::FlushPoints;
@@ -144,7 +144,10 @@ impl LogDir {
             _lock: lock,
         };
         if format.is_some_and(|format| format.version == FORMAT_VERSION_JOURNAL) {
-            dir.fence_on_error(Journaled::read(&*dir.disk)?.replay(&*dir.disk))?;
+            let journal = Journaled::read(&*dir.disk)?;
+            let raise = |(key, end)| dir.points().raise(key, EndOffset::ZERO, end);
+            let raised = journal.ends_after_damage().try_for_each(raise);
+            dir.fence_on_error(raised.and_then(|()| journal.replay(&*dir.disk)))?;
         }
         Ok(Arc::new(dir))
     }

@@ -61,6 +61,13 @@ pub struct FlushPoint {
     pub no_producers: bool,
 }
 
+impl FlushPoint {
+    /// The point if everything from `start` to `end` is durable; `None` if it says so already.
+    pub(crate) fn raised(self, start: EndOffset, end: EndOffset) -> Option<Self> {
+        (self.end < end).then(|| Self { end, start: self.start.max(start), no_producers: false, ..self })
+    }
+}
+
 /// All flush points of a directory.
 #[derive(Debug)]
 pub(crate) struct FlushPoints {
@@ -206,11 +213,7 @@ impl FlushPoints {
         start: EndOffset,
         end: EndOffset,
     ) -> Result<(), DiskError> {
-        let point = self.get(key).unwrap_or_default();
-        if point.end >= end {
-            return Ok(());
-        }
-        self.set(key, FlushPoint { end, start: point.start.max(start), no_producers: false, ..point })
+        self.get(key).unwrap_or_default().raised(start, end).map_or(Ok(()), |point| self.set(key, point))
     }
 
     /// Sets a point outside of a round. Waits for the device.

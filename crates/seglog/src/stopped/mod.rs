@@ -1,21 +1,24 @@
 //! The data directory of a node that does not run: its logs are read without being recovered, and can be repaired.
 
+mod journal;
 mod patch;
 mod repair;
 #[cfg(test)]
 mod tests;
 mod walk;
 
-use crate::dir::{FlushPoint, FlushPoints, Journaled, LogDir, OpenDirError, PartitionKey, check_format};
+use crate::dir::{
+    FlushPoint, FlushPoints, Journaled, LogDir, OpenDirError, PartitionKey, check_format, topic_in,
+};
 use crate::disk::{Disk, DiskError, DiskFile};
 use crate::durable::{read_small, write_small};
 use crate::names::{self, PartitionName};
 use crate::text::{self, DirIdentity};
-use base::TopicId;
+use base::{EndOffset, TopicId};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use wire::record::{BatchError, BatchHeader};
 
 /// A data directory that no node uses. None can start on it while this exists.
@@ -141,8 +144,12 @@ impl StoppedDir {
     pub fn open_unlocked(disk: Arc<dyn Disk>) -> Result<Self, StoppedError> {
         let was_kafkas = check_format(&*disk)?.ok_or(StoppedError::Foreign)?.was_kafkas;
         let identity = LogDir::read_identity(&*disk)?.ok_or(StoppedError::Foreign)?;
-        let journal = Mutex::new(Journaled::read(&*disk)?);
-        Ok(Self { points: FlushPoints::read(&*disk)?, journal, disk, identity, was_kafkas, _lock: None })
+        let (journal, mut points) = (Journaled::read(&*disk)?, FlushPoints::read(&*disk)?);
+        for (key, end) in journal.ends_after_damage() {
+            let point = points.entry(key).or_default();
+            *point = point.raised(EndOffset::ZERO, end).unwrap_or(*point);
+        }
+        Ok(Self { points, journal: Mutex::new(journal), disk, identity, was_kafkas, _lock: None })
     }
 
     /// The disk below.
@@ -173,20 +180,7 @@ impl StoppedDir {
     }
 
     fn topic_of(&self, name: &PartitionName) -> Result<Option<TopicId>, DiskError> {
-        let text = read_small(&*self.disk, &format!("{name}/{}", names::PARTITION_METADATA))?;
-        Ok(text.and_then(|text| text::decode_partition_metadata(&text)))
-    }
-
-    fn journal(&self) -> MutexGuard<'_, Journaled> {
-        self.journal.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Whether the journal has records that the segments of a partition lack, as after a power failure.
-    ///
-    /// # Errors
-    /// As the disk.
-    pub fn awaits_replay(&self, name: &PartitionName) -> Result<bool, DiskError> {
-        self.journal().changes(&*self.disk, &name.to_string())
+        topic_in(&*self.disk, &name.to_string())
     }
 
     /// A repair writes what it has read, and after a failed flush that may not be what the device has.
@@ -195,19 +189,6 @@ impl StoppedDir {
     /// [`OpenDirError::Fenced`], or as the disk.
     pub fn require_writable(&self) -> Result<(), StoppedError> {
         read_small(&*self.disk, names::FENCED)?.map_or(Ok(()), |_| Err(OpenDirError::Fenced.into()))
-    }
-
-    /// Writes the journal to the segments and removes it, as a start does. Every change of a log begins with this. Waits for the
-    /// device.
-    ///
-    /// # Errors
-    /// As [`StoppedDir::require_writable`].
-    pub fn replay_journal(&self) -> Result<(), StoppedError> {
-        self.require_writable()?;
-        let mut journal = self.journal();
-        journal.replay(&*self.disk)?;
-        *journal = Journaled::default();
-        Ok(())
     }
 }
 

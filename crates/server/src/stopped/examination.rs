@@ -4,7 +4,7 @@ use super::StoppedNode;
 use crate::ServerError;
 use base::{BrokerId, PartitionIndex};
 use broker::{StoppedCatalog, StoppedMetadata};
-use seglog::dir::PartitionKey;
+use seglog::dir::{JournalFault, PartitionKey};
 use seglog::stopped::{Piece, Verified, is_backup_segment};
 use std::collections::BTreeSet;
 
@@ -46,6 +46,8 @@ pub struct Examination {
     pub(super) elsewhere: Vec<Elsewhere>,
     /// Partitions that cannot be examined, with the cause and the remedy.
     pub(super) unusable: Vec<(String, String)>,
+    /// The paths of damaged journals.
+    pub(super) journals: Vec<String>,
 }
 
 /// How far an examination is.
@@ -66,7 +68,9 @@ impl StoppedNode {
         let (dir, names) = (&self.dir, self.listing()?);
         let (node, metadata) =
             (BrokerId(dir.identity().node_id), StoppedMetadata::read(dir).map_err(|error| error.to_string()));
+        let journals = self.dirs().filter(|(_, dir)| dir.is_journal_damaged());
         let mut found = Examination {
+            journals: journals.map(|(path, _)| path.join("journal").display().to_string()).collect(),
             node,
             metadata,
             logs: Vec::new(),
@@ -181,9 +185,11 @@ impl Examination {
         let files = self.metadata.iter().flat_map(|metadata| &metadata.damaged_files);
         let files = files.map(|file| ((*file).to_owned(), "it is damaged or missing".to_owned()));
         let elsewhere = self.elsewhere.iter().map(|replica| (replica.name.clone(), replica.remedy()));
+        let journals = self.journals.iter().map(|path| (path.clone(), JournalFault::Damaged.to_string()));
         unreadable
             .into_iter()
             .chain(files)
+            .chain(journals)
             .chain(losses)
             .chain(self.damaged_partitions())
             .chain(elsewhere)

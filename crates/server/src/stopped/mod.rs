@@ -2,12 +2,14 @@
 
 mod dump;
 mod examination;
+mod journals;
 mod patch;
 mod recover;
 mod repair;
 
 pub use broker::health::shell_word;
 pub use examination::{Examination, Progress};
+pub(crate) use journals::{replay_moved, warn_of_saved};
 pub use recover::{PlannedChange, Recover};
 pub use repair::{Repair, Step};
 
@@ -62,6 +64,7 @@ impl StoppedNode {
             }
             node.more.push((path, dir));
         }
+        StoppedDir::match_journals(&node.all_dirs()).map_err(|error| node.failure(error))?;
         Ok(node)
     }
 
@@ -86,6 +89,10 @@ impl StoppedNode {
 
     fn dirs(&self) -> impl Iterator<Item = (&Path, &StoppedDir)> {
         std::iter::once((&*self.path, &self.dir)).chain(self.more.iter().map(|(path, dir)| (&**path, dir)))
+    }
+
+    fn all_dirs(&self) -> Vec<&StoppedDir> {
+        self.dirs().map(|(_, dir)| dir).collect()
     }
 
     fn nth(&self, at: usize) -> (&Path, &StoppedDir) {

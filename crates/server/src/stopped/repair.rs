@@ -6,6 +6,7 @@ use crate::ServerError;
 use base::BrokerId;
 use broker::{MetadataRepair, StoppedCatalog, StoppedMetadata};
 use cluster::config::PRODUCER_ID_FLOOR_KEY;
+use seglog::dir::JournalFault;
 use seglog::stopped::{StoppedDir, StoppedError, Verified};
 use std::path::PathBuf;
 
@@ -49,7 +50,7 @@ impl StoppedNode {
     ) -> Result<(), ServerError> {
         self.replay_journals(&found, how, &mut tell)?;
         how.copies.iter().try_for_each(|copy| self.patch(&mut found, copy, how, &mut tell))?;
-        let Examination { node, metadata, logs, places, elsewhere, unusable } = found;
+        let Examination { node, metadata, logs, places, elsewhere, unusable, journals: _ } = found;
         let metadata = metadata.map_err(|cause| {
             self.failure(format!("the metadata cannot be repaired: {cause}. On a single node, restore the directory from a backup. In a cluster: {REJOIN}"))
         })?;
@@ -109,11 +110,14 @@ impl StoppedNode {
                     tell(Step::Repairs(format!("{} gets its latest records from the journal", log.name)));
                 }
             }
-            if !how.is_dry_run {
-                dir.replay_journal().map_err(failure)?;
-            }
         }
-        Ok(())
+        for path in &found.journals {
+            tell(Step::Repairs(format!("{path} is renamed to journal.*.damaged: {}", JournalFault::Damaged)));
+        }
+        if how.is_dry_run {
+            return Ok(());
+        }
+        StoppedDir::replay_journals(&self.all_dirs()).map_err(|error| self.failure(error))
     }
 
     /// Lost metadata are derived from the directories of partitions, so a topic would lose those on a disk that is not given.

@@ -1,8 +1,8 @@
 //! The bytes of a journal.
 //!
 //! The file begins with a sealed *stamp*. Blocks follow from [`BLOCKS_AT`] on, one for each round: the stamp, the length and the
-//! checksum of the entries, and the entries. The first block with another stamp or a wrong checksum ends the journal, so a new stamp
-//! empties it.
+//! checksum of the entries, and the entries. Only blocks with the stamp of the head count, so a new stamp empties the journal. A block
+//! is written once the one before it is durable: only the last one can be torn, and other bytes between two blocks are damage.
 
 use crate::durable::{seal, unseal};
 use crate::names::PartitionName;
@@ -73,22 +73,58 @@ impl Block {
     }
 }
 
-/// The entries of a journal, in the order in which they were written. A torn head was being replaced, so its journal is empty.
-pub(super) fn entries(file: &[u8]) -> impl Iterator<Item = (Place<'_>, &[u8])> {
-    let stamp = file.get(..HEAD_BYTES).and_then(|head| unseal(MAGIC, head)).map(|(_, stamp)| stamp);
-    let mut rest = usize::try_from(BLOCKS_AT).ok().and_then(|at| file.get(at..)).unwrap_or_default();
-    let blocks = std::iter::from_fn(move || take_block(&mut rest, stamp?));
-    blocks.flat_map(|mut block| std::iter::from_fn(move || take_entry(&mut block)))
+/// What can be read of a journal.
+#[derive(Debug, Default)]
+pub(super) struct Decoded<'a> {
+    blocks: Vec<&'a [u8]>,
+    /// Durable blocks are missing.
+    pub(super) is_damaged: bool,
+}
+
+impl<'a> Decoded<'a> {
+    pub(super) fn new(file: &'a [u8]) -> Self {
+        let mut rest = usize::try_from(BLOCKS_AT).ok().and_then(|at| file.get(at..)).unwrap_or_default();
+        let Some(head) = file.get(..HEAD_BYTES) else { return Self::default() };
+        let Some(stamp) = unseal(MAGIC, head).map(|(_, stamp)| stamp).or_else(|| guess_stamp(head, rest))
+        else {
+            return Self { blocks: Vec::new(), is_damaged: true };
+        };
+        let (mut decoded, mut has_skipped) = (Self::default(), false);
+        while !rest.is_empty() {
+            if let Some((entries, after)) = split_block(rest, stamp) {
+                decoded.blocks.push(entries);
+                decoded.is_damaged |= has_skipped;
+                rest = after;
+            } else {
+                has_skipped = true;
+                rest = &rest[1..];
+            }
+        }
+        decoded
+    }
+
+    /// In the order in which they were written.
+    pub(super) fn entries(self) -> impl Iterator<Item = (Place<'a>, &'a [u8])> {
+        self.blocks.into_iter().flat_map(|mut block| std::iter::from_fn(move || take_entry(&mut block)))
+    }
+}
+
+/// The stamp of the first block, if a damaged head still resembles it. The head of any other stamp has another checksum.
+fn guess_stamp<'a>(head: &[u8], blocks: &'a [u8]) -> Option<&'a [u8]> {
+    let stamp = blocks.first_chunk()?;
+    let intact = encode_head(u64::from_be_bytes(*stamp));
+    (head.iter().zip(&intact).filter(|(found, intact)| found != intact).count() <= 1).then_some(stamp)
 }
 
 fn take<const N: usize>(rest: &mut &[u8]) -> Option<[u8; N]> {
     rest.split_off(..N)?.try_into().ok()
 }
 
-fn take_block<'a>(rest: &mut &'a [u8], stamp: &[u8]) -> Option<&'a [u8]> {
-    take::<8>(rest).filter(|found| found == stamp)?;
-    let (length, checksum) = (u32::from_be_bytes(take(rest)?), u32::from_be_bytes(take(rest)?));
-    rest.split_off(..length as usize).filter(|entries| crc32c(entries) == checksum)
+/// The entries of the block at the start of `rest`, and what follows it.
+fn split_block<'a>(rest: &'a [u8], stamp: &[u8]) -> Option<(&'a [u8], &'a [u8])> {
+    let mut rest = rest.strip_prefix(stamp)?;
+    let (length, checksum) = (u32::from_be_bytes(take(&mut rest)?), u32::from_be_bytes(take(&mut rest)?));
+    rest.split_at_checked(length as usize).filter(|(entries, _)| crc32c(entries) == checksum)
 }
 
 fn take_entry<'a>(rest: &mut &'a [u8]) -> Option<(Place<'a>, &'a [u8])> {

@@ -8,8 +8,10 @@
 mod format;
 mod overlay;
 mod replay;
+mod saved;
 
-pub(crate) use replay::Journaled;
+pub(crate) use replay::{Journaled, topic_in};
+pub use saved::JournalFault;
 
 use super::round::sync_each;
 use super::{FlushJob, LogDir, PartitionKey, Priority, SYNC_FS_FILES};

@@ -14,9 +14,16 @@ pub(super) struct Overlay {
     pub(super) runs: Vec<Run>,
 }
 
+impl Overlay {
+    fn runs_end(&self) -> u64 {
+        self.runs.last().map_or(0, Run::end)
+    }
+}
+
 impl DiskFile for Overlay {
     fn read_at(&self, buffer: &mut [u8], at: u64) -> Result<usize, DiskError> {
-        let mut read = self.file.read_at(buffer, at)?;
+        let read = self.file.read_at(buffer, at)?;
+        buffer[read..].fill(0);
         let end = at + buffer.len() as u64;
         let index = |distance: u64| usize::try_from(distance).unwrap_or(usize::MAX);
         let runs = &self.runs[self.runs.partition_point(|run| run.end() <= at)..];
@@ -24,13 +31,12 @@ impl DiskFile for Overlay {
             let (from, to) = (run.position.max(at), run.end().min(end));
             let bytes = &run.bytes[index(from - run.position)..index(to - run.position)];
             buffer[index(from - at)..index(to - at)].copy_from_slice(bytes);
-            read = read.max(index(to - at));
         }
-        Ok(read)
+        Ok(read.max(index(self.runs_end().min(end).saturating_sub(at))))
     }
 
     fn length(&self) -> Result<u64, DiskError> {
-        Ok(self.file.length()?.max(self.runs.last().map_or(0, Run::end)))
+        Ok(self.file.length()?.max(self.runs_end()))
     }
 
     fn write_at(&self, parts: &mut [IoSlice<'_>], at: u64) -> Result<(), DiskError> {

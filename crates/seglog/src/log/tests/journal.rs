@@ -1,7 +1,7 @@
 //! Small appends that are durable only in the journal.
 
 use super::*;
-use crate::dir::{JournalPlan, OpenDirError};
+use crate::dir::{JournalFault, JournalPlan, OpenDirError};
 use crate::disk::{Fault, Operation};
 use crate::durable::{read_small, unseal, write_small};
 use crate::stopped::StoppedDir;
@@ -225,6 +225,70 @@ fn records_that_a_damaged_journal_has_lost_are_missed() {
     after.flip_bit("journal", (4096 + 100) * 8).unwrap();
     let missing = LogDamage::Short { end: EndOffset(1), flushed: EndOffset(2) };
     assert_eq!(open_with(&after, LogConfig::default()).err(), Some(OpenLogError::Damaged(missing)));
+}
+
+fn saved(disk: &MemDisk) -> Vec<JournalFault> {
+    JournalFault::saved(disk).unwrap().into_iter().map(|(_, fault)| fault).collect()
+}
+
+/// The block of a round with one `plain(1)`.
+const BLOCK_BYTES: u64 = 145;
+
+#[test]
+fn a_damaged_block_costs_only_its_own_records_and_is_never_silent() {
+    let disk = MemDisk::new();
+    let mut logs = logs(&disk, 1);
+    (0..4).for_each(|_| round(&mut logs, &plain(1)));
+    for (byte, is_started) in (0..BLOCK_BYTES).flat_map(|byte| [(byte, false), (byte, true)]) {
+        let after = power_failure(&disk);
+        after.flip_bit("journal", (4096 + BLOCK_BYTES + byte) * 8).unwrap();
+        if is_started {
+            assert!(matches!(open_with(&after, LogConfig::default()), Err(OpenLogError::Damaged(_))));
+        }
+        let mut dir = StoppedDir::open(Arc::new(after.clone())).unwrap();
+        assert_eq!(dir.is_journal_damaged(), !is_started);
+        let found = dir.verify(&name(), |_| {}).unwrap();
+        let lost: Vec<_> = found.losses.iter().map(|loss| (loss.offsets.start, loss.offsets.end)).collect();
+        assert_eq!((&found.offsets, lost), (&(0..5), vec![(2, 3)]), "byte {byte}");
+        dir.repair(&found).unwrap();
+        let repaired = power_failure(&after);
+        assert_eq!((ends(&repaired, 1), saved(&repaired)), (vec![5], vec![JournalFault::Damaged]));
+    }
+}
+
+#[test]
+fn a_damaged_head_loses_nothing_and_revives_no_drained_block() {
+    let disk = MemDisk::new();
+    let mut logs = logs(&disk, 1);
+    round(&mut logs, &plain(1));
+    let journaled = power_failure(&disk);
+    logs[0].truncate_to(EndOffset(1), at(0)).unwrap();
+    for bit in 0..20 * 8 {
+        for (disk, end) in [(&journaled, 2), (&disk, 1)] {
+            let after = power_failure(disk);
+            after.flip_bit("journal", bit).unwrap();
+            assert_eq!(ends(&after, 1), [end], "bit {bit}");
+        }
+    }
+}
+
+#[test]
+fn the_entries_of_a_partition_follow_it_to_another_directory_or_are_saved() {
+    let (disk, other) = (MemDisk::new(), MemDisk::new());
+    round(&mut logs(&disk, 1), &plain(1));
+    drop(logs(&other, 1));
+    let [from, to] = [&disk, &other].map(power_failure);
+    from.rename("t-0", "moved").unwrap();
+    from.sync_dir("").unwrap();
+    let alone = power_failure(&from);
+    drop(open_dir(&alone));
+    assert_eq!(saved(&alone), [JournalFault::Orphaned]);
+
+    let dirs = [&from, &to].map(|disk| StoppedDir::open(Arc::new(disk.clone())).unwrap());
+    StoppedDir::match_journals(&dirs.each_ref()).unwrap();
+    assert_eq!(dirs[1].verify(&name(), |_| {}).unwrap().offsets, 0..2);
+    StoppedDir::replay_journals(&dirs.each_ref()).unwrap();
+    assert_eq!((ends(&power_failure(&to), 1), saved(&from)), (vec![2], vec![]));
 }
 
 #[test]
