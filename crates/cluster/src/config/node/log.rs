@@ -99,7 +99,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("compression.lz4.level", Kind::Int, Some("9"), Valid::Range { low: 1, high: 17 }, Update::Dynamic, None, Effect::None),
     row("compression.type", Kind::String, Some("producer"), Valid::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]), Update::Dynamic, None, Effect::Used("The compression codec of stored batches; producer retains the producer's codec.")),
     row("compression.zstd.level", Kind::Int, Some("3"), Valid::Range { low: -131072, high: 22 }, Update::Dynamic, None, Effect::Used("The zstd level when the broker recompresses.")),
-    row("log.cleaner.backoff.ms", Kind::Long, Some("15000"), Valid::Any, Update::Dynamic, None, Effect::Used("The interval between checks for partitions to compact.")),
+    row("log.cleaner.backoff.ms", Kind::Long, Some("15000"), Valid::Any, Update::Dynamic, None, Effect::Used("The interval between checks for partitions to compact. A new segment or setting is noticed after up to five seconds.")),
     row("log.cleaner.dedupe.buffer.size", Kind::Long, Some("134217728"), Valid::Any, Update::Dynamic, None, Effect::None),
     row("log.cleaner.delete.retention.ms", Kind::Long, Some("86400000"), Valid::Any, Update::Dynamic, None, Effect::Used("The minimum retention time of tombstones in a compacted topic.")),
     row("log.cleaner.enable", Kind::Boolean, Some("true"), Valid::Any, Update::ReadOnly, None, Effect::None),
