@@ -17,9 +17,9 @@ mod tests;
 
 pub use foreign::find_kafka_file;
 pub use journal::{JOURNAL_BYTES, JournalFault, JournalPlan};
-pub(crate) use journal::{Journaled, TAIL_BYTES_MAX, Tail, topic_in};
+pub(crate) use journal::{Journaled, TAIL_BYTES_MAX, Tail};
 pub use partition::RemoveDirJob;
-pub(crate) use partition::{FUTURE, marked_name};
+pub(crate) use partition::{FUTURE, marked_name, topic_in};
 pub(crate) use points::FlushPoints;
 pub use points::{FlushPoint, Indexed, PartitionKey};
 pub(crate) use reserve::Priority;

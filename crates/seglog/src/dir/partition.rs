@@ -1,8 +1,8 @@
 //! Partition directories: they are found at startup, renamed when deleted, and removed later.
 
 use super::{FlushPoint, LogDir, PartitionKey};
-use crate::disk::{DiskError, DiskErrorKind};
-use crate::durable::{remove_if_there, sync_parent, write_small};
+use crate::disk::{Disk, DiskError, DiskErrorKind};
+use crate::durable::{read_small, remove_if_there, sync_parent, write_small};
 use crate::names::{PARTITION_METADATA, PartitionName};
 use crate::text;
 use base::TopicId;
@@ -223,4 +223,10 @@ impl RemoveDirJob {
             removed => removed,
         }
     }
+}
+
+/// The topic of the partition in `dir`, if that can be read.
+pub(crate) fn topic_in(disk: &dyn Disk, dir: &str) -> Result<Option<TopicId>, DiskError> {
+    let identity = read_small(disk, &format!("{dir}/{PARTITION_METADATA}"))?;
+    Ok(identity.and_then(|text| text::decode_partition_metadata(&text)))
 }

@@ -8,13 +8,11 @@ use super::recover::{LogLocation, Recovery};
 use super::{Log, LogConfig, LogDamage, OpenLogError, ReadError, Unsettled};
 use crate::aborted::AbortedTransaction;
 use crate::compact::complete_swaps;
-use crate::dir::{FlushPoint, LogDir, PartitionKey};
+use crate::dir::{FlushPoint, LogDir, PartitionKey, topic_in};
 use crate::disk::{Disk, DiskErrorKind};
 use crate::durable::{read_small, remove_if_there, sync_parent};
 use crate::epochs::EpochCache;
-use crate::names::{
-    FileKind, LEADER_EPOCHS, PARTITION_METADATA, PartitionName, QUARANTINE, Stage, parse_segment_file,
-};
+use crate::names::{FileKind, LEADER_EPOCHS, PartitionName, QUARANTINE, Stage, parse_segment_file};
 use crate::producer::{self, ProducerStates};
 use crate::scan::{HeaderScan, read_marker};
 use crate::segment::path;
@@ -161,8 +159,7 @@ impl Log {
     /// # Errors
     /// As the disk.
     pub fn topic_of(dir: &LogDir, name: &PartitionName) -> Result<Option<TopicId>, OpenLogError> {
-        let text = read_small(&**dir.disk(), &format!("{name}/{PARTITION_METADATA}"))?;
-        Ok(text.and_then(|text| text::decode_partition_metadata(&text)))
+        Ok(topic_in(&**dir.disk(), &name.to_string())?)
     }
 
     /// Reads the checkpoint, and the later epochs from the log.

@@ -9,10 +9,14 @@ use std::path::Path;
 /// Replays the journals of several directories together, in case partitions were moved between them by hand. A directory that
 /// fails here is reported when the node opens it.
 pub(crate) fn replay_moved<'p>(paths: impl Iterator<Item = &'p Path>) {
-    let dirs: Vec<_> = paths.filter_map(|path| super::lock(path).ok()).collect();
+    let paths: Vec<_> = paths.collect();
+    if paths.len() < 2 {
+        return;
+    }
+    let dirs: Vec<_> = paths.into_iter().filter_map(|path| super::lock(path).ok()).collect();
     let dirs: Vec<_> = dirs.iter().filter(|dir| dir.require_writable().is_ok()).collect();
     let owner = |dir: &StoppedDir| (dir.identity().cluster_id.clone(), dir.identity().node_id);
-    if dirs.len() < 2 || dirs.iter().any(|dir| owner(dir) != owner(dirs[0])) {
+    if dirs.iter().any(|dir| owner(dir) != owner(dirs[0])) {
         return;
     }
     let matched = StoppedDir::match_journals(&dirs).map_err(StoppedError::from);

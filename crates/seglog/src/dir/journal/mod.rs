@@ -10,7 +10,7 @@ mod overlay;
 mod replay;
 mod saved;
 
-pub(crate) use replay::{Journaled, topic_in};
+pub(crate) use replay::Journaled;
 pub use saved::JournalFault;
 
 use super::round::sync_each;

@@ -4,12 +4,11 @@ use super::format::{Decoded, Place};
 use super::overlay::Overlay;
 use super::saved::JournalFault;
 use super::{SYNC_FS_FILES, open_segment, remove};
-use crate::dir::PartitionKey;
+use crate::dir::{PartitionKey, topic_in};
 use crate::disk::{Disk, DiskError, DiskFile, OpenMode};
 use crate::durable::{read_small, remove_if_there};
-use crate::names::{FileKind, JOURNAL, PARTITION_METADATA, PartitionName, Stage};
+use crate::names::{FileKind, JOURNAL, PartitionName, Stage};
 use crate::segment::path;
-use crate::text::decode_partition_metadata;
 use base::{EndOffset, TopicId, Uuid, hit, planted};
 use std::collections::BTreeMap;
 use std::io::IoSlice;
@@ -179,10 +178,4 @@ impl Journaled {
         let length = file.length()?;
         Ok(&runs[..runs.iter().take_while(|run| self.is_damaged || run.position <= length).count()])
     }
-}
-
-/// The topic of the partition in `dir`, if that can be read.
-pub(crate) fn topic_in(disk: &dyn Disk, dir: &str) -> Result<Option<TopicId>, DiskError> {
-    let identity = read_small(disk, &format!("{dir}/{PARTITION_METADATA}"))?;
-    Ok(identity.and_then(|text| decode_partition_metadata(&text)))
 }
