@@ -8,7 +8,7 @@ use super::rounds::rounds;
 use super::series::{Sample, Series};
 use crate::bench::ottla;
 use crate::clock::{now, sleep};
-use crate::shell::capture;
+use crate::shell::{capture, run_quietly};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -44,8 +44,8 @@ impl MirrorMaker {
         let topics = topics.map(|topic| format!("{topic}.topic.replication.factor=1\n")).concat();
         let text = format!(
             "clusters=source,target\nsource.bootstrap.servers={source}\ntarget.bootstrap.servers={}\n\
-             source->target.enabled=true\ntarget->source.enabled=false\ntopics=bench-.*\ntasks.max=6\n\
-             refresh.topics.interval.seconds=1\nreplication.factor=1\n\
+             source->target.enabled=true\ntarget->source.enabled=false\ntopics=mirrormaker-.*\ntasks.max=6\n\
+             refresh.topics.interval.seconds=1\nreplication.factor=1\nsession.timeout.ms=120000\n\
              target.producer.batch.size=131072\ntarget.producer.linger.ms=5\n{storage}{topics}",
             target.address
         );
@@ -57,6 +57,10 @@ impl MirrorMaker {
         let process = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn();
         let process = process.map_err(|error| format!("MirrorMaker cannot be started: {error}"))?;
         Ok(Self { process, target })
+    }
+
+    fn signal(&self, signal: &str) -> Result<(), String> {
+        run_quietly("kill", &[signal, &self.process.id().to_string()])
     }
 }
 
@@ -71,12 +75,18 @@ pub(super) fn copy(bench: &mut Bench) -> Result<Series, String> {
         &LABELS,
         |_| false,
         |bench, at| {
-            let topic = bench.topic_name(STORED.partitions);
+            // MirrorMaker copies every topic that matches its pattern, also while the link is measured.
+            let topic = format!("{}-{}", LABELS[at], bench.topic_name(STORED.partitions));
+            // Otherwise it would copy the records while they are written.
+            maker.signal("-STOP")?;
             let from = bench.broker(On::Kafka)?;
             from.create(&topic, STORED.partitions, REPLICATED)?;
             load::librdkafka(&from.target(), &topic, STORED, 60)?;
             let count = end(&from.address, &topic).unwrap_or(0);
+            // Kafka does not flush, and its writeback would share the disk with the copy.
+            run_quietly("sync", &[])?;
             bench.settle()?;
+            maker.signal("-CONT")?;
             let sample = if at == 0 {
                 over_link(bench.broker(On::Ours)?, &source, &topic, count)?
             } else {
