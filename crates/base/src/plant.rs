@@ -130,6 +130,12 @@ bugs! {
     G2 Node "Replay a job's state topic before the previous worker is fenced.",
     G3 Node "Start a job without the watermarks of its checkpoint.",
     G4 Node "Count an unreachable partition as idle.",
+    H1 Node "Confirm a share group's acknowledgements before they are committed.",
+    H2 Cluster "Store the share state that an earlier leader of the partition sends.",
+    H3 Cluster "Confirm the renewal of a record lock without extending it.",
+    H4 Node "Deliver the next record of a key before the acknowledgement of the previous one is committed.",
+    H5 Cluster "Let a delayed write of the share state overwrite a later one.",
+    H6 Node "Count the records that were locked at a failover as finished.",
 }
 
 #[cfg(feature = "sim")]

@@ -308,8 +308,8 @@ fn followers_of(
     identity: &Identity,
     rng: &Rng,
 ) -> BTreeMap<Owner, Box<dyn OwnerLoop>> {
-    let groups =
-        Groups::new(view.clone(), shared.clone(), (api::groups_handler, api::transaction_of), rng.fork(2));
+    let handlers = (api::groups_handler as _, api::share_handler as _, api::transaction_of as _);
+    let groups = Groups::new(view.clone(), shared.clone(), handlers, identity.clone(), rng.fork(2));
     let replication = Replication::new(view.clone(), shared.clone(), identity.clone(), rng.fork(3));
     let handlers = (api::transaction_handler as _, api::markers_handler as _);
     let transactions =

@@ -58,6 +58,8 @@ impl Topic {
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// The topic of transactional ids.
 pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+/// The topic of the records that share groups have delivered.
+pub const SHARE_STATE_TOPIC: &str = "__share_group_state";
 
 /// The topic of the schema registry. It is no internal one: other registries can write it, and mirrors copy it.
 pub const SCHEMAS_TOPIC: &str = "_schemas";
@@ -68,7 +70,7 @@ pub const AUDIT_TOPIC: &str = "__ottla_audit";
 /// True for the names of topics that belong to the platform.
 #[must_use]
 pub fn is_internal(name: &str) -> bool {
-    matches!(name, OFFSETS_TOPIC | TRANSACTIONS_TOPIC | AUDIT_TOPIC | "__share_group_state")
+    matches!(name, OFFSETS_TOPIC | TRANSACTIONS_TOPIC | AUDIT_TOPIC | SHARE_STATE_TOPIC)
 }
 
 /// The whole of the metadata.

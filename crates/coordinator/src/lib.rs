@@ -2,7 +2,8 @@
 //!
 //! Every module below is one machine in the sense of [`base::Machine`]: it decides on commands, changes only
 //! by replaying its records, and knows neither sockets nor versions of the protocol. [`group`] coordinates the
-//! members of groups and keeps their committed offsets, [`transaction`] coordinates transactions.
+//! members of groups and keeps their committed offsets, [`transaction`] coordinates transactions, and [`share`] tracks the
+//! records that share groups deliver.
 #![no_std]
 #![forbid(unsafe_code)]
 extern crate alloc;
@@ -12,6 +13,7 @@ extern crate std;
 pub mod group;
 mod record;
 mod shard;
+pub mod share;
 pub mod transaction;
 
 pub use record::{Encoded, Producer};

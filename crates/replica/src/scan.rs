@@ -79,7 +79,11 @@ pub fn each_batch_of(
     Ok(())
 }
 
-fn bytes_of(slice: &ReadSlice) -> Result<Vec<u8>, ScanError> {
+/// Reads a slice into memory.
+///
+/// # Errors
+/// As the disk.
+pub fn bytes_of(slice: &ReadSlice) -> Result<Vec<u8>, ScanError> {
     let mut buffer = vec![0; usize::try_from(slice.length).unwrap_or(usize::MAX)];
     let read = slice.file.read_at(&mut buffer, slice.position).map_err(ScanError::Disk)?;
     buffer.truncate(read);

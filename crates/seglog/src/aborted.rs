@@ -26,7 +26,7 @@ pub struct AbortedTransaction {
     /// Offset of its first record.
     pub first: LastOffset,
     /// Offset of its marker.
-    pub(crate) marker: LastOffset,
+    pub marker: LastOffset,
     /// Transactions that end later begin at this offset or after it.
     pub(crate) stable: i64,
 }

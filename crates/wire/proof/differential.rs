@@ -29,13 +29,21 @@ const ONE_SIDED: &[(&str, &str)] = &[
     ("DefaultPrincipalData", "listener"),
     ("DeleteGroupsResponse", "error_message"),
     ("DescribeLogDirsResponse", "is_cordoned"),
+    ("DescribeShareGroupOffsetsResponse", "lag"),
     ("InitProducerIdRequest", "enable_2_pc"),
     ("InitProducerIdRequest", "keep_prepared_txn"),
     ("InitProducerIdResponse", "ongoing_txn_producer_id"),
     ("InitProducerIdResponse", "ongoing_txn_producer_epoch"),
+    ("ReadShareGroupStateSummaryResponse", "delivery_complete_count"),
+    ("ShareAcknowledgeRequest", "is_renew_ack"),
+    ("ShareAcknowledgeResponse", "acquisition_lock_timeout_ms"),
+    ("ShareFetchRequest", "is_renew_ack"),
+    ("ShareFetchRequest", "partition_max_bytes"),
+    ("ShareFetchRequest", "share_acquire_mode"),
     ("TxnOffsetCommitRequest", "topic_id"),
     ("TxnOffsetCommitResponse", "topic_id"),
     ("WriteTxnMarkersRequest", "transaction_version"),
+    ("WriteShareGroupStateRequest", "delivery_complete_count"),
     // One field, whose name has changed.
     ("TxnOffsetCommitRequest", "generation_id"),
     ("TxnOffsetCommitRequest", "generation_id_or_member_epoch"),
@@ -77,9 +85,15 @@ where
 
 /// The versions of an API's request and response that only we know.
 macro_rules! only_ours {
-    // The oracle does not know it at all.
-    (unregister_controller, $request:ident, $response:ident) => {{
-        let versions: Vec<i16> = ottla_wire::unregister_controller::$request::VERSIONS.collect();
+    // The oracle does not know these at all.
+    (unregister_controller, $($types:ident),*) => { only_ours!(@all unregister_controller, $($types),*) };
+    (streams_group_heartbeat, $($types:ident),*) => { only_ours!(@all streams_group_heartbeat, $($types),*) };
+    (streams_group_describe, $($types:ident),*) => { only_ours!(@all streams_group_describe, $($types),*) };
+    (streams_group_topology_description_update, $($types:ident),*) => {
+        only_ours!(@all streams_group_topology_description_update, $($types),*)
+    };
+    (@all $module:ident, $request:ident, $response:ident) => {{
+        let versions: Vec<i16> = ottla_wire::$module::$request::VERSIONS.collect();
         [(stringify!($request), versions.clone()), (stringify!($response), versions)]
     }};
     ($module:ident, $request:ident, $response:ident) => {{
@@ -116,14 +130,30 @@ const SKIPPED: &[(&str, &[i16])] = &[
     ("DeleteGroupsResponse", &[3]),
     ("DescribeLogDirsRequest", &[5]),
     ("DescribeLogDirsResponse", &[5]),
+    ("DescribeShareGroupOffsetsRequest", &[1]),
+    ("DescribeShareGroupOffsetsResponse", &[1]),
     ("ListOffsetsRequest", &[11]),
     ("ListOffsetsResponse", &[11]),
     ("OffsetCommitRequest", &[10]),
     ("OffsetFetchRequest", &[10]),
+    ("ReadShareGroupStateSummaryRequest", &[1]),
+    ("ReadShareGroupStateSummaryResponse", &[1]),
+    ("ShareAcknowledgeRequest", &[2]),
+    ("ShareAcknowledgeResponse", &[2]),
+    ("ShareFetchRequest", &[2]),
+    ("ShareFetchResponse", &[2]),
+    ("StreamsGroupDescribeRequest", &[0, 1]),
+    ("StreamsGroupDescribeResponse", &[0, 1]),
+    ("StreamsGroupHeartbeatRequest", &[0, 1]),
+    ("StreamsGroupHeartbeatResponse", &[0, 1]),
+    ("StreamsGroupTopologyDescriptionUpdateRequest", &[0]),
+    ("StreamsGroupTopologyDescriptionUpdateResponse", &[0]),
     ("TxnOffsetCommitRequest", &[6]),
     ("TxnOffsetCommitResponse", &[6]),
     ("UnregisterControllerRequest", &[0]),
     ("UnregisterControllerResponse", &[0]),
+    ("WriteShareGroupStateRequest", &[1]),
+    ("WriteShareGroupStateResponse", &[1]),
     ("WriteTxnMarkersRequest", &[2]),
     ("WriteTxnMarkersResponse", &[2]),
 ];

@@ -73,6 +73,6 @@ fn kafkas_own_bytes_mean_the_same_to_us() {
             others += 1;
         }
     }
-    assert_eq!(apis, 22);
+    assert_eq!(apis, 42);
     assert_eq!(others, stored_count());
 }

@@ -152,6 +152,7 @@ api_keys! {
         RestoreTopic = 20017;
         ExportConfigs = 20018;
         RestoreMetadata = 20019;
+        DescribeSharePartitions = 20020;
     }
 }
 

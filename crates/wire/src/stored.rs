@@ -10,7 +10,9 @@ use crate::reader::Reader;
 use crate::writer::Writer;
 use bytes::Bytes;
 
-pub use crate::generated::records::{control, group, metadata, raft, transaction};
+pub use crate::generated::records::{
+    control, group, metadata, raft, share_group, share_state, streams_group, transaction,
+};
 
 mod metadata_record;
 pub use metadata_record::MetadataRecord;

@@ -3,14 +3,17 @@
 mod isolation;
 mod reader;
 mod route;
+mod writer;
 
 use reader::{ReadPosition, Reading};
 pub(crate) use route::Route;
+use writer::fresh_values;
 
 use crate::admin::Admin;
 use crate::group::Participant;
 use crate::history::{History, Partition, base_name};
 use crate::operator::Operator;
+use crate::share::QueueClient;
 use crate::txn::Transactor;
 use crate::txn::checker::Found;
 use crate::world::layout::Layout;
@@ -21,9 +24,8 @@ use wire::fetch::FetchRequest;
 use wire::init_producer_id::InitProducerIdRequest;
 use wire::list_offsets::ListOffsetsRequest;
 use wire::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
-use wire::produce::{PartitionProduceData, ProduceRequest, TopicProduceData};
-use wire::record::{BatchBuilder, BatchMeta, RecordFields};
-use wire::{ApiKey, ErrorCode, Message, Records, Request, Str};
+use wire::produce::ProduceRequest;
+use wire::{ApiKey, Message, Request, Str};
 
 /// What a client waits for.
 #[derive(Clone, Debug)]
@@ -59,6 +61,8 @@ enum Role {
     Operator(Operator),
     /// Writes in transactions.
     Transactor(Box<Transactor>),
+    /// Feeds or consumes the queue of a share group.
+    Queue(Box<QueueClient>),
 }
 
 /// One client and its connection.
@@ -123,6 +127,15 @@ impl Client {
         Self::new(name, Role::Transactor(Box::new(transactor)))
     }
 
+    pub(crate) fn of_queue(name: u64, client: QueueClient) -> Self {
+        Self::new(name, Role::Queue(Box::new(client)))
+    }
+
+    /// True for a client of the share group.
+    pub(crate) const fn is_of_queue(&self) -> bool {
+        matches!(self.role, Role::Queue(_))
+    }
+
     const fn new(name: u64, role: Role) -> Self {
         let (route, rack) = (Route::new(1, 0, 0), None);
         Self {
@@ -158,7 +171,9 @@ impl Client {
     pub(crate) const fn partition(&self) -> Option<&Partition> {
         match &self.role {
             Role::Producer { partition, .. } | Role::Consumer { partition, .. } => Some(partition),
-            Role::Admin(_) | Role::Group(_) | Role::Operator(_) | Role::Transactor(_) => None,
+            Role::Admin(_) | Role::Group(_) | Role::Operator(_) | Role::Queue(_) | Role::Transactor(_) => {
+                None
+            }
         }
     }
 
@@ -170,6 +185,7 @@ impl Client {
             | Role::Producer { .. }
             | Role::Consumer { .. }
             | Role::Operator(_)
+            | Role::Queue(_)
             | Role::Transactor(_) => None,
         }
     }
@@ -197,7 +213,8 @@ impl Client {
             | Role::Producer { .. }
             | Role::Consumer { .. }
             | Role::Group(_)
-            | Role::Operator(_) => None,
+            | Role::Operator(_)
+            | Role::Queue(_) => None,
         }
     }
 
@@ -212,7 +229,7 @@ impl Client {
             Role::Consumer { reader, .. } => reader.caught_up,
             Role::Group(participant) => participant.is_done(),
             Role::Transactor(transactor) => transactor.is_done(),
-            Role::Admin(_) | Role::Producer { .. } | Role::Operator(_) => false,
+            Role::Admin(_) | Role::Producer { .. } | Role::Operator(_) | Role::Queue(_) => false,
         }
     }
 
@@ -224,6 +241,7 @@ impl Client {
             | Role::Producer { .. }
             | Role::Group(_)
             | Role::Operator(_)
+            | Role::Queue(_)
             | Role::Transactor(_) => None,
         }
     }
@@ -244,6 +262,7 @@ impl Client {
             | Role::Producer { .. }
             | Role::Group(_)
             | Role::Operator(_)
+            | Role::Queue(_)
             | Role::Transactor(_) => None,
         }
     }
@@ -262,6 +281,7 @@ impl Client {
             Role::Admin(admin) => admin.disconnected(),
             Role::Operator(operator) => operator.disconnected(),
             Role::Transactor(transactor) => transactor.disconnected(),
+            Role::Queue(client) => client.disconnected(&mut history.queue),
             Role::Producer { .. } | Role::Consumer { .. } => {}
         }
         if let (
@@ -296,7 +316,9 @@ impl Client {
             return self.look_for_leader(rng, history, partition);
         }
         match self.role.clone() {
-            Role::Group(_) | Role::Admin(_) | Role::Operator(_) | Role::Transactor(_) => None,
+            Role::Group(_) | Role::Admin(_) | Role::Operator(_) | Role::Queue(_) | Role::Transactor(_) => {
+                None
+            }
             Role::Producer { partition, id: None, .. } => {
                 let _ = partition;
                 let request = InitProducerIdRequest { transactional_id: None, ..Default::default() };
@@ -320,6 +342,7 @@ impl Client {
             Role::Admin(admin) => Some(admin.next_request(rng, history, correlation)),
             Role::Operator(operator) => Some(operator.next_request(rng, correlation)),
             Role::Transactor(transactor) => transactor.next_request(now, history, correlation, route),
+            Role::Queue(client) => Some(client.next_request(rng, &mut history.queue, correlation, route)),
             Role::Producer { .. } | Role::Consumer { .. } => None,
         }
     }
@@ -337,54 +360,6 @@ impl Client {
         // From version 10 on the response has the topic's id.
         let least = if history.is_identified_by_id(&partition.0) { 10 } else { 4 };
         self.frame(version::<MetadataRequest>(rng, least), &request, PendingRequest::Leader(partition))
-    }
-
-    fn produce(
-        &mut self,
-        (rng, now): (&mut Rng, Timestamp),
-        history: &mut History,
-        partition: &Partition,
-        id: (i64, i16),
-        (values, sequence): (Vec<u64>, i32),
-    ) -> Option<Bytes> {
-        for value in &values {
-            history.sent(partition, *value);
-        }
-        let meta = BatchMeta {
-            producer_id: id.0,
-            producer_epoch: id.1,
-            base_sequence: sequence,
-            ..BatchMeta::default()
-        };
-        let mut batch = BatchBuilder::new(meta);
-        let padding = vec![b'x'; rng.index(self.padding)];
-        for value in &values {
-            let key = value.to_be_bytes();
-            let (key, value) = (Some(&key[..]), Some(&padding[..]));
-            batch.push(&RecordFields { timestamp: now.0, key, value, ..RecordFields::default() });
-        }
-        let data = PartitionProduceData {
-            index: partition.1,
-            records: Some(Records::Bytes(batch.finish().into())),
-            ..Default::default()
-        };
-        let topic = TopicProduceData {
-            name: base_name(&partition.0).into(),
-            topic_id: self.route.topic_id(),
-            partition_data: vec![data],
-            ..Default::default()
-        };
-        let request =
-            ProduceRequest { acks: -1, timeout_ms: 5_000, topic_data: vec![topic], ..Default::default() };
-        // From version 13 on topics are named by their ids.
-        let version = if self.route.topic_id().is_zero() {
-            version_up_to::<ProduceRequest>(rng, 3, 12)
-        } else {
-            version::<ProduceRequest>(rng, 13)
-        };
-        let era = history.era(&partition.0);
-        let pending = PendingRequest::Produce { partition: partition.clone(), era, values, sequence };
-        self.frame(version, &request, pending)
     }
 
     fn frame<R: Request>(&mut self, version: i16, request: &R, pending: PendingRequest) -> Option<Bytes> {
@@ -425,23 +400,7 @@ impl Client {
                 }
                 self.produced(&partition, values, sequence, (part.error_code, part.base_offset), history)
             }
-            PendingRequest::Own => match &mut self.role {
-                Role::Group(participant) => {
-                    let handle_response = participant.handle_response(
-                        &mut reader,
-                        (correlation, version),
-                        &mut history.promises,
-                    );
-                    participant.find_way(&mut self.route)?;
-                    handle_response
-                }
-                Role::Admin(admin) => admin.handle_response(&mut reader, (correlation, version), history),
-                Role::Operator(operator) => operator.handle_response(&mut reader, (correlation, version)),
-                Role::Transactor(transactor) => {
-                    transactor.handle_response(&mut reader, (correlation, version), history, &mut self.route)
-                }
-                Role::Producer { .. } | Role::Consumer { .. } => Ok(()),
-            },
+            PendingRequest::Own => self.answer_role(&mut reader, (correlation, version), history),
             PendingRequest::Earliest(reading) => {
                 let reply = body::<ListOffsetsRequest>(&mut reader, correlation, version)?;
                 let part = &reply.topics[0].partitions[0];
@@ -464,6 +423,31 @@ impl Client {
         }
     }
 
+    fn answer_role(
+        &mut self,
+        reader: &mut wire::Reader,
+        (correlation, version): (i32, i16),
+        history: &mut History,
+    ) -> Result<(), String> {
+        match &mut self.role {
+            Role::Group(participant) => {
+                let handle_response =
+                    participant.handle_response(reader, (correlation, version), &mut history.promises);
+                participant.find_way(&mut self.route)?;
+                handle_response
+            }
+            Role::Admin(admin) => admin.handle_response(reader, (correlation, version), history),
+            Role::Operator(operator) => operator.handle_response(reader, (correlation, version)),
+            Role::Transactor(transactor) => {
+                transactor.handle_response(reader, (correlation, version), history, &mut self.route)
+            }
+            Role::Queue(client) => {
+                client.handle_response(reader, (correlation, version), &mut history.queue, &mut self.route)
+            }
+            Role::Producer { .. } | Role::Consumer { .. } => Ok(()),
+        }
+    }
+
     fn told_of_leader(
         &mut self,
         partition: &Partition,
@@ -481,64 +465,6 @@ impl Client {
         }
         self.route.look_up(reply, partition.1)
     }
-
-    #[expect(clippy::wildcard_enum_match_arm, reason = "Kafka's codes are many; all but these are findings")]
-    fn produced(
-        &mut self,
-        partition: &Partition,
-        values: Vec<u64>,
-        sent_sequence: i32,
-        (code, base): (i16, i64),
-        history: &mut History,
-    ) -> Result<(), String> {
-        let Role::Producer { id, sequence, again, .. } = &mut self.role else { return Ok(()) };
-        let code = ErrorCode::from_code(code);
-        if code != ErrorCode::None {
-            self.route.lose();
-        }
-        match code {
-            ErrorCode::None => {
-                for (offset, value) in (base..).zip(&values) {
-                    history.acked_at(partition, *value, offset)?;
-                }
-                *sequence = sent_sequence + i32::try_from(values.len()).unwrap_or(0);
-                *again = None;
-                Ok(())
-            }
-            // On a topic that promises little the window may be lost with the records: begin anew.
-            ErrorCode::OutOfOrderSequenceNumber | ErrorCode::UnknownProducerId => {
-                *id = None;
-                *again = None;
-                Ok(())
-            }
-            ErrorCode::RequestTimedOut
-            | ErrorCode::NotLeaderOrFollower
-            | ErrorCode::KafkaStorageError
-            | ErrorCode::UnknownTopicOrPartition => {
-                *again = Some((values, sent_sequence));
-                Ok(())
-            }
-            ErrorCode::NotEnoughReplicas
-            | ErrorCode::NotEnoughReplicasAfterAppend
-            | ErrorCode::LeaderNotAvailable
-            | ErrorCode::FencedLeaderEpoch
-            | ErrorCode::UnknownLeaderEpoch
-            | ErrorCode::UnknownTopicId
-                if self.route.is_in_cluster() =>
-            {
-                *again = Some((values, sent_sequence));
-                Ok(())
-            }
-            _ => Err(format!("client {}: produce to {partition:?} refused with {code}", self.name)),
-        }
-    }
-
-    /// The topic that the producer wrote to was deleted.
-    fn begin_anew(&mut self) {
-        if let Role::Producer { id, again, .. } = &mut self.role {
-            (*id, *again) = (None, None);
-        }
-    }
 }
 
 /// A request as a frame without its size.
@@ -546,10 +472,6 @@ pub(crate) fn encode<R: Request>(correlation: i32, version: i16, request: &R) ->
     let client: Str = "sim".into();
     let encoded = wire::encode_request(correlation, Some(&client), version, request);
     encoded.expect("the simulator sends what its version can say").bytes.slice(wire::frame::SIZE_BYTES..)
-}
-
-fn fresh_values(rng: &mut Rng) -> Vec<u64> {
-    (0..rng.between(1, 5)).map(|_| rng.next_u64()).collect()
 }
 
 pub(crate) fn body<R: Request>(

@@ -5,6 +5,7 @@ mod incarnations;
 pub(crate) use incarnations::{TopicIncarnations, base_name};
 
 use crate::promises::Promises;
+use crate::share::checker::Queue;
 use crate::txn::Transactions;
 use base::Uuid;
 use std::collections::{BTreeMap, BTreeSet};
@@ -80,6 +81,8 @@ pub(crate) struct History {
     pub(crate) promises: Promises,
     /// Of producers with transactional ids.
     pub(crate) transactions: Transactions,
+    /// Of the share group.
+    pub(crate) queue: Queue,
     /// Topics that were made again under their names.
     pub(crate) incarnations: TopicIncarnations,
     /// Nodes apply metadata changes at different times.

@@ -16,6 +16,7 @@ mod promises;
 mod report;
 pub mod scale;
 pub mod script;
+mod share;
 mod trace;
 mod txn;
 mod world;

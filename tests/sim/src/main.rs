@@ -23,10 +23,11 @@ fn main() -> ExitCode {
         match name.as_str() {
             "--require-all" => campaign.require_all = true,
             "--story" => campaign.is_story = true,
+            "--queue" => campaign.has_queue = true,
             "--shrink" => shrinks = true,
             _ => {}
         }
-        if matches!(name.as_str(), "--require-all" | "--story" | "--shrink") {
+        if matches!(name.as_str(), "--require-all" | "--story" | "--queue" | "--shrink") {
             continue;
         }
         let value = arguments.next().unwrap_or_default();
@@ -74,7 +75,7 @@ fn main() -> ExitCode {
 #[expect(clippy::print_stderr, reason = "a command line tool")]
 fn usage() -> ExitCode {
     eprintln!(
-        "usage: ottla-sim [--nodes N] [--replicas N] [--seeds N] [--from SEED] [--then-from SEED --then-until SECONDS] [--seed SEED] [--bug RULE] [--less LIST] [--trace EVENTS] [--story] [--keep FILE] [--require-all] [--shrink] | --meta N | --hashes N | --bugs SEEDS | --record-bugs SEEDS | --replay-bugs 1"
+        "usage: ottla-sim [--nodes N] [--replicas N] [--seeds N] [--from SEED] [--then-from SEED --then-until SECONDS] [--seed SEED] [--bug RULE] [--less LIST] [--trace EVENTS] [--story] [--queue] [--keep FILE] [--require-all] [--shrink] | --meta N | --hashes N | --bugs SEEDS | --record-bugs SEEDS | --replay-bugs 1"
     );
     ExitCode::from(2)
 }
@@ -96,6 +97,8 @@ struct Campaign {
     trace: usize,
     /// Only what befalls nodes.
     is_story: bool,
+    /// A share group runs, too.
+    has_queue: bool,
     omissions: Omissions,
     /// Where the files of the first seed go.
     keep: Option<String>,
@@ -151,8 +154,14 @@ impl Campaign {
     fn options(&self, seed: u64) -> Options {
         let (keep_trace, bug, replicas) = (self.trace, self.bug, self.replicas);
         let nodes = self.nodes.unwrap_or_else(|| nodes_of(seed));
-        let options =
-            Options { keep_trace, bug, replicas, is_story: self.is_story, ..Options::new(seed, nodes) };
+        let options = Options {
+            keep_trace,
+            bug,
+            replicas,
+            is_story: self.is_story,
+            has_queue: self.has_queue,
+            ..Options::new(seed, nodes)
+        };
         options.with(self.omissions.clone())
     }
 
@@ -242,6 +251,7 @@ fn print_counts(seeds: u64, total: &Report) {
     println!("seeds {seeds}, starts {}, crashes {}, replies {}", total.starts, total.crashes, total.replies);
     println!("acknowledged {}, read at the end {}", total.acked, total.read);
     println!("offsets committed {}, assignments {}", total.committed, total.assigned);
+    println!("finished by share groups {}", total.queued);
     let ends = total.transactions;
     println!("transactions committed {}, aborted {}, unknown {}", ends.committed, ends.aborted, ends.unknown);
     println!("lost on replicated topics (allowed) {}", total.lost_volatile);

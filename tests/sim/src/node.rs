@@ -334,6 +334,12 @@ fn settings(index: usize, layout: &Layout, swarm: &Swarm, (options, rng): (&Opti
         set("transaction.state.log.num.partitions", rng.fork(1).between(1, 3).to_string()),
         set("transaction.state.log.min.isr", "1".into()),
     ]);
+    if options.has_queue {
+        settings.extend([
+            set("share.coordinator.state.topic.num.partitions", "2".into()),
+            set("share.coordinator.state.topic.min.isr", "1".into()),
+        ]);
+    }
     settings.extend(crate::world::outsider::settings(options.seed));
     if options.seed >= SEEDS_FROM && options.seed.is_multiple_of(3) {
         settings.extend([

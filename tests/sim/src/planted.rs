@@ -174,7 +174,7 @@ fn is_page_fresh() -> bool {
 
 /// True if a seed catches a bug, and finds nothing without it.
 fn is_worth(bug: Bug, seed: u64) -> bool {
-    is_caught(bug, seed) && run(Options::new(seed, nodes_for(bug))).failure.is_none()
+    is_caught(bug, seed) && run(options_for(bug, seed)).failure.is_none()
 }
 
 fn every_bug() -> impl Iterator<Item = Bug> {
@@ -189,6 +189,16 @@ fn nodes_for(bug: Bug) -> usize {
     }
 }
 
+/// True for the rules of share groups.
+fn needs_queue(bug: Bug) -> bool {
+    format!("{bug:?}").starts_with('H')
+}
+
+/// The run in which a bug is looked for, without the bug.
+fn options_for(bug: Bug, seed: u64) -> Options {
+    Options { has_queue: needs_queue(bug), ..Options::new(seed, nodes_for(bug)) }
+}
+
 /// The bug that breaks a rule.
 pub(crate) fn named(rule: &str) -> Option<Bug> {
     every_bug().find(|bug| format!("{bug:?}") == rule)
@@ -196,7 +206,7 @@ pub(crate) fn named(rule: &str) -> Option<Bug> {
 
 /// True if a check of the simulator fails, or an invariant in the node.
 fn is_caught(bug: Bug, seed: u64) -> bool {
-    let options = Options { bug: Some(bug), ..Options::new(seed, nodes_for(bug)) };
+    let options = Options { bug: Some(bug), ..options_for(bug, seed) };
     let outcome = std::panic::catch_unwind(|| run(options).failure.is_some());
     outcome.unwrap_or(true)
 }

@@ -354,6 +354,8 @@ pub struct Report {
     pub millis: u64,
     /// Records found at the end.
     pub read: usize,
+    /// Records that a share group has finished.
+    pub queued: usize,
     /// Acknowledged records of `replicated` topics that power failures took: allowed, and expected.
     pub lost_volatile: usize,
 }
@@ -376,6 +378,7 @@ impl Report {
         self.replies += other.replies;
         self.acked += other.acked;
         self.read += other.read;
+        self.queued += other.queued;
         self.millis += other.millis;
         self.committed += other.committed;
         self.assigned += other.assigned;

@@ -18,6 +18,7 @@ pub(crate) mod outsider;
 mod queue;
 mod safety;
 mod schemas;
+mod share_group;
 pub(crate) mod swarm;
 mod transactions;
 mod visitors;
@@ -66,6 +67,8 @@ pub struct Options {
     pub keeps_files: bool,
     /// Only what befalls nodes is kept, not each of their inputs.
     pub is_story: bool,
+    /// A share group runs, too, and no disk is lost or damaged.
+    pub has_queue: bool,
     /// What is left out.
     pub omissions: Omissions,
 }
@@ -94,6 +97,7 @@ impl Options {
             keep_trace: 0,
             keeps_files: false,
             is_story: false,
+            has_queue: false,
             omissions: Omissions::NOTHING,
         }
     }
@@ -208,11 +212,14 @@ impl World {
         let rng = Rng::new(options.seed);
         let layout = Layout::draw(&mut rng.fork(7), options.nodes);
         let replicas = layout.replicas(options.replicas);
-        let swarm = Swarm::draw(&mut rng.fork(5), options.nodes, replicas);
+        let mut swarm = Swarm::draw(&mut rng.fork(5), options.nodes, replicas);
+        if options.has_queue {
+            swarm.spare_disks();
+        }
         let node = |index| SimNode::new(index, (&options, &layout), &swarm, &rng);
         let mut pace = rng.fork(4);
         let slowness = match options.nodes {
-            1 if pace.chance(1, 10) => SLOW,
+            1 if pace.chance(1, 10) && !options.has_queue => SLOW,
             1 => 1,
             // What happens among nodes takes seconds.
             _ => u32::try_from(pace.between(10, 40)).unwrap_or(10),
@@ -300,10 +307,14 @@ impl World {
         if !self.options.omissions.transactions {
             self.add_transactors();
         }
+        if self.options.has_queue {
+            self.add_share_group();
+        }
         while self.sent < self.options.operations || self.now < Instant::ZERO + self.options.lasts {
             self.step()?;
         }
         self.settle()?;
+        self.drain_queue()?;
         self.check_schemas()?;
         self.check_rights()?;
         self.run_final_checks()

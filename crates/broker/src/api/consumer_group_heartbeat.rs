@@ -70,10 +70,9 @@ impl OnCoordinator for ConsumerGroupHeartbeat {
     }
 }
 
-/// True if the cluster has finalized the level of `group.version` that switches consumer groups on. A node that has not read the
-/// metadata yet answers that it is not the coordinator: clients give up after `UNSUPPORTED_VERSION`.
+/// True if the cluster has finalized the level of `group.version` that switches consumer groups on.
 pub(super) fn is_enabled(image: &Image) -> bool {
-    image.features().next().is_none() || image.feature_level(GROUP_VERSION) > 0
+    super::group_commands::has_feature(image, GROUP_VERSION)
 }
 
 /// A regular expression selects only topics that the client may describe.

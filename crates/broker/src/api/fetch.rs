@@ -30,7 +30,11 @@ pub(super) fn handle(
         }
     };
     let max = u32::try_from(request.max_bytes).unwrap_or(0).min(reactor.view.node.config.fetch.bytes_max);
-    let max = if follower.is_none() { max.min(reactor.fetch_bytes_max(&raw.caller)) } else { max };
+    let max = if follower.is_none() {
+        max.min(reactor.shared.fetch_bytes_max(&reactor.view, &raw.caller, now.mono))
+    } else {
+        max
+    };
     let params = FetchParams {
         isolation: if request.isolation_level == 1 {
             Isolation::ReadCommitted

@@ -2,13 +2,13 @@
 //!
 //! Version notes: up to version 3 there is one key, from version 4 on many. The coordinator of a group is the leader of
 //! the partition of `__consumer_offsets` that the group's name hashes to, that of a transactional id the leader of its
-//! partition of `__transaction_state`. The request creates these topics. Share groups have no coordinator yet and are
-//! refused.
+//! partition of `__transaction_state`. That of a share partition (version 6) is in `__share_group_state`. The request
+//! creates these topics.
 
 use super::{Api, Handled, Need, OnView, Operation, ResourceType, ViewContext};
 use base::PartitionIndex;
-use cluster::controller::Command;
-use cluster::{OFFSETS_TOPIC, PartitionState, TRANSACTIONS_TOPIC};
+use cluster::controller::{Command, SHARE_VERSION};
+use cluster::{OFFSETS_TOPIC, PartitionState, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use coordinator::transaction::TransactionVersion;
 use wire::find_coordinator::{Coordinator, FindCoordinatorRequest, FindCoordinatorResponse};
 use wire::{ErrorCode, Str};
@@ -31,11 +31,15 @@ impl Api for FindCoordinator {
     const NEEDS: &'static [Need] = &[
         Need::new(Operation::Describe, ResourceType::Group),
         Need::new(Operation::Describe, ResourceType::TransactionalId),
+        Need::new(Operation::ClusterAction, ResourceType::Cluster).only("for share partitions"),
     ];
 
     fn upgrade(version: i16, request: &mut FindCoordinatorRequest) {
         if version < 4 {
             request.coordinator_keys = vec![core::mem::take(&mut request.key)];
+        }
+        if version < 6 && request.key_type == SHARE {
+            request.key_type = -1;
         }
     }
 
@@ -58,10 +62,14 @@ impl OnView for FindCoordinator {
         let access = cx.access::<Self>();
         let mut keys = request.coordinator_keys.iter();
         let is_off = view.transaction_version() == TransactionVersion::V0;
+        let has_shares = view.image.feature_level(SHARE_VERSION) > 0;
         let topic = match request.key_type {
             GROUP => keys.any(|key| access.group(key).is_ok()).then_some(OFFSETS_TOPIC),
             TRANSACTION if !is_off => {
                 keys.any(|key| access.transactional_id(key).is_ok()).then_some(TRANSACTIONS_TOPIC)
+            }
+            SHARE if has_shares => {
+                (keys.any(|key| is_share_key(key)) && access.cluster().is_ok()).then_some(SHARE_STATE_TOPIC)
             }
             _ => None,
         };
@@ -80,12 +88,25 @@ impl OnView for FindCoordinator {
                 Ok(()) => leader(cx, view.transaction_partition(&key), key),
                 Err(code) => refused(key, code, code.message()),
             },
-            SHARE => refused(key, ErrorCode::InvalidRequest, "Share groups are not served by this version."),
+            SHARE => match access.cluster() {
+                Ok(()) if is_share_key(&key) => leader(cx, view.share_partition(&key), key),
+                Ok(()) => {
+                    refused(key, ErrorCode::InvalidRequest, "The key has to be GROUP:TOPIC_ID:PARTITION.")
+                }
+                Err(code) => refused(key, code, code.message()),
+            },
             _ => refused(key, ErrorCode::InvalidRequest, "Unknown coordinator key type."),
         };
         let coordinators = request.coordinator_keys.into_iter().map(find).collect();
         Handled::Response(FindCoordinatorResponse { coordinators, ..FindCoordinatorResponse::default() })
     }
+}
+
+fn is_share_key(key: &str) -> bool {
+    let mut parts = key.rsplitn(3, ':');
+    parts.next().is_some_and(|partition| partition.parse::<i32>().is_ok())
+        && parts.next().is_some_and(|topic| topic.parse::<base::Uuid>().is_ok())
+        && parts.next().is_some_and(|group| !group.is_empty())
 }
 
 fn refused(key: Str, code: ErrorCode, message: &'static str) -> Coordinator {

@@ -1,9 +1,10 @@
-//! Commands for the shards of the groups that a request names.
+//! What the APIs of groups have in common: their checks, and commands for the shards of the groups that a request names.
 
 use super::{CoordinatorContext, OnCoordinator, ResponseOf};
 use crate::groups::ShardCommands;
+use cluster::controller::Refusal;
 use coordinator::Token;
-use coordinator::group::{Command as GroupCommand, GroupId};
+use coordinator::group::{Command as GroupCommand, GroupId, Label};
 use wire::{ErrorCode, Str};
 
 impl CoordinatorContext<'_> {
@@ -43,4 +44,28 @@ impl CoordinatorContext<'_> {
             }
         }
     }
+}
+
+/// True if the cluster has finalized a level of a feature. A node that has not read the metadata yet answers that it is not
+/// the coordinator: clients give up after `UNSUPPORTED_VERSION`.
+pub(super) fn has_feature(image: &cluster::Image, name: &str) -> bool {
+    image.features().next().is_none() || image.feature_level(name) > 0
+}
+
+/// The refusal for a type of group that the cluster has not switched on.
+pub(super) fn switched_off(feature: &str) -> Refusal {
+    let message = format!(
+        "The feature {feature} is off: once all nodes run this version, run `ottla cluster upgrade --finalize`."
+    );
+    Refusal { code: ErrorCode::UnsupportedVersion, message }
+}
+
+pub(super) fn invalid(message: &str) -> Refusal {
+    Refusal { code: ErrorCode::InvalidRequest, message: message.to_owned() }
+}
+
+/// The `client.id` of a request, and its address as Java writes it.
+pub(super) fn client_of(cx: &CoordinatorContext<'_>) -> (Label, Label) {
+    let caller = &cx.raw.caller;
+    (caller.client_id.as_deref().unwrap_or_default().into(), format!("/{}", caller.host).as_str().into())
 }

@@ -13,6 +13,7 @@ mod alter_client_quotas;
 mod alter_configs;
 mod alter_partition_reassignments;
 mod alter_replica_log_dirs;
+mod alter_share_group_offsets;
 mod alter_sql_job;
 mod alter_user_scram_credentials;
 mod api_versions;
@@ -28,6 +29,7 @@ mod delegation;
 mod delete_acls;
 mod delete_groups;
 mod delete_records;
+mod delete_share_group_offsets;
 mod delete_topics;
 mod describe_acls;
 mod describe_client_quotas;
@@ -43,6 +45,8 @@ mod describe_mirror_links;
 mod describe_producers;
 mod describe_quorum;
 mod describe_scram_keys;
+mod describe_share_group_offsets;
+mod describe_share_partitions;
 mod describe_sql_jobs;
 mod describe_topic_partitions;
 mod describe_transactions;
@@ -85,8 +89,16 @@ mod remove_raft_voter;
 mod renew_delegation_token;
 mod restore_metadata;
 mod restore_topic;
+mod roster_describe;
 mod sasl_authenticate;
 mod sasl_handshake;
+mod share_acknowledge;
+mod share_fetch;
+mod share_group_heartbeat;
+mod share_requests;
+mod share_state;
+mod streams_group_heartbeat;
+mod streams_group_topology_description_update;
 mod sync_group;
 mod txn_offset_commit;
 mod unregister_broker;
@@ -137,6 +149,7 @@ enum Handler {
     None,
     Reactor(crate::reactor::Handler),
     Groups(crate::groups::Handler),
+    Share(crate::groups::share::Handler),
     Transactions(crate::transactions::Handler),
     TxnMarkers(crate::transactions::OwnHandler),
     Schemas(crate::schemas::Handler),
@@ -206,8 +219,23 @@ pub static TABLE: &[Entry] = &[
     view::<push_telemetry::PushTelemetry>(),
     view::<list_config_resources::ListConfigResources>(),
     view::<describe_topic_partitions::DescribeTopicPartitions>(),
+    groups::<share_group_heartbeat::ShareGroupHeartbeat>(),
+    groups::<roster_describe::ShareGroupDescribe>(),
+    share::<share_fetch::ShareFetch>(share_fetch::handle),
+    share::<share_acknowledge::ShareAcknowledge>(share_acknowledge::handle),
     quorum::<add_raft_voter::AddRaftVoter>(add_raft_voter::handle),
     quorum::<remove_raft_voter::RemoveRaftVoter>(remove_raft_voter::handle),
+    share_coordinator::<share_state::InitializeShareGroupState>(),
+    share_coordinator::<share_state::ReadShareGroupState>(),
+    share_coordinator::<share_state::WriteShareGroupState>(),
+    share_coordinator::<share_state::DeleteShareGroupState>(),
+    share_coordinator::<share_state::ReadShareGroupStateSummary>(),
+    groups::<streams_group_heartbeat::StreamsGroupHeartbeat>(),
+    groups::<roster_describe::StreamsGroupDescribe>(),
+    groups::<describe_share_group_offsets::DescribeShareGroupOffsets>(),
+    groups::<alter_share_group_offsets::AlterShareGroupOffsets>(),
+    groups::<delete_share_group_offsets::DeleteShareGroupOffsets>(),
+    groups::<streams_group_topology_description_update::StreamsGroupTopologyDescriptionUpdate>(),
     quorum::<unregister_controller::UnregisterController>(unregister_controller::handle),
     view::<describe_mirror_links::DescribeMirrorLinks>(),
     view::<describe_scram_keys::DescribeScramKeys>(),
@@ -221,6 +249,7 @@ pub static TABLE: &[Entry] = &[
     controller::<restore_topic::RestoreTopic>(),
     view::<export_configs::ExportConfigs>(),
     controller::<restore_metadata::RestoreMetadata>(),
+    share::<describe_share_partitions::DescribeSharePartitions>(describe_share_partitions::handle),
 ];
 
 /// APIs between nodes, by key. They are not in ApiVersions responses.
@@ -262,6 +291,10 @@ pub(crate) fn metadata_handler(key: i16) -> Option<crate::metadata::Handler> {
 
 pub(crate) fn groups_handler(key: i16) -> Option<crate::groups::Handler> {
     if let Handler::Groups(handle) = handler_of(key) { Some(handle) } else { None }
+}
+
+pub(crate) fn share_handler(key: i16) -> Option<crate::groups::share::Handler> {
+    if let Handler::Share(handle) = handler_of(key) { Some(handle) } else { None }
 }
 
 pub(crate) fn schemas_handler(key: i16) -> Option<crate::schemas::Handler> {
@@ -318,6 +351,14 @@ const fn controller<A: OnController>() -> Entry {
 
 const fn groups<A: OnCoordinator>() -> Entry {
     entry::<A>(StateOwner::Groups, Run::Owner(Owner::Groups), Handler::Groups(Runtime::run::<A>))
+}
+
+const fn share<A: Api>(handle: crate::groups::share::Handler) -> Entry {
+    entry::<A>(StateOwner::Groups, Run::Owner(Owner::Groups), Handler::Share(handle))
+}
+
+const fn share_coordinator<A: OnCoordinator<coordinator::share::StateMachine>>() -> Entry {
+    share::<A>(crate::groups::share::Queues::run_state::<A>)
 }
 
 const fn transactions<A: OnCoordinator<TransactionMachine>>() -> Entry {

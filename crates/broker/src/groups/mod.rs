@@ -1,10 +1,13 @@
-//! The group coordinator of this node: the definition of its machine for the runtime, and the metrics of groups.
+//! The groups owner: the group coordinator of this node with the definition of its machine, and [`share`] groups.
 
+mod creations;
+pub(crate) mod share;
 mod txn_offsets;
 
 pub(crate) use txn_offsets::OffsetsTransaction;
 
 use crate::node::effects::{Effects, Input, OwnerLoop};
+use crate::node::identity::Identity;
 use crate::node::mail::{GroupCensus, GroupsMail, Mail, OffsetsMarker, TransactionsMail};
 use crate::node::owner::Owner;
 use crate::node::shared::{Counters, LoadTimes, Shared};
@@ -44,17 +47,60 @@ pub(crate) struct Groups {
     ending: BTreeMap<u64, (u64, u32)>,
     last_ending: u64,
     commits: txn_offsets::PendingCommits,
+    shared: Arc<Shared>,
+    queues: share::Queues,
+    creations: creations::Creations,
 }
 
 impl OwnerLoop for Groups {
     fn handle(&mut self, now: Now, input: Input, fx: &mut Effects) {
+        let view =
+            if let Input::Mail(Mail::View(view)) = &input { view } else { self.runtime.view() }.clone();
+        let cx = &mut share::Context {
+            view: &view,
+            shared: &self.shared,
+            creations: &mut self.creations,
+            now,
+            fx,
+        };
+        let input = self.queues.take(input, cx).unwrap_or(Input::Tick);
+        self.coordinate(now, input, fx);
+        loop {
+            self.pass_replies_on(now, fx);
+            let cx = &mut share::Context {
+                view: &view,
+                shared: &self.shared,
+                creations: &mut self.creations,
+                now,
+                fx,
+            };
+            self.queues.run_due(cx);
+            let done = self.queues.take_work_done();
+            if done.is_empty() {
+                return;
+            }
+            done.into_iter().for_each(|(shard, command)| self.runtime.notify(now, shard, command, fx));
+            self.runtime.handle(now, Input::Tick, fx);
+        }
+    }
+}
+
+impl Groups {
+    fn coordinate(&mut self, now: Now, input: Input, fx: &mut Effects) {
         match input {
+            Input::Mail(Mail::ControllerReply { ticket, reply }) => {
+                if let Some(((shard, group), why)) = self.creations.replied(ticket, &reply, fx) {
+                    self.runtime.notify(now, shard, Command::InternalTopicsRefused(group, why), fx);
+                }
+                self.runtime.handle(now, Input::Tick, fx);
+            }
             Input::Mail(Mail::Groups(mail)) => match mail {
                 GroupsMail::Count(callback) => {
                     callback.call(self.census());
                     self.runtime.handle(now, Input::Tick, fx);
                 }
                 GroupsMail::EndTransaction(marker) => self.end_transaction(marker, now, fx),
+                GroupsMail::ConnectionClosed { .. } => {}
             },
             Input::Mail(Mail::PartitionsAdded { ticket, codes }) => {
                 self.partition_added(ticket, &codes, now, fx);
@@ -75,25 +121,40 @@ impl OwnerLoop for Groups {
             | Input::LinkFrame { .. }
             | Input::LinkDown { .. } => self.runtime.handle(now, input, fx),
         }
-        for ToOwner { number, outcome, .. } in self.runtime.take_replies() {
-            let Some((ticket, part)) = number.and_then(|number| self.ending.remove(&number)) else {
-                continue;
-            };
-            let code = outcome.map_or_else(marker_refusal, |_reply| ErrorCode::None);
-            fx.send(TransactionsMail::Ended { ticket, part, code });
+    }
+
+    fn pass_replies_on(&mut self, now: Now, fx: &mut Effects) {
+        for ToOwner { shard, number, outcome, .. } in self.runtime.take_replies() {
+            match (number.and_then(|number| self.ending.remove(&number)), outcome) {
+                (Some((ticket, part)), outcome) => {
+                    let code = outcome.map_or_else(marker_refusal, |_reply| ErrorCode::None);
+                    fx.send(TransactionsMail::Ended { ticket, part, code });
+                }
+                (None, Ok(Reply::StateWork(work))) => self.queues.begin_work(shard, work, now.mono),
+                (None, Ok(Reply::InternalTopics(group, topics))) => {
+                    self.creations.request(topics, Some((shard, group)), now.mono, fx);
+                }
+                (None, Ok(_) | Err(_)) => {}
+            }
         }
     }
-}
 
-impl Groups {
     pub(crate) fn new(
         view: Arc<View>,
         shared: Arc<Shared>,
-        (handlers, transaction_of): (Handlers<Handler>, TransactionOf),
+        (handlers, share_handlers, transaction_of): (
+            Handlers<Handler>,
+            Handlers<share::Handler>,
+            TransactionOf,
+        ),
+        identity: Identity,
         rng: Rng,
     ) -> Self {
         Self {
-            runtime: Runtime::new(view, shared, handlers, rng),
+            queues: share::Queues::new(view.clone(), shared.clone(), share_handlers, identity, &rng.fork(1)),
+            creations: creations::Creations::default(),
+            runtime: Runtime::new(view, shared.clone(), handlers, rng),
+            shared,
             transaction_of,
             ending: BTreeMap::new(),
             last_ending: 0,
@@ -143,6 +204,7 @@ impl Coordinator for GroupMachine {
             offsets_retention: config.offsets_retention,
             append_bytes_max: batch_bytes_max.saturating_sub(BATCH_OVERHEAD) as usize,
             consumer: consumer_config(&config.consumer, view),
+            rosters: view.with_layers(|layers| config.rosters.with_layers(layers)),
             ..GroupConfig::default()
         });
     }

@@ -232,7 +232,7 @@ fn mail_for(event: Event) -> Option<(Owner, Mail)> {
             let mail = match notice {
                 Notice::Committed => Mail::CommitResult { ticket, part, is_committed: true },
                 Notice::Lost => Mail::CommitResult { ticket, part, is_committed: false },
-                Notice::Readable(bytes) => Mail::Reactor(ReactorMail::Readable { ticket, part, bytes }),
+                Notice::Readable(bytes) => Mail::Readable { ticket, part, bytes },
             };
             (Owner::of_number(recipient)?, mail)
         }

@@ -25,6 +25,7 @@ pub(crate) mod raft_store;
 pub(crate) mod recent_log;
 pub(crate) mod request;
 pub(crate) mod routes;
+pub(crate) mod share_counters;
 pub(crate) mod shared;
 pub(crate) mod sql_jobs;
 pub(crate) mod telemetry;

@@ -1,5 +1,6 @@
 //! What the owners of a node share besides partitions: the disks, the flushers, counters, producer ids.
 
+use crate::node::caller::Caller;
 use crate::node::connected::Connected;
 use crate::node::directories::Directories;
 use crate::node::effects::Effects;
@@ -10,12 +11,14 @@ use crate::node::known_schemas::KnownSchemas;
 use crate::node::latency::Latencies;
 use crate::node::loggers::Loggers;
 use crate::node::mirrors::MirrorLinks;
-use crate::node::quotas::QuotaUse;
+use crate::node::quotas::{QuotaClient, QuotaUse};
 use crate::node::sql_jobs::JobStatuses;
 use crate::node::telemetry::Telemetry;
 use crate::node::throttles::Throttles;
 use crate::node::token_credentials::TokenCredentials;
-use base::{Now, ProducerId, Rng, Span};
+use crate::node::view::View;
+use base::{Instant, Now, ProducerId, Rng, Span};
+use cluster::QuotaKey;
 use cluster::config::QuotaConfig;
 use cluster::load::Load;
 use replica::{Appended, DataDir, Replica};
@@ -132,6 +135,15 @@ impl Shared {
         crate::node::job::finish(self, now, done, fx);
     }
 
+    /// The most bytes that a consumer gets with one fetch. Larger responses would be over its quota.
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the value is clamped")]
+    pub(crate) fn fetch_bytes_max(&self, view: &View, caller: &Caller, now: Instant) -> u32 {
+        let of = (&view.image.quotas, QuotaKey::ConsumerByteRate);
+        let max = QuotaClient::of(caller).filter(|_| of.0.has(of.1));
+        let max = max.and_then(|client| self.quotas.left(of, client, now));
+        max.map_or(u32::MAX, |bytes| bytes.clamp(1.0, f64::from(u32::MAX)) as u32)
+    }
+
     /// Does what follows an append, once the partition's lock is free.
     pub(crate) fn appended(
         &self,
@@ -200,6 +212,10 @@ pub struct Counters {
     pub transaction_loads: LoadTimes,
     /// Loads of the schema registry.
     pub schema_loads: LoadTimes,
+    /// Loads of the share coordinator's partitions.
+    pub share_loads: LoadTimes,
+    /// The records of share groups.
+    pub share: super::share_counters::ShareCounters,
     controller: AtomicBool,
 }
 
@@ -248,6 +264,8 @@ impl Default for Counters {
             group_loads: LoadTimes::default(),
             transaction_loads: LoadTimes::default(),
             schema_loads: LoadTimes::default(),
+            share_loads: LoadTimes::default(),
+            share: Default::default(),
             controller: AtomicBool::new(false),
         }
     }

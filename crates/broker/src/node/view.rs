@@ -12,9 +12,15 @@ use crate::node::routes::address_at_level;
 use auth::sasl::{Kerberos, Tokens};
 use auth::{Encryption, NodeSecret};
 use base::{BrokerId, LeaderEpoch, PartitionIndex, Span, TopicId, Uuid};
-use cluster::config::{ConfigError, ConnectionLimits, Layers, NodeConfig, Overrides, SEGMENT_BYTES_MIN};
+use cluster::config::{
+    ConfigError, ConnectionLimits, DeliveryConfig, Layers, NodeConfig, Overrides, ResourceKind,
+    SEGMENT_BYTES_MIN,
+};
 use cluster::controller::{NewTopic, OTTLA_VERSION, TRANSACTION_VERSION};
-use cluster::{AUDIT_TOPIC, Image, OFFSETS_TOPIC, PartitionState, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC, Topic};
+use cluster::{
+    AUDIT_TOPIC, Image, OFFSETS_TOPIC, PartitionState, SCHEMAS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC,
+    Topic,
+};
 use cluster::{Endpoint, Registration};
 use coordinator::transaction::TransactionVersion;
 use replica::Replica;
@@ -186,6 +192,30 @@ impl View {
         self.shard_of(TRANSACTIONS_TOPIC, id)
     }
 
+    /// The partition of `__share_group_state` that keeps a share partition, once the topic exists.
+    pub(crate) fn share_partition(&self, key: &str) -> Option<(PartitionIndex, &PartitionState)> {
+        self.shard_of(SHARE_STATE_TOPIC, key)
+    }
+
+    /// How the records of a share group are delivered.
+    pub(crate) fn delivery_config(&self, group: &str) -> DeliveryConfig {
+        let group = self.image.overrides(ResourceKind::Group, group);
+        self.with_layers(|layers| DeliveryConfig::resolve(layers, group.map_or(&Overrides::new(), |set| set)))
+    }
+
+    /// The replica of a partition that this node leads, and its leader epoch.
+    pub(crate) fn led_replica(
+        &self,
+        topic: TopicId,
+        index: PartitionIndex,
+    ) -> Option<(&Arc<Replica>, LeaderEpoch)> {
+        let state = self.image.topic_by_id(topic)?.partition(index)?;
+        let replica =
+            self.replica(topic, index).filter(|_| state.leader == Some(self.node.config.node_id))?;
+        // After a start the metadata may still name this node as the leader in an epoch that is over.
+        replica.leads_in(state.leader_epoch).then_some((replica, state.leader_epoch))
+    }
+
     fn shard_of(&self, topic: &str, key: &str) -> Option<(PartitionIndex, &PartitionState)> {
         let topic = self.image.topic(topic)?;
         let count = u32::try_from(topic.partitions.len()).ok()?;
@@ -223,6 +253,17 @@ impl View {
                     set("min.insync.replicas", config.topic_min_isr.to_string()),
                     set("segment.bytes", config.topic_segment_bytes.max(SEGMENT_BYTES_MIN).to_string()),
                     set("unclean.leader.election.enable", "false".into()),
+                ];
+                (config.topic_partitions, configs)
+            }
+            SHARE_STATE_TOPIC => {
+                let config = &self.node.config.share;
+                let configs = vec![
+                    set("cleanup.policy", "compact".into()),
+                    // The state of a share partition has to fit into one record.
+                    set("max.message.bytes", "1048588".into()),
+                    set("min.insync.replicas", config.topic_min_isr.to_string()),
+                    set("segment.bytes", config.topic_segment_bytes.max(SEGMENT_BYTES_MIN).to_string()),
                 ];
                 (config.topic_partitions, configs)
             }

@@ -30,6 +30,8 @@ pub(crate) struct Connection {
     pub(crate) receiver: Option<Receiver>,
     /// Whether the log says already that the client uses an old record format.
     pub(crate) has_logged_old_records: bool,
+    /// Whether the groups owner has to learn of its end.
+    pub(crate) has_share_session: bool,
     /// The slot of the oldest request whose response was not sent.
     first: u64,
     waiting: VecDeque<PendingResponse>,
@@ -70,6 +72,7 @@ impl Connection {
             session: None,
             receiver: None,
             has_logged_old_records: false,
+            has_share_session: false,
             first: 0,
             waiting: VecDeque::new(),
             weight: 0,

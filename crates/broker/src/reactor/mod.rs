@@ -28,7 +28,7 @@ use crate::node::effects::{Effects, Input, Level};
 use crate::node::identity::Identity;
 use crate::node::job::JobDone;
 use crate::node::latency::Latencies;
-use crate::node::mail::{Mail, MetadataMail, ReactorMail};
+use crate::node::mail::{GroupsMail, Mail, MetadataMail, ReactorMail};
 use crate::node::owner::Owner;
 use crate::node::request::{Checks, ConnId, EncodedFrame, RawRequest, Token};
 use crate::node::shared::Shared;
@@ -161,7 +161,7 @@ impl Reactor {
             }
             Input::Frame { conn, frame } => self.frame(now, conn, frame, fx),
             Input::Closed { conn } => {
-                self.connections.remove(&conn);
+                self.remove_connection(conn, fx);
                 self.muted.remove(conn);
                 self.verifying.closed(conn);
                 self.fetches_closed(conn);
@@ -173,6 +173,9 @@ impl Reactor {
                 self.produce_committed(ticket, part, is_committed, fx);
                 self.trim_committed(ticket, part, is_committed, fx);
                 self.listing_committed(ticket, fx);
+            }
+            Input::Mail(Mail::Readable { ticket, part, bytes }) => {
+                self.fetch_readable(now, ticket, (part, bytes), fx)
             }
             Input::Mail(Mail::PartitionsAdded { ticket, codes }) => {
                 self.partitions_added(ticket, &codes, now, fx)
@@ -235,6 +238,8 @@ impl Reactor {
         {
             return self.refuse(conn, "the client sends too many requests before it authenticates", fx);
         }
+        connection.has_share_session |=
+            [ApiKey::ShareFetch.code(), ApiKey::ShareAcknowledge.code()].contains(&head.api_key);
         let caller = connection.caller_as(head.client_id.as_ref());
         let (checks, body) = (Checks::default(), reader.rest());
         let raw = RawRequest { token, head, caller, envelope: None, checks, body };
@@ -432,9 +437,6 @@ impl Reactor {
         match mail {
             ReactorMail::Response { token, response } => self.complete(token, response, fx),
             ReactorMail::Disconnect { token, reason } => self.refuse(token.conn, &reason, fx),
-            ReactorMail::Readable { ticket, part, bytes } => {
-                self.fetch_readable(now, ticket, (part, bytes), fx)
-            }
             ReactorMail::SchemasFound { ticket } => self.schemas_found(ticket, now, fx),
             ReactorMail::DeadLettersWritten { ticket, is_written } => {
                 self.dead_letters_written(ticket, is_written, now, fx);
@@ -497,7 +499,7 @@ impl Reactor {
         let mut ready = connection.complete(token.slot, response);
         if let Some(receiver) = connection.receiver.take_if(|_| !ready.is_empty()) {
             // Such a connection has one request.
-            self.connections.remove(&token.conn);
+            self.remove_connection(token.conn, fx);
             return self.respond_to(receiver, ready.pop().map(|(_, response)| response), fx);
         }
         for (arrival, response) in ready {
@@ -525,9 +527,17 @@ impl Reactor {
         }
     }
 
+    fn remove_connection(&mut self, conn: ConnId, fx: &mut Effects) -> Option<Connection> {
+        let connection = self.connections.remove(&conn)?;
+        if connection.has_share_session {
+            fx.send(GroupsMail::ConnectionClosed { reactor: self.id, conn });
+        }
+        Some(connection)
+    }
+
     /// Closes the connection of a client whose request cannot be answered.
     fn refuse(&mut self, conn: ConnId, reason: &str, fx: &mut Effects) {
-        let Some(mut connection) = self.connections.remove(&conn) else { return };
+        let Some(mut connection) = self.remove_connection(conn, fx) else { return };
         if let Some(receiver) = connection.receiver.take() {
             return self.respond_to(receiver, None, fx);
         }

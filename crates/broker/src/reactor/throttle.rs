@@ -93,15 +93,6 @@ impl Reactor {
         span
     }
 
-    /// The most bytes that a consumer gets with one fetch. Larger responses would be over its quota, and not be sent.
-    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "the value is clamped")]
-    pub(crate) fn fetch_bytes_max(&self, caller: &Caller) -> u32 {
-        let of = (&self.view.image.quotas, QuotaKey::ConsumerByteRate);
-        let max = QuotaClient::of(caller).filter(|_| of.0.has(of.1));
-        let max = max.and_then(|client| self.shared.quotas.left(of, client, self.now));
-        max.map_or(u32::MAX, |bytes| bytes.clamp(1.0, f64::from(u32::MAX)) as u32)
-    }
-
     /// Records the bytes of a fetch. If the consumer is over its quota, it gets none of them, and has to wait for the time
     /// that is returned.
     pub(super) fn throttle_fetch(&mut self, waiting: &DelayedFetch, bytes: u64) -> Option<Span> {
@@ -150,11 +141,18 @@ impl Reactor {
         let Some(arrival) = connection.arrival(token.slot) else { return };
         let Some(row) = self.rows.any(arrival.api_key) else { return };
         let excess = self.shared.quotas.request_excess(quotas, client, self.now);
+        // The records of a share fetch are locked already, so they are sent, and the next request waits.
+        let is_counted = row.key == wire::ApiKey::ShareFetch && quotas.has(QuotaKey::ConsumerByteRate);
+        let bytes = f64::from(u32::try_from(response.len()).unwrap_or(u32::MAX));
+        let of = (quotas, QuotaKey::ConsumerByteRate);
+        let fetched =
+            if is_counted { self.shared.quotas.record(of, client, bytes, self.now) } else { Span::ZERO };
         let is_changed = row.owner == StateOwner::Controller;
         let told = if is_changed { throttle_time(row, arrival.version, response) } else { Span::ZERO };
-        if excess > told {
-            set_throttle_time(row, arrival.version, response, excess);
+        if excess.max(fetched) > told {
+            set_throttle_time(row, arrival.version, response, excess.max(fetched));
         }
+        self.mute(token.conn, QuotaKey::ConsumerByteRate, fetched);
         self.mute(token.conn, QuotaKey::RequestPercentage, excess);
         self.mute(token.conn, QuotaKey::ControllerMutationRate, told);
     }

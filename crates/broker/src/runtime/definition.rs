@@ -39,6 +39,8 @@ pub(crate) trait Coordinator:
     const TOPIC: &'static str;
     /// The owner that drives the runtime of this coordinator.
     const OWNER: Owner;
+    /// Where the numbers of its loads and appends begin. Coordinators of one owner need different ones.
+    const FIRST_TICKET: u64 = 0;
     /// Whether other programs may write to the topic. The log is then loaded again after each of their writes.
     const HAS_OTHER_WRITERS: bool = false;
     /// The settings that this coordinator reads.

@@ -100,7 +100,7 @@ impl<C: Coordinator> Runtime<C> {
             shards: BTreeMap::new(),
             requests: Requests::new(),
             to_owner: Vec::new(),
-            tickets: 0,
+            tickets: C::FIRST_TICKET,
             next_expiry: None,
             next_wake: None,
             wall_clock: None,
@@ -299,19 +299,10 @@ impl<C: Coordinator> Runtime<C> {
 
     /// The partitions of the topic that this node leads.
     fn led(&self) -> BTreeMap<PartitionIndex, (Arc<Replica>, LeaderEpoch)> {
-        let own = self.view.node.config.node_id;
         let Some(topic) = self.view.image.topic(C::TOPIC) else { return BTreeMap::new() };
-        let all = (0..).map(PartitionIndex).zip(&topic.partitions);
-        let led = all.filter(|(_, state)| state.leader == Some(own));
-        led.filter_map(|(index, state)| {
-            let replica = self.view.replica(topic.id, index)?;
-            // After a start the metadata may still name this node as the leader in an epoch that is over.
-            if !replica.leads_in(state.leader_epoch) {
-                return None;
-            }
-            Some((index, (replica.clone(), state.leader_epoch)))
-        })
-        .collect()
+        let all = (0..).map(PartitionIndex).take(topic.partitions.len());
+        let led = all.filter_map(|index| Some((index, self.view.led_replica(topic.id, index)?)));
+        led.map(|(index, (replica, epoch))| (index, (replica.clone(), epoch))).collect()
     }
 
     /// Drops the shards that another node leads now, and loads those that this node leads now.

@@ -137,7 +137,7 @@ fn silent_member_stays(trial: &Trial) -> bool {
     !describe(&mut site).members.is_empty()
 }
 
-fn rejects(trial: &Trial, setting: &str) -> bool {
+pub(super) fn rejects(trial: &Trial, setting: &str) -> bool {
     trial.node().try_set(ResourceKind::Group, "g", setting).0 == ErrorCode::InvalidConfig as i16
 }
 

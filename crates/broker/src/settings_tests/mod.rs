@@ -14,7 +14,9 @@ mod requests;
 mod schemas;
 mod scrubbing;
 mod security;
+mod share_groups;
 mod site;
+mod streams_groups;
 mod validation;
 
 use cluster::config::{ResourceKind, Update, key_of};

@@ -8,7 +8,7 @@ use seglog::disk::Disk as _;
 use std::ops::{Deref, DerefMut};
 
 /// Keeps the internal topics small.
-const BASE: &str = "offsets.topic.num.partitions=1 transaction.state.log.num.partitions=1";
+const BASE: &str = "offsets.topic.num.partitions=1 transaction.state.log.num.partitions=1 share.coordinator.state.topic.num.partitions=1";
 
 pub(super) struct Site {
     cluster: TestCluster,

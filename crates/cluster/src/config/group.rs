@@ -1,5 +1,6 @@
 //! The settings of consumer groups: those of the node, and what is set for single groups.
 
+use super::delivery::DeliveryConfig;
 use super::getter::{Getter, wrong};
 use super::key::ConfigError;
 use super::layers::{Layers, Overrides};
@@ -57,19 +58,6 @@ impl ConsumerGroupConfig {
         Limited { span, ..self.assignment_interval }
     }
 
-    /// Checks a timeout or interval, of one group or of all, against the limits of a broker. Other keys pass.
-    pub(crate) fn check_limits(layers: &Layers<'_>, key: &str, value: &str) -> Result<(), ConfigError> {
-        let Some(what) = key.trim_start_matches("group.").strip_prefix("consumer.") else { return Ok(()) };
-        let Ok(millis) = value.parse::<i64>() else { return Ok(()) };
-        let get = Getter { layers };
-        let (min_key, max_key) = (format!("group.consumer.min.{what}"), format!("group.consumer.max.{what}"));
-        let (min, max) = (get.int::<i64>(&min_key)?, get.int::<i64>(&max_key)?);
-        if (min..=max).contains(&millis) {
-            return Ok(());
-        }
-        Err(wrong(key, value, &format!("Value must be between {min_key} ({min}) and {max_key} ({max})")))
-    }
-
     pub(super) fn resolve(get: &Getter<'_>) -> Result<Self, ConfigError> {
         const POLICY: &str = "group.consumer.migration.policy";
         let limited = |span, min, max| -> Result<_, ConfigError> {
@@ -101,6 +89,26 @@ impl ConsumerGroupConfig {
             })?,
         })
     }
+}
+
+/// Checks a setting of one group or of all against the limits of a broker. Other keys pass.
+pub(crate) fn check_group_setting(layers: &Layers<'_>, key: &str, value: &str) -> Result<(), ConfigError> {
+    DeliveryConfig::check(layers, key, value)?;
+    let Some((kind, what)) = key.trim_start_matches("group.").split_once('.') else { return Ok(()) };
+    let Ok(number) = value.parse::<i64>() else { return Ok(()) };
+    let limit = |bound: &str| {
+        let key = format!("group.{kind}.{bound}.{}", what.trim_start_matches("num."));
+        Getter { layers }.int::<i64>(&key).ok().map(|limit| (key, limit))
+    };
+    let why = match (limit("min"), limit("max")) {
+        _ if !matches!(kind, "consumer" | "share" | "streams") => return Ok(()),
+        (Some((min_key, min)), Some((max_key, max))) if !(min..=max).contains(&number) => {
+            format!("Value must be between {min_key} ({min}) and {max_key} ({max})")
+        }
+        (None, Some((max_key, max))) if number > max => format!("Value must be at most {max_key} ({max})"),
+        _ => return Ok(()),
+    };
+    Err(wrong(key, value, &why))
 }
 
 impl Limited {

@@ -7,12 +7,14 @@ mod broker_keys;
 mod client_metrics;
 mod connections;
 mod cordon;
+mod delivery;
 mod getter;
 mod group;
 mod group_keys;
 mod ineffective;
 mod key;
 mod layers;
+mod membership;
 mod mirror;
 mod node;
 mod own_keys;
@@ -30,10 +32,15 @@ pub use client_metrics::{ClientAttribute, ClientMetrics};
 pub use connections::ConnectionLimits;
 pub(crate) use cordon::check_cordon;
 pub use cordon::{CORDON_KEY, cordon_covers_all, is_same_dir};
+pub use delivery::{
+    DEAD_LETTER_TOPIC_KEY, DEAD_LETTERS_ENABLE_KEY, DeadLetterConfig, DeliveryConfig, StartAt,
+};
+pub(crate) use group::check_group_setting;
 pub use group::{ConsumerGroupConfig, ConsumerGroupOverrides, Limited, Migration};
 pub use ineffective::why_ineffective;
 pub use key::{ConfigError, ConfigKey, Effect, Kind, Update, Valid, items};
 pub use layers::{Described, Layers, Overrides, Source, Synonym};
+pub use membership::{MembershipConfig, RosterConfig};
 pub use mirror::{
     Cut, Cuts, MIRROR_ADOPTING_KEY, MIRROR_CLIENT_KEY, MIRROR_COMPARING, MIRROR_CUTS_KEY, MIRROR_FENCE_KEY,
     MIRROR_FOLLOWS_START_KEY, MIRROR_HISTORY_LEVEL, MIRROR_LINK_KEY, MIRROR_NOT_A_COPY, MIRROR_ORIGINS_KEY,
@@ -48,7 +55,7 @@ pub use node::{
     FetchConfig, GroupCoordinatorConfig, HTTP_LISTENER, HttpConfig, HttpListener, INTER_BROKER_LEVEL,
     IssuerConfig, KerberosConfig, Listener, ListenerConfig, LogConfig, LogUpkeep, NetworkConfig, NodeConfig,
     NodeIdentities, NodeLogin, PeerConfig, QuorumConfig, QuotaConfig, ReplicationConfig, Roles, Route,
-    SaslConfig, SaslListener, SecurityProtocol, SqlConfig, StoreConfig, TlsConfig,
+    SaslConfig, SaslListener, SecurityProtocol, ShareConfig, SqlConfig, StoreConfig, TlsConfig,
     TransactionCoordinatorConfig, Voter, is_wildcard, jaas_settings,
 };
 pub use own_keys::{CLUSTER_ID_KEY, KAFKA_ENVIRONMENT_KEY, PRODUCER_ID_FLOOR_KEY};
@@ -96,6 +103,12 @@ pub fn is_balanced(layers: &Layers<'_>) -> bool {
 /// Where our default is not Kafka's: the key, Kafka's default, and why.
 pub const OWN_DEFAULTS: &[(&str, &str, &str)] = &[
     ("controller.listener.names", "none", "A node starts without a config file."),
+    ("group.share.max.record.lock.duration.ms", "60000", "A group can allow long work without renewals."),
+    (
+        "group.share.min.record.lock.duration.ms",
+        "15000",
+        "A group can retry the records of a stuck worker sooner.",
+    ),
     ("listeners", "PLAINTEXT://:9092", "An unconfigured node accepts only local connections."),
     ("max.connections", "2147483647", "Rejects connections before the machine runs out of resources."),
     (

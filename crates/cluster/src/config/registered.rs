@@ -18,17 +18,39 @@ const LOG_DIRS_KEY: &str = "log.dirs";
 const MIN_ISR_KEY: &str = "min.insync.replicas";
 const UNCLEAN_KEY: &str = "unclean.leader.election.enable";
 
+const SHARE_FACTOR_KEY: &str = "share.coordinator.state.topic.replication.factor";
+
 /// The keys that brokers register. None of them is a secret. Those of retention are only compared between brokers.
 const KEYS: &[&str] = &[
     CORDON_KEY,
     "default.replication.factor",
     "delete.topic.enable",
+    super::delivery::DEAD_LETTER_PREFIX_KEY,
     "group.consumer.max.assignment.interval.ms",
     "group.consumer.max.heartbeat.interval.ms",
     "group.consumer.max.session.timeout.ms",
     "group.consumer.min.assignment.interval.ms",
     "group.consumer.min.heartbeat.interval.ms",
     "group.consumer.min.session.timeout.ms",
+    "group.share.max.assignment.interval.ms",
+    "group.share.max.delivery.count.limit",
+    "group.share.max.heartbeat.interval.ms",
+    "group.share.max.partition.max.record.locks",
+    "group.share.max.record.lock.duration.ms",
+    "group.share.max.session.timeout.ms",
+    "group.share.min.assignment.interval.ms",
+    "group.share.min.delivery.count.limit",
+    "group.share.min.heartbeat.interval.ms",
+    "group.share.min.partition.max.record.locks",
+    "group.share.min.record.lock.duration.ms",
+    "group.share.min.session.timeout.ms",
+    "group.streams.max.assignment.interval.ms",
+    "group.streams.max.heartbeat.interval.ms",
+    "group.streams.max.session.timeout.ms",
+    "group.streams.max.standby.replicas",
+    "group.streams.min.assignment.interval.ms",
+    "group.streams.min.heartbeat.interval.ms",
+    "group.streams.min.session.timeout.ms",
     "log.cleanup.policy",
     FLUSH_KEY,
     "log.retention.bytes",
@@ -40,6 +62,7 @@ const KEYS: &[&str] = &[
     "offsets.topic.replication.factor",
     BALANCER_KEY,
     DURABILITY_KEY,
+    SHARE_FACTOR_KEY,
     "transaction.state.log.replication.factor",
     UNCLEAN_KEY,
 ];
@@ -170,6 +193,7 @@ impl<'a> Layers<'a> {
     pub(crate) fn explicit_factor(&self, topic: &str) -> Option<i16> {
         let key = match topic {
             crate::TRANSACTIONS_TOPIC => "transaction.state.log.replication.factor",
+            crate::SHARE_STATE_TOPIC if self.set_value(SHARE_FACTOR_KEY).is_some() => SHARE_FACTOR_KEY,
             _ if topic == crate::SCHEMAS_TOPIC || crate::is_internal(topic) => {
                 "offsets.topic.replication.factor"
             }

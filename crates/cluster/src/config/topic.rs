@@ -66,6 +66,8 @@ pub struct TopicConfig {
     pub timestamp_after_max: Option<Span>,
     /// The largest batch in bytes, its header included.
     pub max_message_bytes: u32,
+    /// Whether share groups may write dead letters to the topic.
+    pub takes_dead_letters: bool,
     /// The most that a batch may expand to, in bytes.
     pub max_decompressed_bytes: u32,
     /// How many in-sync replicas acks=all needs.
@@ -124,6 +126,7 @@ impl TopicConfig {
             timestamp_before_max: get.limit("message.timestamp.before.max.ms"),
             timestamp_after_max: get.limit("message.timestamp.after.max.ms"),
             max_message_bytes: get.unsigned("max.message.bytes"),
+            takes_dead_letters: topic.get(super::DEAD_LETTERS_ENABLE_KEY).is_some_and(|set| set == "true"),
             max_decompressed_bytes: get.unsigned("max.decompressed.message.bytes"),
             min_insync_replicas: get.unsigned("min.insync.replicas"),
             retention: get.limit("retention.ms").filter(|_| !follows_log_start(topic)),

@@ -20,6 +20,12 @@ pub const GROUP_VERSION: &str = "group.version";
 /// journal of a log directory.
 pub const OTTLA_VERSION: &str = "ottla.version";
 
+/// The feature that switches share groups on. Level 2 adds their dead-letter queues.
+pub const SHARE_VERSION: &str = "share.version";
+
+/// The feature that switches streams groups on.
+pub const STREAMS_VERSION: &str = "streams.version";
+
 /// The feature that switches transactions on.
 pub const TRANSACTION_VERSION: &str = "transaction.version";
 
@@ -31,8 +37,8 @@ pub const FEATURES: &[(&str, i16, i16)] = &[
     ("kraft.version", 0, 0),
     ("metadata.version", 7, 33),
     (OTTLA_VERSION, 0, 8),
-    ("share.version", 0, 0),
-    ("streams.version", 0, 0),
+    (SHARE_VERSION, 0, 2),
+    (STREAMS_VERSION, 0, 1),
     (TRANSACTION_VERSION, 0, 2),
 ];
 

@@ -40,7 +40,8 @@ use wire::ErrorCode;
 
 pub use acls::ACLS_PER_REQUEST_MAX;
 pub use brokers::{
-    FEATURES, FeatureUpdate, GROUP_VERSION, OTTLA_VERSION, TRANSACTION_VERSION, unsupported_level,
+    FEATURES, FeatureUpdate, GROUP_VERSION, OTTLA_VERSION, SHARE_VERSION, STREAMS_VERSION,
+    TRANSACTION_VERSION, unsupported_level,
 };
 pub use configs::{ConfigChange, ConfigOp, Subject};
 pub use delegation::{DelegationCommand, DelegationState, NewDelegationToken, TokenChange};

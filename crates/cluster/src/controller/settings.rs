@@ -2,7 +2,7 @@
 
 use super::VolatileState;
 use crate::config::{
-    ConfigError, ConsumerGroupConfig, Durability, Layers, Overrides, RegisteredSettings, ResourceKind,
+    ConfigError, Durability, Layers, Overrides, RegisteredSettings, ResourceKind, check_group_setting,
     is_balanced, is_unclean_election_vetoed,
 };
 use crate::image::{Image, Topic};
@@ -57,7 +57,7 @@ impl<'a> Settings<'a> {
 
     /// Checks a setting of groups against the limits of all brokers: any of them may be the coordinator.
     pub(super) fn check_group_limits(self, key: &str, value: &str) -> Result<(), ConfigError> {
-        let check = |layers: &Layers<'_>| ConsumerGroupConfig::check_limits(layers, key, value);
+        let check = |layers: &Layers<'_>| check_group_setting(layers, key, value);
         self.image.brokers().try_for_each(|broker| self.of_broker(broker.id, check))
     }
 

@@ -2,20 +2,19 @@
 
 use super::classic::{LiveGroup, Member};
 use super::command::ListGroups;
-use super::consumer::ConsumerGroup;
 use super::hard::{Hard, HardGroup};
-use super::ids::{GroupId, Label, MemberId, ProtocolName, ProtocolType};
+use super::ids::{GroupId, Label, MemberId, ProtocolName};
 use super::machine::Outcome;
 use super::record::Record;
 use super::reply::{DeleteError, DescribedGroup, DescribedMember, GroupKind, GroupState, ListedGroup};
+use super::roster::tombstones;
 use super::soft::Soft;
 use alloc::vec::Vec;
 use bytes::Bytes;
 
 /// The state of a group that exists. A classic group without live state has no members.
 pub(super) fn state_of(soft: &Soft, id: &GroupId, group: &HardGroup) -> GroupState {
-    let classic = || soft.live(id).map_or(GroupState::Empty, LiveGroup::state);
-    group.consumer_group().map_or_else(classic, ConsumerGroup::state)
+    soft.census(id, group).0
 }
 
 pub(super) fn list(hard: &Hard, soft: &Soft, filter: &ListGroups) -> Vec<ListedGroup> {
@@ -34,9 +33,13 @@ fn is_called(filter: &Label, name: &str) -> bool {
 
 fn listed(soft: &Soft, id: &GroupId, group: &HardGroup) -> ListedGroup {
     let state = state_of(soft, id, group);
-    if group.consumer_group().is_some() {
-        let protocol_type = Some(ProtocolType::from(ProtocolType::CONSUMER));
-        return ListedGroup { kind: GroupKind::Consumer, group: id.clone(), protocol_type, state };
+    let kinds = [
+        (group.consumer_group().is_some(), GroupKind::Consumer),
+        (group.share_group().is_some(), GroupKind::Share),
+        (group.streams_group().is_some(), GroupKind::Streams),
+    ];
+    if let Some((_, kind)) = kinds.into_iter().find(|(is_it, _)| *is_it) {
+        return ListedGroup { kind, group: id.clone(), protocol_type: Some(kind.name().into()), state };
     }
     let protocol_type = match soft.live(id) {
         Some(live) => live.protocol_type.clone(),
@@ -50,7 +53,7 @@ pub(super) fn describe(hard: &Hard, soft: &Soft, ids: Vec<GroupId>) -> Vec<Descr
 }
 
 fn describe_one(hard: &Hard, soft: &Soft, id: GroupId) -> DescribedGroup {
-    let group = hard.group(&id).filter(|group| group.consumer_group().is_none());
+    let group = hard.group(&id).filter(|group| group.is_classic());
     let Some(group) = group else {
         let state = GroupState::Dead;
         return DescribedGroup { group: id, state, protocol_type: None, protocol: None, members: Vec::new() };
@@ -101,6 +104,10 @@ fn delete_one(hard: &Hard, soft: &mut Soft, id: &GroupId, out: &mut Outcome) -> 
     if state_of(soft, id, group) != GroupState::Empty {
         return Err(DeleteError::NonEmptyGroup);
     }
+    if group.share_group().is_some_and(|share| share.has_states()) {
+        // The request goes on when the share coordinators have deleted them.
+        return Err(DeleteError::NotCoordinator);
+    }
     out.records.extend(group.offset_tombstones(id));
     remove_group(soft, id, group, out);
     Ok(())
@@ -108,6 +115,12 @@ fn delete_one(hard: &Hard, soft: &mut Soft, id: &GroupId, out: &mut Outcome) -> 
 
 /// Writes the tombstones of a group without members and offsets.
 pub(super) fn remove_group(soft: &mut Soft, id: &GroupId, group: &HardGroup, out: &mut Outcome) {
+    if let Some(share) = group.share_group() {
+        return out.records.extend(tombstones(id, share));
+    }
+    if let Some(streams) = group.streams_group() {
+        return out.records.extend(tombstones(id, streams));
+    }
     match group.consumer_group() {
         Some(consumers) => {
             let tombstones = consumers.tombstones();

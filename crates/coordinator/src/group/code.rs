@@ -38,6 +38,6 @@ codes! {
         OffsetMetadataTooLarge InvalidCommitOffsetSize UnstableOffsetCommit
     }
     FetchOffsetsError { UnknownMemberId StaleMemberEpoch IllegalGeneration }
-    DeleteError { GroupIdNotFound NonEmptyGroup }
+    DeleteError { GroupIdNotFound NonEmptyGroup NotCoordinator }
     DeleteOffsetsError { InvalidGroupId GroupIdNotFound NonEmptyGroup GroupSubscribedToTopic }
 }

@@ -1,13 +1,16 @@
 //! The format of the records: that of Kafka's `__consumer_offsets`, so that either broker can read the other's log.
 //!
 //! Offset commits and groups are written in the versions that Kafka 4.4 writes. Every older version is read.
-//! Records of other types (share and streams groups) are not errors: they are reported as
+//! Records of unknown types are not errors: they are reported as
 //! [`Decoded::Foreign`], and the loader skips them.
 
 mod consumer;
+mod roster;
 
 use super::ids::{Generation, GroupId, InstanceId, Label, MemberId, ProtocolName, ProtocolType, TopicName};
 use super::record::{CommittedOffset, GroupMetadata, MemberMetadata, OffsetKey, Record};
+use super::share::Share;
+use super::streams::Streams;
 use crate::{Encoded, Producer};
 use alloc::vec::Vec;
 use base::{EndOffset, LeaderEpoch, PartitionIndex, Span, Timestamp, TopicId};
@@ -70,6 +73,12 @@ pub fn encode(record: &Record) -> Result<Encoded, EncodeError> {
             let (key, value) = consumer::encode(group, record)?;
             Encoded::Plain { key, value }
         }
+        Record::Share { group, record } => {
+            roster::encode(group, record).map(|(key, value)| Encoded::Plain { key, value })?
+        }
+        Record::Streams { group, record } => {
+            roster::encode(group, record).map(|(key, value)| Encoded::Plain { key, value })?
+        }
     })
 }
 
@@ -103,6 +112,12 @@ pub fn decode(key: Bytes, value: Option<Bytes>, producer: Option<Producer>) -> R
             let group = GroupId::from(key.group.as_str());
             Record::GroupMetadata { group, metadata: value.as_ref().map(load_group) }
         }
+        number if roster::has::<Share>(number) => {
+            roster::decode(key, value.as_ref()).map(|(group, record)| Record::Share { group, record })?
+        }
+        number if roster::has::<Streams>(number) => {
+            roster::decode(key, value.as_ref()).map(|(group, record)| Record::Streams { group, record })?
+        }
         number => match consumer::decode(number, key, value)? {
             Some((group, record)) => Record::Consumer { group, record },
             None => return Ok(Decoded::Foreign { number }),
@@ -112,7 +127,7 @@ pub fn decode(key: Bytes, value: Option<Bytes>, producer: Option<Producer>) -> R
 }
 
 /// Decodes a value in the version that it names. Newer versions are refused.
-fn load_value<M: Stored>(value: Bytes) -> Result<M, DecodeError> {
+pub(crate) fn load_value<M: Stored>(value: Bytes) -> Result<M, DecodeError> {
     let mut r = Reader::new(value);
     let version = r.i16()?;
     if !M::VERSIONS.contains(&version) {

@@ -5,14 +5,18 @@
 
 use super::classic::{Heartbeat, JoinGroup, LeaveGroup, SyncGroup};
 use super::consumer::ConsumerHeartbeat;
-use super::ids::{GroupId, Label, TopicName};
+use super::ids::{GroupId, Label, MemberId, TopicName};
 use super::offsets::{CommitOffsets, DeleteOffsets, FetchOffsets};
+use super::share::{ShareHeartbeat, ShareOffsets, ShareOffsetsRequest, StateWork};
+use super::streams::StreamsHeartbeat;
 use crate::{Producer, Token};
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use base::TopicId;
 use cluster::Image;
 use wire::record::EndTxnMarker;
+use wire::streams_group_describe::TopologyDescription;
 
 /// An input of the group machine. A command with a token gets exactly one reply, now or later.
 #[derive(Clone, Debug)]
@@ -29,6 +33,22 @@ pub enum Command {
     ConsumerHeartbeat(Token, ConsumerHeartbeat),
     /// Members and state of some consumer groups (API 69).
     DescribeConsumers(Token, Vec<GroupId>),
+    /// A member of a share group joins, is alive, or leaves (API 76).
+    ShareHeartbeat(Token, ShareHeartbeat),
+    /// Members and state of some share groups (API 77).
+    DescribeShareGroups(Token, Vec<GroupId>),
+    /// Offsets of a share group to read, set or delete (APIs 90 to 92).
+    ShareOffsets(Token, GroupId, ShareOffsetsRequest),
+    /// The owner has done the work of [`Reply::StateWork`](super::Reply::StateWork).
+    StateWorkDone(StateWork, ShareOffsets),
+    /// A member of a streams group joins, is alive, or leaves (API 88).
+    StreamsHeartbeat(Token, StreamsHeartbeat),
+    /// Members, topology and state of some streams groups (API 89).
+    DescribeStreamsGroups(Token, Vec<GroupId>),
+    /// A member describes the topology with this epoch (API 93).
+    DescribeTopology(Token, (GroupId, MemberId), i32, TopologyDescription),
+    /// Why the topics of [`Reply::InternalTopics`](super::Reply::InternalTopics) were not created.
+    InternalTopicsRefused(GroupId, String),
     /// Offsets to keep (API 8).
     CommitOffsets(Token, CommitOffsets),
     /// Offsets to keep if a transaction commits (API 28).

@@ -2,7 +2,7 @@
 
 use super::assignor::Assignor;
 use base::Span;
-use cluster::config::{ConsumerGroupOverrides, Limited, Migration};
+use cluster::config::{ConsumerGroupOverrides, Limited, Migration, RosterConfig};
 
 /// The settings of the group machine. Keys and defaults are Kafka's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +28,8 @@ pub struct GroupConfig {
     pub append_bytes_max: usize,
     /// Settings of consumer groups only.
     pub consumer: ConsumerConfig,
+    /// Settings of share groups and streams groups.
+    pub rosters: RosterConfig,
 }
 
 /// The settings of consumer groups. Those of type [`Limited`] can be set for each group, too.
@@ -96,6 +98,7 @@ impl Default for GroupConfig {
             offsets_retention: Span::from_secs(7 * 24 * 3_600),
             append_bytes_max: 1_048_588 - 1_024,
             consumer: ConsumerConfig::default(),
+            rosters: RosterConfig::default(),
         }
     }
 }

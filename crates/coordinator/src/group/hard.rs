@@ -8,6 +8,9 @@ use super::consumer::ConsumerGroup;
 use super::ids::{GroupId, TopicName};
 use super::offsets::{OpenTransactions, StagedOffsets};
 use super::record::{CommittedOffset, GroupMetadata, OffsetKey, Record};
+use super::roster::Roster;
+use super::share::Share;
+use super::streams::Streams;
 use crate::Producer;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -31,6 +34,8 @@ pub struct HardGroup {
     pub metadata: Option<GroupMetadata>,
     /// The group of the consumer protocol. A group that has both is one of the consumer protocol.
     consumers: Option<Box<ConsumerGroup>>,
+    share: Option<Box<Roster<Share>>>,
+    streams: Option<Box<Roster<Streams>>>,
     /// Never holds an empty inner map.
     offsets: BTreeMap<TopicName, PartitionOffsets>,
     /// Offsets that open transactions may still commit.
@@ -82,6 +87,14 @@ impl Hard {
                 consumers.take_if(|consumers| consumers.is_bare());
                 self.drop_if_bare(group);
             }
+            Record::Share { group, record } => {
+                Roster::replay_in(&mut self.group_mut(group).share, record);
+                self.drop_if_bare(group);
+            }
+            Record::Streams { group, record } => {
+                Roster::replay_in(&mut self.group_mut(group).streams, record);
+                self.drop_if_bare(group);
+            }
         }
     }
 
@@ -122,7 +135,7 @@ impl Hard {
     fn drop_if_bare(&mut self, group: &GroupId) {
         let is_bare = |group: &HardGroup| {
             group.metadata.is_none()
-                && group.consumers.is_none()
+                && group.is_classic()
                 && group.offsets.is_empty()
                 && group.staged.is_empty()
         };
@@ -137,6 +150,28 @@ impl HardGroup {
     #[must_use]
     pub fn consumer_group(&self) -> Option<&ConsumerGroup> {
         self.consumers.as_deref()
+    }
+
+    /// The group, if it is a share group.
+    #[must_use]
+    pub fn share_group(&self) -> Option<&Roster<Share>> {
+        self.share.as_deref().filter(|_| self.has_no_consumers())
+    }
+
+    /// The group, if it is a streams group.
+    #[must_use]
+    pub fn streams_group(&self) -> Option<&Roster<Streams>> {
+        self.streams.as_deref().filter(|_| self.has_no_consumers())
+    }
+
+    /// Earlier releases skip the records of share and streams groups in an imported log, and may have used their names.
+    const fn has_no_consumers(&self) -> bool {
+        self.metadata.is_none() && self.consumers.is_none()
+    }
+
+    /// True for a group of the classic protocol, and for one that only has offsets.
+    pub(super) fn is_classic(&self) -> bool {
+        self.consumers.is_none() && self.share_group().is_none() && self.streams_group().is_none()
     }
 
     /// Committed offsets by topic.

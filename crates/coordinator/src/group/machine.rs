@@ -1,11 +1,13 @@
 //! The group machine: it passes each command to the module that handles it.
 
-use super::command::Command;
+use super::command::{Command, MetadataChange};
 use super::hard::Hard;
 use super::offsets::CommitOffsets;
 use super::record::Record;
 use super::reply::Reply;
+use super::share::Share;
 use super::soft::Soft;
+use super::streams::Streams;
 use super::{admin, offsets};
 use crate::{Producer, Token};
 use base::{Decision, Machine, Now};
@@ -59,6 +61,24 @@ impl Shard<'_> {
             Command::Leave(token, request) => self.leave(token, request),
             Command::ConsumerHeartbeat(token, request) => self.consumer_heartbeat(token, &request),
             Command::DescribeConsumers(token, groups) => self.describe_consumers(token, groups),
+            Command::ShareHeartbeat(token, request) => {
+                self.reply_with(token, |shard| Reply::ShareHeartbeat(shard.share_heartbeat(&request)));
+            }
+            Command::DescribeShareGroups(token, ids) => self.reply_with(token, |shard| {
+                Reply::DescribeShareGroups(ids.iter().map(|id| shard.describe_share_group(id)).collect())
+            }),
+            Command::ShareOffsets(token, id, request) => self.share_offsets(token, &id, request),
+            Command::StateWorkDone(work, results) => self.state_work_done(&work, results),
+            Command::StreamsHeartbeat(token, request) => {
+                self.reply_with(token, |shard| Reply::StreamsHeartbeat(shard.streams_heartbeat(&request)));
+            }
+            Command::DescribeStreamsGroups(token, ids) => self.reply_with(token, |shard| {
+                Reply::DescribeStreamsGroups(ids.iter().map(|id| shard.describe_streams_group(id)).collect())
+            }),
+            Command::DescribeTopology(token, (id, member), epoch, nodes) => self.reply_with(token, |shard| {
+                Reply::TopologyDescribed(shard.describe_topology((&id, &member), epoch, nodes))
+            }),
+            Command::InternalTopicsRefused(id, message) => self.internal_topics_refused(&id, message),
             Command::CommitOffsets(token, request) => self.commit(token, None, &request),
             Command::StageOffsets(token, producer, request) => self.commit(token, Some(producer), &request),
             Command::EndTransaction(token, producer, marker) => {
@@ -77,30 +97,58 @@ impl Shard<'_> {
             }
             Command::Delete(token, groups) => {
                 let results = admin::delete(self.hard, self.soft, groups, &mut self.out);
-                self.add_reply(token, Reply::Delete(results));
+                self.delete_share_states(token, results);
             }
             Command::DeleteOffsets(token, request) => {
                 let result = offsets::delete(self.hard, self.soft, &request, &mut self.out);
                 self.add_reply(token, Reply::DeleteOffsets(result));
             }
-            Command::Tick => {
-                self.soft.tick(self.hard, self.now, &mut self.out);
-                for id in self.soft.consumers.due(self.now.mono) {
-                    self.on_consumers(&id, |turn| turn.tick());
-                }
+            Command::Tick => self.tick(),
+            Command::MetadataChanged(change) => self.take_metadata(&change),
+            Command::TopicsDeleted(topics) => {
+                offsets::topics_deleted(self.hard, &topics, &mut self.out);
+                self.sweep_share_states();
             }
-            Command::MetadataChanged(change) => self.soft.consumers.take_metadata(&change),
-            Command::TopicsDeleted(topics) => offsets::topics_deleted(self.hard, &topics, &mut self.out),
-            Command::ExpireOffsets(token) => {
-                let is_more = offsets::expire(self.hard, self.soft, self.now, &mut self.out);
-                self.add_reply(token, Reply::Expired { is_more });
-            }
+            Command::ExpireOffsets(token) => self.expire(token),
             Command::Resign => self.soft.resign(&mut self.out),
         }
     }
 
     pub(super) fn add_reply(&mut self, token: Token, reply: Reply) {
         self.out.add_reply(token, reply);
+    }
+
+    fn reply_with(&mut self, token: Token, reply: impl FnOnce(&mut Self) -> Reply) {
+        let reply = reply(self);
+        self.add_reply(token, reply);
+    }
+
+    fn tick(&mut self) {
+        self.soft.tick(self.hard, self.now, &mut self.out);
+        for id in self.soft.consumers.due(self.now.mono) {
+            self.on_consumers(&id, |turn| turn.tick());
+        }
+        self.tick_rosters::<Share>();
+        self.tick_rosters::<Streams>();
+        self.expire_share_requests();
+    }
+
+    fn take_metadata(&mut self, change: &MetadataChange) {
+        self.soft.consumers.take_metadata(change);
+        self.soft.rosters.metadata_version += 1;
+        // Their sessions depend on settings in the metadata.
+        if self.soft.rosters.metadata_version == 1 {
+            self.load_rosters::<Share>();
+            self.load_rosters::<Streams>();
+        }
+    }
+
+    fn expire(&mut self, token: Token) {
+        let is_more = offsets::expire(self.hard, self.soft, self.now, &mut self.out);
+        if !is_more {
+            self.sweep_share_states();
+        }
+        self.add_reply(token, Reply::Expired { is_more });
     }
 
     fn commit(&mut self, token: Token, producer: Option<Producer>, request: &CommitOffsets) {

@@ -3,8 +3,8 @@
 //! One machine is one partition of `__consumer_offsets` and coordinates every group that
 //! [`shard_of`](crate::shard_of) maps to it. All kinds of groups share the topic, the names and the committed
 //! offsets, so they share this machine, its records and their format. Each kind has a module for its members:
-//! [`classic`] is the protocol of JoinGroup and SyncGroup, [`consumer`] that of ConsumerGroupHeartbeat. Committed offsets are in
-//! [`offsets`].
+//! [`classic`] is the protocol of JoinGroup and SyncGroup, [`consumer`] that of ConsumerGroupHeartbeat; [`share`] and
+//! [`streams`] have heartbeats of their own. Committed offsets are in [`offsets`].
 //!
 //! # State
 //!
@@ -39,6 +39,7 @@ pub mod codec;
 mod command;
 mod config;
 pub mod consumer;
+mod deadlines;
 mod event;
 mod hard;
 mod ids;
@@ -47,7 +48,10 @@ pub mod offsets;
 mod record;
 mod reply;
 mod reset;
+mod roster;
+pub mod share;
 mod soft;
+pub mod streams;
 #[cfg(test)]
 mod testing;
 mod topics;
@@ -64,6 +68,7 @@ pub use machine::GroupMachine;
 pub use offsets::*;
 pub use record::*;
 pub use reply::*;
+pub use roster::{Roster, RosterFormat, RosterRecord};
 pub use soft::Soft;
 
 /// The leader epoch of an offset that a mirror link has committed, and may therefore move back. Clients see no epoch, and

@@ -2,7 +2,10 @@
 
 use super::consumer::ConsumerRecord;
 use super::ids::{Generation, GroupId, InstanceId, Label, MemberId, ProtocolName, ProtocolType, TopicName};
-use crate::Producer;
+use super::roster::RosterRecord;
+use super::share::Share;
+use super::streams::Streams;
+use crate::{Encoded, Producer};
 use alloc::vec::Vec;
 use base::{EndOffset, LeaderEpoch, PartitionIndex, Span, Timestamp, TopicId};
 use bytes::Bytes;
@@ -47,6 +50,20 @@ pub enum Record {
         group: GroupId,
         /// Which part, and its value.
         record: ConsumerRecord,
+    },
+    /// A part of a share group.
+    Share {
+        /// Which group.
+        group: GroupId,
+        /// Which part, and its value.
+        record: RosterRecord<Share>,
+    },
+    /// A part of a streams group.
+    Streams {
+        /// Which group.
+        group: GroupId,
+        /// Which part, and its value.
+        record: RosterRecord<Streams>,
     },
 }
 
@@ -143,6 +160,10 @@ impl Record {
             Self::StagedOffset { key, value, .. } => FIXED + key.len() + value.len(),
             Self::TransactionEnd { .. } => FIXED,
             Self::Consumer { group, record } => FIXED + group.as_str().len() + record.size_bound(),
+            Self::Share { .. } | Self::Streams { .. } => match super::codec::encode(self) {
+                Ok(Encoded::Plain { key, value }) => FIXED + key.len() + value.map_or(0, |value| value.len()),
+                Ok(Encoded::Transactional { .. } | Encoded::Marker { .. }) | Err(_) => usize::MAX,
+            },
         }
     }
 }

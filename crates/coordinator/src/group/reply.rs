@@ -4,11 +4,16 @@ use super::classic::{HeartbeatError, JoinRefused, Joined, LeaveError, Left, Sync
 use super::consumer::{ConsumerBeat, ConsumerRefused, DescribedConsumerGroup};
 use super::ids::{GroupId, InstanceId, Label, MemberId, ProtocolName, ProtocolType};
 use super::offsets::{CommitError, DeleteOffsetsError, FetchOffsetsError, FetchedTopic, TopicOutcome};
+use super::share::{ShareOffsets, StateWork};
 use alloc::vec::Vec;
 use bytes::Bytes;
+use cluster::controller::{NewTopic, Outcome};
+use wire::share_group_heartbeat::ShareGroupHeartbeatResponse;
+use wire::streams_group_heartbeat::StreamsGroupHeartbeatResponse;
+use wire::{share_group_describe, streams_group_describe};
 
 /// The reply to one command.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Reply {
     /// To [`Command::Join`](super::Command::Join).
     Join(Result<Joined, JoinRefused>),
@@ -40,6 +45,22 @@ pub enum Reply {
     Delete(Vec<(GroupId, Result<(), DeleteError>)>),
     /// To [`Command::DeleteOffsets`](super::Command::DeleteOffsets).
     DeleteOffsets(Result<Vec<TopicOutcome<DeleteOffsetsError>>, DeleteOffsetsError>),
+    /// To [`Command::ShareHeartbeat`](super::Command::ShareHeartbeat).
+    ShareHeartbeat(Outcome<ShareGroupHeartbeatResponse>),
+    /// To [`Command::DescribeShareGroups`](super::Command::DescribeShareGroups), in the order asked.
+    DescribeShareGroups(Vec<Outcome<share_group_describe::DescribedGroup>>),
+    /// To [`Command::ShareOffsets`](super::Command::ShareOffsets). Partitions without a state are left out.
+    ShareOffsets(Outcome<ShareOffsets>),
+    /// For the owner, which continues with [`Command::StateWorkDone`](super::Command::StateWorkDone).
+    StateWork(StateWork),
+    /// To [`Command::StreamsHeartbeat`](super::Command::StreamsHeartbeat).
+    StreamsHeartbeat(Outcome<StreamsGroupHeartbeatResponse>),
+    /// To [`Command::DescribeStreamsGroups`](super::Command::DescribeStreamsGroups), in the order asked.
+    DescribeStreamsGroups(Vec<Outcome<streams_group_describe::DescribedGroup>>),
+    /// To [`Command::DescribeTopology`](super::Command::DescribeTopology).
+    TopologyDescribed(Outcome<()>),
+    /// For the owner: topics to create for a streams group.
+    InternalTopics(GroupId, Vec<NewTopic>),
     /// To [`Command::ExpireOffsets`](super::Command::ExpireOffsets).
     Expired {
         /// The limit of one decision was reached: send the command again at once.
@@ -60,6 +81,8 @@ pub enum GroupState {
     Assigning,
     /// Members of a consumer group do not have their target assignment yet.
     Reconciling,
+    /// A streams group waits for topics.
+    NotReady,
     /// Every member can have its assignment.
     Stable,
     /// There is no such group.
@@ -76,6 +99,7 @@ impl GroupState {
             Self::CompletingRebalance => "CompletingRebalance",
             Self::Assigning => "Assigning",
             Self::Reconciling => "Reconciling",
+            Self::NotReady => "NotReady",
             Self::Stable => "Stable",
             Self::Dead => "Dead",
         }
@@ -89,6 +113,10 @@ pub enum GroupKind {
     Classic,
     /// ConsumerGroupHeartbeat.
     Consumer,
+    /// ShareGroupHeartbeat.
+    Share,
+    /// StreamsGroupHeartbeat.
+    Streams,
 }
 
 impl GroupKind {
@@ -98,6 +126,8 @@ impl GroupKind {
         match self {
             Self::Classic => "classic",
             Self::Consumer => "consumer",
+            Self::Share => "share",
+            Self::Streams => "streams",
         }
     }
 }
@@ -154,4 +184,6 @@ pub enum DeleteError {
     GroupIdNotFound,
     /// It has members.
     NonEmptyGroup,
+    /// The state of a share group is not deleted yet. Clients try again.
+    NotCoordinator,
 }

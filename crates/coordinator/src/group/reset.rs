@@ -78,6 +78,8 @@ fn drop_commits(
         Record::OffsetCommit { value: None, .. }
         | Record::GroupMetadata { .. }
         | Record::TransactionEnd { .. }
-        | Record::Consumer { .. } => true,
+        | Record::Consumer { .. }
+        | Record::Share { .. }
+        | Record::Streams { .. } => true,
     });
 }

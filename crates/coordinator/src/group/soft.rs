@@ -5,10 +5,11 @@ use super::classic::{self, JoinError, LiveGroup, SyncError, Turn};
 use super::config::GroupConfig;
 use super::consumer::ConsumerGroups;
 use super::event::{Event, Reason};
-use super::hard::Hard;
+use super::hard::{Hard, HardGroup};
 use super::ids::GroupId;
 use super::machine::Outcome;
 use super::reply::GroupState;
+use super::roster::Rosters;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use base::{Instant, Now, hit, planted};
@@ -23,6 +24,7 @@ pub struct Soft {
     groups: BTreeMap<GroupId, LiveGroup>,
     alarms: Alarms,
     pub(super) consumers: ConsumerGroups,
+    pub(super) rosters: Rosters,
     /// Where expiry continues if one decision could not finish it.
     pub(super) expire_from: Option<GroupId>,
     /// Of the last decision only.
@@ -57,6 +59,20 @@ impl Soft {
     pub fn summary(&self, group: &GroupId) -> (GroupState, usize) {
         let live = self.live(group);
         live.map_or((GroupState::Empty, 0), |live| (live.state(), live.roster.len()))
+    }
+
+    /// The state of a group of any type, and how many members it has.
+    #[must_use]
+    pub fn census(&self, id: &GroupId, group: &HardGroup) -> (GroupState, usize) {
+        if let Some(consumers) = group.consumer_group() {
+            (consumers.state(), consumers.members().len())
+        } else if let Some(share) = group.share_group() {
+            (share.state(), share.members.len())
+        } else if let Some(streams) = group.streams_group() {
+            (streams.state(self.rosters.streams.groups.get(id)), streams.members.len())
+        } else {
+            self.summary(id)
+        }
     }
 
     /// What commands to consumer groups need.
@@ -152,11 +168,13 @@ impl Soft {
         }
         self.alarms.clear();
         self.consumers.clear();
+        let pending = core::mem::take(&mut self.rosters).pending;
+        out.replies.extend(pending.into_iter().map(|(token, request)| (token, request.into_reply())));
         self.is_loaded = false;
     }
 
     pub(super) fn wake_at(&self) -> Option<Instant> {
-        self.alarms.first().into_iter().chain(self.consumers.wake_at()).min()
+        self.alarms.first().into_iter().chain(self.consumers.wake_at()).chain(self.rosters.wake_at()).min()
     }
 }
 

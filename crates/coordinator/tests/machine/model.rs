@@ -493,7 +493,9 @@ impl Laws {
                     *newest = offset.max(*newest);
                 }
             }
-            Record::Consumer { group, .. } => panic!("{group} has become a consumer group"),
+            Record::Consumer { group, .. } | Record::Share { group, .. } | Record::Streams { group, .. } => {
+                panic!("{group} is no classic group any more")
+            }
         }
     }
 

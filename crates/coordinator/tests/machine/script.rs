@@ -237,6 +237,14 @@ impl Runner {
             | Reply::Describe(_)
             | Reply::Delete(_)
             | Reply::DeleteOffsets(_)
+            | Reply::ShareHeartbeat(_)
+            | Reply::DescribeShareGroups(_)
+            | Reply::ShareOffsets(_)
+            | Reply::StateWork(_)
+            | Reply::StreamsHeartbeat(_)
+            | Reply::DescribeStreamsGroups(_)
+            | Reply::TopologyDescribed(_)
+            | Reply::InternalTopics(..)
             | Reply::Expired { .. } => return,
         };
         self.names.learn(asker, &member);

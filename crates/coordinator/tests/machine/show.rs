@@ -70,6 +70,7 @@ impl Names {
                 format!("record {:?} producer={}", marker.end, producer.id)
             }
             Record::Consumer { group, record } => consumers::record(self, group, record),
+            Record::Share { .. } | Record::Streams { .. } => format!("{record:?}"),
         }
     }
 
@@ -165,6 +166,14 @@ impl Names {
             Reply::DeleteOffsets(Ok(topics)) => outcomes(topics),
             Reply::DeleteOffsets(Err(error)) => code(error),
             Reply::Expired { is_more } => if *is_more { "more" } else { "done" }.into(),
+            Reply::ShareHeartbeat(_)
+            | Reply::DescribeShareGroups(_)
+            | Reply::ShareOffsets(_)
+            | Reply::StateWork(_)
+            | Reply::StreamsHeartbeat(_)
+            | Reply::DescribeStreamsGroups(_)
+            | Reply::TopologyDescribed(_)
+            | Reply::InternalTopics(..) => format!("{reply:?}"),
         }
     }
 

@@ -143,7 +143,7 @@ impl World {
                 assert_eq!(live, saved, "{}: stable and not written", group.group);
             }
             GroupState::PreparingRebalance | GroupState::CompletingRebalance => {}
-            GroupState::Assigning | GroupState::Reconciling | GroupState::Dead => {
+            GroupState::Assigning | GroupState::Reconciling | GroupState::NotReady | GroupState::Dead => {
                 panic!("{}: {:?} and in the log", group.group, group.state)
             }
         }

@@ -31,6 +31,18 @@ pub(super) fn write(
     page.gauge("kafka_coordinator_group_groupmetadatamanager_numoffsets", "Committed offsets", offsets)?;
     loading(counters, page)?;
     members(&census.groups, page)?;
+    let events = counters.share.events().map(|(event, count)| ([("event", event)], count));
+    page.counters(
+        "ottla_share_records",
+        "Records of share groups in the partitions that this node leads",
+        events,
+    )?;
+    let dropped = counters.share.dropped().map(|(cause, count)| ([("cause", cause)], count));
+    page.counters(
+        "ottla_share_dropped_records",
+        "Records that share groups have given up without a dead letter",
+        dropped,
+    )?;
     progress(&census.groups, local, page)?;
     let help = "Groups and committed offsets beyond ottla.metrics.group.offsets.max, which are not listed";
     page.gauge("ottla_consumergroup_left_out", help, census.left_out as u64)
@@ -39,6 +51,7 @@ pub(super) fn write(
 fn loading(counters: &Counters, page: &mut Page<'_>) -> fmt::Result {
     load_times("group", &counters.group_loads, page)?;
     load_times("transaction", &counters.transaction_loads, page)?;
+    load_times("share", &counters.share_loads, page)?;
     load_times("schema", &counters.schema_loads, page)
 }
 

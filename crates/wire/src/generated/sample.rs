@@ -487,6 +487,65 @@ mod alter_replica_log_dirs {
     }
 }
 
+mod alter_share_group_offsets {
+    use super::{Sample, Sampler};
+    use crate::alter_share_group_offsets::*;
+    impl Sample for AlterShareGroupOffsetsRequest {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                group_id: s.string(),
+                topics: s.array(|s| AlterShareGroupOffsetsRequestTopic::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for AlterShareGroupOffsetsRequestTopic {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                topic_name: s.string(),
+                partitions: s.array(|s| AlterShareGroupOffsetsRequestPartition::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for AlterShareGroupOffsetsRequestPartition {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { partition_index: s.i32(), start_offset: s.i64(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for AlterShareGroupOffsetsResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                throttle_time_ms: s.i32(),
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                responses: s.array(|s| AlterShareGroupOffsetsResponseTopic::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for AlterShareGroupOffsetsResponseTopic {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                topic_name: s.string(),
+                topic_id: s.uuid(),
+                partitions: s.array(|s| AlterShareGroupOffsetsResponsePartition::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for AlterShareGroupOffsetsResponsePartition {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                partition_index: s.i32(),
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+}
+
 mod alter_sql_job {
     use super::{Sample, Sampler};
     use crate::alter_sql_job::*;
@@ -1398,6 +1457,99 @@ mod delete_records {
     }
 }
 
+mod delete_share_group_offsets {
+    use super::{Sample, Sampler};
+    use crate::delete_share_group_offsets::*;
+    impl Sample for DeleteShareGroupOffsetsRequest {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                group_id: s.string(),
+                topics: s.array(|s| DeleteShareGroupOffsetsRequestTopic::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for DeleteShareGroupOffsetsRequestTopic {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { topic_name: s.string(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for DeleteShareGroupOffsetsResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                throttle_time_ms: s.i32(),
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                responses: s.array(|s| DeleteShareGroupOffsetsResponseTopic::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for DeleteShareGroupOffsetsResponseTopic {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                topic_name: s.string(),
+                topic_id: s.uuid(),
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+}
+
+mod delete_share_group_state {
+    use super::{Sample, Sampler};
+    use crate::delete_share_group_state::*;
+    impl Sample for DeleteShareGroupStateRequest {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                group_id: s.string(),
+                topics: s.array(|s| DeleteStateData::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for DeleteStateData {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                topic_id: s.uuid(),
+                partitions: s.array(|s| PartitionData::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for PartitionData {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { partition: s.i32(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for DeleteShareGroupStateResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self { results: s.array(|s| DeleteStateResult::sample(s, v)), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for DeleteStateResult {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                topic_id: s.uuid(),
+                partitions: s.array(|s| PartitionResult::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for PartitionResult {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                partition: s.i32(),
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+}
+
 mod delete_topics {
     use super::{Sample, Sampler};
     use crate::delete_topics::*;
@@ -2237,6 +2389,114 @@ mod describe_scram_keys {
     }
 }
 
+mod describe_share_group_offsets {
+    use super::{Sample, Sampler};
+    use crate::describe_share_group_offsets::*;
+    impl Sample for DescribeShareGroupOffsetsRequest {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                groups: s.array(|s| DescribeShareGroupOffsetsRequestGroup::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for DescribeShareGroupOffsetsRequestGroup {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                group_id: s.string(),
+                topics: s.opt(true, |s| s.array(|s| DescribeShareGroupOffsetsRequestTopic::sample(s, v))),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for DescribeShareGroupOffsetsRequestTopic {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { topic_name: s.string(), partitions: s.array(|s| s.i32()), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for DescribeShareGroupOffsetsResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                throttle_time_ms: s.i32(),
+                groups: s.array(|s| DescribeShareGroupOffsetsResponseGroup::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for DescribeShareGroupOffsetsResponseGroup {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                group_id: s.string(),
+                topics: s.array(|s| DescribeShareGroupOffsetsResponseTopic::sample(s, v)),
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for DescribeShareGroupOffsetsResponseTopic {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                topic_name: s.string(),
+                topic_id: s.uuid(),
+                partitions: s.array(|s| DescribeShareGroupOffsetsResponsePartition::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for DescribeShareGroupOffsetsResponsePartition {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                partition_index: s.i32(),
+                start_offset: s.i64(),
+                leader_epoch: s.i32(),
+                lag: if v >= 1 { s.i64() } else { -1 },
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+}
+
+mod describe_share_partitions {
+    use super::{Sample, Sampler};
+    use crate::describe_share_partitions::*;
+    impl Sample for DescribeSharePartitionsRequest {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { group_id: s.string(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for DescribeSharePartitionsResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                throttle_time_ms: s.i32(),
+                error_code: s.i16(),
+                partitions: s.array(|s| SharePartition::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for SharePartition {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                topic_name: s.string(),
+                partition_index: s.i32(),
+                locked: s.i64(),
+                waiting: s.i64(),
+                is_full: s.bool(),
+                oldest_offset: s.i64(),
+                oldest_state: s.string(),
+                oldest_delivery_count: s.i16(),
+                oldest_member_id: s.opt(true, |s| s.string()),
+                oldest_remaining_ms: s.i64(),
+                problem: s.opt(true, |s| s.string()),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+}
+
 mod describe_sql_jobs {
     use super::{Sample, Sampler};
     use crate::describe_sql_jobs::*;
@@ -2986,6 +3246,63 @@ mod init_producer_id {
                 producer_id: s.i64(),
                 producer_epoch: s.i16(),
                 unknown_tags: s.tags(flexible, 0),
+            }
+        }
+    }
+}
+
+mod initialize_share_group_state {
+    use super::{Sample, Sampler};
+    use crate::initialize_share_group_state::*;
+    impl Sample for InitializeShareGroupStateRequest {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                group_id: s.string(),
+                topics: s.array(|s| InitializeStateData::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for InitializeStateData {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                topic_id: s.uuid(),
+                partitions: s.array(|s| PartitionData::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for PartitionData {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                partition: s.i32(),
+                state_epoch: s.i32(),
+                start_offset: s.i64(),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for InitializeShareGroupStateResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self { results: s.array(|s| InitializeStateResult::sample(s, v)), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for InitializeStateResult {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                topic_id: s.uuid(),
+                partitions: s.array(|s| PartitionResult::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for PartitionResult {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                partition: s.i32(),
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                unknown_tags: s.tags(true, 0),
             }
         }
     }
@@ -4086,6 +4403,128 @@ mod push_telemetry {
     }
 }
 
+mod read_share_group_state {
+    use super::{Sample, Sampler};
+    use crate::read_share_group_state::*;
+    impl Sample for ReadShareGroupStateRequest {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                group_id: s.string(),
+                topics: s.array(|s| ReadStateData::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for ReadStateData {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                topic_id: s.uuid(),
+                partitions: s.array(|s| PartitionData::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for PartitionData {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { partition: s.i32(), leader_epoch: s.i32(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for ReadShareGroupStateResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self { results: s.array(|s| ReadStateResult::sample(s, v)), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for ReadStateResult {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                topic_id: s.uuid(),
+                partitions: s.array(|s| PartitionResult::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for PartitionResult {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                partition: s.i32(),
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                state_epoch: s.i32(),
+                start_offset: s.i64(),
+                state_batches: s.array(|s| StateBatch::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for StateBatch {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                first_offset: s.i64(),
+                last_offset: s.i64(),
+                delivery_state: s.i8(),
+                delivery_count: s.i16(),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+}
+
+mod read_share_group_state_summary {
+    use super::{Sample, Sampler};
+    use crate::read_share_group_state_summary::*;
+    impl Sample for ReadShareGroupStateSummaryRequest {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                group_id: s.string(),
+                topics: s.array(|s| ReadStateSummaryData::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for ReadStateSummaryData {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                topic_id: s.uuid(),
+                partitions: s.array(|s| PartitionData::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for PartitionData {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { partition: s.i32(), leader_epoch: s.i32(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for ReadShareGroupStateSummaryResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self { results: s.array(|s| ReadStateSummaryResult::sample(s, v)), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for ReadStateSummaryResult {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                topic_id: s.uuid(),
+                partitions: s.array(|s| PartitionResult::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for PartitionResult {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                partition: s.i32(),
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                state_epoch: s.i32(),
+                leader_epoch: s.i32(),
+                start_offset: s.i64(),
+                delivery_complete_count: if v >= 1 { s.i32() } else { -1 },
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+}
+
 mod remove_raft_voter {
     use super::{Sample, Sampler};
     use crate::remove_raft_voter::*;
@@ -4262,6 +4701,740 @@ mod sasl_handshake {
     impl Sample for SaslHandshakeResponse {
         fn sample(s: &mut Sampler, _v: i16) -> Self {
             Self { error_code: s.i16(), mechanisms: s.array(|s| s.string()) }
+        }
+    }
+}
+
+mod share_acknowledge {
+    use super::{Sample, Sampler};
+    use crate::share_acknowledge::*;
+    impl Sample for ShareAcknowledgeRequest {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                group_id: s.opt(true, |s| s.string()),
+                member_id: s.opt(true, |s| s.string()),
+                share_session_epoch: s.i32(),
+                is_renew_ack: if v >= 2 { s.bool() } else { false },
+                topics: s.array(|s| AcknowledgeTopic::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for AcknowledgeTopic {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                topic_id: s.uuid(),
+                partitions: s.array(|s| AcknowledgePartition::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for AcknowledgePartition {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                partition_index: s.i32(),
+                acknowledgement_batches: s.array(|s| AcknowledgementBatch::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for AcknowledgementBatch {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                first_offset: s.i64(),
+                last_offset: s.i64(),
+                acknowledge_types: s.array(|s| s.i8()),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for ShareAcknowledgeResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                throttle_time_ms: s.i32(),
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                acquisition_lock_timeout_ms: if v >= 2 { s.i32() } else { 0 },
+                responses: s.array(|s| ShareAcknowledgeTopicResponse::sample(s, v)),
+                node_endpoints: s.array(|s| NodeEndpoint::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for ShareAcknowledgeTopicResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                topic_id: s.uuid(),
+                partitions: s.array(|s| PartitionData::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for PartitionData {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                partition_index: s.i32(),
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                current_leader: LeaderIdAndEpoch::sample(s, v),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for LeaderIdAndEpoch {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { leader_id: s.i32(), leader_epoch: s.i32(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for NodeEndpoint {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                node_id: s.i32(),
+                host: s.string(),
+                port: s.i32(),
+                rack: s.opt(true, |s| s.string()),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+}
+
+mod share_fetch {
+    use super::{Sample, Sampler};
+    use crate::share_fetch::*;
+    impl Sample for ShareFetchRequest {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                group_id: s.opt(true, |s| s.string()),
+                member_id: s.opt(true, |s| s.string()),
+                share_session_epoch: s.i32(),
+                max_wait_ms: s.i32(),
+                min_bytes: s.i32(),
+                max_bytes: s.i32(),
+                max_records: s.i32(),
+                batch_size: s.i32(),
+                share_acquire_mode: if v >= 2 { s.i8() } else { 0 },
+                is_renew_ack: if v >= 2 { s.bool() } else { false },
+                topics: s.array(|s| FetchTopic::sample(s, v)),
+                forgotten_topics_data: s.array(|s| ForgottenTopic::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for FetchTopic {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                topic_id: s.uuid(),
+                partitions: s.array(|s| FetchPartition::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for FetchPartition {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                partition_index: s.i32(),
+                acknowledgement_batches: s.array(|s| AcknowledgementBatch::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for AcknowledgementBatch {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                first_offset: s.i64(),
+                last_offset: s.i64(),
+                acknowledge_types: s.array(|s| s.i8()),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for ForgottenTopic {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { topic_id: s.uuid(), partitions: s.array(|s| s.i32()), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for ShareFetchResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                throttle_time_ms: s.i32(),
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                acquisition_lock_timeout_ms: s.i32(),
+                responses: s.array(|s| ShareFetchableTopicResponse::sample(s, v)),
+                node_endpoints: s.array(|s| NodeEndpoint::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for ShareFetchableTopicResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                topic_id: s.uuid(),
+                partitions: s.array(|s| PartitionData::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for PartitionData {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                partition_index: s.i32(),
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                acknowledge_error_code: s.i16(),
+                acknowledge_error_message: s.opt(true, |s| s.string()),
+                current_leader: LeaderIdAndEpoch::sample(s, v),
+                records: s.opt(false, |s| s.records()),
+                acquired_records: s.array(|s| AcquiredRecords::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for LeaderIdAndEpoch {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { leader_id: s.i32(), leader_epoch: s.i32(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for AcquiredRecords {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                first_offset: s.i64(),
+                last_offset: s.i64(),
+                delivery_count: s.i16(),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for NodeEndpoint {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                node_id: s.i32(),
+                host: s.string(),
+                port: s.i32(),
+                rack: s.opt(true, |s| s.string()),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+}
+
+mod share_group_describe {
+    use super::{Sample, Sampler};
+    use crate::share_group_describe::*;
+    impl Sample for ShareGroupDescribeRequest {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                group_ids: s.array(|s| s.string()),
+                include_authorized_operations: s.bool(),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for ShareGroupDescribeResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                throttle_time_ms: s.i32(),
+                groups: s.array(|s| DescribedGroup::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for DescribedGroup {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                group_id: s.string(),
+                group_state: s.string(),
+                group_epoch: s.i32(),
+                assignment_epoch: s.i32(),
+                assignor_name: s.string(),
+                members: s.array(|s| Member::sample(s, v)),
+                authorized_operations: s.i32(),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for Member {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                member_id: s.string(),
+                rack_id: s.opt(true, |s| s.string()),
+                member_epoch: s.i32(),
+                client_id: s.string(),
+                client_host: s.string(),
+                subscribed_topic_names: s.array(|s| s.string()),
+                assignment: Assignment::sample(s, v),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for Assignment {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                topic_partitions: s.array(|s| TopicPartitions::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for TopicPartitions {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                topic_id: s.uuid(),
+                topic_name: s.string(),
+                partitions: s.array(|s| s.i32()),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+}
+
+mod share_group_heartbeat {
+    use super::{Sample, Sampler};
+    use crate::share_group_heartbeat::*;
+    impl Sample for ShareGroupHeartbeatRequest {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                group_id: s.string(),
+                member_id: s.string(),
+                member_epoch: s.i32(),
+                rack_id: s.opt(true, |s| s.string()),
+                subscribed_topic_names: s.opt(true, |s| s.array(|s| s.string())),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for ShareGroupHeartbeatResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                throttle_time_ms: s.i32(),
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                member_id: s.opt(true, |s| s.string()),
+                member_epoch: s.i32(),
+                heartbeat_interval_ms: s.i32(),
+                assignment: s.opt(true, |s| Assignment::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for Assignment {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                topic_partitions: s.array(|s| TopicPartitions::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for TopicPartitions {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { topic_id: s.uuid(), partitions: s.array(|s| s.i32()), unknown_tags: s.tags(true, 0) }
+        }
+    }
+}
+
+mod streams_group_describe {
+    use super::{Sample, Sampler};
+    use crate::streams_group_describe::*;
+    impl Sample for StreamsGroupDescribeRequest {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                group_ids: s.array(|s| s.string()),
+                include_authorized_operations: s.bool(),
+                include_topology_description: if v >= 1 { s.bool() } else { false },
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for StreamsGroupDescribeResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                throttle_time_ms: s.i32(),
+                groups: s.array(|s| DescribedGroup::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for DescribedGroup {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                group_id: s.string(),
+                group_state: s.string(),
+                group_epoch: s.i32(),
+                assignment_epoch: s.i32(),
+                topology: s.opt(true, |s| Topology::sample(s, v)),
+                members: s.array(|s| Member::sample(s, v)),
+                authorized_operations: s.i32(),
+                topology_description: if v >= 1 {
+                    s.opt(v >= 1, |s| TopologyDescription::sample(s, v))
+                } else {
+                    None
+                },
+                topology_description_status: if v >= 1 { s.i8() } else { 0 },
+                assignor_name: if v >= 1 { s.opt(v >= 1, |s| s.string()) } else { None },
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for Topology {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                epoch: s.i32(),
+                subtopologies: s.opt(true, |s| s.array(|s| Subtopology::sample(s, v))),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for Subtopology {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                subtopology_id: s.string(),
+                source_topics: s.array(|s| s.string()),
+                repartition_sink_topics: s.array(|s| s.string()),
+                state_changelog_topics: s.array(|s| TopicInfo::sample(s, v)),
+                repartition_source_topics: s.array(|s| TopicInfo::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for TopicInfo {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                name: s.string(),
+                partitions: s.i32(),
+                replication_factor: s.i16(),
+                topic_configs: s.array(|s| KeyValue::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for KeyValue {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { key: s.string(), value: s.string(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for Member {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                member_id: s.string(),
+                member_epoch: s.i32(),
+                instance_id: s.opt(true, |s| s.string()),
+                rack_id: s.opt(true, |s| s.string()),
+                client_id: s.string(),
+                client_host: s.string(),
+                topology_epoch: s.i32(),
+                process_id: s.string(),
+                user_endpoint: s.opt(true, |s| Endpoint::sample(s, v)),
+                client_tags: s.array(|s| KeyValue::sample(s, v)),
+                task_offsets: s.array(|s| TaskOffset::sample(s, v)),
+                task_end_offsets: s.array(|s| TaskOffset::sample(s, v)),
+                assignment: Assignment::sample(s, v),
+                target_assignment: Assignment::sample(s, v),
+                is_classic: s.bool(),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for Endpoint {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { host: s.string(), port: s.u16(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for TaskOffset {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                subtopology_id: s.string(),
+                partition: s.i32(),
+                offset: s.i64(),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for Assignment {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                active_tasks: s.array(|s| TaskIds::sample(s, v)),
+                standby_tasks: s.array(|s| TaskIds::sample(s, v)),
+                warmup_tasks: s.array(|s| TaskIds::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for TaskIds {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                subtopology_id: s.string(),
+                partitions: s.array(|s| s.i32()),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for TopologyDescription {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                subtopologies: s.array(|s| TopologyDescriptionSubtopology::sample(s, v)),
+                global_stores: s.array(|s| TopologyDescriptionGlobalStore::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for TopologyDescriptionSubtopology {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                subtopology_id: s.string(),
+                nodes: s.array(|s| TopologyDescriptionNode::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for TopologyDescriptionNode {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                name: s.string(),
+                node_type: s.i8(),
+                source_topics: s.array(|s| s.string()),
+                sink_topic: s.opt(true, |s| s.string()),
+                stores: s.array(|s| s.string()),
+                successors: s.array(|s| s.string()),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for TopologyDescriptionGlobalStore {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                source: TopologyDescriptionNode::sample(s, v),
+                processor: TopologyDescriptionNode::sample(s, v),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+}
+
+mod streams_group_heartbeat {
+    use super::{Sample, Sampler};
+    use crate::streams_group_heartbeat::*;
+    impl Sample for StreamsGroupHeartbeatRequest {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                group_id: s.string(),
+                member_id: s.string(),
+                member_epoch: s.i32(),
+                endpoint_information_epoch: s.i32(),
+                instance_id: s.opt(true, |s| s.string()),
+                rack_id: s.opt(true, |s| s.string()),
+                rebalance_timeout_ms: s.i32(),
+                topology: s.opt(true, |s| Topology::sample(s, v)),
+                active_tasks: s.opt(true, |s| s.array(|s| RequestTaskIds::sample(s, v))),
+                standby_tasks: s.opt(true, |s| s.array(|s| RequestTaskIds::sample(s, v))),
+                warmup_tasks: s.opt(true, |s| s.array(|s| RequestTaskIds::sample(s, v))),
+                process_id: s.opt(true, |s| s.string()),
+                user_endpoint: s.opt(true, |s| RequestEndpoint::sample(s, v)),
+                client_tags: s.opt(true, |s| s.array(|s| KeyValue::sample(s, v))),
+                task_offsets: s.opt(true, |s| s.array(|s| TaskOffset::sample(s, v))),
+                task_end_offsets: s.opt(true, |s| s.array(|s| TaskOffset::sample(s, v))),
+                shutdown_application: s.bool(),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for Topology {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                epoch: s.i32(),
+                subtopologies: s.array(|s| Subtopology::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for Subtopology {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                subtopology_id: s.string(),
+                source_topics: s.array(|s| s.string()),
+                source_topic_regex: s.array(|s| s.string()),
+                state_changelog_topics: s.array(|s| TopicInfo::sample(s, v)),
+                repartition_sink_topics: s.array(|s| s.string()),
+                repartition_source_topics: s.array(|s| TopicInfo::sample(s, v)),
+                copartition_groups: s.array(|s| CopartitionGroup::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for TopicInfo {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                name: s.string(),
+                partitions: s.i32(),
+                replication_factor: s.i16(),
+                topic_configs: s.array(|s| KeyValue::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for KeyValue {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { key: s.string(), value: s.string(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for CopartitionGroup {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                source_topics: s.array(|s| s.i16()),
+                source_topic_regex: s.array(|s| s.i16()),
+                repartition_source_topics: s.array(|s| s.i16()),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for RequestTaskIds {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                subtopology_id: s.string(),
+                partitions: s.array(|s| s.i32()),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for RequestEndpoint {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { host: s.string(), port: s.u16(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for TaskOffset {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                subtopology_id: s.string(),
+                partition: s.i32(),
+                offset: s.i64(),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for StreamsGroupHeartbeatResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                throttle_time_ms: s.i32(),
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                member_id: s.string(),
+                member_epoch: s.i32(),
+                heartbeat_interval_ms: s.i32(),
+                acceptable_recovery_lag_legacy: if v <= 0 { s.i32() } else { 0 },
+                task_offset_interval_ms: s.i32(),
+                acceptable_recovery_lag: if v >= 1 { s.i64() } else { -1 },
+                status: s.opt(true, |s| s.array(|s| Status::sample(s, v))),
+                active_tasks: s.opt(true, |s| s.array(|s| TaskIds::sample(s, v))),
+                standby_tasks: s.opt(true, |s| s.array(|s| TaskIds::sample(s, v))),
+                warmup_tasks: s.opt(true, |s| s.array(|s| TaskIds::sample(s, v))),
+                topology_description_required: if v >= 1 { s.bool() } else { false },
+                endpoint_information_epoch: s.i32(),
+                partitions_by_user_endpoint: s.opt(true, |s| s.array(|s| EndpointToPartitions::sample(s, v))),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for Status {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { status_code: s.i8(), status_detail: s.string(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for TaskIds {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                subtopology_id: s.string(),
+                partitions: s.array(|s| s.i32()),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for EndpointToPartitions {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                user_endpoint: Endpoint::sample(s, v),
+                active_partitions: s.array(|s| TopicPartition::sample(s, v)),
+                standby_partitions: s.array(|s| TopicPartition::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for Endpoint {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { host: s.string(), port: s.u16(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for TopicPartition {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { topic: s.string(), partitions: s.array(|s| s.i32()), unknown_tags: s.tags(true, 0) }
+        }
+    }
+}
+
+mod streams_group_topology_description_update {
+    use super::{Sample, Sampler};
+    use crate::streams_group_topology_description_update::*;
+    impl Sample for StreamsGroupTopologyDescriptionUpdateRequest {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                group_id: s.string(),
+                member_id: s.string(),
+                topology_epoch: s.i32(),
+                topology_description: TopologyDescription::sample(s, v),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for TopologyDescription {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                subtopologies: s.array(|s| TopologyDescriptionSubtopology::sample(s, v)),
+                global_stores: s.array(|s| TopologyDescriptionGlobalStore::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for TopologyDescriptionSubtopology {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                subtopology_id: s.string(),
+                nodes: s.array(|s| TopologyDescriptionNode::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for TopologyDescriptionNode {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                name: s.string(),
+                node_type: s.i8(),
+                source_topics: s.array(|s| s.string()),
+                sink_topic: s.opt(true, |s| s.string()),
+                stores: s.array(|s| s.string()),
+                successors: s.array(|s| s.string()),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for TopologyDescriptionGlobalStore {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                source: TopologyDescriptionNode::sample(s, v),
+                processor: TopologyDescriptionNode::sample(s, v),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for StreamsGroupTopologyDescriptionUpdateResponse {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                throttle_time_ms: s.i32(),
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                unknown_tags: s.tags(true, 0),
+            }
         }
     }
 }
@@ -4458,6 +5631,77 @@ mod update_features {
         fn sample(s: &mut Sampler, _v: i16) -> Self {
             Self {
                 feature: s.string(),
+                error_code: s.i16(),
+                error_message: s.opt(true, |s| s.string()),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+}
+
+mod write_share_group_state {
+    use super::{Sample, Sampler};
+    use crate::write_share_group_state::*;
+    impl Sample for WriteShareGroupStateRequest {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                group_id: s.string(),
+                topics: s.array(|s| WriteStateData::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for WriteStateData {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                topic_id: s.uuid(),
+                partitions: s.array(|s| PartitionData::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for PartitionData {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                partition: s.i32(),
+                state_epoch: s.i32(),
+                leader_epoch: s.i32(),
+                start_offset: s.i64(),
+                delivery_complete_count: if v >= 1 { s.i32() } else { -1 },
+                state_batches: s.array(|s| StateBatch::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for StateBatch {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                first_offset: s.i64(),
+                last_offset: s.i64(),
+                delivery_state: s.i8(),
+                delivery_count: s.i16(),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for WriteShareGroupStateResponse {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self { results: s.array(|s| WriteStateResult::sample(s, v)), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for WriteStateResult {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                topic_id: s.uuid(),
+                partitions: s.array(|s| PartitionResult::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for PartitionResult {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                partition: s.i32(),
                 error_code: s.i16(),
                 error_message: s.opt(true, |s| s.string()),
                 unknown_tags: s.tags(true, 0),
@@ -5079,6 +6323,245 @@ mod stored_raft {
             Self {
                 min_supported_version: s.i16(),
                 max_supported_version: s.i16(),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+}
+
+mod stored_share_group {
+    use super::{Sample, Sampler};
+    use crate::stored::share_group::*;
+    impl Sample for ShareGroupMemberMetadataValue {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                rack_id: s.opt(true, |s| s.string()),
+                client_id: s.string(),
+                client_host: s.string(),
+                subscribed_topic_names: s.array(|s| s.string()),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for ShareGroupMetadataValue {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { epoch: s.i32(), metadata_hash: s.i64(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for ShareGroupTargetAssignmentMetadataValue {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { assignment_epoch: s.i32(), assignment_timestamp: s.i64(), unknown_tags: s.tags(true, 1) }
+        }
+    }
+    impl Sample for ShareGroupTargetAssignmentMemberValue {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                topic_partitions: s.array(|s| TopicPartitions::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for TopicPartitions {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { topic_id: s.uuid(), partitions: s.array(|s| s.i32()), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for ShareGroupCurrentMemberAssignmentValue {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                member_epoch: s.i32(),
+                previous_member_epoch: s.i32(),
+                state: s.i8(),
+                assigned_partitions: s.array(|s| TopicPartitions::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for ShareGroupStatePartitionMetadataValue {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                initializing_topics: s.array(|s| TopicPartitionsInfo::sample(s, v)),
+                initialized_topics: s.array(|s| TopicPartitionsInfo::sample(s, v)),
+                deleting_topics: s.array(|s| TopicInfo::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for TopicPartitionsInfo {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                topic_id: s.uuid(),
+                topic_name: s.string(),
+                partitions: s.array(|s| s.i32()),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for TopicInfo {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { topic_id: s.uuid(), topic_name: s.string(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+}
+
+mod stored_share_state {
+    use super::{Sample, Sampler};
+    use crate::stored::share_state::*;
+    impl Sample for ShareSnapshotKey {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { group_id: s.string(), topic_id: s.uuid(), partition: s.i32() }
+        }
+    }
+    impl Sample for ShareSnapshotValue {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                snapshot_epoch: s.i32(),
+                state_epoch: s.i32(),
+                leader_epoch: s.i32(),
+                start_offset: s.i64(),
+                delivery_complete_count: s.i32(),
+                create_timestamp: s.i64(),
+                write_timestamp: s.i64(),
+                state_batches: s.array(|s| StateBatch::sample(s, v)),
+                unknown_tags: s.tags(true, 1),
+            }
+        }
+    }
+    impl Sample for StateBatch {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                first_offset: s.i64(),
+                last_offset: s.i64(),
+                delivery_state: s.i8(),
+                delivery_count: s.i16(),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for ShareUpdateKey {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { group_id: s.string(), topic_id: s.uuid(), partition: s.i32() }
+        }
+    }
+    impl Sample for ShareUpdateValue {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                snapshot_epoch: s.i32(),
+                leader_epoch: s.i32(),
+                start_offset: s.i64(),
+                delivery_complete_count: s.i32(),
+                state_batches: s.array(|s| StateBatch::sample(s, v)),
+                unknown_tags: s.tags(true, 1),
+            }
+        }
+    }
+}
+
+mod stored_streams_group {
+    use super::{Sample, Sampler};
+    use crate::stored::streams_group::*;
+    impl Sample for StreamsGroupMemberMetadataValue {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                instance_id: s.opt(true, |s| s.string()),
+                rack_id: s.opt(true, |s| s.string()),
+                client_id: s.string(),
+                client_host: s.string(),
+                rebalance_timeout_ms: s.i32(),
+                topology_epoch: s.i32(),
+                process_id: s.string(),
+                user_endpoint: s.opt(true, |s| Endpoint::sample(s, v)),
+                client_tags: s.array(|s| KeyValue::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for Endpoint {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { host: s.string(), port: s.u16(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for KeyValue {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self { key: s.string(), value: s.string(), unknown_tags: s.tags(true, 0) }
+        }
+    }
+    impl Sample for StreamsGroupTargetAssignmentMemberValue {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                active_tasks: s.array(|s| TaskIds::sample(s, v)),
+                standby_tasks: s.array(|s| TaskIds::sample(s, v)),
+                warmup_tasks: s.array(|s| TaskIds::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for TaskIds {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                subtopology_id: s.string(),
+                partitions: s.array(|s| s.i32()),
+                assignment_epochs: s.opt(true, |s| s.array(|s| s.i32())),
+                unknown_tags: s.tags(true, 1),
+            }
+        }
+    }
+    impl Sample for StreamsGroupCurrentMemberAssignmentValue {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                member_epoch: s.i32(),
+                previous_member_epoch: s.i32(),
+                state: s.i8(),
+                active_tasks: s.array(|s| TaskIds::sample(s, v)),
+                standby_tasks: s.array(|s| TaskIds::sample(s, v)),
+                warmup_tasks: s.array(|s| TaskIds::sample(s, v)),
+                active_tasks_pending_revocation: s.array(|s| TaskIds::sample(s, v)),
+                standby_tasks_pending_revocation: s.array(|s| TaskIds::sample(s, v)),
+                warmup_tasks_pending_revocation: s.array(|s| TaskIds::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for StreamsGroupTopologyValue {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                epoch: s.i32(),
+                subtopologies: s.array(|s| Subtopology::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for Subtopology {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                subtopology_id: s.string(),
+                source_topics: s.array(|s| s.string()),
+                source_topic_regex: s.array(|s| s.string()),
+                state_changelog_topics: s.array(|s| TopicInfo::sample(s, v)),
+                repartition_sink_topics: s.array(|s| s.string()),
+                repartition_source_topics: s.array(|s| TopicInfo::sample(s, v)),
+                copartition_groups: s.array(|s| CopartitionGroup::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for TopicInfo {
+        fn sample(s: &mut Sampler, v: i16) -> Self {
+            Self {
+                name: s.string(),
+                partitions: s.i32(),
+                replication_factor: s.i16(),
+                topic_configs: s.array(|s| KeyValue::sample(s, v)),
+                unknown_tags: s.tags(true, 0),
+            }
+        }
+    }
+    impl Sample for CopartitionGroup {
+        fn sample(s: &mut Sampler, _v: i16) -> Self {
+            Self {
+                source_topics: s.array(|s| s.i16()),
+                source_topic_regex: s.array(|s| s.i16()),
+                repartition_source_topics: s.array(|s| s.i16()),
                 unknown_tags: s.tags(true, 0),
             }
         }

@@ -63,6 +63,7 @@ impl World {
     }
 
     pub(super) fn reply(&mut self, name: u64, frame: Bytes) -> Result<(), String> {
+        self.note_moment(name);
         let Some(client) = self.clients.get_mut(&name) else { return Ok(()) };
         self.trace.event(self.now.as_nanos(), "reply", || {
             let start = frame.iter().take(100).copied().collect::<Vec<_>>();
@@ -79,6 +80,7 @@ impl World {
         let slowness = match client {
             Some(client) if client.is_transactor() => 1 + 2 * u64::from(self.is_cluster()),
             Some(client) if client.is_looking() => 10,
+            Some(client) if client.is_of_queue() => 4,
             Some(_) | None => u64::from(self.slowness),
         };
         let delay = self.some_micros(50, 20_000 * slowness);
@@ -87,6 +89,7 @@ impl World {
     }
 
     pub(super) fn client_acts(&mut self, name: u64) -> Result<(), String> {
+        self.note_moment(name);
         let wall = self.wall().wall;
         let Some(client) = self.clients.get_mut(&name) else { return Ok(()) };
         if client.acts_at.take_if(|at| *at == self.now).is_none()
@@ -106,7 +109,7 @@ impl World {
         }
         if let Some(frame) = client.next_request(&mut self.rng, wall, &mut self.history) {
             let (correlation, at) = (client.correlation(), client.route.at() + 1);
-            self.sent += u32::from(!client.is_looking() && !is_transactor);
+            self.sent += u32::from(!client.is_looking() && !is_transactor && !client.is_of_queue());
             self.trace.event(self.now.as_nanos(), "ask", || {
                 format!("client {name} of n{at}: {}", describe(&frame))
             });

@@ -3,6 +3,7 @@
 mod backups;
 mod creation;
 mod jobs;
+mod queues;
 mod requests;
 mod storage;
 mod tokens;
@@ -51,6 +52,8 @@ struct Guarded {
     /// The need that is looked at.
     need: Need,
     rules: Arc<AllBut>,
+    /// The id of `t`.
+    topic_id: base::Uuid,
 }
 
 impl Guarded {
@@ -60,9 +63,11 @@ impl Guarded {
         let mut node = TestNode::guarded_by(rules.clone());
         let peer = node.connect();
         assert!(is_served(&mut node, peer, &PeerHelloRequest { node_id: 7, ..Default::default() }));
-        let mut guarded = Self { node, peer, need, rules: rules.clone() };
+        let mut guarded = Self { node, peer, need, rules: rules.clone(), topic_id: base::Uuid::ZERO };
         assert_eq!(offset_commit(&mut guarded), [("partition", 0)]);
         assert_eq!(guarded.node.call(1, &joining("c")).error_code, 0);
+        guarded.topic_id = guarded.node.topic_id("t");
+        queues::join_groups(&mut guarded);
         rules.deny(denied.iter().copied());
         guarded
     }
@@ -83,13 +88,14 @@ Fetch, Read on Topic: partition 29
 Fetch, ClusterAction on Cluster: partition 29
 ListOffsets, Describe on Topic: partition 29
 Metadata, Describe on Topic: topic 29
-Metadata, Create on Topic: topic 29, listed topic 0
+Metadata, Create on Topic: topic 29, listed topic 0, listed topic 0
 OffsetCommit, Read on Group: partition 30
 OffsetCommit, Read on Topic: partition 29
 OffsetFetch, Describe on Group: group 30, group 30
 OffsetFetch, Describe on Topic: group 0, partition 29, group 0
 FindCoordinator, Describe on Group: key 30
 FindCoordinator, Describe on TransactionalId: key 53
+FindCoordinator, ClusterAction on Cluster: key 31
 JoinGroup, Read on Group: request 30
 Heartbeat, Read on Group: request 30
 LeaveGroup, Read on Group: request 30
@@ -156,8 +162,33 @@ ConsumerGroupDescribe, Describe on Group: group 30
 ConsumerGroupDescribe, Describe on Topic: group 29
 ListConfigResources, DescribeConfigs on Cluster: request 31
 DescribeTopicPartitions, Describe on Topic: topic 29
+ShareGroupHeartbeat, Read on Group: request 30
+ShareGroupHeartbeat, Describe on Topic: request 29
+ShareGroupDescribe, Describe on Group: group 30
+ShareGroupDescribe, Describe on Topic: group 29
+ShareFetch, Read on Group: code 30
+ShareFetch, Read on Topic: code 0, code 29
+ShareAcknowledge, Read on Group: code 30
+ShareAcknowledge, Read on Topic: code 0, code 29
 AddRaftVoter, Alter on Cluster: request 31
 RemoveRaftVoter, Alter on Cluster: request 31
+InitializeShareGroupState, ClusterAction on Cluster: partition 31
+ReadShareGroupState, ClusterAction on Cluster: partition 31
+WriteShareGroupState, ClusterAction on Cluster: partition 31
+DeleteShareGroupState, ClusterAction on Cluster: partition 31
+ReadShareGroupStateSummary, ClusterAction on Cluster: partition 31
+StreamsGroupHeartbeat, Read on Group: request 30, changelog 3
+StreamsGroupHeartbeat, Describe on Topic: request 29, changelog 29
+StreamsGroupHeartbeat, Create on Topic: request 0, changelog 3
+StreamsGroupDescribe, Describe on Group: group 30
+StreamsGroupDescribe, Describe on Topic: group 29
+DescribeShareGroupOffsets, Describe on Group: code 30
+DescribeShareGroupOffsets, Describe on Topic: code 0, code 29
+AlterShareGroupOffsets, Read on Group: code 30
+AlterShareGroupOffsets, Read on Topic: code 0, code 29
+DeleteShareGroupOffsets, Delete on Group: code 30
+DeleteShareGroupOffsets, Read on Topic: code 0, code 29
+StreamsGroupTopologyDescriptionUpdate, Read on Group: request 30
 UnregisterController, Alter on Cluster: request 31
 DescribeMirrorLinks, Describe on Cluster: request 31
 DescribeScramKeys, Alter on Cluster: request 31
@@ -175,6 +206,8 @@ RestoreTopic, Alter on Cluster: request 31
 ExportConfigs, DescribeConfigs on Cluster: request 31
 ExportConfigs, Alter on Cluster: request 31
 RestoreMetadata, Alter on Cluster: request 31
+DescribeSharePartitions, Describe on Group: code 30
+DescribeSharePartitions, Describe on Topic: code 0
 ";
 
 #[test]
@@ -182,7 +215,7 @@ fn a_client_without_a_right_gets_kafkas_error() {
     let mut refusals = String::new();
     for row in TABLE {
         let name = row.key.name();
-        let case = CASES.iter().find(|(key, _)| *key == row.key);
+        let case = CASES.iter().chain(queues::CASES).find(|(key, _)| *key == row.key);
         let (_, case) = case.unwrap_or_else(|| panic!("{name} has no case here"));
         for need in row.needs {
             let allowed = codes_text(*case, *need, &[]);
@@ -196,7 +229,7 @@ fn a_client_without_a_right_gets_kafkas_error() {
             writeln!(refusals, "{name}, {}: {refused}", need.right).unwrap();
         }
     }
-    assert_eq!(refusals, REFUSALS);
+    assert_eq!(refusals, REFUSALS, "{refusals}");
 }
 
 #[test]
@@ -205,7 +238,7 @@ fn requests_that_need_no_right_are_answered() {
     let all = [ResourceType::Topic, ResourceType::Group, ResourceType::Cluster].into_iter().flat_map(all);
     let all: Vec<Right> = all.collect();
     for row in TABLE.iter().filter(|row| row.needs.is_empty()) {
-        let (_, case) = CASES.iter().find(|(key, _)| *key == row.key).unwrap();
+        let (_, case) = CASES.iter().chain(queues::CASES).find(|(key, _)| *key == row.key).unwrap();
         let need = Need::new(Operation::Describe, ResourceType::Cluster);
         // There is no login on a listener in plaintext.
         let is_login = matches!(row.key, ApiKey::SaslHandshake | ApiKey::SaslAuthenticate);

@@ -169,7 +169,7 @@ fn stored_commit(group: &str, offset: i64) -> (Vec<u8>, Vec<u8>) {
 fn compressed_batches_are_read_and_foreign_records_are_passed_over() {
     let mut node = TestNode::new();
     let (key, value) = stored_commit("g", 77);
-    let foreign = 17_i16.to_be_bytes();
+    let foreign = 999_i16.to_be_bytes();
     let batch = batch_of(&[(&foreign, Some(b"whatever")), (&key, Some(&value))]);
     let compressed = codec::compress(codec::Codec::Zstd, None, batch.payload()).unwrap();
     append(&node, "g", &batch.finish_compressed(Compression::Zstd, &compressed));

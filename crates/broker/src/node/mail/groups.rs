@@ -50,7 +50,7 @@ impl GroupCensus {
     /// Counts the groups of a shard.
     pub(crate) fn count_shard(&mut self, hard: &Hard, soft: &Soft) {
         for (id, group) in hard.groups() {
-            let (state, members) = soft.summary(id);
+            let (state, members) = soft.census(id, group);
             let offsets = group.offsets().iter().flat_map(|(topic, partitions)| {
                 partitions.iter().map(|(partition, committed)| (topic.as_str(), *partition, committed.offset))
             });

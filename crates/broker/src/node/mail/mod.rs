@@ -18,7 +18,7 @@ pub use transactions::{OffsetsMarker, PartitionsToAdd};
 
 use super::identity::Identity;
 use super::owner::Owner;
-use super::request::{EncodedFrame, RawRequest, Token};
+use super::request::{ConnId, EncodedFrame, RawRequest, Token};
 use super::view::View;
 use cluster::controller::{Command, Reply};
 use replica::Replica;
@@ -48,6 +48,15 @@ pub enum Mail {
         part: u32,
         /// False if this node lost the leadership of the partition, or its disk.
         is_committed: bool,
+    },
+    /// A partition has new records for a reader that waits.
+    Readable {
+        /// The reader's number.
+        ticket: u64,
+        /// Which of its partitions.
+        part: u32,
+        /// About how many bytes.
+        bytes: u64,
     },
     /// The reply to [`TransactionsMail::AddPartitions`].
     PartitionsAdded {
@@ -117,15 +126,6 @@ pub enum ReactorMail {
         /// For the log.
         reason: String,
     },
-    /// A partition has new records for a reader that waits.
-    Readable {
-        /// The reader's number.
-        ticket: u64,
-        /// Which of its partitions.
-        part: u32,
-        /// About how many bytes.
-        bytes: u64,
-    },
     /// The reply to [`SchemasMail::Lookup`]. The schemas are in [`crate::Shared`].
     SchemasFound {
         /// The number that the sender gave to the request.
@@ -182,6 +182,13 @@ pub enum GroupsMail {
     EndTransaction(OffsetsMarker),
     /// Asks for the metrics of groups.
     Count(CensusCallback),
+    /// A connection that has sent share requests is closed.
+    ConnectionClosed {
+        /// Its reactor.
+        reactor: u16,
+        /// The connection.
+        conn: ConnId,
+    },
 }
 
 /// A message for the replication owner.

@@ -3,6 +3,7 @@
 use crate::config::getter::Getter;
 use crate::config::group::ConsumerGroupConfig;
 use crate::config::key::{ConfigError, ConfigKey, Effect, Kind, Update, Valid, row};
+use crate::config::membership::RosterConfig;
 use base::Span;
 
 /// The settings of the group coordinator.
@@ -20,6 +21,8 @@ pub struct GroupCoordinatorConfig {
     pub offset_metadata_bytes_max: u32,
     /// The settings of groups that use the consumer protocol.
     pub consumer: ConsumerGroupConfig,
+    /// The settings of the members of share groups and streams groups.
+    pub rosters: RosterConfig,
     /// How long the committed offsets of an empty group are kept.
     pub offsets_retention: Span,
     /// How often expired offsets are removed.
@@ -43,6 +46,7 @@ impl GroupCoordinatorConfig {
             size_max: get.int("group.max.size")?,
             offset_metadata_bytes_max: get.int("offset.metadata.max.bytes")?,
             consumer: ConsumerGroupConfig::resolve(get)?,
+            rosters: RosterConfig::resolve(get),
             offsets_retention: Span::from_secs(60) * get.int::<u64>("offsets.retention.minutes")?,
             offsets_retention_check_interval: get.span("offsets.retention.check.interval.ms")?,
             offsets_topic_partitions: get.int("offsets.topic.num.partitions")?,
@@ -77,21 +81,21 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("group.max.session.timeout.ms", Kind::Int, Some("1800000"), Valid::Any, Update::ReadOnly, None, Effect::Used("The maximum session timeout that a member may request.")),
     row("group.max.size", Kind::Int, Some("2147483647"), Valid::AtLeast(1), Update::ReadOnly, None, Effect::Used("The maximum number of members of a classic group.")),
     row("group.min.session.timeout.ms", Kind::Int, Some("6000"), Valid::Any, Update::ReadOnly, None, Effect::Used("The minimum session timeout that a member may request.")),
-    row("group.streams.assignment.interval.ms", Kind::Int, Some("1000"), Valid::Any, Update::Dynamic, None, Effect::None),
+    row("group.streams.assignment.interval.ms", Kind::Int, Some("1000"), Valid::Any, Update::Dynamic, None, Effect::Used("The shortest interval between two assignments of a streams group.")),
     row("group.streams.assignors", Kind::List, Some("sticky"), Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("group.streams.heartbeat.interval.ms", Kind::Int, Some("5000"), Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("group.streams.initial.rebalance.delay.ms", Kind::Int, Some("3000"), Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("group.streams.max.assignment.interval.ms", Kind::Int, Some("15000"), Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("group.streams.max.heartbeat.interval.ms", Kind::Int, Some("15000"), Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("group.streams.max.session.timeout.ms", Kind::Int, Some("60000"), Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("group.streams.max.size", Kind::Int, Some("2147483647"), Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("group.streams.max.standby.replicas", Kind::Int, Some("2"), Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("group.streams.min.assignment.interval.ms", Kind::Int, Some("0"), Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("group.streams.min.heartbeat.interval.ms", Kind::Int, Some("5000"), Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("group.streams.min.session.timeout.ms", Kind::Int, Some("45000"), Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("group.streams.num.standby.replicas", Kind::Int, Some("0"), Valid::Any, Update::ReadOnly, None, Effect::None),
+    row("group.streams.heartbeat.interval.ms", Kind::Int, Some("5000"), Valid::Any, Update::ReadOnly, None, Effect::Used("The longest interval between the heartbeats of a member of a streams group.")),
+    row("group.streams.initial.rebalance.delay.ms", Kind::Int, Some("3000"), Valid::Any, Update::ReadOnly, None, Effect::Used("How long an empty streams group waits for more members before it assigns tasks.")),
+    row("group.streams.max.assignment.interval.ms", Kind::Int, Some("15000"), Valid::Any, Update::ReadOnly, None, Effect::Used("The maximum for a group's streams.assignment.interval.ms.")),
+    row("group.streams.max.heartbeat.interval.ms", Kind::Int, Some("15000"), Valid::Any, Update::ReadOnly, None, Effect::Used("The maximum for a group's streams.heartbeat.interval.ms.")),
+    row("group.streams.max.session.timeout.ms", Kind::Int, Some("60000"), Valid::Any, Update::ReadOnly, None, Effect::Used("The maximum for a group's streams.session.timeout.ms.")),
+    row("group.streams.max.size", Kind::Int, Some("2147483647"), Valid::Any, Update::ReadOnly, None, Effect::Used("The maximum number of members of a streams group.")),
+    row("group.streams.max.standby.replicas", Kind::Int, Some("2"), Valid::Any, Update::ReadOnly, None, Effect::Used("The maximum for a group's streams.num.standby.replicas.")),
+    row("group.streams.min.assignment.interval.ms", Kind::Int, Some("0"), Valid::Any, Update::ReadOnly, None, Effect::Used("The minimum for a group's streams.assignment.interval.ms.")),
+    row("group.streams.min.heartbeat.interval.ms", Kind::Int, Some("5000"), Valid::Any, Update::ReadOnly, None, Effect::Used("The minimum for a group's streams.heartbeat.interval.ms.")),
+    row("group.streams.min.session.timeout.ms", Kind::Int, Some("45000"), Valid::Any, Update::ReadOnly, None, Effect::Used("The minimum for a group's streams.session.timeout.ms.")),
+    row("group.streams.num.standby.replicas", Kind::Int, Some("0"), Valid::Any, Update::ReadOnly, None, Effect::Used("The number of standby tasks for each stateful task of a streams group.")),
     row("group.streams.rack.aware.assignment.tags", Kind::List, Some(""), Valid::Any, Update::ReadOnly, None, Effect::None),
-    row("group.streams.session.timeout.ms", Kind::Int, Some("45000"), Valid::Any, Update::ReadOnly, None, Effect::None),
+    row("group.streams.session.timeout.ms", Kind::Int, Some("45000"), Valid::Any, Update::ReadOnly, None, Effect::Used("A member of a streams group that sends no heartbeat for this time is removed.")),
     row("group.streams.topology.description.plugin.class", Kind::Class, None, Valid::Any, Update::ReadOnly, None, Effect::None),
     row("offset.metadata.max.bytes", Kind::Int, Some("4096"), Valid::Any, Update::ReadOnly, None, Effect::Used("The maximum size of the metadata of a committed offset.")),
     row("offsets.commit.timeout.ms", Kind::Int, Some("5000"), Valid::Any, Update::ReadOnly, None, Effect::None),

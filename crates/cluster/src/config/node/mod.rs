@@ -45,6 +45,7 @@ pub use quorum::{QuorumConfig, Voter};
 pub use quotas::QuotaConfig;
 pub use replication::ReplicationConfig;
 pub use sasl::{SaslConfig, SaslListener};
+pub use share_groups::ShareConfig;
 pub(super) use sql::KEYS as SQL_KEYS;
 pub use sql::SqlConfig;
 pub use tls::{ClientCertificates, ClientTlsConfig, StoreConfig, TlsConfig};
@@ -97,6 +98,8 @@ pub struct NodeConfig {
     pub log: LogConfig,
     /// Groups and committed offsets.
     pub group_coordinator: GroupCoordinatorConfig,
+    /// Share sessions and the share coordinator.
+    pub share: ShareConfig,
     /// The transaction coordinator.
     pub transaction_coordinator: TransactionCoordinatorConfig,
     /// Requests and connections.
@@ -182,6 +185,7 @@ impl NodeConfig {
             replication: replication?,
             log: log?,
             group_coordinator: group_coordinator?,
+            share: ShareConfig::resolve(get),
             transaction_coordinator: transaction_coordinator?,
             network: network?,
             fetch: fetch?,

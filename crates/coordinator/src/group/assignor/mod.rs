@@ -13,9 +13,12 @@
 //!
 //! Members, topics and partitions are numbers here. [`Spec`] has the input and the result.
 
+mod even;
 mod pool;
 mod racks;
 mod spread;
+
+pub(super) use even::distribute;
 
 use alloc::vec;
 use alloc::vec::Vec;

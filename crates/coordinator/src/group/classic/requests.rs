@@ -4,6 +4,7 @@ use super::command::{Heartbeat, JoinGroup, LeaveGroup, SyncGroup};
 use super::error::{HeartbeatError, JoinError, LeaveError, SyncError};
 use super::reply::{JoinRefused, Left};
 use crate::Token;
+use crate::group::hard::HardGroup;
 use crate::group::machine::Shard;
 use crate::group::reply::Reply;
 
@@ -17,7 +18,7 @@ impl Shard<'_> {
                 self.soft.with(self.hard, &id, self.now, &mut self.out, |turn| {
                     turn.join(token, request, is_written)
                 });
-                self.replace_empty_consumer_group(&id, before);
+                self.replace_empty_group(&id, before);
             }
             Err(error) => {
                 self.add_reply(token, Reply::Join(Err(JoinRefused { member: request.member, error })))
@@ -39,6 +40,10 @@ impl Shard<'_> {
         let group = self.hard.group(&request.group);
         if group.is_none() && request.member.is_some() {
             return Err(JoinError::UnknownMemberId);
+        }
+        let has_streams = |group: &HardGroup| group.streams_group().is_some_and(|it| !it.members.is_empty());
+        if group.is_some_and(|group| group.share_group().is_some() || has_streams(group)) {
+            return Err(JoinError::InconsistentGroupProtocol);
         }
         Ok(group.is_some_and(|group| group.metadata.is_some()))
     }

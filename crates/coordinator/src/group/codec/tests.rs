@@ -131,7 +131,7 @@ fn reads_what_older_brokers_wrote() {
 
 #[test]
 fn what_is_not_ours_is_skipped_and_what_is_damaged_is_not() {
-    for number in [10_i16, 17, 22, i16::MAX, -1] {
+    for number in [9_i16, 18, 24, i16::MAX, -1] {
         let key = Bytes::copy_from_slice(&number.to_be_bytes());
         assert_eq!(decode(key, None, None), Ok(Decoded::Foreign { number }));
     }

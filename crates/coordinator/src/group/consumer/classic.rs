@@ -83,7 +83,7 @@ impl Turn<'_> {
         let beat = self.heartbeat(&heartbeat)?;
         hit!(classic_member_joined_consumers);
         // It has to ask for its assignment.
-        self.live.set_task(id, Some(self.now.mono + request.rebalance_timeout));
+        self.live.members.set_task(id, Some(self.now.mono + request.rebalance_timeout));
         Ok(beat.epoch)
     }
 
@@ -107,7 +107,7 @@ impl Turn<'_> {
             return Err(SyncError::RebalanceInProgress);
         }
         self.renew_session(id);
-        self.live.set_task(id, None);
+        self.live.members.set_task(id, None);
         Ok(Synced {
             protocol_type: request.protocol_type.clone(),
             protocol: request.protocol.clone(),
@@ -149,8 +149,8 @@ impl Turn<'_> {
 
     /// The member has its rebalance timeout to join again.
     fn ask_to_join(&mut self, id: &MemberId, member: &ConsumerMember) {
-        if !self.live.has_task(id) {
-            self.live.set_task(id, Some(self.now.mono + member.rebalance_timeout));
+        if !self.live.members.has_task(id) {
+            self.live.members.set_task(id, Some(self.now.mono + member.rebalance_timeout));
         }
     }
 

@@ -67,6 +67,11 @@ impl ConsumerGroups {
         &self.topics
     }
 
+    /// The same, for hashes that groups of other types need.
+    pub(in crate::group) fn topics_mut(&mut self) -> &mut Topics {
+        &mut self.topics
+    }
+
     /// Runs a step on one group, and writes its records unless it fails. Returns the group as well if it has become a classic
     /// one by that.
     pub(in crate::group) fn run<T, E>(
@@ -80,7 +85,7 @@ impl ConsumerGroups {
         let own = self.config_of(id, config);
         let known = hard.group(id).and_then(HardGroup::consumer_group);
         let live = self.groups.entry(id.clone()).or_default();
-        let members = live.len();
+        let members = live.members.len();
         if known.is_none() {
             // The members of a group that was a classic one.
             *live = LiveConsumerGroup::loaded();
@@ -141,10 +146,10 @@ impl ConsumerGroups {
     /// Updates the alarm of a group after a step, before which it had so many members.
     fn settle(&mut self, id: &GroupId, members: usize) {
         let Some(live) = self.groups.get_mut(id) else { return };
-        self.members = self.members - members + live.len();
-        let due = live.due().filter(|_| !live.is_idle());
+        self.members = self.members - members + live.members.len();
+        let due = live.members.due().filter(|_| !live.members.is_idle());
         self.alarms.set(id, &mut live.alarm, due);
-        if live.is_idle() {
+        if live.members.is_idle() {
             self.groups.remove(id);
         }
     }
@@ -153,7 +158,7 @@ impl ConsumerGroups {
     pub(in crate::group) fn forget(&mut self, id: &GroupId, group: &ConsumerGroup) {
         self.readers.update(id, Some(group), None);
         if let Some(live) = self.groups.remove(id) {
-            self.members -= live.len();
+            self.members -= live.members.len();
             self.alarms.remove(id, live.alarm);
         }
     }

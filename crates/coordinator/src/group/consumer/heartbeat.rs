@@ -7,6 +7,7 @@ use super::reconcile::Reconciliation;
 use super::record::{ConsumerMember, ConsumerRecord, MemberAssignment, MemberState};
 use super::reply::ConsumerBeat;
 use super::turn::Turn;
+use crate::group::deadlines::heartbeat_interval;
 use crate::group::event::Reason;
 use crate::group::ids::{Epoch, MemberId};
 use crate::group::record::Record;
@@ -30,7 +31,7 @@ impl Turn<'_> {
         if self.has_new_target {
             self.live.assigned_at = Some(self.now.mono);
         }
-        replaced.into_iter().for_each(|old| self.live.forget(&old));
+        replaced.into_iter().for_each(|old| self.live.members.forget(&old));
         self.renew_deadlines(&request.member, &before, &after);
         let is_asked = request.epoch == Epoch::JOINING || request.epoch != before.epoch || is_full(request);
         // The assignment of a member changes without a heartbeat only if offsets are reset.
@@ -206,43 +207,27 @@ impl Turn<'_> {
     /// Starts the session of a member again. Members of the classic protocol choose how long it is.
     pub(super) fn renew_session(&mut self, id: &MemberId) {
         let timeout = self.group.member(id).and_then(|member| member.session_timeout());
-        self.live.renew_session(id, self.now.mono + timeout.unwrap_or(self.config.session_timeout.span));
+        self.live
+            .members
+            .renew_session(id, self.now.mono + timeout.unwrap_or(self.config.session_timeout.span));
     }
 
     fn renew_deadlines(&mut self, id: &MemberId, before: &MemberAssignment, after: &MemberAssignment) {
         self.renew_session(id);
         if after.state != MemberState::UnrevokedPartitions {
-            self.live.set_task(id, None);
-        } else if before != after || !self.live.has_task(id) {
+            self.live.members.set_task(id, None);
+        } else if before != after || !self.live.members.has_task(id) {
             let patience = self.group.member(id).map_or(Span::ZERO, |member| member.rebalance_timeout);
-            self.live.set_task(id, Some(self.now.mono + patience));
+            self.live.members.set_task(id, Some(self.now.mono + patience));
         }
     }
 
-    /// Short while the member waits for other members or for the next target, so that it gets its partitions soon. Otherwise as
-    /// long as the shard has members, up to the configured interval: with few members, even short intervals cost nothing, and
-    /// each member learns soon that it has to give up partitions.
     fn heartbeat_interval(&self, after: &MemberAssignment) -> Span {
         let target = self.group.target_epoch().epoch;
         let is_waiting = !after.is_reconciled(target) || self.group.epoch().epoch > target;
-        let (least, each) = if is_waiting { (WAITING_MIN, WAITING_EACH) } else { (STABLE_MIN, STABLE_EACH) };
-        let mut interval = least;
-        // Doubled, so that it rarely changes: clients log each change.
-        while interval < each * self.members_of_shard as u64 {
-            interval = interval * 2;
-        }
-        interval.min(self.config.heartbeat_interval.span)
+        heartbeat_interval(is_waiting, self.members_of_shard, self.config.heartbeat_interval.span)
     }
 }
-
-/// The shortest heartbeat interval of a member that waits.
-const WAITING_MIN: Span = Span::from_millis(100);
-/// How much longer it is for each member of the shard: at most 2,000 heartbeats per second.
-const WAITING_EACH: Span = Span::from_micros(500);
-/// The shortest heartbeat interval of a member that does not wait.
-const STABLE_MIN: Span = Span::from_millis(400);
-/// How much longer it is for each member of the shard: at most 1,000 heartbeats per second.
-const STABLE_EACH: Span = Span::from_millis(1);
 
 /// True for a heartbeat that leaves nothing out. A client sends it if it may have missed a response.
 fn is_full(request: &ConsumerHeartbeat) -> bool {

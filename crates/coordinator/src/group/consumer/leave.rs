@@ -49,12 +49,12 @@ impl Turn<'_> {
             ..(*present).clone()
         };
         self.write(ConsumerRecord::Assignment(id.clone(), Some(Arc::new(away))));
-        self.live.set_task(id, None);
+        self.live.members.set_task(id, None);
     }
 
     /// Removes the members whose deadlines have passed.
     pub(in crate::group) fn tick(&mut self) {
-        let overdue = self.live.overdue(self.now.mono);
+        let overdue = self.live.members.overdue(self.now.mono);
         for id in &overdue {
             hit!(consumer_session_ended);
             self.events.push(Event::Lost { group: self.id.clone(), member: id.clone() });
@@ -62,6 +62,6 @@ impl Turn<'_> {
         if let Some(member) = overdue.first() {
             self.remove_members(&overdue, Reason::SessionEnded { member: MemberId::clone(member) });
         }
-        self.live.rearm();
+        self.live.members.rearm();
     }
 }

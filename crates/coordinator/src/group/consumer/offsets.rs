@@ -11,15 +11,13 @@ impl ConsumerGroup {
     /// been on its way while the member got a new epoch.
     pub(in crate::group) fn check_commit(
         &self,
-        Commit { request, producer, .. }: Commit<'_>,
+        commit: Commit<'_>,
         topics: &Topics,
     ) -> Result<(), CommitError> {
-        // A transactional producer may leave out the member, as all producers did before KIP-447.
-        let is_nobody = request.member.is_none() && request.instance.is_none();
-        let is_waived = self.members().len() == 0 || (producer.is_some() && is_nobody);
-        if is_waived && !request.generation.is_some() {
+        if commit.needs_no_member(self.members().len() == 0) {
             return Ok(());
         }
+        let request = commit.request;
         let member = request.member.as_ref().and_then(|id| Some((id, self.member(id)?)));
         let (id, member) = member.ok_or(CommitError::UnknownMemberId)?;
         let assignment = self.assignment(id);

@@ -9,6 +9,7 @@ use super::reply::ConsumerBeat;
 use super::state::ConsumerGroup;
 use super::turn::Turn;
 use crate::Token;
+use crate::group::admin::remove_group;
 use crate::group::classic::{
     Heartbeat, HeartbeatError, JoinGroup, LeaveGroup, LiveGroup, SyncError, SyncGroup,
 };
@@ -44,7 +45,11 @@ impl Shard<'_> {
         let is_new = known.is_none();
         let target = match known {
             Some(target) => target,
-            None if request.epoch == Epoch::JOINING => self.create_consumer_group(&request.group)?,
+            None if request.epoch == Epoch::JOINING
+                && hard.group(&request.group).is_none_or(HardGroup::is_classic) =>
+            {
+                self.create_consumer_group(&request.group)?
+            }
             None => return Err(ConsumerHeartbeatError::GroupIdNotFound.into()),
         };
         let result = self.with_consumers(target, |turn| match request.epoch {
@@ -150,15 +155,15 @@ impl Shard<'_> {
         self.add_reply(token, Reply::Leave(Ok(left.unwrap_or_default())));
     }
 
-    /// An empty consumer group has become a classic one, whose records begin at `before`. Kafka refuses to load a log in which
-    /// they precede the tombstones.
-    pub(in crate::group) fn replace_empty_consumer_group(&mut self, id: &GroupId, before: usize) {
-        let Some(consumers) = self.hard.group(id).and_then(HardGroup::consumer_group) else { return };
-        if self.out.records.len() > before {
-            let tombstones =
-                consumers.tombstones().map(|record| Record::Consumer { group: id.clone(), record });
-            self.out.records.splice(before..before, tombstones);
-            self.soft.consumers.forget(id, consumers);
+    /// An empty consumer group or streams group has become a classic one, whose records begin at `before`. Kafka refuses to
+    /// load a log in which they precede the tombstones.
+    pub(in crate::group) fn replace_empty_group(&mut self, id: &GroupId, before: usize) {
+        if let Some(group) =
+            self.hard.group(id).filter(|group| !group.is_classic() && self.out.records.len() > before)
+        {
+            let classic = self.out.records.split_off(before);
+            remove_group(self.soft, id, group, &mut self.out);
+            self.out.records.extend(classic);
         }
     }
 }

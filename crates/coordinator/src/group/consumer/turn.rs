@@ -81,7 +81,7 @@ impl Turn<'_> {
         }
         for id in ids {
             self.write_removal(id);
-            self.live.forget(id);
+            self.live.members.forget(id);
         }
         self.drop_unused_patterns();
         self.renew_epoch(Some(reason));

@@ -22,6 +22,15 @@ pub(in crate::group) struct Commit<'a> {
     pub(in crate::group) is_reset: bool,
 }
 
+impl Commit<'_> {
+    /// True if the sender claims no membership and needs none: the group is empty, or a transactional producer leaves out
+    /// the member, as all did before KIP-447.
+    pub(in crate::group) fn needs_no_member(&self, is_group_empty: bool) -> bool {
+        let is_nobody = self.request.member.is_none() && self.request.instance.is_none();
+        (is_group_empty || (self.producer.is_some() && is_nobody)) && !self.request.generation.is_some()
+    }
+}
+
 /// Writes the offsets that pass all checks. The result has every partition of the request.
 pub(in crate::group) fn commit(
     hard: &Hard,
@@ -123,6 +132,12 @@ fn check_commit(
     };
     if let Some(consumers) = group.consumer_group() {
         return consumers.check_commit(commit, soft.consumers.topics());
+    }
+    if let Some(streams) = group.streams_group() {
+        return streams.check_commit(commit);
+    }
+    if group.share_group().is_some() {
+        return Err(CommitError::GroupIdNotFound);
     }
     if soft.live(&request.group).is_some() {
         return soft.with(hard, &request.group, now, out, |turn| turn.check_commit(commit));

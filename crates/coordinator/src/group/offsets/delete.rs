@@ -25,7 +25,8 @@ pub(in crate::group) fn delete(
     if request.group.as_str().is_empty() {
         return Err(DeleteOffsetsError::InvalidGroupId);
     }
-    let group = hard.group(&request.group).ok_or(DeleteOffsetsError::GroupIdNotFound)?;
+    let group = hard.group(&request.group).filter(|group| group.share_group().is_none());
+    let group = group.ok_or(DeleteOffsetsError::GroupIdNotFound)?;
     let live = soft.live(&request.group);
     if live.is_some_and(|live| live.state() != GroupState::Empty && !live.is_consumer()) {
         return Err(DeleteOffsetsError::NonEmptyGroup);
@@ -44,6 +45,9 @@ pub(in crate::group) fn delete(
 
 /// True if a member is subscribed to the topic.
 pub(super) fn is_read(group: &HardGroup, live: Option<&LiveGroup>, topic: &TopicName) -> bool {
+    if let Some(streams) = group.streams_group() {
+        return streams.is_subscribed_to(topic);
+    }
     match group.consumer_group() {
         Some(consumers) => consumers.is_subscribed_to(topic),
         None => live.is_some_and(|live| live.is_subscribed_to(topic)),

@@ -74,9 +74,9 @@ fn expire_group(
     has_room
 }
 
-/// A group stays while a member id that was handed out for it can still be used.
+/// A group stays while a member id that was handed out for it can still be used. Share groups stay, as in Kafka.
 fn may_remove(soft: &Soft, id: &GroupId, group: &HardGroup) -> bool {
-    state_of(soft, id, group) == GroupState::Empty && soft.live(id).is_none()
+    state_of(soft, id, group) == GroupState::Empty && soft.live(id).is_none() && group.share_group().is_none()
 }
 
 /// True if no offset of the group is left; none if there was no room for a tombstone.
@@ -123,14 +123,18 @@ fn may_expire(group: &HardGroup, live: Option<&LiveGroup>, topic: &TopicName) ->
 }
 
 fn expires_since(group: &HardGroup, live: Option<&LiveGroup>) -> Option<Since> {
-    if let Some(consumers) = group.consumer_group() {
-        return match consumers.state() {
-            GroupState::Empty => Some(Since::Empty(consumers.target_epoch().timestamp)),
+    let consumers = group.consumer_group().map(|it| (it.state(), it.target_epoch()));
+    if let Some((state, target)) =
+        consumers.or_else(|| group.streams_group().map(|it| (it.state(None), it.target_epoch())))
+    {
+        return match state {
+            GroupState::Empty => Some(Since::Empty(target.timestamp)),
             GroupState::Stable => Some(Since::Commit),
             GroupState::Assigning
             | GroupState::Reconciling
             | GroupState::PreparingRebalance
             | GroupState::CompletingRebalance
+            | GroupState::NotReady
             | GroupState::Dead => None,
         };
     }
@@ -155,6 +159,7 @@ fn expires_since(group: &HardGroup, live: Option<&LiveGroup>) -> Option<Since> {
         | GroupState::Reconciling
         | GroupState::PreparingRebalance
         | GroupState::CompletingRebalance
+        | GroupState::NotReady
         | GroupState::Dead => None,
     }
 }

@@ -19,6 +19,9 @@ pub(in crate::group) fn fetch(
     {
         consumers.check_fetch(id, *epoch)?;
     }
+    if let (Some(streams), Some((id, epoch))) = (group.and_then(HardGroup::streams_group), &request.member) {
+        streams.check_fetch(id, *epoch)?;
+    }
     let is_stable = request.is_stable_required;
     Ok(match request.topics {
         Some(topics) => topics.into_iter().map(|topic| fetch_topic(group, topic, is_stable)).collect(),

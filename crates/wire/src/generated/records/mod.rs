@@ -4,4 +4,7 @@ pub mod control;
 pub mod group;
 pub mod metadata;
 pub mod raft;
+pub mod share_group;
+pub mod share_state;
+pub mod streams_group;
 pub mod transaction;

@@ -93,9 +93,11 @@ pub(super) const CASES: &[(ApiKey, Case)] = &[
     (ApiKey::OffsetCommit, offset_commit),
     (ApiKey::OffsetFetch, offset_fetch),
     (ApiKey::FindCoordinator, |guarded| {
-        let key_type = i8::from(is_about_transactions(guarded));
-        let request =
-            FindCoordinatorRequest { key_type, coordinator_keys: vec!["g".into()], ..Default::default() };
+        let (key_type, key) = match guarded.need.right.1 == ResourceType::Cluster {
+            true => (2, format!("s:{}:0", guarded.topic_id).into()),
+            false => (i8::from(is_about_transactions(guarded)), "g".into()),
+        };
+        let request = FindCoordinatorRequest { key_type, coordinator_keys: vec![key], ..Default::default() };
         latest(guarded, "key", &request, |r| r.coordinators.into_iter().map(|found| found.error_code))
     }),
     (ApiKey::JoinGroup, |guarded| {
