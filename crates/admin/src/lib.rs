@@ -10,6 +10,7 @@ pub mod health;
 pub mod offset_reset;
 pub mod permissions;
 pub mod promotion;
+pub mod queues;
 pub mod reassignment;
 pub mod tasks;
 pub mod throttle;

@@ -186,6 +186,9 @@ impl Plan {
         let set: Vec<GroupOffset> = self.changes.iter().filter_map(Change::new_offset).collect();
         let deleted = self.changes.iter().filter(|change| change.new.is_none() && change.old.is_some());
         let deleted: Vec<Partition> = deleted.map(|change| change.partition.clone()).collect();
+        if is_share_group(admin, &self.group).await {
+            return self.commit_share(admin, &set, &deleted).await;
+        }
         if !set.is_empty() {
             match admin.set_group_offsets(&self.group, &set).await.map_err(ResetError::from) {
                 Err(ResetError::HasMembers(_)) if members == Members::Rebalance => {
@@ -196,6 +199,32 @@ impl Plan {
         }
         if !deleted.is_empty() {
             admin.delete_group_offsets(&self.group, &deleted).await?;
+        }
+        Ok(())
+    }
+
+    /// A share group deletes its offsets by topic, so those that stay are set again.
+    async fn commit_share<T: Transport>(
+        &self,
+        admin: &Admin<T>,
+        set: &[GroupOffset],
+        deleted: &[Partition],
+    ) -> Result<(), ResetError> {
+        require_no_members(admin, &self.group).await?;
+        let mut set = set.to_vec();
+        if !deleted.is_empty() {
+            let topics: BTreeSet<&str> = deleted.iter().map(|(topic, _)| topic.as_str()).collect();
+            let is_changed = |at: &GroupOffset| {
+                self.changes.iter().any(|it| it.partition == (at.topic.clone(), at.partition))
+            };
+            let present = admin.share_start_offsets(&self.group).await?;
+            set.extend(
+                present.into_iter().filter(|at| topics.contains(at.topic.as_str()) && !is_changed(at)),
+            );
+            admin.delete_share_offsets(&self.group, &Vec::from_iter(topics)).await?;
+        }
+        if !set.is_empty() {
+            admin.set_share_offsets(&self.group, &set).await?;
         }
         Ok(())
     }
@@ -318,7 +347,7 @@ impl Change {
 
 impl From<AdminError> for ResetError {
     fn from(error: AdminError) -> Self {
-        if error.code() == ErrorCode::UnknownMemberId {
+        if matches!(error.code(), ErrorCode::UnknownMemberId | ErrorCode::NonEmptyGroup) {
             // The response to a commit from outside does not say how many there are.
             Self::HasMembers(1)
         } else if error.code() == ErrorCode::UnstableOffsetCommit {
@@ -353,8 +382,16 @@ impl fmt::Display for ResetError {
 
 impl std::error::Error for ResetError {}
 
+/// False as well if that cannot be found out. A share group then refuses the commit.
+async fn is_share_group<T: Transport>(admin: &Admin<T>, group: &str) -> bool {
+    admin.describe_share_group(group).await.is_ok()
+}
+
 async fn committed<T: Transport>(admin: &Admin<T>, group: &str) -> Result<Committed, ResetError> {
-    let offsets = admin.stable_group_offsets(group).await?;
+    let mut offsets = admin.stable_group_offsets(group).await?;
+    if offsets.is_empty() && is_share_group(admin, group).await {
+        offsets = admin.share_start_offsets(group).await?;
+    }
     Ok(offsets.into_iter().map(|offset| ((offset.topic.clone(), offset.partition), offset)).collect())
 }
 

@@ -22,6 +22,9 @@ pub struct Manifest {
     pub(crate) next_producer_id: i64,
     pub(crate) topics: Vec<Topic>,
     pub(crate) groups: BTreeMap<String, Vec<CommittedOffset>>,
+    /// The start offsets of share groups.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) share_groups: BTreeMap<String, Vec<CommittedOffset>>,
     pub(crate) resources: Vec<Resource>,
     pub(crate) credentials: Vec<Credential>,
     pub(crate) acls: Vec<Acl>,
@@ -144,7 +147,7 @@ impl Manifest {
             generation: self.generation,
             topics: self.topics.iter().map(Topic::report).collect(),
             counts: vec![
-                ("groups", self.groups.len()),
+                ("groups", self.groups.len() + self.share_groups.len()),
                 ("users", users.len()),
                 ("acls", self.acls.len()),
                 ("roles", self.resources_of(ResourceKind::Role).count()),

@@ -1,5 +1,7 @@
 //! `ottla consume`: records become lines.
 
+mod queue;
+
 use crate::connect::{Connect, Done, Failure, block_on};
 use crate::format::{Format, Shown};
 use crate::output::{Json, Output, base64, note};
@@ -39,6 +41,10 @@ pub(crate) struct Consume {
     /// --offset then applies only where there is no committed offset, like auto.offset.reset.
     #[arg(short = 'G', long, value_name = "NAME", conflicts_with_all = ["partitions", "to"])]
     group: Option<String>,
+    /// Make --group a share group (KIP-932): its members take records as from a queue, and each printed record is accepted.
+    /// --exit waits until the group has no lag. Where the group starts, and its isolation level, are settings of the group.
+    #[arg(long, requires = "group", conflicts_with_all = ["offset", "assignor", "instance_id", "read_committed"])]
+    share: bool,
     /// The partition assignment strategy: range, roundrobin, sticky, cooperative-sticky.
     #[arg(long, value_delimiter = ',', value_parser = assignor, default_value = "range,cooperative-sticky")]
     assignor: Vec<Assignor>,
@@ -72,7 +78,11 @@ const POLL_MAX: usize = 1_000;
 
 impl Consume {
     pub(crate) fn run(self) -> Done {
-        if self.group.is_some() { block_on(self.share()) } else { block_on(self.consume()) }
+        match &self.group {
+            Some(group) if self.share => block_on(self.consume_queue(group)),
+            Some(_) => block_on(self.share()),
+            None => block_on(self.consume()),
+        }
     }
 
     fn settings(&self) -> Done<ConsumerSettings> {

@@ -1,6 +1,7 @@
 //! `ottla group …`
 
 mod reset;
+mod share;
 
 use crate::connect::{Connect, Done, block_on};
 use crate::output::{Json, Output, note, say, show, table};
@@ -105,6 +106,9 @@ impl Describe {
     async fn run(self) -> Done {
         let admin = self.connect.admin()?;
         let group = admin.describe_group(&self.name).await?;
+        if group.protocol_type == client::SHARE_PROTOCOL {
+            return share::describe(&admin, &group, self.output).await;
+        }
         let offsets = admin.group_offsets(&self.name).await?;
         let lines = lines(&admin, &group, &offsets).await?;
         show(self.output, || text(&group, &lines), || json(&group, &lines))
@@ -148,16 +152,22 @@ async fn lines(admin: &Admin, group: &GroupDescription, offsets: &[GroupOffset])
     Ok(lines.into_values().collect())
 }
 
+fn number(n: Option<i64>) -> String {
+    n.map_or_else(|| "-".to_owned(), |n| n.to_string())
+}
+
 fn text(group: &GroupDescription, lines: &[Line]) -> String {
-    let GroupDescription { id, state, protocol, coordinator, members, .. } = group;
-    let number = |n: Option<i64>| n.map_or_else(|| "-".to_owned(), |n| n.to_string());
     let row = |line: &Line| {
         let member = line.member.clone().unwrap_or_else(|| "-".to_owned());
         let (committed, end, lag) = (number(line.committed), number(line.end), number(line.lag()));
         vec![line.topic.clone(), line.partition.to_string(), committed, end, lag, member]
     };
     let columns = ["topic", "partition", "committed offset", "log end offset", "lag", "member"];
-    let partitions = table(&columns, lines.iter().map(row));
+    with_heading(group, &table(&columns, lines.iter().map(row)))
+}
+
+fn with_heading(group: &GroupDescription, partitions: &str) -> String {
+    let GroupDescription { id, state, protocol, coordinator, members, .. } = group;
     let protocol = if protocol.is_empty() { "-" } else { protocol };
     let count = members.len();
     format!(
@@ -166,14 +176,6 @@ fn text(group: &GroupDescription, lines: &[Line]) -> String {
 }
 
 fn json(group: &GroupDescription, lines: &[Line]) -> Json {
-    let member = |member: &client::GroupMember| {
-        Json::Object(vec![
-            ("member", member.id.as_str().into()),
-            ("instance", member.instance_id.as_deref().into()),
-            ("client_id", member.client_id.as_str().into()),
-            ("host", member.host.as_str().into()),
-        ])
-    };
     let line = |line: &Line| {
         Json::Object(vec![
             ("topic", line.topic.as_str().into()),
@@ -184,6 +186,18 @@ fn json(group: &GroupDescription, lines: &[Line]) -> Json {
             ("member", line.member.as_deref().into()),
         ])
     };
+    group_json(group, lines.iter().map(line).collect())
+}
+
+fn group_json(group: &GroupDescription, partitions: Json) -> Json {
+    let member = |member: &client::GroupMember| {
+        Json::Object(vec![
+            ("member", member.id.as_str().into()),
+            ("instance", member.instance_id.as_deref().into()),
+            ("client_id", member.client_id.as_str().into()),
+            ("host", member.host.as_str().into()),
+        ])
+    };
     Json::Object(vec![
         ("group", group.id.as_str().into()),
         ("state", group.state.as_str().into()),
@@ -191,7 +205,7 @@ fn json(group: &GroupDescription, lines: &[Line]) -> Json {
         ("assignor", group.protocol.as_str().into()),
         ("coordinator", group.coordinator.into()),
         ("members", group.members.iter().map(member).collect()),
-        ("partitions", lines.iter().map(line).collect()),
+        ("partitions", partitions),
     ])
 }
 

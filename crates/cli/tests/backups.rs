@@ -11,6 +11,7 @@ mod backups {
         mod import;
         mod increments;
         mod interruptions;
+        mod queues;
         mod restore;
         mod secure;
     }

@@ -4,6 +4,8 @@
 //! offset that a client has committed here changes only when the group advances past it at the source. The coordinator
 //! refuses offsets for groups that have members here.
 
+mod share;
+
 use crate::link::Link;
 use crate::node::{Node, TIMEOUT, coordinator, is_in_charge};
 use crate::offsets::{self, Offsets};
@@ -85,7 +87,11 @@ pub(crate) async fn sync<N: Node>(link: &Link<N>, promoted: Option<&BTreeSet<Str
     let (mut before, mut outcome) = (std::mem::take(&mut synced.groups), Ok(()));
     for group in groups {
         let mut handled = before.remove(&group.id).unwrap_or_default();
-        if let Err(error) = pass.copy_group(&group.id, &mut handled).await {
+        let copied = match group.protocol_type.as_str() {
+            client::SHARE_PROTOCOL => pass.copy_share_group(&group.id).await,
+            _ => pass.copy_group(&group.id, &mut handled).await,
+        };
+        if let Err(error) = copied {
             outcome = Err(format!("group {}: {error}", group.id));
         }
         synced.groups.insert(group.id, handled);
@@ -157,6 +163,21 @@ impl<N: Node> Pass<'_, N> {
         view.image.topic(topic).filter(|_| is_mirror).map(|topic| &**topic)
     }
 
+    /// Adds the high watermarks of the mirror topics among these offsets.
+    async fn ask_for_ends(&mut self, view: &View, offsets: &[GroupOffset]) {
+        let mut topics: Vec<&Topic> = offsets.iter().filter_map(|at| self.mirror(view, &at.topic)).collect();
+        topics.retain(|topic| self.asked.insert(topic.id));
+        self.ends.extend(offsets::here(&self.link.node, &topics, OffsetSpec::Latest).await);
+    }
+
+    /// An offset of the source, as far as its records are copied. `None` if that is not known now.
+    fn copied(&self, topic: &str, partition: i32, offset: i64) -> Result<Option<i64>, String> {
+        match self.ends.get(&(topic.to_owned(), partition)) {
+            None if self.is_promoted(topic) => Err(format!("{topic}-{partition} has no leader")),
+            end => Ok(end.map(|end| offset.min(*end))),
+        }
+    }
+
     async fn copy_group(&mut self, group: &str, handled: &mut BTreeMap<Key, i64>) -> Result<(), String> {
         let node = &self.link.node;
         let mut theirs = match self.link.source.group_offsets(group).await {
@@ -177,9 +198,7 @@ impl<N: Node> Pass<'_, N> {
         if theirs.is_empty() {
             return Ok(());
         }
-        let mut topics: Vec<&Topic> = theirs.iter().filter_map(|at| self.mirror(&view, &at.topic)).collect();
-        topics.retain(|topic| self.asked.insert(topic.id));
-        self.ends.extend(offsets::here(node, &topics, OffsetSpec::Latest).await);
+        self.ask_for_ends(&view, &theirs).await;
         let here = offsets_here(node, group).await?;
         // After a failover the high watermarks may include records that the source does not have.
         let view = node.view();
@@ -187,11 +206,7 @@ impl<N: Node> Pass<'_, N> {
         let (mut done, mut differing) = (Vec::new(), Vec::new());
         for GroupOffset { topic, partition, offset, metadata } in theirs {
             let Some(key) = self.mirror(&view, &topic).map(|topic| (topic.id, partition)) else { continue };
-            let wanted = match self.ends.get(&(topic.clone(), partition)) {
-                Some(end) => offset.0.min(*end),
-                None if self.is_promoted(&topic) => return Err(format!("{topic}-{partition} has no leader")),
-                None => continue,
-            };
+            let Some(wanted) = self.copied(&topic, partition, offset.0)? else { continue };
             done.push((key, wanted));
             let own = here.get(&key).copied();
             let follows = is_to_commit(own, wanted, handled.get(&key).copied());

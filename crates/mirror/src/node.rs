@@ -14,7 +14,7 @@ pub(crate) const TIMEOUT: Span = Span::from_secs(30);
 /// A node of the cluster that records are copied to.
 pub trait Node: Clone + Send + Sync + 'static {
     /// Carries requests to the node's own cluster.
-    type Gateway: Transport;
+    type Gateway: Transport + Clone;
 
     /// Sends Kafka requests with the permissions of the node.
     fn gateway(&self) -> &Self::Gateway;

@@ -118,7 +118,12 @@ async fn offsets(run: &Run<'_>, selection: &Selection, manifest: &mut Manifest) 
         )));
     }
     let groups = each(run.admin.list_groups().await?, async |group| {
-        let offsets = unless_deleted(run.admin.group_offsets(&group.id).await)?.unwrap_or_default();
+        let is_share = group.protocol_type == client::SHARE_PROTOCOL;
+        let offsets = match is_share {
+            true => run.admin.share_start_offsets(&group.id).await,
+            false => run.admin.group_offsets(&group.id).await,
+        };
+        let offsets = unless_deleted(offsets)?.unwrap_or_default();
         let offsets = offsets.into_iter().filter(|one| selection.has_topic(&one.topic));
         let stored = offsets.map(|one| CommittedOffset {
             topic: one.topic,
@@ -126,9 +131,11 @@ async fn offsets(run: &Run<'_>, selection: &Selection, manifest: &mut Manifest) 
             offset: one.offset.0,
             metadata: one.metadata,
         });
-        Ok((group.id, stored.collect::<Vec<_>>()))
+        Ok((group.id, is_share, stored.collect::<Vec<_>>()))
     });
-    manifest.groups = groups.await?.into_iter().filter(|(_, offsets)| !offsets.is_empty()).collect();
+    for (id, is_share, offsets) in groups.await?.into_iter().filter(|(.., offsets)| !offsets.is_empty()) {
+        if is_share { &mut manifest.share_groups } else { &mut manifest.groups }.insert(id, offsets);
+    }
     Ok(())
 }
 

@@ -93,12 +93,14 @@ pub async fn restore(
 fn selected(manifest: &Manifest, selection: &Selection) -> Manifest {
     let mut part = manifest.clone();
     part.topics.retain(|topic| selection.has_topic(&topic.name));
-    part.groups.retain(|_, offsets| {
-        offsets.retain(|one| {
-            selection.has(Part::Offsets) && part.topics.iter().any(|topic| topic.name == one.topic)
+    for groups in [&mut part.groups, &mut part.share_groups] {
+        groups.retain(|_, offsets| {
+            offsets.retain(|one| {
+                selection.has(Part::Offsets) && part.topics.iter().any(|topic| topic.name == one.topic)
+            });
+            !offsets.is_empty()
         });
-        !offsets.is_empty()
-    });
+    }
     part.resources.retain(|resource| selection.has(resource.part()));
     if !selection.has(Part::Credentials) {
         part.credentials.clear();

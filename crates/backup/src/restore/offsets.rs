@@ -17,8 +17,14 @@ pub(super) async fn restore(
 ) -> Outcome {
     let topics: BTreeMap<&str, &Planned<'_>> =
         topics.iter().map(|topic| (topic.source.name.as_str(), topic)).collect();
-    let restored = each(&manifest.groups, async |(group, offsets)| {
-        let present = match repeat(run, async || run.admin.group_offsets(group).await).await {
+    let all =
+        manifest.groups.iter().map(|it| (it, false)).chain(manifest.share_groups.iter().map(|it| (it, true)));
+    let restored = each(all, async |((group, offsets), is_share)| {
+        let read = async || match is_share {
+            true => run.admin.share_start_offsets(group).await,
+            false => run.admin.group_offsets(group).await,
+        };
+        let present = match repeat(run, read).await {
             Err(BackupError::Admin(error)) if error.is_not_found() => Vec::new(),
             Err(BackupError::Admin(error)) => return Ok(Some((group, error))),
             present => present?,
@@ -27,13 +33,17 @@ pub(super) async fn restore(
         if due.is_empty() || is_dry_run {
             return Ok(None);
         }
-        match repeat(run, async || run.admin.set_group_offsets(group, &due).await).await {
+        let set = async || match is_share {
+            true => run.admin.set_share_offsets(group, &due).await,
+            false => run.admin.set_group_offsets(group, &due).await,
+        };
+        match repeat(run, set).await {
             Err(BackupError::Admin(error)) => Ok(Some((group, error))),
             set => set.map(|()| None),
         }
     });
     for (group, error) in restored.await?.into_iter().flatten() {
-        run.fail(match error.code() == ErrorCode::UnknownMemberId {
+        run.fail(match matches!(error.code(), ErrorCode::UnknownMemberId | ErrorCode::NonEmptyGroup) {
             true => format!("the offsets of the group {group} are not restored, because it has members: stop them, and run the command again"),
             false => format!("the offsets of the group {group} are not restored: {error}"),
         });

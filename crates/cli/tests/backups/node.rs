@@ -214,7 +214,7 @@ impl Node<'_> {
         );
     }
 
-    fn settings(&self) -> ClusterSettings {
+    pub(crate) fn settings(&self) -> ClusterSettings {
         ClusterSettings::new(parse_addresses(&self.address).unwrap())
     }
 

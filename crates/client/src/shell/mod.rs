@@ -12,6 +12,7 @@ mod driver;
 mod producer;
 mod reauthentication;
 mod security;
+mod share_consumer;
 mod tokens;
 mod transactional;
 
@@ -20,11 +21,12 @@ pub use admin::{
     ClusterDescription, ConfigEntry, ConfigResource, ConfigSource, CreatedTopic, DelegationToken, Features,
     GroupDescription, GroupListing, GroupMember, GroupOffset, LogDir, LogDirPartition, NewTopic, OffsetAt,
     OffsetSpec, OngoingReassignment, OpenTransaction, ProducerListing, QuorumDescription, QuorumMember,
-    QuotaEntity, Reassignment, ScramUser, Sockets, TopicDescription, TopicListing, TransactionDescription,
-    TransactionListing, Transport,
+    QuotaEntity, Reassignment, SHARE_PROTOCOL, ScramUser, ShareOffset, Sockets, TopicDescription,
+    TopicListing, TransactionDescription, TransactionListing, Transport,
 };
 pub use consumer::{Consumer, Polled};
 pub use dial::{Dial, Dialled, Stream};
 pub use producer::{Deliver, Producer};
 pub use security::{Security, SecurityError};
+pub use share_consumer::{Acknowledgement, ShareConsumer, SharedRecord};
 pub use transactional::TransactionalProducer;

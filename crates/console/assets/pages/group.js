@@ -98,7 +98,7 @@ export default function Group() {
             id=${(p) => `${p.topic} ${p.partition}`}
             mark=${(p) => (stands(p) ? 'warn' : null)}
             href=${(p) => to(['topics', p.topic, 'messages'], { p: p.partition, at: p.committed, r: p.lag > 0 ? `${p.partition}-${p.committed}` : null })}
-            columns=${partitionColumns(may && g.may?.reset !== false)}
+            columns=${g.type === 'share' ? queueColumns : partitionColumns(may && g.may?.reset !== false)}
           />`
     }
     ${members.length > 0 && html`<${Members} members=${members} />`}
@@ -132,6 +132,16 @@ const partitionColumns = (may) => [
   },
 ];
 
+/** A share group's start offset is its oldest unfinished record; later ones may be finished. */
+const queueColumns = [
+  { label: 'Partition', width: 220, cell: (p) => `${p.topic} ${p.partition}` },
+  { label: 'Time lag', width: 80, align: 'r', cell: (p) => html`<${Span} s=${p.lag_s} />` },
+  { label: 'Lag', width: 100, align: 'r', cell: (p) => html`<${Count} n=${p.lag} />` },
+  { label: 'Start offset', width: 128, align: 'r', from: 'mid', cell: (p) => html`<${Count} n=${p.committed} />` },
+  { label: 'Log end offset', width: 128, align: 'r', from: 'wide', cell: (p) => html`<${Count} n=${p.end} />` },
+  { label: 'Waits for', cell: (p) => (p.waits_for ? html`<span title=${p.waits_for}>${p.waits_for}</span>` : html`<span class="soft">–</span>`) },
+];
+
 /** @param {{ partitions: { lag: number | null }[] }} g */
 function isLagKnown(g) {
   return g.partitions.every((p) => p.lag !== null);
@@ -147,6 +157,8 @@ function totalLag(g) {
 }
 
 function Verdict({ g, stuck, rows }) {
+  if (stuck.length > 0 && g.type === 'share')
+    return html`<b>The oldest record of ${plural(stuck.length, 'partition')} has been unfinished for over a minute. </b>The lag is ${totalLag(g)}.`;
   if (stuck.length > 0)
     return html`<b
         >${stuck.length === 1 ? '1 partition is' : `${count(stuck.length)} partitions are`} stalled while records arrive. </b

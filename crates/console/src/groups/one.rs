@@ -8,8 +8,10 @@ use crate::problem::Problem;
 use crate::query::Query;
 use crate::session::{Missing, Session};
 use crate::{plan, written};
+use admin::queues::{share_partitions, waits_for};
 use base::TopicId;
 use broker::{Operation, ResourceType, Target};
+use client::{GroupDescription, SHARE_PROTOCOL};
 use cluster::Image;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -42,6 +44,10 @@ pub(crate) async fn one<C: Cluster>(session: &Session<C>, name: &str) -> Result<
     };
     let behind = group.offsets.iter().filter_map(position).collect();
     let times = session.appended_at(&image, &load, behind).await;
+    let mut queues = BTreeMap::new();
+    if group.kind == SHARE_PROTOCOL {
+        queues = share_partitions(&session.reader(), name, &Vec::from_iter(group.topics())).await?;
+    }
     let (facts, now) = (session.facts(&image), session.cluster.now());
     let partition = |at: &super::Committed| {
         let lag = lag(&image, &load, at);
@@ -57,7 +63,11 @@ pub(crate) async fn one<C: Cluster>(session: &Session<C>, name: &str) -> Result<
             "topic": &*at.topic,
             "partition": at.partition,
             "committed": at.offset,
-            "end": lag.map(|lag| at.offset + lag),
+            "end": match at.unfinished {
+                Some(_) => image.topic(&at.topic).and_then(|topic| at.end(topic.id, &load)),
+                None => lag.map(|lag| at.offset + lag),
+            },
+            "waits_for": queues.get(&(at.topic.to_string(), at.partition)).and_then(waits_for),
             "lag": lag,
             "lag_s": lag_s,
             "expires_s": expires(&facts, std::iter::once(&*at.topic), lag_s),
@@ -106,6 +116,12 @@ pub(super) async fn members<C: Cluster>(
     image: &Image,
 ) -> Result<(String, Vec<Member>), Problem> {
     let (id, target): (Str, _) = (group.id.as_str().into(), Target::Group(group.id.clone()));
+    if group.kind == SHARE_PROTOCOL {
+        return Ok(members_of(session.reader().describe_share_group(&id).await?));
+    }
+    if group.kind == "streams" {
+        return Ok(members_of(session.reader().describe_streams_group(&id).await?));
+    }
     if group.kind == "consumer" {
         let request = ConsumerGroupDescribeRequest { group_ids: vec![id], ..Default::default() };
         let response = session.read(target, request).await?;
@@ -143,6 +159,18 @@ pub(super) async fn members<C: Cluster>(
         }
     };
     Ok((group.protocol_data.to_string(), group.members.into_iter().map(member).collect()))
+}
+
+fn members_of(group: GroupDescription) -> (String, Vec<Member>) {
+    let member = |member: client::GroupMember| {
+        let mut partitions = BTreeMap::<_, Vec<_>>::new();
+        member
+            .partitions
+            .into_iter()
+            .for_each(|(topic, index)| partitions.entry(topic).or_default().push(index));
+        Member { host: host(&member.host), id: member.id, client: member.client_id, partitions }
+    };
+    (group.protocol, group.members.into_iter().map(member).collect())
 }
 
 /// Kafka writes a slash before addresses.

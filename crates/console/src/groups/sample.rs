@@ -8,13 +8,20 @@ use crate::problem::Problem;
 use crate::session::{Missing, Session};
 use base::{BrokerId, Instant, Now, TopicId};
 use broker::{Operation, ResourceType, Target};
+use client::SHARE_PROTOCOL;
 use cluster::Image;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use wire::consumer_group_describe::ConsumerGroupDescribeRequest;
 use wire::describe_groups::DescribeGroupsRequest;
+use wire::describe_share_group_offsets::{
+    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
+    DescribeShareGroupOffsetsResponseGroup,
+};
 use wire::list_groups::{ListGroupsRequest, ListedGroup};
 use wire::offset_fetch::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchResponseGroup};
+use wire::share_group_describe::ShareGroupDescribeRequest;
+use wire::streams_group_describe::StreamsGroupDescribeRequest;
 
 /// For how many groups the offsets are requested at a time. A coordinator serves no consumer while it handles a request.
 const GROUPS_AT_ONCE: usize = 200;
@@ -63,6 +70,8 @@ pub(crate) struct Committed {
     pub(crate) topic: Arc<str>,
     pub(crate) partition: i32,
     pub(crate) offset: i64,
+    /// The lag of a share group, which has finished some of the later records.
+    pub(crate) unfinished: Option<i64>,
     /// Since when the offset is known to be the same.
     pub(crate) same_since: Instant,
     /// Whether it was another one before that.
@@ -72,8 +81,12 @@ pub(crate) struct Committed {
 impl Committed {
     /// The records after it. `topic` is the id of its topic.
     pub(super) fn lag(&self, topic: TopicId, load: &Load) -> Option<i64> {
-        let end = load.partition(topic, usize::try_from(self.partition).ok()?).end?;
-        Some((end - self.offset).max(0))
+        self.unfinished.or_else(|| Some((self.end(topic, load)? - self.offset).max(0)))
+    }
+
+    /// The log end offset of its partition.
+    pub(super) fn end(&self, topic: TopicId, load: &Load) -> Option<i64> {
+        load.partition(topic, usize::try_from(self.partition).ok()?).end
     }
 
     /// When it was seen to move last.
@@ -222,10 +235,25 @@ impl<C: Cluster> Session<C> {
             topics: None,
             ..Default::default()
         };
+        let shares = groups.iter().filter(|group| group.protocol_type == SHARE_PROTOCOL).map(|group| {
+            DescribeShareGroupOffsetsRequestGroup {
+                group_id: group.group_id.clone(),
+                topics: None,
+                ..Default::default()
+            }
+        });
+        let shares = DescribeShareGroupOffsetsRequest { groups: shares.collect(), ..Default::default() };
         let request = OffsetFetchRequest { groups: groups.iter().map(group).collect(), ..Default::default() };
         let responses = self.read_all(vec![(coordinator, request)], missing).await;
         let groups = responses.into_iter().flat_map(|(_, response)| response.groups);
-        groups.map(|group| (group.group_id.to_string(), committed(image, group))).collect()
+        let mut all: HashMap<_, _> =
+            groups.map(|group| (group.group_id.to_string(), committed(image, group))).collect();
+        if !shares.groups.is_empty() {
+            let responses = self.read_all(vec![(coordinator, shares)], missing).await;
+            let groups = responses.into_iter().flat_map(|(_, response)| response.groups);
+            all.extend(groups.map(|group| (group.group_id.to_string(), start_offsets(image, &group))));
+        }
+        all
     }
 
     /// The offsets of one group, as they are now.
@@ -248,22 +276,27 @@ impl<C: Cluster> Session<C> {
             BTreeMap::<BrokerId, ConsumerGroupDescribeRequest>::new(),
             BTreeMap::<BrokerId, DescribeGroupsRequest>::new(),
         );
+        let mut share = BTreeMap::<BrokerId, ShareGroupDescribeRequest>::new();
+        let mut streams = BTreeMap::<BrokerId, StreamsGroupDescribeRequest>::new();
         for group in rows.iter().filter(|group| !group.is_empty()) {
             let id = group.id.as_str().into();
             match &*group.kind {
                 "consumer" => consumer.entry(group.coordinator).or_default().group_ids.push(id),
+                SHARE_PROTOCOL => share.entry(group.coordinator).or_default().group_ids.push(id),
+                "streams" => streams.entry(group.coordinator).or_default().group_ids.push(id),
                 _ => classic.entry(group.coordinator).or_default().groups.push(id),
             }
         }
         let mut counts = HashMap::new();
-        for (_, response) in self.read_all(consumer.into_iter().collect(), missing).await {
-            let known = response.groups.into_iter().filter(|group| group.error_code == 0);
-            counts.extend(known.map(|group| (group.group_id.to_string(), group.members.len())));
+        macro_rules! count {
+            ($($requests:ident)*) => {$(
+                for (_, response) in self.read_all($requests.into_iter().collect(), missing).await {
+                    let known = response.groups.into_iter().filter(|group| group.error_code == 0);
+                    counts.extend(known.map(|group| (group.group_id.to_string(), group.members.len())));
+                }
+            )*};
         }
-        for (_, response) in self.read_all(classic.into_iter().collect(), missing).await {
-            let known = response.groups.into_iter().filter(|group| group.error_code == 0);
-            counts.extend(known.map(|group| (group.group_id.to_string(), group.members.len())));
-        }
+        count!(consumer classic share streams);
         counts
     }
 }
@@ -283,6 +316,26 @@ fn committed(image: &Image, group: OffsetFetchResponseGroup) -> Vec<Committed> {
             topic: name.clone(),
             partition: partition.partition_index,
             offset: partition.committed_offset,
+            unfinished: None,
+            same_since: Instant::ZERO,
+            has_moved: false,
+        }));
+    }
+    offsets.sort_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
+    offsets
+}
+
+/// The start offsets of a share group, in topics that exist.
+fn start_offsets(image: &Image, group: &DescribeShareGroupOffsetsResponseGroup) -> Vec<Committed> {
+    let mut offsets = Vec::new();
+    for (topic, known) in
+        group.topics.iter().filter_map(|topic| Some((topic, image.topic(&topic.topic_name)?)))
+    {
+        offsets.extend(topic.partitions.iter().filter(|at| at.start_offset >= 0).map(|at| Committed {
+            topic: known.name.clone(),
+            partition: at.partition_index,
+            offset: at.start_offset,
+            unfinished: (at.lag >= 0).then_some(at.lag),
             same_since: Instant::ZERO,
             has_moved: false,
         }));

@@ -17,6 +17,8 @@ mod tests;
 
 pub use group::{Assignor, ConsumedOffsets, GroupProtocol, GroupSettings};
 pub use records::ConsumerRecord;
+#[cfg(feature = "tokio")]
+pub(crate) use records::read_all;
 pub use settings::{ConsumerSettings, Isolation, OffsetReset};
 
 use super::cluster::Cluster;

@@ -155,6 +155,15 @@ impl Unread {
     }
 }
 
+/// All records of whole batches, committed or not.
+#[cfg(feature = "tokio")]
+pub(crate) fn read_all(bytes: Bytes, partition: &TopicPartition) -> Result<Vec<ConsumerRecord>, String> {
+    let settings =
+        ConsumerSettings { isolation: Isolation::ReadUncommitted, ..ConsumerSettings::new(Vec::new()) };
+    let mut unread = Unread::new(bytes, EndOffset(0), Vec::new(), &settings);
+    std::iter::from_fn(|| unread.next(partition).transpose()).collect()
+}
+
 fn decompressed(header: &BatchHeader, payload: Bytes, ceiling: u64) -> Result<Bytes, String> {
     let compression = header.attributes.compression().map_err(|error| error.to_string())?;
     let codec = u8::try_from(compression.id()).ok().and_then(Codec::from_id).unwrap_or_default();

@@ -45,7 +45,7 @@ impl AdminError {
         )
     }
 
-    pub(super) fn check(code: i16, subject: &str, message: Option<&Str>) -> Result<(), Self> {
+    pub(in crate::shell) fn check(code: i16, subject: &str, message: Option<&Str>) -> Result<(), Self> {
         let code = code_of(code);
         if code == ErrorCode::None {
             return Ok(());

@@ -11,10 +11,12 @@ use wire::delete_groups::DeleteGroupsRequest;
 use wire::describe_groups::{DescribeGroupsRequest, DescribedGroupMember};
 use wire::find_coordinator::FindCoordinatorRequest;
 use wire::list_groups::ListGroupsRequest;
+use wire::share_group_describe::{self, ShareGroupDescribeRequest};
+use wire::streams_group_describe::{self, StreamsGroupDescribeRequest};
 use wire::{ErrorCode, Message as _};
 
 /// The key type of groups for FindCoordinator.
-pub(super) const GROUP: i8 = 0;
+pub(in crate::shell) const GROUP: i8 = 0;
 
 /// A group in a list.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -92,7 +94,51 @@ impl<T: Transport> Admin<T> {
         }
         // Groups of the protocol of KIP-848 have a description of their own, which brokers before 3.7 do not serve.
         let consumer = self.describe_consumer_group(id).await;
-        if consumer.is_ok() { consumer } else { classic }
+        if consumer.is_ok() {
+            return consumer;
+        }
+        let mut other = self.describe_share_group(id).await;
+        if other.as_ref().is_err_and(AdminError::is_not_found) {
+            other = self.describe_streams_group(id).await;
+        }
+        match other {
+            Err(error) if error.code() != ErrorCode::TopicAuthorizationFailed => classic,
+            other => other,
+        }
+    }
+
+    /// A share group and its members.
+    ///
+    /// # Errors
+    /// `GROUP_ID_NOT_FOUND`, also for a group of another type.
+    pub async fn describe_share_group(&self, id: &str) -> Result<GroupDescription, AdminError> {
+        let request = ShareGroupDescribeRequest { group_ids: vec![id.into()], ..Default::default() };
+        let attempt = || async {
+            let coordinator = self.coordinator(GROUP, id).await?;
+            let response = self.call(Target::Broker(coordinator), 1..=1, request.clone()).await?;
+            let group = response.groups.into_iter().next().ok_or_else(|| AdminError::silent(id))?;
+            AdminError::check(group.error_code, id, group.error_message.as_ref())
+                .map_err(Failed::answered)?;
+            Ok(share_group(coordinator, &group))
+        };
+        self.repeat(attempt).await
+    }
+
+    /// A streams group and its members, with the partitions that their active tasks read.
+    ///
+    /// # Errors
+    /// `GROUP_ID_NOT_FOUND`, also for a group of another type.
+    pub async fn describe_streams_group(&self, id: &str) -> Result<GroupDescription, AdminError> {
+        let request = StreamsGroupDescribeRequest { group_ids: vec![id.into()], ..Default::default() };
+        let attempt = || async {
+            let coordinator = self.coordinator(GROUP, id).await?;
+            let response = self.call(Target::Broker(coordinator), 0..=1, request.clone()).await?;
+            let group = response.groups.into_iter().next().ok_or_else(|| AdminError::silent(id))?;
+            AdminError::check(group.error_code, id, group.error_message.as_ref())
+                .map_err(Failed::answered)?;
+            Ok(streams_group(coordinator, &group))
+        };
+        self.repeat(attempt).await
     }
 
     /// Brokers before 4.0 describe a group that does not exist as `Dead`.
@@ -155,7 +201,7 @@ impl<T: Transport> Admin<T> {
     }
 
     /// The coordinator of a group or of a transactional id; afterwards the client can call it.
-    pub(super) async fn coordinator(&self, key_type: i8, key: &str) -> Result<i32, AdminError> {
+    pub(in crate::shell) async fn coordinator(&self, key_type: i8, key: &str) -> Result<i32, AdminError> {
         let known = match key_type {
             GROUP => self.transport.group_coordinator(key),
             _ => self.transport.transaction_coordinator(key),
@@ -184,6 +230,54 @@ fn consumer_group(coordinator: i32, group: &DescribedGroup) -> GroupDescription 
         protocol: group.assignor_name.to_string(),
         coordinator,
         members: group.members.iter().map(consumer).collect(),
+    }
+}
+
+fn share_group(coordinator: i32, group: &share_group_describe::DescribedGroup) -> GroupDescription {
+    let member = |member: &share_group_describe::Member| {
+        let topics = member.assignment.topic_partitions.iter();
+        GroupMember {
+            id: member.member_id.to_string(),
+            instance_id: None,
+            client_id: member.client_id.to_string(),
+            host: member.client_host.to_string(),
+            partitions: topics
+                .flat_map(|it| it.partitions.iter().map(|at| (it.topic_name.to_string(), *at)))
+                .collect(),
+        }
+    };
+    GroupDescription {
+        id: group.group_id.to_string(),
+        state: group.group_state.to_string(),
+        protocol_type: super::SHARE_PROTOCOL.to_owned(),
+        protocol: group.assignor_name.to_string(),
+        coordinator,
+        members: group.members.iter().map(member).collect(),
+    }
+}
+
+fn streams_group(coordinator: i32, group: &streams_group_describe::DescribedGroup) -> GroupDescription {
+    let read_by = |tasks: &streams_group_describe::TaskIds| {
+        let parts = group.topology.iter().flat_map(|topology| topology.subtopologies.iter().flatten());
+        let topics = parts.filter(|part| part.subtopology_id == tasks.subtopology_id).flat_map(|part| {
+            part.source_topics.iter().chain(part.repartition_source_topics.iter().map(|topic| &topic.name))
+        });
+        topics.flat_map(|name| tasks.partitions.iter().map(|at| (name.to_string(), *at))).collect::<Vec<_>>()
+    };
+    let member = |member: &streams_group_describe::Member| GroupMember {
+        id: member.member_id.to_string(),
+        instance_id: member.instance_id.as_ref().map(ToString::to_string),
+        client_id: member.client_id.to_string(),
+        host: member.client_host.to_string(),
+        partitions: member.assignment.active_tasks.iter().flat_map(read_by).collect(),
+    };
+    GroupDescription {
+        id: group.group_id.to_string(),
+        state: group.group_state.to_string(),
+        protocol_type: "streams".to_owned(),
+        protocol: group.assignor_name.as_deref().unwrap_or_default().to_owned(),
+        coordinator,
+        members: group.members.iter().map(member).collect(),
     }
 }
 

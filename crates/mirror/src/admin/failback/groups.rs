@@ -3,7 +3,7 @@
 use super::{Found, LOOK_EVERY, MirrorError, Outcome};
 use crate::groups::{is_accepted, list_all, mirrored};
 use client::core::Target;
-use client::{Admin, AdminError, ErrorCode, GroupOffset};
+use client::{Admin, AdminError, ErrorCode, GroupOffset, SHARE_PROTOCOL};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -13,9 +13,11 @@ use wire::offset_commit::{OffsetCommitRequest, OffsetCommitRequestTopic};
 /// Members of a group would go on with offsets of records that are gone.
 pub(super) async fn check(admin: &Admin, found: &Found) -> Outcome {
     for group in list_all(admin).await? {
-        if is_beyond_cut(&admin.group_offsets(&group.id).await?, found)
-            && !admin.describe_group(&group.id).await?.members.is_empty()
-        {
+        let is_affected = match group.protocol_type.as_str() {
+            SHARE_PROTOCOL => !share_offsets_after_cut(admin, &group.id, found).await?.is_empty(),
+            _ => is_beyond_cut(&admin.group_offsets(&group.id).await?, found),
+        };
+        if is_affected && !admin.describe_group(&group.id).await?.members.is_empty() {
             return Err(has_members(&group.id));
         }
     }
@@ -25,6 +27,15 @@ pub(super) async fn check(admin: &Admin, found: &Found) -> Outcome {
 /// Moves groups back to where the clusters differ, and marks their offsets as mirrored, so that they follow the source.
 pub(super) async fn hand_over(admin: &Admin, found: &Found, patience: Duration) -> Outcome {
     for group in list_all(admin).await? {
+        if group.protocol_type == SHARE_PROTOCOL {
+            let offsets = share_offsets_after_cut(admin, &group.id, found).await?;
+            match if offsets.is_empty() { Ok(()) } else { admin.set_share_offsets(&group.id, &offsets).await }
+            {
+                Err(error) if error.code() == ErrorCode::NonEmptyGroup => return Err(has_members(&group.id)),
+                outcome => outcome?,
+            }
+            continue;
+        }
         let offsets = admin.group_offsets(&group.id).await?;
         let mut topics: BTreeMap<&str, Vec<_>> = BTreeMap::new();
         for at in &offsets {
@@ -64,6 +75,20 @@ pub(super) async fn hand_over(admin: &Admin, found: &Found, patience: Duration) 
         }
     }
     Ok(())
+}
+
+/// The start offsets of a share group in the partitions that are cut. It may have finished removed records wherever it starts,
+/// and must forget that.
+async fn share_offsets_after_cut(
+    admin: &Admin,
+    group: &str,
+    found: &Found,
+) -> Result<Vec<GroupOffset>, AdminError> {
+    let after_cut = |mut at: GroupOffset| {
+        at.offset.0 = at.offset.0.min(found.get(&(at.topic.clone(), at.partition))?.cut()?);
+        Some(at)
+    };
+    Ok(admin.share_start_offsets(group).await?.into_iter().filter_map(after_cut).collect())
 }
 
 /// False if the group has members.

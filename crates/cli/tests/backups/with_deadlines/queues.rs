@@ -1,0 +1,124 @@
+//! Follows `docs/queues.md`: a share group with the command line, and its position after a restore or a failover.
+
+use crate::node::{Node, Site, eventually};
+use client::{Acknowledgement, ShareConsumer};
+use std::ops::Range;
+
+fn queue<'a>(site: &'a Site, settings: &str) -> Node<'a> {
+    let node = site.start("data");
+    node.ok("topic create t -p 1");
+    node.write("t", 0..10, "value");
+    node.ok(&format!("config set --group g share.auto.offset.reset=earliest {settings}"));
+    node
+}
+
+/// Takes ten records as a member of `g`, and accepts all but one.
+fn accept_all_but(node: &Node<'_>, offset: i64, other: Acknowledgement) {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(async {
+        let mut consumer = ShareConsumer::new(node.settings(), "g", &["t"]);
+        let mut records = Vec::new();
+        while records.len() < 10 {
+            records.extend(consumer.poll(10).await.unwrap());
+        }
+        for taken in &records {
+            consumer.acknowledge(
+                taken,
+                if taken.record.offset.0 == offset { other } else { Acknowledgement::Accept },
+            );
+        }
+        consumer.commit().await.unwrap();
+        consumer.close().await.unwrap();
+    });
+}
+
+#[track_caller]
+fn drains(node: &Node<'_>, keys: Range<i64>) {
+    let printed = node.ok("consume t -G g --share -e -f %k\\n");
+    assert_eq!(printed, keys.map(|key| format!("{key}\n")).collect::<String>());
+}
+
+#[test]
+fn printed_records_are_accepted_and_a_reset_brings_them_back() {
+    let site = Site::new();
+    let node = queue(&site, "");
+    assert_eq!(node.ok("consume t -G g --share -n 3 -f %k,"), "0,1,2,");
+    node.says("group describe g --output json", 0, r#""start_offset":3,"lag":7"#);
+    drains(&node, 3..10);
+    node.says("group list", 0, "share");
+    node.ok("group reset g t --to 8");
+    drains(&node, 8..10);
+    node.ok("group delete g");
+    drains(&node, 0..10);
+}
+
+#[test]
+fn a_rejected_record_waits_for_its_dead_letter_topic_and_is_redriven() {
+    for copies in [false, true] {
+        let site = Site::new();
+        let node = queue(
+            &site,
+            &format!(
+                "errors.deadletterqueue.topic.name=dlq.t errors.deadletterqueue.copy.record.enable={copies}"
+            ),
+        );
+        accept_all_but(&node, 4, Acknowledgement::Reject);
+        node.says(
+            "group describe g",
+            0,
+            "offset 4: its dead letter waits, because the topic dlq.t does not exist",
+        );
+        node.ok("topic create dlq.t -c errors.deadletterqueue.group.enable=true");
+        drains(&node, 0..0);
+        node.says("redrive t --group g --dry-run", 0, "rejected");
+        for keys in [4..5, 0..0] {
+            node.ok("redrive t --group g");
+            drains(&node, keys);
+        }
+    }
+}
+
+#[test]
+fn a_restored_group_continues_at_its_first_unfinished_record() {
+    let site = Site::new();
+    let node = queue(&site, "ottla.share.retry.backoff.ms=600000");
+    accept_all_but(&node, 4, Acknowledgement::Release);
+    node.says("group describe g", 0, "offset 4: delivery 2 follows in");
+    node.ok("backup create backup");
+    let restored = site.start("restored");
+    restored.ok("backup restore backup");
+    restored.says("config get --group g", 0, "600000");
+    drains(&restored, 4..10);
+}
+
+#[test]
+fn after_a_failover_a_group_continues_at_its_first_unfinished_record() {
+    let site = Site::new();
+    let east = queue(&site, "ottla.share.retry.backoff.ms=600000");
+    accept_all_but(&east, 4, Acknowledgement::Release);
+    let west = site.start("west");
+    west.ok(&format!("mirror link create east --from {}", east.address));
+    eventually(
+        || west.run("group describe g --output json", "").1,
+        |json| json.contains(r#""start_offset":4,"#),
+    );
+    west.says("config get --group g", 0, "600000");
+    east.ok("config set --group g --delete ottla.share.retry.backoff.ms ottla.share.delivery.delay.ms=1234");
+    eventually(|| west.ok("config get --group g"), |set| set.contains("1234") && !set.contains("600000"));
+    west.ok("mirror promote --link east");
+    drains(&west, 4..10);
+}
+
+#[test]
+fn a_redrive_does_not_take_the_records_of_a_recreated_topic() {
+    let site = Site::new();
+    let node = queue(&site, "errors.deadletterqueue.topic.name=dlq.t");
+    node.ok("topic create dlq.t -c errors.deadletterqueue.group.enable=true");
+    accept_all_but(&node, 4, Acknowledgement::Reject);
+    drains(&node, 0..0);
+    node.ok("topic delete t");
+    node.ok("topic create t -p 1");
+    node.feed("produce t", &"new\n".repeat(10));
+    node.says("redrive t --group g", 1, "1 dead letters have no copy");
+    assert_eq!(node.extent("t"), Some(0..10));
+}
