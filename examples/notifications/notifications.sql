@@ -10,10 +10,8 @@ CREATE TABLE activity (
   'ottla.watermark.advance-when-idle' = 'true'
 );
 
-CREATE TABLE digests (recipient STRING, likes BIGINT, comments BIGINT, people BIGINT, last_comment STRING) WITH (
-  'connector' = 'http',
-  'url' = 'http://${mailer}/digests'
-);
+-- With options for the HTTP connector, or without any for the topic `digests`.
+CREATE TABLE digests (recipient STRING, likes BIGINT, comments BIGINT, people BIGINT, last_comment STRING) ${options};
 
 INSERT INTO digests
 SELECT

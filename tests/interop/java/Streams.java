@@ -28,7 +28,7 @@ import org.apache.kafka.streams.kstream.TimeWindows;
  * Kafka Streams with exactly_once_v2: a word count, a windowed count and a join. Each result that an operation passes on is
  * written, so that a record that counts twice, or not at all, shows.
  *
- * Streams app BROKERS STATE_DIRECTORY | load BROKERS FROM TO | check BROKERS TOTAL
+ * Streams app BROKERS STATE_DIRECTORY PROTOCOL | load BROKERS FROM TO | check BROKERS TOTAL
  */
 public class Streams {
     static final long FIRST_TIME = 1_700_000_000_000L;
@@ -37,7 +37,7 @@ public class Streams {
 
     public static void main(String[] arguments) throws Exception {
         switch (arguments[0]) {
-            case "app" -> app(arguments[1], arguments[2]);
+            case "app" -> app(arguments[1], arguments[2], arguments[3]);
             case "load" -> load(arguments[1], Integer.parseInt(arguments[2]), Integer.parseInt(arguments[3]));
             case "check" -> check(arguments[1], Integer.parseInt(arguments[2]));
             default -> throw new IllegalArgumentException(arguments[0]);
@@ -45,7 +45,7 @@ public class Streams {
     }
 
     /** Runs an instance of the application until it is killed. */
-    static void app(String brokers, String directory) {
+    static void app(String brokers, String directory, String protocol) {
         StreamsBuilder builder = new StreamsBuilder();
         KStream<String, String> words =
             builder.<String, String>stream("words").flatMapValues(line -> Arrays.asList(line.split(" ")));
@@ -72,7 +72,10 @@ public class Streams {
         settings.put(StreamsConfig.STATESTORE_CACHE_MAX_BYTES_CONFIG, 0);
         settings.put(StreamsConfig.NUM_STREAM_THREADS_CONFIG, 2);
         settings.put(StreamsConfig.REPLICATION_FACTOR_CONFIG, -1);
-        settings.put(StreamsConfig.consumerPrefix("session.timeout.ms"), 6_000);
+        settings.put(StreamsConfig.GROUP_PROTOCOL_CONFIG, protocol);
+        if (protocol.equals("classic")) {
+            settings.put(StreamsConfig.consumerPrefix("session.timeout.ms"), 6_000);
+        }
         KafkaStreams streams = new KafkaStreams(builder.build(), settings);
         streams.setUncaughtExceptionHandler(error -> {
             System.out.println("exception " + error);

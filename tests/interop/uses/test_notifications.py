@@ -59,6 +59,35 @@ class NotificationsTest(UseTest):
         print(f"notifications: {len(events)} events, {len(mails())} equal mails, {logged('duplicate')} duplicates")
 
 
+class WorkersTest(UseTest):
+    def test_each_digest_is_mailed_once_after_an_outage_of_the_smtp_server_and_kills(self):
+        self.run_in_stack(self.scenario)
+
+    def scenario(self, stack):
+        use = Notifications(stack, has_workers=True)
+        node, workers = use.node, use.workers
+
+        def postponed():
+            return sum(worker.log.read_text().count("postponed") for worker in workers)
+
+        kill(use.smtp)
+        events = [random_event(random.choice(RECIPIENTS), START + timedelta(seconds=step / 4)) for step in range(120)]
+        node.produce("activity", events)
+        wait_for("a second failure of each mail", lambda: postponed() >= 2 * len(digests(events)))
+        wait_for("a back-off", lambda: "follows in" in node.cli("group", "describe", "mailers"))
+        kill(workers[0])
+        kill(node.process)
+        restart(node.process)
+        restart(use.smtp)
+
+        def mails():
+            return [(mail["To"], mail["Subject"], mail.get_content().strip()) for mail in use.mails().values()]
+
+        self.assert_becomes("mails", mails, digests(events))
+        self.assertEqual(node.cli("consume", "dlq.digests", "--exit"), "")
+        print(f"workers: {len(mails())} equal mails after {postponed()} failed attempts")
+
+
 def digests(events):
     groups = defaultdict(list)
     for event in events:

@@ -14,6 +14,8 @@ const META_SEEDS: &str = "20";
 const BUILD_SEEDS: &str = "50";
 /// Seeds of three nodes with an authorizer, which the first thousand seeds do not have.
 const GUARDED_SEEDS: &str = "8";
+/// Nodes, and their seeds with a share group in an ordinary run and in a long one.
+const QUEUE_SEEDS: [(&str, [usize; 2]); 2] = [("1", [50, 1_000]), ("3", [25, 600])];
 /// Seeds that a commit's own seeds are apart from those of other commits.
 const SEEDS_PER_COMMIT: u64 = 1_000_000;
 
@@ -56,6 +58,10 @@ pub(super) fn lane(extent: Extent) -> Result<(), String> {
     }
     let from = seeds_of(&capture("git", &["rev-parse", "HEAD"]).unwrap_or_default());
     run(DEV, &["--nodes", "3", "--seeds", GUARDED_SEEDS, "--from", &from.to_string()])?;
+    for (nodes, seeds) in QUEUE_SEEDS {
+        let seeds = extent.choose(seeds[0], seeds[1]).to_string();
+        run(DEV, &["--queue", "--nodes", nodes, "--seeds", &seeds])?;
+    }
     CAMPAIGNS.iter().try_for_each(|campaign| campaign.run(extent, from))
 }
 

@@ -1,5 +1,6 @@
 //! Lane `streams`: Kafka Streams with `exactly_once_v2` on three nodes, while nodes and instances of the application
-//! are killed. Every result must exist exactly once, compared with a recomputation of the whole input.
+//! are killed. Every result must exist exactly once, compared with a recomputation of the whole input. It runs with
+//! the classic group protocol and with that of streams groups.
 
 use super::members::Cluster;
 use super::packages::jars;
@@ -20,22 +21,27 @@ const TOPICS: [&str; 6] = ["words", "orders", "payments", "counts", "windows", "
 /// So that the topics that Kafka Streams creates survive the loss of a node as well.
 const SAFE: &str = "default.replication.factor=3\nmin.insync.replicas=2";
 
+/// What the application sets for itself under the classic protocol, and a standby task.
+const STREAMS_GROUPS: &str = "group.streams.min.session.timeout.ms=6000\ngroup.streams.session.timeout.ms=6000\n\
+group.streams.min.heartbeat.interval.ms=1000\ngroup.streams.heartbeat.interval.ms=1000\ngroup.streams.num.standby.replicas=1";
+
 /// The program of `tests/interop/java/Streams.java`, compiled.
 struct Program {
     class_path: String,
     brokers: String,
+    protocol: &'static str,
     lane: PathBuf,
 }
 
 impl Program {
-    fn compile(brokers: String) -> Result<Self, String> {
+    fn compile(brokers: String, protocol: &'static str) -> Result<Self, String> {
         let jars = jars("streams.xml", "streams")?;
         let lane = root().join("target/lanes/streams-app");
         let _absent = std::fs::remove_dir_all(&lane);
         std::fs::create_dir_all(&lane).map_err(|error| format!("{}: {error}", lane.display()))?;
         let classes = lane.display().to_string();
         capture("javac", &["-cp", &jars, "-d", &classes, "tests/interop/java/Streams.java"])?;
-        Ok(Self { class_path: format!("{jars}:{classes}"), brokers, lane })
+        Ok(Self { class_path: format!("{jars}:{classes}"), brokers, protocol, lane })
     }
 
     fn arguments<'a>(&'a self, what: &'a str) -> [&'a str; 6] {
@@ -50,7 +56,12 @@ impl Program {
         let errors = output.try_clone().map_err(failed)?;
         let state = self.lane.join(format!("state-{number}"));
         let mut command = Command::new("java");
-        command.args(self.arguments("app")).arg(&self.brokers).arg(state).current_dir(root());
+        command
+            .args(self.arguments("app"))
+            .arg(&self.brokers)
+            .arg(state)
+            .arg(self.protocol)
+            .current_dir(root());
         command.stdin(Stdio::null()).stdout(output).stderr(errors).spawn().map_err(failed)
     }
 
@@ -92,14 +103,44 @@ fn end(child: &mut Child) {
 
 pub(super) fn run(extent: Extent) -> Result<(), String> {
     unit::compile()?;
+    ["classic", "streams"].into_iter().try_for_each(|protocol| run_with(protocol, extent))
+}
+
+/// `kafka-streams-groups` shows the running application.
+fn check_tool(brokers: &str) -> Result<(), String> {
+    let class_path = jars("tools.xml", "tools")?;
+    let tool = [
+        "-Xmx256m",
+        "-XX:TieredStopAtLevel=1",
+        "-cp",
+        &class_path,
+        "org.apache.kafka.tools.streams.StreamsGroupCommand",
+        "--bootstrap-server",
+        brokers,
+    ];
+    let calls: [(&[&str], &str); 3] = [
+        (&["--list"], "shop"),
+        (&["--describe", "--group", "shop", "--members"], "STANDBY"),
+        (&["--describe", "--group", "shop", "--offsets"], "payments"),
+    ];
+    for (arguments, expected) in calls {
+        let output = capture("java", &[&tool, arguments].concat())?;
+        if !output.contains(expected) {
+            return Err(format!("kafka-streams-groups {arguments:?}: expected {expected} in {output}"));
+        }
+    }
+    Ok(())
+}
+
+fn run_with(protocol: &'static str, extent: Extent) -> Result<(), String> {
     let kills = extent.choose(KILLS[0], KILLS[1]);
     let lines = kills * LINES;
     let lane = root().join("target/lanes/streams");
-    let mut cluster = Cluster::start_in(&lane, 3, SAFE)?;
+    let mut cluster = Cluster::start_in(&lane, 3, &format!("{SAFE}\n{STREAMS_GROUPS}"))?;
     for topic in TOPICS {
         cluster.cli(&["topic", "create", topic, "-p", "4"])?;
     }
-    let program = Program::compile(cluster.bootstrap())?;
+    let program = Program::compile(cluster.bootstrap(), protocol)?;
     let children = vec![program.instance(0)?, program.instance(1)?];
     let mut instances = Instances { program: &program, children };
     std::thread::scope(|scope| {
@@ -115,6 +156,10 @@ pub(super) fn run(extent: Extent) -> Result<(), String> {
         load.join().map_err(|_| "the producer's thread panicked")?.map(drop)
     })?;
     let found = program.run("check", &[lines])?;
-    say(&format!("Kafka Streams, {kills} nodes and {} instances killed: {}", kills / 2, found.trim_end()));
-    Ok(())
+    say(&format!(
+        "Kafka Streams, {protocol} protocol, {kills} nodes and {} instances killed: {}",
+        kills / 2,
+        found.trim_end()
+    ));
+    if protocol == "streams" { check_tool(&program.brokers) } else { Ok(()) }
 }

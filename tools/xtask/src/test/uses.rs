@@ -43,8 +43,13 @@ pub(super) fn run(extent: Extent) -> Result<(), String> {
 
 fn test(name: &str) -> Result<(), String> {
     let environment = ["OTTLA=target/debug/ottla", "PYTHONPATH=tests/interop/uses"];
+    let python = match name {
+        // Its workers are share consumers of librdkafka.
+        "notifications" => super::packages::environment("confluent")?.to_string_lossy().into_owned(),
+        _ => "python3".to_owned(),
+    };
     shell::run(
         "env",
-        &[&environment[..], &["python3", "-B", "-m", "unittest", &format!("test_{name}")]].concat(),
+        &[&environment[..], &[&python, "-B", "-m", "unittest", &format!("test_{name}")]].concat(),
     )
 }

@@ -6,6 +6,7 @@ mod histories;
 mod lines;
 pub(crate) mod lint;
 mod matrix;
+mod queues;
 mod reset;
 mod schemas;
 mod secure;
@@ -51,7 +52,9 @@ pub(super) fn run(_: Extent) -> Result<(), String> {
         };
         let programs = GO_CLIENTS.map(|client| scope.spawn(move || column(client)));
         let faust = scope.spawn(|| python(&node, "faust", "faust_app.py"));
+        let queues = scope.spawn(|| queues::run(&node));
         let histories = histories::run(&go);
+        join(queues)?;
         join(faust)?;
         columns.extend(programs.into_iter().map(join).collect::<Result<Vec<_>, _>>()?);
         histories

@@ -20,6 +20,7 @@ const TOPICS: &str = "org.apache.kafka.tools.TopicCommand";
 const CONFIGS: &str = "kafka.admin.ConfigCommand";
 const CLIENT_METRICS: &str = "org.apache.kafka.tools.ClientMetricsCommand";
 const GROUPS: &str = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand";
+const SHARE_GROUPS: &str = "org.apache.kafka.tools.consumer.group.ShareGroupCommand";
 
 const fn call(
     tool: &'static str,
@@ -159,6 +160,32 @@ const CALLS: &[Call] = &[
     ),
     call("kafka-consumer-groups", GROUPS, &["--delete", "--group", "console"], &["was successful"]),
     call(
+        "kafka-console-share-consumer",
+        "org.apache.kafka.tools.consumer.ConsoleShareConsumer",
+        &["--topic", "tools", "--group", "shared", "--max-messages", "1000", "--timeout-ms", "30000"],
+        &["Processed a total of 1000 messages"],
+    ),
+    call("kafka-share-groups", SHARE_GROUPS, &["--list", "--state"], &["shared", "Empty"]),
+    call(
+        "kafka-share-groups",
+        SHARE_GROUPS,
+        &["--describe", "--group", "shared"],
+        &["START-OFFSET", "tools"],
+    ),
+    call(
+        "kafka-share-groups",
+        SHARE_GROUPS,
+        &["--reset-offsets", "--group", "shared", "--topic", "tools", "--to-earliest", "--execute"],
+        &["NEW-OFFSET"],
+    ),
+    call(
+        "kafka-share-groups",
+        SHARE_GROUPS,
+        &["--delete-offsets", "--group", "shared", "--topic", "tools"],
+        &["Successful"],
+    ),
+    call("kafka-share-groups", SHARE_GROUPS, &["--delete", "--group", "shared"], &["was successful"]),
+    call(
         "kafka-client-metrics",
         CLIENT_METRICS,
         &[
@@ -213,6 +240,7 @@ const OWN_BROKER_FLAG: &str = "--command-property";
 pub(super) fn run(node: &Node) -> Result<String, String> {
     let class_path = jars("tools.xml", "tools")?;
     std::fs::write(root().join(TRIM_FILE), TRIM).map_err(|error| error.to_string())?;
+    node.cli(&["config", "set", "--group", "shared", "share.auto.offset.reset=earliest"])?;
     let mut table = String::from("| tool | calls |\n|---|---|\n");
     for calls in CALLS.chunk_by(|one, next| one.tool == next.tool) {
         let mut verbs = Vec::new();
