@@ -250,7 +250,8 @@ fn kafka(data: &Path, port: u16, settings: &[&str]) -> Result<Command, String> {
          listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}\n\
          controller.listener.names=CONTROLLER\ninter.broker.listener.name=PLAINTEXT\nlog.dirs={}\n\
          offsets.topic.replication.factor=1\n\
-         transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n{PROMPT_DELETION}\n",
+         transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n\
+         share.coordinator.state.topic.replication.factor=1\nshare.coordinator.state.topic.min.isr=1\n{PROMPT_DELETION}\n",
         logs.display()
     );
     settings.iter().for_each(|setting| text.push_str(&format!("{setting}\n")));

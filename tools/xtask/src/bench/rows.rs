@@ -1,9 +1,17 @@
 //! The rows, what each shows, and its goals.
 
+use super::figures::{
+    ANON, BROKER_CPU, CLIENT_CPU, COMMITS, COMPACTED, CORE, COUNT, CPU, EMPTY, EMPTY_MIB, EPOCHS, EQUAL,
+    EVENTS, FILE, FIRST_MS, FLINK_BROKER_CPU, FLINK_EVENTS, Figure, IDLE_MIB, KIB_PER_REPLICA, KILLED,
+    LOAD_MIB, LOGIN_CPU, LOGINS, LOWEST, MANY_MIB, MAX_MS, MB, MEMBERS, OLD_CACHED, P50, P50_MS, P99, P99_MS,
+    P999, PEAK, PEAK_MIB, PER_CPU, PER_MILLION, PRIVATE, QUIET, READ, READ_CPU, RECENT_CACHED, RECORDS,
+    RESIDENT, RESTORE_CPU, RESTORED, RSS_ANON, RUN_CPU, SEGMENTS, STABLE, STATE, THOUSAND, TRANSACTIONS, UP,
+    WHOLE, WRITTEN,
+};
 use super::series::{Series, Spread};
 use super::{
     BEFORE, Bench, backup, churn, cluster, compaction, coordinators, fetching, latency, lifecycle, mirror,
-    offsets_loop, produce, scrub, secure, sql,
+    offsets_loop, produce, queues, scrub, secure, sql,
 };
 use crate::bench::report::{Finding, GoalResult};
 
@@ -36,62 +44,6 @@ enum Bound {
 
 use Bound::{AtLeast, AtMost};
 
-/// Name and unit of a figure.
-type Figure = (&'static str, &'static str);
-
-const CPU: Figure = ("cpu_per_gb", "CPU-s/GB");
-const CLIENT_CPU: Figure = ("client_cpu_per_gb", "client CPU-s/GB");
-const MB: Figure = ("mb_per_s", "MB/s");
-const RECORDS: Figure = ("records_per_s", "records/s");
-const READ: Figure = ("read_gb", "GB read");
-const OLD_CACHED: Figure = ("old_percent", "% of old records cached");
-const RECENT_CACHED: Figure = ("recent_percent", "% of recent ones");
-const P50: Figure = ("p50", "µs p50");
-const P99: Figure = ("p99", "µs p99");
-const P999: Figure = ("p999", "µs p99.9");
-const IDLE_MIB: Figure = ("idle_mib", "MiB idle");
-const LOAD_MIB: Figure = ("load_mib", "MiB load");
-const MANY_MIB: Figure = ("partitions_mib", "MiB 10,000 partitions");
-const PEAK_MIB: Figure = ("peak_mib", "MiB at most");
-const EMPTY: Figure = ("empty_s", "s empty");
-const THOUSAND: Figure = ("thousand_s", "s 1,000 partitions");
-const KILLED: Figure = ("killed_s", "s after kill -9 (10 GB; Kafka 2 GB)");
-const CORE: Figure = ("core_percent", "% of a core");
-const QUIET: Figure = ("quiet_percent", "% of a core by the quiet cluster");
-const P50_MS: Figure = ("p50_ms", "ms p50");
-const P99_MS: Figure = ("p99_ms", "ms p99");
-const MAX_MS: Figure = ("max_ms", "ms at most");
-const COUNT: Figure = ("count", "times");
-const KIB_PER_REPLICA: Figure = ("kib_per_replica", "KiB per replica");
-const EMPTY_MIB: Figure = ("empty_mib", "MiB without");
-const UP: Figure = ("up_s", "s until it serves");
-const WHOLE: Figure = ("whole_s", "s until all its replicas are in sync");
-const SEGMENTS: Figure = ("segments", "segments per partition");
-const TRANSACTIONS: Figure = ("transactions_per_s", "transactions/s");
-const COMMITS: Figure = ("commits_per_s", "commits/s");
-const STABLE: Figure = ("stable_s", "s until stable");
-const READ_CPU: Figure = ("read_cpu_per_gb", "CPU-s/GB read");
-const LOGINS: Figure = ("logins_per_s", "connections/s");
-const LOGIN_CPU: Figure = ("cpu_ms", "ms CPU per connection");
-const EVENTS: Figure = ("events_per_cpu_s", "events/CPU-s");
-const FLINK_EVENTS: Figure = ("flink_events_per_cpu_s", "on Flink");
-const BROKER_CPU: Figure = ("broker_cpu_s", "CPU-s of the broker");
-const FLINK_BROKER_CPU: Figure = ("flink_broker_cpu_s", "with Flink");
-const LOWEST: Figure = ("lowest_ratio", "× at least");
-const EQUAL: Figure = ("equal_results", "results equal Flink's");
-const PEAK: Figure = ("peak_mib", "MiB resident at most");
-const FIRST_MS: Figure = ("first_ms", "ms until the next result");
-const STATE: Figure = ("state_gib", "GiB of state");
-const PRIVATE: Figure = ("private_mib", "MiB private");
-const RESIDENT: Figure = ("resident_mib", "MiB resident");
-const WRITTEN: Figure = ("written_bytes", "bytes written");
-const RESTORED: Figure = ("restored_s", "s until the next result");
-const RUN_CPU: Figure = ("cpu", "CPU-s");
-const RESTORE_CPU: Figure = ("cpu_s", "CPU-s");
-const ANON: Figure = ("anon_mib", "MiB of it anonymous");
-const FILE: Figure = ("file_mib", "MiB of it files");
-const COMPACTED: Figure = ("mb_per_cpu_s", "MB per CPU-s");
-const PER_MILLION: Figure = ("s_per_million", "s per million keys");
 const THIRD: f64 = 1.0 / 3.0;
 
 /// Our figure as it is.
@@ -376,6 +328,33 @@ pub(crate) const ROWS: &[Row] = &[
             ratio("throughput, MirrorMaker", "ours", "mirrormaker", MB, AtLeast(5.0)),
             ratio("CPU, MirrorMaker", "ours", "mirrormaker", CPU, AtMost(0.1)),
         ],
+    ),
+    row(
+        "queue",
+        queues::ten_consumers,
+        "ten Java share consumers accept the records of one partition: 100 B each, in batches of 16 KiB",
+        &[RECORDS, PER_CPU],
+        &[
+            kafka("records per CPU-s, Kafka", PER_CPU, AtLeast(3.0)),
+            kafka("throughput, Kafka", RECORDS, AtLeast(1.0)),
+        ],
+    ),
+    row(
+        "queue-members",
+        queues::many_members,
+        "the same with 200 consumers, for a minute",
+        &[MEMBERS, EPOCHS, RECORDS],
+        &[
+            goal("members at the end", MEMBERS, AtLeast(200.0)),
+            goal("changes of the group epoch", EPOCHS, AtMost(0.0)),
+        ],
+    ),
+    row(
+        "queue-memory",
+        queues::memory,
+        "a new node after ten share consumers have taken 500,000 records of a backlog of 1 million, and of 10 million",
+        &[RSS_ANON],
+        &[ratio("10 million : 1 million", "ours ×10", "ours", RSS_ANON, AtMost(1.1))],
     ),
     row(
         "compaction",
