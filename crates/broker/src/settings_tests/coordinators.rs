@@ -61,7 +61,7 @@ fn each_setting_takes_effect() {
     check(CASES);
 }
 
-fn ready(trial: &Trial, file: &str) -> Site {
+pub(super) fn ready(trial: &Trial, file: &str) -> Site {
     trial.with_file(file).with_coordinators()
 }
 

@@ -1,6 +1,6 @@
 //! Share groups: their members, the delivery of records, dead letters and the state topic.
 
-use super::coordinators::rejects;
+use super::coordinators::{ready, rejects};
 use super::requests::{batch, produce_request};
 use super::{Case, Site, Trial, case, check};
 use crate::ConnId;
@@ -67,10 +67,6 @@ const CASES: &[Case] = &[
 #[test]
 fn each_setting_takes_effect() {
     check(CASES);
-}
-
-fn ready(trial: &Trial, file: &str) -> Site {
-    trial.with_file(file).with_coordinators()
 }
 
 fn with_member(trial: &Trial) -> Site {

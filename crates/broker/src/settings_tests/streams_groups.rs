@@ -1,6 +1,6 @@
 //! Streams groups.
 
-use super::coordinators::rejects;
+use super::coordinators::{ready, rejects};
 use super::{Case, Site, Trial, case, check};
 use wire::ErrorCode;
 use wire::streams_group_describe::{DescribedGroup, StreamsGroupDescribeRequest};
@@ -28,10 +28,6 @@ const CASES: &[Case] = &[
 #[test]
 fn each_setting_takes_effect() {
     check(CASES);
-}
-
-fn ready(trial: &Trial, file: &str) -> Site {
-    trial.with_file(file).with_coordinators()
 }
 
 fn with_member(trial: &Trial) -> Site {

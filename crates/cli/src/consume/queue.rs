@@ -4,10 +4,10 @@ use super::{Consume, Decoder, POLL_MAX};
 use crate::connect::{Done, Failure};
 use crate::output::note;
 use client::{Acknowledgement, Admin, ConfigResource, ConfigSource, ShareConsumer};
+use cluster::config::SHARE_RESET_KEY;
 use std::io::{self, Write as _};
 use std::time::Duration;
 
-const RESET_KEY: &str = "share.auto.offset.reset";
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Consume {
@@ -19,7 +19,7 @@ impl Consume {
         if starts_at_the_end(&admin, group, &self.topics).await {
             note(&format!(
                 "{group} has no position yet, and gets only new records. For a new group that gets all, first run: \
-                 ottla config set --group NAME {RESET_KEY}=earliest"
+                 ottla config set --group NAME {SHARE_RESET_KEY}=earliest"
             ));
         }
         let mut consumer = ShareConsumer::new(self.connect.settings()?, group, &names);
@@ -77,6 +77,7 @@ async fn starts_at_the_end(admin: &Admin, group: &str, topics: &[String]) -> boo
     if topics.iter().all(|topic| offsets.iter().any(|at| at.topic == *topic)) {
         return false;
     }
-    let configs = admin.describe_configs(&ConfigResource::Group(group.to_owned()), Some(&[RESET_KEY])).await;
+    let configs =
+        admin.describe_configs(&ConfigResource::Group(group.to_owned()), Some(&[SHARE_RESET_KEY])).await;
     configs.is_ok_and(|configs| configs.iter().all(|config| config.source != ConfigSource::Group))
 }

@@ -14,7 +14,8 @@ pub const DEAD_LETTER_TOPIC_KEY: &str = "errors.deadletterqueue.topic.name";
 /// The topic key that allows dead letters of share groups.
 pub const DEAD_LETTERS_ENABLE_KEY: &str = "errors.deadletterqueue.group.enable";
 pub(super) const DEAD_LETTER_PREFIX_KEY: &str = "errors.deadletterqueue.topic.name.prefix";
-const RESET_KEY: &str = "share.auto.offset.reset";
+/// The group key that says where a share group starts.
+pub const SHARE_RESET_KEY: &str = "share.auto.offset.reset";
 /// Kafka's limit. With it, the state of a share partition fits into one record.
 const LOCKS_MAX: u64 = 10_000;
 
@@ -85,7 +86,10 @@ impl DeliveryConfig {
         let topic = group.get(DEAD_LETTER_TOPIC_KEY).map(|name| name.trim()).filter(|name| !name.is_empty());
         let backoff = own_span(group, "ottla.share.retry.backoff.ms").unwrap_or(Span::ZERO);
         Self {
-            start_at: group.get(RESET_KEY).and_then(|text| StartAt::parse(text)).unwrap_or(StartAt::Latest),
+            start_at: group
+                .get(SHARE_RESET_KEY)
+                .and_then(|text| StartAt::parse(text))
+                .unwrap_or(StartAt::Latest),
             reads_committed: is("share.isolation.level", "read_committed"),
             lock_duration: lock.with(own_span(group, "share.record.lock.duration.ms")).span,
             allows_renewal: !is("share.renew.acknowledge.enable", "false"),
@@ -109,7 +113,7 @@ impl DeliveryConfig {
     /// Checks the settings of a group whose form the table of keys cannot describe. Other keys pass.
     pub(super) fn check(layers: &Layers<'_>, key: &str, value: &str) -> Result<(), ConfigError> {
         let why = match key {
-            RESET_KEY if StartAt::parse(value).is_none() => {
+            SHARE_RESET_KEY if StartAt::parse(value).is_none() => {
                 "expected earliest, latest, or by_duration: and a duration such as PT12H or P7D".to_string()
             }
             DEAD_LETTER_TOPIC_KEY if !value.is_empty() => {

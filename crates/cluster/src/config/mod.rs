@@ -33,7 +33,8 @@ pub use connections::ConnectionLimits;
 pub(crate) use cordon::check_cordon;
 pub use cordon::{CORDON_KEY, cordon_covers_all, is_same_dir};
 pub use delivery::{
-    DEAD_LETTER_TOPIC_KEY, DEAD_LETTERS_ENABLE_KEY, DeadLetterConfig, DeliveryConfig, StartAt,
+    DEAD_LETTER_TOPIC_KEY, DEAD_LETTERS_ENABLE_KEY, DeadLetterConfig, DeliveryConfig, SHARE_RESET_KEY,
+    StartAt,
 };
 pub(crate) use group::check_group_setting;
 pub use group::{ConsumerGroupConfig, ConsumerGroupOverrides, Limited, Migration};
