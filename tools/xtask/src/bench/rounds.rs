@@ -4,6 +4,8 @@ use super::Bench;
 use super::series::{Sample, Series};
 use crate::shell::say;
 
+/// How the labels of the sides begin that run in a JVM.
+const PEERS: [&str; 2] = ["kafka", "mirrormaker"];
 /// The figures that give the broker's CPU time per unit of work.
 const COSTS: [&str; 2] = ["cpu_per_gb", "cpu_per_operation"];
 /// A run has to cost less than this share of the cheapest one before it to count as falling.
@@ -18,7 +20,7 @@ pub(super) fn rounds(
     mut measure: impl FnMut(&mut Bench, usize) -> Result<Sample, String>,
 ) -> Result<Series, String> {
     for (at, label) in labels.iter().enumerate() {
-        if label.starts_with("kafka") {
+        if PEERS.iter().any(|peer| label.starts_with(peer)) {
             warm_up(label, || measure(bench, at))?;
         } else {
             say(&format!("  warming up {label} {}", brief(&measure(bench, at)?)));
