@@ -207,6 +207,7 @@ fn serve(
     levels: Levels,
     run: impl FnOnce(server::Logging) -> Result<(), Box<dyn std::error::Error>>,
 ) -> Done {
+    allocator::configure();
     run(server::start_logging(form.into(), levels)).map_err(|error| Failure::failed(error.to_string()))
 }
 

@@ -27,6 +27,7 @@ pub(crate) async fn watch(trim: fn()) {
     loop {
         tokio::time::sleep(CHECK_EVERY).await;
         if schedule.is_due(cpu_time()) {
+            crate::arenas::shrink();
             trim();
             // A long trim must not count as work, which would be followed by another.
             schedule.cpu_time = cpu_time();

@@ -4,6 +4,7 @@
 mod accept;
 mod admission;
 mod advertised;
+mod arenas;
 mod audit;
 mod clock;
 mod connection;
@@ -36,6 +37,7 @@ mod tls_files;
 mod transport;
 mod unauthenticated;
 
+pub use arenas::TRIM_THRESHOLD_BYTES;
 pub use broker::loggers::Levels;
 pub use console::{FileFormat, FileRecord, RecordFile};
 pub use data_dir::{check_data_dir, is_from_earlier_release};

@@ -13,6 +13,7 @@ pub(crate) fn start(
 ) -> std::io::Result<JoinHandle<()>> {
     let shown = name.to_owned();
     let supervised = move || {
+        crate::arenas::register_thread();
         if catch_unwind(AssertUnwindSafe(work)).is_err() {
             // The receiver is closed only when the process is ending already.
             let _ending = end.send(End::Fatal(format!("thread {shown} has panicked")));

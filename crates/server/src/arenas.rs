@@ -1,0 +1,66 @@
+//! Shrinks the arenas in which glibc keeps the memory of threads.
+//!
+//! `malloc_trim` leaves out the free end of these arenas. Only `free` returns it, and only if it exceeds the trim threshold. A low
+//! threshold would make a busy node fault the same pages in again and again. So the threshold is high, and a quiet node frees a block of
+//! that size in each arena. The block is never written, so it costs no memory.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// The trim threshold that the process has to set. The threshold for `mmap` has to be higher.
+pub const TRIM_THRESHOLD_BYTES: i32 = 30 << 20;
+/// Too large for the cache of a thread, which has blocks of any arena.
+const ANCHOR_BYTES: usize = 2 << 10;
+
+/// A block of each thread. It stays in that thread's arena when another thread resizes it.
+static ANCHORS: Mutex<Vec<Vec<u8>>> = Mutex::new(Vec::new());
+
+/// Adds the arena of the calling thread to those that are shrunk.
+pub(crate) fn register_thread() {
+    anchors().push(Vec::with_capacity(ANCHOR_BYTES));
+}
+
+/// Returns the free end of each registered arena to the system.
+pub(crate) fn shrink() {
+    for anchor in anchors().iter_mut() {
+        if anchor.try_reserve_exact(ANCHOR_BYTES + TRIM_THRESHOLD_BYTES as usize).is_ok() {
+            anchor.shrink_to(ANCHOR_BYTES);
+        }
+    }
+}
+
+fn anchors() -> MutexGuard<'static, Vec<Vec<u8>>> {
+    ANCHORS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(all(test, target_env = "gnu"))]
+mod tests {
+    use super::*;
+    use std::process::Command;
+
+    const FREED_KIB: usize = 16 << 10;
+
+    fn anonymous_kib() -> usize {
+        let status = std::fs::read_to_string("/proc/self/status").unwrap();
+        let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();
+        line.split_whitespace().next().unwrap().parse().unwrap()
+    }
+
+    /// Runs itself in a process of its own, which has the thresholds of a node.
+    #[test]
+    fn what_another_thread_has_freed_returns_to_the_system() {
+        let threshold = TRIM_THRESHOLD_BYTES.to_string();
+        if std::env::var_os("MALLOC_TRIM_THRESHOLD_").is_none_or(|set| set != *threshold) {
+            let mut alone = Command::new(std::env::current_exe().unwrap());
+            alone.args(["--exact", "arenas::tests::what_another_thread_has_freed_returns_to_the_system"]);
+            alone.env("MALLOC_TRIM_THRESHOLD_", threshold).env("MALLOC_MMAP_THRESHOLD_", "33554432");
+            let printed = String::from_utf8(alone.output().unwrap().stdout).unwrap();
+            return assert!(printed.contains("ok. 1 passed"), "{printed}");
+        }
+        let work = || drop(std::hint::black_box(vec![1_u8; FREED_KIB << 10]));
+        crate::thread::start("busy", tokio::sync::mpsc::unbounded_channel().0, work).unwrap().join().unwrap();
+        let before = anonymous_kib();
+        shrink();
+        let after = anonymous_kib();
+        assert!(after + FREED_KIB * 3 / 4 < before, "{before} KiB, then {after} KiB");
+    }
+}
