@@ -32,7 +32,8 @@ fn anchors() -> MutexGuard<'static, Vec<Vec<u8>>> {
     ANCHORS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-#[cfg(all(test, target_env = "gnu"))]
+#[cfg(test)]
+#[cfg(target_env = "gnu")]
 mod tests {
     use super::*;
     use std::process::Command;
