@@ -39,3 +39,54 @@ pub(crate) fn configure() {}
 /// Only glibc has to be asked.
 #[cfg(not(target_env = "gnu"))]
 pub(crate) fn trim() {}
+
+#[cfg(test)]
+#[cfg(target_env = "gnu")]
+mod tests {
+    use crate::serve::LogForm;
+    use std::process::Command;
+
+    const NAME: &str = "allocator::tests::a_node_keeps_a_freed_block_unless_the_environment_has_thresholds";
+    const VARIABLES: [&str; 3] = ["MALLOC_TRIM_THRESHOLD_", "MALLOC_MMAP_THRESHOLD_", "GLIBC_TUNABLES"];
+    /// Above glibc's own thresholds, and below those of a node.
+    const BLOCK_KIB: usize = 16 << 10;
+
+    fn anonymous_kib() -> usize {
+        let status = std::fs::read_to_string("/proc/self/status").unwrap();
+        status.split("RssAnon:").nth(1).unwrap().split_whitespace().next().unwrap().parse().unwrap()
+    }
+
+    fn keeps_a_freed_block() -> bool {
+        let before = anonymous_kib();
+        drop(std::hint::black_box(vec![1_u8; BLOCK_KIB << 10]));
+        anonymous_kib() > before + BLOCK_KIB / 2
+    }
+
+    /// Runs itself in a process of its own for each case, because the thresholds cannot be reset.
+    #[test]
+    fn a_node_keeps_a_freed_block_unless_the_environment_has_thresholds() {
+        if let Some(keeps) = std::env::var_os("OTTLA_TEST_KEEPS") {
+            let served = crate::serve(LogForm::Text, "info".parse().unwrap(), |_| {
+                assert_eq!(keeps_a_freed_block(), keeps == "true");
+                Ok(())
+            });
+            return assert!(served.is_ok());
+        }
+        for (variable, keeps) in [
+            (None, true),
+            (Some(("GLIBC_TUNABLES", "glibc.pthread.rseq=0")), true),
+            (Some(("MALLOC_TRIM_THRESHOLD_", "131072")), false),
+            (Some(("MALLOC_MMAP_THRESHOLD_", "131072")), false),
+            (Some(("GLIBC_TUNABLES", "glibc.malloc.mmap_threshold=131072")), false),
+        ] {
+            let mut alone = Command::new(std::env::current_exe().unwrap());
+            alone.args(["--exact", NAME, "--test-threads=1"]);
+            for name in VARIABLES {
+                alone.env_remove(name);
+            }
+            alone.envs(variable).env("OTTLA_TEST_KEEPS", keeps.to_string());
+            let printed = String::from_utf8(alone.output().unwrap().stdout).unwrap();
+            assert!(printed.contains("ok. 1 passed"), "{variable:?}: {printed}");
+        }
+    }
+}
