@@ -1,7 +1,7 @@
 //! The part of the system's allocator that Rust's standard library does not reach.
 
-/// Fixes the thresholds that glibc would adapt, so that a quiet node can shrink its arenas. Settings in the
-/// environment take precedence. No other thread may exist yet.
+/// Fixes the thresholds that glibc would adapt, so that a quiet node can shrink its arenas. They stay as they are
+/// if it cannot, or if the environment has settings. No other thread may exist yet.
 #[cfg(target_env = "gnu")]
 #[expect(unsafe_code, reason = "no safe wrapper has mallopt")]
 pub(crate) fn configure() {
@@ -11,7 +11,8 @@ pub(crate) fn configure() {
 
     let is_set = |name| std::env::var_os(name).is_some();
     let tunables = std::env::var_os("GLIBC_TUNABLES").unwrap_or_default();
-    if is_set("MALLOC_TRIM_THRESHOLD_")
+    if !server::can_shrink_arenas()
+        || is_set("MALLOC_TRIM_THRESHOLD_")
         || is_set("MALLOC_MMAP_THRESHOLD_")
         || tunables.to_string_lossy().contains("glibc.malloc.")
     {

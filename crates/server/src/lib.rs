@@ -37,7 +37,7 @@ mod tls_files;
 mod transport;
 mod unauthenticated;
 
-pub use arenas::TRIM_THRESHOLD_BYTES;
+pub use arenas::{TRIM_THRESHOLD_BYTES, can_shrink_arenas};
 pub use broker::loggers::Levels;
 pub use console::{FileFormat, FileRecord, RecordFile};
 pub use data_dir::{check_data_dir, is_from_earlier_release};
