@@ -35,6 +35,15 @@ pub struct Decompressor {
 const KEPT_BYTES_MAX: usize = 1 << 20;
 
 impl Decompressor {
+    /// Runs `work`, and then frees the buffers that a large batch has enlarged: another batch may never come.
+    pub(super) fn lend<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
+        let result = work(self);
+        if self.payload.capacity() > KEPT_BYTES_MAX {
+            *self = Self::default();
+        }
+        result
+    }
+
     /// Replaces the records of the previous batch.
     fn decompress(
         &mut self,
@@ -42,9 +51,6 @@ impl Decompressor {
         sent: Compression,
         config: &TopicConfig,
     ) -> Result<&[u8], ProduceError> {
-        if self.payload.capacity() > KEPT_BYTES_MAX {
-            self.payload = Vec::new();
-        }
         let ceiling = u64::from(config.max_decompressed_bytes);
         self.workspace
             .decompress_into(codec_of(sent), batch.payload(), ceiling, &mut self.payload)
@@ -290,5 +296,38 @@ impl From<BatchError> for ProduceError {
 impl From<RecordError> for ProduceError {
     fn from(error: RecordError) -> Self {
         Self::new(ErrorCode::InvalidRecord, error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use cluster::config::{Layers, Overrides};
+
+    /// Whether a compacted topic accepts a record of that size, and the capacity that the decompressor has afterwards.
+    fn kept_after(value_bytes: usize, key: Option<&[u8]>) -> (bool, usize) {
+        let none = Overrides::default();
+        let mut config = TopicConfig::resolve(&Layers { broker: &none, cluster: &none, fixed: &none }, &none);
+        config.cleanup.compact = true;
+        let mut builder = BatchBuilder::new(BatchMeta::default());
+        builder.push(&RecordFields { timestamp: 0, key, value: Some(&vec![0; value_bytes]), headers: &[] });
+        let compressed = codec::compress(Codec::Lz4, None, builder.payload()).unwrap();
+        let batch = builder.finish_compressed(Compression::Lz4, &compressed);
+        let sent = CheckedBatches::from_produce(&batch).unwrap();
+        let mut decompressor = Decompressor::default();
+        let accepted = decompressor.lend(|decompressor| accept(sent, &config, Now::default(), decompressor));
+        (accepted.is_ok(), decompressor.payload.capacity())
+    }
+
+    #[test]
+    fn the_buffer_of_a_large_batch_is_freed_whether_or_not_it_is_accepted() {
+        assert_eq!(kept_after(2 * KEPT_BYTES_MAX, Some(b"key")), (true, 0));
+        assert_eq!(kept_after(2 * KEPT_BYTES_MAX, None), (false, 0));
+    }
+
+    #[test]
+    fn the_buffer_of_a_small_batch_is_kept() {
+        let (is_accepted, kept) = kept_after(100_000, Some(b"key"));
+        assert!(is_accepted && kept >= 100_000, "{kept} bytes");
     }
 }

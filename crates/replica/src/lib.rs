@@ -292,8 +292,8 @@ impl Replica {
             (inner.config.clone(), inner.log.start())
         };
         let sent = CheckedBatches::from_produce(records).map_err(|error| refused_batch(error, log_start))?;
-        let accepted =
-            accept(sent, &config, now, decompressor).map_err(|error| error.with_log_start(log_start))?;
+        let accepted = decompressor.lend(|decompressor| accept(sent, &config, now, decompressor));
+        let accepted = accepted.map_err(|error| error.with_log_start(log_start))?;
         let rewritten;
         let checked = match accepted {
             Accepted::AsSent(checked) => checked,
@@ -306,7 +306,7 @@ impl Replica {
         let checked = if dropped.is_empty() {
             checked
         } else {
-            thinned = thin(&checked, dropped, &config, decompressor)?;
+            thinned = decompressor.lend(|decompressor| thin(&checked, dropped, &config, decompressor))?;
             CheckedBatches::from_thinned(&thinned)?
         };
         let mut inner = self.inner();
