@@ -19,5 +19,9 @@ pub(crate) fn start(
             let _ending = end.send(End::Fatal(format!("thread {shown} has panicked")));
         }
     };
-    std::thread::Builder::new().name(format!("ottla-{name}")).spawn(supervised)
+    std::thread::Builder::new().name(format!("ottla-{name}")).spawn(supervised).map_err(|error| {
+        let remedy =
+            "Raise the limits on threads and memory (`ulimit -u`, `-v` and `-d`; `TasksMax` in systemd).";
+        std::io::Error::new(error.kind(), format!("thread {name} cannot start: {error}. {remedy}"))
+    })
 }
