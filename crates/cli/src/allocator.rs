@@ -1,7 +1,7 @@
 //! The part of the system's allocator that Rust's standard library does not reach.
 
 /// Fixes the thresholds that glibc would adapt, so that a quiet node can shrink its arenas. They stay as they are
-/// if it cannot, or if the environment has settings. No other thread may exist yet.
+/// if it cannot, or if the environment sets one. No other thread may exist yet.
 #[cfg(target_env = "gnu")]
 #[expect(unsafe_code, reason = "no safe wrapper has mallopt")]
 pub(crate) fn configure() {
@@ -11,10 +11,12 @@ pub(crate) fn configure() {
 
     let is_set = |name| std::env::var_os(name).is_some();
     let tunables = std::env::var_os("GLIBC_TUNABLES").unwrap_or_default();
+    let is_tuned = |name| tunables.to_string_lossy().contains(name);
     if !server::can_shrink_arenas()
         || is_set("MALLOC_TRIM_THRESHOLD_")
         || is_set("MALLOC_MMAP_THRESHOLD_")
-        || tunables.to_string_lossy().contains("glibc.malloc.")
+        || is_tuned("glibc.malloc.trim_threshold=")
+        || is_tuned("glibc.malloc.mmap_threshold=")
     {
         return;
     }
@@ -75,10 +77,14 @@ mod tests {
         }
         for (variable, keeps) in [
             (None, true),
-            (Some(("GLIBC_TUNABLES", "glibc.pthread.rseq=0")), true),
+            (Some(("GLIBC_TUNABLES", "glibc.malloc.tcache_count=0")), true),
             (Some(("MALLOC_TRIM_THRESHOLD_", "131072")), false),
             (Some(("MALLOC_MMAP_THRESHOLD_", "131072")), false),
-            (Some(("GLIBC_TUNABLES", "glibc.malloc.mmap_threshold=131072")), false),
+            (Some(("GLIBC_TUNABLES", "glibc.malloc.trim_threshold=131072")), false),
+            (
+                Some(("GLIBC_TUNABLES", "glibc.malloc.tcache_count=0:glibc.malloc.mmap_threshold=131072")),
+                false,
+            ),
         ] {
             let mut alone = Command::new(std::env::current_exe().unwrap());
             alone.args(["--exact", NAME, "--test-threads=1"]);
