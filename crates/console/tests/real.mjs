@@ -249,8 +249,9 @@ await step('its reset is shown before it is done', async () => {
   await says(`${RECORDS + 3} records are read again`, 'dialog');
   await run(await dialogCommand());
   await check('reset');
-  // The group commits after the plan was made, so that the plan is refused and replaced.
-  await run(`echo late | ottla produce ${name} && ottla consume ${name} -G ${group} -n 1`);
+  // The group commits after the plan was made, so that the plan is refused and replaced. The key selects a partition of the plan:
+  // the group may have no committed offset for an empty one.
+  await run(`echo late | ottla produce ${name} -k order-1 && ottla consume ${name} -G ${group} -n 1`);
   await despite(/status of 409/, async () => {
     await walkTo('Reset \\d');
     await press('Enter');
