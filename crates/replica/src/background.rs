@@ -203,7 +203,13 @@ impl Replica {
     /// Makes the start of the log durable. The files before it stay for `file.delete.delay.ms`. Waits for the disk, without the lock.
     pub(crate) fn delete_segments(&self, segments: DeleteJob) -> Result<(), DiskError> {
         let (start, delay) = (segments.start(), self.inner().config.file_delete_delay);
-        segments.run()?.run_after(delay)?;
+        match segments.attempt() {
+            Ok(files) => files.run_after(delay)?,
+            Err(error) => {
+                self.inner().log.deletion_failed(segments);
+                return Err(error);
+            }
+        }
         let mut inner = self.inner();
         inner.durable_start = inner.durable_start.max(start.min(inner.log.start()));
         inner.log.release_deleted(start);

@@ -195,6 +195,7 @@ pub const NOT_DEMANDED: &[(&str, &str)] = &[
     ("damage_without_another_copy", SELDOM),
     ("damaged_replica_replaced", SELDOM),
     ("decision_spans_entries", BOUND),
+    ("deletion_failed", SELDOM),
     ("deletion_timed_out", SELDOM),
     ("empty_group_removed", SELDOM),
     ("end_not_known_yet", SELDOM),

@@ -153,6 +153,11 @@ impl CheckpointState {
         }
     }
 
+    /// Segments before `first` were deleted. A log with few writes may have no checkpoint for days, so their snapshots go now.
+    pub(super) fn note_deleted(&mut self, first: i64) {
+        self.pending.retain(|snapshot| snapshot.offset >= first);
+    }
+
     /// Waits until no snapshot is being written and keeps jobs made before from writing any. Returns those
     /// that were pending up to `end`.
     pub(super) fn invalidate(&mut self, end: EndOffset) -> Vec<Snapshot> {

@@ -94,6 +94,8 @@ pub struct Log {
     aborted: AbortedIndex,
     /// Offsets of the producer snapshots that are there.
     snapshots: BTreeSet<i64>,
+    /// Deletions that have failed, until the next one takes them over.
+    failed_deletions: Vec<DeleteJob>,
     flush: FlushState,
     checkpoint: CheckpointState,
     compact: CompactState,

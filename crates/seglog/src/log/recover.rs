@@ -361,6 +361,7 @@ impl<'d> Recovery<'d> {
         let generation = dir.points().open_generation(key);
         let cleaned = dir.cleaned(&name);
         Ok(Log {
+            failed_deletions: Vec::new(),
             flush: FlushState::new(generation, unsealed),
             checkpoint: CheckpointState::new(now, self.report.checked_bytes),
             path: self.path.into(),

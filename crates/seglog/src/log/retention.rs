@@ -126,7 +126,7 @@ impl Log {
     }
 
     /// Moves the start offset on request (DeleteRecords), at most to `high_watermark`. The job makes it durable, and
-    /// only then may the request be answered. `None` if the start offset is there already.
+    /// only then may the request be answered. `None` if the start offset is there already, and no deletion has failed.
     ///
     /// # Errors
     /// [`ReadError::OutOfRange`] beyond the high watermark.
@@ -139,9 +139,21 @@ impl Log {
             return Err(ReadError::OutOfRange { start: self.start, end: high_watermark });
         }
         let first = self.first_base();
-        let job = (start > self.start).then(|| self.delete_before(start.0)).flatten();
+        let is_needed = start > self.start || !self.failed_deletions.is_empty();
+        let job = is_needed.then(|| self.delete_before(start.0)).flatten();
         debug_assert!(self.first_base() >= first, "a log is only ever deleted from the front");
         Ok(job)
+    }
+
+    /// Takes back a job that has failed. The next job of retention or DeleteRecords completes it.
+    pub fn deletion_failed(&mut self, job: DeleteJob) {
+        hit!(deletion_failed);
+        self.failed_deletions.push(job);
+    }
+
+    /// Forgets the failed deletions, and returns the base offsets of the segments that they have left.
+    pub(super) fn take_undeleted(&mut self) -> Vec<i64> {
+        self.failed_deletions.drain(..).flat_map(|job| job.bases).collect()
     }
 
     pub(super) fn delete_before(&mut self, start: i64) -> Option<DeleteJob> {
@@ -153,7 +165,7 @@ impl Log {
             .copied()
             .take_while(|base| !wait && self.next_base(*base).is_some_and(|next| next <= start.0))
             .collect();
-        if bases.is_empty() && start == self.start {
+        if bases.is_empty() && start == self.start && self.failed_deletions.is_empty() {
             return None;
         }
         hit!(log_start_moved);
@@ -166,7 +178,8 @@ impl Log {
         self.set_bounds(start, self.end);
         self.epochs.truncate_start(start);
         self.flush.note_deleted(self.first_base());
-        Some(DeleteJob {
+        self.checkpoint.note_deleted(self.first_base());
+        let mut job = DeleteJob {
             dir: Arc::clone(&self.dir),
             path: Arc::clone(&self.path),
             key: self.key,
@@ -176,7 +189,11 @@ impl Log {
             lease: self.checkpoint.lease(),
             obsolete: self.take_snapshots_before(self.first_base()),
             bases,
-        })
+        };
+        for failed in std::mem::take(&mut self.failed_deletions) {
+            job.take_over(failed, self.first_base());
+        }
+        Some(job)
     }
 
     /// The snapshot that preserves producer states after their data is deleted (rule C11): the state at `first`, before
@@ -223,11 +240,28 @@ impl DeleteJob {
     /// As the disk; the directory is fenced if that is the error's consequence. What was not renamed is dropped
     /// when the log is next opened.
     pub fn run(self) -> Result<RemoveJob, DiskError> {
-        let dir = Arc::clone(&self.dir);
-        dir.fence_on_error(self.delete())
+        self.attempt()
     }
 
-    fn delete(self) -> Result<RemoveJob, DiskError> {
+    /// The same as [`Self::run`], but the job remains for [`Log::deletion_failed`].
+    ///
+    /// # Errors
+    /// As the disk; the directory is fenced if that is the error's consequence.
+    pub fn attempt(&self) -> Result<RemoveJob, DiskError> {
+        self.dir.fence_on_error(self.delete())
+    }
+
+    /// Adds the work of a failed job. Files from `first` on are left alone: the log has been cut, and uses their names again.
+    fn take_over(&mut self, failed: Self, first: i64) {
+        self.bases.extend(failed.bases.into_iter().filter(|base| *base < first));
+        self.obsolete.extend(failed.obsolete.into_iter().filter(|offset| *offset < first));
+        if self.snapshot.is_none() && failed.lease.generation() == self.lease.generation() {
+            self.snapshot = failed.snapshot.filter(|snapshot| snapshot.offset == first);
+            self.aborted.extend(failed.aborted);
+        }
+    }
+
+    fn delete(&self) -> Result<RemoveJob, DiskError> {
         if planted!(B15) {
             self.rename_files()?;
         }
@@ -247,7 +281,7 @@ impl DeleteJob {
         let mut paths = self.rename_files()?;
         let snapshot = |offset: &i64| path(&self.path, *offset, FileKind::Snapshot, Stage::Live);
         paths.extend(self.obsolete.iter().map(snapshot));
-        Ok(RemoveJob { dir: self.dir, paths, lease: self.lease })
+        Ok(RemoveJob { dir: Arc::clone(&self.dir), paths, lease: self.lease.clone() })
     }
 
     /// Not if the partition was deleted meanwhile: the names may be another's.

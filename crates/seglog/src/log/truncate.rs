@@ -91,7 +91,8 @@ impl Log {
     fn empty_at(&mut self, offset: EndOffset, now: Now) -> Result<EndOffset, OpenLogError> {
         let point = FlushPoint { end: offset, start: offset, ..FlushPoint::default() };
         let generation = self.dir.lower_point(self.key, point)?;
-        let mut bases = self.closed_bases();
+        let mut bases = self.take_undeleted();
+        bases.extend(self.closed_bases());
         bases.push(self.active.base);
         self.closed.clear();
         let removed = remove_segments(&self.dir, &self.path, &bases);

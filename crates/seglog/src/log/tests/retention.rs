@@ -1,5 +1,6 @@
 use super::super::retention::{Candidate, Limits, believable, may_delete};
 use super::*;
+use crate::disk::{Fault, Operation};
 use base::Rng;
 
 const HOUR: i64 = 3_600_000;
@@ -215,4 +216,92 @@ fn idle_logs_that_retention_has_emptied_keep_no_files_open() {
         log.release_deleted(log.start());
     }
     assert!(disk.open_files() <= 2 * OPEN_MAX, "{}", disk.open_files());
+}
+
+fn sequenced(base_sequence: i32) -> Vec<u8> {
+    let meta = BatchMeta { producer_id: 9, producer_epoch: 0, base_sequence, ..BatchMeta::default() };
+    batch(meta, 1, 1_500, 1_000_000, b'x')
+}
+
+/// A flushed log with one batch of an idempotent producer in each segment.
+fn segments_of_one_batch(disk: &MemDisk, count: i32) -> Log {
+    let mut log = create_with(disk, small());
+    for sequence in 0..count {
+        append(&mut log, &sequenced(sequence)).unwrap();
+    }
+    flush_twice(&mut log);
+    log
+}
+
+fn offsets_of(disk: &MemDisk, suffix: &str) -> Vec<i64> {
+    let mut offsets: Vec<i64> =
+        files(disk).iter().filter_map(|file| file.strip_suffix(suffix)?.parse().ok()).collect();
+    offsets.sort_unstable();
+    offsets
+}
+
+/// Moves the start while the disk accepts no write.
+fn fail_to_delete(disk: &MemDisk, log: &mut Log, start: i64) {
+    let job = log.delete_records(EndOffset(start), log.end()).unwrap().unwrap();
+    disk.set_open_files_max(Some(0));
+    disk.inject(Operation::Write, 0, Fault::NoMemory);
+    assert!(job.attempt().unwrap_err().is_retriable());
+    disk.clear_faults();
+    disk.set_open_files_max(None);
+    log.deletion_failed(job);
+}
+
+#[test]
+fn snapshots_of_deleted_segments_are_not_kept_for_the_next_checkpoint() {
+    let disk = MemDisk::new();
+    let mut log = segments_of_one_batch(&disk, 20);
+    log.delete_records(EndOffset(18), log.end()).unwrap().unwrap().run().unwrap().run().unwrap();
+    checkpoint(&mut log, at(1));
+    assert_eq!(offsets_of(&disk, ".snapshot"), [18, 19, 20]);
+}
+
+#[test]
+fn retention_completes_a_failed_deletion_with_its_producer_state() {
+    let disk = MemDisk::new();
+    let mut log = segments_of_one_batch(&disk, 5);
+    fail_to_delete(&disk, &mut log, 2);
+    fail_to_delete(&disk, &mut log, 3);
+    assert_eq!(offsets_of(&disk, ".log"), [0, 1, 2, 3, 4]);
+    log.plan_retention(log.end(), at(0)).unwrap().unwrap().run().unwrap().run().unwrap();
+    assert_eq!(offsets_of(&disk, ".log"), [3, 4]);
+    assert_eq!(offsets_of(&disk, ".snapshot"), [3]);
+    assert!(log.plan_retention(log.end(), at(0)).unwrap().is_none());
+}
+
+#[test]
+fn delete_records_is_durable_when_it_is_repeated_after_a_failure() {
+    let disk = MemDisk::new();
+    let mut log = segments_of_one_batch(&disk, 5);
+    fail_to_delete(&disk, &mut log, 3);
+    log.delete_records(EndOffset(3), log.end()).unwrap().unwrap().run().unwrap().run().unwrap();
+    assert!(log.delete_records(EndOffset(3), log.end()).unwrap().is_none());
+    let (log, _) = open_with(&disk.crash_clone(&mut Rng::new(1), 0), small()).unwrap();
+    assert_eq!((log.start(), log.end()), (EndOffset(3), EndOffset(5)));
+}
+
+#[test]
+fn a_log_that_starts_over_removes_what_a_failed_deletion_has_left() {
+    let disk = MemDisk::new();
+    let mut log = segments_of_one_batch(&disk, 5);
+    fail_to_delete(&disk, &mut log, 3);
+    log.start_over_at(EndOffset(1), at(0)).unwrap();
+    assert_eq!(offsets_of(&disk, ".log"), [1]);
+    assert!(log.plan_retention(log.end(), at(0)).unwrap().is_none());
+}
+
+#[test]
+fn a_deletion_that_fails_after_the_log_has_started_over_spares_its_new_segments() {
+    let disk = MemDisk::new();
+    let mut log = segments_of_one_batch(&disk, 5);
+    let job = log.delete_records(EndOffset(3), log.end()).unwrap().unwrap();
+    log.start_over_at(EndOffset(2), at(0)).unwrap();
+    log.deletion_failed(job);
+    log.plan_retention(log.end(), at(0)).unwrap().unwrap().run().unwrap().run().unwrap();
+    assert_eq!(offsets_of(&disk, ".log"), [2]);
+    assert_eq!(offsets_of(&disk, ".snapshot"), []);
 }
