@@ -5,7 +5,10 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.TreeMap;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.IntPredicate;
 import java.util.stream.IntStream;
 import org.apache.kafka.clients.consumer.AcknowledgeType;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
@@ -29,14 +32,12 @@ public class Queue {
     static final long SLOW_MILLIS = 12_000;
     static final Map<String, List<Integer>> finished = new ConcurrentHashMap<>();
     static final AtomicInteger count = new AtomicInteger();
+    static final CountDownLatch renewed = new CountDownLatch(1);
 
     public static void main(String[] arguments) throws Exception {
-        Map<String, Object> settings = Map.of("bootstrap.servers", arguments[0], "compression.type", "zstd");
-        try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
-            for (int n = 0; n < RECORDS; n++) {
-                producer.send(new ProducerRecord<>(arguments[1], "k" + n % KEYS, String.valueOf(n)));
-            }
-        }
+        // While the client renews a lock, it withholds the records that it has prefetched, and their locks expire.
+        // So the slow record's key comes first and alone: key order leaves nothing to prefetch.
+        produce(arguments, n -> n % KEYS == SLOW);
         Thread.setDefaultUncaughtExceptionHandler((thread, error) -> {
             error.printStackTrace();
             System.exit(1);
@@ -46,6 +47,10 @@ public class Queue {
             workers.add(new Thread(() -> work(arguments, mode)));
         }
         workers.forEach(Thread::start);
+        if (!renewed.await(180, TimeUnit.SECONDS)) {
+            throw new AssertionError("the slow record was not finished");
+        }
+        produce(arguments, n -> n % KEYS != SLOW);
         for (Thread worker : workers) {
             worker.join();
         }
@@ -54,6 +59,14 @@ public class Queue {
             if (!expected.equals(finished.get("k" + key))) {
                 throw new AssertionError("wrong order: " + new TreeMap<>(finished));
             }
+        }
+    }
+
+    static void produce(String[] arguments, IntPredicate isChosen) {
+        Map<String, Object> settings = Map.of("bootstrap.servers", arguments[0], "compression.type", "zstd");
+        try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
+            IntStream.range(0, RECORDS).filter(isChosen).forEach(n ->
+                producer.send(new ProducerRecord<>(arguments[1], "k" + n % KEYS, String.valueOf(n))));
         }
     }
 
@@ -85,6 +98,7 @@ public class Queue {
                     } else {
                         finished.computeIfAbsent(record.key(), key -> new java.util.Vector<>()).add(n);
                         count.incrementAndGet();
+                        renewed.countDown();
                         consumer.acknowledge(record, n % 500 == 3 ? AcknowledgeType.REJECT : AcknowledgeType.ACCEPT);
                     }
                 }
