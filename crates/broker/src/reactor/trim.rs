@@ -99,3 +99,6 @@ impl Reactor {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;
