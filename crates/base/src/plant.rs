@@ -80,6 +80,7 @@ bugs! {
     B23 Cluster "Keep the entries of a truncated log in the journal.",
     B24 Node "Remove a replayed journal before its segments are flushed.",
     B25 Node "Keep the entries of a compacted segment in the journal.",
+    B26 Node "Trust a new handle to report a failed write of a closed one.",
     C1 Node "Let a transaction begin in a partition without its coordinator.",
     C2 Node "Let a late request end a later transaction.",
     C3 Node "Accept a late marker of an earlier transaction.",

@@ -101,6 +101,7 @@ pub const MARKS: &[&str] = &[
     "transaction_committed",
     "transaction_taken_over",
     "transaction_timed_out",
+    "unflushed_file_closed",
     "command_waits",
 ];
 
@@ -150,6 +151,7 @@ pub const CLUSTER_MARKS: &[&str] = &[
     "transaction_committed",
     "transaction_taken_over",
     "transaction_timed_out",
+    "unflushed_file_closed",
     "command_waits",
 ];
 

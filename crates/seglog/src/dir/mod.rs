@@ -331,15 +331,6 @@ impl LogDir {
         self.write_text(names::CLEAN_SHUTDOWN, &text::encode_clean_shutdown(broker_epoch))
     }
 
-    /// Flushes the file system if so many files with unflushed bytes are open that too few descriptors are left for
-    /// others. Waits for the device.
-    ///
-    /// # Errors
-    /// As the disk. The directory is fenced then.
-    pub fn flush_if_files_run_out(&self) -> Result<(), DiskError> {
-        if self.disk.wants_flush() { self.sync_fs() } else { Ok(()) }
-    }
-
     /// Makes everything on the file system durable. After an error the directory is fenced.
     fn sync_fs(&self) -> Result<(), DiskError> {
         self.fence.sync_fs(&*self.disk, &self.boot)

@@ -133,9 +133,6 @@ impl LogDir {
         let mut outcomes: Vec<FlushOutcome> = jobs.iter().map(FlushJob::done).collect();
         let mut epochs = Vec::new();
         for (job, outcome) in jobs.iter().zip(&mut outcomes) {
-            if !written.is_empty() {
-                self.flush_if_files_run_out()?;
-            }
             epochs.extend(self.write_side_files(job, outcome, &mut written)?);
         }
         self.replace_epochs(&epochs)?;
@@ -144,7 +141,7 @@ impl LogDir {
             outcome.epochs = job.epochs.as_ref().filter(|_| is_written).map(|(.., change)| *change);
         }
         let files: usize = jobs.iter().map(|job| job.files.len()).sum();
-        if files.max(epochs.len()) >= SYNC_FS_FILES || self.disk.wants_flush() {
+        if files.max(epochs.len()) >= SYNC_FS_FILES {
             hit!(round_flushed_file_system);
             self.sync_fs()?;
             return Ok(outcomes);

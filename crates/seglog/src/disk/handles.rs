@@ -2,12 +2,16 @@
 //!
 //! A node has thousands of logs with several files each, while a process may open only so many files.
 //! [`HandleCache`] returns files that are closed when they were not used lately and opened again on their next use.
-//! Two kinds of files are never closed: those in use, by a system call or by a response that is being sent, and
-//! those with bytes that are not flushed, because only the handle that wrote them is certain to report a failed
-//! write (rule B1).
+//! A file is never closed while a system call or a response uses it, or after it has lost its name.
+//!
+//! Files with unflushed writes are closed last. A new handle is not certain to report that such a write has failed, so
+//! the next flush of the file becomes a flush of the file system, which does report it (rule B1).
 
-use super::{DirEntry, Disk, DiskError, DiskFile, OpenMode, Space};
-use base::{Timestamp, hit};
+mod flushes;
+
+use super::{DirEntry, Disk, DiskError, DiskErrorKind, DiskFile, OpenMode, Operation, Resource, Space};
+use base::{Timestamp, hit, planted};
+use flushes::Flushes;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::IoSlice;
@@ -19,6 +23,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 const STEPS_MAX: usize = 64;
 /// Files that are closed when the system refuses to open another.
 const CLOSED_ON_SHORTAGE: usize = 32;
+/// Files with unflushed writes are closed once the bound is exceeded by one part in so many, and by a minimum.
+const TOLERANCE_SHARE: usize = 16;
+const TOLERANCE_MIN: usize = 8;
 
 /// A [`Disk`] that passes everything on to another one and bounds the files that are open there.
 pub struct HandleCache {
@@ -36,12 +43,14 @@ struct Shared {
     /// All files that are in use, by path, so that renames and removals find them.
     names: Mutex<Names>,
     next: AtomicU64,
-    /// Counts flushes of the whole file system; begins with one.
-    flushes: AtomicU64,
-    /// The last of them that succeeded.
-    flushed: AtomicU64,
-    /// Far too many files are open, most of which can only be closed once they are flushed.
-    wants_flush: AtomicBool,
+    flushes: Flushes,
+}
+
+/// Which idle files may be closed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Closing {
+    Flushed,
+    Any,
 }
 
 /// Open files in the order in which they are considered for closing: the clock algorithm.
@@ -70,12 +79,14 @@ struct State {
     has_no_name: bool,
     /// Counts writes.
     writes: u64,
-    /// [`Shared::flushes`] at the last write that [`DiskFile::sync_data`] has not covered.
+    /// The flush of the file system that covers the writes that [`DiskFile::sync_data`] has not.
     unflushed: Option<u64>,
+    /// The same for the writes through handles that are closed. Only that flush tells whether they have failed.
+    unconfirmed: Option<u64>,
 }
 
 impl HandleCache {
-    /// Keeps at most `open_max` files of `disk` open, unless more than that cannot be closed.
+    /// Keeps about `open_max` files of `disk` open at most, unless more than that cannot be closed.
     #[must_use]
     pub fn new(disk: Arc<dyn Disk>, open_max: usize) -> Self {
         let shared = Shared {
@@ -84,9 +95,7 @@ impl HandleCache {
             open: Mutex::default(),
             names: Mutex::default(),
             next: AtomicU64::new(0),
-            flushes: AtomicU64::new(1),
-            flushed: AtomicU64::new(0),
-            wants_flush: AtomicBool::new(false),
+            flushes: Flushes::default(),
         };
         Self { shared: Arc::new(shared) }
     }
@@ -116,7 +125,7 @@ impl Shared {
     }
 
     /// Closes up to `count` files that are not in use; returns how many.
-    fn close_idle(&self, count: usize) -> usize {
+    fn close_idle(&self, count: usize, closing: Closing) -> usize {
         let (mut closed, mut passed) = (Vec::new(), Vec::new());
         let mut open = lock(&self.open);
         for _ in 0..STEPS_MAX {
@@ -126,7 +135,7 @@ impl Shared {
             let Some((number, file)) = open.advance() else { break };
             // One that is being dropped is about to remove itself.
             let Some(file) = file.upgrade() else { continue };
-            if let Some(handle) = file.close_if_idle() {
+            if let Some(handle) = file.close_if_idle(closing) {
                 open.files.remove(&number);
                 closed.push(handle);
             }
@@ -142,7 +151,8 @@ impl Shared {
     fn close_any(&self, count: usize) -> bool {
         // The hand passes a file that was used once before it is closed.
         let passes = 2 * lock(&self.open).files.len() / STEPS_MAX;
-        (0..=passes).any(|_| self.close_idle(count) > 0)
+        let closes = |closing| (0..=passes).any(|_| self.close_idle(count, closing) > 0);
+        closes(Closing::Flushed) || closes(Closing::Any)
     }
 
     /// Counts a file that has been opened, and closes others if there are too many.
@@ -152,10 +162,10 @@ impl Shared {
         let surplus = open.files.len().saturating_sub(self.open_max);
         drop(open);
         if surplus > 0 {
+            let tolerance = TOLERANCE_MIN.max(self.open_max / TOLERANCE_SHARE);
+            let closing = if surplus > tolerance { Closing::Any } else { Closing::Flushed };
             // Two at a time, so that an excess of open files shrinks again.
-            self.close_idle(surplus.min(2));
-            // So many are in use only if most of them wait to be flushed.
-            self.wants_flush.store(2 * surplus > self.open_max, Ordering::Relaxed);
+            self.close_idle(surplus.min(2), closing);
         }
     }
 
@@ -165,7 +175,7 @@ impl Shared {
         let mut surplus = open.saturating_sub(self.open_max);
         // The clock algorithm: a file that was used is closed on the second visit.
         for _ in 0..=2 * open / STEPS_MAX {
-            surplus -= self.close_idle(surplus);
+            surplus -= self.close_idle(surplus, Closing::Flushed);
         }
     }
 
@@ -179,13 +189,37 @@ impl Shared {
         at.chain(below).filter_map(|(_, file)| file.upgrade()).collect()
     }
 
-    /// Opens files that are about to be removed, because their readers may continue to use them. If one cannot be
-    /// opened its next reader gets an error.
-    fn keep_open(&self, path: &str) {
-        for file in self.files_at(path) {
-            let _unreadable = file.handle();
-            file.state().has_no_name = true;
+    /// Runs an operation that takes the name from the files at a path. They are opened first, because their readers may
+    /// continue to use them. If one cannot be opened, its readers get an error.
+    fn unlink(&self, path: &str, operation: impl FnOnce() -> Result<(), DiskError>) -> Result<(), DiskError> {
+        let files = self.files_at(path);
+        let _held: Vec<_> = files.iter().map(|file| file.handle()).collect();
+        operation()?;
+        files.iter().for_each(|file| file.state().has_no_name = true);
+        Ok(())
+    }
+
+    /// Renames a file or a directory, and the files in use there.
+    fn rename(&self, from: &str, to: &str) -> Result<(), DiskError> {
+        let moved = self.files_at(from);
+        // Locked meanwhile, so that none of them is opened again by a name that it does not have.
+        let mut states: Vec<_> = moved.iter().map(|file| file.state()).collect();
+        self.disk.rename(from, to)?;
+        let mut names = lock(&self.names);
+        for (file, state) in moved.iter().zip(&mut states) {
+            let path: Arc<str> = format!("{to}{}", &state.path[from.len()..]).into();
+            names.remove(&(Arc::clone(&state.path), file.number));
+            names.insert((Arc::clone(&path), file.number), file.own.clone());
+            state.path = path;
         }
+        drop((names, states));
+        Ok(())
+    }
+
+    fn sync_fs(&self) -> Result<(), DiskError> {
+        self.flushes.complete(self.flushes.next(), &*self.disk)?;
+        self.trim();
+        Ok(())
     }
 }
 
@@ -211,6 +245,14 @@ impl CachedFile {
         if let Some(handle) = &state.handle {
             return Ok(Arc::clone(handle));
         }
+        if state.has_no_name {
+            // Another file may have its name.
+            return Err(DiskError::new(
+                DiskErrorKind::Lacks(Resource::OpenFiles),
+                Operation::Open,
+                &state.path,
+            ));
+        }
         hit!(file_opened_again);
         let handle = self.shared.with_descriptor(|| self.shared.disk.open(&state.path, self.mode))?;
         state.handle = Some(Arc::clone(&handle));
@@ -219,16 +261,34 @@ impl CachedFile {
         Ok(handle)
     }
 
-    /// Gives the handle away if the file was not used lately and can be opened again without a loss.
-    fn close_if_idle(&self) -> Option<Arc<dyn DiskFile>> {
+    /// Gives the handle away if the file was not used lately and can be opened again.
+    fn close_if_idle(&self, closing: Closing) -> Option<Arc<dyn DiskFile>> {
         let mut state = self.state.try_lock().ok()?;
         let is_used = state.handle.as_ref().is_some_and(|handle| Arc::strong_count(handle) > 1);
-        let flushed = self.shared.flushed.load(Ordering::Acquire);
-        let is_flushed = state.unflushed.is_none_or(|written| written <= flushed);
-        if is_used || !is_flushed || state.has_no_name || self.was_used.swap(false, Ordering::Relaxed) {
+        let unflushed = state.unflushed.filter(|flush| !self.shared.flushes.is_done(*flush));
+        let is_kept = is_used || state.has_no_name || (unflushed.is_some() && closing == Closing::Flushed);
+        if is_kept || self.was_used.swap(false, Ordering::Relaxed) {
             return None;
         }
+        if unflushed.is_some() {
+            hit!(unflushed_file_closed);
+            state.unconfirmed = unflushed;
+        }
         state.handle.take()
+    }
+
+    /// The open file, after its earlier handles' writes are known to have succeeded. May wait for the device.
+    fn confirmed_handle(&self) -> Result<Arc<dyn DiskFile>, DiskError> {
+        let handle = self.handle()?;
+        let unconfirmed = self.state().unconfirmed.filter(|_| !planted!(B26));
+        unconfirmed.map_or(Ok(()), |flush| self.shared.flushes.complete(flush, &*self.shared.disk))?;
+        Ok(handle)
+    }
+
+    /// True if the file was removed while it could not be opened.
+    fn is_unreachable(&self) -> bool {
+        let state = self.state();
+        state.has_no_name && state.handle.is_none()
     }
 
     /// Runs an operation that changes the file. Its handle is held until the change is noted.
@@ -238,7 +298,7 @@ impl CachedFile {
         let mut state = self.state();
         state.writes += 1;
         // A flush of the file system that has begun by now may not have covered the change.
-        state.unflushed = Some(self.shared.flushes.load(Ordering::Acquire));
+        state.unflushed = Some(self.shared.flushes.next());
         outcome
     }
 }
@@ -256,6 +316,7 @@ impl Disk for HandleCache {
             writes: 0,
             // A new or emptied file has no write that could fail, and an idle log never flushes it.
             unflushed: None,
+            unconfirmed: None,
         };
         let file = Arc::new_cyclic(|own| CachedFile {
             shared: Arc::clone(shared),
@@ -283,25 +344,11 @@ impl Disk for HandleCache {
     }
 
     fn rename(&self, from: &str, to: &str) -> Result<(), DiskError> {
-        self.shared.keep_open(to);
-        let moved = self.shared.files_at(from);
-        // Locked meanwhile, so that none of them is opened again by a name that it does not have.
-        let mut states: Vec<_> = moved.iter().map(|file| file.state()).collect();
-        self.shared.disk.rename(from, to)?;
-        let mut names = lock(&self.shared.names);
-        for (file, state) in moved.iter().zip(&mut states) {
-            let path: Arc<str> = format!("{to}{}", &state.path[from.len()..]).into();
-            names.remove(&(Arc::clone(&state.path), file.number));
-            names.insert((Arc::clone(&path), file.number), file.own.clone());
-            state.path = path;
-        }
-        drop((names, states));
-        Ok(())
+        self.shared.unlink(to, || self.shared.rename(from, to))
     }
 
     fn remove(&self, path: &str) -> Result<(), DiskError> {
-        self.shared.keep_open(path);
-        self.shared.disk.remove(path)
+        self.shared.unlink(path, || self.shared.disk.remove(path))
     }
 
     fn remove_dir(&self, path: &str) -> Result<(), DiskError> {
@@ -313,17 +360,7 @@ impl Disk for HandleCache {
     }
 
     fn sync_fs(&self) -> Result<(), DiskError> {
-        // Changes that were noted before have this number or a lower one.
-        let number = self.shared.flushes.fetch_add(1, Ordering::AcqRel);
-        self.shared.disk.sync_fs()?;
-        self.shared.flushed.fetch_max(number, Ordering::AcqRel);
-        self.shared.wants_flush.store(false, Ordering::Relaxed);
-        self.shared.trim();
-        Ok(())
-    }
-
-    fn wants_flush(&self) -> bool {
-        self.shared.wants_flush.load(Ordering::Relaxed)
+        self.shared.sync_fs()
     }
 
     fn space(&self) -> Result<Space, DiskError> {
@@ -376,7 +413,10 @@ impl DiskFile for CachedFile {
     }
 
     fn sync_data(&self) -> Result<(), DiskError> {
-        let handle = self.handle()?;
+        if self.is_unreachable() {
+            return self.shared.sync_fs();
+        }
+        let handle = self.confirmed_handle()?;
         let writes = self.state().writes;
         handle.sync_data()?;
         let mut state = self.state();
@@ -387,7 +427,7 @@ impl DiskFile for CachedFile {
     }
 
     fn check_written(&self) -> Result<(), DiskError> {
-        self.handle()?.check_written()
+        self.confirmed_handle()?.check_written()
     }
 
     fn truncate(&self, length: u64) -> Result<(), DiskError> {

@@ -82,11 +82,6 @@ pub trait Disk: Send + Sync + std::fmt::Debug {
     /// `Io`. After an error nothing may be acknowledged from this directory (rule B1).
     fn sync_fs(&self) -> Result<(), DiskError>;
 
-    /// True if so many files with unflushed bytes are open that a flush should not be put off.
-    fn wants_flush(&self) -> bool {
-        false
-    }
-
     /// How much room the file system has.
     ///
     /// # Errors

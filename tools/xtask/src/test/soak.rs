@@ -1,6 +1,6 @@
 //! The soak test: one node of the release build with a low limit of open files, thousands of partitions whose segments
 //! roll and expire, groups whose members join and leave, and clients that connect and disconnect. It fails if a client
-//! fails, or if the memory, the descriptors or the threads of the node grow after the warm-up.
+//! fails, if the node comes close to that limit, or if its memory, descriptors or threads grow after the warm-up.
 
 use super::Extent;
 use super::node::{Node, Program};
@@ -12,6 +12,8 @@ use std::time::Duration;
 
 /// Open files that the node may have. It has three times as many partitions.
 const OPEN_FILES: u32 = 1_024;
+/// The part of them that may be in use at any time. Beyond it, the node warns.
+const OPEN_FILES_PART: f64 = 0.8;
 /// Segments roll every five seconds and live for half a minute, so that their number is constant after a minute.
 const SETTINGS: [&str; 5] = [
     "log.roll.ms=5000",
@@ -54,6 +56,11 @@ pub(super) fn run(extent: Extent) -> Result<(), String> {
         watched.judge(&values)
     });
     let grown: Vec<String> = verdicts.filter_map(Result::err).collect();
+    let peak = samples.iter().map(|[_, open_files, _]| *open_files).fold(0.0, f64::max);
+    say(&format!("\nAt most {peak} of {OPEN_FILES} files were open."));
+    if peak > f64::from(OPEN_FILES) * OPEN_FILES_PART {
+        return Err("the node runs out of file descriptors".into());
+    }
     if grown.is_empty() { Ok(()) } else { Err(format!("the node grows: {}", grown.join(", "))) }
 }
 

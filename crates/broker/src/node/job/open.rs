@@ -147,8 +147,6 @@ impl<'a> Opener<'a> {
     ) {
         let (mut openings, mut logs) = (Vec::new(), Vec::new());
         for (wanted, name, opening) in partitions {
-            // A new partition has files that are not flushed. If this fails, so does opening the next one.
-            let _fenced = dir.flush_if_files_run_out();
             match self.recover(&opening, &name, wanted.is_replaceable) {
                 Ok(log) => {
                     openings.push(opening);

@@ -96,7 +96,7 @@ impl LogDir {
     /// Makes the tails of `jobs` durable in the journal, if that saves time, and takes their files out of them. True if
     /// nothing else is left to flush. Waits for the device.
     pub(super) fn journal_tails(&self, jobs: &mut [FlushJob]) -> Result<bool, DiskError> {
-        if jobs.iter().all(|job| job.tail.is_none()) || self.disk.wants_flush() {
+        if jobs.iter().all(|job| job.tail.is_none()) {
             return Ok(false);
         }
         let mut journal = self.journal();

@@ -1,7 +1,7 @@
 use super::*;
 use crate::disk::tests::contract;
-use crate::disk::{DiskErrorKind, Fault, MemDisk, Operation, Resource};
-use base::Rng;
+use crate::disk::{Fault, MemDisk};
+use base::{Rng, Span};
 
 fn cached(open_max: usize) -> (MemDisk, HandleCache) {
     let disk = MemDisk::new();
@@ -30,6 +30,20 @@ fn files(disk: &HandleCache, count: u8) -> Vec<Arc<dyn DiskFile>> {
     (0..count).map(make).collect()
 }
 
+/// Files `unflushed-0`, `unflushed-1` … with a write each.
+fn unflushed(disk: &HandleCache, count: usize) -> Vec<Arc<dyn DiskFile>> {
+    let make = |number| {
+        let file = disk.open(&format!("unflushed-{number}"), OpenMode::Create).unwrap();
+        write(&*file, 0, b"x");
+        file
+    };
+    (0..count).map(make).collect()
+}
+
+fn is_open(cache: &HandleCache, path: &str) -> bool {
+    cache.shared.files_at(path)[0].state().handle.is_some()
+}
+
 #[test]
 fn it_keeps_the_contract_of_a_disk() {
     for open_max in [0, 1, 2, 100] {
@@ -52,26 +66,52 @@ fn many_files_are_in_use_and_few_are_open() {
 }
 
 #[test]
-fn a_file_with_unflushed_bytes_stays_open_until_it_is_flushed() {
-    let (disk, cache) = cached(2);
-    let clean = files(&cache, 10);
-    let dirty: Vec<_> =
-        (10..20).map(|number| cache.open(&number.to_string(), OpenMode::Create).unwrap()).collect();
-    dirty.iter().for_each(|file| write(&**file, 0, b"x"));
+fn flushed_files_are_closed_before_unflushed_ones() {
+    let (_, cache) = cached(64);
+    let _unflushed = unflushed(&cache, 32);
+    let clean = files(&cache, 200);
     clean.iter().for_each(|file| assert_eq!(content(&**file).len(), 1));
-    assert!(disk.open_files() >= dirty.len());
-    assert!(cache.wants_flush(), "nothing can be closed");
-    let read_all = || clean.iter().for_each(|file| assert_eq!(content(&**file).len(), 1));
-    dirty[0].sync_data().unwrap();
-    cache.sync_fs().unwrap();
-    assert!(!cache.wants_flush());
-    assert!(disk.open_files() <= 2, "{}", disk.open_files());
-    // A failed flush covers nothing: the handle that could report the lost write again is kept.
-    write(&*dirty[1], 1, b"y");
-    disk.inject(Operation::Sync, 0, Fault::LostSync);
-    dirty[1].sync_data().unwrap_err();
-    (0..5).for_each(|_| read_all());
-    assert!(cache.shared.files_at("11")[0].state().handle.is_some());
+    assert!(!is_open(&cache, "0"));
+    assert!((0..32).all(|number| is_open(&cache, &format!("unflushed-{number}"))));
+}
+
+#[test]
+fn unflushed_files_stay_within_the_bound() {
+    let (disk, cache) = cached(160);
+    let files = unflushed(&cache, 1_000);
+    for file in files.iter().cycle().take(3_000) {
+        write(&**file, 1, b"y");
+        assert!(disk.open_files() <= 175, "{}", disk.open_files());
+    }
+}
+
+#[test]
+fn a_shortage_of_open_files_closes_unflushed_ones_too() {
+    let (disk, cache) = cached(1_000);
+    disk.set_open_files_max(Some(50));
+    assert!(unflushed(&cache, 200).iter().all(|file| content(&**file) == b"x"));
+}
+
+#[test]
+fn one_flush_of_the_file_system_confirms_all_closed_files() {
+    let (disk, cache) = cached(2);
+    let files = unflushed(&cache, 30);
+    disk.set_latency(Operation::SyncFs, Span::from_secs(1));
+    files.iter().for_each(|file| file.sync_data().unwrap());
+    assert_eq!(disk.take_latency(), Span::from_secs(1));
+    write(&*files[0], 1, b"y");
+    files[0].sync_data().unwrap();
+    assert_eq!(disk.take_latency(), Span::ZERO, "a file that has stayed open is flushed by itself");
+}
+
+#[test]
+fn a_failed_flush_of_the_file_system_is_reported_to_every_later_caller() {
+    let (disk, cache) = cached(2);
+    let files = unflushed(&cache, 30);
+    disk.inject(Operation::SyncFs, 0, Fault::LostSync);
+    let failure = files[0].sync_data().unwrap_err();
+    assert_eq!(files[1].check_written(), Err(failure.clone()));
+    assert_eq!(cache.sync_fs(), Err(failure));
 }
 
 #[test]
@@ -79,13 +119,13 @@ fn a_write_during_a_flush_of_the_file_system_is_not_covered_by_it() {
     let (_, cache) = cached(2);
     let file = cache.open("f", OpenMode::Create).unwrap();
     let known = cache.shared.files_at("f").remove(0);
-    let covered = cache.shared.flushes.fetch_add(1, Ordering::AcqRel);
+    let flush = cache.shared.flushes.begin();
     write(&*file, 0, b"late");
-    cache.shared.flushed.fetch_max(covered, Ordering::AcqRel);
+    cache.shared.flushes.end(flush);
     known.was_used.store(false, Ordering::Relaxed);
-    assert!(known.close_if_idle().is_none());
+    assert!(known.close_if_idle(Closing::Flushed).is_none());
     cache.sync_fs().unwrap();
-    assert!(known.close_if_idle().is_some());
+    assert!(known.close_if_idle(Closing::Flushed).is_some());
 }
 
 #[test]
@@ -148,6 +188,31 @@ fn files_are_found_by_their_new_names_and_read_after_their_removal() {
     drop((file, second, others));
     assert_eq!(disk.open_files(), 0);
     assert!(lock(&cache.shared.names).is_empty());
+}
+
+#[test]
+fn a_file_that_is_removed_while_it_cannot_be_opened_is_not_mistaken_for_its_successor() {
+    let (disk, cache) = cached(0);
+    let files = unflushed(&cache, 30);
+    assert!(!is_open(&cache, "unflushed-0"));
+    disk.set_open_files_max(Some(0));
+    cache.remove("unflushed-0").unwrap();
+    disk.set_open_files_max(None);
+    assert_eq!(files[0].sync_data(), Ok(()));
+    let successor = cache.open("unflushed-0", OpenMode::Create).unwrap();
+    write(&*successor, 0, b"other");
+    assert!(files[0].read_at(&mut [0], 0).unwrap_err().is_retriable());
+}
+
+#[test]
+fn a_file_keeps_its_name_if_its_replacement_fails() {
+    let (disk, cache) = cached(0);
+    let files = files(&cache, 3);
+    disk.set_open_files_max(Some(0));
+    disk.inject(Operation::Rename, 0, Fault::NoSpace);
+    cache.rename("1", "0").unwrap_err();
+    disk.set_open_files_max(None);
+    assert_eq!(content(&*files[0]), [0]);
 }
 
 /// The same operations on a plain disk and on a cached one read the same.

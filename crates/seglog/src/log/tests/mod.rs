@@ -3,6 +3,7 @@ mod damage;
 mod golden;
 mod journal;
 mod model;
+mod open_files;
 mod real;
 mod recovery;
 mod retention;
