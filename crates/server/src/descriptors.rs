@@ -3,7 +3,9 @@
 use broker::Shared;
 use broker::health::{Check, Finding};
 use broker::loggers::NODE;
+use rustix::io::Errno;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -63,7 +65,16 @@ impl Descriptors {
 
 /// Descriptors that are open in this process.
 pub(crate) fn count_open() -> u64 {
-    std::fs::read_dir("/proc/self/fd").map_or(0, Iterator::count) as u64
+    count(std::fs::read_dir("/proc/self/fd"))
+}
+
+/// The listing needs a descriptor itself.
+fn count(listing: io::Result<impl Iterator>) -> u64 {
+    match listing {
+        Ok(entries) => entries.count() as u64,
+        Err(error) if Errno::from_io_error(&error) == Some(Errno::MFILE) => open_max(),
+        Err(_) => 0,
+    }
 }
 
 /// The most that may be open; zero if there is no limit.
@@ -104,6 +115,11 @@ mod tests {
         assert_eq!(within(1 << 20).files, 32_768);
         assert_eq!(within(20), Descriptors { files: 16, connections: 1 });
         assert_eq!(Descriptors::within(None).connections, u32::MAX);
+    }
+
+    #[test]
+    fn a_process_that_cannot_list_its_descriptors_uses_all_of_them() {
+        assert_eq!(count(Err::<std::fs::ReadDir, _>(Errno::MFILE.into())), open_max());
     }
 
     #[test]
