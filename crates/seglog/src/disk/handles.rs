@@ -2,10 +2,11 @@
 //!
 //! A node has thousands of logs with several files each, while a process may open only so many files.
 //! [`HandleCache`] returns files that are closed when they were not used lately and opened again on their next use.
-//! A file is never closed while a system call or a response uses it, or after it has lost its name.
+//! A file is never closed while a system call or a response uses it. Two kinds of files are closed last:
 //!
-//! Files with unflushed writes are closed last. A new handle is not certain to report that such a write has failed, so
-//! the next flush of the file becomes a flush of the file system, which does report it (rule B1).
+//! - Those with unflushed writes. A new handle is not certain to report that such a write has failed, so the next flush of
+//!   the file becomes a flush of the file system, which does report it (rule B1).
+//! - Those that are removed and still have readers, such as a response that a client does not take. The readers get an error.
 
 mod flushes;
 
@@ -23,7 +24,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 const STEPS_MAX: usize = 64;
 /// Files that are closed when the system refuses to open another.
 const CLOSED_ON_SHORTAGE: usize = 32;
-/// Files with unflushed writes are closed once the bound is exceeded by one part in so many, and by a minimum.
+/// Unflushed and removed files are closed once the bound is exceeded by one part in so many, and by a minimum.
 const TOLERANCE_SHARE: usize = 16;
 const TOLERANCE_MIN: usize = 8;
 
@@ -49,7 +50,8 @@ struct Shared {
 /// Which idle files may be closed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Closing {
-    Flushed,
+    /// Those that are flushed and can be opened again.
+    Harmless,
     Any,
 }
 
@@ -152,7 +154,7 @@ impl Shared {
         // The hand passes a file that was used once before it is closed.
         let passes = 2 * lock(&self.open).files.len() / STEPS_MAX;
         let closes = |closing| (0..=passes).any(|_| self.close_idle(count, closing) > 0);
-        closes(Closing::Flushed) || closes(Closing::Any)
+        closes(Closing::Harmless) || closes(Closing::Any)
     }
 
     /// Counts a file that has been opened, and closes others if there are too many.
@@ -163,7 +165,7 @@ impl Shared {
         drop(open);
         if surplus > 0 {
             let tolerance = TOLERANCE_MIN.max(self.open_max / TOLERANCE_SHARE);
-            let closing = if surplus > tolerance { Closing::Any } else { Closing::Flushed };
+            let closing = if surplus > tolerance { Closing::Any } else { Closing::Harmless };
             // Two at a time, so that an excess of open files shrinks again.
             self.close_idle(surplus.min(2), closing);
         }
@@ -175,7 +177,7 @@ impl Shared {
         let mut surplus = open.saturating_sub(self.open_max);
         // The clock algorithm: a file that was used is closed on the second visit.
         for _ in 0..=2 * open / STEPS_MAX {
-            surplus -= self.close_idle(surplus, Closing::Flushed);
+            surplus -= self.close_idle(surplus, Closing::Harmless);
         }
     }
 
@@ -261,12 +263,12 @@ impl CachedFile {
         Ok(handle)
     }
 
-    /// Gives the handle away if the file was not used lately and can be opened again.
+    /// Gives the handle away if the file was not used lately.
     fn close_if_idle(&self, closing: Closing) -> Option<Arc<dyn DiskFile>> {
         let mut state = self.state.try_lock().ok()?;
         let is_used = state.handle.as_ref().is_some_and(|handle| Arc::strong_count(handle) > 1);
         let unflushed = state.unflushed.filter(|flush| !self.shared.flushes.is_done(*flush));
-        let is_kept = is_used || state.has_no_name || (unflushed.is_some() && closing == Closing::Flushed);
+        let is_kept = is_used || (closing == Closing::Harmless && (unflushed.is_some() || state.has_no_name));
         if is_kept || self.was_used.swap(false, Ordering::Relaxed) {
             return None;
         }
@@ -285,7 +287,7 @@ impl CachedFile {
         Ok(handle)
     }
 
-    /// True if the file was removed while it could not be opened.
+    /// True if the file is removed and closed.
     fn is_unreachable(&self) -> bool {
         let state = self.state();
         state.has_no_name && state.handle.is_none()

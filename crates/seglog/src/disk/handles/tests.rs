@@ -123,9 +123,9 @@ fn a_write_during_a_flush_of_the_file_system_is_not_covered_by_it() {
     write(&*file, 0, b"late");
     cache.shared.flushes.end(flush);
     known.was_used.store(false, Ordering::Relaxed);
-    assert!(known.close_if_idle(Closing::Flushed).is_none());
+    assert!(known.close_if_idle(Closing::Harmless).is_none());
     cache.sync_fs().unwrap();
-    assert!(known.close_if_idle(Closing::Flushed).is_some());
+    assert!(known.close_if_idle(Closing::Harmless).is_some());
 }
 
 #[test]
@@ -205,6 +205,18 @@ fn a_file_that_is_removed_while_it_cannot_be_opened_is_not_mistaken_for_its_succ
 }
 
 #[test]
+fn readers_of_removed_files_do_not_exhaust_the_descriptors() {
+    let (disk, cache) = cached(32);
+    let files = files(&cache, 200);
+    for number in 0..200 {
+        cache.remove(&number.to_string()).unwrap();
+        assert!(disk.open_files() <= 42, "{}", disk.open_files());
+    }
+    assert!(files[0].read_at(&mut [0], 0).unwrap_err().is_retriable());
+    assert_eq!(content(&*files[199]), [199]);
+}
+
+#[test]
 fn a_file_keeps_its_name_if_its_replacement_fails() {
     let (disk, cache) = cached(0);
     let files = files(&cache, 3);
@@ -215,21 +227,26 @@ fn a_file_keeps_its_name_if_its_replacement_fails() {
     assert_eq!(content(&*files[0]), [0]);
 }
 
-/// The same operations on a plain disk and on a cached one read the same.
+/// The same operations on a plain disk and on a cached one read the same. Only a removed file may fail instead.
 #[test]
 fn it_reads_what_a_disk_without_a_bound_reads() {
     for seed in 0..200 {
         let mut rng = Rng::new(seed);
         let plain = MemDisk::new();
         let (_, cache) = cached(rng.index(4));
-        let mut open: Vec<(Arc<dyn DiskFile>, Arc<dyn DiskFile>)> = Vec::new();
+        let mut open: Vec<(Arc<dyn DiskFile>, Arc<CachedFile>)> = Vec::new();
         for _ in 0..200 {
+            for (_, found) in open.extract_if(.., |(_, found)| found.is_unreachable()) {
+                assert!(found.read_at(&mut [0], 0).unwrap_err().is_retriable(), "seed {seed}");
+            }
             let (name, other) = (rng.below(6).to_string(), rng.below(6).to_string());
             match rng.below(8) {
                 0..=2 => {
                     let mode = [OpenMode::Read, OpenMode::Write, OpenMode::Replace][rng.index(3)];
                     match (plain.open(&name, mode), cache.open(&name, mode)) {
-                        (Ok(expected), Ok(found)) => open.push((expected, found)),
+                        (Ok(expected), Ok(_found)) => {
+                            open.extend(cache.shared.files_at(&name).pop().map(|found| (expected, found)));
+                        }
                         (expected, found) => assert_eq!(expected.unwrap_err(), found.unwrap_err()),
                     }
                 }
