@@ -3,8 +3,10 @@
 
 use super::{FULL_RETRY, Storage};
 use crate::node::directories::Deletion;
-use crate::node::effects::{Effects, Level, LogLine};
-use crate::node::job::{Deletions, Discard, Discarded, Fate, Files, FindLeftovers, Job, Leftovers, Upkeep};
+use crate::node::effects::{Effects, Level};
+use crate::node::job::{
+    Deletions, Discard, Discarded, Fate, Files, FindLeftovers, Job, Leftovers, Purged, Upkeep,
+};
 use crate::node::raft_store::METADATA_TOPIC;
 use base::{BrokerId, Instant, Now, PartitionIndex, Span, TopicId, hit};
 use cluster::config::TopicConfig;
@@ -213,9 +215,10 @@ impl Storage {
         }
     }
 
-    pub(super) fn purged(&mut self, lines: Vec<LogLine>, fx: &mut Effects) {
+    pub(super) fn purged(&mut self, purged: Purged, fx: &mut Effects) {
         self.purge.is_running = false;
-        fx.log.extend(lines);
+        fx.log.extend(purged.lines);
+        self.remove_files(purged.postponed, fx);
     }
 }
 

@@ -200,7 +200,7 @@ impl Storage {
         match done {
             UpkeepDone::ScrubResumed(pass) => self.scrub_paused(pass),
             UpkeepDone::Scrubbed(scrubbed) => self.scrubbed(scrubbed, fx),
-            UpkeepDone::Purged(lines) => self.purged(lines, fx),
+            UpkeepDone::Purged(purged) => self.purged(purged, fx),
             UpkeepDone::Surveyed(surveyed) => self.surveyed(surveyed),
             UpkeepDone::Relocated(relocated) => self.relocated(relocated, now, fx),
         }

@@ -52,13 +52,20 @@ impl LogDir {
     /// Removes the files whose delay is over, and all if the disk is short of space.
     ///
     /// # Errors
-    /// As the disk. What stays is removed when its log is next opened.
+    /// As the disk. What stays is removed when its log is next opened. After a retriable error the next call tries again.
     pub fn purge_segments(&self, now: Instant) -> Result<(), DiskError> {
         let is_short = self.has_retired_segments() && self.is_short_of_space();
         let is_due =
             |files: &mut Files| is_short || now.since(*files.since.get_or_insert(now)) >= files.delay;
         let due: Vec<_> = self.retired().extract_if(.., is_due).collect();
-        due.iter().map(|files| self.remove_files(&files.paths, &files.lease)).fold(Ok(()), Result::and)
+        let remove = |files: Files| match self.remove_files(&files.paths, &files.lease) {
+            Err(error) if error.is_retriable() => {
+                self.retired().push(files);
+                Ok(())
+            }
+            outcome => outcome,
+        };
+        due.into_iter().map(remove).fold(Ok(()), Result::and)
     }
 
     /// Removes files of a partition, unless that is deleted: the names may be another's.

@@ -16,6 +16,7 @@ pub(crate) use discard::{Discard, Discarded, Fate, Files};
 pub(crate) use leftovers::{FindLeftovers, Leftovers};
 pub(crate) use load::{Load, Loaded};
 pub(crate) use open::{Deletions, OpenPartitions, OpenedPartitions, Wanted};
+pub(crate) use purge::Purged;
 pub(crate) use relocate::{Relocated, Relocation};
 pub(crate) use retention::{ApplyRetention, Retained};
 pub(crate) use scrub::{Pass, Scrub, Scrubbed};

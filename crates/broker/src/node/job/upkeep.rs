@@ -1,9 +1,9 @@
 //! The periodic jobs of the storage owner, which run in the background lane.
 
+use super::purge::Purged;
 use super::relocate::{Relocated, Relocation};
 use super::scrub::{Pass, Scrub, Scrubbed};
 use super::survey::{Survey, Surveyed};
-use crate::node::effects::LogLine;
 use crate::node::shared::Shared;
 use base::Now;
 
@@ -30,7 +30,7 @@ pub enum UpkeepDone {
     /// Of [`Upkeep::Scrub`].
     Scrubbed(Scrubbed),
     /// Of [`Upkeep::Purge`].
-    Purged(Vec<LogLine>),
+    Purged(Purged),
     /// Of [`Upkeep::Survey`].
     Surveyed(Surveyed),
     /// Of [`Upkeep::Relocate`].

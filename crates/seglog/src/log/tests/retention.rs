@@ -305,3 +305,20 @@ fn a_deletion_that_fails_after_the_log_has_started_over_spares_its_new_segments(
     assert_eq!(offsets_of(&disk, ".log"), [2]);
     assert_eq!(offsets_of(&disk, ".snapshot"), []);
 }
+
+#[test]
+fn a_purge_that_lacks_memory_is_repeated() {
+    let disk = MemDisk::new();
+    let mut log = create_with(&disk, small());
+    (0..10).for_each(|_| _ = append(&mut log, &plain(20)).unwrap());
+    let end = log.end();
+    let deletion = log.delete_records(end, end).unwrap().unwrap();
+    deletion.run().unwrap().run_after(Span::from_secs(1)).unwrap();
+    let has_deleted = || files(&disk).iter().any(|name| name.ends_with(".deleted"));
+    log.dir().purge_segments(at(0).mono).unwrap();
+    disk.inject(Operation::Remove, 0, Fault::NoMemory);
+    log.dir().purge_segments(at(1_000).mono).unwrap();
+    assert!(has_deleted());
+    log.dir().purge_segments(at(2_000).mono).unwrap();
+    assert!(!has_deleted());
+}
