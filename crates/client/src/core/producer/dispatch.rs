@@ -311,6 +311,9 @@ impl Producer {
         };
         let code = code_of(answer.error_code);
         if code == ErrorCode::None {
+            find_queue(&mut self.topics, &part.topic, part.partition)
+                .into_iter()
+                .for_each(Queue::acknowledged);
             self.deliver(part, Some(answer));
         } else if code == ErrorCode::DuplicateSequenceNumber {
             self.deliver(part, None);

@@ -20,6 +20,9 @@ pub(super) struct Queue {
     next: Option<Stamp>,
     /// A repetition is in flight: nothing may overtake it.
     repeating: bool,
+    /// A batch was acknowledged. Until then one goes at a time: Kafka accepts any sequence from a producer that it
+    /// does not know, so a later batch could overtake a first one that is refused.
+    is_known: bool,
     /// A sequence was lost for good: begin a new epoch as soon as nothing is in flight.
     broken: bool,
     /// The back-off after a failure.
@@ -73,7 +76,7 @@ impl Queue {
     /// When the next batch may go; `None` if there is none or it must wait for an answer.
     pub(super) fn sendable_at(&self, settings: &ProducerSettings, flushing: bool) -> Option<Instant> {
         let blocked = self.repeating
-            || (self.broken && !self.in_flight.is_empty())
+            || ((self.broken || (self.next.is_some() && !self.is_known)) && !self.in_flight.is_empty())
             || self.in_flight.len() >= settings.cluster.in_flight_max;
         if blocked {
             return None;
@@ -125,6 +128,11 @@ impl Queue {
         self.repeating = false;
     }
 
+    /// The broker has written a batch, and checks the sequences of later ones.
+    pub(super) const fn acknowledged(&mut self) {
+        self.is_known = true;
+    }
+
     /// Puts a batch back, before all later ones, not to be sent before `at`.
     pub(super) fn put_back(&mut self, batch: Batch, at: Instant) {
         self.not_before = self.not_before.max(at);
@@ -168,12 +176,13 @@ impl Queue {
     /// Forgets the producer id: the next batch takes a new one.
     pub(super) const fn forget_identity(&mut self) {
         self.next = None;
+        self.is_known = false;
         self.broken = true;
     }
 
     /// Starts again at sequence 0 of the producer's next epoch. No batch may be outstanding.
     pub(super) fn restart(&mut self) {
-        *self = Self::default();
+        *self = Self { is_known: self.is_known, ..Self::default() };
     }
 
     /// Takes out the batches that are too late.

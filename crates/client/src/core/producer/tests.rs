@@ -166,7 +166,8 @@ impl Broker {
         }
         let same_epoch = log.last().filter(|last| last.producer_epoch == header.producer_epoch);
         let expected = same_epoch.map_or(0, |last| last.last_sequence() + 1);
-        if header.has_producer() && header.base_sequence != expected {
+        // A producer that the partition does not know may begin anywhere.
+        if header.has_producer() && !log.is_empty() && header.base_sequence != expected {
             return (ErrorCode::OutOfOrderSequenceNumber, -1);
         }
         log.push(header);
@@ -259,6 +260,15 @@ impl World {
         all.sort_by_key(|delivery| delivery.id);
         all.iter().map(|d| d.outcome.as_ref().unwrap().offset.map(|o| o.0)).collect()
     }
+}
+
+#[test]
+fn no_batch_overtakes_a_first_one_that_is_refused() {
+    let refusal = Mood::Refuse(ErrorCode::NotEnoughReplicas);
+    let mut world = World::new(&[refusal], |settings| settings.batch_bytes = 100);
+    (0..3).for_each(|_| _ = world.send(0, &[0; 200]));
+    world.run(Span::from_secs(10));
+    assert_eq!(world.offsets(), [Some(0), Some(1), Some(2)]);
 }
 
 #[test]
