@@ -2,7 +2,7 @@
 //!
 //! A node has thousands of logs with several files each, while a process may open only so many files.
 //! [`HandleCache`] returns files that are closed when they were not used lately and opened again on their next use.
-//! A file is never closed while a system call or a response uses it. Two kinds of files are closed last:
+//! A file is never closed during a system call, or while it is being sent. Two kinds of files are closed last:
 //!
 //! - Those with unflushed writes. A new handle is not certain to report that such a write has failed, so the next flush of
 //!   the file becomes a flush of the file system, which does report it (rule B1).
