@@ -8,20 +8,19 @@ mod log_start;
 mod markers;
 mod pause;
 mod quota;
+mod store;
 
 pub(crate) use log_start::deleted_here;
 pub use log_start::{PLACEHOLDER_PRODUCER, placeholder};
 
 use crate::link::Link;
-use crate::node::{Node, TIMEOUT};
+use crate::node::Node;
 use crate::plan::Parts;
 use crate::views::NewViews;
 use base::{EndOffset, Instant, PartitionIndex, Span, Uuid};
 use broker::LinkNote;
 use broker::loggers::MIRRORS;
 use bytes::Bytes;
-use client::Transport as _;
-use client::core::Target;
 use client::core::consumer::session::{Asked, Session};
 use client::{Admin, ErrorCode, TopicPartition};
 use cluster::Topic;
@@ -34,7 +33,6 @@ use std::time::Duration;
 use tokio::sync::watch;
 use wire::Records;
 use wire::fetch::PartitionData;
-use wire::produce::{PartitionProduceData, PartitionProduceResponse, ProduceRequest, TopicProduceData};
 
 /// The most bytes of one partition in a fetch.
 const PARTITION_BYTES_MAX: i32 = 1 << 20;
@@ -219,9 +217,12 @@ impl<N: Node> Copier<N> {
                 continue;
             }
             known.not_before = None;
-            let Some(replica) = view.replicas.get(&(known.topic.id, PartitionIndex(part.partition))) else {
+            let (topic, index) = (known.topic.id, PartitionIndex(part.partition));
+            let Some(replica) = view.replicas.get(&(topic, index)) else { continue };
+            // Records that cannot be stored yet would count against the throttle.
+            if known.next.is_none() && view.led_replica(topic, index).is_none() {
                 continue;
-            };
+            }
             let next = known.next.unwrap_or_else(|| {
                 let (start, end) = replica.extent();
                 if end > start { end.0 - 1 } else { end.0 }
@@ -290,65 +291,6 @@ impl<N: Node> Copier<N> {
         let records = self.with_lost_markers(part, records).await;
         let records = records.map_err(|(error, pause)| self.fail(part, error, pause)).ok()?;
         Some(Fetched { part: part.clone(), source_end: data.high_watermark, records })
-    }
-
-    /// Stores records in the partitions here, and waits until they are committed.
-    async fn store(&mut self, fetched: Vec<Fetched>) -> Result<(), String> {
-        let mut topics: Vec<TopicProduceData> = Vec::new();
-        let mut stored = Vec::new();
-        for Fetched { part, source_end, records } in fetched {
-            let Some(known) = self.parts.get(&part) else { continue };
-            let (topic_id, bytes) = (known.topic.id.0, records.len() as u64);
-            let data = PartitionProduceData {
-                index: part.partition,
-                records: Some(Records::Bytes(records)),
-                ..PartitionProduceData::default()
-            };
-            match topics.iter_mut().find(|topic| topic.topic_id == topic_id) {
-                Some(topic) => topic.partition_data.push(data),
-                None => topics.push(TopicProduceData {
-                    topic_id,
-                    partition_data: vec![data],
-                    ..TopicProduceData::default()
-                }),
-            }
-            stored.push(((topic_id, part.partition), (part, source_end, bytes)));
-        }
-        let stored: BTreeMap<_, _> = stored.into_iter().collect();
-        let timeout_ms = i32::try_from(TIMEOUT.as_millis()).unwrap_or(i32::MAX);
-        let request =
-            ProduceRequest { acks: -1, timeout_ms, topic_data: topics, ..ProduceRequest::default() };
-        let response = self.link.node.gateway().call(Target::Any, request, TIMEOUT + TIMEOUT).await;
-        let response = response.map_err(|error| error.to_string())?;
-        for topic in response.responses {
-            for result in topic.partition_responses {
-                if let Some((part, source_end, bytes)) = stored.get(&(topic.topic_id, result.index)) {
-                    self.stored(part, (*source_end, *bytes), &result);
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn stored(
-        &mut self,
-        part: &TopicPartition,
-        (source_end, bytes): (i64, u64),
-        result: &PartitionProduceResponse,
-    ) {
-        let Some(known) = self.parts.get_mut(part) else { return };
-        let code = ErrorCode::from_code(result.error_code);
-        if code.is_none() {
-            known.next = Some(result.base_offset);
-            (known.bytes_max, known.is_matched) = (PARTITION_BYTES_MAX, true);
-            return self.note(part, result.base_offset, source_end, bytes);
-        }
-        // The log has to be asked where it ends.
-        known.next = None;
-        let pause = if code.is_retriable() { PAUSE } else { LONG_PAUSE };
-        let reason = result.error_message.as_ref().map_or_else(|| code.to_string(), ToString::to_string);
-        self.note_source_end(part, source_end);
-        self.fail(part, reason, pause);
     }
 
     /// The log start offset and the log end offset here.

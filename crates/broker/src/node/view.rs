@@ -204,11 +204,8 @@ impl View {
     }
 
     /// The replica of a partition that this node leads, and its leader epoch.
-    pub(crate) fn led_replica(
-        &self,
-        topic: TopicId,
-        index: PartitionIndex,
-    ) -> Option<(&Arc<Replica>, LeaderEpoch)> {
+    #[must_use]
+    pub fn led_replica(&self, topic: TopicId, index: PartitionIndex) -> Option<(&Arc<Replica>, LeaderEpoch)> {
         let state = self.image.topic_by_id(topic)?.partition(index)?;
         let replica =
             self.replica(topic, index).filter(|_| state.leader == Some(self.node.config.node_id))?;

@@ -6,6 +6,7 @@ use crate::node::Node;
 use crate::offsets;
 use base::Span;
 use client::{OffsetSpec, TopicPartition};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// After this time without a response, the lag is unknown.
@@ -14,9 +15,11 @@ const OVERDUE: Duration = Duration::from_secs(2);
 impl<N: Node> Copier<N> {
     pub(super) async fn watch_ends(&mut self, pause: Span) {
         let until = self.link.node.now() + pause;
+        let mut healthy = None;
         while self.link.node.now() + PAUSE < until {
             rest(PAUSE).await;
-            self.ask_for_ends().await;
+            let healthy = healthy.get_or_insert_with(|| self.healthy());
+            self.ask_for_ends(healthy).await;
         }
         let left = until.since(self.link.node.now());
         if left > Span::ZERO {
@@ -24,10 +27,17 @@ impl<N: Node> Copier<N> {
         }
     }
 
-    async fn ask_for_ends(&mut self) {
+    /// The partitions without an error.
+    fn healthy(&self) -> BTreeSet<TopicPartition> {
         let healthy =
             self.parts.iter().filter(|(_, known)| known.next.is_some() && known.not_before.is_none());
-        let parts: Vec<TopicPartition> = healthy.map(|(part, _)| part.clone()).collect();
+        healthy.map(|(part, _)| part.clone()).collect()
+    }
+
+    /// Partitions that were `healthy` when the pause began have an error only while the source is silent. The others keep
+    /// theirs until the next fetch.
+    async fn ask_for_ends(&mut self, healthy: &BTreeSet<TopicPartition>) {
+        let parts: Vec<TopicPartition> = self.parts.keys().cloned().collect();
         let asked = parts.iter().map(|part| (self.broker, part.topic.as_str(), part.partition));
         let ends = offsets::of_leaders(&self.source, asked, OffsetSpec::Latest);
         let ends = tokio::time::timeout(OVERDUE, ends).await.unwrap_or_default();
@@ -36,13 +46,17 @@ impl<N: Node> Copier<N> {
             self.link.responded_at.set(self.responded_at);
         }
         for part in parts {
-            match (self.extent(&part), ends.get(&(part.topic.to_string(), part.partition))) {
-                (Some((_, end)), Some(source_end)) => self.note(&part, end, *source_end, 0),
-                (_, None) | (None, _) => {
-                    self.set_error(&part, SILENT.to_owned(), Span::ZERO);
-                    // The next response has to report the partition even if nothing has changed.
-                    self.reset_session();
+            let source_end = ends.get(&(part.topic.to_string(), part.partition)).copied();
+            if !healthy.contains(&part) {
+                if let Some(source_end) = source_end {
+                    self.note_source_end(&part, source_end);
                 }
+            } else if let Some(((_, end), source_end)) = self.extent(&part).zip(source_end) {
+                self.note(&part, end, source_end, 0);
+            } else {
+                self.set_error(&part, SILENT.to_owned(), Span::ZERO);
+                // The next response has to report the partition even if nothing has changed.
+                self.reset_session();
             }
         }
     }

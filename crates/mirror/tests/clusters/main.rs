@@ -8,8 +8,10 @@
 
 mod clients;
 mod network;
+mod refusals;
 mod sites;
 mod story;
+mod throttled;
 mod transactions;
 mod upkeep;
 
@@ -24,6 +26,14 @@ use story::Story;
 const STUCK_AFTER: Duration = Duration::from_secs(3_000);
 
 fn run(seed: u64) -> Result<[u64; 2], String> {
+    simulate(seed, async |sites| Story::new(sites, seed).play().await)
+}
+
+/// Lets time pass while `play` acts on the clusters. It returns what has happened, in words.
+fn simulate(
+    seed: u64,
+    play: impl AsyncFnOnce(Rc<RefCell<Sites>>) -> Result<String, String>,
+) -> Result<[u64; 2], String> {
     let keep_trace = variable("TRACE").map_or(0, |count| count.parse().unwrap());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
     let local = tokio::task::LocalSet::new();
@@ -33,7 +43,7 @@ fn run(seed: u64) -> Result<[u64; 2], String> {
         let done = tokio::select! {
             biased;
             wrong = pass_time(sites.clone()) => Err(wrong),
-            done = Story::new(sites.clone(), seed).play() => done,
+            done = play(sites.clone()) => done,
             () = tokio::time::sleep(STUCK_AFTER) => Err("the run does not end".to_owned()),
         };
         let sites = sites.borrow();

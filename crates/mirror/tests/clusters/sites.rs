@@ -1,6 +1,7 @@
 //! Two simulated clusters, the processes that copy between them, and one time for all.
 
 use crate::network::{Network, lock};
+use crate::refusals::{Refusals, Refusing};
 use admin::Gateway;
 use base::{Instant, Span};
 use broker::{Caller, GatewayCall, MirrorLinks, View};
@@ -28,6 +29,7 @@ type Call = (usize, (usize, u64), GatewayCall);
 pub(crate) struct Sites {
     clusters: [Cluster; 2],
     pub(crate) network: Network,
+    pub(crate) refusals: Refusals,
     calls: Arc<Mutex<Vec<Call>>>,
     /// What copies on each node, with the number of its process.
     copiers: BTreeMap<(usize, usize), (u64, AbortHandle)>,
@@ -40,7 +42,7 @@ pub(crate) struct Sites {
 #[derive(Clone)]
 struct Node {
     process: Process,
-    gateway: Gateway,
+    gateway: Refusing,
     /// How the other cluster is reached.
     other: ClusterSettings,
     seeds: Arc<AtomicU64>,
@@ -48,9 +50,9 @@ struct Node {
 }
 
 impl mirror::Node for Node {
-    type Gateway = Gateway;
+    type Gateway = Refusing;
 
-    fn gateway(&self) -> &Gateway {
+    fn gateway(&self) -> &Refusing {
         &self.gateway
     }
 
@@ -86,6 +88,7 @@ impl Sites {
         Self {
             clusters: [2 * seed, 2 * seed + 1].map(|seed| Cluster::new(seed, NODES, keep_trace)),
             network: Network::default(),
+            refusals: Refusals::default(),
             calls: Arc::default(),
             copiers: BTreeMap::new(),
             now: Instant::ZERO,
@@ -179,8 +182,9 @@ impl Sites {
         let id = lock(&process.view).node.config.node_id;
         let (calls, incarnation) = (self.calls.clone(), process.incarnation);
         let submit = move |call| lock(&calls).push((cluster, (number, incarnation), call));
+        let gateway = Gateway::new(Arc::new(Caller::of_copier(id)), process.view.clone(), submit);
         Node {
-            gateway: Gateway::new(Arc::new(Caller::of_copier(id)), process.view.clone(), submit),
+            gateway: Refusing { gateway, refusals: self.refusals.clone() },
             process,
             other: self.settings(1 - cluster, true),
             seeds: self.seeds.clone(),
