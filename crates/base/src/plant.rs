@@ -127,6 +127,7 @@ bugs! {
     F7 Cluster "Truncate a compacted partition in a failback instead of copying it again.",
     F8 Cluster "Promote a mirror topic without copying the group offsets once more.",
     F9 Cluster "Ignore the log start offset of a mirror topic's source.",
+    F10 Node "Let a link with outdated metadata change the settings of a promoted topic.",
     G1 Node "Write a job's local store before its transaction has committed.",
     G2 Node "Replay a job's state topic before the previous worker is fenced.",
     G3 Node "Start a job without the watermarks of its checkpoint.",

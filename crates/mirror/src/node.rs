@@ -52,9 +52,10 @@ pub(crate) fn coordinator(node: &impl Node, group: &str) -> Target {
 }
 
 /// Whether this node does what is done once for the cluster. Two nodes may for a moment; all of it can be done twice.
+/// A node that has restarted is not in charge by the metadata that it replays.
 pub(crate) fn is_in_charge(view: &View) -> bool {
     let serving = view.image.brokers().filter(|broker| !broker.fenced).map(|broker| broker.id);
-    serving.min() == Some(view.node.config.node_id)
+    view.is_registered && serving.min() == Some(view.node.config.node_id)
 }
 
 /// Whether the controllers accept the topic keys that record origins, log starts and promotions.

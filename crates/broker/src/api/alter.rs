@@ -199,5 +199,6 @@ fn plan<'a>(Wanted { kind, name, changes }: &'a Wanted<'_>, replace: bool) -> Ou
         resource: Resource { kind: known, name: name.as_str().into() },
         changes: changes.clone()?,
         replace,
+        is_from_link: false,
     }))
 }

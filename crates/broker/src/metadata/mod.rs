@@ -111,6 +111,7 @@ impl Metadata {
             node: node.clone(),
             image: Arc::new(image.clone()),
             replicas: Replicas::default(),
+            is_registered: false,
             departures: Departures::default(),
             changes: Arc::default(),
         });

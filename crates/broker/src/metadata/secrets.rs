@@ -23,7 +23,7 @@ impl Metadata {
                 let value =
                     self.node.encryption.renew(&secret_place(resource.kind, &resource.name, key)?, value)?;
                 let changes = vec![ConfigChange { key: key.to_owned(), op: ConfigOp::Set(value) }];
-                Some(Subject { resource: resource.clone(), changes, replace: false })
+                Some(Subject { resource: resource.clone(), changes, replace: false, is_from_link: false })
             });
             let subjects: Vec<Subject> = renewed.collect();
             self.controller.secrets_due = now.mono + CHECK_EVERY;

@@ -70,6 +70,8 @@ pub struct View {
     pub image: Arc<Image>,
     /// The replicas on this node.
     pub replicas: Replicas,
+    /// The metadata have the registration of this process. Until then, they may be from long before its start.
+    pub is_registered: bool,
     /// Nodes that have failed lately.
     pub(crate) departures: Departures,
     /// The changes since the view before this one, so that owners do not have to compare the two.

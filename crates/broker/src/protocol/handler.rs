@@ -3,7 +3,7 @@
 use super::access::Access;
 use super::{Malformed, Need, Operation, ResourceType, commands, refused};
 use crate::node::audit;
-use crate::node::caller::Caller;
+use crate::node::caller::{COPIER, Caller};
 use crate::node::directories::Directories;
 use crate::node::health::Health;
 use crate::node::loggers::Loggers;
@@ -168,6 +168,12 @@ pub(crate) fn run_command<A: OnController>(
     if let Handled::Command(command) = &mut result {
         if raw.caller.node.is_none() {
             raw.checks.changes = audit::named(command);
+        }
+        // A forwarded request has lost the mark of a node. Whoever else uses this client id is only restricted.
+        if let Command::AlterConfigs { subjects, .. } = command
+            && raw.head.client_id.as_deref() == Some(COPIER)
+        {
+            subjects.iter_mut().for_each(|subject| subject.is_from_link = true);
         }
         raw.checks.refusals = commands::restrict(&access, command);
         limit_changes::<A>(cx, raw, command);

@@ -113,6 +113,7 @@ fn view(sasl: SaslConfig) -> View {
         node: Arc::new(node),
         image: Arc::new(Image::new(Uuid([1; 16]))),
         replicas: Replicas::default(),
+        is_registered: true,
         departures: Departures::default(),
         changes: Arc::default(),
     }

@@ -280,6 +280,7 @@ impl Storage {
             node: self.node.clone(),
             image: Arc::new(self.image.clone()),
             replicas,
+            is_registered: self.is_registered,
             departures: self.departures.clone(),
             changes: Arc::new(changes),
         });

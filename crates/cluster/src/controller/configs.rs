@@ -49,6 +49,8 @@ pub struct Subject {
     pub changes: Vec<ConfigChange>,
     /// True for the older AlterConfigs, which unsets every key that it does not name.
     pub replace: bool,
+    /// True if a mirror link of this cluster asks. Its node may have outdated metadata.
+    pub is_from_link: bool,
 }
 
 pub(super) fn alter(
@@ -97,7 +99,7 @@ pub(super) fn alter_one(image: &Image, soft: &VolatileState, subject: &Subject) 
     }
     check_together(&subject.resource, &after)?;
     check_cordon(image, &subject.resource, (before, &after))?;
-    super::mirrors::settle(image, &subject.resource, before, &mut after)?;
+    super::mirrors::settle(image, subject, before, &mut after)?;
     let epochs = cuts::begin_epochs(image, &subject.resource, (before, &after))?;
     Ok(epochs.into_iter().chain(difference(&subject.resource, before, &after)).collect())
 }

@@ -1,24 +1,26 @@
 //! Rules for the settings of links and mirror topics that depend on their previous values.
 //!
 //! Requests of a promotion can be delayed or sent by two operators. These rules keep a planned promotion and its rollback
-//! from both taking effect, which would leave the topic writable in two clusters.
+//! from both taking effect, which would leave the topic writable in two clusters. They also keep a link whose node has
+//! outdated metadata from changing a topic that it no longer mirrors.
 
 use super::brokers::check_level;
-use super::{Outcome, Refusal};
+use super::{Outcome, Refusal, Subject};
 use crate::config::{
-    MIRROR_HISTORY_LEVEL, MIRROR_LINK_KEY, MIRROR_PROMOTING, MIRROR_PROMOTING_PLANNED,
-    MIRROR_RESUMING_SOURCE, MIRROR_RETENTION_KEY, MIRROR_RETENTION_SOURCE, MIRROR_SOURCE_STOPPED,
-    MIRROR_STATE_KEY, MIRROR_STOPPING_SOURCE, Mirroring, Overrides, ResourceKind, StopFence,
+    MIRROR_ADOPTING_KEY, MIRROR_HISTORY_LEVEL, MIRROR_LINK_KEY, MIRROR_PROMOTED_KEY, MIRROR_PROMOTING,
+    MIRROR_PROMOTING_PLANNED, MIRROR_RESUMING_SOURCE, MIRROR_RETENTION_KEY, MIRROR_RETENTION_SOURCE,
+    MIRROR_SOURCE_STOPPED, MIRROR_STATE_KEY, MIRROR_STOPPING_SOURCE, Mirroring, Overrides, ResourceKind,
+    StopFence,
 };
 use crate::image::Image;
-use crate::record::Resource;
 use alloc::format;
+use base::planted;
 use wire::ErrorCode;
 
 /// Checks a change, and completes the settings that result from it.
 pub(super) fn settle(
     image: &Image,
-    resource: &Resource,
+    Subject { resource, is_from_link, .. }: &Subject,
     before: &Overrides,
     after: &mut Overrides,
 ) -> Outcome<()> {
@@ -32,8 +34,12 @@ pub(super) fn settle(
     if resource.kind != ResourceKind::Topic {
         return Ok(());
     }
-    settle_topic(before, after)
-        .map_err(|reason| Refusal::new(ErrorCode::InvalidRequest, format!("{} {reason}.", resource.name)))
+    let settled = if *is_from_link && !may_link_change(before, after) && !planted!(F10) {
+        Err("was promoted, stopped or failed back after the link had read its settings")
+    } else {
+        settle_topic(before, after)
+    };
+    settled.map_err(|reason| Refusal::new(ErrorCode::InvalidRequest, format!("{} {reason}.", resource.name)))
 }
 
 /// New links follow their source. Links of earlier releases lack the key, and so delete nothing that they used to keep.
@@ -47,6 +53,28 @@ fn settle_link(level: Outcome<()>, before: &Overrides, after: &mut Overrides) ->
         after.insert(MIRROR_RETENTION_KEY.into(), MIRROR_RETENTION_SOURCE.into());
     }
     Ok(())
+}
+
+/// Whether a link makes such a change in the topic's present state.
+fn may_link_change(before: &Overrides, after: &Overrides) -> bool {
+    let stays_linked = after.contains_key(MIRROR_LINK_KEY);
+    before == after
+        || match Mirroring::of(before) {
+            // It follows the source's settings, and confirms that the source is resumed.
+            Mirroring::Copies => {
+                stays_linked
+                    && (state(before) == state(after) || state(before) == Some(MIRROR_RESUMING_SOURCE))
+            }
+            // It finishes the promotion.
+            Mirroring::Ends => !stays_linked,
+            // It finishes or begins the adoption of an empty topic.
+            Mirroring::Stopped => before.contains_key(MIRROR_ADOPTING_KEY),
+            Mirroring::Off => {
+                after.contains_key(MIRROR_ADOPTING_KEY)
+                    && state(before).is_none()
+                    && !before.contains_key(MIRROR_PROMOTED_KEY)
+            }
+        }
 }
 
 fn settle_topic(before: &Overrides, after: &mut Overrides) -> Result<(), &'static str> {
@@ -97,6 +125,35 @@ mod tests {
         assert!(settle_topic(&planned, &mut mirror(MIRROR_RESUMING_SOURCE)).is_err());
         assert!(settle_topic(&set(&[]), &mut set(&[(MIRROR_STATE_KEY, MIRROR_RESUMING_SOURCE)])).is_err());
         assert!(settle_topic(&mirror(MIRROR_RESUMING_SOURCE), &mut planned).is_ok(), "a failover");
+    }
+
+    #[test]
+    fn a_link_changes_only_what_the_state_of_a_topic_calls_for() {
+        let link = (MIRROR_LINK_KEY, "east");
+        let mirror = |state| set(&[link, (MIRROR_STATE_KEY, state)]);
+        let (copying, ordinary, promoted) = (set(&[link]), set(&[]), set(&[(MIRROR_PROMOTED_KEY, "id:5")]));
+        let adopting = set(&[link, (MIRROR_STATE_KEY, "stopped"), (MIRROR_ADOPTING_KEY, "true")]);
+        let with = |topic: &Overrides, more: Overrides| topic.clone().into_iter().chain(more).collect();
+        let follows = |topic| may_link_change(topic, &with(topic, set(&[("retention.ms", "1")])));
+        let [stopping, promoting, stopped, comparing] =
+            [MIRROR_STOPPING_SOURCE, MIRROR_PROMOTING, "stopped", "comparing"].map(mirror);
+        assert_eq!([&copying, &stopping].map(follows), [true; 2]);
+        assert_eq!([&ordinary, &promoted, &promoting, &stopped, &comparing].map(follows), [false; 5]);
+        for (before, after, is_allowed) in [
+            (&promoting, &promoted, true),
+            (&promoted, &promoted, true),
+            (&copying, &promoted, false),
+            (&stopped, &promoted, false),
+            (&mirror(MIRROR_RESUMING_SOURCE), &copying, true),
+            (&stopping, &copying, false),
+            (&ordinary, &adopting, true),
+            (&adopting, &copying, true),
+            (&adopting, &ordinary, true),
+            (&copying, &adopting, false),
+            (&promoted, &with(&promoted, adopting.clone()), false),
+        ] {
+            assert_eq!(may_link_change(before, after), is_allowed, "{before:?} to {after:?}");
+        }
     }
 
     #[test]

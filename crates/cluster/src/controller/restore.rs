@@ -132,7 +132,7 @@ fn create(
     }
     let changes =
         set.into_iter().map(|(key, value)| ConfigChange { key, op: ConfigOp::Set(value) }).collect();
-    configs::alter_one(image, soft, &Subject { resource, changes, replace: false })
+    configs::alter_one(image, soft, &Subject { resource, changes, replace: false, is_from_link: false })
 }
 
 /// Unlike a new job, it adopts its state topic, which was restored before it.

@@ -214,7 +214,12 @@ fn partitions_can_be_added_and_not_removed() {
 fn alter(world: &mut World, kind: ResourceKind, name: &str, changes: &[(&str, ConfigOp)]) -> Outcome<()> {
     let changes =
         changes.iter().map(|(key, op)| ConfigChange { key: key.to_string(), op: op.clone() }).collect();
-    let subject = Subject { resource: Resource { kind, name: name.into() }, changes, replace: false };
+    let subject = Subject {
+        resource: Resource { kind, name: name.into() },
+        changes,
+        replace: false,
+        is_from_link: false,
+    };
     let Reply::Changed(mut outcomes) =
         world.execute(Command::AlterConfigs { subjects: vec![subject], validate_only: false })
     else {

@@ -95,6 +95,23 @@ impl World {
     }
 
     fn set_all(&mut self, changes: &[(&str, Option<&str>)]) {
+        let response = self.cluster.call(1, 1, &Self::alteration(changes));
+        assert_eq!(response.responses[0].error_code, 0, "{response:?}");
+        self.cluster.run(500);
+    }
+
+    /// Changes the topic as the link of a node. Returns the error code and the value of the key afterwards.
+    fn set_as_link(&mut self, node: usize, key: &str, value: Option<&str>) -> (ErrorCode, Option<String>) {
+        let link = Arc::new(Caller::of_copier(BrokerId(i32::try_from(node).unwrap())));
+        let request = Self::alteration(&[(key, value)]);
+        let response = call_as(&mut self.cluster, (node, link), Target::Own, request).unwrap();
+        self.cluster.run(500);
+        let view = self.cluster.node(node).unwrap().view();
+        let value = view.image.overrides(ResourceKind::Topic, "t").and_then(|set| set.get(key).cloned());
+        (ErrorCode::from_code(response.responses[0].error_code), value)
+    }
+
+    fn alteration(changes: &[(&str, Option<&str>)]) -> IncrementalAlterConfigsRequest {
         let config = |(key, value): &(&str, Option<&str>)| AlterableConfig {
             name: (*key).into(),
             config_operation: if value.is_some() { 0 } else { 1 },
@@ -107,10 +124,7 @@ impl World {
             configs: changes.iter().map(config).collect(),
             ..AlterConfigsResource::default()
         };
-        let request = IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() };
-        let response = self.cluster.call(1, 1, &request);
-        assert_eq!(response.responses[0].error_code, 0, "{response:?}");
-        self.cluster.run(500);
+        IncrementalAlterConfigsRequest { resources: vec![resource], ..Default::default() }
     }
 
     fn state(&self) -> cluster::PartitionState {
@@ -291,13 +305,48 @@ fn a_stopped_partition_ends_only_where_no_transaction_is_open() {
     assert_eq!(world.final_end(), None);
 }
 
+/// Each node tries, because two of them forward their requests to the controller.
+#[test]
+fn a_link_does_not_change_a_topic_after_its_promotion() {
+    let mut world = World::with_nodes(3);
+    let kept = Some("9000000".to_owned());
+    assert_eq!(world.set_as_link(1, "retention.ms", kept.as_deref()), (ErrorCode::None, kept.clone()));
+    world.set_all(&[(MIRROR_LINK_KEY, None)]);
+    for node in 1..=3 {
+        assert_eq!(
+            world.set_as_link(node, "retention.ms", Some("1")),
+            (ErrorCode::InvalidRequest, kept.clone())
+        );
+    }
+}
+
+/// Links rely on this to leave replayed metadata alone.
+#[test]
+fn a_view_tells_whether_its_metadata_are_from_before_the_restart() {
+    let mut cluster = TestCluster::new(3, &[("ottla.metadata.snapshot.entries", "1")]);
+    cluster.all_serve();
+    cluster.run(2_000);
+    let seen = |cluster: &TestCluster| {
+        let view = cluster.node(1).unwrap().view();
+        (view.image.broker(BrokerId(1)).is_some_and(|broker| !broker.fenced), view.is_registered)
+    };
+    (1..=3).for_each(|id| cluster.kill(id, 100));
+    cluster.start(1);
+    cluster.run(2_000);
+    assert_eq!(seen(&cluster), (true, false));
+    (2..=3).for_each(|id| cluster.start(id));
+    cluster.all_serve();
+    assert_eq!(seen(&cluster), (true, true));
+}
+
 #[test]
 fn without_its_rule_each_of_these_fails() {
-    let rules: [(Bug, fn()); 4] = [
+    let rules: [(Bug, fn()); 5] = [
         (Bug::F1, clients_write_to_a_copy_only_after_its_promotion),
         (Bug::F2, copied_records_keep_their_offsets_and_are_stored_once),
         (Bug::F3, a_promotion_aborts_open_transactions_and_forgets_producers),
         (Bug::F4, records_that_the_other_cluster_never_had_are_removed_once),
+        (Bug::F10, a_link_does_not_change_a_topic_after_its_promotion),
     ];
     for (bug, test) in rules {
         plant::arm(Some(bug));

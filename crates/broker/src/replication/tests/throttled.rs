@@ -15,7 +15,7 @@ const RATE: u64 = 100_000;
 fn set_rate(world: &mut World, key: &str, rate: u64) {
     let change = ConfigChange { key: key.into(), op: ConfigOp::Set(rate.to_string()) };
     let resource = Resource { kind: ResourceKind::Broker, name: "".into() };
-    let subject = Subject { resource, changes: vec![change], replace: false };
+    let subject = Subject { resource, changes: vec![change], replace: false, is_from_link: false };
     let command = Command::AlterConfigs { subjects: vec![subject], validate_only: false };
     let reply = world.control(command);
     assert_eq!(reply, Reply::Changed(vec![Ok(())]));

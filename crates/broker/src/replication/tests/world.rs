@@ -144,6 +144,7 @@ impl World {
             node: settings.clone(),
             image,
             replicas: Replicas::default(),
+            is_registered: true,
             departures: Departures::default(),
             changes: Arc::default(),
         });
@@ -259,6 +260,7 @@ impl World {
             node: broker.settings.clone(),
             image,
             replicas,
+            is_registered: true,
             departures: Departures::default(),
             changes: Arc::new(changes),
         });

@@ -8,7 +8,8 @@ fn alter(world: &mut World, topic: &str, set: &[(&str, &str)]) -> Outcome<()> {
     let change =
         |(key, value): &(&str, &str)| ConfigChange { key: (*key).into(), op: ConfigOp::Set((*value).into()) };
     let resource = Resource { kind: ResourceKind::Topic, name: topic.into() };
-    let subject = Subject { resource, changes: set.iter().map(change).collect(), replace: false };
+    let subject =
+        Subject { resource, changes: set.iter().map(change).collect(), replace: false, is_from_link: false };
     let command = Command::AlterConfigs { subjects: vec![subject], validate_only: false };
     let Reply::Changed(mut outcomes) = world.execute(command) else { panic!("no outcome") };
     outcomes.remove(0)

@@ -50,8 +50,12 @@ fn a_topic_with_remote_storage_from_an_earlier_release_can_be_altered() {
         &Record::Config { resource: resource.clone(), key: key.into(), value: Some("true".into()) },
     );
     let set = |key: &str, value: &str| ConfigChange { key: key.into(), op: ConfigOp::Set(value.into()) };
-    let subjects =
-        vec![Subject { resource, changes: vec![set(key, "true"), set("retention.ms", "1")], replace: true }];
+    let subjects = vec![Subject {
+        resource,
+        changes: vec![set(key, "true"), set("retention.ms", "1")],
+        replace: true,
+        is_from_link: false,
+    }];
     assert_eq!(
         world.execute(Command::AlterConfigs { subjects, validate_only: false }),
         Reply::Changed(vec![Ok(())])
