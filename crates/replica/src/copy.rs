@@ -8,7 +8,8 @@ use crate::refusal::refusal;
 use crate::{Acks, Appended, Inner, Opening, ProduceError, Replica, TrimError, Waiter, not_leader};
 use base::{EndOffset, LastOffset, LeaderEpoch, Now, ProducerId, planted};
 use cluster::config::{Cut, Durability, Mirroring};
-use seglog::{Log, OpenLogError, Origin};
+use seglog::disk::DiskError;
+use seglog::{Log, OpenLogError, Origin, ReadError};
 use wire::ErrorCode;
 use wire::record::{BatchError, BatchHeader, CheckedBatches, EndTxn, EndTxnMarker, forget_producers};
 
@@ -92,23 +93,29 @@ impl Replica {
     }
 
     /// Whether such records are still there. The replica then has to be opened anew before it takes a role in `epoch`.
+    /// True also if the disk fails, so that the opening decides.
     #[must_use]
     pub fn has_to_be_cut(&self, cut: Option<Cut>, epoch: LeaderEpoch) -> bool {
         let Some(cut) = cut else { return false };
         let mut inner = self.inner();
         // In an epoch that it knows it was cut before.
-        inner.role.epoch().is_none_or(|known| known < epoch) && has_to_be_cut(&mut inner.log, cut)
+        inner.role.epoch().is_none_or(|known| known < epoch)
+            && has_to_be_cut(&mut inner.log, cut).unwrap_or(true)
     }
 }
 
 /// Records of later epochs were copied after the cut, and stay.
-fn has_to_be_cut(log: &mut Log, cut: Cut) -> bool {
+fn has_to_be_cut(log: &mut Log, cut: Cut) -> Result<bool, DiskError> {
     let epoch = if planted!(F4) { LeaderEpoch(i32::MAX) } else { cut.epoch };
     if log.start() == log.end() {
         // Retention has deleted them, but their offsets are needed for the records of the source.
-        return log.end() > cut.offset && log.epochs().latest().is_some_and(|latest| latest < epoch);
+        return Ok(log.end() > cut.offset && log.epochs().latest().is_some_and(|latest| latest < epoch));
     }
-    log.has_older(cut.offset, epoch).unwrap_or(false)
+    match log.has_older(cut.offset, epoch) {
+        Ok(has_older) => Ok(has_older),
+        Err(ReadError::Disk(error)) => Err(error),
+        Err(ReadError::OutOfRange { .. } | ReadError::Damaged(_)) => Ok(false),
+    }
 }
 
 impl Opening {
@@ -118,7 +125,7 @@ impl Opening {
     /// When the disk fails.
     pub fn cut(&self, mut log: Log, now: Now) -> Result<Log, OpenLogError> {
         if let Some(cut) = self.config.cuts.get(self.index)
-            && has_to_be_cut(&mut log, cut)
+            && has_to_be_cut(&mut log, cut)?
         {
             log.truncate_to(cut.offset, now)?;
         }

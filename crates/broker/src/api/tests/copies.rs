@@ -9,6 +9,7 @@ use base::{BrokerId, EndOffset, PartitionIndex, TopicId, Uuid};
 use cluster::config::{
     MIRROR_CUTS_KEY, MIRROR_LINK_KEY, MIRROR_PROMOTED_KEY, MIRROR_STATE_KEY, ResourceKind,
 };
+use seglog::disk::{Fault, Operation};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
@@ -291,6 +292,27 @@ fn records_that_the_other_cluster_never_had_are_removed_once() {
     world.cluster.run(12_000);
     assert_eq!(world.ends(3), [EndOffset(5); 3]);
     assert_eq!(world.copy(batch(5, "more", None)), Ok(6));
+}
+
+#[test]
+fn a_read_error_does_not_keep_records_that_have_to_be_removed() {
+    for failures in 1..=4 {
+        let mut world = World::new();
+        world.set(MIRROR_LINK_KEY, None);
+        for value in ["common", "only here"] {
+            assert_eq!(world.write(false, Some(batch(0, value, None))).error_code, 0);
+        }
+        world.set(MIRROR_STATE_KEY, Some("stopped"));
+        let cut = format!("0:1:{}", world.state().leader_epoch.0 + 1);
+        (0..failures).for_each(|skip| world.cluster.disk(1).inject(Operation::Read, skip, Fault::NoMemory));
+        world.set_all(&[
+            (MIRROR_CUTS_KEY, Some(&*cut)),
+            (MIRROR_LINK_KEY, Some("west")),
+            (MIRROR_STATE_KEY, None),
+        ]);
+        world.cluster.run(30_000);
+        assert_eq!(world.ends(1), [EndOffset(1)], "{failures} failures");
+    }
 }
 
 #[test]
