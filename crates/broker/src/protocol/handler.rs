@@ -169,7 +169,7 @@ pub(crate) fn run_command<A: OnController>(
         if raw.caller.node.is_none() {
             raw.checks.changes = audit::named(command);
         }
-        // A forwarded request has lost the mark of a node. Whoever else uses this client id is only restricted.
+        // Envelopes do not carry the node's identity, so the client id identifies a link. Spoofing it only adds checks.
         if let Command::AlterConfigs { subjects, .. } = command
             && raw.head.client_id.as_deref() == Some(COPIER)
         {
