@@ -150,6 +150,13 @@ bugs! {
     I7 Cluster "Expire records by a clock that the majority has not confirmed.",
     I8 Cluster "Keep the clients of a broker that is cut off from the metadata.",
     I9 Cluster "Keep a corrupt replica from which a coordinator cannot load.",
+    I10 Cluster "Hold the heartbeats of the quorum back during a slow write.",
+    I11 Cluster "Let an election time out while its votes are being written.",
+    I12 Cluster "Remove a lagging follower that the ISR needs, although its disk is only slow.",
+    I13 Node "Store a compressed batch without validating its records.",
+    I14 Node "Let a request overtake an earlier one of its connection.",
+    I15 Cluster "Assign the ids of lost schemas again.",
+    I16 Cluster "Accept a client as a broker because no ACL denies it.",
 }
 
 #[cfg(feature = "sim")]

@@ -1,6 +1,7 @@
 //! Wraps the `raft` crate: it takes inputs and returns one [`Output`], and works around known problems of the crate.
 
 mod membership;
+mod slow_disks;
 mod snapshots;
 
 use crate::entry::{Entry, EntryKind, HardState, Membership, RaftId, SnapshotPoint};
@@ -11,6 +12,7 @@ use base::{Rng, hit, planted};
 use bytes::Bytes;
 use raft::eraftpb::{self, MessageType};
 use raft::{RawNode, StateRole};
+use slow_disks::Pace;
 use snapshots::SnapshotOffers;
 
 /// Ticks without a message from the leader before a member campaigns; the timeout is one to two times this, at random.
@@ -21,8 +23,6 @@ const EARLY_CAMPAIGN_TICKS: usize = 4;
 const HEARTBEAT_TICKS: usize = 2;
 /// The largest message that carries several entries; one entry may exceed it.
 const MESSAGE_BYTES_MAX: u64 = 1 << 20;
-/// The messages that may queue behind a write to a stalled disk. Raft repeats what is dropped.
-const QUEUED_MESSAGES_MAX: usize = 10_000;
 
 /// One member of the metadata quorum.
 pub struct Quorum {
@@ -44,6 +44,7 @@ pub struct Quorum {
     ticks: usize,
     /// Ticks until this member campaigns, after the leader is known to have failed.
     early_campaign: Option<usize>,
+    pace: Pace,
 }
 
 struct InFlight {
@@ -96,6 +97,7 @@ impl Quorum {
             snapshots: SnapshotOffers::default(),
             ticks: 0,
             early_campaign: None,
+            pace: Pace::default(),
         };
         quorum.fix_timeout();
         Ok(quorum)
@@ -103,11 +105,8 @@ impl Quorum {
 
     /// Handles a tick. A single member needs none.
     pub fn tick(&mut self) {
-        if self.is_alone() {
+        if self.is_alone() || self.awaits_disks() {
             return;
-        }
-        if self.in_flight.is_some() && self.node.raft.msgs.len() > QUEUED_MESSAGES_MAX {
-            self.node.raft.msgs.clear();
         }
         if self.is_writing_snapshot() {
             self.node.raft.election_elapsed += 1;
@@ -238,6 +237,7 @@ impl Quorum {
         let Some(done) = self.in_flight.take() else { return Vec::new() };
         assert_eq!(done.number, number, "writes are confirmed in order");
         self.node.on_persist_ready(number);
+        self.note_write_end();
         if let Some(point) = done.snapshot {
             self.node.advance_apply_to(point.index);
             self.installed = Some(point);
@@ -259,6 +259,7 @@ impl Quorum {
                 break;
             }
         }
+        self.send_heartbeats(&mut output);
         output.fetch = self.begin_fetch();
         output.snapshot_wanted = self.node.store().take_snapshot_wanted();
         self.note_role(&mut output);
