@@ -296,7 +296,8 @@ fn rows_are_written_as_avro_with_a_registered_schema() {
          CREATE TABLE latest (PRIMARY KEY (k) NOT ENFORCED) WITH ('format' = 'avro-confluent') AS SELECT * FROM t WHERE NOW() > seen OR seen IS NULL",
     );
     let (_, rows) = node.script("SELECT * FROM latest WHERE k = 'a'", &["--format", "json"]);
-    assert_eq!(rows.trim(), row);
+    // A warning follows if the lookup is the first, and its index takes a second to start.
+    assert_eq!(Vec::from_iter(rows.lines().filter(|line| !line.contains("index is being built"))), [row]);
     assert_eq!(node.query("SELECT $key, n IS NULL FROM latest WHERE k = 'b'"), r#""{""k"":""b""}",true"#);
     assert!(node.say("schema get latest-value", "").contains("timestamp-millis"));
     let (_, said) =

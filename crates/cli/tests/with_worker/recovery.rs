@@ -90,3 +90,22 @@ fn a_job_continues_with_its_state_when_its_deleted_input_is_restored() {
     node.shows("SELECT n FROM totals", "3");
     eventually(|| node.job("totals")["records_in"].clone(), |read| *read == 3);
 }
+
+#[test]
+fn a_job_whose_state_partition_is_lost_fails_until_it_is_rebuilt() {
+    let mut node = counting();
+    eventually(|| node.say("group list", ""), |said| said.contains("sql.totals"));
+    eventually(
+        || node.say("group describe sql.totals --output json", ""),
+        |said| said.contains("\"committed\":2"),
+    );
+    node.restart(|node| {
+        node.say("storage repair .", "");
+        std::fs::remove_dir_all(node.data.path().join("__sql.totals-0")).unwrap();
+        node.say("storage repair . --last-replica __sql.totals-0", "");
+    });
+    node.becomes("totals", "failed", "has lost records");
+    assert_eq!(node.script(TOTALS, &["--rebuild", "--wait"]).0, 0);
+    node.say("produce clicks", "{\"page\":\"pricing\"}\n");
+    node.shows("SELECT n FROM totals", "3");
+}

@@ -1,25 +1,43 @@
-//! Shows a job's positions as the offsets of a group, so that tools for lag work. They are never read.
+//! Shows a job's positions as the offsets of a group, so that tools for lag work. Their metadata names the state that they
+//! come from, which tells a state that is lost from that of a new job.
 
 use super::report::Reporter;
+use crate::clock;
 use crate::cluster::Cluster;
 use crate::stop::Stop;
 use base::EndOffset;
 use client::{Admin, GroupOffset};
 use jobs::Position;
+use jobs::protocol::Task;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
+
+/// The offsets of an idle job are committed again, so that they do not expire.
+const RENEW_EVERY: Duration = Duration::from_secs(6 * 3_600);
+const COORDINATOR: &str = "the group coordinator";
 
 pub(super) struct Group {
     name: String,
+    /// The id of the state topic, and the generation.
+    state: String,
     admin: Arc<Admin>,
     shown: Vec<GroupOffset>,
+    shown_at: Instant,
     request: Option<JoinHandle<bool>>,
 }
 
 impl Group {
-    pub(super) fn new(cluster: &Cluster, name: &str) -> Self {
+    pub(super) fn new(cluster: &Cluster, task: &Task, generation: u32) -> Self {
         let admin = cluster.runtime.block_on(async { Arc::new(Admin::new(cluster.settings.clone())) });
-        Self { name: name.to_owned(), admin, shown: Vec::new(), request: None }
+        let (name, state) = (task.client_name.clone(), format!("{}:{generation}", task.state_topic_id));
+        Self { name, state, admin, shown: Vec::new(), shown_at: clock::now(), request: None }
+    }
+
+    /// Whether this state has ever had a commit with records.
+    pub(super) fn has_progress(&self, cluster: &Cluster, reporter: &mut Reporter<'_>) -> Result<bool, Stop> {
+        let offsets = reporter.during(cluster, COORDINATOR, self.admin.group_offsets(&self.name))??;
+        Ok(offsets.iter().any(|at| at.metadata == self.state && at.offset.0 > 0))
     }
 
     /// Does not wait for the coordinator, and does nothing while an earlier request does.
@@ -32,10 +50,13 @@ impl Group {
             topic: at.topic.clone(),
             partition: at.partition,
             offset: EndOffset(at.offset),
-            metadata: String::new(),
+            metadata: self.state.clone(),
         };
         let offsets: Vec<_> = positions.iter().map(offset).collect();
-        if self.request.is_none() && offsets != self.shown {
+        if self.request.is_none()
+            && (offsets != self.shown || (!offsets.is_empty() && clock::now() - self.shown_at >= RENEW_EVERY))
+        {
+            self.shown_at = clock::now();
             self.shown.clone_from(&offsets);
             let (admin, group) = (self.admin.clone(), self.name.clone());
             let request = async move { admin.set_group_offsets(&group, &offsets).await.is_ok() };
@@ -47,10 +68,7 @@ impl Group {
     pub(super) fn finish(&mut self, cluster: &Cluster, reporter: &mut Reporter<'_>) -> Result<(), Stop> {
         for _ in 0..2 {
             self.show(cluster, &reporter.status.positions);
-            self.request
-                .take()
-                .map(|request| reporter.during(cluster, "the group coordinator", request))
-                .transpose()?;
+            self.request.take().map(|request| reporter.during(cluster, COORDINATOR, request)).transpose()?;
         }
         Ok(())
     }
