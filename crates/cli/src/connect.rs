@@ -217,9 +217,9 @@ impl From<AdminError> for Failure {
         let not_found = error.is_not_found();
         let message = match &error {
             AdminError::Call(call) => return call.clone().into(),
-            AdminError::Refused { code, subject, .. } => match hint(*code) {
+            AdminError::Refused { code, subject, message } => match hint(*code) {
                 Some(hint) => format!("{error}; {hint}"),
-                None if subject.is_empty() => code.message().to_owned(),
+                None if subject.is_empty() => message.as_deref().unwrap_or(code.message()).to_owned(),
                 None => error.to_string(),
             },
         };

@@ -3,8 +3,9 @@
 mod reset;
 mod share;
 
-use crate::connect::{Connect, Done, block_on};
+use crate::connect::{Connect, Done, Failure, block_on};
 use crate::output::{Json, Output, note, say, show, table};
+use admin::health::some_of;
 use admin::lag::Position;
 use clap::{Args, Subcommand};
 use client::{Admin, GroupDescription, GroupOffset, OffsetSpec};
@@ -95,6 +96,7 @@ struct Line {
     partition: i32,
     committed: Option<i64>,
     log: Option<Range<i64>>,
+    is_offline: bool,
     member: Option<String>,
 }
 
@@ -121,7 +123,19 @@ impl Describe {
         }
         let offsets = admin.group_offsets(&self.name).await?;
         let lines = lines(&admin, &group, &offsets).await?;
-        show(self.output, || text(&group, &lines), || json(&group, &lines))
+        show(self.output, || text(&group, &lines), || json(&group, &lines))?;
+        let offline: Vec<_> = lines
+            .iter()
+            .filter(|it| it.is_offline)
+            .map(|it| format!("{}-{}", it.topic, it.partition))
+            .collect();
+        if offline.is_empty() {
+            return Ok(());
+        }
+        Err(Failure::failed(format!(
+            "the lag is unknown in partitions without a leader: {}. See `ottla doctor`",
+            some_of(&offline)
+        )))
     }
 }
 
@@ -132,6 +146,7 @@ async fn lines(admin: &Admin, group: &GroupDescription, offsets: &[GroupOffset])
         partition,
         committed: None,
         log: None,
+        is_offline: false,
         member: None,
     };
     for offset in offsets {
@@ -146,25 +161,29 @@ async fn lines(admin: &Admin, group: &GroupDescription, offsets: &[GroupOffset])
     let mut topics: Vec<&str> = lines.keys().map(|(topic, _)| topic.as_str()).collect();
     topics.dedup();
     for (key, log) in extents(admin, &topics).await? {
-        lines.entry(key).and_modify(|line| line.log = Some(log));
+        lines.entry(key).and_modify(|line| (line.is_offline, line.log) = (log.is_none(), log));
     }
     lines.values().for_each(|line| note_problem(&line.topic, line.partition, line.position()));
     Ok(lines.into_values().collect())
 }
 
-/// The log start offsets and high watermarks of topics.
-async fn extents(admin: &Admin, topics: &[&str]) -> Done<BTreeMap<(String, i32), Range<i64>>> {
+/// The log start offsets and high watermarks of topics. Those of a partition without a leader are unknown.
+async fn extents(admin: &Admin, topics: &[&str]) -> Done<BTreeMap<(String, i32), Option<Range<i64>>>> {
     let mut logs = BTreeMap::new();
     for topic in topics {
-        let list = |spec| admin.list_offsets(topic, None, spec);
-        match tokio::try_join!(list(OffsetSpec::Earliest), list(OffsetSpec::Latest)) {
-            Ok((starts, ends)) => logs.extend(starts.iter().zip(ends).filter_map(|(start, end)| {
-                Some((((*topic).to_owned(), end.partition), start.offset?.0..end.offset?.0))
-            })),
+        let partitions = match admin.describe_topics(&[topic]).await {
             // Offsets outlive their topic for a while.
-            Err(error) if error.is_not_found() => {}
-            Err(error) => return Err(error.into()),
-        }
+            Err(error) if error.is_not_found() => continue,
+            described => described?.pop().map(|topic| topic.partitions).unwrap_or_default(),
+        };
+        let key = |index| ((*topic).to_owned(), index);
+        logs.extend(partitions.iter().map(|it| (key(it.index), None)));
+        let led: Vec<_> = partitions.iter().filter(|it| it.leader.is_some()).map(|it| it.index).collect();
+        let list = |spec| admin.list_offsets(topic, Some(&led), spec);
+        let (starts, ends) = tokio::try_join!(list(OffsetSpec::Earliest), list(OffsetSpec::Latest))?;
+        logs.extend(starts.iter().zip(ends).map(|(start, end)| {
+            (key(end.partition), start.offset.zip(end.offset).map(|(start, end)| start.0..end.0))
+        }));
     }
     Ok(logs)
 }

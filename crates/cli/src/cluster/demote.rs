@@ -41,7 +41,7 @@ impl Demotion {
             return say(&format!("broker {id} is demoted, and has handed over {movable} partitions"));
         }
         Err(Failure::failed(format!(
-            "broker {id} is demoted, but still leads {}. Each moves once it has an in-sync replica on a broker that is not demoted; `ottla topic alter --replication-factor` adds replicas",
+            "broker {id} is demoted, but still leads {}. Each moves once it has an in-sync replica on a broker that is not demoted: reinstate one of its other brokers, or add replicas with `ottla topic alter --replication-factor`",
             some_of(&left)
         )))
     }

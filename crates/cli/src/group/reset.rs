@@ -92,7 +92,9 @@ impl Reset {
         if !self.dry_run {
             let file = self.save(&plan.changes)?;
             let members = if self.live { Members::Rebalance } else { Members::Reject };
-            note(&format!("undo: ottla group reset {} --from-file {}", self.name, file.display()));
+            let file = file.to_string_lossy();
+            let [group, file] = [&*self.name, &file].map(server::stopped::shell_word);
+            note(&format!("undo: ottla group reset {group} --from-file {file}"));
             plan.apply(&admin, members).await.map_err(failure)?;
         }
         show(self.output, || text(&plan.changes), || plan.changes.iter().map(json).collect())?;

@@ -16,7 +16,7 @@ pub(super) async fn describe(admin: &Admin, group: &GroupDescription, output: Ou
     topics.retain(|topic| offsets.iter().all(|at| at.topic != *topic || at.lag.is_some()));
     let logs = extents(admin, &topics).await?;
     let position = |at: &ShareOffset| {
-        let log = logs.get(&(at.topic.clone(), at.partition))?.clone();
+        let log = logs.get(&(at.topic.clone(), at.partition))?.clone()?;
         Some(Position { offset: at.start?.0, unfinished: at.lag, log })
     };
     offsets.iter().for_each(|at| note_problem(&at.topic, at.partition, position(at)));
