@@ -77,6 +77,8 @@ pub(crate) struct TestCluster {
     pub(crate) tolerates_fatal: bool,
     /// How many milliseconds the wall clock of a node is ahead.
     pub(crate) clock_offsets: BTreeMap<usize, i64>,
+    /// How many milliseconds the jobs of a node's lane take, if they are slow.
+    pub(crate) slow_lanes: Vec<(usize, crate::Lane, u64)>,
     /// Owners whose inputs are dropped, by node.
     pub(crate) deaf: BTreeSet<(usize, Owner)>,
 }
@@ -112,6 +114,7 @@ impl TestCluster {
             opening_time: HOP,
             tolerates_fatal: false,
             clock_offsets: BTreeMap::new(),
+            slow_lanes: Vec::new(),
             deaf: BTreeSet::new(),
         };
         (0..count).for_each(|at| cluster.start(at + 1));
@@ -329,7 +332,8 @@ impl TestCluster {
         }
         for job in fx.jobs {
             let delay = if matches!(job, Job::Open(_)) { self.opening_time } else { HOP };
-            self.push(delay, at, Event::Run(owner, job));
+            let slow = self.slow_lanes.iter().find(|(id, lane, _)| (*id, *lane) == (at + 1, job.lane()));
+            self.push(slow.map_or(delay, |it| Span::from_millis(it.2)), at, Event::Run(owner, job));
         }
         for (to, mail) in fx.mail {
             self.after(Span::from_micros(1), at, to, Input::Mail(mail));

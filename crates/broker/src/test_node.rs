@@ -341,3 +341,11 @@ impl TestNode {
         view.replica(topic, index).unwrap().clone()
     }
 }
+
+/// Asserts that a test fails with a planted bug.
+pub(crate) fn assert_caught(bug: base::plant::Bug, test: fn()) {
+    base::plant::arm(Some(bug));
+    let is_caught = std::panic::catch_unwind(test).is_err();
+    base::plant::arm(None);
+    assert!(is_caught, "{bug:?} is not caught");
+}

@@ -18,8 +18,8 @@ const BOTH: &str = "broker,controller";
 /// Node `n` has the file `n.properties`, the data directory `n` and the log `n.log`.
 struct Cluster {
     directory: tempfile::TempDir,
-    /// For clients, for other nodes, and for HTTP.
-    addresses: Vec<[String; 3]>,
+    /// For clients, for other nodes, for HTTP, and for the schema registry.
+    addresses: Vec<[String; 4]>,
     processes: BTreeMap<usize, Child>,
     /// The node that commands are sent to.
     bootstrap: usize,
@@ -28,7 +28,7 @@ struct Cluster {
 impl Cluster {
     /// Starts nodes with these roles. All controllers are voters.
     fn new(roles: &[&str]) -> Self {
-        let addresses: Vec<_> = roles.iter().map(|_| [(); 3].map(|()| addresses::free_address())).collect();
+        let addresses: Vec<_> = roles.iter().map(|_| [(); 4].map(|()| addresses::free_address())).collect();
         let voters = (1..).zip(roles).filter(|(_, role)| role.contains("controller"));
         let voters: Vec<_> =
             voters.map(|(id, _): (usize, _)| format!("{id}@{}", addresses[id - 1][1])).collect();
@@ -40,13 +40,13 @@ impl Cluster {
             bootstrap,
         };
         for (id, role) in (1..).zip(roles) {
-            let [clients, peers, _] = &cluster.addresses[id - 1];
+            let [clients, peers, _, registry] = &cluster.addresses[id - 1];
             let clients =
                 if role.contains("broker") { format!("PLAINTEXT://{clients},") } else { String::new() };
             let file = format!(
                 "node.id={id}\nprocess.roles={role}\nlog.dirs={id}\nlisteners={clients}CONTROLLER://{peers}\ncontroller.listener.names=CONTROLLER\n\
                  offsets.topic.num.partitions=2\ntransaction.state.log.num.partitions=2\ngroup.initial.rebalance.delay.ms=0\n\
-                 controller.quorum.voters={}\n",
+                 controller.quorum.voters={}\nottla.schema.registry.listeners=http://{registry}\n",
                 voters.join(",")
             );
             std::fs::write(cluster.path(&format!("{id}.properties")), file).unwrap();
@@ -102,6 +102,7 @@ impl Cluster {
         let mut child = Command::new(env!("CARGO_BIN_EXE_ottla"))
             .args(command.split(' '))
             .env("OTTLA_BOOTSTRAP_SERVER", &self.addresses[self.bootstrap - 1][0])
+            .env("OTTLA_SCHEMA_REGISTRY", format!("http://{}", self.addresses[self.bootstrap - 1][3]))
             .current_dir(&self.directory)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
@@ -162,6 +163,14 @@ impl Cluster {
         });
     }
 
+    /// Registers a primitive Avro type, and returns the id of its schema.
+    fn register(&self, name: &str) -> i64 {
+        let (code, _, err) = self.run(&format!("schema register {name} -"), &format!("\"{name}\""));
+        assert_eq!(code, 0, "{err}");
+        let said = self.says(&format!("schema get {name} --output json"), 0, "");
+        serde_json::from_str::<serde_json::Value>(&said).unwrap()["id"].as_i64().unwrap()
+    }
+
     /// Flips a bit near the end of a file.
     fn damage(&self, file: &str) {
         let mut bytes = std::fs::read(self.path(file)).unwrap();
@@ -190,6 +199,7 @@ fn one_of_three_nodes_serves_all_records_again_and_the_former_voters_stay_out() 
     cluster.says("topic create ledger -p 1 --replication-factor 3 -c min.insync.replicas=2", 0, "");
     cluster.produce("orders", 3, 0..300);
     assert_eq!(cluster.says("consume orders --group billing -o beginning -e", 0, "").lines().count(), 900);
+    assert_eq!(cluster.register("int"), 1);
     cluster.transact("before", true);
     cluster.transact("torn", false);
     let name = cluster.says("cluster info", 0, "0 under-replicated").split(' ').nth(1).unwrap().to_owned();
@@ -217,6 +227,7 @@ fn one_of_three_nodes_serves_all_records_again_and_the_former_voters_stay_out() 
     cluster.has("orders", 3, 300);
     cluster.produce("orders", 3, 300..310);
     assert_eq!(cluster.says("consume orders --group billing -o beginning -e", 0, "").lines().count(), 30);
+    assert!(cluster.register("long") > 1_000);
     cluster.transact("after", true);
     cluster.soon_says("consume ledger -o beginning -e --read-committed -f %v;", 0, "before;after;");
 
@@ -243,6 +254,7 @@ fn brokers_keep_their_replicas_and_give_a_dedicated_controller_their_newer_metad
     cluster.says("topic create orders -p 2 --replication-factor 1", 0, "");
     cluster.produce("orders", 2, 0..100);
     cluster.signal("-TERM", &[1]);
+    cluster.soon_says("doctor", 0, "the next failure of a voter costs the quorum");
     cluster.says("topic create later -p 2 --replication-factor 2", 0, "");
     cluster.produce("later", 2, 0..100);
     cluster.signal("-KILL", &[2, 3, 4, 5]);
@@ -369,4 +381,17 @@ fn a_single_node_rebuilds_its_snapshot_and_its_quorum_state() {
         cluster.has("orders", 1, round * 10 + 10);
         assert_eq!(cluster.says("topic describe orders", 0, "").contains("77777777"), keeps_settings);
     }
+}
+
+#[test]
+fn a_group_is_described_although_one_of_its_partitions_has_no_leader() {
+    let mut cluster = Cluster::new(&[BOTH; 3]);
+    cluster.says("topic create orders -p 3 --replication-factor 1", 0, "");
+    cluster.produce("orders", 3, 0..2);
+    cluster.says("consume orders --group billing -o beginning -e", 0, "");
+    cluster.produce("orders", 3, 2..7);
+    cluster.signal("-TERM", &[3]);
+    cluster.soon_says("cluster info", 4, "");
+    let said = cluster.says("group describe billing --output json", 1, "the lag is unknown");
+    assert_eq!(["\"lag\":5", "\"lag\":null"].map(|lag| said.matches(lag).count()), [2, 1], "{said}");
 }

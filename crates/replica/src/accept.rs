@@ -7,7 +7,7 @@
 mod walk;
 
 use crate::ProduceError;
-use base::{Now, hit};
+use base::{Now, hit, planted};
 use bytes::Bytes;
 use cluster::config::{Compression as Wanted, TimestampType, TopicConfig};
 use codec::{Codec, CodecError, RATIO_MAX, Workspace};
@@ -113,7 +113,10 @@ impl Validator {
             (u64::MAX, HEADERS_MAX)
         } else if recompresses || config.cleanup.compact || !config.schemas.is_empty() {
             (held_bytes_max(batch, config), HEADERS_MAX)
-        } else if config.validates_compressed || config.timestamp_before_max.is_some() || is_suspect {
+        } else if (config.validates_compressed && !planted!(I13))
+            || config.timestamp_before_max.is_some()
+            || is_suspect
+        {
             (config.max_decompressed_bytes.into(), usize::MAX)
         } else {
             return Ok(Accepted::AsSent);

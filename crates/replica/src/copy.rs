@@ -7,9 +7,10 @@ use crate::maintenance::Need;
 use crate::refusal::refusal;
 use crate::{Acks, Appended, Inner, Opening, ProduceError, Replica, TrimError, Waiter, not_leader};
 use base::{EndOffset, LastOffset, LeaderEpoch, Now, ProducerId, planted};
-use cluster::config::{Cut, Durability, Mirroring};
+use cluster::config::{Cut, Durability, Mirroring, TopicConfig};
 use seglog::disk::DiskError;
 use seglog::{Log, OpenLogError, Origin, ReadError};
+use std::collections::BTreeMap;
 use wire::ErrorCode;
 use wire::record::{BatchError, BatchHeader, CheckedBatches, EndTxn, EndTxnMarker, forget_producers};
 
@@ -100,31 +101,41 @@ impl Replica {
     /// Whether such records are still there. The replica then has to be opened anew before it takes a role in `epoch`.
     /// True also if the disk fails, so that the opening decides.
     #[must_use]
-    pub fn has_to_be_cut(&self, cut: Option<Cut>, epoch: LeaderEpoch) -> bool {
-        let Some(cut) = cut else { return false };
+    pub fn has_to_be_cut(&self, config: &TopicConfig, epoch: LeaderEpoch) -> bool {
+        let Some(cut) = config.cuts.get(self.index) else { return false };
         let mut inner = self.inner();
         // In an epoch that it knows it was cut before.
         inner.role.epoch().is_none_or(|known| known < epoch)
-            && has_to_be_cut(&mut inner.log, cut).unwrap_or(true)
+            && has_to_be_cut(&mut inner.log, cut, config.mirroring).unwrap_or(true)
     }
 }
 
 /// Records of later epochs were copied after the cut, and stay.
-fn has_to_be_cut(log: &mut Log, cut: Cut) -> Result<bool, DiskError> {
+fn has_to_be_cut(log: &mut Log, cut: Cut, mirroring: Mirroring) -> Result<bool, DiskError> {
     let epoch = if planted!(F4) { LeaderEpoch(i32::MAX) } else { cut.epoch };
     if log.start() == log.end() {
         // Retention has deleted them, but their offsets are needed for the records of the source.
         return Ok(log.end() > cut.offset && log.epochs().latest().is_some_and(|latest| latest < epoch));
     }
-    // Nothing is appended before the cut, so the last batch can stand in for a damaged first one.
-    for offset in [cut.offset, cut.offset.max(EndOffset(log.end().0 - 1))] {
-        match log.has_older(offset, epoch) {
-            Ok(has_older) => return Ok(has_older),
+    if log.end() <= cut.offset {
+        return Ok(false);
+    }
+    // Nothing is appended before the cut, so the first batch, the last one and the file of epochs agree. No checksum covers
+    // an epoch, so the majority decides.
+    let (last, mut epochs) = (EndOffset(log.end().0 - 1), BTreeMap::new());
+    for offset in [cut.offset.max(log.start()), last] {
+        match log.header_at(offset) {
+            Ok(header) => {
+                epochs.extend(header.map(|it| (it.base_offset, LeaderEpoch(it.partition_leader_epoch))))
+            }
             Err(ReadError::Disk(error)) => return Err(error),
             Err(ReadError::OutOfRange { .. } | ReadError::Damaged(_)) => {}
         }
     }
-    Ok(log.epochs().epoch_of(EndOffset(log.end().0 - 1)).is_none_or(|last| last < epoch))
+    let (older, newer): (Vec<_>, Vec<_>) =
+        epochs.into_values().chain(log.epochs().epoch_of(last)).partition(|it| *it < epoch);
+    // In a tie, only a topic that is mirrored gets the batch back.
+    Ok(older.len() + usize::from(mirroring == Mirroring::Copies) > newer.len())
 }
 
 impl Opening {
@@ -134,7 +145,7 @@ impl Opening {
     /// When the disk fails, or damage hides where they begin.
     pub fn cut(&self, mut log: Log, now: Now) -> Result<Log, OpenLogError> {
         if let Some(cut) = self.config.cuts.get(self.index)
-            && has_to_be_cut(&mut log, cut)?
+            && has_to_be_cut(&mut log, cut, self.config.mirroring)?
         {
             log.truncate_to(cut.offset, now)?;
         }

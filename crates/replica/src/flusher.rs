@@ -96,7 +96,7 @@ impl Flusher {
     }
 
     pub(crate) fn times(&self, now: Instant) -> FlushTimes {
-        self.state().timer.read(now)
+        self.state().timer.read(now, self.dir.flush_progress())
     }
 
     pub(crate) fn probe_if_idle(&self, now: Instant, idle: Span, fx: &mut Effects) {

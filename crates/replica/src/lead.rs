@@ -7,7 +7,7 @@ use crate::{Inner, Notice, Replica, Waiter};
 use base::{BrokerId, EndOffset, Instant, LeaderEpoch, PartitionIndex, Span, hit, planted};
 use cluster::PartitionState;
 use cluster::controller::PartitionChange;
-use cluster::health::Demotions;
+use cluster::health::{Demotions, ISR_MIN};
 use cluster::partition::{EpochEnd, Epochs, Incarnation, Position};
 use seglog::{EpochStart, Log};
 use std::sync::Arc;
@@ -114,10 +114,22 @@ impl Leads {
         self.leader.durable_end_of(id) < self.leader.own().log_end && now.since(caught_up) > lag_max
     }
 
-    fn laggards(&self, now: Instant, lag_max: Span) -> Vec<BrokerId> {
+    /// The followers to remove. One that waits for its flush stays if the ISR needs it, unless its disk alone is
+    /// stalled (I12).
+    fn laggards(&self, now: Instant, lag_max: Span, min_isr: usize, slow: &[BrokerId]) -> Vec<BrokerId> {
         let state = self.leader.state();
         let lags = |id: &BrokerId| state.leader != Some(*id) && self.is_lagging(*id, now, lag_max);
-        state.isr.iter().copied().filter(lags).collect()
+        let mut laggards: Vec<_> = state.isr.iter().copied().filter(lags).collect();
+        let needed = min_isr.max(ISR_MIN).saturating_sub(state.isr.len() - laggards.len());
+        let is_slow = |id: &mut BrokerId| {
+            let flushed = self.leader.durable_end_of(*id);
+            let is_leader_as_slow = flushed >= self.leader.own().flushed;
+            flushed < self.leader.log_end_of(*id)
+                && (slow.contains(id) || is_leader_as_slow)
+                && !planted!(I12)
+        };
+        laggards.extract_if(.., is_slow).take(needed).for_each(drop);
+        laggards
     }
 
     /// Reaching the high watermark is not enough: it stands still below `min.insync.replicas`, so a follower that
@@ -220,12 +232,12 @@ impl Replica {
 
     /// The change of the in-sync replicas to request from the controller: the previous one until the controller has responded,
     /// then what follows from the followers' progress. `is_eligible` says which brokers may be in sync in which broker epoch
-    /// (A9, A10).
+    /// (A9, A10). `slow` has the brokers whose flushes are slow, and not stalled.
     pub fn propose_isr(
         &self,
         now: Instant,
         lag_max: Span,
-        demotions: &Demotions,
+        (demotions, slow): (&Demotions, &[BrokerId]),
         is_eligible: impl Fn(BrokerId, i64) -> bool,
     ) -> Option<PartitionChange> {
         let mut inner = self.inner();
@@ -234,7 +246,8 @@ impl Replica {
         leads.is_noted = false;
         leads.note_idle(now);
         let change = leads.leader.pending_proposal().or_else(|| {
-            let (mut join, leave) = (leads.joiners(now, lag_max, is_eligible), leads.laggards(now, lag_max));
+            let (mut join, leave) =
+                (leads.joiners(now, lag_max, is_eligible), leads.laggards(now, lag_max, min_isr, slow));
             let staying = leads.leader.isr_len() - leave.len();
             join.retain(|id| demotions.admits(*id, staying, min_isr));
             leads.leader.propose(&join, &leave)

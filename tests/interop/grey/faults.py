@@ -36,8 +36,8 @@ def frozen_file_system(cluster, victim, _other):
 
 
 @contextmanager
-def dropped(pairs, ports=(QUORUM, REPLICATION), longer_than=0):
-    """Drops, on arrival, the packets of connections that the first node of a pair opens to the second."""
+def dropped(pairs, ports=(QUORUM, REPLICATION), longer_than=0, verdict="drop"):
+    """Drops or rejects, on arrival, the packets of connections that the first node of a pair opens to the second."""
     ports = ",".join(map(str, ports))
     marks = [f"meta skgid {group(a)} ip daddr {host(b)} tcp dport {{{ports}}} meta mark set 1" for a, b in pairs]
     rules = [
@@ -45,7 +45,7 @@ def dropped(pairs, ports=(QUORUM, REPLICATION), longer_than=0):
         *marks,
         "}",
         "chain drops { type filter hook input priority 0",
-        f"meta mark 1 meta length > {longer_than} drop",
+        f"meta mark 1 meta length > {longer_than} {verdict}",
         "}",
         "}",
     ]
@@ -62,6 +62,10 @@ def links_of(cluster, victim):
 
 def isolated(cluster, victim, _other):
     return dropped(links_of(cluster, victim))
+
+
+def rejected(cluster, victim, _other):
+    return dropped(links_of(cluster, victim), verdict="meta l4proto tcp reject with tcp reset")
 
 
 def small_mtu(cluster, victim, _other):
@@ -110,9 +114,10 @@ FAULTS = {
     "hung-disk": Fault(partial(delayed_flushes, "900s"), "disk is stalled", False),
     "hung-controller": Fault(partial(delayed_flushes, "900s"), "disk is stalled", False, True),
     "slow-disk": Fault(partial(delayed_flushes, "500ms"), "disk is slow", True),
-    "very-slow-disk": Fault(partial(delayed_flushes, "3s"), "The disk is s", True),
+    "very-slow-disk": Fault(partial(delayed_flushes, "3s"), "disk is slow", True),
     "frozen": Fault(frozen_file_system, "disk is stalled", False),
     "isolated": Fault(isolated, "is isolated", False),
+    "rejected": Fault(rejected, "is isolated", True),
     "cut-port": Fault(cut_port, "unreachable replication listener", True, True),
     "cut-pair": Fault(cut_pair, "broken links", True),
     "small-mtu": Fault(small_mtu, "MTU", None),

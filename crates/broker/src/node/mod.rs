@@ -27,6 +27,7 @@ pub(crate) mod refusals;
 pub(crate) mod report;
 pub(crate) mod request;
 pub(crate) mod routes;
+pub(crate) mod schema_check;
 pub(crate) mod share_counters;
 pub(crate) mod shared;
 pub(crate) mod sql_jobs;

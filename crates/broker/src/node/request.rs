@@ -61,7 +61,15 @@ pub struct Checks {
 }
 
 /// The results of validations, by the places of topics and partitions in a request.
-pub(crate) type Validations = std::collections::BTreeMap<(usize, usize), replica::Validated>;
+pub(crate) type Validations = std::collections::BTreeMap<(usize, usize), Validation>;
+
+/// The validation of one batch.
+#[derive(Clone, Debug)]
+pub struct Validation {
+    pub(crate) result: replica::Validated,
+    /// Set if a job has also checked the records against their schemas.
+    pub(crate) violations: Option<super::schema_check::Violations>,
+}
 
 impl RawRequest {
     /// Whether it may wait instead of getting a retriable error. A node's request may not: its link carries the requests of

@@ -23,6 +23,8 @@ pub enum Standing {
     Connected,
     /// The nodes that it cannot reach may have elected other leaders. They may also be powered off.
     Isolated,
+    /// They refuse connections, so they are probably down. A firewall that rejects packets looks the same.
+    Refused,
     /// Other brokers report that it is fenced or demoted, and it cannot apply that change.
     Superseded {
         /// It has lasted longer than a slow disk explains.
@@ -43,6 +45,8 @@ pub struct Status {
     pub demotions: Demotions,
     /// What the other nodes report, and what this one has found about them.
     pub of_others: Vec<NodeFinding>,
+    /// The other nodes whose flushes are slow, and not stalled.
+    pub(crate) slow: Vec<BrokerId>,
     pub(crate) report: Report,
 }
 
@@ -61,7 +65,7 @@ impl Standing {
     #[must_use]
     pub const fn unreadiness(self) -> Option<&'static str> {
         match self {
-            Self::Connected | Self::Superseded { is_lasting: false } => None,
+            Self::Connected | Self::Refused | Self::Superseded { is_lasting: false } => None,
             Self::Isolated => Some("isolated"),
             Self::Superseded { is_lasting: true } => Some("superseded"),
         }

@@ -259,7 +259,13 @@ impl Execution<'_> {
             verification: reply.map_or(Verification::Nothing, |(guard, _)| Verification::Guard(*guard)),
             is_strict: self.version >= ADDS_PARTITIONS && reply.is_some(),
         };
-        match replica.produce(&records, params, self.now, waiter, self.batches.remove(&place)) {
+        match replica.produce(
+            &records,
+            params,
+            self.now,
+            waiter,
+            self.batches.remove(&place).map(|it| it.result),
+        ) {
             Ok(mut produced) => {
                 self.reactor.shared.appended(&replica, &mut produced, self.now, self.fx);
                 self.parts.push(Part { topic: place.0, partition: place.1, waits: produced.waits });

@@ -6,19 +6,17 @@
 use super::Reactor;
 use crate::node::caller::Caller;
 use crate::node::effects::Effects;
-use crate::node::known_schemas::{Problem, SchemaRef};
-use crate::node::mail::{DeadLetter, DeadLetters, SchemaLookup, SchemasMail};
+use crate::node::known_schemas::SchemaRef;
+use crate::node::mail::{DeadLetters, SchemaLookup, SchemasMail};
 use crate::node::request::RawRequest;
+use crate::node::schema_check::{DeadLetter, SchemaChecker, Violations};
 use crate::protocol::Access;
 use crate::protocol::produce::Produce;
 use base::{Now, PartitionIndex};
-use bytes::Bytes;
 use cluster::Topic;
-use cluster::config::TopicConfig;
-use replica::{ProduceError, plain_records};
+use replica::ProduceError;
 use std::collections::{BTreeMap, BTreeSet};
-use wire::produce::{PartitionProduceData, ProduceRequest};
-use wire::record::{Record, Records as RecordWalk, parse_batches};
+use wire::produce::ProduceRequest;
 use wire::{ErrorCode, Records};
 
 /// The result of the checks, by the places of topics and partitions in the request. Empty for most requests.
@@ -35,15 +33,6 @@ pub(crate) struct SchemaVerdicts {
 /// How many records of a batch are named in the response.
 const NAMED_MAX: usize = 10;
 
-/// The records of a partition that are not accepted.
-#[derive(Debug, Default)]
-struct Found {
-    invalid: Vec<(i32, String)>,
-    letters: Vec<DeadLetter>,
-    missing: BTreeSet<SchemaRef>,
-    is_unavailable: bool,
-}
-
 impl Reactor {
     /// Checks the records of a request. Returns the schemas that have to be looked up first, if there are any.
     pub(crate) fn check_schemas(
@@ -53,17 +42,23 @@ impl Reactor {
         now: Now,
     ) -> Result<SchemaVerdicts, BTreeSet<SchemaRef>> {
         let (mut verdicts, mut missing) = (SchemaVerdicts::default(), BTreeSet::new());
+        let checker =
+            SchemaChecker { known: &self.shared.schemas, looked_up: &raw.checks.schemas, now: now.mono };
         for (at, data) in request.topic_data.iter().enumerate() {
             let Some(topic) = self.view.topic_of(&data.name, data.topic_id) else { continue };
             for (nth, part) in data.partition_data.iter().enumerate() {
                 let Some(replica) = self.view.replica(topic.id, PartitionIndex(part.index)) else { continue };
                 let config = replica.config();
-                let is_invalid = raw.checks.batches.get(&(at, nth)).is_some_and(Result::is_err);
+                let validation = raw.checks.batches.get(&(at, nth));
+                let is_invalid = validation.is_some_and(|it| it.result.is_err());
                 if config.schemas.is_empty() || is_invalid || !self.may_append(topic, part.index, &raw.caller)
                 {
                     continue;
                 }
-                let found = self.check_partition(topic, part, &config, &raw.checks.schemas, now);
+                let Some(Records::Bytes(records)) = &part.records else { continue };
+                let found = validation
+                    .and_then(|it| it.violations.clone())
+                    .unwrap_or_else(|| checker.check(&topic.name, part.index, records, &config));
                 missing.extend(found.missing.iter().copied());
                 verdicts.add((at, nth), topic, found, config.schemas.has_dead_letters);
             }
@@ -79,48 +74,6 @@ impl Reactor {
             && Access::of::<Produce>(&self.view, caller).topic(&topic.name).is_ok()
     }
 
-    fn check_partition(
-        &self,
-        topic: &Topic,
-        part: &PartitionProduceData,
-        config: &TopicConfig,
-        looked_up: &BTreeSet<SchemaRef>,
-        now: Now,
-    ) -> Found {
-        let mut found = Found::default();
-        let Some(Records::Bytes(records)) = &part.records else { return found };
-        // A batch that cannot be read is refused when it is appended. There is only one.
-        let Some(Ok(batch)) = parse_batches(records).next() else { return found };
-        let header = batch.header();
-        let payload = &match plain_records(&batch, config) {
-            Ok(plain) => plain,
-            Err(error) => {
-                // The settings have changed since its validation, and the append would store it unchecked.
-                found.invalid.push((0, error.message.unwrap_or_default()));
-                return found;
-            }
-        };
-        let walk = RecordWalk::new(payload, header.record_count).map_while(Result::ok);
-        for (index, record) in (0..).zip(walk) {
-            match self.shared.schemas.check(&topic.name, &config.schemas, &record, now.mono) {
-                Ok(()) => {}
-                Err(Problem::NotKnown(schema)) => drop(found.missing.insert(schema)),
-                Err(Problem::Unregistered(schema, _)) if !looked_up.contains(&schema) => {
-                    found.missing.insert(schema);
-                }
-                Err(Problem::Unavailable) => found.is_unavailable = true,
-                Err(Problem::Invalid(reason) | Problem::Unregistered(_, reason)) => {
-                    if config.schemas.has_dead_letters {
-                        let timestamp = header.base_timestamp + record.timestamp_delta;
-                        found.letters.push(dead_letter(part.index, timestamp, &record, reason.clone()));
-                    }
-                    found.invalid.push((index, reason));
-                }
-            }
-        }
-        found
-    }
-
     /// Has schemas looked up, and handles the request again after that.
     pub(crate) fn look_up_schemas(
         &mut self,
@@ -129,6 +82,10 @@ impl Reactor {
         fx: &mut Effects,
     ) {
         raw.checks.schemas.extend(&schemas);
+        // A job that has lacked schemas runs again.
+        raw.checks
+            .batches
+            .retain(|_, it| it.violations.as_ref().is_none_or(|found| found.missing.is_empty()));
         let ticket = self.verifying.keep(raw, SchemaVerdicts::default());
         let lookup = SchemaLookup { from: self.id, ticket, schemas };
         fx.send(SchemasMail::Lookup(lookup));
@@ -153,8 +110,8 @@ impl Reactor {
 }
 
 impl SchemaVerdicts {
-    fn add(&mut self, place: (usize, usize), topic: &Topic, found: Found, has_dead_letters: bool) {
-        let Found { invalid, letters, is_unavailable, .. } = found;
+    fn add(&mut self, place: (usize, usize), topic: &Topic, found: Violations, has_dead_letters: bool) {
+        let Violations { invalid, letters, is_unavailable, .. } = found;
         if is_unavailable {
             self.refused.insert(place, unavailable("The schema registry cannot be reached at the moment"));
         } else if has_dead_letters && !invalid.is_empty() {
@@ -164,13 +121,6 @@ impl SchemaVerdicts {
             self.refused.insert(place, refusal(invalid));
         }
     }
-}
-
-fn dead_letter(partition: i32, timestamp: i64, record: &Record<'_>, reason: String) -> DeadLetter {
-    let copy = |bytes: Option<&[u8]>| bytes.map(Bytes::copy_from_slice);
-    let headers = record.headers().map(|header| (Bytes::copy_from_slice(header.key), copy(header.value)));
-    let headers = headers.collect();
-    DeadLetter { partition, timestamp, key: copy(record.key), value: copy(record.value), headers, reason }
 }
 
 fn refusal(mut invalid: Vec<(i32, String)>) -> ProduceError {

@@ -7,7 +7,7 @@ use super::Reactor;
 use super::schema_checks::SchemaVerdicts;
 use crate::node::effects::Effects;
 use crate::node::job::{Job, Unvalidated, Validate};
-use crate::node::request::{RawRequest, Validations};
+use crate::node::request::{RawRequest, Validation, Validations};
 use crate::protocol::Access;
 use crate::protocol::produce::Produce;
 use base::{Now, PartitionIndex};
@@ -44,8 +44,14 @@ impl Reactor {
                 {
                     let (place, config) = ((at, nth), replica.config());
                     match self.validator.validate_within(&batch, &config, now, &mut budget) {
-                        Some(validated) => _ = raw.checks.batches.insert(place, validated),
-                        None => batches.push(Unvalidated { place, records: records.clone(), config }),
+                        Some(result) => {
+                            _ = raw.checks.batches.insert(place, Validation { result, violations: None })
+                        }
+                        None => batches.push(Unvalidated {
+                            place,
+                            records: records.clone(),
+                            replica: replica.clone(),
+                        }),
                     }
                 }
             }
@@ -54,8 +60,9 @@ impl Reactor {
             return Some(raw);
         }
         self.connections.get_mut(&raw.token.conn)?.is_validating = true;
+        let looked_up = raw.checks.schemas.clone();
         let ticket = self.verifying.keep(raw, SchemaVerdicts::default());
-        fx.jobs.push(Job::Validate(Validate { ticket, batches, now }));
+        fx.jobs.push(Job::Validate(Validate { ticket, batches, looked_up, now }));
         None
     }
 

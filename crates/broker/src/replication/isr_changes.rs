@@ -8,6 +8,7 @@ use super::Key;
 use crate::node::effects::{Effects, Level};
 use crate::node::mail::MetadataMail;
 use crate::node::owner::Owner;
+use crate::node::status::StatusBoard;
 use crate::node::view::View;
 use base::{BrokerId, Instant, Span, TopicId, hit, planted};
 use cluster::PartitionState;
@@ -98,7 +99,7 @@ impl IsrChanges {
     }
 
     /// Checks partitions that are due, and sends the changes to the controller.
-    pub(super) fn run_due(&mut self, now: Instant, view: &View, fx: &mut Effects) {
+    pub(super) fn run_due(&mut self, now: Instant, view: &View, board: &StatusBoard, fx: &mut Effects) {
         if self.in_flight.as_ref().is_some_and(|in_flight| in_flight.until <= now) {
             hit!(isr_change_without_reply);
             self.retry_later(now);
@@ -106,7 +107,7 @@ impl IsrChanges {
         self.sweep(now, view);
         self.backoff_until = self.backoff_until.filter(|until| *until > now);
         if self.in_flight.is_none() && self.backoff_until.is_none() && !self.unchecked.is_empty() {
-            self.send_batch(now, view, fx);
+            self.send_batch(now, view, &board.status().slow, fx);
         }
         let in_flight = self.in_flight.as_ref().map(|in_flight| in_flight.until);
         let paused = self.backoff_until.filter(|_| !self.unchecked.is_empty());
@@ -123,7 +124,7 @@ impl IsrChanges {
         }
     }
 
-    fn send_batch(&mut self, now: Instant, view: &View, fx: &mut Effects) {
+    fn send_batch(&mut self, now: Instant, view: &View, slow: &[BrokerId], fx: &mut Effects) {
         let id = view.node.config.node_id;
         let Some(own) = view.image.broker(id) else { return };
         let is_eligible = |id: BrokerId, epoch: i64| {
@@ -138,7 +139,9 @@ impl IsrChanges {
         {
             let led = self.led.get(&key);
             changes.extend(
-                led.and_then(|led| led.replica.propose_isr(now, lag_max, &self.demotions, is_eligible)),
+                led.and_then(|led| {
+                    led.replica.propose_isr(now, lag_max, (&self.demotions, slow), is_eligible)
+                }),
             );
         }
         if changes.is_empty() {

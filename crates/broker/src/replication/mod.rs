@@ -366,7 +366,7 @@ impl Replication {
 
     /// Sends requests that are due, and reconnects to leaders that do not respond.
     fn run_due(&mut self, now: Now, fx: &mut Effects) {
-        self.isr_changes.run_due(now.mono, &self.view, fx);
+        self.isr_changes.run_due(now.mono, &self.view, &self.shared.health.board, fx);
         let Some(own) = self.own else { return };
         self.report(own, fx);
         let config = &self.view.node.config.replication;

@@ -2,8 +2,9 @@
 //! dead-letter queues do (KIP-1191).
 
 use crate::node::effects::Effects;
-use crate::node::mail::{DeadLetter, DeadLetters};
+use crate::node::mail::DeadLetters;
 use crate::node::owner::Owner;
+use crate::node::schema_check::DeadLetter;
 use crate::node::shared::Shared;
 use crate::node::view::View;
 use base::{Instant, Now, PartitionIndex, TopicId};

@@ -4,7 +4,7 @@ use crate::node::owner::Owner;
 use crate::node::shared::{Counters, LoadTimes};
 use crate::node::view::View;
 use crate::runtime::{Coordinator, StoredRecord};
-use base::{Decision, Machine, Now};
+use base::{Decision, Machine, Now, planted};
 use bytes::Bytes;
 use cluster::SCHEMAS_TOPIC;
 use cluster::config::{NodeConfig, SchemaIds};
@@ -107,6 +107,7 @@ impl Machine for RegistryMachine {
         let mut outcome = api::handle(&hard.state, &mut soft.cache, &soft.instance, &request, now.wall.0);
         // Only a request that writes anyway records the skip: the topic may be a mirror topic, or wait for its restore.
         if !outcome.records.is_empty()
+            && !planted!(I15)
             && let Some(lost) = hard.lost_ids(&soft.used_ids)
         {
             soft.lines.push(format!(

@@ -156,6 +156,14 @@ fn no_id_is_assigned_again_after_the_topic_is_deleted_and_reads_do_not_create_it
 }
 
 #[test]
+fn without_the_rule_the_ids_of_lost_schemas_would_be_assigned_again() {
+    crate::test_node::assert_caught(
+        base::plant::Bug::I15,
+        no_id_is_assigned_again_after_the_topic_is_deleted_and_reads_do_not_create_it,
+    );
+}
+
+#[test]
 fn what_another_registry_writes_is_read_before_the_next_answer() {
     let mut cluster = cluster();
     assert_eq!(id(&call(&mut cluster, 1, Method::Post, "/subjects/a/versions", &schema(1))), 1);
@@ -204,12 +212,21 @@ fn a_topic_that_would_lose_schemas_is_not_written() {
     assert_eq!(call(&mut cluster, 1, Method::Get, "/subjects/a/versions", "").0, 200);
 }
 
+/// Batches of this size are compressed, and so checked by a job.
+const LARGE: usize = 5 << 20;
+
 fn produce_batch(cluster: &mut TestCluster, topic: &str, values: &[&[u8]]) -> i16 {
     let mut batch = BatchBuilder::new(BatchMeta::default());
     for value in values {
         batch.push(&RecordFields { timestamp: 9, value: Some(value), ..Default::default() });
     }
-    let records = Some(Records::Bytes(batch.finish().into()));
+    let batch = if batch.payload().len() < LARGE {
+        batch.finish()
+    } else {
+        let payload = codec::compress(codec::Codec::Zstd, None, batch.payload()).unwrap();
+        batch.finish_compressed(wire::record::Compression::Zstd, &payload)
+    };
+    let records = Some(Records::Bytes(batch.into()));
     let partition_data = vec![PartitionProduceData { index: 0, records, ..Default::default() }];
     let topic_data = vec![TopicProduceData { name: topic.into(), partition_data, ..Default::default() }];
     let request = ProduceRequest { acks: -1, timeout_ms: 5_000, topic_data, ..Default::default() };
@@ -278,6 +295,12 @@ fn records_that_are_not_accepted_become_dead_letters() {
 
 #[test]
 fn a_schema_is_accepted_as_soon_as_it_is_registered_under_the_subject() {
+    for bytes in [1, LARGE] {
+        is_accepted_once_registered(&[&b"\0\0\0\0\x02"[..], &vec![b'x'; bytes]].concat());
+    }
+}
+
+fn is_accepted_once_registered(value: &[u8]) {
     let mut cluster = cluster();
     let name = "confluent.value.schema.validation".into();
     create_topic_with(
@@ -291,10 +314,10 @@ fn a_schema_is_accepted_as_soon_as_it_is_registered_under_the_subject() {
     };
     assert_eq!(register(&mut cluster, "first-value", 2), 1);
     for subject in ["other-value", "t-value"] {
-        assert_eq!(produce_batch(&mut cluster, "t", &[b"\0\0\0\0\x02x"]), ErrorCode::InvalidRecord.code());
+        assert_eq!(produce_batch(&mut cluster, "t", &[value]), ErrorCode::InvalidRecord.code());
         assert_eq!(register(&mut cluster, subject, 1), 2);
     }
-    assert_eq!(produce_batch(&mut cluster, "t", &[b"\0\0\0\0\x02x"]), 0);
+    assert_eq!(produce_batch(&mut cluster, "t", &[value]), 0);
 }
 
 fn create_topic(cluster: &mut TestCluster, name: &str) {

@@ -4,6 +4,7 @@
 
 use super::{SHARD, Schemas};
 use crate::node::effects::Effects;
+use crate::node::health::{Check, Finding};
 use crate::node::mail::MetadataMail;
 use crate::node::owner::Owner;
 use crate::protocol::schema_ids;
@@ -45,6 +46,28 @@ impl Schemas {
             (wanted, now.mono + RETRY_AFTER)
         });
         fx.wake(*until);
+    }
+
+    /// The registry's leader reports lost schemas until its next write skips their ids. If the topic is deleted, the first broker does.
+    pub(super) fn report_lost_schemas(&mut self) {
+        let (image, own) = (&self.view.image, self.view.node.config.node_id);
+        let (stored, remedy) = match image.topic(SCHEMAS_TOPIC) {
+            Some(_) => (
+                self.runtime.states().next().map(|(stored, _)| stored.ids()),
+                "Import them with their ids, from a backup or from their producers. New schemas get higher ids",
+            ),
+            None => (
+                image.brokers().find(|it| !it.fenced).filter(|it| it.id == own).map(|_| SchemaIds::default()),
+                "The topic is deleted: run `ottla topic restore _schemas`, or restore it from a backup",
+            ),
+        };
+        let lost = stored.map(|stored| SchemaIds::of(image).lost_from(&stored)).unwrap_or_default();
+        let finding = lost.0.first_key_value().map(|(context, id)| {
+            let place = if context == "." { String::new() } else { format!(" in the context {context}") };
+            let what = format!("{SCHEMAS_TOPIC} may have lost schemas with ids up to {id}{place}, and records that use them cannot be decoded");
+            Finding::warning(what, remedy)
+        });
+        self.shared.health.set_part(Check::Damage, SCHEMAS_TOPIC, finding);
     }
 
     /// An id that is not committed would look like a loss after an ordinary failover.

@@ -2,13 +2,14 @@
 
 use super::coordinators::commit;
 use super::{Case, Site, Trial, case, check};
-use crate::Owner;
 use crate::health::{Check, Standing};
 use crate::test_cluster::TestCluster;
+use crate::{Lane, Owner};
 use base::plant::{self, Bug};
 use base::{BrokerId, Timestamp};
 use cluster::config::ResourceKind;
 use wire::ErrorCode;
+use wire::create_topics::{CreatableTopic, CreateTopicsRequest};
 use wire::offset_fetch::OffsetFetchRequest;
 
 const DAY: i64 = 86_400_000;
@@ -60,6 +61,14 @@ fn a_demoted_broker_leads_only_as_the_last_in_sync_replica() {
     assert_eq!(site.leader(), Some(3));
     site.create("new", &[2, 1], "");
     assert_eq!(site.image().topic("new").unwrap().partitions[0].leader, Some(BrokerId(1)));
+    let topic = CreatableTopic {
+        name: "single".into(),
+        num_partitions: 4,
+        replication_factor: 1,
+        ..Default::default()
+    };
+    site.ask(7, &CreateTopicsRequest { topics: vec![topic], timeout_ms: 5_000, ..Default::default() });
+    assert!(site.image().topic("single").unwrap().partitions.iter().all(|it| !it.is_on(BrokerId(2))));
     site.set(ResourceKind::Broker, "2", "ottla.demoted=false");
     assert_eq!(site.leader(), Some(2));
 }
@@ -181,7 +190,7 @@ fn an_offset_that_was_committed_under_a_slow_clock_does_not_expire_at_the_next_c
 
 #[test]
 fn a_node_without_a_quorum_serves_reads_and_is_unready_only_if_the_others_may_run() {
-    for (is_killed, standing) in [(true, Standing::Connected), (false, Standing::Isolated)] {
+    for (is_killed, standing) in [(true, Standing::Refused), (false, Standing::Isolated)] {
         let mut site = Site::start(&[""; 3]);
         site.create("t", &[3, 1, 2], "");
         site.via = 3;
@@ -192,7 +201,8 @@ fn a_node_without_a_quorum_serves_reads_and_is_unready_only_if_the_others_may_ru
         assert_eq!(site.node(3).unwrap().shared.health.board.status().standing, standing);
         assert!(has_finding(&site, 3, Check::Quorum));
         assert_eq!((site.count(), site.look_up("t").topics[0].partitions[0].leader_id), (2, 3));
-        assert_eq!(site.write_aged(0, b"k", None) == ErrorCode::NotLeaderOrFollower.code(), !is_killed);
+        assert_eq!(site.write_aged(0, b"k", None), ErrorCode::NotLeaderOrFollower.code());
+        assert_eq!(standing.unreadiness().is_none(), is_killed);
     }
 }
 
@@ -220,4 +230,76 @@ fn a_corrupt_replica_is_kept_while_it_counts_as_complete() {
         site.run(3_000);
         site.node(1).unwrap().view().replicas.values().any(|replica| replica.extent().1.0 == 3)
     });
+}
+
+/// Sends the controller a change of the metadata without waiting for it, and returns the controller.
+fn begin_change(site: &mut Site) -> usize {
+    let topic =
+        CreatableTopic { name: "new".into(), num_partitions: 1, replication_factor: 1, ..Default::default() };
+    let controller = site.controller().unwrap();
+    site.send(
+        controller,
+        7,
+        &CreateTopicsRequest { topics: vec![topic], timeout_ms: 60_000, ..Default::default() },
+    );
+    controller
+}
+
+#[test]
+fn a_controller_outlasts_slow_writes_on_all_voters() {
+    depends_on(Bug::I10, || {
+        let mut site = Site::start(&[""; 3]);
+        site.slow_lanes.extend((1..=3).map(|id| (id, Lane::Metadata, 4_000)));
+        let controller = begin_change(&mut site);
+        site.run(4_500);
+        site.controller() == Some(controller) && site.image().topic("new").is_some()
+    });
+}
+
+#[test]
+fn a_controller_whose_write_is_stalled_is_replaced_without_a_demotion() {
+    let mut site = Site::start(&["ottla.auto.demotion.enable=false"; 3]);
+    let stalled = begin_change(&mut site);
+    site.slow_lanes.push((stalled, Lane::Metadata, 900_000));
+    site.run(9_000);
+    assert!(site.controller().is_some_and(|id| id != stalled));
+}
+
+#[test]
+fn a_controller_is_elected_although_votes_take_longer_than_the_election_timeout() {
+    depends_on(Bug::I11, || {
+        [[2_500, 2_500], [6_000, 6_000], [1, 6_000], [6_000, 1]].into_iter().all(|millis| {
+            let mut site = Site::start(&[""; 3]);
+            let killed = site.controller().unwrap();
+            let others = (1..=3).filter(|id| *id != killed);
+            site.slow_lanes.extend(others.zip(millis).map(|(id, millis)| (id, Lane::Metadata, millis)));
+            site.kill(killed, 100);
+            site.run(50_000);
+            site.controller().is_some()
+        })
+    });
+}
+
+/// The smallest ISR while the flushes of a leader and its two followers take so many milliseconds.
+fn least_isr_with_flushes_of(millis: [u64; 3], topic: &str) -> usize {
+    let mut site = Site::start(&["replica.lag.time.max.ms=2000"; 3]);
+    site.create("t", &[1, 2, 3], topic);
+    site.fill(1, 100).run(1_000);
+    site.slow_lanes.extend((1..).zip(millis).map(|(id, millis)| (id, Lane::Flush, millis)));
+    site.run(10_000);
+    let sizes = (0..60).map(|_| {
+        let batch = super::requests::batch(Default::default(), site.now(), b"k", None).finish();
+        site.send(1, 9, &super::requests::produce_request(batch));
+        site.run(250);
+        site.partition().isr.len()
+    });
+    sizes.min().unwrap()
+}
+
+#[test]
+fn a_slow_follower_stays_in_an_isr_that_needs_it() {
+    depends_on(Bug::I12, || least_isr_with_flushes_of([1, 4_000, 4_000], "min.insync.replicas=1") == 2);
+    assert_eq!(least_isr_with_flushes_of([4_000; 3], "min.insync.replicas=3"), 3);
+    assert_eq!(least_isr_with_flushes_of([900_000; 3], "min.insync.replicas=1"), 2);
+    assert_eq!(least_isr_with_flushes_of([1, 900_000, 900_000], "min.insync.replicas=1"), 1);
 }

@@ -211,7 +211,7 @@ impl Target<'_> {
                 replicas.remove_mut(&key);
             }
             if let Some(replica) = replicas.get(&key)
-                && replica.has_to_be_cut(config.cuts.get(index), state.leader_epoch)
+                && replica.has_to_be_cut(&config, state.leader_epoch)
             {
                 remaining.discards.extend(discard(replica, Fate::Reopen, transit, fx));
                 replicas.remove_mut(&key);
@@ -335,7 +335,7 @@ impl Target<'_> {
             return remaining.discards.extend(discard(&replica, Fate::Remove, transit, fx));
         };
         let now_in_force = self.config(&topic.name);
-        if replica.has_to_be_cut(now_in_force.cuts.get(key.1), state.leader_epoch) {
+        if replica.has_to_be_cut(&now_in_force, state.leader_epoch) {
             // The metadata have changed while it was being opened.
             remaining.discards.extend(discard(&replica, Fate::Reopen, transit, fx));
             return remaining.wait(key.0, None);

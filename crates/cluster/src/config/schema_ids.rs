@@ -57,6 +57,19 @@ impl SchemaIds {
         self
     }
 
+    /// The contexts in which `stored` lacks ids of this copy, other than the margins that restores and recoveries add.
+    #[must_use]
+    pub fn lost_from(mut self, stored: &Self) -> Self {
+        self.0.retain(|context, id| {
+            stored
+                .0
+                .get(context)
+                .filter(|has| **has > 0)
+                .map_or(*id > 0, |has| *id > *has && (*id - has) % MARGIN != 0)
+        });
+        self
+    }
+
     /// The ids after which it is safe to continue if this copy may be outdated.
     #[must_use]
     pub fn with_margin(mut self) -> Self {
@@ -70,6 +83,15 @@ impl SchemaIds {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_margin_is_no_loss() {
+        let ids = |text| SchemaIds::parse(text).unwrap();
+        assert_eq!(
+            ids(".:1007,.a:8,.b:1000,.c:3,.d:1008").lost_from(&ids(".:7,.a:7,.c:4,.d:7")),
+            ids(".a:8,.b:1000,.d:1008")
+        );
+    }
 
     #[test]
     fn any_context_name_survives_and_malformed_values_are_rejected() {

@@ -3,6 +3,7 @@
 use super::names::{can_collide, check_topic_name, collide};
 use super::settings::Settings;
 use super::{Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, Reply, VolatileState, configs};
+use crate::health::Demotions;
 use crate::image::{Image, Topic};
 use crate::load::Loads;
 use crate::partition::PartitionState;
@@ -280,6 +281,7 @@ struct Placement<'a> {
     brokers: Vec<Location<'a>>,
     /// Brokers whose disks are much fuller. They get a replica only if it needs them, or their rack.
     crowded: Vec<Location<'a>>,
+    demotions: Demotions,
     next: usize,
 }
 
@@ -298,7 +300,7 @@ impl<'a> Placement<'a> {
         let all = by_turns_of_racks(image);
         let locations = all.iter().map(|id| Location::of(image, *id));
         let (crowded, brokers) = locations.partition(|broker| loads.is_avoided(broker.id, &all));
-        Self { brokers, crowded, next: image.topic_count() }
+        Self { brokers, crowded, demotions: Demotions::of(image), next: image.topic_count() }
     }
 
     fn place(&mut self, count: i32, factor: Factor, target: i16) -> Outcome<Vec<Vec<BrokerId>>> {
@@ -320,6 +322,11 @@ impl<'a> Placement<'a> {
 
     fn one(&mut self, width: usize) -> Vec<BrokerId> {
         let count = self.brokers.len();
+        if width == 1 {
+            // An only replica has to lead.
+            let may_lead = |next: &usize| !self.demotions.contains(self.brokers[next % count].id);
+            self.next = (self.next..self.next + count).find(may_lead).unwrap_or(self.next);
+        }
         let (round, start) = (self.next / count, self.next % count);
         self.next += 1;
         let other = |k: usize| self.brokers[(start + 1 + (round + k) % (count - 1)) % count];

@@ -7,8 +7,8 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use base::{BrokerId, planted};
 
-/// A demotion leaves at least this many replicas in sync, even if `min.insync.replicas` is lower (I5).
-const ISR_MIN: usize = 2;
+/// Slowness leaves at least this many replicas in sync, even if `min.insync.replicas` is lower (I5).
+pub const ISR_MIN: usize = 2;
 
 /// The demoted brokers of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -8,7 +8,7 @@ mod symptoms;
 mod tests;
 mod vitals;
 
-pub use demotions::Demotions;
+pub use demotions::{Demotions, ISR_MIN};
 pub use diagnosis::Diagnosis;
 pub use symptoms::Nodes;
 pub use vitals::{CLOCK_OFFSET_MAX, PAUSES_MIN, SLOW_FLUSH, STALLED_FLUSH, Vitals};

@@ -34,6 +34,12 @@ impl Vitals {
         self.flush_latency.max(Some(self.flush_age).filter(|age| *age >= SLOW_FLUSH))
     }
 
+    /// Whether its flushes are slow, and still return.
+    #[must_use]
+    pub fn is_only_slow(&self) -> bool {
+        self.flush_latency >= Some(SLOW_FLUSH) && self.flush_age < STALLED_FLUSH
+    }
+
     /// Whether its clock disagrees with the majority, if that is known.
     #[must_use]
     pub fn has_wrong_clock(&self) -> Option<bool> {

@@ -35,6 +35,7 @@ use base::{EndOffset, planted};
 use fence::Fence;
 use reserve::Reserve;
 use std::fmt;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 const FORMAT_MAGIC: [u8; 4] = *b"OTLD";
@@ -53,6 +54,8 @@ pub struct LogDir {
     disk: Arc<dyn Disk>,
     boot: Box<str>,
     fence: Fence,
+    /// Counts the steps of rounds that have waited for the device.
+    flushes: AtomicU64,
     reserve: Reserve,
     retired: retired::Retired,
     points: Mutex<FlushPoints>,
@@ -136,6 +139,7 @@ impl LogDir {
             disk,
             boot: boot.into(),
             fence: Fence::default(),
+            flushes: AtomicU64::new(0),
             reserve: Reserve::default(),
             retired: retired::Retired::default(),
             points: Mutex::new(points),

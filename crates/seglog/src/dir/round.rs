@@ -9,6 +9,10 @@ use crate::segment::IndexWrite;
 use base::{EndOffset, hit, planted};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+/// A new leader epoch takes a flush of its file, of the segment and of their directory.
+const FLUSHES_PER_EPOCH: usize = 3;
 
 /// The files of one log to flush; created by the log under its lock, and run without it.
 #[derive(Debug)]
@@ -90,7 +94,7 @@ impl LogDir {
         }
         let flushed = match self.journal_tails(&mut jobs) {
             Ok(true) => Ok(jobs.iter().map(FlushJob::done).collect()),
-            Ok(false) => self.flush_all(&jobs),
+            Ok(false) => self.counted(self.flush_all(&jobs)),
             Err(error) => Err(error),
         };
         let outcomes = match flushed {
@@ -126,6 +130,29 @@ impl LogDir {
         Ok(self.drain_idle_journal()? && !self.points().has_unrecorded())
     }
 
+    /// A number that grows while a round makes progress, which tells a slow device from a stalled one.
+    #[must_use]
+    pub fn flush_progress(&self) -> u64 {
+        self.flushes.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn counted<T>(&self, result: T) -> T {
+        self.flushes.fetch_add(1, Ordering::Relaxed);
+        result
+    }
+
+    /// Makes a few files durable. The device gets all of them to work at before the first is waited for: six files of 200 B
+    /// or of 128 KiB take 0.36 and 0.95 ms instead of 0.62 and 1.75. Threads that each wait for one take longer.
+    pub(super) fn sync_each<'f>(
+        &self,
+        mut files: impl Iterator<Item = &'f Arc<dyn DiskFile>> + Clone,
+    ) -> Result<(), DiskError> {
+        if files.clone().nth(1).is_some() {
+            files.clone().for_each(|file| file.write_behind(0, 0));
+        }
+        files.try_for_each(|file| self.counted(file.sync_data()))
+    }
+
     fn flush_all(&self, jobs: &[FlushJob]) -> Result<Vec<FlushOutcome>, DiskError> {
         // With nothing else to flush, this is what the round is for.
         let recorded = self.points().record(jobs.is_empty())?;
@@ -141,12 +168,13 @@ impl LogDir {
             outcome.epochs = job.epochs.as_ref().filter(|_| is_written).map(|(.., change)| *change);
         }
         let files: usize = jobs.iter().map(|job| job.files.len()).sum();
-        if uses_sync_fs(&*self.disk, files.max(epochs.len())) {
+        if uses_sync_fs(&*self.disk, (files + changed_dirs(jobs).len()).max(epochs.len() * FLUSHES_PER_EPOCH))
+        {
             hit!(round_flushed_file_system);
             self.sync_fs()?;
             return Ok(outcomes);
         }
-        sync_each(jobs.iter().flat_map(|job| &job.files).chain(&written))?;
+        self.sync_each(jobs.iter().flat_map(|job| &job.files).chain(&written))?;
         self.sync_dirs(jobs)?;
         Ok(outcomes)
     }
@@ -155,15 +183,12 @@ impl LogDir {
         if planted!(B3) {
             return Ok(());
         }
-        let changed = |job: &&FlushJob| job.dir_is_dirty || job.epochs.is_some();
-        let dirs: BTreeMap<&str, &Lease> =
-            jobs.iter().filter(changed).map(|job| (&*job.dir, &job.lease)).collect();
         if jobs.iter().any(|job| job.is_new) {
-            self.disk.sync_dir("")?;
+            self.counted(self.disk.sync_dir(""))?;
         }
-        dirs.into_iter().try_for_each(|(dir, lease)| {
+        changed_dirs(jobs).into_iter().try_for_each(|(dir, lease)| {
             // The directory of a partition that was deleted meanwhile is not there any more.
-            lease.hold_if_there(|| self.disk.sync_dir(dir)).map(|_| ())
+            lease.hold_if_there(|| self.counted(self.disk.sync_dir(dir))).map(|_| ())
         })
     }
 
@@ -198,10 +223,10 @@ impl LogDir {
     /// Puts new files of leader epochs in the place of the old ones. Their content is durable first (rule B4), all of it
     /// at once: many partitions are written to for the first time together. The names follow with the directories.
     fn replace_epochs(&self, epochs: &[NewEpochs<'_>]) -> Result<(), DiskError> {
-        if uses_sync_fs(&*self.disk, epochs.len()) {
-            self.sync_fs()?;
+        if uses_sync_fs(&*self.disk, epochs.len() * FLUSHES_PER_EPOCH) {
+            self.counted(self.sync_fs())?;
         } else if !planted!(B4) {
-            sync_each(epochs.iter().map(|epochs| epochs.replacement.file()))?;
+            self.sync_each(epochs.iter().map(|epochs| epochs.replacement.file()))?;
         }
         epochs.iter().try_for_each(|NewEpochs { replacement, lease }| {
             lease.hold(|| replacement.put_in_place(&*self.disk)).map(|_| ())
@@ -222,13 +247,8 @@ struct NewEpochs<'j> {
     lease: &'j Lease,
 }
 
-/// Makes a few files durable. The device gets all of them to work at before the first is waited for: six files of 200 B
-/// or of 128 KiB take 0.36 and 0.95 ms instead of 0.62 and 1.75. Threads that each wait for one take longer.
-pub(super) fn sync_each<'f>(
-    mut files: impl Iterator<Item = &'f Arc<dyn DiskFile>> + Clone,
-) -> Result<(), DiskError> {
-    if files.clone().nth(1).is_some() {
-        files.clone().for_each(|file| file.write_behind(0, 0));
-    }
-    files.try_for_each(|file| file.sync_data())
+/// The partition directories with names that are not durable.
+fn changed_dirs(jobs: &[FlushJob]) -> BTreeMap<&str, &Lease> {
+    let changed = jobs.iter().filter(|job| job.dir_is_dirty || job.epochs.is_some());
+    changed.map(|job| (&*job.dir, &job.lease)).collect()
 }

@@ -2,7 +2,6 @@
 //! all logs that are opened at the same time. Done file by file, this would take most of the startup time after a
 //! crash.
 
-use super::round::sync_each;
 use super::{LogDir, uses_sync_fs};
 use crate::disk::{DiskError, DiskErrorKind};
 use crate::durable::sync_parent;
@@ -54,7 +53,7 @@ impl LogDir {
             // program.
             return files.try_for_each(|file| file.check_written());
         }
-        sync_each(files)?;
+        self.sync_each(files)?;
         let mut paths = logs.iter().filter(|log| log.is_in_doubt()).map(Unsettled::path);
         paths.try_for_each(|path| sync_parent(&**self.disk(), &format!("{path}/")))
     }

@@ -4,7 +4,7 @@ use super::{Log, ReadError};
 use crate::disk::DiskFile;
 use crate::scan::ScanError;
 use crate::segment::{BatchLocation, Segment};
-use base::{EndOffset, LastOffset, LeaderEpoch};
+use base::{EndOffset, LastOffset};
 use std::sync::Arc;
 use wire::record::{BatchHeader, HEADER_BYTES};
 
@@ -84,19 +84,6 @@ impl Log {
         let mut head = [0; HEADER_BYTES];
         slice.file.read_at(&mut head, slice.position).map_err(ReadError::Disk)?;
         Ok(BatchHeader::decode(&head).ok())
-    }
-
-    /// Whether there are records from an offset on that were written before an epoch. The records themselves say so, because the
-    /// file of epochs may be wrong.
-    ///
-    /// # Errors
-    /// As [`Log::read`].
-    pub fn has_older(&mut self, offset: EndOffset, epoch: LeaderEpoch) -> Result<bool, ReadError> {
-        if offset >= self.end {
-            return Ok(false);
-        }
-        let header = self.header_at(offset.max(self.start))?;
-        Ok(header.is_some_and(|header| header.partition_leader_epoch < epoch.0))
     }
 }
 

@@ -8,7 +8,7 @@ const ORDINARY: &str = "5 2 hung-controller isolated clock-ahead";
 /// Each starts a new cluster, because a node's probation doubles with each of its faults.
 const LONG: [&str; 4] = [
     "3 1 hung-disk isolated cut-port",
-    "3 2 slow-disk clock-behind cut-port",
+    "3 2 slow-disk clock-behind rejected cut-port",
     "3 2 pauses frozen hung-controller",
     "5 1 very-slow-disk small-mtu cut-pair",
 ];

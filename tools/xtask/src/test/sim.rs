@@ -16,6 +16,8 @@ const BUILD_SEEDS: &str = "50";
 const GUARDED_SEEDS: &str = "8";
 /// Nodes, and their seeds with a share group in an ordinary run and in a long one.
 const QUEUE_SEEDS: [(&str, [usize; 2]); 2] = [("1", [50, 1_000]), ("3", [25, 600])];
+/// A commit's own seeds for repairs, recoveries and each lasting fault, in a long run.
+const DISASTER_SEEDS: u64 = 60;
 /// Seeds that a commit's own seeds are apart from those of other commits.
 const SEEDS_PER_COMMIT: u64 = 1_000_000;
 
@@ -61,6 +63,9 @@ pub(super) fn lane(extent: Extent) -> Result<(), String> {
     for (nodes, seeds) in QUEUE_SEEDS {
         let seeds = extent.choose(seeds[0], seeds[1]).to_string();
         run(DEV, &["--queue", "--nodes", nodes, "--seeds", &seeds])?;
+    }
+    if extent.is_long {
+        unit::disasters(from..=from + DISASTER_SEEDS - 1)?;
     }
     CAMPAIGNS.iter().try_for_each(|campaign| campaign.run(extent, from))
 }

@@ -60,6 +60,15 @@ pub(super) fn rust_client(broker: &str, filters: &[&str]) -> Result<(), String> 
     run("env", &[&cargo[..], &["--", "--test-threads=4"], filters].concat())
 }
 
+/// Runs the simulator's repairs, recoveries and lasting faults with other seeds than the lane `unit`.
+pub(super) fn disasters(seeds: std::ops::RangeInclusive<u64>) -> Result<(), String> {
+    let seeds = format!("SEEDS={}-{}", seeds.start(), seeds.end());
+    run(
+        "env",
+        &[&seeds, "cargo", "test", "--quiet", "--locked", "--workspace", FEATURES, "--test", "disasters"],
+    )
+}
+
 /// The public crates, and the one that they have in common.
 const PUBLIC: [&str; 9] = [
     "ottla-base",

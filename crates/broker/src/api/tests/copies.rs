@@ -322,17 +322,17 @@ fn a_read_error_does_not_keep_records_that_have_to_be_removed() {
     }
 }
 
-/// The damage is in the magic byte of the first batch that has to go, on each replica in turn.
+/// The damage is in the magic byte or the leader epoch of the first batch that has to go, on each replica in turn.
 #[test]
 fn a_corrupt_batch_does_not_keep_records_that_have_to_be_removed() {
-    for node in 1..=3 {
+    for (node, byte) in (1..=3).flat_map(|node| [(node, 16), (node, 13)]) {
         let mut world = World::with_nodes(3);
         world.set(MIRROR_LINK_KEY, None);
         for value in ["common", "only here"] {
             assert_eq!(world.write(false, Some(batch(0, value, None))).error_code, 0);
         }
         world.set(MIRROR_STATE_KEY, Some("stopped"));
-        let bit = (batch(0, "common", None).len() as u64 + 16) * 8 + 3;
+        let bit = (batch(0, "common", None).len() as u64 + byte) * 8 + 3;
         world.cluster.disk(node).flip_bit("t-0/00000000000000000000.log", bit).unwrap();
         let cut = format!("0:1:{}", world.state().leader_epoch.0 + 1);
         world.set_all(&[

@@ -119,6 +119,10 @@ fn of_standing(standing: Standing) -> Option<Finding> {
             "The node is isolated from the majority of the cluster, and sends its clients away",
             CHECK_NETWORK,
         )),
+        Standing::Refused => Some(Finding::fault(
+            "The node is isolated, or the majority of the cluster is down. It disconnects its clients periodically, so that they look for other brokers",
+            "Start the other nodes. If they run, check the firewall between them and this node",
+        )),
         Standing::Superseded { .. } => Some(Finding::fault(
             "The node cannot apply metadata changes, and sends its clients to the brokers that have taken over",
             "Check its disk, and its connection to the controller",

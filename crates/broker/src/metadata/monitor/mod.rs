@@ -206,7 +206,9 @@ impl Metadata {
             list.sort_by_key(|finding| !finding.is_fault);
             list.truncate(max);
         }
-        let Measured { vitals, flushes, unreachable, demotions, .. } = measured;
+        let Measured { vitals, flushes, unreachable, demotions, reports, .. } = measured;
+        let slow =
+            reports.iter().filter(|(_, (_, it))| it.vitals.is_only_slow()).map(|(id, _)| *id).collect();
         let report = Report {
             vitals,
             has_controller: self.has_controller(),
@@ -218,6 +220,14 @@ impl Metadata {
         };
         let mut peers: BTreeMap<_, _> = self.monitor.prober.nodes().map(|node| (node, true)).collect();
         peers.extend(unreachable.iter().map(|it| (it.target.0, false)));
-        self.shared.health.board.publish(Status { standing, flushes, peers, demotions, of_others, report });
+        self.shared.health.board.publish(Status {
+            standing,
+            flushes,
+            peers,
+            demotions,
+            of_others,
+            slow,
+            report,
+        });
     }
 }

@@ -46,7 +46,7 @@ struct Path {
     failing_since: Option<Instant>,
     /// The last response of any kind, including a refused connection.
     heard_at: Instant,
-    /// The last connection attempt was refused: the machine runs, and the process does not.
+    /// The last connection attempt was refused: the process is down, or a firewall rejects it.
     is_refused: bool,
     /// It responds without a report.
     is_earlier_release: bool,
@@ -176,6 +176,11 @@ impl Prober {
     /// Whether a node is probed, and not even its machine has responded for this long.
     pub(super) fn is_silent(&self, node: BrokerId, now: Instant, span: Span) -> bool {
         self.paths_to(node).map(|path| path.heard_at).max().is_some_and(|at| now.since(at) >= span)
+    }
+
+    /// Whether a node is probed, and one of its listeners has answered no probe for this long.
+    pub(super) fn is_failing(&self, node: BrokerId, now: Instant, span: Span) -> bool {
+        self.paths_to(node).filter_map(|path| path.failing_since).any(|since| now.since(since) >= span)
     }
 
     pub(super) fn is_earlier_release(&self, node: BrokerId) -> bool {

@@ -5,7 +5,7 @@ use super::{Measured, Metadata};
 use crate::node::effects::Effects;
 use crate::node::mail::ReactorMail;
 use crate::node::status::Standing;
-use base::{Instant, Span, planted};
+use base::{BrokerId, Instant, Span, planted};
 
 /// A broker is superseded if it applies no metadata for this long after others have seen it sidelined,
 const SUPERSEDED_AFTER: Span = Span::from_secs(1);
@@ -26,9 +26,15 @@ impl Metadata {
         if !self.node.config.roles.broker || !self.is_serving() || planted!(I8) {
             return Standing::Connected;
         }
+        let session = self.node.config.controller.broker_session_timeout.max(SILENCE_MIN);
         let standing = match self.stuck_for(now, measured) {
             span if span >= SUPERSEDED_AFTER => Standing::Superseded { is_lasting: span >= UNREADY_AFTER },
-            _ if self.is_isolated(now) => Standing::Isolated,
+            _ if self.is_outnumbered(|node| self.monitor.prober.is_silent(node, now, session)) => {
+                Standing::Isolated
+            }
+            _ if self.is_outnumbered(|node| self.monitor.prober.is_failing(node, now, session)) => {
+                Standing::Refused
+            }
             _ => return Standing::Connected,
         };
         if self.monitor.next_disconnect <= now {
@@ -52,13 +58,10 @@ impl Metadata {
         self.monitor.stuck_at.map_or(Span::ZERO, |(_, since)| now.since(since))
     }
 
-    /// Whether the silent nodes can have a quorum, and at least half of the brokers. A node that refuses
-    /// connections is known to be down, so it serves no client.
-    fn is_isolated(&self, now: Instant) -> bool {
-        let session = self.node.config.controller.broker_session_timeout.max(SILENCE_MIN);
-        let is_silent = |node| self.monitor.prober.is_silent(node, now, session);
-        let voters = self.voters().filter(|(node, _)| is_silent(*node)).count();
-        let brokers = self.live_brokers().filter(|node| is_silent(*node)).count();
+    /// Whether the absent nodes can have a quorum, and at least half of the brokers.
+    fn is_outnumbered(&self, is_absent: impl Fn(BrokerId) -> bool) -> bool {
+        let voters = self.voters().filter(|(node, _)| is_absent(*node)).count();
+        let brokers = self.live_brokers().filter(|node| is_absent(*node)).count();
         !self.has_controller()
             && 2 * voters > self.vote_count()
             && 2 * brokers >= self.live_brokers().count().max(1)

@@ -323,7 +323,9 @@ impl Job {
                 JobDone::Trimmed { raw, outcomes: outcomes.collect() }
             }
             Self::Prefetch(prefetch) => prefetch.run(),
-            Self::Validate(job) => JobDone::Validated { ticket: job.ticket, batches: job.run() },
+            Self::Validate(job) => {
+                JobDone::Validated { ticket: job.ticket, batches: job.run(&shared.schemas) }
+            }
             Self::Search(search) => {
                 let Search { raw, view, request, respond } = *search;
                 JobDone::Searched { response: respond(&view, &raw, request), raw }

@@ -11,7 +11,6 @@ pub(crate) use gateway::LocalRequest;
 pub use gateway::{GatewayCall, GatewayError, GatewayResponse, Target};
 pub use groups::{CensusCallback, CountedGroup, CountedOffset, GroupCensus};
 pub use queues::{Blockage, LOSS_REPORTED_FOR, Loss, QueueCensus, QueueName};
-pub(crate) use schemas::DeadLetter;
 pub(crate) use schemas::SchemaLookup;
 pub use schemas::{DeadLetters, SchemaCall, SchemaCallback};
 pub(crate) use storage::{Change, StorageProgress, Update, everything};

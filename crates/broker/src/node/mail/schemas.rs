@@ -1,7 +1,7 @@
 //! What the schemas owner is asked for.
 
 use crate::node::known_schemas::SchemaRef;
-use bytes::Bytes;
+use crate::node::schema_check::DeadLetter;
 use schema_registry::api::{Request, Response};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -40,19 +40,6 @@ pub struct SchemaLookup {
     /// Its number for the request.
     pub(crate) ticket: u64,
     pub(crate) schemas: BTreeSet<SchemaRef>,
-}
-
-/// A record that is not accepted.
-#[derive(Clone, Debug)]
-pub(crate) struct DeadLetter {
-    /// Its partition in the topic that it was sent to.
-    pub(crate) partition: i32,
-    pub(crate) timestamp: i64,
-    pub(crate) key: Option<Bytes>,
-    pub(crate) value: Option<Bytes>,
-    pub(crate) headers: Vec<(Bytes, Option<Bytes>)>,
-    /// Why it is not accepted.
-    pub(crate) reason: String,
 }
 
 /// Records to keep before the rest of a request is handled.

@@ -90,10 +90,15 @@ fn a_schema_id_that_a_repair_loses_is_not_assigned_again() {
     site.edit("data/_schemas-0/00000000000000000000.log", |bytes| *bytes.last_mut().unwrap() ^= 1);
     site.says("storage repair data", 0, "schemas may be lost");
     let node = site.start("data");
+    let doctor_says =
+        |text, is_said| eventually(|| node.run("doctor", "").1, |said| said.contains(text) == is_said);
+    doctor_says("may have lost schemas with ids up to 2,", true);
     node.feed("schema register c-value -", "\"string\"");
     node.says("topic delete _schemas", 0, "warning: all schemas are deleted");
     node.ok("schema list");
+    doctor_says("ottla topic restore _schemas", true);
     node.ok("topic restore _schemas");
+    doctor_says("lost schemas", false);
     node.feed("schema register d-value -", "\"float\"");
     for (subject, id) in [("a", 1), ("c", 1003), ("d", 1004)] {
         node.says(&format!("schema get {subject}-value --output json"), 0, &format!("\"id\":{id},"));
@@ -154,4 +159,24 @@ fn groups_continue_in_a_restored_topic_and_not_in_a_new_one() {
     node.ok("topic restore t --as old");
     assert_eq!(node.ok("consume old -G queue --share -e -f %k,"), "3,4,5,");
     assert_eq!(node.ok("consume old -G readers -e -f %k,"), "3,4,5,");
+}
+
+#[test]
+fn a_saved_journal_is_a_fault_until_it_is_removed() {
+    let site = Site::new();
+    site.start("data").stop();
+    let saved = site.path("data/journal.0badc0de.damaged");
+    std::fs::write(&saved, "").unwrap();
+    let node = site.start("data");
+    eventually(
+        || node.run("doctor", ""),
+        |(exit, said)| *exit == 4 && said.contains("journal.0badc0de.damaged"),
+    );
+    std::fs::remove_file(saved).unwrap();
+    eventually(|| node.run("doctor", ""), |(exit, _)| *exit == 0);
+}
+
+#[test]
+fn a_rejected_setting_for_all_brokers_is_reported_with_its_cause() {
+    Site::new().start("data").says("config set --brokers ottla.demoted=true", 1, "per-broker");
 }

@@ -37,7 +37,7 @@ impl NodeConfig {
             match verdict.reason {
                 Reason::SuperUser => true,
                 Reason::Acl(_) => verdict.is_allowed && (is_own || acls.names(peer, action)),
-                Reason::NoneMatches | Reason::Unruled => is_own,
+                Reason::NoneMatches | Reason::Unruled => is_own || base::planted!(I16),
             }
         });
         if is_allowed && peer.name != ANONYMOUS && self.node_identities(route) != NodeIdentities::None {
@@ -106,5 +106,8 @@ mod tests {
         assert_eq!(accepted(standard, &[all]), ["own"]);
         assert_eq!(accepted(standard, &[all, other]), ["own", "other"]);
         assert_eq!(accepted(standard, &[other, ("User:own", Permission::Deny)]), ["other"]);
+        base::plant::arm(Some(base::plant::Bug::I16));
+        assert_eq!(accepted(standard, &[]), ["own", "other"]);
+        base::plant::arm(None);
     }
 }

@@ -13,7 +13,6 @@ mod saved;
 pub(crate) use replay::Journaled;
 pub use saved::JournalFault;
 
-use super::round::sync_each;
 use super::{FlushJob, LogDir, PartitionKey, Priority, uses_sync_fs};
 use crate::disk::{Disk, DiskError, DiskErrorKind, DiskFile, OpenMode};
 use crate::durable::{Replacement, remove_if_there, sync_parent};
@@ -172,7 +171,7 @@ impl Journal {
         self.was_used = true;
         file.file.write_at(&mut [IoSlice::new(&block.finish(file.stamp))], file.position)?;
         if !planted!(B21) {
-            file.file.sync_data()?;
+            dir.counted(file.file.sync_data())?;
         }
         file.position += size as u64;
         hit!(round_journaled);
@@ -229,14 +228,14 @@ impl Journal {
 
     fn sync_segments(&self, dir: &LogDir) -> Result<(), DiskError> {
         if uses_sync_fs(&*dir.disk, self.segments.len()) {
-            return dir.sync_fs();
+            return dir.counted(dir.sync_fs());
         }
         let mut files = Vec::new();
         for ((_, base), segment) in &self.segments {
             let reopen = || open_segment(&*dir.disk, &segment.dir, *base, OpenMode::Read);
             files.extend(segment.file.upgrade().map_or_else(reopen, |file| Ok(Some(file)))?);
         }
-        sync_each(files.iter())
+        dir.sync_each(files.iter())
     }
 }
 
@@ -246,7 +245,7 @@ impl JournalFile {
         let bytes = disk.space().map_or(bytes, |space| bytes.min(space.total / SHARE));
         let size = BLOCKS_AT + bytes.next_multiple_of(PAGE.len() as u64);
         dir.admit(JOURNAL, size, Priority::Records)?;
-        dir.require_journal_support()?;
+        dir.counted(dir.require_journal_support())?;
         let new = Replacement::write(disk, JOURNAL, &PAGE)?;
         let file = Arc::clone(new.file());
         let fill = || {
@@ -257,7 +256,7 @@ impl JournalFile {
         };
         fill().inspect_err(|_| new.drop_file(disk))?;
         new.put_in_place(disk)?;
-        sync_parent(disk, JOURNAL)?;
+        dir.counted(sync_parent(disk, JOURNAL))?;
         Ok(Self { file, stamp, position: BLOCKS_AT, size })
     }
 

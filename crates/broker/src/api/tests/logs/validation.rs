@@ -1,6 +1,8 @@
 //! The validation of compressed batches, and the order of a connection's requests.
 
 use super::*;
+use crate::test_node::assert_caught;
+use base::plant::Bug;
 use wire::record::{HEADERS_MAX, RecordHeader};
 
 fn base_offset(node: &mut TestNode, sent: crate::test_node::Sent) -> Option<i64> {
@@ -95,4 +97,10 @@ fn produce_requests_are_pipelined_and_other_requests_see_exactly_the_earlier_one
     assert_eq!(node.reply::<ListOffsetsRequest>(listed).unwrap().topics[0].partitions[0].offset, 2);
     assert_eq!(base_offset(&mut node, later), Some(2));
     assert!(node.reactor().may_read(conn));
+}
+
+#[test]
+fn without_their_rules_malformed_batches_and_reordered_requests_would_pass() {
+    assert_caught(Bug::I13, a_malformed_compressed_batch_is_rejected_permanently);
+    assert_caught(Bug::I14, produce_requests_are_pipelined_and_other_requests_see_exactly_the_earlier_ones);
 }
