@@ -28,11 +28,14 @@ impl Survey {
     /// When no broker returns metadata.
     pub async fn take(settings: ClusterSettings) -> Result<Self, AdminError> {
         let first = Self::through(settings).await?;
-        let cut_off: BTreeSet<_> =
-            first.relayed().filter(|it| it.is_cut_off()).filter_map(|it| it.broker).collect();
+        let cut_off: BTreeSet<_> = first
+            .relayed()
+            .filter(|it| it.is_cut_off() || it.check == "demotion")
+            .filter_map(|it| it.broker)
+            .collect();
         let mut brokers = first.cluster.brokers.iter();
         let connected = brokers.find(|it| first.relayed.contains_key(&it.id) && !cut_off.contains(&it.id));
-        // The metadata may have come from a broker that is cut off.
+        // The metadata may have come from a broker that is cut off, or is demoted and about to report that.
         match connected.filter(|_| !cut_off.is_empty()) {
             Some(broker) => Self::through(first.settings_for(&broker.address)).await,
             None => Ok(first),

@@ -30,6 +30,9 @@ pub(crate) struct Redrive {
     /// Only show the records and why they were rejected.
     #[arg(long)]
     dry_run: bool,
+    /// Give up the letters that earlier runs could not send, instead of trying them again.
+    #[arg(long)]
+    skip_refused: bool,
     #[command(flatten)]
     connect: Connect,
 }
@@ -57,6 +60,12 @@ impl Redrive {
             |group| format!("{REDRIVE_GROUP}:{group}:{}", self.topic),
         );
         let mut progress = Progress::read(&admin, &from, group).await?;
+        if self.skip_refused {
+            note(&format!("{} refused letters are skipped", progress.forget_all()));
+            if !self.dry_run {
+                progress.commit(&admin).await?;
+            }
+        }
         let (consumer, producer) = self.connect.clients()?;
         let (mut open, mut sender) = (progress.ranges(), Sender::new(&admin, producer, &self.topic));
         let name = |partition: i32| TopicPartition { topic: from.as_str().into(), partition };
@@ -100,18 +109,18 @@ impl Redrive {
                 "{of_groups} records of share groups were left out: name their group with --group"
             ));
         }
-        self.conclude(&sender, &progress, gone)
+        self.conclude(&sender, gone)
     }
 
     /// Fails if a letter was not sent.
-    fn conclude(&self, sender: &Sender<'_>, progress: &Progress, gone: usize) -> Done {
+    fn conclude(&self, sender: &Sender<'_>, gone: usize) -> Done {
         if sender.restamped > 0 {
             note(&format!(
                 "{} records have got the current time, so that retention does not delete them early",
                 sender.restamped
             ));
         }
-        let (topic, remedy) = (&self.topic, progress.remedy());
+        let (topic, remedy) = (&self.topic, progress::REMEDY);
         let keeps = "errors.deadletterqueue.copy.record.enable=true keeps one";
         let all = [
             (gone, format!("have no copy of their record, which {topic} no longer has; {keeps}")),

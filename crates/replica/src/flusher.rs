@@ -20,6 +20,9 @@ const PAUSE: Span = Span::from_millis(100);
 /// From a round until the directory is tidied. A crash in between leaves these rounds behind the flush points.
 const TIDY_AFTER: Span = Span::from_millis(500);
 
+/// From this duration on, rounds save flushes.
+const SLOW_ROUND: Span = Span::from_secs(1);
+
 /// The flusher of one directory.
 #[derive(Debug)]
 pub(crate) struct Flusher {
@@ -96,7 +99,9 @@ impl Flusher {
     }
 
     pub(crate) fn times(&self, now: Instant) -> FlushTimes {
-        self.state().timer.read(now, self.dir.flush_progress())
+        let times = self.state().timer.read(now, self.dir.flush_progress());
+        self.dir.set_slow(times.latency.max(Some(times.age)) >= Some(SLOW_ROUND));
+        times
     }
 
     pub(crate) fn probe_if_idle(&self, now: Instant, idle: Span, fx: &mut Effects) {

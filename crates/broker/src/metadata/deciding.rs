@@ -98,6 +98,22 @@ impl ControllerState {
         self.speculative.is_some()
     }
 
+    /// A broker sends its next heartbeat only after the reply, which waits for earlier decisions to be flushed.
+    fn renew_waiting_sessions(&mut self, now: Instant) {
+        for (requester, _) in self.requesters.values() {
+            let broker = match requester {
+                Requester::Client(raw) if raw.head.api_key == wire::ApiKey::BrokerHeartbeat.code() => {
+                    raw.caller.node
+                }
+                Requester::Registration => self.volatile.node,
+                Requester::Client(_) | Requester::Owner { .. } | Requester::Controller => None,
+            };
+            if let Some(heard_at) = broker.and_then(|id| self.volatile.sessions.get_mut(&id)) {
+                *heard_at = now;
+            }
+        }
+    }
+
     pub(super) fn elect_preferred_soon(&mut self, now: Instant) {
         self.leaders_due = self.leaders_due.min(now + REINSTATED_AFTER);
     }
@@ -285,6 +301,7 @@ impl Metadata {
         }
         if self.controller.sessions_due <= now.mono {
             self.controller.sessions_due = now.mono + self.controller.volatile.session_timeout;
+            self.controller.renew_waiting_sessions(now.mono);
             self.decide(now, Requester::Controller, Command::ExpireSessions, fx);
         }
         fx.wake(self.controller.sessions_due);

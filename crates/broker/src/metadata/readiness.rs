@@ -65,6 +65,14 @@ impl Metadata {
             "The quorum is lost, so metadata is stale and no leader can be elected: this node waits for {}",
             self.awaited_controller()
         );
+        let own = self.node.config.node_id;
+        let running = self.voters().filter(|(node, _)| *node == own || self.monitor.reporting.contains(node));
+        if 2 * running.count() > self.vote_count() {
+            return Finding::fault(
+                what,
+                "A majority of the voters runs, so the quorum needs no recovery. Check their disks, and the network between them",
+            );
+        }
         let first = "Start the missing voters, or restore the network to them. If they run, only this node is cut off";
         Finding::fault(what, format!("{first}. {}", self.last_resort()))
     }

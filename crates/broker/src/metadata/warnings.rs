@@ -87,10 +87,13 @@ impl Metadata {
 
     /// Logs the leaders that a decision takes from outside the in-sync and eligible replicas.
     pub(super) fn warn_of_unclean_elections(&self, records: &[Record], fx: &mut Effects) {
+        // One decision can add a replica to the ISR, and then make it the leader in place of a demoted one.
+        let mut decided = std::collections::BTreeMap::new();
         let unclean = |record: &Record| {
             let Record::Partition { topic, index, state } = record else { return None };
             let topic = self.controller.speculative.as_ref()?.topic_by_id(*topic)?;
-            let (before, leader) = (topic.partition(*index)?, state.leader?);
+            let earlier = decided.insert((topic.id, *index), state.clone());
+            let (before, leader) = (earlier.as_ref().or_else(|| topic.partition(*index))?, state.leader?);
             // The end of a reassignment makes a replica in sync and the leader at once.
             let is_clean = before.isr.contains(&leader)
                 || before.elr.contains(&leader)

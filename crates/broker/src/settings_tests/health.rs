@@ -59,6 +59,7 @@ fn a_demoted_broker_leads_only_as_the_last_in_sync_replica() {
     assert_eq!(site.leader(), Some(2));
     site.bring_up(3);
     assert_eq!(site.leader(), Some(3));
+    assert!(!site.has_logged("Unclean"));
     site.create("new", &[2, 1], "");
     assert_eq!(site.image().topic("new").unwrap().partitions[0].leader, Some(BrokerId(1)));
     let topic = CreatableTopic {
@@ -248,7 +249,7 @@ fn begin_change(site: &mut Site) -> usize {
 #[test]
 fn a_controller_outlasts_slow_writes_on_all_voters() {
     depends_on(Bug::I10, || {
-        let mut site = Site::start(&[""; 3]);
+        let mut site = Site::of_voters("");
         site.slow_lanes.extend((1..=3).map(|id| (id, Lane::Metadata, 4_000)));
         let controller = begin_change(&mut site);
         site.run(4_500);
@@ -257,8 +258,21 @@ fn a_controller_outlasts_slow_writes_on_all_voters() {
 }
 
 #[test]
+fn no_broker_is_fenced_while_its_heartbeat_waits_for_a_slow_commit() {
+    let mut site = Site::of_voters("");
+    site.create("t", &[1, 2, 3], "");
+    site.run(1_000);
+    site.slow_lanes.extend((1..=3).flat_map(|id| [(id, Lane::Flush, 3_000), (id, Lane::Metadata, 15_000)]));
+    site.run(8_000);
+    let (before, controller) = (site.partition().clone(), begin_change(&mut site));
+    site.run(40_000);
+    assert_eq!((site.partition(), site.controller()), (&before, Some(controller)));
+    assert!(site.image().topic("new").is_some());
+}
+
+#[test]
 fn a_controller_whose_write_is_stalled_is_replaced_without_a_demotion() {
-    let mut site = Site::start(&["ottla.auto.demotion.enable=false"; 3]);
+    let mut site = Site::of_voters("ottla.auto.demotion.enable=false");
     let stalled = begin_change(&mut site);
     site.slow_lanes.push((stalled, Lane::Metadata, 900_000));
     site.run(9_000);
@@ -269,12 +283,13 @@ fn a_controller_whose_write_is_stalled_is_replaced_without_a_demotion() {
 fn a_controller_is_elected_although_votes_take_longer_than_the_election_timeout() {
     depends_on(Bug::I11, || {
         [[2_500, 2_500], [6_000, 6_000], [1, 6_000], [6_000, 1]].into_iter().all(|millis| {
-            let mut site = Site::start(&[""; 3]);
+            let mut site = Site::of_voters("");
             let killed = site.controller().unwrap();
             let others = (1..=3).filter(|id| *id != killed);
             site.slow_lanes.extend(others.zip(millis).map(|(id, millis)| (id, Lane::Metadata, millis)));
             site.kill(killed, 100);
             site.run(50_000);
+            assert!(!site.has_logged("cluster recover"));
             site.controller().is_some()
         })
     });
@@ -282,7 +297,7 @@ fn a_controller_is_elected_although_votes_take_longer_than_the_election_timeout(
 
 /// The smallest ISR while the flushes of a leader and its two followers take so many milliseconds.
 fn least_isr_with_flushes_of(millis: [u64; 3], topic: &str) -> usize {
-    let mut site = Site::start(&["replica.lag.time.max.ms=2000"; 3]);
+    let mut site = Site::of_voters("replica.lag.time.max.ms=2000");
     site.create("t", &[1, 2, 3], topic);
     site.fill(1, 100).run(1_000);
     site.slow_lanes.extend((1..).zip(millis).map(|(id, millis)| (id, Lane::Flush, millis)));

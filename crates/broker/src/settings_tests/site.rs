@@ -31,6 +31,13 @@ impl Site {
         site
     }
 
+    /// Three voters with the same file.
+    pub(super) fn of_voters(file: &str) -> Self {
+        let mut cluster = TestCluster::new(3, &[pairs(BASE), pairs(file)].concat());
+        cluster.all_serve();
+        Self { cluster, via: 1 }
+    }
+
     pub(super) fn join(&mut self, file: &str) {
         self.add(&[pairs(BASE), pairs(file)].concat());
         self.all_serve();

@@ -9,6 +9,8 @@ use std::ops::Range;
 
 /// With this many failed letters in a partition, no new ones are tried. Twice as many fit into `offset.metadata.max.bytes`.
 pub(super) const FAILED_MAX: usize = 100;
+/// For letters that have failed.
+pub(super) const REMEDY: &str = "The next redrive tries them again, unless it has --skip-refused";
 
 /// The progress in a dead-letter topic.
 pub(super) struct Progress {
@@ -102,12 +104,8 @@ impl Progress {
         Ok(admin.set_group_offsets(&self.group, &Vec::from_iter(self.partitions.iter().map(offset))).await?)
     }
 
-    /// How to skip the letters that have failed.
-    pub(super) fn remedy(&self) -> String {
-        let group = server::stopped::shell_word(&self.group);
-        format!(
-            "The next redrive tries them again; to skip them, move past them with `ottla group reset {group} {}`",
-            self.topic
-        )
+    /// Gives up the letters that have failed, and returns their number.
+    pub(super) fn forget_all(&mut self) -> usize {
+        self.partitions.values_mut().map(|it| std::mem::take(&mut it.failed).len()).sum()
     }
 }

@@ -1,6 +1,6 @@
 //! Sends the records of dead letters, in their order. One that its topic refuses does not hold back the others.
 
-use super::progress::{FAILED_MAX, Progress};
+use super::progress::{FAILED_MAX, Progress, REMEDY};
 use super::{header, is_own};
 use crate::connect::{Done, Failure};
 use crate::output::note;
@@ -60,10 +60,7 @@ impl<'a> Sender<'a> {
                 bytes = 0;
             }
             if !progress.has_room_for(&letter) {
-                return Err(Failure::failed(format!(
-                    "too many records were refused to continue. {}",
-                    progress.remedy()
-                )));
+                return Err(Failure::failed(format!("too many records were refused to continue. {REMEDY}")));
             }
             bytes += size(&letter);
             let at = (letter.partition, letter.offset.0);

@@ -104,9 +104,15 @@ impl Quorum {
     /// Transfers leadership to the voter with the longest log. Until it takes over, or an election timeout has passed,
     /// nothing can be proposed. False if this member is not the leader, or no other voter is active.
     pub fn transfer_leadership(&mut self) -> bool {
+        self.transfer_preferring(&[])
+    }
+
+    fn transfer_preferring(&mut self, preferred: &[RaftId]) -> bool {
         let voters = &self.membership().voters;
         let candidates = self.progress().into_iter().filter(|p| p.id != self.id && voters.contains(&p.id));
-        let Some(best) = candidates.filter(|p| p.active).max_by_key(|p| (p.matched, p.id)) else {
+        let Some(best) =
+            candidates.filter(|p| p.active).max_by_key(|p| (p.matched, preferred.contains(&p.id), p.id))
+        else {
             return false;
         };
         self.node.transfer_leader(best.id.0);
@@ -114,10 +120,11 @@ impl Quorum {
         true
     }
 
-    /// The same, and steps down at once, so that no proposal waits for a transfer that may fail. If the successor
+    /// Transfers leadership, to a `preferred` voter if its log is as long. Steps down at once,
+    /// so that no proposal waits for a transfer that may fail. If the successor
     /// lacks entries, an ordinary election follows.
-    pub fn resign(&mut self) -> bool {
-        let has_successor = self.transfer_leadership();
+    pub fn resign(&mut self, preferred: &[RaftId]) -> bool {
+        let has_successor = self.transfer_preferring(preferred);
         if has_successor {
             self.node.raft.become_follower(self.term(), raft::INVALID_ID);
             self.fix_timeout();

@@ -10,11 +10,11 @@ use raft::StateRole;
 use raft::eraftpb::{Message, MessageType};
 
 /// A write is stalled after this long, or after [`STALL_RATIO`] times the duration of the previous one.
-const STALL_TICKS_MIN: usize = 5 * ELECTION_TICKS;
+const STALL_TICKS_MIN: usize = 10 * ELECTION_TICKS;
 /// The first entry of a term takes several flushes, and a later one a single flush.
 const STALL_RATIO: usize = 4;
 /// The longest that slow writes extend any timeout.
-const EXTENSION_TICKS_MAX: usize = 30 * ELECTION_TICKS;
+const EXTENSION_TICKS_MAX: usize = 60 * ELECTION_TICKS;
 /// The messages that may queue behind a stalled write. Raft repeats what is dropped.
 const QUEUED_MESSAGES_MAX: usize = 10_000;
 
@@ -24,6 +24,7 @@ pub(super) struct Pace {
     /// Of the write in flight.
     writing: usize,
     last_write: usize,
+    is_disk_slow: bool,
     /// What the next candidacy waits in addition. It grows until there is a leader.
     backoff: usize,
     /// How much longer this candidate waits for votes before its election timer runs.
@@ -31,6 +32,11 @@ pub(super) struct Pace {
 }
 
 impl Quorum {
+    /// Whether other flushes show that the disk is slow and still works. A long write is then not taken for stalled.
+    pub const fn set_disk_slow(&mut self, is_slow: bool) {
+        self.pace.is_disk_slow = is_slow;
+    }
+
     /// Counts a tick. True if the election timer skips it, because votes are being written (I11).
     pub(super) fn awaits_disks(&mut self) -> bool {
         let (is_writing, has_leader) = (self.in_flight.is_some(), self.leader().is_some());
@@ -62,7 +68,8 @@ impl Quorum {
     /// Heartbeats and their responses confirm nothing on disk, so they overtake a write (I10). A stalled write
     /// stops them, so that a leader with a hung disk is replaced.
     pub(super) fn send_heartbeats(&mut self, output: &mut Output) {
-        let stalled_at = (STALL_RATIO * self.pace.last_write).clamp(STALL_TICKS_MIN, EXTENSION_TICKS_MAX);
+        let expected = if self.pace.is_disk_slow { usize::MAX } else { STALL_RATIO * self.pace.last_write };
+        let stalled_at = expected.clamp(STALL_TICKS_MIN, EXTENSION_TICKS_MAX);
         if self.pace.writing >= stalled_at || planted!(I10) {
             return;
         }

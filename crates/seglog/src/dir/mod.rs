@@ -35,7 +35,7 @@ use base::{EndOffset, planted};
 use fence::Fence;
 use reserve::Reserve;
 use std::fmt;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 const FORMAT_MAGIC: [u8; 4] = *b"OTLD";
@@ -56,6 +56,7 @@ pub struct LogDir {
     fence: Fence,
     /// Counts the steps of rounds that have waited for the device.
     flushes: AtomicU64,
+    is_slow: AtomicBool,
     reserve: Reserve,
     retired: retired::Retired,
     points: Mutex<FlushPoints>,
@@ -140,6 +141,7 @@ impl LogDir {
             boot: boot.into(),
             fence: Fence::default(),
             flushes: AtomicU64::new(0),
+            is_slow: AtomicBool::new(false),
             reserve: Reserve::default(),
             retired: retired::Retired::default(),
             points: Mutex::new(points),

@@ -13,6 +13,8 @@ use std::sync::atomic::Ordering;
 
 /// A new leader epoch takes a flush of its file, of the segment and of their directory.
 const FLUSHES_PER_EPOCH: usize = 3;
+/// On a slow device, a flush counts as so many.
+const SLOW_WEIGHT: usize = 3;
 
 /// The files of one log to flush; created by the log under its lock, and run without it.
 #[derive(Debug)]
@@ -136,6 +138,18 @@ impl LogDir {
         self.flushes.load(Ordering::Relaxed)
     }
 
+    /// While the device is slow, the number of flushes decides how long a round takes, so fewer files are flushed one by one.
+    pub fn set_slow(&self, is_slow: bool) {
+        self.is_slow.store(is_slow, Ordering::Relaxed);
+    }
+
+    pub(super) fn prefers_sync_fs(&self, flushes: usize) -> bool {
+        uses_sync_fs(
+            &*self.disk,
+            flushes * if self.is_slow.load(Ordering::Relaxed) { SLOW_WEIGHT } else { 1 },
+        )
+    }
+
     pub(super) fn counted<T>(&self, result: T) -> T {
         self.flushes.fetch_add(1, Ordering::Relaxed);
         result
@@ -168,8 +182,7 @@ impl LogDir {
             outcome.epochs = job.epochs.as_ref().filter(|_| is_written).map(|(.., change)| *change);
         }
         let files: usize = jobs.iter().map(|job| job.files.len()).sum();
-        if uses_sync_fs(&*self.disk, (files + changed_dirs(jobs).len()).max(epochs.len() * FLUSHES_PER_EPOCH))
-        {
+        if self.prefers_sync_fs((files + changed_dirs(jobs).len()).max(epochs.len() * FLUSHES_PER_EPOCH)) {
             hit!(round_flushed_file_system);
             self.sync_fs()?;
             return Ok(outcomes);
@@ -223,7 +236,7 @@ impl LogDir {
     /// Puts new files of leader epochs in the place of the old ones. Their content is durable first (rule B4), all of it
     /// at once: many partitions are written to for the first time together. The names follow with the directories.
     fn replace_epochs(&self, epochs: &[NewEpochs<'_>]) -> Result<(), DiskError> {
-        if uses_sync_fs(&*self.disk, epochs.len() * FLUSHES_PER_EPOCH) {
+        if self.prefers_sync_fs(epochs.len() * FLUSHES_PER_EPOCH) {
             self.counted(self.sync_fs())?;
         } else if !planted!(B4) {
             self.sync_each(epochs.iter().map(|epochs| epochs.replacement.file()))?;

@@ -39,6 +39,8 @@ impl LogDir {
             }
             if !planted!(B1) {
                 self.fence(error);
+                // Each file reports an old error once, and would fail one more start.
+                logs.iter().flat_map(Unsettled::in_doubt).for_each(|file| drop(file.check_written()));
             }
         }
         Ok(durable?)

@@ -160,6 +160,17 @@ fn many_files_are_flushed_with_the_file_system() {
 }
 
 #[test]
+fn on_a_slow_device_four_files_are_many() {
+    for is_slow in [false, true] {
+        let dir = open(&MemDisk::new()).unwrap();
+        dir.set_slow(is_slow);
+        let _ = base::marks::take();
+        dir.flush_round((0..4).map(|number| job(&dir, number, 9)).collect()).unwrap();
+        assert_eq!(base::marks::take().contains_key("round_flushed_file_system"), is_slow);
+    }
+}
+
+#[test]
 fn a_lowered_point_is_not_raised_by_a_round_that_began_before() {
     let disk = MemDisk::new();
     let dir = open(&disk).unwrap();

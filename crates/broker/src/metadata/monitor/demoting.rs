@@ -9,6 +9,7 @@ use cluster::Resource;
 use cluster::config::{Cause, DEGRADED_KEY, ResourceKind, allows_auto_demotion};
 use cluster::controller::{Command, ConfigChange, ConfigOp, Subject};
 use cluster::health::{Demotions, Nodes};
+use quorum::RaftId;
 
 /// A controller that is elected again after it has resigned stays for this long.
 const RESIGN_EVERY: Span = Span::from_secs(30);
@@ -54,7 +55,10 @@ impl Metadata {
     /// A decision of a controller with a stalled disk would never commit, so this comes first.
     fn resign(&mut self, now: Now, cause: Cause, fx: &mut Effects) -> bool {
         let is_due = self.monitor.next_resignation <= now.mono && self.may_demote(self.node.config.node_id);
-        let resigns = is_due && self.quorum.resign();
+        // A controller of an earlier release would not demote this node.
+        let current = self.voters().filter(|(node, _)| !self.monitor.prober.is_earlier_release(*node));
+        let successors: Vec<_> = current.map(|(_, directory)| RaftId::of(directory)).collect();
+        let resigns = is_due && self.quorum.resign(&successors);
         if resigns {
             self.monitor.next_resignation = now.mono + RESIGN_EVERY;
             fx.log(Level::Warn, format!("This node resigns as the controller: {}", cause.name()));

@@ -29,7 +29,9 @@ impl Metadata {
         let own = self.node.config.node_id;
         let flushes =
             measured.flushes.iter().filter_map(|(path, times)| self.of_flush(now.mono, path, *times));
-        let peers = measured.unreachable.iter().filter_map(of_link);
+        let is_rejected = self.shared.health.findings().iter().any(|(check, _)| *check == Check::Trust);
+        let remedy = if is_rejected { "Resolve this broker's `trust` fault first" } else { CHECK_NETWORK };
+        let peers = measured.unreachable.iter().filter_map(|link| of_link(link, remedy));
         let all: [(Check, Vec<Finding>); 6] = [
             (Check::Isolation, Vec::from_iter(of_standing(standing))),
             (Check::Flush, flushes.collect()),
@@ -130,10 +132,9 @@ fn of_standing(standing: Standing) -> Option<Finding> {
     }
 }
 
-fn of_link(Unreachable { target: (node, port), detail }: &Unreachable) -> Option<Finding> {
-    (*port == Port::Replication).then(|| {
-        Finding::fault(format!("It cannot reach broker {node} for replication ({detail})"), CHECK_NETWORK)
-    })
+fn of_link(Unreachable { target: (node, port), detail }: &Unreachable, remedy: &str) -> Option<Finding> {
+    (*port == Port::Replication)
+        .then(|| Finding::fault(format!("It cannot reach broker {node} for replication ({detail})"), remedy))
 }
 
 fn of_demotion(id: BrokerId, demotion: Demotion) -> Finding {

@@ -48,6 +48,8 @@ pub(super) struct Monitor {
     next_disconnect: Instant,
     /// Whether another node reports a controller.
     pub(super) is_controller_elsewhere: bool,
+    /// The other nodes that have just sent a report.
+    pub(super) reporting: BTreeSet<BrokerId>,
     of_brokers: Diagnosis,
     of_voters: Diagnosis,
     /// When this node may resign as the controller again.
@@ -77,6 +79,7 @@ impl Monitor {
             stuck_at: None,
             next_disconnect: Instant::ZERO,
             is_controller_elsewhere: false,
+            reporting: BTreeSet::new(),
             of_brokers: Diagnosis::default(),
             of_voters: Diagnosis::default(),
             next_resignation: Instant::ZERO,
@@ -97,6 +100,7 @@ impl Metadata {
             self.monitor.due = now.mono + MEASURE_EVERY;
             self.monitor.prober.aim(now.mono, &self.probe_targets(), fx);
             let measured = self.measure(now, fx);
+            self.quorum.set_disk_slow(measured.vitals.is_only_slow());
             let standing = self.update_standing(now.mono, &measured, fx);
             self.publish_findings(now, &measured, standing, fx);
             self.demote_degraded(now, &measured, fx);
@@ -137,10 +141,10 @@ impl Metadata {
 
     fn measure(&mut self, now: Now, fx: &mut Effects) -> Measured {
         let reports = self.shared.health.board.fresh_reports(now.mono);
-        self.monitor.is_controller_elsewhere = reports.values().any(|(at, report)| {
-            // A report from before the loss of the controller proves nothing.
-            report.has_controller && now.mono.since(*at) <= MEASURE_EVERY * 3
-        });
+        // A report from before the loss of the controller proves nothing.
+        let recent = || reports.iter().filter(|(_, (at, _))| now.mono.since(*at) <= MEASURE_EVERY * 3);
+        self.monitor.is_controller_elsewhere = recent().any(|(_, (_, report))| report.has_controller);
+        self.monitor.reporting = recent().map(|(node, _)| *node).collect();
         let (flushes, clocks) = (self.measure_flushes(now.mono, fx), self.compare_clocks(now, &reports));
         self.shared.clock.set_majority(clocks.majority);
         let unreachable = self.monitor.prober.unreachable(now.mono);

@@ -163,4 +163,10 @@ fn a_refused_letter_is_named_and_tried_again_alone() {
     node.says("redrive t", 0, "1 records");
     node.says("redrive t", 0, "0 records");
     assert_eq!(keys()[299..], [150]);
+
+    node.ok("config set --topic t max.message.bytes=5000");
+    node.write("dlq.t", 300..301, &noise);
+    node.says("redrive t", 1, "--skip-refused");
+    node.says("redrive t --skip-refused", 0, "1 refused letters are skipped");
+    node.says("redrive t", 0, "0 records");
 }

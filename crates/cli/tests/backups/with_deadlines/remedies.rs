@@ -125,6 +125,7 @@ fn a_transaction_that_was_committed_while_its_topic_was_deleted_is_committed_by_
     });
     eventually(|| node.ok("txn list"), |list| list.contains("CompleteCommit"));
     node.says("topic restore a", 0, "ottla txn commit --hanging a");
+    node.says("doctor", 4, "first commit those that their producers have committed");
     node.says(&format!("txn commit --hanging a --producer {}", id + 1), 3, "no hanging transaction");
     node.ok(&format!("txn commit --hanging a --producer {id}"));
     assert_eq!(["a", "b"].map(|topic| node.records(topic).len()), [1, 1]);

@@ -45,7 +45,7 @@ impl NodeConfig {
         }
         Err(format!(
             "User:{} is not accepted as a node: if it is one, add it to super.users on all nodes, or give it an ACL for ClusterAction. \
-             allow.everyone.if.no.acl.found is not enough",
+             allow.everyone.if.no.acl.found is not enough. It ends with the first ACL on the cluster, so grant yourself All on the cluster before that",
             peer.name
         ))
     }

@@ -13,7 +13,7 @@ mod saved;
 pub(crate) use replay::Journaled;
 pub use saved::JournalFault;
 
-use super::{FlushJob, LogDir, PartitionKey, Priority, uses_sync_fs};
+use super::{FlushJob, LogDir, PartitionKey, Priority};
 use crate::disk::{Disk, DiskError, DiskErrorKind, DiskFile, OpenMode};
 use crate::durable::{Replacement, remove_if_there, sync_parent};
 use crate::names::{FileKind, JOURNAL, Stage};
@@ -106,7 +106,7 @@ impl LogDir {
             jobs.iter_mut().partition(|job| job.tail.is_some() && is_current(job));
         drop(points);
         let other_files: usize = others.iter().map(|job| job.files.len()).sum();
-        if small.len() <= usize::from(!others.is_empty()) || uses_sync_fs(&*self.disk, other_files) {
+        if small.len() <= usize::from(!others.is_empty()) || self.prefers_sync_fs(other_files) {
             return Ok(false);
         }
         match journal.append(self, &small) {
@@ -227,7 +227,7 @@ impl Journal {
     }
 
     fn sync_segments(&self, dir: &LogDir) -> Result<(), DiskError> {
-        if uses_sync_fs(&*dir.disk, self.segments.len()) {
+        if dir.prefers_sync_fs(self.segments.len()) {
             return dir.counted(dir.sync_fs());
         }
         let mut files = Vec::new();

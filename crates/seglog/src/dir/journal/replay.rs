@@ -3,7 +3,8 @@
 use super::format::{Decoded, Place};
 use super::overlay::Overlay;
 use super::saved::JournalFault;
-use super::{open_segment, remove, uses_sync_fs};
+use super::{open_segment, remove};
+use crate::dir::uses_sync_fs;
 use crate::dir::{PartitionKey, topic_in};
 use crate::disk::{Disk, DiskError, DiskFile, OpenMode};
 use crate::durable::{read_small, remove_if_there};
