@@ -212,9 +212,10 @@ pub async fn describe<T: Transport>(admin: &Admin<T>, name: Option<&str>) -> Res
 fn status(job: &DescribedSqlJob, reported: Option<&str>) -> Status {
     let stopped = |state, detail: &str| Status::default().stopped(state, Some(detail.to_owned()));
     match reported.and_then(Status::from_json).filter(|status| status.revision >= job.revision) {
-        _ if !job.has_state_topic => {
-            stopped(State::Failed, "its state topic was deleted: delete the job, and create it again")
-        }
+        _ if !job.has_state_topic => stopped(
+            State::Failed,
+            "its state topic was deleted: bring it back with `ottla topic restore`. Otherwise delete the job and its target topic, and create it again",
+        ),
         _ if job.node_id < 0 => stopped(State::Waiting, "its state topic has no leader"),
         Some(status) => status,
         None => Status::default(),

@@ -94,7 +94,7 @@ pub struct Task {
     /// Whether the worker only indexes the topic that the job writes. Each further line of its input is an array of keys, to which
     /// it responds with [`Event::Found`].
     pub is_index: bool,
-    /// The former and the present id of each input that `ottla topic restore` has brought back.
+    /// The former and the present id of each input or state topic that `ottla topic restore` has brought back.
     #[serde(default)]
     pub undeleted: Vec<(String, String)>,
 }

@@ -109,3 +109,17 @@ fn a_job_whose_state_partition_is_lost_fails_until_it_is_rebuilt() {
     node.say("produce clicks", "{\"page\":\"pricing\"}\n");
     node.shows("SELECT n FROM totals", "3");
 }
+
+#[test]
+fn a_job_continues_when_its_deleted_state_topic_is_restored() {
+    let node = counting();
+    node.say("job pause totals", "");
+    node.becomes("totals", "paused", "");
+    node.say("topic delete __sql.totals", "");
+    node.becomes("totals", "failed", "ottla topic restore");
+    assert_eq!(node.script(TOTALS, &["--rebuild"]).0, 1);
+    node.say("topic restore __sql.totals", "");
+    node.say("produce clicks -p 0", "{\"page\":\"pricing\"}\n");
+    node.say("job resume totals", "");
+    node.shows("SELECT n FROM totals", "3");
+}

@@ -99,9 +99,12 @@ impl SqlJob {
     /// Its state topic, unless that was deleted. Another topic of that name is not the job's.
     #[must_use]
     pub fn state_topic<'a>(&self, image: &'a Image) -> Option<&'a Arc<Topic>> {
-        image
-            .topic(&Self::state_topic_name(&self.name))
-            .filter(|topic| topic.id.0.to_string() == self.state_topic_id)
+        image.topic(&Self::state_topic_name(&self.name)).filter(|topic| {
+            // A partition with a low epoch was restored empty.
+            let has_records = topic.partitions.iter().all(|it| it.leader_epoch.0 >= super::EPOCH_MARGIN);
+            let mut ids = [topic.id].into_iter().chain(topic.restored_from.filter(|_| has_records));
+            ids.any(|id| id.0.to_string() == self.state_topic_id)
+        })
     }
 
     /// The broker that runs it: the leader of its state topic.

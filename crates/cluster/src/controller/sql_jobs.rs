@@ -97,6 +97,12 @@ pub(super) fn alter(
                 format!("The job {name} has changed meanwhile: try again."),
             ));
         }
+        (Some(old), JobAction::Replace(_)) if old.state_topic(image).is_none() => {
+            let message = format!(
+                "The state topic of the job {name} was deleted: restore it, or delete the job and create it again."
+            );
+            return Err(Refusal::new(ErrorCode::InvalidRequest, message));
+        }
         (Some(old), JobAction::Replace(job)) => {
             Some(SqlJob { state_topic_id: old.state_topic_id, is_paused: old.is_paused, ..*job })
         }

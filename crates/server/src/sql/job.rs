@@ -222,7 +222,12 @@ impl Runner {
             is_paused: job.is_paused,
             released: Vec::new(),
             is_index: false,
-            undeleted: job.inputs.iter().filter_map(undeleted).collect(),
+            undeleted: job
+                .inputs
+                .iter()
+                .chain([&SqlJob::state_topic_name(&job.name)])
+                .filter_map(undeleted)
+                .collect(),
         })
     }
 }

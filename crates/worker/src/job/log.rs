@@ -54,7 +54,8 @@ impl<'a> Log<'a> {
         let early = planted!(G2).then(|| restore(task, place, cluster, reporter)).transpose()?;
         let producer = TransactionalProducer::init(settings, TransactionSettings::new(&task.client_name));
         let producer = reporter.during(cluster, WAITS, producer)?.map_err(failed)?;
-        if cluster.describe(&task.state_topic)?.id.to_string() != task.state_topic_id {
+        let id = cluster.describe(&task.state_topic)?.id.to_string();
+        if id != task.state_topic_id && !task.undeleted.contains(&(task.state_topic_id.clone(), id)) {
             return Err(Stop::Retry("its state topic was replaced".to_owned()));
         }
         let store = early.map_or_else(|| restore(task, place, cluster, reporter), Ok)?;

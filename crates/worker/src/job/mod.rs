@@ -71,9 +71,9 @@ pub(crate) fn run(task: &Task, cluster: &Cluster, parent: &Parent, memory_bytes:
             place.discard();
             Err(Stop::Retry(sql::Error::from(stop).message))
         }
-        Err(Stop::Fail(error)) if error.message.contains("was deleted") => {
-            Err(Stop::fail(format!("{error}. {REBUILD}")))
-        }
+        Err(Stop::Fail(error)) if error.message.contains("was deleted") => Err(Stop::fail(format!(
+            "{error}. If `ottla topic restore` can bring back a deleted input, the job keeps its state when you resume it. {REBUILD}"
+        ))),
         outcome => outcome,
     }
 }

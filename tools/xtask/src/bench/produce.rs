@@ -1,10 +1,10 @@
 //! Benchmarks of producers that send as fast as they get acknowledgements.
 
-use super::Bench;
 use super::broker::On;
 use super::load::{self, Shape};
 use super::rounds::rounds;
 use super::series::{Sample, Series};
+use super::{BEFORE, Bench};
 
 /// One side of a row.
 #[derive(Clone, Copy, Debug)]
@@ -104,6 +104,8 @@ pub(super) fn codecs_with_rule(bench: &mut Bench) -> Result<Series, String> {
         side("kafka lz4", On::Kafka, LZ4, RULE),
         side("ours zstd", On::Ours, ZSTD, RULE),
         side("kafka zstd", On::Kafka, ZSTD, RULE),
+        side("ours default lz4", On::Ours, LZ4, &[]),
+        side("ours default zstd", On::Ours, ZSTD, &[]),
     ];
     interleave(bench, &sides)
 }
@@ -113,7 +115,9 @@ fn interleave(bench: &mut Bench, sides: &[Side]) -> Result<Series, String> {
     let labels: Vec<_> = sides.iter().map(|side| side.label).collect();
     let void = |block: &[(&str, Sample)]| {
         let floor = block.iter().find(|(label, _)| *label == FLOOR.label).map(|(_, sample)| sample);
-        floor.is_some_and(|floor| floor["cpu_per_gb"] > FLOOR_MAX) && sides[0].shape.record == LARGE.record
+        // The limit is that of the published figures. Two builds can be compared on a slower machine too.
+        floor.filter(|_| BEFORE.get().is_none()).is_some_and(|floor| floor["cpu_per_gb"] > FLOOR_MAX)
+            && sides[0].shape.record == LARGE.record
     };
     rounds(bench, &labels, void, |bench, at| measure(bench, &sides[at]))
 }

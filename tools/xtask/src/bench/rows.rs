@@ -144,11 +144,13 @@ pub(crate) const ROWS: &[Row] = &[
     row(
         "codecs-rule",
         produce::codecs_with_rule,
-        "compressed batches, a bound on old timestamps needs every record",
+        "compressed batches, validated: `replicated` with a bound on timestamps, and at the defaults",
         &[CPU, MB],
         &[
             ratio("lz4 CPU, Kafka", "ours lz4", "kafka lz4", CPU, AtMost(0.5)),
             ratio("zstd CPU, Kafka", "ours zstd", "kafka zstd", CPU, AtMost(0.5)),
+            ratio("default lz4 CPU, Kafka", "ours default lz4", "kafka lz4", CPU, AtMost(0.65)),
+            ratio("default zstd CPU, Kafka", "ours default zstd", "kafka zstd", CPU, AtMost(0.65)),
         ],
     ),
     row(
