@@ -1,7 +1,7 @@
 //! Reads one LZ4 frame, block by block. Like Kafka's reader, it ignores what follows the frame.
 //!
-//! The library's frame decoder copies its input, clears a buffer of the largest block size (up to 4 MiB) for each frame, and takes
-//! an empty block or the end of the input for the end of the frame. Only its block decoder is used.
+//! The frame decoder of `lz4_flex` copies its input, clears a buffer of the largest block size (up to 4 MiB) for each frame, and takes
+//! an empty block or the end of the input for the end of the frame. Only block decoders are used.
 
 use crate::stream::room;
 use lz4_flex::block::{decompress_into, decompress_into_with_dict};
@@ -108,7 +108,7 @@ impl<'a> Reader<'a> {
             output[..length].copy_from_slice(block);
             length
         } else if self.window.is_empty() {
-            decompress_into(block, output).ok()?
+            independent_block(block, output)?
         } else {
             decompress_into_with_dict(block, output, &self.window).ok()?
         };
@@ -135,6 +135,14 @@ impl<'a> Reader<'a> {
     }
 }
 
+/// The reference decoder is faster. It rejects a block whose last match is too near its end, which earlier releases have read.
+fn independent_block(block: &[u8], output: &mut [u8]) -> Option<usize> {
+    let room = i32::try_from(output.len()).ok()?;
+    ::lz4::block::decompress_to_buffer(block, Some(room), output)
+        .ok()
+        .or_else(|| decompress_into(block, output).ok())
+}
+
 impl BufRead for Reader<'_> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
         while self.unread.is_empty() {
@@ -158,5 +166,23 @@ impl Read for Reader<'_> {
         let count = self.fill_buf()?.read(buffer)?;
         self.consume(count);
         Ok(count)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_block_may_end_soon_after_a_match_and_shows_nothing_of_the_buffer() {
+        let mut output = [b'?'; 200];
+        assert_eq!(independent_block(b"\x10a\x01\x00\x10b", &mut output), Some(6));
+        assert_eq!(&output[..6], b"aaaaab");
+        for (token, room) in (0x10..0x1f).flat_map(|token| [(token, 50), (token, 200)]) {
+            let offset_zero = [&[token][..], b"a\0\0\xe0", &[b'b'; 14]].concat();
+            output.fill(b'?');
+            let length = independent_block(&offset_zero, &mut output[..room]).unwrap_or(0);
+            assert!(!output[..length].contains(&b'?'));
+        }
     }
 }
