@@ -153,7 +153,7 @@ impl OwnerLoop for Schemas {
         }
         self.run_due(now, fx);
         self.save_used_ids(now, fx);
-        self.report_lost_schemas();
+        self.report_lost_schemas(now, fx);
     }
 }
 

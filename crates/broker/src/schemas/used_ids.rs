@@ -49,7 +49,11 @@ impl Schemas {
     }
 
     /// The registry's leader reports lost schemas until its next write skips their ids. If the topic is deleted, the first broker does.
-    pub(super) fn report_lost_schemas(&mut self) {
+    pub(super) fn report_lost_schemas(&mut self, now: Now, fx: &mut Effects) {
+        let used = SchemaIds::of(&self.view.image);
+        if !used.0.is_empty() {
+            self.start(now, fx);
+        }
         let (image, own) = (&self.view.image, self.view.node.config.node_id);
         let (stored, remedy) = match image.topic(SCHEMAS_TOPIC) {
             Some(_) => (
@@ -61,7 +65,7 @@ impl Schemas {
                 "The topic is deleted: run `ottla topic restore _schemas`, or restore it from a backup",
             ),
         };
-        let lost = stored.map(|stored| SchemaIds::of(image).lost_from(&stored)).unwrap_or_default();
+        let lost = stored.map(|stored| used.lost_from(&stored)).unwrap_or_default();
         let finding = lost.0.first_key_value().map(|(context, id)| {
             let place = if context == "." { String::new() } else { format!(" in the context {context}") };
             let what = format!("{SCHEMAS_TOPIC} may have lost schemas with ids up to {id}{place}, and records that use them cannot be decoded");
