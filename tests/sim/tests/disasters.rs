@@ -97,7 +97,7 @@ fn planted_bugs_spoil_the_response_to_a_lasting_fault() {
     for (bug, fault, symptom) in [
         (Bug::I1, LastingFault::HungDisk, "still leads"),
         (Bug::I3, LastingFault::CutPort, "below two"),
-        (Bug::I4, LastingFault::AllSlow, "controller has changed"),
+        (Bug::I4, LastingFault::AllSlow, "demoted are"),
         (Bug::I5, LastingFault::SlowDisk, "below two"),
         (Bug::I6, LastingFault::FlappingDisk, "demoted are"),
         (Bug::I7, LastingFault::ClockAhead, "a read of"),
