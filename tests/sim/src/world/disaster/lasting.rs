@@ -178,11 +178,18 @@ impl<'a> Trial<'a> {
         self.work_until(deadline, |_| Ok(()))?;
         self.check_service()?;
         self.check_clients_leave()?;
-        let leaders =
-            |trial: &Self| trial.states().iter().map(|state| state.leader_epoch).collect::<Vec<_>>();
-        let before = leaders(self);
+        let before = self.states();
         self.work_until(deadline + WATCHED_FOR, Self::check_diagnosis)?;
-        ensure(before == leaders(self), || format!("leaders flap: {before:?}, then {:?}", leaders(self)))?;
+        // The balancer may give a new partition another preferred leader, which is elected half a minute later.
+        let is_balanced = |old: &PartitionState, new: &PartitionState| {
+            let is_first_move = (old.leader_epoch.0, new.leader_epoch.0) == (0, 1);
+            is_first_move && new.leader == Some(new.replicas[0]) && new.leader != Some(id_of(self.victim))
+        };
+        let moved = before
+            .into_iter()
+            .zip(self.states())
+            .find(|(old, new)| old.leader_epoch != new.leader_epoch && !is_balanced(old, new));
+        ensure(moved.is_none(), || format!("leaders flap: {moved:?}"))?;
         self.check_service()?;
         self.check_findings()?;
         self.heal()
