@@ -40,6 +40,16 @@ impl<T, K: Copy + Ord + std::fmt::Debug> InFlight<T, K> {
         self.requests.extract_if((to, 0)..=(to, u64::MAX), |_, _| true).map(|(_, request)| request).collect()
     }
 
+    /// Gives the selected requests an earlier deadline.
+    pub(crate) fn expire_by(&mut self, deadline: Instant, is_selected: impl Fn(K, &T) -> bool) {
+        for (at, key) in &mut self.deadlines {
+            if self.requests.get(key).is_some_and(|request| is_selected(key.0, request)) {
+                *at = deadline.min(*at);
+            }
+        }
+        self.deadlines.make_contiguous().sort_unstable();
+    }
+
     /// Closes the links of nodes that do not respond in time. Their requests are to be removed.
     pub(crate) fn expire(&mut self, now: Instant, links: &mut Links<K>, fx: &mut Effects) -> BTreeSet<K> {
         let mut unresponsive = BTreeSet::new();

@@ -24,6 +24,8 @@ use wire::write_txn_markers::{
 const RETRY_AFTER: Span = Span::from_millis(50);
 /// How long another node may take to append markers.
 const TIMEOUT: Span = Span::from_secs(30);
+/// The same after it has lost the leadership. A hung or isolated node does not learn of that, and never responds.
+const FORMER_LEADER_TIMEOUT: Span = Span::from_secs(1);
 
 type Partition = (TopicName, PartitionIndex);
 
@@ -99,9 +101,14 @@ impl MarkerSender {
         self.ready.insert(id);
     }
 
-    /// Drops what another node coordinates now.
+    /// Drops what another node coordinates now, and stops waiting for former leaders.
     pub(super) fn new_view(&mut self, runtime: &Runtime<TransactionMachine>, now: Instant) {
         self.jobs.retain(|_, job| runtime.leads(job.shard, job.epoch));
+        let image = &runtime.view().image;
+        let leader = |(topic, index): &Partition| image.topic(topic.as_str())?.partition(*index)?.leader;
+        self.in_flight.expire_by(now + FORMER_LEADER_TIMEOUT, |to, request| {
+            request.values().flat_map(|sent| &sent.partitions).filter_map(leader).any(|leader| leader != to)
+        });
         self.retry_now(now);
     }
 

@@ -262,6 +262,22 @@ fn a_transaction_ends_though_its_coordinator_and_a_leader_die() {
 }
 
 #[test]
+fn markers_for_a_frozen_leader_go_to_its_successor() {
+    let mut client = Client::new();
+    let spared = [1, client.coordinator];
+    let partition = (0..3).find(|partition| !spared.contains(&client.leader(*partition))).unwrap();
+    // The first transaction opens the link.
+    assert_eq!([client.write(partition, "a"), client.end(true)], [ErrorCode::None; 2]);
+    assert_eq!(client.write(partition, "b"), ErrorCode::None);
+    let leader = client.leader(partition);
+    client.cluster.deaf.insert((leader, crate::Owner::Transactions));
+    assert_eq!(client.end(true), ErrorCode::None);
+    client.cluster.stop(leader);
+    client.cluster.run(14_000);
+    assert_eq!(client.committed(partition), stable(4, &["a", "b"]));
+}
+
+#[test]
 fn a_producer_that_was_replaced_is_fenced_and_its_transaction_aborted() {
     let mut client = Client::new();
     assert_eq!(client.write(0, "a"), ErrorCode::None);
