@@ -1,4 +1,4 @@
-//! A subset of Flink SQL: its parser, types and functions, and a planner that turns queries into dataflows.
+//! A subset of Flink SQL: its parser, and a planner that turns queries into dataflows.
 //!
 //! DataFusion resolves names, plans aggregates, prunes columns and evaluates expressions. Flink's types and results differ
 //! from DataFusion's, so every operator and function is typed in [`functions`], and anything else is rejected by name.
@@ -8,23 +8,20 @@ mod avro;
 mod capture;
 mod connector;
 mod definition;
-mod error;
 mod export;
-mod functions;
 mod parser;
 mod plan;
 mod session;
 mod table;
-pub mod text;
-pub mod types;
 
 pub use avro::avro_type;
 pub use connector::{Connector, Format};
 pub use definition::{Definition, Secrets};
-pub use error::{Error, Position, Result};
 pub use export::Export;
 pub use functions::cast::{lenient as try_cast, print};
 pub use input::sql_options::HEADER_PREFIX;
+use kernels::functions;
+pub use kernels::{Error, Position, Result, text, types};
 pub use parser::{IfExists, Statement, parse};
 pub use plan::{Job, Key, Query, Reading, Source};
 pub use session::{Catalog, Mode, NewJob, OnError, Outcome, Session, Topic};

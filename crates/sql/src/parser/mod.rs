@@ -1,17 +1,19 @@
 //! Splits a script into statements. sqlparser parses queries and expressions; Flink's other statements are parsed here.
 
-mod data_type;
 mod dialect;
 mod names;
 mod table;
 mod text;
 
 pub(crate) use data_type::parse_name;
-pub(crate) use dialect::{CAST, TABLE, TRY_CAST};
+pub(crate) use dialect::{CAST, TABLE};
+use kernels::NESTING_MAX;
+pub(crate) use kernels::types::quote;
+use kernels::types::syntax::{self as data_type, words};
 pub(crate) use names::with_quoted_names;
 pub(crate) use table::{Column, Definition, Origin, Setting};
 use text::Script;
-pub(crate) use text::{literal, quote};
+pub(crate) use text::literal;
 
 use crate::{Error, Result};
 use datafusion_sql::sqlparser::ast::{
@@ -22,8 +24,6 @@ use datafusion_sql::sqlparser::parser::{IsOptional, Parser};
 use datafusion_sql::sqlparser::tokenizer::{Span, Token, TokenWithSpan, Tokenizer};
 use dialect::Flink;
 
-/// The deepest nesting of parentheses and subqueries.
-pub(crate) const NESTING_MAX: usize = 50;
 /// The most words, literals and operators in a statement.
 const TOKENS_MAX: usize = 20_000;
 
@@ -268,17 +268,6 @@ fn name(parser: &mut Parser<'_>) -> Result<Ident> {
         return Err(Error::new("a name with a dot or a hyphen needs backticks: `like.this`").at(name.span));
     }
     Ok(name)
-}
-
-/// Consumes these words if they are next. Unlike sqlparser's keywords, they include Flink's.
-fn words(parser: &mut Parser<'_>, words: &[&str]) -> bool {
-    let is_next = words.iter().enumerate().all(|(index, expected)| {
-        matches!(&parser.peek_nth_token_ref(index).token, Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case(expected))
-    });
-    if is_next {
-        words.iter().for_each(|_| parser.advance_token());
-    }
-    is_next
 }
 
 /// A call of a function with these arguments.

@@ -46,11 +46,6 @@ impl<'a> Script<'a> {
     }
 }
 
-/// A name in backticks.
-pub(crate) fn quote(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
-}
-
 /// Text in single quotes.
 pub(crate) fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))

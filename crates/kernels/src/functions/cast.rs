@@ -2,7 +2,7 @@
 
 use super::Rule;
 use super::call::{Call, Typed};
-use crate::{Error, Result, parser, text, types};
+use crate::{Error, Result, text, types};
 use arrow::array::{
     Array, ArrayRef, AsArray as _, BooleanArray, Date32Array, Decimal128Array, Float32Array, Float64Array,
     Int64Array, StringArray, new_null_array,
@@ -15,11 +15,11 @@ use std::sync::Arc;
 
 pub(super) const RULES: &[(&str, Rule)] = &[("CAST,TRY_CAST", |name, arguments| {
     let Ok([value, target]) = <[Typed; 2]>::try_from(arguments) else { return Ok(None) };
-    convert(value, &parser::parse_name(target.literal_text("type")?)?, name == parser::TRY_CAST).map(Some)
+    convert(value, &types::syntax::parse_name(target.literal_text("type")?)?, name == "TRY_CAST").map(Some)
 })];
 
 /// Converts an expression of the type `from`.
-pub(crate) fn cast(expr: Expr, from: &DataType, to: &DataType) -> Result<Expr> {
+pub fn cast(expr: Expr, from: &DataType, to: &DataType) -> Result<Expr> {
     Ok(convert(Typed { expr, data_type: from.clone() }, to, false)?.expr)
 }
 

@@ -6,6 +6,9 @@ use datafusion_sql::sqlparser::parser::ParserError;
 use datafusion_sql::sqlparser::tokenizer::{Span, TokenizerError};
 use std::fmt;
 
+/// The deepest nesting of parentheses and subqueries.
+pub const NESTING_MAX: usize = 50;
+
 /// The result of anything in SQL.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -33,12 +36,13 @@ impl Error {
         Self { message: message.into(), position: None }
     }
 
-    pub(crate) fn unsupported(what: impl fmt::Display) -> Self {
+    /// Rejects a feature of SQL by name.
+    pub fn unsupported(what: impl fmt::Display) -> Self {
         Self::new(format!("{what} is not supported"))
     }
 
     /// There is no such table, column or function. Suggests the most similar name.
-    pub(crate) fn unknown<'a>(kind: &str, name: &str, known: impl Iterator<Item = &'a str>) -> Self {
+    pub fn unknown<'a>(kind: &str, name: &str, known: impl Iterator<Item = &'a str>) -> Self {
         let distance = |other: &str| strsim::osa_distance(&name.to_lowercase(), &other.to_lowercase());
         let similar =
             known.min_by_key(|other| distance(other)).filter(|other| distance(other) <= name.len() / 3);
@@ -49,7 +53,7 @@ impl Error {
     }
 
     /// Sets the position, unless there is a more precise one.
-    pub(crate) fn at(self, span: Span) -> Self {
+    pub fn at(self, span: Span) -> Self {
         let start = Position { line: span.start.line, column: span.start.column };
         Self { position: self.position.or((start.line > 0).then_some(start)), ..self }
     }
@@ -128,10 +132,7 @@ impl From<ParserError> for Error {
         let text = match error {
             ParserError::TokenizerError(text) | ParserError::ParserError(text) => text,
             ParserError::RecursionLimitExceeded => {
-                return Self::new(format!(
-                    "the statement is nested more than {} levels deep",
-                    crate::parser::NESTING_MAX
-                ));
+                return Self::new(format!("the statement is nested more than {NESTING_MAX} levels deep"));
             }
         };
         // The parser has the position only in its text.

@@ -159,7 +159,7 @@ pub(super) fn shift(operator: &str, mut arguments: Vec<Typed>) -> Result<Option<
 }
 
 /// The expression to which another one adds a fixed number of milliseconds, and that number.
-pub(crate) fn shifted(expression: &Expr) -> (&Expr, i64) {
+pub fn shifted(expression: &Expr) -> (&Expr, i64) {
     for sign in [1, -1] {
         if let Some([time, interval]) =
             super::arguments_of(expression, &format!("ADD {:?}", Length::Millis(sign)))

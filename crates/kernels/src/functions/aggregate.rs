@@ -20,16 +20,18 @@ pub(super) const NAMES: [(&str, Function); 7] = [
     ("LAST_VALUE", Function::Last),
 ];
 
-pub(crate) fn named(name: &str) -> Option<Function> {
+/// The aggregate function with this name in upper case.
+pub fn named(name: &str) -> Option<Function> {
     NAMES.into_iter().find(|(known, _)| *known == name).map(|(_, function)| function)
 }
 
 /// Collects the warnings of calls, whose types are known only while DataFusion plans them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Warnings(Arc<Mutex<Vec<String>>>);
+pub struct Warnings(Arc<Mutex<Vec<String>>>);
 
 impl Warnings {
-    pub(crate) fn take(&self) -> Vec<String> {
+    /// Removes the warnings so far.
+    pub fn take(&self) -> Vec<String> {
         std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
@@ -39,7 +41,7 @@ impl Warnings {
 }
 
 /// A function as it is called at one place.
-pub(crate) fn definition(function: Function, span: Span, warnings: Warnings) -> Arc<AggregateUDF> {
+pub fn definition(function: Function, span: Span, warnings: Warnings) -> Arc<AggregateUDF> {
     Arc::new(
         Definition { function, span, warnings, signature: Signature::any(1, Volatility::Immutable) }.into(),
     )

@@ -2,16 +2,16 @@
 //!
 //! A function is listed only if `crates/worker/tests/flink` compares it with Flink.
 
-pub(crate) mod aggregate;
+pub mod aggregate;
 mod arithmetic;
 mod call;
-pub(crate) mod cast;
-pub(crate) mod clock;
+pub mod cast;
+pub mod clock;
 mod collection;
 mod compare;
 mod conditional;
 mod json;
-pub(crate) mod literal;
+pub mod literal;
 mod number;
 mod pattern;
 mod regex;
@@ -19,19 +19,22 @@ mod rows;
 mod string;
 mod time;
 
-pub(crate) use call::{Typed, arguments_of, can_fail, marker, placeholder};
-pub(crate) use compare::{conjunction, conjuncts};
-pub(crate) use time::shifted;
+pub use call::{Typed, arguments_of, can_fail, marker, placeholder};
+pub use compare::{conjunction, conjuncts};
+pub use time::shifted;
 
 use crate::{Error, Result, types};
 use rows::Overload;
 use std::collections::BTreeSet;
 
-/// The names of operations that have none in SQL: a predicate, `CASE value WHEN`, `a[i]` and `a.b`.
-pub(crate) const CONDITION: &str = "A CONDITION";
-pub(crate) const SWITCH: &str = "CASE WITH A VALUE";
-pub(crate) const ITEM: &str = "[]";
-pub(crate) const FIELD: &str = ".";
+/// A predicate. Like the next three operations, it has no name in SQL.
+pub const CONDITION: &str = "A CONDITION";
+/// `CASE value WHEN`.
+pub const SWITCH: &str = "CASE WITH A VALUE";
+/// `a[i]`.
+pub const ITEM: &str = "[]";
+/// `a.b`.
+pub const FIELD: &str = ".";
 
 /// Types a call by its name and its arguments. `Ok(None)` means that the function does not take these arguments.
 type Rule = fn(&str, Vec<Typed>) -> Result<Option<Typed>>;
@@ -70,13 +73,13 @@ fn all_names() -> impl Iterator<Item = &'static str> {
 }
 
 /// The functions and the operators that are a word.
-pub(crate) fn names() -> BTreeSet<&'static str> {
+pub fn names() -> BTreeSet<&'static str> {
     let all = all_names().chain(aggregate::NAMES.map(|(name, _)| name)).chain(literal::CURRENT);
     all.filter(|name| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')).collect()
 }
 
 /// Fails for a name that is not that of an operator or a scalar function.
-pub(crate) fn require(name: &str) -> Result<()> {
+pub fn require(name: &str) -> Result<()> {
     if all_names().any(|known| known == name) {
         return Ok(());
     }
@@ -85,7 +88,7 @@ pub(crate) fn require(name: &str) -> Result<()> {
 }
 
 /// The call of an operator or a scalar function.
-pub(crate) fn apply(name: &str, arguments: Vec<Typed>) -> Result<Typed> {
+pub fn apply(name: &str, arguments: Vec<Typed>) -> Result<Typed> {
     let found =
         arguments.iter().map(|argument| types::name(&argument.data_type)).collect::<Vec<_>>().join(", ");
     let typed = match overloads().find(|(known, overload)| *known == name && overload.takes(&arguments)) {

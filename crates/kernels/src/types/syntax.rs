@@ -1,21 +1,21 @@
 //! Flink's syntax of types.
 
-use super::dialect::Flink;
-use super::{NESTING_MAX, words};
+use crate::NESTING_MAX;
 use crate::types::{self, DIGITS_MAX, PLAIN};
 use arrow::datatypes::{DataType, Field, TimeUnit};
+use datafusion_sql::sqlparser::dialect::GenericDialect;
 use datafusion_sql::sqlparser::parser::{Parser, ParserError};
 use datafusion_sql::sqlparser::tokenizer::Token;
 
 type Parsed<T> = Result<T, ParserError>;
 
 /// The inverse of [`types::name`].
-pub(crate) fn parse_name(name: &str) -> crate::Result<DataType> {
-    Ok(parse(&mut Parser::new(&Flink).try_with_sql(name)?, 0)?)
+pub fn parse_name(name: &str) -> crate::Result<DataType> {
+    Ok(parse(&mut Parser::new(&GenericDialect).try_with_sql(name)?, 0)?)
 }
 
 /// The type of a declared column. As in Flink by default, a length does not restrict its values.
-pub(super) fn parse_column(parser: &mut Parser<'_>) -> Parsed<DataType> {
+pub fn parse_column(parser: &mut Parser<'_>) -> Parsed<DataType> {
     for (name, data_type) in
         [("VARCHAR", DataType::Utf8), ("CHAR", DataType::Utf8), ("VARBINARY", DataType::Binary)]
     {
@@ -27,7 +27,7 @@ pub(super) fn parse_column(parser: &mut Parser<'_>) -> Parsed<DataType> {
 }
 
 /// Parses a type that is nested in `depth` others.
-pub(super) fn parse(parser: &mut Parser<'_>, depth: usize) -> Parsed<DataType> {
+pub fn parse(parser: &mut Parser<'_>, depth: usize) -> Parsed<DataType> {
     let (data_type, closed) = parse_nested(parser, depth)?;
     if closed { parser.expected("a single >", parser.get_current_token().clone()) } else { Ok(data_type) }
 }
@@ -129,4 +129,15 @@ fn parameters(parser: &mut Parser<'_>) -> Parsed<Vec<u8>> {
     let numbers = parser.parse_comma_separated(Parser::parse_literal_uint)?;
     parser.expect_token(&Token::RParen)?;
     Ok(numbers.into_iter().map(|number| u8::try_from(number).unwrap_or(u8::MAX)).collect())
+}
+
+/// Consumes these words if they are next. Unlike sqlparser's keywords, they include Flink's.
+pub fn words(parser: &mut Parser<'_>, words: &[&str]) -> bool {
+    let is_next = words.iter().enumerate().all(|(index, expected)| {
+        matches!(&parser.peek_nth_token_ref(index).token, Token::Word(word) if word.quote_style.is_none() && word.value.eq_ignore_ascii_case(expected))
+    });
+    if is_next {
+        words.iter().for_each(|_| parser.advance_token());
+    }
+    is_next
 }

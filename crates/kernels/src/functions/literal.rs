@@ -6,10 +6,10 @@ use datafusion_common::ScalarValue;
 use datafusion_sql::sqlparser::ast::{self, Expr, Interval, TimezoneInfo, TypedString, UnaryOperator, Value};
 
 /// The functions of the current time.
-pub(crate) const CURRENT: [&str; 4] = ["NOW", "CURRENT_TIMESTAMP", "LOCALTIMESTAMP", "CURRENT_DATE"];
+pub const CURRENT: [&str; 4] = ["NOW", "CURRENT_TIMESTAMP", "LOCALTIMESTAMP", "CURRENT_DATE"];
 
 /// The value of one of [`CURRENT`].
-pub(crate) fn current(name: &str, now: i64) -> Option<ScalarValue> {
+pub fn current(name: &str, now: i64) -> Option<ScalarValue> {
     match name {
         "NOW" | "CURRENT_TIMESTAMP" => {
             Some(ScalarValue::TimestampMillisecond(Some(now), Some(types::UTC.into())))
@@ -22,7 +22,7 @@ pub(crate) fn current(name: &str, now: i64) -> Option<ScalarValue> {
 
 /// The value of an expression, if it is a literal.
 #[expect(clippy::wildcard_enum_match_arm, reason = "whatever sqlparser adds is not supported")]
-pub(crate) fn value(expression: &Expr) -> Result<Option<ScalarValue>> {
+pub fn value(expression: &Expr) -> Result<Option<ScalarValue>> {
     let value = match expression {
         Expr::Value(value) => match &value.value {
             Value::Null => Some(ScalarValue::Null),

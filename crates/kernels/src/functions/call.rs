@@ -18,9 +18,11 @@ use std::sync::{Arc, LazyLock};
 
 /// An expression with its type.
 #[derive(Clone, Debug)]
-pub(crate) struct Typed {
-    pub(crate) expr: Expr,
-    pub(crate) data_type: DataType,
+pub struct Typed {
+    /// The expression.
+    pub expr: Expr,
+    /// The type of its values.
+    pub data_type: DataType,
 }
 
 impl Typed {
@@ -65,7 +67,7 @@ impl Typed {
 }
 
 /// Whether evaluating an expression can fail for a row.
-pub(crate) fn can_fail(expression: &Expr) -> bool {
+pub fn can_fail(expression: &Expr) -> bool {
     let can_fail = |expr: &Expr| {
         let Expr::ScalarFunction(call) = expr else { return Ok(false) };
         Ok((&**call.func.inner() as &dyn Any).downcast_ref::<Call>().is_none_or(|call| call.can_fail))
@@ -74,13 +76,13 @@ pub(crate) fn can_fail(expression: &Expr) -> bool {
 }
 
 /// The arguments of an expression that calls the kernel with this name.
-pub(crate) fn arguments_of<'a>(expression: &'a Expr, name: &str) -> Option<&'a [Expr]> {
+pub fn arguments_of<'a>(expression: &'a Expr, name: &str) -> Option<&'a [Expr]> {
     let Expr::ScalarFunction(call) = expression else { return None };
     (call.name() == name).then_some(&call.args)
 }
 
 /// A condition that only tells the planner something.
-pub(crate) fn marker(name: &str, arguments: Vec<Expr>) -> Expr {
+pub fn marker(name: &str, arguments: Vec<Expr>) -> Expr {
     Call::new(name, DataType::Boolean, |_| Err(Error::new("a marker was evaluated"))).expr(arguments)
 }
 
@@ -157,7 +159,7 @@ fn with_one_nan(array: ArrayRef) -> ArrayRef {
 }
 
 /// A function that only has a name, because each call of it is replaced.
-pub(crate) fn placeholder(name: &str) -> Arc<ScalarUDF> {
+pub fn placeholder(name: &str) -> Arc<ScalarUDF> {
     Arc::new(Call::failing(name, Error::new(format!("the call site {name} was not planned"))).into())
 }
 

@@ -1,17 +1,19 @@
 //! Flink's types as Arrow types, their names, and the type that two of them have in common.
 
+pub mod syntax;
+
 use arrow::datatypes::{DataType, Field, Fields, IntervalUnit, TimeUnit};
 use std::sync::Arc;
 
 /// The most digits of a DECIMAL.
 pub const DIGITS_MAX: u8 = 38;
 /// An interval of days, hours, minutes or seconds.
-pub(crate) const DAY_TIME: DataType = DataType::Duration(TimeUnit::Millisecond);
+pub const DAY_TIME: DataType = DataType::Duration(TimeUnit::Millisecond);
 /// An interval of years or months.
-pub(crate) const YEAR_MONTH: DataType = DataType::Interval(IntervalUnit::YearMonth);
+pub const YEAR_MONTH: DataType = DataType::Interval(IntervalUnit::YearMonth);
 
 /// The time zone of `TIMESTAMP_LTZ`.
-pub(crate) const UTC: &str = "+00:00";
+pub const UTC: &str = "+00:00";
 
 /// `TIMESTAMP`, or `TIMESTAMP_LTZ`, whose time zone is UTC.
 #[must_use]
@@ -82,9 +84,7 @@ pub fn name(data_type: &DataType) -> String {
     } else if let Some(value) = map_value(data_type) {
         format!("MAP<STRING, {}>", name(value))
     } else if let DataType::Struct(fields) = data_type {
-        let field = |field: &Arc<Field>| {
-            format!("{} {}", crate::parser::quote(field.name()), name(field.data_type()))
-        };
+        let field = |field: &Arc<Field>| format!("{} {}", quote(field.name()), name(field.data_type()));
         format!("ROW<{}>", fields.iter().map(field).collect::<Vec<_>>().join(", "))
     } else if is_interval(data_type) {
         "INTERVAL".to_owned()
@@ -93,17 +93,18 @@ pub fn name(data_type: &DataType) -> String {
     }
 }
 
-pub(crate) fn is_interval(data_type: &DataType) -> bool {
+/// [`DAY_TIME`] and [`YEAR_MONTH`].
+pub fn is_interval(data_type: &DataType) -> bool {
     [DAY_TIME, YEAR_MONTH].contains(data_type)
 }
 
 /// DATE and the timestamps.
-pub(crate) const fn is_time(data_type: &DataType) -> bool {
+pub const fn is_time(data_type: &DataType) -> bool {
     matches!(data_type, DataType::Date32 | DataType::Timestamp(..))
 }
 
 /// The precision and the scale of an exact number.
-pub(crate) fn digits(data_type: &DataType) -> Option<(i32, i32)> {
+pub fn digits(data_type: &DataType) -> Option<(i32, i32)> {
     if let DataType::Decimal128(precision, scale) = data_type {
         return Some(((*precision).into(), (*scale).into()));
     }
@@ -112,7 +113,7 @@ pub(crate) fn digits(data_type: &DataType) -> Option<(i32, i32)> {
 }
 
 /// A DECIMAL with at most [`DIGITS_MAX`] digits.
-pub(crate) fn decimal(precision: i32, scale: i32) -> DataType {
+pub fn decimal(precision: i32, scale: i32) -> DataType {
     let precision = u8::try_from(precision.max(1)).unwrap_or(u8::MAX).min(DIGITS_MAX);
     DataType::Decimal128(precision, i8::try_from(scale).unwrap_or(i8::MAX).min(precision.cast_signed()))
 }
@@ -143,4 +144,9 @@ pub fn common(a: &DataType, b: &DataType) -> Option<DataType> {
             Some(decimal((precision_a - scale_a).max(precision_b - scale_b) + scale, scale))
         }
     }
+}
+
+/// A name in backticks.
+pub fn quote(name: &str) -> String {
+    format!("`{}`", name.replace('`', "``"))
 }

@@ -112,7 +112,7 @@ fn logical(is_and: bool, left: Typed, right: Typed) -> Result<Typed> {
 }
 
 /// The parts of a condition that `AND` connects, in order.
-pub(crate) fn conjuncts(condition: &Expr) -> Vec<Expr> {
+pub fn conjuncts(condition: &Expr) -> Vec<Expr> {
     let both = if let Expr::BinaryExpr(both) = condition {
         (both.op == Operator::And).then_some([&both.left, &both.right])
     } else if let Expr::Case(Case { expr: Some(left), when_then_expr, else_expr: Some(unknown) }) = condition
@@ -131,7 +131,7 @@ pub(crate) fn conjuncts(condition: &Expr) -> Vec<Expr> {
 }
 
 /// The inverse of [`conjuncts`]. `None` without any part.
-pub(crate) fn conjunction(parts: Vec<Expr>) -> Result<Option<Expr>> {
+pub fn conjunction(parts: Vec<Expr>) -> Result<Option<Expr>> {
     let mut parts = parts.into_iter().map(Typed::boolean);
     parts
         .next()

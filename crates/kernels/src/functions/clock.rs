@@ -9,7 +9,8 @@ use arrow::datatypes::TimeUnit;
 use datafusion_expr::lit;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-pub(crate) const PROCTIME: &str = "PROCTIME";
+/// The function that returns the processing time.
+pub const PROCTIME: &str = "PROCTIME";
 
 pub(super) const RULES: &[(&str, Rule)] = &[(PROCTIME, |name, arguments| {
     let data_type = types::timestamp(TimeUnit::Millisecond, true);
