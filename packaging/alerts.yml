@@ -1,5 +1,5 @@
 # Alert rules for Prometheus: add this file to `rule_files`. They expect one job per cluster, with a name that begins with
-# "ottla". docs/operations.md says what to do.
+# "ottla". docs/operating/operations.md says what to do.
 groups:
   - name: ottla
     rules:

@@ -1,4 +1,4 @@
-"""Installs Ottla as docs/installation.md says, then produces and consumes: install.py tarball FILE | deb FILE | cargo
+"""Installs Ottla as docs/operating/installation.md says, then produces and consumes: install.py tarball FILE | deb FILE | cargo
 
 /etc, /usr and /var are overlays that only this program sees, so the machine stays as it is.
 """

@@ -1,4 +1,4 @@
-//! Follows the sections of `docs/recovery.md` about damage, mistakes and disks with a real node.
+//! Follows the sections of `docs/operating/recovery.md` about damage, mistakes and disks with a real node.
 
 #![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
 

@@ -1,4 +1,4 @@
-//! Follows the sections of `docs/backup.md`, `docs/queues.md` and `docs/metrics.md` with real nodes.
+//! Follows the sections of `docs/operating/backup.md`, `docs/learning/queues.md` and `docs/operating/metrics.md` with real nodes.
 
 #![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
 

@@ -1,4 +1,4 @@
-//! Follows `docs/quorum.md` with real nodes.
+//! Follows `docs/operating/quorum.md` with real nodes.
 
 #![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
 

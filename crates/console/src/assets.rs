@@ -2,7 +2,7 @@
 
 include!(concat!(env!("OUT_DIR"), "/assets.rs"));
 
-/// What pages may do: load files of this origin, and nothing else (`docs/console.md`).
+/// What pages may do: load files of this origin, and nothing else (`docs/operating/console.md`).
 pub const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; \
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
 

@@ -2,7 +2,7 @@
 image: ""
 imagePullSecrets: []
 
-# Every node is a broker. Drain and remove the last node before you lower this number: see docs/operations.md.
+# Every node is a broker. Drain and remove the last node before you lower this number: see docs/operating/operations.md.
 replicas: 3
 # The first so many nodes form the cluster and vote. Later, `ottla cluster add --voter ID` changes the voters.
 voters: 3

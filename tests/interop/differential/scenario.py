@@ -1,7 +1,7 @@
 """One seed: a topic with random settings, random operations on it, and all that a client observes meanwhile.
 
 Compaction and retention are switched off between the steps that run them to completion, so the observations do not
-depend on timing. docs/deviations.md lists the differences that are left out here.
+depend on timing. docs/reference/deviations.md lists the differences that are left out here.
 """
 
 import random

@@ -13,7 +13,7 @@ import org.apache.kafka.common.serialization.*;
 
 /**
  * Apache Kafka's own Java client against a broker. Each line "cell FEATURE OUTCOME" fills a cell of the matrix in
- * docs/clients.md; whatever is not as it should be ends the program.
+ * docs/reference/clients.md; whatever is not as it should be ends the program.
  */
 public class RoundTrip {
     static final int RECORDS = 10_000;

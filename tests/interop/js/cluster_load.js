@@ -79,7 +79,7 @@ function listen() {
 
 async function main() {
   listen();
-  // If a bootstrap address is also an advertised one, kafkajs can confuse two brokers and drop records (docs/clients.md).
+  // If a bootstrap address is also an advertised one, kafkajs can confuse two brokers and drop records (docs/reference/clients.md).
   dns.setDefaultResultOrder("ipv4first");
   const brokers = bootstrap.replaceAll("127.0.0.1", "localhost").split(",");
   const kafka = new Kafka({ brokers, logLevel: logLevel.WARN });

@@ -1,5 +1,5 @@
 // kafkajs, with its codecs as packages. Each line "cell FEATURE OUTCOME" fills a cell of the matrix in
-// docs/clients.md; whatever is not as it should be ends the program.
+// docs/reference/clients.md; whatever is not as it should be ends the program.
 const { Kafka, ConfigResourceTypes, logLevel } = require("kafkajs");
 const { codecs } = require("./codecs.js");
 

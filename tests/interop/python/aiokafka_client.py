@@ -1,4 +1,4 @@
-"""aiokafka. Each line "cell FEATURE OUTCOME" fills a cell of the matrix in docs/clients.md; a failed check ends the
+"""aiokafka. Each line "cell FEATURE OUTCOME" fills a cell of the matrix in docs/reference/clients.md; a failed check ends the
 program."""
 
 import asyncio

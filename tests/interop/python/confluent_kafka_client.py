@@ -1,4 +1,4 @@
-"""librdkafka through confluent-kafka. Each line "cell FEATURE OUTCOME" fills a cell of the matrix in docs/clients.md;
+"""librdkafka through confluent-kafka. Each line "cell FEATURE OUTCOME" fills a cell of the matrix in docs/reference/clients.md;
 whatever is not as it should be ends the program."""
 
 import sys

@@ -1,4 +1,4 @@
-"""kafka-python. Each line "cell FEATURE OUTCOME" fills a cell of the matrix in docs/clients.md; whatever is not as it
+"""kafka-python. Each line "cell FEATURE OUTCOME" fills a cell of the matrix in docs/reference/clients.md; whatever is not as it
 should be ends the program."""
 
 import sys

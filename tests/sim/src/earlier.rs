@@ -3,7 +3,7 @@
 //!
 //! An archive holds the disks of all nodes of one run, half of them closed properly and half as a power cut leaves them, and
 //! what clients knew. `ottla-sim --keep FILE --seed S --nodes N` makes one; they are made anew when a format changes, never
-//! before: what is there must be readable for ever (docs/recipes/reproduce-a-seed.md).
+//! before: what is there must be readable for ever (docs/internals/recipes/reproduce-a-seed.md).
 
 use crate::history::{History, WriteOutcome};
 use base::{Timestamp, Uuid};

@@ -40,13 +40,13 @@ const USAGE: &str = "usage: cargo xtask CHORE
   install-test [tarball] [deb] [cargo] [--binary FILE]
                       the lane `install`, or these parts of it (as root)
   sim [ARGUMENT]...   seeds in the simulator, as `ottla-sim` takes them: --seeds N --from S, --seed S --shrink
-                      (docs/recipes/reproduce-a-seed.md)
+                      (docs/internals/recipes/reproduce-a-seed.md)
   lint                only the lints and type checks of the lane `clients`: Python, JavaScript, Go
   tidy                the rules of the house: edges, fences, sizes
   bench [cluster | sql | ROW]... [--blocks N] [--seconds S] [--kills N] [--rest S] [--report]
                       this broker, Apache Kafka and the floor, interleaved; `cluster` are the rows of three brokers
-                      each, and docs/benchmarks.md has the options of `sql`; --report writes the last results to the docs
-  licences            write docs/third-party.md
+                      each, and docs/reference/benchmarks.md has the options of `sql`; --report writes the last results to the docs
+  licences            write docs/reference/third-party.md
   tour [--file F] [--key-field N]
                       a real log through a broker, with consumer groups and kills; `-` is standard input
   fuzz [TARGET] [SECONDS]

@@ -59,13 +59,16 @@ fn support_matrix() -> String {
 
 #[test]
 fn the_support_matrix_is_fresh() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/support-matrix.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/support-matrix.md");
     let fresh = support_matrix();
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(&path, &fresh).unwrap();
     }
     let committed = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(committed == fresh, "docs/support-matrix.md is stale: run UPDATE=1 cargo test -p ottla-broker");
+    assert!(
+        committed == fresh,
+        "docs/reference/support-matrix.md is stale: run UPDATE=1 cargo test -p ottla-broker"
+    );
 }
 
 #[test]

@@ -8,7 +8,8 @@ use cluster::config::{ResourceKind, why_ineffective};
 use cluster::{Delta, Image, Record, Resource};
 use std::collections::BTreeMap;
 
-const SAME_VALUE: &str = "Give all brokers the same value; docs/config.md says which one holds until then";
+const SAME_VALUE: &str =
+    "Give all brokers the same value; docs/reference/config.md says which one holds until then";
 
 impl Metadata {
     /// Reports the settings with which this node begins to serve.

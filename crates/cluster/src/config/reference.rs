@@ -1,4 +1,4 @@
-//! Generates `docs/config.md` from `reference.md` and the config table.
+//! Generates `docs/reference/config.md` from `reference.md` and the config table.
 
 use super::ineffective::{CONTROLLER_KEYS, INSTEAD};
 use super::{ConfigKey, Effect, OWN_DEFAULTS, Update, broker_key, broker_keys, group_keys, topic_keys};
@@ -40,11 +40,14 @@ fn table(keys: impl Iterator<Item = &'static ConfigKey>) -> String {
 #[test]
 fn the_reference_is_fresh() {
     extern crate std;
-    let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/config.md");
+    let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/config.md");
     let fresh = reference();
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(&path, &fresh).unwrap();
     }
     let committed = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(committed == fresh, "docs/config.md is stale: run UPDATE=1 cargo test -p ottla-cluster");
+    assert!(
+        committed == fresh,
+        "docs/reference/config.md is stale: run UPDATE=1 cargo test -p ottla-cluster"
+    );
 }

@@ -1,5 +1,5 @@
 //! The metrics page, in OpenMetrics text. Names are those that the usual Kafka dashboards query (Kafka's MBeans as the
-//! Prometheus JMX exporter spells them), read at the moment of the scrape; docs/metrics.md lists queries.
+//! Prometheus JMX exporter spells them), read at the moment of the scrape; docs/operating/metrics.md lists queries.
 
 use super::process::Process;
 use super::window::QUANTILES;

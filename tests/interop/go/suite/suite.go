@@ -19,7 +19,7 @@ const (
 // Codecs are in the order of their numbers in the protocol.
 var Codecs = []string{"none", "gzip", "snappy", "lz4", "zstd"}
 
-// Main runs "PROGRAM BROKER", which fills a column of the matrix in docs/clients.md, or "PROGRAM BROKER TOPIC [MILLIS]",
+// Main runs "PROGRAM BROKER", which fills a column of the matrix in docs/reference/clients.md, or "PROGRAM BROKER TOPIC [MILLIS]",
 // which prints a topic from its start or from a time. A zero time stands for the start.
 func Main(matrix func(), read func(topic string, since time.Time)) {
 	switch len(os.Args) {

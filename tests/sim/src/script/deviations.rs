@@ -16,7 +16,7 @@ request, the reason, and the lines in which Ottla's response (`ottla|`) differs 
 
 /// Where the page lies.
 pub(super) fn path() -> PathBuf {
-    repository().join("docs/deviations.md")
+    repository().join("docs/reference/deviations.md")
 }
 
 /// The whole page.

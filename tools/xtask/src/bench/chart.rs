@@ -1,4 +1,4 @@
-//! The chart of `docs/performance.md`: a bar for each ratio, on a logarithmic axis.
+//! The chart of `docs/reference/performance.md`: a bar for each ratio, on a logarithmic axis.
 
 use std::fmt::Write as _;
 

@@ -54,7 +54,7 @@ fn collect(sources: &Path, binary: &Path, level: &str) -> Result<Surface, String
     let mut surface = Surface::new();
     let crates = Some(sources.join("crates")).filter(|folder| folder.is_dir());
     items::collect(crates.as_deref().unwrap_or(sources), &mut surface)?;
-    config_keys(&read(&sources.join("docs/config.md"))?, &mut surface);
+    config_keys(&read(&sources.join("docs/reference/config.md"))?, &mut surface);
     commands::collect(binary, &[], &mut surface)?;
     served::collect(binary, level, &mut surface)?;
     Ok(surface)

@@ -1,4 +1,4 @@
-//! Follows the section "After a power failure" of `docs/recovery.md`, with records that only the journal has. Needs root.
+//! Follows the section "After a power failure" of `docs/operating/recovery.md`, with records that only the journal has. Needs root.
 
 use super::node::{Node, offline};
 use super::power::{Volume, consume, produce, produce_singly};

@@ -1,4 +1,4 @@
-//! A real Prometheus scrapes a real node; every query of docs/metrics.md, the dashboard and the alerts must find something.
+//! A real Prometheus scrapes a real node; every query of docs/operating/metrics.md, the dashboard and the alerts must find something.
 
 use super::kafka::free_address;
 use super::node::Node;

@@ -79,7 +79,7 @@ const CLIENT_NEEDS: &[(&str, &str)] = &[
     ("npm", "npm"),
 ];
 
-/// The budgets are those of docs/testing.md and ARCHITECTURE.md, for a run of all lanes on two cores.
+/// The budgets are those of docs/internals/testing.md and ARCHITECTURE.md, for a run of all lanes on two cores.
 const LANES: &[Lane] = &[
     Lane {
         name: "build",

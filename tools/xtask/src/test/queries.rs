@@ -6,7 +6,7 @@ pub(super) const ALERTS: &str = "packaging/alerts.yml";
 
 /// The text between backquotes in the first column of the table of queries.
 pub(super) fn of_the_docs() -> Result<Vec<String>, String> {
-    found_in("docs/metrics.md", |page| {
+    found_in("docs/operating/metrics.md", |page| {
         let table = page.split("| query |").nth(1).unwrap_or_default();
         table
             .lines()

@@ -54,7 +54,7 @@ fn play_on_kafka(name: &str, own: &str, settings: &[String]) -> Result<Vec<Playe
         // Our command line uses only Kafka's protocol, so all of it works with Kafka, too.
         super::clients::own_command_line(&kafka.address)
             .map_err(|error| format!("ottla against Kafka: {error}"))?;
-        let row = "| our command line against Kafka 4.4.0 | | every cell of its column in docs/clients.md |";
+        let row = "| our command line against Kafka 4.4.0 | | every cell of its column in docs/reference/clients.md |";
         played.push(Played { row: row.to_owned(), failed_on: None });
     }
     Ok(played)

@@ -1,4 +1,4 @@
-//! Every key that `docs/config.md` lists as working has a test of its effect.
+//! Every key that `docs/reference/config.md` lists as working has a test of its effect.
 
 use super::{read, sources};
 use crate::shell::root;
@@ -54,13 +54,13 @@ pub(super) fn check(wrong: &mut Vec<String>) {
     }
     let tables: String =
         TABLES.iter().flat_map(|folder| sources(&root().join(folder))).map(|file| read(&file)).collect();
-    let page = read(&root().join("docs/config.md"));
+    let page = read(&root().join("docs/reference/config.md"));
     if listed(&page).next().is_none() {
-        wrong.push("docs/config.md has no table of keys that tidy recognises".into());
+        wrong.push("docs/reference/config.md has no table of keys that tidy recognises".into());
     }
     for key in untested(&page, &tables) {
         wrong.push(format!(
-            "docs/config.md lists {key}, but no test shows its effect: add a case to {}",
+            "docs/reference/config.md lists {key}, but no test shows its effect: add a case to {}",
             TABLES.join(" or ")
         ));
     }

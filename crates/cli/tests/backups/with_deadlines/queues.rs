@@ -1,4 +1,4 @@
-//! Follows `docs/queues.md`: a share group with the command line, and its position after a restore or a failover.
+//! Follows `docs/learning/queues.md`: a share group with the command line, and its position after a restore or a failover.
 
 use crate::node::{Node, Site, eventually};
 use client::{Acknowledgement, ShareConsumer};

@@ -28,7 +28,7 @@ enum Syntax {
 /// By topic and time: each record's line, and whether it was aborted.
 type Expected<'a> = BTreeMap<&'a str, Vec<(&'a str, bool)>>;
 
-/// Returns the table for `docs/clients.md`.
+/// Returns the table for `docs/reference/clients.md`.
 pub(super) fn run(go: &Path) -> Result<String, String> {
     let settings = ["log.cleaner.backoff.ms=200", "group.initial.rebalance.delay.ms=0"];
     let node = Node::start_with("clients-histories", settings.map(str::to_owned).into())?;

@@ -24,7 +24,7 @@ pub(super) const FEATURES: &[&str] = &[
 ];
 
 /// Where the page is.
-const PAGE: &str = "docs/clients.md";
+const PAGE: &str = "docs/reference/clients.md";
 
 /// What one client did.
 pub(super) struct Column {

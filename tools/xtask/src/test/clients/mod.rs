@@ -1,6 +1,6 @@
 //! Real clients against a real broker: at least ten thousand records per client and codec, with their content checked.
 //! The clients are installed from their registries into `target/clients`. The results fill the matrix in
-//! `docs/clients.md`.
+//! `docs/reference/clients.md`.
 
 mod histories;
 mod lines;
