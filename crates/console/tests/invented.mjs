@@ -189,7 +189,7 @@ export function cluster({ state, topics: wanted, brokers: many }) {
     idle: (t) => t.records === 0,
     compacted: (t) => t.compacted,
   };
-  const ONLY_GROUPS = { behind: (g) => g.trend === 'behind' || g.trend === 'stands', stands: (g) => g.trend === 'stands', empty: (g) => g.members === 0 };
+  const ONLY_GROUPS = { behind: (g) => g.trend === 'behind' || g.trend === 'stands', stands: (g) => g.trend === 'stands', empty: (g) => g.members === 0, unattended: (g) => g.members === 0 && g.lag > 0 };
 
   const loadOf = (b, now = Date.now()) => (b.gone ? 0 : b.load * (0.9 + 0.2 * wave(b.id, now, 9000)));
   for (const b of brokers) b.load = 0;

@@ -124,13 +124,38 @@ async function job() {
   assert.doesNotMatch(await shell('ottla job list'), /totals/);
 }
 
+async function chain() {
+  await shell('ottla sql --wait "CREATE TABLE one AS SELECT page FROM clicks"; ottla sql --wait "CREATE TABLE two AS SELECT page FROM one"');
+  await page.setViewportSize({ width: 1360, height: 800 });
+  await says('two', '.graph .job');
+  await page.waitForFunction(() => document.querySelector('.graph').scrollWidth <= document.querySelector('.graph').clientWidth);
+  await check('jobs-chain');
+}
+
+async function queue() {
+  await shell(`ottla topic create dlq.mails --config errors.deadletterqueue.group.enable=true
+    ottla config set --group mailers share.auto.offset.reset=earliest errors.deadletterqueue.topic.name=dlq.mails
+    seq 3 | ottla produce mails; ottla consume mails --group mailers --share -n 3; seq 2 | ottla produce mails`);
+  await page.goto(`${source?.url ?? site}/ui/`);
+  await says('mailers no members');
+  await page.getByRole('link', { name: 'Groups', exact: true }).click();
+  await says(/mailers\s*share/, 'tr');
+  await check('groups-types');
+  await page.getByRole('link', { name: 'mailers' }).click();
+  await says(/share.auto.offset.reset\s*earliest\s*group/, 'tr');
+  await says('go to dlq.mails');
+  // The lag, the locked and the waiting records, the start offset and the log end offset.
+  await until('the counts are shown', async () => / 2 0 0 3 5 /.test((await table())[0]), PATIENCE);
+  await check('group-share');
+}
+
 try {
   const launched = browser().then((started) => (chrome = started));
   await start().finally(() => launched);
   if (process.argv.includes('--source')) source = await serve({ broker: site });
   ({ page, wrong } = await open(chrome, `${source?.url ?? site}/ui/sql?q=SHOW+JOBS`));
   page.setDefaultTimeout(PATIENCE);
-  for (const step of [query, chart, error, follow, job]) {
+  for (const step of [query, chart, error, follow, job, chain, queue]) {
     await step();
     console.log(`ok     ${step.name} (after ${(performance.now() / 1000).toFixed(1)} s)`);
   }

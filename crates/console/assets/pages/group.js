@@ -25,6 +25,7 @@ import {
   usePlan,
 } from '../js/ui.js';
 import { Balance, LagBar, TimeChart, lagColumn } from '../js/charts.js';
+import { QueueSettings } from '../js/queue.js';
 import { Table } from '../js/table.js';
 import { needsSomebody, trend } from '../js/trend.js';
 
@@ -102,6 +103,7 @@ export default function Group() {
           />`
     }
     ${members.length > 0 && html`<${Members} members=${members} />`}
+    ${g.type === 'share' && html`<${QueueSettings} group=${g} />`}
     ${query.has('reset') && html`<${Reset} name=${name} path=${path} rows=${rows} done=${group.again} />`}
     ${query.has('delete') && html`<${Delete} name=${name} path=${path} />`}`;
 }
@@ -137,6 +139,8 @@ const queueColumns = [
   { label: 'Partition', width: 220, cell: (p) => `${p.topic} ${p.partition}` },
   { label: 'Time lag', width: 80, align: 'r', cell: (p) => html`<${Span} s=${p.lag_s} />` },
   { label: 'Lag', width: 100, align: 'r', cell: (p) => html`<${Count} n=${p.lag} />` },
+  { label: 'Locked', width: 76, align: 'r', from: 'mid', cell: (p) => html`<${Count} n=${p.locked} />` },
+  { label: 'Waiting', width: 76, align: 'r', from: 'mid', cell: (p) => html`<${Count} n=${p.waiting} />` },
   { label: 'Start offset', width: 128, align: 'r', from: 'mid', cell: (p) => html`<${Count} n=${p.committed} />` },
   { label: 'Log end offset', width: 128, align: 'r', from: 'wide', cell: (p) => html`<${Count} n=${p.end} />` },
   { label: 'Waits for', cell: (p) => (p.waits_for ? html`<span title=${p.waits_for}>${p.waits_for}</span>` : html`<span class="soft">–</span>`) },

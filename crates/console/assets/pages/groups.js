@@ -16,10 +16,12 @@ const ONLY = [
   ['behind', 'Growing lag', 'warn'],
   ['stands', 'Stalled', 'warn'],
   ['empty', 'No members'],
+  ['unattended', 'Backlog without members'],
 ];
 
 const columns = (shapes) => [
   { name: 'name', label: 'Group', sort: 'asc', cell: (g) => g.name },
+  { label: 'Type', width: 84, from: 'wide', cell: (g) => g.type },
   {
     name: 'lag_s',
     label: 'Time lag',
@@ -57,7 +59,7 @@ const columns = (shapes) => [
   },
   {
     label: 'Topics',
-    width: 220,
+    width: 160,
     from: 'wide',
     cell: (g) =>
       html`${g.topics[0] ?? html`<span class="soft">–</span>`}${g.topics.length > 1 && html`<span class="soft"> and ${g.topics.length - 1} more</span>`}`,

@@ -146,7 +146,9 @@ const List = ({ jobs, at, sort, onsort }) =>
 // ---- the graph ---------------------------------------------------------------------------------------------------------
 
 /** In pixels: the widths of topics and of jobs, the gap between columns, and the distance of rows. */
-const [TOPIC, JOB, GAP, ROW] = [156, 252, 40, 54];
+const [TOPIC, JOB, GAP, ROW] = [132, 236, 32, 54];
+/** A wide graph shrinks by this factor at most, and then scrolls. */
+const ZOOM_MIN = 0.75;
 /** The room for an edge that leads back to the first column, or from the last. */
 const MARGIN = 16;
 /** @param {number} column */
@@ -175,11 +177,19 @@ function Graph({ jobs, at }) {
   useEffect(() => {
     box.current.querySelector('[aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'nearest' });
   }, [at, shape]);
+  const [room, setRoom] = useState(Infinity);
+  useEffect(() => {
+    const observer = new ResizeObserver(([entry]) => setRoom(entry.contentRect.width));
+    observer.observe(box.current);
+    return () => observer.disconnect();
+  }, []);
   const byName = new Map(jobs.map((job) => [job.name, job]));
   /** @param {import('../js/flow.js').Edge} edge */
   const isChosen = (edge) => [edge.from.id, edge.to.id].includes(`job ${at}`);
   const indent = edges.some((edge) => edge.to.column === 0) ? MARGIN : 0;
-  const size = { width: `${leftOf(columns) - GAP + MARGIN}px`, height: `${rows * ROW + 2}px`, marginLeft: `${indent}px` };
+  const width = leftOf(columns) - GAP + MARGIN;
+  const zoom = String(Math.max(ZOOM_MIN, Math.min(1, (room - 1) / (width + indent))));
+  const size = { zoom, width: `${width}px`, height: `${rows * ROW + 2}px`, marginLeft: `${indent}px` };
   /** @param {import('../js/flow.js').Node} node */
   const draw = ({ id, kind, name, column, row }) => {
     const style = { left: `${leftOf(column)}px`, top: `${middleOf(row)}px`, width: `${kind === 'job' ? JOB : TOPIC}px` };

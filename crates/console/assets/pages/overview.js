@@ -141,17 +141,19 @@ function Busiest({ light }) {
 
 function Behind({ light }) {
   const { data } = useData('groups?only=behind&sort=-lag_s&limit=7');
-  const rows = data?.rows ?? [];
+  const { data: unattended } = useData('groups?only=unattended&sort=-lag&limit=7');
+  // A group can change sides between the two responses.
+  const rows = [...new Map([...(data?.rows ?? []), ...(unattended?.rows ?? [])].map((g) => [g.name, g])).values()].slice(0, 7);
   const shapes = useSeries(
     rows.map((g) => `group:${g.name}`),
     'lag',
   );
-  if (!data || data.total === 0) return null;
+  if (!data || !unattended || data.total === 0) return null;
   return rows.length === 0
     ? html`<div>
         <p class="soft listed">Lagging groups</p>
         <p class="soft">
-          None of ${plural(data.total, 'group')} is stalled or has growing lag.
+          None of ${plural(data.total, 'group')} is stalled, has growing lag, or has a backlog without members.
         </p>
       </div>`
     : html`<${Table}
@@ -163,7 +165,7 @@ function Behind({ light }) {
         mark=${(g) => (g.trend === 'stands' ? 'warn' : null)}
         onpoint=${(g) => light(g && g.topics)}
         columns=${[
-          { label: 'Lagging groups', cell: (g) => g.name },
+          { label: 'Lagging groups', cell: (g) => html`${g.name}${g.members === 0 && html` <span class="soft">no members</span>`}` },
           has('series') && {
             label: '',
             says: 'Last hour',

@@ -38,6 +38,7 @@ impl Row for GroupRow {
         ("behind", |row| matches!(row.trend, Trend::Behind | Trend::Stands(_))),
         ("stands", |row| matches!(row.trend, Trend::Stands(_))),
         ("empty", |row| row.is_empty()),
+        ("unattended", |row| row.is_empty() && row.lag > 0),
     ];
 
     fn name(&self) -> &str {

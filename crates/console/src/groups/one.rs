@@ -13,6 +13,7 @@ use base::TopicId;
 use broker::{Operation, ResourceType, Target};
 use client::{GroupDescription, SHARE_PROTOCOL};
 use cluster::Image;
+use cluster::config::ResourceKind;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -59,12 +60,15 @@ pub(crate) async fn one<C: Cluster>(session: &Session<C>, name: &str) -> Result<
         let reads = |member: &&Member| {
             member.partitions.get(&*at.topic).is_some_and(|own| own.contains(&at.partition))
         };
+        let queue = queues.get(&(at.topic.to_string(), at.partition));
         json!({
             "topic": &*at.topic,
             "partition": at.partition,
             "committed": at.offset,
             "end": image.topic(&at.topic).and_then(|topic| at.end(topic.id, &load)),
-            "waits_for": queues.get(&(at.topic.to_string(), at.partition)).and_then(waits_for),
+            "locked": queue.map(|queue| queue.locked),
+            "waiting": queue.map(|queue| queue.waiting),
+            "waits_for": queue.and_then(waits_for),
             "lag": lag,
             "lag_s": lag_s,
             "expires_s": expires(&facts, std::iter::once(&*at.topic), lag_s),
@@ -78,6 +82,9 @@ pub(crate) async fn one<C: Cluster>(session: &Session<C>, name: &str) -> Result<
     body["coordinator"] = group.coordinator.0.into();
     body["members"] = members.iter().map(member).collect();
     body["partitions"] = group.offsets.iter().map(partition).collect();
+    if group.kind == SHARE_PROTOCOL {
+        body["configs"] = queue_configs(session, name).await?.into();
+    }
     let may_change = !session.is_read_only;
     body["may"] = json!({
         "reset": may_change && session.may(Operation::Read, ResourceType::Group, name),
@@ -86,6 +93,18 @@ pub(crate) async fn one<C: Cluster>(session: &Session<C>, name: &str) -> Result<
     body["missing"] = json!(missing);
     body["at"] = load.taken_at.into();
     Ok(body)
+}
+
+/// The settings that apply to a share group, if the user may read them.
+async fn queue_configs<C: Cluster>(session: &Session<C>, name: &str) -> Result<Option<Vec<Value>>, Problem> {
+    if !session.may(Operation::DescribeConfigs, ResourceType::Group, name) {
+        return Ok(None);
+    }
+    let mut rows = crate::topics::config_rows(session, ResourceKind::Group, name).await?;
+    rows.retain(|row| {
+        row["name"].as_str().is_some_and(|key| key.contains("share.") || key.starts_with("errors."))
+    });
+    Ok(Some(rows))
 }
 
 /// The group of this name, and the partitions at the same time.

@@ -14,8 +14,17 @@ use wire::describe_configs::{
 /// `GET topics/T/configs`.
 pub(crate) async fn configs<C: Cluster>(session: &Session<C>, name: &str) -> Result<Value, Problem> {
     session.topic(&session.cluster.image(), name)?;
+    Ok(json!({ "rows": config_rows(session, ResourceKind::Topic, name).await? }))
+}
+
+/// The settings of a topic or a group.
+pub(crate) async fn config_rows<C: Cluster>(
+    session: &Session<C>,
+    kind: ResourceKind,
+    name: &str,
+) -> Result<Vec<Value>, Problem> {
     let resource = DescribeConfigsResource {
-        resource_type: ResourceKind::Topic as i8,
+        resource_type: kind as i8,
         resource_name: name.into(),
         configuration_keys: None,
         ..Default::default()
@@ -32,13 +41,13 @@ pub(crate) async fn configs<C: Cluster>(session: &Session<C>, name: &str) -> Res
         Problem::check(result.error_code, result.error_message.as_deref())?;
         rows.extend(result.configs.iter().map(row));
     }
-    Ok(json!({ "rows": rows }))
+    Ok(rows)
 }
 
 fn row(config: &DescribeConfigsResourceResult) -> Value {
     let text = |text: &Option<wire::Str>| text.as_ref().map(|text| text.as_str().to_owned());
-    // Without the topic's own value, the next one in this order would count.
-    let default = config.synonyms.iter().find(|synonym| synonym.source != 1);
+    // Without the topic's or the group's own value, the next one in this order would count.
+    let default = config.synonyms.iter().find(|synonym| ![1, 8].contains(&synonym.source));
     json!({
         "name": config.name.as_str(),
         "value": text(&config.value),
@@ -57,6 +66,7 @@ const fn source(number: i8) -> &'static str {
         1 => "topic",
         2 | 4 => "broker",
         3 => "cluster",
+        8 => "group",
         _ => "default",
     }
 }

@@ -5,7 +5,7 @@ mod configs;
 mod producers;
 
 pub(crate) use change::{create, delete};
-pub(crate) use configs::{alter, configs};
+pub(crate) use configs::{alter, config_rows, configs};
 pub(crate) use producers::{abort, producers};
 
 use crate::facts::{Facts, Faults, TopicFacts};
