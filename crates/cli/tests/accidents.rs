@@ -1,13 +1,6 @@
 //! Follows the sections of `docs/operating/recovery.md` about damage, mistakes and disks with a real node.
 
-#![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
-
-mod addresses;
-#[expect(dead_code, reason = "these nodes restart, so they choose their addresses")]
-mod dev;
-mod eventually;
-
-use eventually::eventually;
+use crate::harness::{NodeProcess, OTTLA, dev, eventually, free_address, run};
 use std::io::Write as _;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -16,7 +9,7 @@ use std::process::{Child, Command, Stdio};
 const METADATA: &str = "__cluster_metadata-0";
 
 struct Node {
-    process: Option<Child>,
+    process: Option<NodeProcess>,
     directory: tempfile::TempDir,
     addresses: [String; 2],
     /// The names of its log directories.
@@ -29,7 +22,7 @@ impl Node {
     }
 
     fn with(log_dirs: &'static [&'static str]) -> Self {
-        let addresses = [(); 2].map(|()| addresses::free_address());
+        let addresses = [(); 2].map(|()| free_address());
         let mut node = Self { process: None, directory: tempfile::tempdir().unwrap(), addresses, log_dirs };
         node.start();
         node
@@ -47,25 +40,19 @@ impl Node {
     }
 
     fn stop(&mut self) {
-        let mut process = self.process.take().unwrap();
-        assert!(Command::new("kill").arg(process.id().to_string()).status().unwrap().success());
-        assert!(process.wait().unwrap().success());
+        self.process.take().unwrap().stop();
     }
 
     /// The exit code of a command, and all that it prints.
     fn run(&self, command: &str, input: &str) -> (i32, String) {
-        let mut child = Command::new(env!("CARGO_BIN_EXE_ottla"))
-            .args(command.split(' '))
-            .env("OTTLA_BOOTSTRAP_SERVER", &self.addresses[0])
-            .current_dir(&self.directory)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
-        let output = child.wait_with_output().unwrap();
-        (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+        let (code, out, err) = run(
+            Command::new(OTTLA)
+                .args(command.split(' '))
+                .env("OTTLA_BOOTSTRAP_SERVER", &self.addresses[0])
+                .current_dir(&self.directory),
+            input,
+        );
+        (code, out + &err)
     }
 
     #[track_caller]
@@ -123,14 +110,6 @@ impl Node {
         let dump = self.says(&format!("storage dump data {METADATA}"), 0, text);
         let (_, line) = dump[..dump.rfind(text).unwrap()].rsplit_once("offset=").unwrap();
         line.split(' ').next().unwrap().parse().unwrap()
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        for process in self.process.iter_mut() {
-            let _gone = (process.kill(), process.wait());
-        }
     }
 }
 

@@ -1,10 +1,6 @@
 //! Admin operations on real nodes, through the command line and through the console.
 
-#![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
-
-mod addresses;
-mod dev;
-
+use crate::harness::{NodeProcess, OTTLA, dev, free_address, run};
 use base::EndOffset;
 use base64::Engine as _;
 use client::core::parse_addresses;
@@ -15,11 +11,9 @@ use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-const OTTLA: &str = env!("CARGO_BIN_EXE_ottla");
-
 /// Nodes that end with the test.
 struct Nodes {
-    processes: Vec<Child>,
+    processes: Vec<NodeProcess>,
     kafka: String,
     http: String,
     data: tempfile::TempDir,
@@ -52,7 +46,7 @@ impl Nodes {
 
     /// A broker for each rack, from id 1 on. The first one is the controller.
     fn in_racks(racks: &[&str]) -> Self {
-        let addresses: Vec<_> = racks.iter().map(|_| [(); 3].map(|()| addresses::free_address())).collect();
+        let addresses: Vec<_> = racks.iter().map(|_| [(); 3].map(|()| free_address())).collect();
         let [kafka, controller, http] = addresses[0].clone();
         let mut nodes = Self { processes: Vec::new(), kafka, http, data: tempfile::tempdir().unwrap() };
         for (id, (rack, [kafka, peers, http])) in (1..).zip(racks.iter().zip(&addresses)) {
@@ -70,7 +64,7 @@ impl Nodes {
             ];
             let mut command = Command::new(OTTLA);
             command.arg("server").args(settings.iter().flat_map(|setting| ["--set", setting]));
-            nodes.processes.push(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+            nodes.processes.push(NodeProcess::start(&mut command));
         }
         let serving = || nodes.run("cluster info --output json", "").1.matches("\"fenced\":false").count();
         eventually("all brokers serve", || serving() == racks.len());
@@ -79,19 +73,14 @@ impl Nodes {
 
     /// Whether a command succeeds, and its output: only the standard output if it does.
     fn run(&self, command: &str, input: &str) -> (bool, String) {
-        let mut child = Command::new(OTTLA)
-            .args(command.split(' '))
-            .args(["-b", &self.kafka, "--timeout", "90"])
-            .current_dir(self.data.path())
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
-        let output = child.wait_with_output().unwrap();
-        let printed = if output.status.success() { output.stdout } else { output.stderr };
-        (output.status.success(), String::from_utf8(printed).unwrap())
+        let (code, out, err) = run(
+            Command::new(OTTLA)
+                .args(command.split(' '))
+                .args(["-b", &self.kafka, "--timeout", "90"])
+                .current_dir(self.data.path()),
+            input,
+        );
+        (code == 0, if code == 0 { out } else { err })
     }
 
     #[track_caller]
@@ -161,15 +150,6 @@ impl Nodes {
             0,
             "{all:?}"
         );
-    }
-}
-
-impl Drop for Nodes {
-    fn drop(&mut self) {
-        for process in &mut self.processes {
-            let _gone = process.kill();
-            let _gone = process.wait();
-        }
     }
 }
 

@@ -1,16 +1,12 @@
 //! The console of a real node, as browsers and programs use it.
 
-#![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
-
-mod dev;
-
+use crate::harness::{NodeProcess, OTTLA, dev, run};
 use serde_json::{Value, json};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-const OTTLA: &str = env!("CARGO_BIN_EXE_ottla");
 const PATIENCE: Duration = Duration::from_secs(30);
 /// How often a page is asked for until it shows a change, which takes a few seconds at most.
 const TRIES: usize = 50_000;
@@ -19,7 +15,7 @@ const MARKER: &str = "Ottla-Console: 1\r\n";
 
 /// A node that ends with the test.
 struct Node {
-    process: Child,
+    _process: NodeProcess,
     kafka: String,
     http: String,
     _data: tempfile::TempDir,
@@ -28,19 +24,12 @@ struct Node {
 impl Node {
     fn start(settings: &[&str]) -> Self {
         let (process, data, [kafka, http]) = dev::start(settings);
-        Self { process, kafka, http, _data: data }
+        Self { _process: process, kafka, http, _data: data }
     }
 
     fn say(&self, args: &[&str], input: &str) {
-        let mut child = Command::new(OTTLA)
-            .args(args)
-            .args(["-b", &self.kafka])
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .spawn()
-            .unwrap();
-        child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
-        assert!(child.wait().unwrap().success(), "{args:?}");
+        let (code, _, err) = run(Command::new(OTTLA).args(args).args(["-b", &self.kafka]), input);
+        assert_eq!(code, 0, "{args:?}: {err}");
     }
 
     /// The status and the body. Without an end, the body is what comes first.
@@ -76,13 +65,6 @@ impl Node {
 
     fn post(&self, path: &str, headers: &str, body: &Value) -> u16 {
         self.ask(&format!("POST /ui/api/{path}"), headers, &body.to_string()).0
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        let _gone = self.process.kill();
-        let _gone = self.process.wait();
     }
 }
 

@@ -1,12 +1,7 @@
 //! Follows `docs/operating/quorum.md` with real nodes.
 
-#![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
-
-mod addresses;
-mod eventually;
-
+use crate::harness::{NodeProcess, OTTLA, eventually, free_address, run};
 use client::{ProducerRecord, ProducerSettings, TransactionSettings, TransactionalProducer};
-use eventually::eventually;
 use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::ops::Range;
@@ -15,12 +10,12 @@ use std::process::{Child, Command, Stdio};
 
 const BOTH: &str = "broker,controller";
 
-/// Node `n` has the file `n.properties`, the data directory `n` and the log `n.log`.
+/// Node `n` has the file `n.properties` and the data directory `n`.
 struct Cluster {
+    processes: BTreeMap<usize, NodeProcess>,
     directory: tempfile::TempDir,
     /// For clients, for other nodes, for HTTP, and for the schema registry.
     addresses: Vec<[String; 4]>,
-    processes: BTreeMap<usize, Child>,
     /// The node that commands are sent to.
     bootstrap: usize,
 }
@@ -28,7 +23,7 @@ struct Cluster {
 impl Cluster {
     /// Starts nodes with these roles. All controllers are voters.
     fn new(roles: &[&str]) -> Self {
-        let addresses: Vec<_> = roles.iter().map(|_| [(); 4].map(|()| addresses::free_address())).collect();
+        let addresses: Vec<_> = roles.iter().map(|_| [(); 4].map(|()| free_address())).collect();
         let voters = (1..).zip(roles).filter(|(_, role)| role.contains("controller"));
         let voters: Vec<_> =
             voters.map(|(id, _): (usize, _)| format!("{id}@{}", addresses[id - 1][1])).collect();
@@ -60,14 +55,17 @@ impl Cluster {
     }
 
     fn start(&mut self, id: usize) {
-        let log = std::fs::File::create(self.path(&format!("{id}.log"))).unwrap();
-        let process = Command::new(env!("CARGO_BIN_EXE_ottla"))
-            .args(["server", "--config", &format!("{id}.properties"), "--http", &self.addresses[id - 1][2]])
-            .current_dir(&self.directory)
-            .stdout(log.try_clone().unwrap())
-            .stderr(log)
-            .spawn();
-        assert!(self.processes.insert(id, process.unwrap()).is_none());
+        let mut command = Command::new(OTTLA);
+        command.args([
+            "server",
+            "--config",
+            &format!("{id}.properties"),
+            "--http",
+            &self.addresses[id - 1][2],
+        ]);
+        assert!(
+            self.processes.insert(id, NodeProcess::start(command.current_dir(&self.directory))).is_none()
+        );
     }
 
     /// Starts nodes, and waits until they serve.
@@ -85,10 +83,7 @@ impl Cluster {
 
     #[track_caller]
     fn logs(&self, id: usize, text: &str) {
-        eventually(
-            || std::fs::read_to_string(self.path(&format!("{id}.log"))).unwrap(),
-            |log| log.contains(text),
-        );
+        eventually(|| self.processes[&id].log(), |log| log.contains(text));
     }
 
     fn shell(&self, line: &str) {
@@ -99,20 +94,14 @@ impl Cluster {
 
     /// The exit code of a command, its standard output, and its standard error.
     fn run(&self, command: &str, input: &str) -> (i32, String, String) {
-        let mut child = Command::new(env!("CARGO_BIN_EXE_ottla"))
-            .args(command.split(' '))
-            .env("OTTLA_BOOTSTRAP_SERVER", &self.addresses[self.bootstrap - 1][0])
-            .env("OTTLA_SCHEMA_REGISTRY", format!("http://{}", self.addresses[self.bootstrap - 1][3]))
-            .current_dir(&self.directory)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
-        let output = child.wait_with_output().unwrap();
-        let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
-        (output.status.code().unwrap(), out, err)
+        run(
+            Command::new(OTTLA)
+                .args(command.split(' '))
+                .env("OTTLA_BOOTSTRAP_SERVER", &self.addresses[self.bootstrap - 1][0])
+                .env("OTTLA_SCHEMA_REGISTRY", format!("http://{}", self.addresses[self.bootstrap - 1][3]))
+                .current_dir(&self.directory),
+            input,
+        )
     }
 
     #[track_caller]
@@ -176,14 +165,6 @@ impl Cluster {
         let mut bytes = std::fs::read(self.path(file)).unwrap();
         *bytes.iter_mut().nth_back(3).unwrap() ^= 4;
         std::fs::write(self.path(file), bytes).unwrap();
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for process in self.processes.values_mut() {
-            let _gone = (process.kill(), process.wait());
-        }
     }
 }
 

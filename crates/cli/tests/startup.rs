@@ -1,7 +1,6 @@
 //! What a node reports and refuses before it starts.
 
-#![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
-
+use crate::harness::OTTLA;
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,12 +14,7 @@ const DEV: &str = "dev --listen 127.0.0.1:0 --http 127.0.0.1:0 --data-dir";
 /// Whether the command succeeds, and its standard error. A node that starts is ended after a minute.
 fn run(directory: &Path, line: &str) -> (bool, String) {
     let mut command = Command::new("timeout");
-    let output = command
-        .args(["60", env!("CARGO_BIN_EXE_ottla")])
-        .args(line.split(' '))
-        .current_dir(directory)
-        .output()
-        .unwrap();
+    let output = command.args(["60", OTTLA]).args(line.split(' ')).current_dir(directory).output().unwrap();
     (output.status.success(), String::from_utf8(output.stderr).unwrap())
 }
 
@@ -114,9 +108,22 @@ fn the_default_address_as_a_flag_of_dev_overrides_a_variable() {
         done"#;
     let output = Command::new("timeout")
         .args(["-s", "KILL", "60", "unshare", "--map-root-user", "--net", "--pid", "--fork", "--kill-child"])
-        .args(["sh", "-ec", script, env!("CARGO_BIN_EXE_ottla")])
+        .args(["sh", "-ec", script, OTTLA])
         .current_dir(home.path())
         .output()
         .unwrap();
     assert_eq!(String::from_utf8_lossy(&output.stdout), "kafka=127.0.0.1:1234\nkafka=127.0.0.1:9092\n");
+}
+
+#[test]
+fn help_and_man_pages_show_no_value_from_the_environment() {
+    let home = tempfile::tempdir().unwrap();
+    let names = ["BOOTSTRAP_SERVER", "COMMAND_CONFIG", "CONFIG", "PROFILE", "SCHEMA_REGISTRY"];
+    let variables = names.map(|name| (format!("OTTLA_{name}"), "http://user:hunter2@registry.test"));
+    for line in ["schema list --help", "produce -h", "help consume", "server --help", "manual . && cat *.1"] {
+        let mut command = Command::new("sh");
+        command.args(["-c", &format!("\"$0\" {line}"), OTTLA]).envs(variables.clone()).current_dir(&home);
+        let (code, out, _) = crate::harness::run(&mut command, "");
+        assert!(code == 0 && out.contains("OTTLA_") && !out.contains("hunter2"), "{line}: {out}");
+    }
 }

@@ -1,7 +1,7 @@
 //! A cluster, and what the tests do with it.
 
-use crate::addresses::free_address;
-pub(crate) use crate::eventually::eventually;
+pub(crate) use crate::harness::eventually;
+use crate::harness::{HOST, NodeProcess, OTTLA, free_address, free_range};
 use base::EndOffset;
 use client::core::{Target, parse_addresses};
 use client::{
@@ -15,7 +15,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use wire::init_producer_id::InitProducerIdRequest;
 
-const OTTLA: &str = env!("CARGO_BIN_EXE_ottla");
 const SETTINGS: &str = "--set offsets.topic.num.partitions=1 --set transaction.state.log.num.partitions=1 \
                         --set log.retention.check.interval.ms=200 --set log.cleaner.backoff.ms=200";
 
@@ -25,8 +24,7 @@ pub(crate) struct Site(tempfile::TempDir);
 /// A node, or a cluster of `ottla dev`. It ends with the test.
 pub(crate) struct Node<'a> {
     site: &'a Site,
-    process: Child,
-    output: Lines<BufReader<ChildStdout>>,
+    process: NodeProcess,
     pub(crate) address: String,
     registry: String,
     /// The HTTP address of the first node.
@@ -64,40 +62,29 @@ impl Site {
             "--listen 127.0.0.1:0 --http 127.0.0.1:0 --set ottla.schema.registry.listeners={registry}"
         );
         let mut node = self.spawn(&format!("dev {own} --data-dir {data} {SETTINGS}"));
-        (node.address, node.registry) = (node.printed("kafka="), registry);
-        node.http = node.printed("http=");
+        (node.address, node.registry) = (node.process.printed("kafka="), registry);
+        node.http = node.process.printed("http=");
         node
     }
 
     /// Starts three nodes. Also returns their process ids.
-    pub(crate) fn start_three(&self, data: &str) -> (Node<'_>, Vec<String>) {
-        self.start_cluster(data, (3, free_address()), "")
+    pub(crate) fn start_three(&self, data: &str) -> (Node<'_>, Vec<u32>) {
+        self.start_cluster(data, 3, "")
     }
 
-    pub(crate) fn start_cluster(
-        &self,
-        data: &str,
-        (count, http): (usize, String),
-        options: &str,
-    ) -> (Node<'_>, Vec<String>) {
-        let kafka = free_address();
+    pub(crate) fn start_cluster(&self, data: &str, count: usize, options: &str) -> (Node<'_>, Vec<u32>) {
+        let (kafka, http) = (free_range(), free_range());
         let mut nodes = self.spawn(&format!(
             "dev --brokers {count} --listen {kafka} --http {http} --data-dir {data} {SETTINGS} {options}"
         ));
-        (nodes.address, nodes.http) = (nodes.printed("kafka="), http);
-        nodes.printed("NODE");
-        let pids =
-            (0..count).map(|_| nodes.printed("").split_whitespace().nth(1).unwrap().to_owned()).collect();
+        (nodes.address, nodes.http) = (nodes.process.printed("kafka="), http);
+        let pids = nodes.process.broker_pids(count);
         (nodes, pids)
     }
 
     /// Writes certificates and keys for the address of this process's nodes.
     pub(crate) fn secure_init(&self, files: &str) {
-        self.says(
-            &format!("secure init {files} --host {}", free_address().split(':').next().unwrap()),
-            0,
-            "",
-        );
+        self.says(&format!("secure init {files} --host {HOST}"), 0, "");
     }
 
     /// Starts a node with the files of `ottla secure init` in a directory. Commands run as its super user.
@@ -107,18 +94,16 @@ impl Site {
             "server --config {files}/server.properties --set node.id=1 --set log.dirs={data} {SETTINGS} \
              --set listeners=CLIENTS://{clients},NODES://{nodes} --set advertised.listeners=CLIENTS://{clients}"
         ));
-        node.printed("");
+        node.process.printed("");
         (node.address, node.options) = (clients, format!("--command-config {files}/admin.properties"));
         node
     }
 
     fn spawn(&self, line: &str) -> Node<'_> {
-        let mut process = self.command(line).stderr(Stdio::null()).spawn().unwrap();
-        let output = BufReader::new(process.stdout.take().unwrap()).lines();
+        let process = NodeProcess::start(&mut self.command(line));
         Node {
             site: self,
             process,
-            output,
             address: String::new(),
             registry: String::new(),
             http: String::new(),
@@ -154,14 +139,8 @@ impl Site {
 }
 
 impl Node<'_> {
-    /// The rest of the next line of its output that begins so.
-    fn printed(&mut self, start: &str) -> String {
-        self.output.find_map(|line| Some(line.ok()?.strip_prefix(start)?.to_owned())).unwrap()
-    }
-
     pub(crate) fn stop(mut self) {
-        signal("TERM", &self.process.id().to_string());
-        assert!(self.process.wait().unwrap().success());
+        self.process.stop();
     }
 
     /// Starts a command.
@@ -319,20 +298,10 @@ impl Node<'_> {
     }
 }
 
-impl Drop for Node<'_> {
-    fn drop(&mut self) {
-        let _gone = (self.process.kill(), self.process.wait());
-    }
-}
-
 /// The exit code of a command, and all that it prints.
-pub(crate) fn finish(mut child: Child, input: &str) -> (i32, String) {
-    let _has_failed_early = child.stdin.take().unwrap().write_all(input.as_bytes());
-    let output = child.wait_with_output().unwrap();
-    (
-        output.status.code().unwrap_or(-1),
-        String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned(),
-    )
+pub(crate) fn finish(child: Child, input: &str) -> (i32, String) {
+    let (code, out, err) = crate::harness::finish(child, input);
+    (code, out + &err)
 }
 
 /// Texts are compared with any spacing.
@@ -341,10 +310,6 @@ fn expect(line: &str, (code, said): (i32, String), (exit, text): (i32, &str)) ->
     let has_text = text.is_empty() || said.split_whitespace().collect::<Vec<_>>().join(" ").contains(text);
     assert!(code == exit && has_text, "{line}: {code}, {said}");
     said
-}
-
-pub(crate) fn signal(name: &str, pid: &str) {
-    assert!(Command::new("kill").args(["-s", name, pid]).status().unwrap().success());
 }
 
 /// The values of the lines of metrics that begin so.

@@ -3,13 +3,12 @@
 //! Each deployment has namespaces of its own for the network, the host name and processes, so it can use wildcard hosts and
 //! Kafka's ports. `SHAPE=TEXT` runs those whose name has that text.
 
+use crate::harness::OTTLA;
 use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Mutex;
-
-const OTTLA: &str = env!("CARGO_BIN_EXE_ottla");
 
 /// Makes a certificate for all nodes, in each format.
 const STORES: &str = r#"

@@ -1,6 +1,7 @@
 //! `ottla produce` and `ottla consume` at the ends of pipes.
 
-use crate::Node;
+use crate::golden::Node;
+use crate::harness::OTTLA;
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::sync::mpsc;
@@ -75,7 +76,7 @@ fn a_group_does_not_commit_what_it_could_not_print() {
     // The second value names a schema that no registry has.
     assert!(node.run(&["produce", "t"], "a\n\0\0\0\0\x07b\n").status.success());
     let consume = ["consume", "t", "-G", "readers", "-e", "--timeout", "2m"];
-    let mut to_full_disk = std::process::Command::new(crate::OTTLA);
+    let mut to_full_disk = std::process::Command::new(OTTLA);
     to_full_disk
         .args(consume)
         .args(["-b", &node.address])

@@ -1,6 +1,7 @@
 //! A node, and what the tests do with it.
 
-pub(crate) use crate::eventually::eventually;
+pub(crate) use crate::harness::eventually;
+use crate::harness::{NodeProcess, OTTLA, dev, run};
 use base::EndOffset;
 use client::core::{Target, parse_addresses};
 use client::{Admin, ClusterSettings, GroupOffset, OffsetSpec};
@@ -25,7 +26,7 @@ const SETTINGS: [&str; 5] = [
 
 /// A node that ends with the test.
 pub(crate) struct Node {
-    process: Child,
+    _process: NodeProcess,
     pub(crate) address: String,
     _data: tempfile::TempDir,
 }
@@ -49,23 +50,18 @@ impl Node {
     }
 
     fn start(settings: &[&str]) -> Self {
-        let (process, data, [address, _]) = crate::dev::start(settings);
-        Self { process, address, _data: data }
+        let (process, data, [address, _]) = dev::start(settings);
+        Self { _process: process, address, _data: data }
     }
 
     /// Whether a command succeeds, and all that it prints.
     pub(crate) fn run(&self, command: &str, input: &str) -> (bool, String) {
         let timeout = if command.contains("--timeout") { "" } else { "--timeout 90" };
-        let mut child = Command::new(env!("CARGO_BIN_EXE_ottla"))
-            .args(format!("{command} -b {} {timeout}", self.address).split_whitespace())
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
-        let output = child.wait_with_output().unwrap();
-        (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+        let (code, out, err) = run(
+            Command::new(OTTLA).args(format!("{command} -b {} {timeout}", self.address).split_whitespace()),
+            input,
+        );
+        (code == 0, out + &err)
     }
 
     #[track_caller]
@@ -207,12 +203,5 @@ impl Node {
             ..Default::default()
         };
         assert_eq!(self.call(9, request).responses[0].partition_responses[0].error_code, 0);
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        self.process.kill().unwrap();
-        self.process.wait().unwrap();
     }
 }

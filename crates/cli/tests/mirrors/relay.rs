@@ -3,7 +3,7 @@
 
 #![expect(clippy::disallowed_methods, reason = "the relay stands between real processes")]
 
-use crate::node::Node;
+use crate::mirrors::node::Node;
 use std::io::{self, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;

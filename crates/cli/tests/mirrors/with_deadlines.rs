@@ -1,7 +1,7 @@
 //! The lane `mirrors` runs these tests, because links have timeouts and cannot wait for the processor.
 
-use crate::node::{Node, eventually};
-use crate::relay::Relay;
+use crate::mirrors::node::{Node, eventually};
+use crate::mirrors::relay::Relay;
 use std::sync::atomic::Ordering;
 
 /// A source with `count` old records in each topic. A topic's name may be followed by options.

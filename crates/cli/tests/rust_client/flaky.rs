@@ -15,7 +15,7 @@ struct Flaky(Mutex<Rng>);
 
 /// The same cluster over such connections, with short backoffs.
 pub(crate) fn over(cluster: &ClusterSettings, seed: u64) -> ClusterSettings {
-    let security = cluster.security.clone().over(Arc::new(Flaky(Mutex::new(Rng::new(seed)))));
+    let security = cluster.security.clone().over(Arc::new(Flaky(Mutex::new(Rng::new(base::seed(seed))))));
     let backoff = (Span::from_millis(2), Span::from_millis(20));
     ClusterSettings { security, retry_backoff: backoff, reconnect_backoff: backoff, ..cluster.clone() }
 }

@@ -1,7 +1,7 @@
 //! Groups with the consumer protocol (KIP-848), and exactly-once processing with both protocols.
 
 use super::flaky;
-use crate::{Broker, is_final_error, number, record, with_broker};
+use crate::rust_client::{Broker, is_final_error, number, record, with_broker};
 use base::Span;
 use client::{
     ClusterSettings, Consumer, ConsumerEvent, ConsumerSettings, ErrorCode, GroupProtocol, GroupSettings,

@@ -1,7 +1,7 @@
 //! Commits, aborts, fencing and failures of the transactional producer.
 
 use super::flaky;
-use crate::{Broker, record, with_broker};
+use crate::rust_client::{Broker, record, with_broker};
 use base::{EndOffset, Span};
 use client::{
     ConsumedOffsets, ErrorCode, ProduceError, ProducerRecord, ProducerSettings, TopicPartition,

@@ -5,6 +5,7 @@ mod replication;
 mod settings;
 
 use super::*;
+use crate::harness::{HOST, OTTLA};
 
 const NOT_A_NODE: &str = "User:CN=mallory is not accepted as a node";
 const MALLORY: &str = "ssl.keystore.location=mallory.pem";
@@ -14,7 +15,7 @@ fn the_certificate_of_a_client_cannot_form_a_cluster() {
     let site = Site::new();
     assert!(site.run("secure certificate mallory.pem --ca . --user mallory", ""));
     let voters =
-        format!("controller.quorum.voters=1@127.0.0.1:{},2@127.0.0.1:{}", site.ports[0][1], site.ports[1][1]);
+        format!("controller.quorum.voters=1@{HOST}:{},2@{HOST}:{}", site.ports[0][1], site.ports[1][1]);
     let (mut first, _second) = (site.start(1, &[&voters]), site.start(2, &[&voters, MALLORY]));
     first.log_until(NOT_A_NODE);
 }
@@ -23,9 +24,9 @@ fn the_certificate_of_a_client_cannot_form_a_cluster() {
 fn the_certificate_of_a_client_cannot_join_a_cluster_without_acls() {
     let site = Site::new();
     assert!(site.run("secure certificate mallory.pem --ca . --user mallory", ""));
-    assert!(site.run("secure certificate new.pem --ca . --host 127.0.0.1", ""));
+    assert!(site.run(&format!("secure certificate new.pem --ca . --host {HOST}"), ""));
     let _first = site.serve(&["allow.everyone.if.no.acl.found=true", "ssl.keystore.location=new.pem"]);
-    let servers = format!("controller.quorum.bootstrap.servers=127.0.0.1:{}", site.ports[0][1]);
+    let servers = format!("controller.quorum.bootstrap.servers={HOST}:{}", site.ports[0][1]);
     site.start(2, &[&servers, MALLORY]).log_until(NOT_A_NODE);
 }
 
@@ -74,7 +75,7 @@ fn the_client_logs_in_again_without_a_new_connection() {
     let site = Site::new();
     let mut node = site.serve(&["connections.max.reauth.ms=6000"]);
     assert!(site.run_as("admin", "topic create t", ""));
-    let consume = format!("consume t -b 127.0.0.1:{} --command-config admin.properties", site.ports[0][0]);
+    let consume = format!("consume t -b {HOST}:{} --command-config admin.properties", site.ports[0][0]);
     let ended = Command::new("timeout")
         .args(["9", OTTLA])
         .args(consume.split(' '))

@@ -1,6 +1,6 @@
 //! Compares a node with `contents.json`, the list of what was written to an archive. Nothing may be missing or added.
 
-use crate::node::{Directory, Node};
+use crate::upgrade::node::{Directory, Node};
 use client::core::{Target, parse_addresses};
 use client::{Admin, ClusterSettings};
 use serde_json::{Value, json};

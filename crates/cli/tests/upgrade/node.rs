@@ -1,11 +1,10 @@
 //! An unpacked archive, and a node that runs on it.
 
+use crate::harness::{NodeProcess, OTTLA, run};
 use serde_json::Value;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdout, Command, Stdio};
-
-const OTTLA: &str = env!("CARGO_BIN_EXE_ottla");
 
 /// Nothing may expire, however old the archive is.
 const SETTINGS: [&str; 8] = [
@@ -27,9 +26,7 @@ pub(crate) struct Directory(tempfile::TempDir);
 
 /// Dropping it kills the process, so a restart finds only what is durable without a shutdown.
 pub(crate) struct Node {
-    process: Child,
-    /// Stays open for what the node prints later.
-    _output: BufReader<ChildStdout>,
+    _process: NodeProcess,
     pub(crate) address: String,
     registry: String,
 }
@@ -58,20 +55,15 @@ impl Directory {
     }
 
     fn start_with(&self, settings: &[&str]) -> Node {
-        let mut process = Command::new(OTTLA)
+        let mut command = Command::new(OTTLA);
+        command
             .args(["dev", "--log", "error", "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--data-dir"])
             .arg(if self.file("disk2").exists() { "data,disk2" } else { "data" })
             .current_dir(&self.0)
-            .args(SETTINGS.iter().chain(settings).flat_map(|setting| ["--set", setting]))
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut output = BufReader::new(process.stdout.take().unwrap());
-        let [address, registry] = ["kafka=", "schemas="].map(|name| {
-            let mut lines = (&mut output).lines().map_while(Result::ok);
-            lines.find_map(|line| Some(line.strip_prefix(name)?.to_owned())).expect("the node starts")
-        });
-        Node { process, _output: output, address, registry }
+            .args(SETTINGS.iter().chain(settings).flat_map(|setting| ["--set", setting]));
+        let mut process = NodeProcess::start(&mut command);
+        let [address, registry] = ["kafka=", "schemas="].map(|name| process.printed(name));
+        Node { _process: process, address, registry }
     }
 }
 
@@ -88,20 +80,15 @@ fn check_for_paths(path: &Path) {
 impl Node {
     /// The standard output of a command, or its standard error if it fails.
     pub(crate) fn run(&self, command: &str, input: &str) -> Result<String, String> {
-        let mut child = Command::new(OTTLA)
-            .args(command.split(' '))
-            .args(if command.starts_with("schema") { &[][..] } else { &["--timeout", "90"] })
-            .env("OTTLA_BOOTSTRAP_SERVER", &self.address)
-            .env("OTTLA_SCHEMA_REGISTRY", format!("http://{}", self.registry))
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        child.stdin.take().unwrap().write_all(input.as_bytes()).unwrap();
-        let output = child.wait_with_output().unwrap();
-        let text = |bytes| String::from_utf8(bytes).unwrap();
-        if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+        let (code, out, err) = run(
+            Command::new(OTTLA)
+                .args(command.split(' '))
+                .args(if command.starts_with("schema") { &[][..] } else { &["--timeout", "90"] })
+                .env("OTTLA_BOOTSTRAP_SERVER", &self.address)
+                .env("OTTLA_SCHEMA_REGISTRY", format!("http://{}", self.registry)),
+            input,
+        );
+        if code == 0 { Ok(out) } else { Err(err) }
     }
 
     #[track_caller]
@@ -114,12 +101,5 @@ impl Node {
     #[track_caller]
     pub(crate) fn json(&self, command: &str) -> Value {
         serde_json::from_str(&self.ok(&format!("{command} --output json"))).unwrap()
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        self.process.kill().unwrap();
-        self.process.wait().unwrap();
     }
 }

@@ -1,7 +1,7 @@
 //! The archived jobs continue with their state.
 
-use crate::eventually::eventually;
-use crate::node::Directory;
+use crate::harness::eventually;
+use crate::upgrade::node::Directory;
 
 const VISITS: &str = r#"{"page": "a", "who": "jana", "cents": 20, "ts": "2023-01-01 00:20:00"}
 {"page": "c", "who": "omar", "cents": 1, "ts": "2023-01-01 02:00:00"}

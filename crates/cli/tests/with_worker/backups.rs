@@ -1,6 +1,7 @@
 //! A job comes back from a backup, and continues where it was.
 
 use super::node::Node;
+use crate::harness::eventually;
 
 const JOB: &str = "CREATE TABLE numbers (n BIGINT);
     CREATE TABLE sums AS SELECT MOD(n, 2) AS k, SUM(n) AS s FROM numbers GROUP BY MOD(n, 2)";
@@ -17,5 +18,5 @@ fn a_restored_job_is_paused_and_then_continues_with_its_state() {
     new.say("produce numbers", "{\"n\":10}\n");
     new.say("job resume sums", "");
     new.shows("SELECT k, s FROM sums ORDER BY k", "0,12 1,4");
-    crate::eventually::eventually(|| new.job("sums")["records_in"].clone(), |read| *read == 4);
+    eventually(|| new.job("sums")["records_in"].clone(), |read| *read == 4);
 }

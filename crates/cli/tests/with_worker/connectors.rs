@@ -1,7 +1,7 @@
 //! The connectors `http` and `opensearch`, against a scripted server.
 
 use super::node::Node;
-use crate::addresses::free_address;
+use crate::harness::{OTTLA, eventually, free_address, run};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::process::Command;
@@ -26,7 +26,7 @@ impl Server {
 
     fn next(&self) -> Request {
         self.0.set_nonblocking(true).unwrap();
-        let (socket, _) = crate::eventually::eventually(|| self.0.accept(), Result::is_ok).unwrap();
+        let (socket, _) = eventually(|| self.0.accept(), Result::is_ok).unwrap();
         let mut reader = BufReader::new(&socket);
         let lines = reader.by_ref().lines().map(Result::unwrap).take_while(|line| !line.is_empty());
         let head = lines.collect::<Vec<_>>().join("\n").to_lowercase();
@@ -95,7 +95,7 @@ fn a_row_is_posted_with_the_same_key_until_it_is_accepted_or_rejected() {
 fn a_connector_reaches_only_allowed_targets_and_keeps_its_secrets() {
     let directory = tempfile::tempdir().unwrap();
     let key = directory.path().join("key");
-    assert_eq!(crate::run(Command::new(crate::OTTLA).args(["secure", "key"]).arg(&key), "").0, 0);
+    assert_eq!(run(Command::new(OTTLA).args(["secure", "key"]).arg(&key), "").0, 0);
     let (server, url, node) = Server::new(&[&format!("ottla.secrets.key.file={}", key.display())]);
     node.say("produce t", r#"{"n":1}"#);
     let (exit, said) = node.script(&webhook(&format!("http://{}", free_address()), ""), &[]);

@@ -1,7 +1,7 @@
 //! A worker whose parent is the test, and whose requests and responses the test can hold back.
 
 use super::node::Node;
-use crate::OTTLA;
+use crate::harness::OTTLA;
 use jobs::Status;
 use jobs::protocol::{Cluster, Event, Request, Task, VERSION};
 use std::collections::BTreeMap;

@@ -1,6 +1,6 @@
 //! Scripts, output formats, the shell and the limits of the worker.
 
-use crate::{OTTLA, run};
+use crate::harness::{OTTLA, run};
 use std::process::Command;
 
 const FILE: &str = r#"{"name":"=1+1","n":-5,"tags":["a"]}
@@ -89,7 +89,14 @@ fn the_shell_keeps_definitions_and_continues_after_an_error() {
 #[test]
 fn a_missing_worker_is_named_with_its_remedy() {
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    std::fs::hard_link(OTTLA, directory.path().join("ottla")).unwrap();
-    let (exit, _, error) = run(Command::new(directory.path().join("ottla")).args(["sql", "SELECT 1"]), "");
-    assert!(exit == 1 && error.contains("cargo install --locked --path crates/worker"), "{error}");
+    let root = directory.path().canonicalize().unwrap();
+    let install = format!("`cargo install --locked --path crates/worker --root {}`", root.display());
+    for (folder, remedy) in [("bin", &*install), ("quick/deps", "`cargo build --profile quick -p ottla-sql`")]
+    {
+        std::fs::create_dir_all(root.join(folder)).unwrap();
+        let program = root.join(folder.trim_end_matches("/deps")).join("ottla");
+        std::fs::hard_link(OTTLA, &program).unwrap();
+        let (exit, _, error) = run(Command::new(program).args(["sql", "SELECT 1"]), "");
+        assert!(exit == 1 && error.contains(remedy) && error.matches("cargo ").count() == 1, "{error}");
+    }
 }

@@ -1,8 +1,7 @@
 //! Jobs that write topics: their results, their life cycle, their errors and their permissions.
 
 use super::node::Node;
-use crate::eventually::eventually;
-use crate::run;
+use crate::harness::{eventually, run};
 
 const CLICKS: &str = "CREATE TABLE clicks (page STRING, n INT);";
 

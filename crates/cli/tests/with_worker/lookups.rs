@@ -1,7 +1,7 @@
 //! Queries that name primary keys of a job's result.
 
 use super::node::Node;
-use crate::eventually::eventually;
+use crate::harness::{eventually, run};
 
 const JOB: &str = "CREATE TABLE totals AS SELECT page, id, COUNT(*) AS n FROM clicks GROUP BY page, id";
 const SCANS: &str = "the lookup reads all of totals";
@@ -132,9 +132,9 @@ fn a_job_fails_until_it_is_rebuilt_if_its_result_is_deleted() {
     node.say("topic delete totals", "");
     node.say("topic create totals -c cleanup.policy=compact", "");
     node.becomes("totals", "failed", "--rebuild");
-    let (exit, findings, _) = crate::run(&mut node.command(&["doctor"]), "");
+    let (exit, findings, _) = run(&mut node.command(&["doctor"]), "");
     assert!(exit == 4 && findings.contains("The job totals has failed"), "{findings}");
-    assert_eq!(crate::run(&mut node.command(&["job", "resume", "totals"]), "").0, 1);
+    assert_eq!(run(&mut node.command(&["job", "resume", "totals"]), "").0, 1);
     assert_eq!(node.script(JOB, &["--rebuild", "--wait"]).0, 0);
     finds(&node, "page = 'a' AND id = 0", "a,0,3");
 }

@@ -1,8 +1,6 @@
 //! A node, and what the tests do with it.
 
-use crate::addresses::free_address;
-use crate::eventually::eventually;
-use crate::{OTTLA, dev, run};
+use crate::harness::{NodeProcess, OTTLA, dev, eventually, free_address, run};
 use serde_json::Value;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -17,7 +15,7 @@ const SECURE: [&str; 5] = [
 ];
 
 pub(super) struct Node {
-    pub(super) process: Child,
+    pub(super) process: NodeProcess,
     pub(super) data: tempfile::TempDir,
     pub(super) kafka: String,
     pub(super) registry: String,
@@ -132,12 +130,5 @@ impl Node {
         socket.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).unwrap();
         socket.read_to_string(&mut response).unwrap();
         (response.split(' ').nth(1).unwrap().parse().unwrap(), response)
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        self.process.kill().unwrap();
-        self.process.wait().unwrap();
     }
 }

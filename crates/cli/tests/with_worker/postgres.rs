@@ -1,8 +1,7 @@
 //! The connector `jdbc`, against the PostgreSQL that `PGHOST`, `PGPORT`, `PGUSER` and `PGDATABASE` name.
 
 use super::node::Node;
-use crate::eventually::eventually;
-use crate::run;
+use crate::harness::{eventually, run};
 use std::process::Command;
 
 /// The host, the port, the user and the database.

@@ -2,7 +2,7 @@
 
 use super::node::Node;
 use super::postgres::{address, psql};
-use crate::eventually::eventually;
+use crate::harness::{eventually, free_address, run};
 
 fn node(settings: &[&str]) -> Node {
     let [host, port, ..] = address();
@@ -93,7 +93,7 @@ fn a_copy_has_the_values_and_the_changes_of_its_table() {
 
 #[test]
 fn deleting_a_job_fails_if_its_slot_cannot_be_dropped() {
-    let closed = crate::addresses::free_address();
+    let closed = free_address();
     let (host, port) = closed.split_once(':').unwrap();
     let node = Node::new(&[&format!("ottla.sql.allowed.targets={closed}")]);
     let script = format!(
@@ -102,7 +102,7 @@ fn deleting_a_job_fails_if_its_slot_cannot_be_dropped() {
          CREATE TABLE copy AS SELECT * FROM source"
     );
     assert_eq!(node.script(&script, &[]).0, 0);
-    let (exit, _, error) = crate::run(&mut node.command(&["job", "delete", "copy"]), "");
+    let (exit, _, error) = run(&mut node.command(&["job", "delete", "copy"]), "");
     assert!(exit == 1 && error.contains("pg_drop_replication_slot") && error.contains("refused"), "{error}");
     assert!(!node.say("job list", "").contains("copy"));
 }
@@ -177,7 +177,7 @@ fn lost_changes_fail_the_job_and_a_new_slot_repairs_its_result() {
             "DELETE FROM lossy WHERE id = {round}; INSERT INTO lossy VALUES ({round} + 3, 4); {}",
             fault.replace("SLOT", &name)
         ));
-        crate::run(&mut node.command(&["job", "resume", "copy"]), "");
+        run(&mut node.command(&["job", "resume", "copy"]), "");
         node.becomes("copy", "failed", cause);
         node.start(&job(&format!("again{round}")));
         assert_eq!(differences("lossy"), "");

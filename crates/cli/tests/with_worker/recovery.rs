@@ -1,7 +1,7 @@
 //! Each record counts exactly once, whatever is killed or lost.
 
 use super::node::Node;
-use crate::eventually::eventually;
+use crate::harness::eventually;
 use std::process::Command;
 
 const JOBS: &str = "CREATE TABLE numbers (n BIGINT);

@@ -1,7 +1,7 @@
 //! Queries of topics: formats, transactions, compaction, permissions, and following.
 
 use super::node::Node;
-use crate::run;
+use crate::harness::{NodeProcess, run};
 use client::core::parse_addresses;
 use client::{ProducerRecord, ProducerSettings, TransactionSettings, TransactionalProducer};
 use std::collections::BTreeSet;
@@ -186,7 +186,7 @@ fn a_follower_reads_a_partition_that_is_added_after_a_restart() {
         &registry,
         "--data-dir",
     ]);
-    node.process = restart.arg(node.data.path()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    node.process = NodeProcess::start(restart.arg(node.data.path()));
     follower.hear("t is available again");
     node.say("topic alter t --partitions 2", "");
     node.say("produce t -p 1", r#"{"n":2}"#);

@@ -1,7 +1,7 @@
 //! What `ottla doctor`, the metrics and `ottla group describe` say of groups that lose records or are held up.
 
 use super::queues::{accept_all_but, drains, queue};
-use crate::node::{Node, Site, eventually};
+use crate::backups::node::{Node, Site, eventually};
 use client::{Acknowledgement, Producer, ProducerRecord, ProducerSettings};
 
 const HOUR: i64 = 3_600_000;

@@ -1,6 +1,6 @@
 //! A backup that is truncated, changed or foreign is refused before anything is written.
 
-use crate::node::Site;
+use crate::backups::node::Site;
 
 const SEGMENT: &str = "topics/b-0/00000000000000000000.0.log";
 

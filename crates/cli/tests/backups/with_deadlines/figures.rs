@@ -1,6 +1,6 @@
 //! With more brokers than replicas, no node has all partitions. The metrics, the command line and the console still agree.
 
-use crate::node::{Node, Site, eventually, samples};
+use crate::backups::node::{Node, Site, eventually, samples};
 use serde_json::Value;
 
 const GROUPS: [&str; 7] = ["a", "b", "c", "d", "e", "f", "queue"];
@@ -201,9 +201,7 @@ fn five_brokers_with_three_replicas_report_the_same_figures_everywhere() {
     let site = Site::new();
     let settings = "--set offsets.topic.num.partitions=5 --set share.coordinator.state.topic.num.partitions=5 \
                     --set ottla.metrics.group.offsets.max=15";
-    // Five nodes need a wider range of HTTP ports than a free address has, so they take the one below all of those.
-    let http = format!("{}:9500", crate::addresses::free_address().split(':').next().unwrap());
-    let (node, _) = site.start_cluster("data", (5, http), settings);
+    let (node, _) = site.start_cluster("data", 5, settings);
     node.ok("topic create t -p 10 -r 3 -c max.message.bytes=2000");
     let write = |count| {
         (0..10).for_each(|index| node.feed(&format!("produce t -p {index}"), &"value\n".repeat(count)))

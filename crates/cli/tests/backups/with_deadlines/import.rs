@@ -1,6 +1,6 @@
 //! The directories of a stopped node. The lane `mirrors` imports those of Apache Kafka.
 
-use crate::node::Site;
+use crate::backups::node::Site;
 
 const FIRST: &str = "00000000000000000000.log";
 

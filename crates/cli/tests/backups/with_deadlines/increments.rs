@@ -1,6 +1,6 @@
 //! What may happen to a topic between two runs. Each generation restores the topic as it was at its run.
 
-use crate::node::{Node, Site, eventually};
+use crate::backups::node::{Node, Site, eventually};
 
 /// Restores the latest generation of a topic under another name, and compares the two.
 #[track_caller]

@@ -1,6 +1,7 @@
 //! Commands that are killed, run twice at once, or lose a leader. A quota slows them down enough for that.
 
-use crate::node::{Node, Site, eventually, finish, signal};
+use crate::backups::node::{Node, Site, eventually, finish};
+use crate::harness::signal;
 
 const RECORDS: i64 = 20;
 
@@ -62,7 +63,7 @@ fn killed_commands_are_finished_by_running_them_again() {
 fn a_backup_and_a_restore_outlast_the_death_of_a_leader() {
     let site = Site::new();
     let kill_leader = |nodes: &Node<'_>, pids: &[String]| {
-        signal("KILL", &pids[usize::try_from(nodes.leader("t").0).unwrap() - 1]);
+        signal("KILL", pids[usize::try_from(nodes.leader("t").0).unwrap() - 1]);
         eventually(|| nodes.run("quota remove --user *", ""), |(exit, _)| *exit == 0);
     };
     let (old, pids) = site.start_three("old");

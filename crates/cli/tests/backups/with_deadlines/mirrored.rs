@@ -1,6 +1,6 @@
 //! A mirror topic whose source is deleted.
 
-use crate::node::{Site, eventually};
+use crate::backups::node::{Site, eventually};
 
 #[test]
 fn mirroring_continues_from_a_restored_source_and_not_from_a_new_one() {

@@ -1,6 +1,6 @@
 //! Follows `docs/learning/queues.md`: a share group with the command line, and its position after a restore or a failover.
 
-use crate::node::{Node, Site, eventually};
+use crate::backups::node::{Node, Site, eventually};
 use client::{Acknowledgement, ShareConsumer};
 use std::ops::Range;
 

@@ -1,6 +1,6 @@
 //! A remedy loses nothing that still exists, and reports success only for what it has done.
 
-use crate::node::{Site, eventually};
+use crate::backups::node::{Site, eventually};
 use client::{ProducerRecord, ProducerSettings, TransactionSettings, TransactionalProducer};
 
 #[test]

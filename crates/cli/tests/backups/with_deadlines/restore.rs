@@ -1,6 +1,6 @@
 //! A whole cluster, and single topics, come back.
 
-use crate::node::{Node, Site, eventually};
+use crate::backups::node::{Node, Site, eventually};
 
 const TOPICS: [&str; 7] = ["orders", "trimmed", "emptied", "unused", "ledger", "old", "compacted"];
 

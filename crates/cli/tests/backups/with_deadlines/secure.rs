@@ -1,6 +1,6 @@
 //! Users, ACLs and secrets.
 
-use crate::node::{Node, Site};
+use crate::backups::node::{Node, Site};
 use std::os::unix::fs::PermissionsExt as _;
 
 /// Commands run as the SCRAM user `alice` from now on. `files` are those of the node's `ottla secure init`.

@@ -1,6 +1,7 @@
 //! Client files in Java's and librdkafka's spelling, against a node with JKS stores, an issuer and a registry.
 
 use super::*;
+use crate::harness::{HOST, OTTLA};
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE, URL_SAFE_NO_PAD};
@@ -22,7 +23,7 @@ impl Site {
     /// Runs a command beside the client file `file`. Returns whether it succeeds, and all that it prints.
     fn with_file(&self, file: &str, line: &str, variables: &[(&str, &str)]) -> (bool, String) {
         self.write("file", file);
-        let line = line.replace("BROKER", &format!("127.0.0.1:{}", self.ports[0][0]));
+        let line = line.replace("BROKER", &format!("{HOST}:{}", self.ports[0][0]));
         let mut command = Command::new(OTTLA);
         command
             .args(line.split(' '))
@@ -87,7 +88,7 @@ fn relay(port: u16) -> (String, Receiver<Vec<u8>>) {
     let address = listener.local_addr().unwrap().to_string();
     background(move || {
         let (mut client, mut node) =
-            (listener.accept().unwrap().0, TcpStream::connect(("127.0.0.1", port)).unwrap());
+            (listener.accept().unwrap().0, TcpStream::connect((HOST.to_string(), port)).unwrap());
         let (mut from, mut to) = (node.try_clone().unwrap(), client.try_clone().unwrap());
         background(move || drop(std::io::copy(&mut from, &mut to)));
         let (mut all, mut buffer) = (Vec::new(), [0; 4_096]);
@@ -217,7 +218,7 @@ fn a_registry_is_reached_with_the_stores_of_the_client_file() {
     let (url, requests) = https("[]".to_owned(), ClientAuth::Required);
     let own = "schema.registry.ssl.keystore.location=STORES/rsa.jks\nschema.registry.ssl.keystore.password=store-secret\n\
                bearer.auth.token=abc";
-    let proxy = format!("http://127.0.0.1:{}", site.ports[1][0]);
+    let proxy = format!("http://{HOST}:{}", site.ports[1][0]);
     let list = |trust: &str, variable: &str| {
         site.with_file(
             &format!("{own}\n{trust}"),

@@ -1,13 +1,10 @@
 //! Two brokers without super users, with a plaintext controller listener and client certificates between them.
 
-use crate::{Node, OTTLA, Site, status};
+use crate::harness::{HOST, NodeProcess, OTTLA, eventually};
+use crate::secure::{Site, status};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::process::Command;
-
-#[path = "../../eventually/mod.rs"]
-mod eventually;
-use eventually::eventually;
 
 fn site() -> Site {
     let site = Site::new();
@@ -16,7 +13,7 @@ fn site() -> Site {
     let now = site.directory.path().metadata().unwrap().modified().unwrap();
     let other = tls::Authority::read(tls::Issued { key, certificate })
         .unwrap()
-        .issue("other", &["127.0.0.1".into()], now)
+        .issue("other", &[HOST.to_string()], now)
         .unwrap();
     std::fs::write(site.directory.path().join("other.pem"), other.key + &other.certificate).unwrap();
     let stores = "ssl.keystore.location=node.pem\nssl.truststore.location=ca.pem\n";
@@ -24,7 +21,7 @@ fn site() -> Site {
         "{stores}ssl.client.auth=required
         listener.security.protocol.map=CLIENTS:SSL,NODES:PLAINTEXT
         controller.listener.names=NODES
-        controller.quorum.voters=1@127.0.0.1:{}
+        controller.quorum.voters=1@{HOST}:{}
         inter.broker.listener.name=CLIENTS
         authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
         allow.everyone.if.no.acl.found=true",
@@ -36,26 +33,24 @@ fn site() -> Site {
     site
 }
 
-fn serve(site: &Site, id: usize, setting: &str) -> Node {
-    let http = format!("ottla.http.listeners=http://127.0.0.1:{}", site.ports[id - 1][2]);
+fn serve(site: &Site, id: usize, setting: &str) -> NodeProcess {
+    let http = format!("ottla.http.listeners=http://{HOST}:{}", site.ports[id - 1][2]);
     let roles = if id == 1 { "process.roles=broker,controller" } else { "process.roles=broker" };
     let mut node = site.start(id, &[&http, "ottla.schema.registry.listeners=", roles, setting]);
-    if node.process.stdout.as_mut().unwrap().read_exact(&mut [0]).is_err() {
-        node.log_until("serves");
-    }
+    node.printed("kafka=");
     node
 }
 
 fn readiness(site: &Site) -> [u16; 2] {
     site.ports.map(|[.., http]| {
-        let mut socket = TcpStream::connect(("127.0.0.1", http)).unwrap();
+        let mut socket = TcpStream::connect((HOST.to_string(), http)).unwrap();
         socket.write_all(b"GET /health/ready HTTP/1.0\r\n\r\n").unwrap();
         status(socket)
     })
 }
 
 fn doctor_finds(site: &Site, text: &str) {
-    let line = format!("doctor -b 127.0.0.1:{} --command-config admin.properties", site.ports[0][0]);
+    let line = format!("doctor -b {HOST}:{} --command-config admin.properties", site.ports[0][0]);
     let output = Command::new(OTTLA).args(line.split(' ')).current_dir(&site.directory).output().unwrap();
     let said = String::from_utf8(output.stdout).unwrap();
     assert!(output.status.code() == Some(4) && said.contains(text), "{said}");
@@ -115,8 +110,8 @@ fn a_broker_that_does_not_trust_the_other_is_not_ready() {
 fn a_quorum_with_certificates_and_without_super_users_is_refused() {
     let site = site();
     let voters =
-        format!("controller.quorum.voters=1@127.0.0.1:{},2@127.0.0.1:{}", site.ports[0][1], site.ports[1][1]);
+        format!("controller.quorum.voters=1@{HOST}:{},2@{HOST}:{}", site.ports[0][1], site.ports[1][1]);
     let mut node = site.start(1, &[&voters, "listener.security.protocol.map=CLIENTS:SSL,NODES:SSL"]);
     node.log_until("the quorum accepts only super users");
-    assert_eq!(node.process.wait().unwrap().code(), Some(1));
+    assert_eq!(node.wait().unwrap().code(), Some(1));
 }

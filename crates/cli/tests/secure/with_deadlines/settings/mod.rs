@@ -6,7 +6,7 @@ mod network;
 mod oauth;
 mod tls;
 
-use crate::OTTLA;
+use crate::harness::{NodeProcess, OTTLA};
 use cluster::config::{Update, broker_key};
 use std::io::Read as _;
 use std::path::PathBuf;
@@ -50,8 +50,6 @@ struct Trial<'a> {
     setting: String,
     place: Place,
 }
-
-struct Process(Child);
 
 impl Machine {
     fn new(number: u8) -> Self {
@@ -114,15 +112,13 @@ impl Machine {
             .then(|| String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
     }
 
-    fn spawn(&self, name: &str, settings: &str) -> Process {
+    fn spawn(&self, name: &str, settings: &str) -> NodeProcess {
         self.write_settings(name, settings);
-        let child = Command::new(OTTLA)
-            .args(["server", "--config", name, "--ends-with", &std::process::id().to_string()])
-            .current_dir(&self.directory)
-            .stdout(Stdio::piped())
-            .stderr(std::fs::File::create(self.path(&format!("{name}.log"))).unwrap())
-            .spawn();
-        Process(child.unwrap())
+        let mut command = Command::new(OTTLA);
+        command.args(["server", "--config", name, "--ends-with", &std::process::id().to_string()]);
+        let node = NodeProcess::start(command.current_dir(&self.directory));
+        node.link_log(&self.path(&format!("{name}.log")));
+        node
     }
 }
 
@@ -139,7 +135,7 @@ impl Trial<'_> {
         let base =
             format!("log.dir=data/node listeners=PLAINTEXT://HOST:{PORT} offsets.topic.num.partitions=1");
         let mut node = self.machine.spawn("node", &format!("{base} {file} {fixed}"));
-        if node.0.stdout.as_mut().unwrap().read_exact(&mut [0]).is_err() {
+        if node.lines().next().is_none() {
             return false;
         }
         if self.place == Place::RunTime {
@@ -171,12 +167,5 @@ impl Trial<'_> {
     fn check_client(&self, settings: &str) -> Option<String> {
         self.machine.write_settings("client", settings);
         self.machine.run(OTTLA, &format!("secure check -b HOST:{SECOND_PORT} --command-config client"))
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _gone = self.0.kill();
-        let _gone = self.0.wait();
     }
 }

@@ -1,7 +1,7 @@
 //! Key stores, trust stores and the rules of TLS. The node begins with the CA in `a`; `b` has another one.
 
 use super::{Case, Machine, Trial, case};
-use crate::OTTLA;
+use crate::harness::OTTLA;
 
 const TLS: &str = "listeners=PLAINTEXT://HOST:19092,SSL://HOST:19093 ottla.secrets.key.file=a/secrets.key \
     ssl.keystore.location=a/node.pem ssl.truststore.location=a/ca.pem";

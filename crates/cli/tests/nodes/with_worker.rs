@@ -1,7 +1,7 @@
 //! A job moves with the leader of its state topic.
 
-use crate::eventually::eventually;
-use crate::{Nodes, OTTLA, signal};
+use crate::harness::{OTTLA, eventually, signal};
+use crate::nodes::Nodes;
 use serde_json::Value;
 use std::process::Command;
 

@@ -1,29 +1,18 @@
 //! `ottla dev --brokers 3`: real processes that form a cluster, survive one of them, and end together.
 
-#![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
-
-mod addresses;
-mod eventually;
 mod health;
-mod with_worker {
-    mod failover;
-}
+mod with_worker;
 
-use addresses::free_address;
+use crate::harness::{NodeProcess, OTTLA, free_range, signal};
 use std::io::{BufRead as _, BufReader, Lines};
 use std::process::{Child, ChildStdout, Command, Stdio};
-use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
-const OTTLA: &str = env!("CARGO_BIN_EXE_ottla");
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A cluster that ends with the test.
 struct Nodes {
-    process: Child,
-    output: Lines<BufReader<ChildStdout>>,
-    /// What it tells people.
-    told: Receiver<String>,
+    process: NodeProcess,
     brokers: String,
     pids: Vec<u32>,
     data: tempfile::TempDir,
@@ -32,34 +21,20 @@ struct Nodes {
 impl Nodes {
     fn start() -> Self {
         let data = tempfile::tempdir().unwrap();
-        let mut process = Command::new(OTTLA)
-            .args([
-                "dev",
-                "--brokers",
-                "3",
-                "--listen",
-                &free_address(),
-                "--http",
-                &free_address(),
-                "--data-dir",
-            ])
-            .arg(data.path())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let (tell, told) = channel();
-        let errors = BufReader::new(process.stderr.take().unwrap()).lines();
-        // Ends with the process.
-        #[expect(clippy::disallowed_methods, reason = "a test is its own shell")]
-        std::thread::spawn(move || errors.map_while(Result::ok).try_for_each(|line| tell.send(line)));
-        let mut output = BufReader::new(process.stdout.take().unwrap()).lines();
-        let first = output.next().unwrap_or_else(|| panic!("{:?}", told.iter().collect::<Vec<_>>())).unwrap();
-        let brokers = first.strip_prefix("kafka=").unwrap().to_owned();
-        let rows = output.by_ref().map_while(Result::ok).skip_while(|line| !line.starts_with("NODE"));
-        let pid = |line: String| line.split_whitespace().nth(1).unwrap().parse().unwrap();
-        let pids = rows.skip(1).take(3).map(pid).collect();
-        Self { process, output, told, brokers, pids, data }
+        let mut command = Command::new(OTTLA);
+        command.args([
+            "dev",
+            "--brokers",
+            "3",
+            "--listen",
+            &free_range(),
+            "--http",
+            &free_range(),
+            "--data-dir",
+        ]);
+        let mut process = NodeProcess::start(command.arg(data.path()));
+        let (brokers, pids) = (process.printed("kafka="), process.broker_pids(3));
+        Self { process, brokers, pids, data }
     }
 
     /// What a command prints that must succeed.
@@ -71,19 +46,8 @@ impl Nodes {
 
     /// Waits until people are told so.
     fn hear(&self, what: &str) {
-        while !self.told.recv_timeout(PATIENCE).expect(what).contains(what) {}
+        self.process.log_until(what);
     }
-}
-
-impl Drop for Nodes {
-    fn drop(&mut self) {
-        let _gone = self.process.kill();
-        let _gone = self.process.wait();
-    }
-}
-
-fn signal(name: &str, pid: u32) {
-    assert!(Command::new("kill").args(["-s", name, &pid.to_string()]).status().unwrap().success());
 }
 
 fn is_there(pid: u32) -> bool {
@@ -126,7 +90,7 @@ fn three_nodes_survive_one_of_them_and_end_together() {
     assert!(!described.contains("\"leader\":null"), "{described}");
     signal("TERM", nodes.process.id());
     assert!(nodes.process.wait().unwrap().success());
-    assert!(nodes.output.by_ref().map_while(Result::ok).any(|line| line.contains("kill -9")));
+    assert!(nodes.process.lines().any(|line| line.contains("kill -9")));
     assert!(nodes.pids.iter().all(|pid| !is_there(*pid)), "no node is left");
 }
 

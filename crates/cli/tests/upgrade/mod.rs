@@ -12,11 +12,7 @@
 //!
 //! No release has formed clusters at the levels 4 to 7.
 
-#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
-
 mod contents;
-#[path = "../eventually/mod.rs"]
-mod eventually;
 mod node;
 mod with_worker;
 

@@ -1,15 +1,11 @@
 //! The Rust client against a real broker: a node of `ottla dev`, or the one in `CLIENT_TEST_BROKER`. The lane `differential`
 //! runs these tests against Apache Kafka.
 
-#![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
+mod flaky;
+mod groups;
+mod transactions;
 
-mod dev;
-mod rust_client {
-    mod flaky;
-    mod groups;
-    mod transactions;
-}
-
+use crate::harness::{NodeProcess, dev};
 use client::core::parse_addresses;
 use client::{
     Admin, ClusterSettings, Consumer, ConsumerEvent, ConsumerSettings, Isolation, NewTopic, OffsetReset,
@@ -20,10 +16,10 @@ use std::process::Child;
 use std::time::Duration;
 
 /// Short intervals, which the lane gives Kafka too.
-const SETTINGS: &str = include_str!("rust_client/broker.properties");
+const SETTINGS: &str = include_str!("broker.properties");
 
 struct Broker {
-    own: Option<(Child, tempfile::TempDir)>,
+    _own: Option<(NodeProcess, tempfile::TempDir)>,
     cluster: ClusterSettings,
 }
 
@@ -36,7 +32,7 @@ fn with_broker(test: impl AsyncFnOnce(&Broker)) {
             (Some((process, data)), kafka)
         });
     let cluster = ClusterSettings::new(parse_addresses(&address).unwrap());
-    let broker = Broker { own, cluster: ClusterSettings { allow_auto_create: false, ..cluster } };
+    let broker = Broker { _own: own, cluster: ClusterSettings { allow_auto_create: false, ..cluster } };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async { tokio::time::timeout(Duration::from_secs(300), test(&broker)).await }).unwrap();
 }
@@ -111,15 +107,6 @@ impl Broker {
         let mut offsets = offsets.unwrap();
         offsets.sort_by_key(|one| one.partition);
         offsets.iter().map(|one| one.offset.0).collect()
-    }
-}
-
-impl Drop for Broker {
-    fn drop(&mut self) {
-        if let Some((process, _)) = &mut self.own {
-            process.kill().unwrap();
-            process.wait().unwrap();
-        }
     }
 }
 

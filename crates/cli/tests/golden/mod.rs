@@ -1,20 +1,14 @@
 //! The program against itself: a node on a port of its own, commands against it, exit codes and JSON keys.
 
-#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+mod pipes;
 
-mod dev;
-mod golden {
-    mod pipes;
-}
-
+use crate::harness::{NodeProcess, OTTLA, dev};
 use std::io::Write as _;
 use std::process::{Child, Command, Output, Stdio};
 
-const OTTLA: &str = env!("CARGO_BIN_EXE_ottla");
-
 /// A node that ends with the test.
 struct Node {
-    process: Child,
+    _process: NodeProcess,
     address: String,
     _data: tempfile::TempDir,
 }
@@ -26,7 +20,7 @@ impl Node {
 
     fn start_with(settings: &[&str]) -> Self {
         let (process, data, [address, _]) = dev::start(settings);
-        Self { process, address, _data: data }
+        Self { _process: process, address, _data: data }
     }
 
     fn spawn(&self, args: &[&str]) -> Child {
@@ -56,13 +50,6 @@ impl Node {
     fn fail(&self, args: &[&str]) -> (i32, String) {
         let output = self.run(args, "");
         (output.status.code().unwrap(), String::from_utf8(output.stderr).unwrap())
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        let _gone = self.process.kill();
-        let _gone = self.process.wait();
     }
 }
 

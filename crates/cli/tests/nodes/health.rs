@@ -1,7 +1,7 @@
 //! What `ottla doctor`, `ottla cluster info` and `ottla storage` say about a cluster of three nodes.
 
-use crate::eventually::eventually;
-use crate::{Nodes, OTTLA, signal};
+use crate::harness::{OTTLA, eventually, signal};
+use crate::nodes::Nodes;
 use std::process::Command;
 
 #[test]
