@@ -1,6 +1,6 @@
 //! Finds the commit that `ottla --version` names: `OTTLA_COMMIT` where it is set, else the commit that the checkout is at.
 //! Sources without a repository, such as an unpacked archive, have none.
-//! Also passes the linker the option that `src/entropy.rs` needs.
+//! Nor have development builds, which would otherwise be rebuilt after each commit. Also finds the name of the profile.
 
 use std::path::Path;
 use std::process::Command;
@@ -11,9 +11,17 @@ fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-env-changed={VARIABLE}");
     let given = std::env::var_os(VARIABLE).and_then(|commit| commit.into_string().ok());
-    let commit = given.or_else(checked_out).unwrap_or_else(|| "unknown".to_owned());
-    println!("cargo::rustc-env={VARIABLE}={commit}");
-    println!("cargo::rustc-link-arg-bins=-Wl,--wrap=aws_lc_0_48_0_CRYPTO_get_vm_ube_supported");
+    let profile = profile().unwrap_or_default();
+    let commit = given.or_else(|| (profile != "debug").then(checked_out).flatten());
+    println!("cargo::rustc-env={VARIABLE}={}", commit.as_deref().unwrap_or("unknown"));
+    println!("cargo::rustc-env=BUILD_PROFILE={profile}");
+}
+
+/// Cargo reveals the name of a custom profile only in `PROFILE/build/…/out`.
+fn profile() -> Option<String> {
+    let out = std::env::var_os("OUT_DIR")?;
+    let name = Path::new(&out).iter().rev().skip_while(|name| *name != "build").nth(1)?;
+    Some(name.to_str()?.to_owned())
 }
 
 /// The commit of the repository that tracks this file. An archive may have been unpacked inside of another repository.

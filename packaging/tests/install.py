@@ -15,7 +15,7 @@ from pathlib import Path
 from machine import ROOT, isolate, produce_and_consume, run, status, until
 
 NOBODY = 65534
-# Seeding the random generator by CPU jitter takes about 60 ms (crates/cli/src/entropy.rs).
+# Seeding the random generator by CPU jitter takes about 60 ms (.cargo/config.toml).
 SEEDING_SECONDS_MAX = 0.02
 
 
@@ -57,6 +57,8 @@ def cargo(scratch):
     """Builds the last commit, in a directory where Cargo finds no configuration of the checkout."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith(("AWS_LC_", "OTTLA_", "CARGO_PROFILE_"))}
     install = ["cargo", "install", "--locked", "--git", ROOT.as_uri(), "--root", scratch, "ottla-cli", "ottla-sql"]
+    # As docs/operating/installation.md recommends.
+    environment.update(AWS_LC_SYS_NO_JITTER_ENTROPY="1", CARGO_TARGET_DIR=str(scratch / "target"))
     subprocess.run(install, cwd=scratch, env=environment, check=True)
     # Only the build needs the network.
     subprocess.run([sys.executable, "-B", __file__, "binary", scratch / "bin/ottla"], check=True)
@@ -65,6 +67,7 @@ def cargo(scratch):
 def binary(scratch, file):
     check_node(file, [file, "dev"], cwd=scratch)
     check_seeding(file, scratch)
+    assert re.search(r"commit [0-9a-f]{12}, .* release build", run(file, "--version"))
 
 
 def check_service(prefix, unit, zsh):
@@ -96,6 +99,8 @@ def check_node(program, command, **options):
         produce_and_consume(lambda *arguments, **options: run(program, *arguments, **options), "127.0.0.1:9092")
         run(program, "produce", "numbers", input='{"n":1}\n{"n":2}\n')
         assert run(program, "sql", "SELECT SUM(n) AS total FROM numbers") == "total\n3\n"
+        run(program, "sql", "--wait", "CREATE TABLE doubled AS SELECT 2 * n AS n FROM numbers")
+        assert sorted(run(program, "consume", "doubled", "--read-committed", "-n", "2").split()) == ['{"n":2}', '{"n":4}']
         node.terminate()
         assert node.wait(40) == 0
 

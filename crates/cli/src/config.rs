@@ -14,7 +14,7 @@ pub(crate) enum Config {
     /// Validate a node's configuration without starting it: file, environment variables and key stores.
     Check {
         /// The config file.
-        #[arg(env = "OTTLA_CONFIG")]
+        #[arg(env = "OTTLA_CONFIG", hide_env_values = true)]
         file: Option<PathBuf>,
         /// A setting that overrides the file. May be repeated.
         #[arg(long, value_name = "KEY=VALUE")]

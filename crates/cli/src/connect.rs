@@ -25,7 +25,7 @@ const DEFAULT_ADDRESS: &str = "127.0.0.1:9092";
 pub(crate) struct Connect {
     /// Bootstrap servers, as HOST:PORT, separated by commas. Default: those of --command-config or the profile, else
     /// 127.0.0.1:9092.
-    #[arg(short, long, env = "OTTLA_BOOTSTRAP_SERVER", value_name = "HOST:PORT")]
+    #[arg(short, long, env = "OTTLA_BOOTSTRAP_SERVER", hide_env_values = true, value_name = "HOST:PORT")]
     bootstrap_server: Option<String>,
     #[command(flatten)]
     pub(crate) config: ClientConfig,

@@ -13,7 +13,6 @@ mod config;
 mod connect;
 mod consume;
 mod container;
-mod entropy;
 mod examples;
 mod format;
 mod group;
@@ -53,17 +52,17 @@ struct Cli {
     #[command(subcommand)]
     command: Command,
     /// The log level (error, warn, info, debug, trace), optionally per logger: info,ottla.network=debug.
-    #[arg(long, global = true, env = "OTTLA_LOG", default_value = "info")]
+    #[arg(long, global = true, env = "OTTLA_LOG", hide_env_values = true, default_value = "info")]
     log: Levels,
     /// The log format.
     #[arg(long, global = true, value_enum, default_value_t = serve::LogForm::Text)]
     log_format: serve::LogForm,
 }
 
-/// Version, commit (the build script finds it), and the Kafka release whose protocol is spoken.
+/// Version, commit (the build script finds it), the Kafka release whose protocol is spoken, and the profile.
 static VERSION: LazyLock<String> = LazyLock::new(|| {
     let (version, commit) = (env!("CARGO_PKG_VERSION"), env!("OTTLA_COMMIT"));
-    format!("{version} (commit {commit}, Kafka protocol 4.4)")
+    format!("{version} (commit {commit}, Kafka protocol 4.4, {} build)", env!("BUILD_PROFILE"))
 });
 
 #[derive(Debug, Subcommand)]
@@ -213,13 +212,19 @@ fn serve(
 
 #[cfg(test)]
 mod tests {
-    use std::process::Command;
+    #[test]
+    fn the_random_generator_is_not_seeded_by_cpu_jitter() {
+        assert!(aws_lc_rs::try_fips_cpu_jitter_entropy().is_err(), "see .cargo/config.toml");
+    }
 
     #[test]
-    fn the_version_names_the_commit_of_the_checkout() {
-        let head = Command::new("git").args(["rev-parse", "HEAD"]).output();
-        let head = head.ok().filter(|output| output.status.success());
-        let head = head.map_or("unknown".to_owned(), |output| String::from_utf8(output.stdout).unwrap());
-        assert!(head.starts_with(env!("OTTLA_COMMIT")), "{} is not {head}", *super::VERSION);
+    fn no_argument_shows_the_value_of_its_variable() {
+        let mut commands = vec![super::command()];
+        while let Some(command) = commands.pop() {
+            for argument in command.get_arguments().filter(|argument| argument.get_env().is_some()) {
+                assert!(argument.is_hide_env_values_set(), "{}", argument.get_id());
+            }
+            commands.extend(command.get_subcommands().cloned());
+        }
     }
 }

@@ -78,10 +78,16 @@ pub(crate) struct Set {
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ClientConfig {
     /// A file with Kafka client settings: security.protocol, ssl.…, sasl.…, schema.registry.url.
-    #[arg(long, env = "OTTLA_COMMAND_CONFIG", value_name = "FILE")]
+    #[arg(long, env = "OTTLA_COMMAND_CONFIG", hide_env_values = true, value_name = "FILE")]
     command_config: Option<PathBuf>,
     /// The profile with these settings. Default: the current one (`ottla profile use`).
-    #[arg(long, env = "OTTLA_PROFILE", value_name = "NAME", conflicts_with = "command_config")]
+    #[arg(
+        long,
+        env = "OTTLA_PROFILE",
+        hide_env_values = true,
+        value_name = "NAME",
+        conflicts_with = "command_config"
+    )]
     profile: Option<String>,
 }
 

@@ -77,7 +77,7 @@ pub(crate) struct Dev {
 #[derive(Debug, Args)]
 pub(crate) struct Server {
     /// The config file. KAFKA_… and OTTLA_… variables override it, or replace it.
-    #[arg(long, value_name = "FILE", env = "OTTLA_CONFIG")]
+    #[arg(long, value_name = "FILE", env = "OTTLA_CONFIG", hide_env_values = true)]
     config: Option<PathBuf>,
     /// Where health and metrics are served.
     #[arg(long, value_name = "HOST:PORT")]
@@ -230,6 +230,11 @@ fn host_port(text: &str, flag: &str) -> Result<(String, u16), Box<dyn Error>> {
 }
 
 fn run(settings: Sources, logging: Logging, shutdown_timeout: Duration, announce: fn(&Announced)) -> Done {
+    let advice = match env!("BUILD_PROFILE") {
+        "quick" | "debug" => ". This build is not fully optimized: for production, use `cargo xtask install`",
+        _ => "",
+    };
+    server::log_version(&format!("{}{advice}", *crate::VERSION));
     let announce = Box::new(announce);
     server::run(Options { settings, logging, shutdown_timeout, announce, trim: crate::allocator::trim })?;
     Ok(())

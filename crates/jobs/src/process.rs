@@ -2,7 +2,7 @@
 
 use crate::protocol::Request;
 use serde::Serialize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::{Child, ChildStderr, ChildStdin, ChildStdout, Command};
@@ -44,11 +44,25 @@ pub fn program() -> Result<PathBuf, String> {
     if program.is_file() {
         return Ok(program);
     }
+    let remedy = remedy(program.parent().unwrap_or(&program));
     Err(format!(
-        "SQL needs the program {PROGRAM} beside ottla, at {}. In a checkout, `cargo install --locked --path crates/worker` \
-         installs it, and `cargo build --release --manifest-path crates/worker/Cargo.toml --target-dir target` builds it",
+        "SQL needs the program {PROGRAM} beside ottla, at {}. In the checkout, run {remedy}",
         program.display()
     ))
+}
+
+/// The command that puts the worker into a directory of Cargo's builds or of an installation.
+fn remedy(directory: &Path) -> String {
+    let name = directory.file_name().unwrap_or_default().to_string_lossy();
+    if directory.join("deps").is_dir() {
+        let profile = if name == "debug" { "dev" } else { &name };
+        return format!("`cargo build --profile {profile} -p {PROGRAM}`");
+    }
+    let is_shell_word = |path: &&str| path.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it));
+    match directory.parent().and_then(Path::to_str).filter(is_shell_word) {
+        Some(root) if name == "bin" => format!("`cargo install --locked --path crates/worker --root {root}`"),
+        _ => format!("`cargo build --release -p {PROGRAM}`, and copy target/release/{PROGRAM} there"),
+    }
 }
 
 impl Worker {

@@ -73,3 +73,8 @@ const fn filter(level: LogLevel) -> LevelFilter {
         LogLevel::Trace => LevelFilter::TRACE,
     }
 }
+
+/// Logs which build of Ottla this node is.
+pub fn log_version(version: &str) {
+    tracing::info!(target: broker::loggers::NODE, "Ottla {version}");
+}

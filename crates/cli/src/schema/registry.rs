@@ -25,7 +25,7 @@ const RESPONSE_BYTES_MAX: u64 = 1 << 30;
 pub(crate) struct At {
     /// The schema registry, as http://HOST:PORT or https://USER:PASSWORD@HOST:PORT. Default: schema.registry.url in
     /// the client's settings, else http://127.0.0.1:8081.
-    #[arg(long, env = "OTTLA_SCHEMA_REGISTRY", value_name = "URL")]
+    #[arg(long, env = "OTTLA_SCHEMA_REGISTRY", hide_env_values = true, value_name = "URL")]
     pub(super) registry: Option<String>,
 }
 
