@@ -21,6 +21,6 @@ pub use machine::{Decision, Machine};
 pub use offset::{EndOffset, LastOffset};
 pub use rng::Rng;
 #[cfg(feature = "sim")]
-pub use rounds::rounds;
+pub use rounds::{rounds, seed, seeds};
 pub use time::{Instant, Now, Span, Timestamp};
 pub use uuid::{ParseUuidError, Uuid};

@@ -57,7 +57,7 @@ fn what_other_producers_write_is_read() {
 
 #[test]
 fn every_codec_gives_back_what_it_took() {
-    let mut rng = Rng::new(1);
+    let mut rng = Rng::new(base::seed(1));
     for codec in Codec::ALL {
         for length in [0, 1, 11, 1000, 32 << 10, (32 << 10) + 1, 64 << 10, 200_000] {
             let input = sample(&mut rng, length);
@@ -127,7 +127,7 @@ fn the_ceiling_is_exact_and_errors_stay() {
 /// Input that was cut is an error, never a shorter output.
 #[test]
 fn cut_input_is_corrupt_wherever_it_was_cut() {
-    let mut rng = Rng::new(2);
+    let mut rng = Rng::new(base::seed(2));
     for codec in CODECS {
         for input in [small(), sample(&mut rng, 70_000)] {
             let compressed = compress(codec, None, &input).unwrap();
@@ -156,7 +156,7 @@ fn an_lz4_frame_without_its_end_mark_is_corrupt() {
 
 #[test]
 fn damage_never_panics_and_never_passes_the_ceiling() {
-    let mut rng = Rng::new(3);
+    let mut rng = Rng::new(base::seed(3));
     for codec in CODECS {
         let whole = compress(codec, None, &sample(&mut rng, 5000)).unwrap();
         for _ in 0..3000 {
@@ -231,7 +231,7 @@ fn joined_streams_are_one() {
 
 #[test]
 fn the_decoder_reads_in_pieces_of_any_size() {
-    let mut rng = Rng::new(4);
+    let mut rng = Rng::new(base::seed(4));
     let input = sample(&mut rng, 100_000);
     for codec in Codec::ALL {
         let compressed = compress(codec, None, &input).unwrap();
@@ -269,7 +269,7 @@ fn names_and_numbers_are_kafkas() {
 /// Nothing of one call may show in the next, least of all after an error or another level.
 #[test]
 fn a_kept_workspace_gives_what_a_fresh_one_gives() {
-    let mut rng = Rng::new(5);
+    let mut rng = Rng::new(base::seed(5));
     let mut kept = Workspace::default();
     for round in 0..200 {
         let codec = Codec::ALL[rng.index(5)];

@@ -72,7 +72,7 @@ fn aggregates_follow_insertions_and_deletions() {
         .iter()
         .flat_map(|&function| [false, true].map(|is_distinct| Call { function, is_distinct }))
         .collect();
-    for seed in 0..40 {
+    for seed in base::seeds(40) {
         let (mut rng, keys) = (Rng::new(seed), usize::from(seed % 2 == 0));
         let width = keys + calls.len();
         let aggregate = Aggregate::new(1, &calls, (&schema(width), schema(width)), true, None).unwrap();
@@ -117,7 +117,7 @@ fn change(rng: &mut Rng, table: &mut Vec<Row>, width: usize) -> (Row, i8) {
 
 #[test]
 fn a_sort_below_a_limit_is_stable_across_batches() {
-    let mut rng = Rng::new(1);
+    let mut rng = Rng::new(base::seed(1));
     let mut rows: Vec<(Row, i8)> =
         (0..20_000).map(|n| (vec![Some(rng.below(3_000).cast_signed()), Some(n)], 1)).collect();
     let key: PhysicalExprRef = Arc::new(Column::new("0", 0));

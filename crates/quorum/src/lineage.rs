@@ -103,7 +103,7 @@ mod tests {
 
     #[test]
     fn an_id_shows_the_quorum_that_it_replaces_whatever_that_id_is() {
-        let (rng, kept) = (&mut Rng::new(1), LogPosition { term: 7, index: 300 });
+        let (rng, kept) = (&mut Rng::new(base::seed(1)), LogPosition { term: 7, index: 300 });
         for generation in 0..=u8::MAX {
             let mut first = rng.uuid();
             first.0[GENERATION] = generation;

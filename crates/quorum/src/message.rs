@@ -252,7 +252,7 @@ mod tests {
         for end in 0..good.len() {
             assert_eq!(decode(&good[..end]), None, "cut at {end}");
         }
-        let mut rng = Rng::new(1);
+        let mut rng = Rng::new(base::seed(1));
         for _ in 0..20_000 {
             let mut bad = good.to_vec();
             for _ in 0..rng.between(1, 4) {

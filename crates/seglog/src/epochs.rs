@@ -188,7 +188,7 @@ mod tests {
     /// Against a list of one epoch per offset.
     #[test]
     fn a_random_history_agrees_with_the_plain_model() {
-        for seed in 0..200 {
+        for seed in base::seeds(200) {
             let mut rng = Rng::new(seed);
             let (mut cache, mut log, mut epoch, mut first) =
                 (EpochCache::default(), Vec::new(), 0i32, 0usize);

@@ -60,7 +60,7 @@ where
     let versions = versions.filter(|version| version >= known.start());
     let (both, skipped): (Vec<i16>, Vec<i16>) = versions.partition(|version| known.contains(version));
     for version in both {
-        for seed in 0..ROUNDS {
+        for seed in base::seeds(ROUNDS) {
             let what = format!("{} v{version} seed {seed}", std::any::type_name::<Ours>());
             let sample = Ours::sample(&mut Sampler::new(seed, Shape::Mixed), version);
             let bytes = sample.to_bytes(version).unwrap().bytes;

@@ -36,7 +36,7 @@ fn endure<M: Message>(bytes: Bytes, version: i16) -> bool {
 
 fn survive_damage<M: Sample>(versions: RangeInclusive<i16>) {
     for version in versions {
-        for seed in 0..3 {
+        for seed in base::seeds(3) {
             let whole =
                 M::sample(&mut Sampler::new(seed, Shape::Mixed), version).to_bytes(version).unwrap().bytes;
             for cut in 0..whole.len() {

@@ -8,7 +8,7 @@ const ROUNDS: u64 = 40;
 
 fn survives<M: Sample>(versions: RangeInclusive<i16>, shape: Shape) {
     for version in versions {
-        for seed in 0..if shape == Shape::Mixed { ROUNDS } else { 1 } {
+        for seed in base::seeds(if shape == Shape::Mixed { ROUNDS } else { 1 }) {
             let sample = M::sample(&mut Sampler::new(seed, shape), version);
             let what = format!("{} v{version} seed {seed}", std::any::type_name::<M>());
             let encoded = sample.to_bytes(version).unwrap_or_else(|e| panic!("{what}: {e}"));

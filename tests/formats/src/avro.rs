@@ -16,7 +16,7 @@ const PRIMITIVES: [&str; 7] = ["boolean", "int", "long", "float", "double", "byt
 
 #[test]
 fn records_of_the_library_are_valid_and_survive_our_json() {
-    for seed in 0..SEEDS {
+    for seed in base::seeds(SEEDS) {
         let rng = &mut Rng::new(seed);
         let schema = schema(rng, "T", 3);
         let (ours, theirs) = parse(&schema);
@@ -35,7 +35,7 @@ fn records_of_the_library_are_valid_and_survive_our_json() {
 
 #[test]
 fn our_canonical_text_is_the_same_schema_for_the_library() {
-    for seed in 0..SEEDS {
+    for seed in base::seeds(SEEDS) {
         let (ours, theirs) = parse(&schema(&mut Rng::new(seed), "T", 3));
         for text in [ours.canonical(), ours.normalized()] {
             assert_eq!(Theirs::parse_str(&text).unwrap().canonical_form(), theirs.canonical_form(), "{text}");
@@ -46,7 +46,7 @@ fn our_canonical_text_is_the_same_schema_for_the_library() {
 #[test]
 fn the_same_changes_are_compatible() {
     let mut verdicts = Verdicts::default();
-    for seed in 0..SEEDS {
+    for seed in base::seeds(SEEDS) {
         let rng = &mut Rng::new(seed);
         let old = schema(rng, "T", 3);
         let new = changed(rng, &old);

@@ -20,7 +20,7 @@ fn the_same_records_are_valid_in_draft_2020_12() {
 
 fn compare(draft: &str, is_2020: bool) {
     let mut verdicts = Verdicts::default();
-    for seed in 0..SEEDS * 5 {
+    for seed in base::seeds(SEEDS * 5) {
         let rng = &mut Rng::new(seed);
         let mut schema = Schemas { rng, is_2020, may_refer: true }.schema(2);
         schema["definitions"] = json!({"shared": Schemas { rng, is_2020, may_refer: false }.schema(1)});

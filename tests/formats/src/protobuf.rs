@@ -17,7 +17,7 @@ const SCALARS: [&str; 15] = [
 #[test]
 fn the_same_schemas_are_accepted() {
     let mut verdicts = Verdicts::default();
-    for seed in 0..SEEDS {
+    for seed in base::seeds(SEEDS) {
         let rng = &mut Rng::new(seed);
         let number = pick(rng, &[0, 1, 7, 8, 9, 90, 19_000, 536_870_911, 536_870_912]);
         let kind = pick(rng, &["int32", "E", "p.Top.Inner", "Unknown", "map<string, E>", "map<float, E>"]);
@@ -31,7 +31,7 @@ fn the_same_schemas_are_accepted() {
 /// Negative values of enums are left out: the normalized text has them first, which proto3 does not allow.
 #[test]
 fn our_descriptor_and_texts_have_the_fields_of_the_library() {
-    for seed in 0..SEEDS {
+    for seed in base::seeds(SEEDS) {
         let text = schema(&mut Rng::new(seed), "").replace("= -", "= ");
         let (ours, expected) =
             (Schema::parse(&text, &[], true).expect(&text), fields(&compile(&text).unwrap()));
@@ -47,7 +47,7 @@ fn our_descriptor_and_texts_have_the_fields_of_the_library() {
 
 #[test]
 fn records_have_the_json_of_the_library() {
-    for seed in 0..SEEDS {
+    for seed in base::seeds(SEEDS) {
         let rng = &mut Rng::new(seed);
         let text = schema(rng, "");
         let (ours, pool) = (Schema::parse(&text, &[], true).unwrap(), compile(&text).unwrap());

@@ -11,6 +11,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 /// The nodes of a cluster for bugs that take one.
 const CLUSTER: usize = 3;
 
+/// How many seeds are tried for a bug that its recorded seed no longer catches.
+const SEARCHED_SEEDS: u64 = 2_000;
+
 /// One line per bug: `RULE SEED`, or `RULE - TEST` if no known seed catches it but a test does.
 const RECORDED: &str = include_str!("../planted.txt");
 
@@ -55,7 +58,10 @@ fn for_each<T: Send>(bugs: &[Bug], work: impl Fn(Bug) -> T + Sync) -> Vec<(Bug, 
     };
     let mut all: Vec<_> = std::thread::scope(|scope| {
         let workers: Vec<_> = (0..threads).map(|_| scope.spawn(one)).collect();
-        workers.into_iter().flat_map(|worker| worker.join().unwrap_or_default()).collect()
+        workers
+            .into_iter()
+            .flat_map(|worker| worker.join().unwrap_or_else(|panic| crate::resume(panic)))
+            .collect()
     });
     all.sort_by_key(|(bug, _)| *bug);
     all
@@ -124,7 +130,7 @@ fn first_seed(bug: Bug, seeds: u64) -> Option<u64> {
     (1..=seeds).find(|seed| is_worth(bug, *seed))
 }
 
-/// Replays the recorded seeds: each must still catch its bug, and be clean without it.
+/// Fails if no seed catches a bug and is clean without it. A recorded seed is only the first that is tried.
 #[expect(clippy::print_stdout, reason = "a command line tool")]
 pub(crate) fn replay() -> ExitCode {
     let all = match recorded() {
@@ -145,20 +151,20 @@ pub(crate) fn replay() -> ExitCode {
         }
     }
     let seed_of = |bug: Bug| seeds.iter().find(|(other, _)| *other == bug).map_or(0, |(_, seed)| *seed);
-    let replayed = for_each(&bugs, |bug| is_worth(bug, seed_of(bug)));
-    let missed: Vec<Bug> = replayed.iter().filter(|(_, caught)| !caught).map(|(bug, _)| *bug).collect();
-    for bug in &missed {
-        println!(
-            "{bug:?}: seed {} no longer catches it, or fails without it: --record-bugs 400",
-            seed_of(*bug)
-        );
+    let found = for_each(&bugs, |bug| {
+        Some(seed_of(bug)).filter(|hint| is_worth(bug, *hint)).or_else(|| first_seed(bug, SEARCHED_SEEDS))
+    });
+    for (bug, seed) in found.iter().filter(|(bug, seed)| *seed != Some(seed_of(*bug))) {
+        match seed {
+            Some(seed) => {
+                println!("{bug:?} is now caught by seed {seed}; --record-bugs would save the search")
+            }
+            None => println!("{bug:?} FAILED: none of {SEARCHED_SEEDS} seeds catches it"),
+        }
     }
-    println!(
-        "{} planted bugs caught by their recorded seeds, {} missed",
-        replayed.len() - missed.len(),
-        missed.len()
-    );
-    if missed.is_empty() && is_page_fresh() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    let caught = found.iter().filter(|(_, seed)| seed.is_some()).count();
+    println!("{caught} of {} planted bugs caught by seeds", bugs.len());
+    if caught == bugs.len() && is_page_fresh() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 /// Compares the page with what is recorded, if it is run from the repository's root.

@@ -103,9 +103,10 @@ fn planted_bugs_spoil_the_response_to_a_lasting_fault() {
         (Bug::I7, LastingFault::ClockAhead, "a read of"),
         (Bug::I8, LastingFault::Isolated, "keeps its clients"),
     ] {
-        let failure =
-            run_lasting(Options { bug: Some(bug), ..Options::new(2, 3) }, fault, bug != Bug::I3).failure;
-        assert!(failure.as_ref().is_some_and(|why| why.contains(symptom)), "{bug:?}: {failure:?}");
+        let failure = |seed| {
+            run_lasting(Options { bug: Some(bug), ..Options::new(seed, 3) }, fault, bug != Bug::I3).failure
+        };
+        assert!((2..40).filter_map(failure).any(|why| why.contains(symptom)), "{bug:?} is not caught");
     }
 }
 

@@ -166,7 +166,7 @@ fn check_racks(layout: &Layout, one: &Move, kept: &[i32], allowed: &BTreeSet<i32
 #[test]
 fn no_other_choice_has_more_racks_than_a_plan() {
     let mut checked = [0; 3];
-    for seed in 0..500 {
+    for seed in base::seeds(500) {
         let mut rng = Rng::new(seed);
         let layout = random_layout(&mut rng);
         let mut usable: BTreeSet<i32> = layout.usable().collect();

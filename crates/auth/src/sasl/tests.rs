@@ -280,7 +280,7 @@ fn a_client_gives_up_on_a_server_without_its_keys() {
 /// Changes a few bytes of messages that would be right: neither side panics, and no client gets in.
 #[test]
 fn garbled_messages_never_log_in() {
-    let (mut rng, known) = (Rng::new(1), Known::new());
+    let (mut rng, known) = (Rng::new(base::seed(1)), Known::new());
     for _ in 0..base::rounds(1_000) {
         let mechanism = WITH_PASSWORD[rng.index(4)];
         let mut login = Login::new(mechanism, "n".into());

@@ -403,7 +403,7 @@ fn a_dedicated_controller_hands_over_the_quorum_before_it_ends() {
 
 #[test]
 fn no_broker_is_fenced_after_all_were_suspended() {
-    for seed in 0..5 {
+    for seed in base::seeds(5) {
         let mut cluster = TestCluster::new(3, &[]);
         cluster.all_serve();
         cluster.run(3_000 + seed * 370);

@@ -86,7 +86,7 @@ fn telling_names(acls: &[Acl]) -> Vec<String> {
 #[test]
 fn decisions_are_those_of_a_model_that_looks_at_every_rule() {
     let mut allowed = [0, 0];
-    for seed in 0..3_000 {
+    for seed in base::seeds(3_000) {
         let rng = &mut Rng::new(seed);
         let mut set = AclSet::default();
         let mut acls = Vec::new();

@@ -535,6 +535,15 @@ fn a_broker_is_unfenced_once_it_knows_its_own_registration() {
 }
 
 #[test]
+fn without_the_rule_an_earlier_incarnation_would_join_the_isr() {
+    extern crate std;
+    base::plant::arm(Some(base::plant::Bug::A10));
+    let outcome = std::panic::catch_unwind(a_leader_changes_the_isr_and_every_error_has_kafkas_code);
+    base::plant::arm(None);
+    assert!(outcome.is_err());
+}
+
+#[test]
 fn a_leader_changes_the_isr_and_every_error_has_kafkas_code() {
     let mut world = World::new(3);
     let created = world.create(topic("t", 1, 3)).unwrap();

@@ -87,7 +87,7 @@ fn no_order_of_a_write_an_isr_shrink_and_a_fenced_broker_loses_committed_records
 #[test]
 fn long_random_walks_lose_no_committed_records() {
     let mut committed_end = 0;
-    for seed in 0..5_000 {
+    for seed in base::seeds(5_000) {
         committed_end += walk(seed, 800).committed.len();
     }
     println!("{committed_end} records were safe");

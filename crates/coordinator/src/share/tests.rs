@@ -78,7 +78,7 @@ fn without_their_rules_stale_writes_would_count() {
 
 #[test]
 fn a_compacted_log_gives_the_same_state() {
-    let (mut coordinator, mut rng) = (Coordinator::with_leader(1), Rng::new(1));
+    let (mut coordinator, mut rng) = (Coordinator::with_leader(1), Rng::new(base::seed(1)));
     let mut updates = 0;
     for _ in 0..500 {
         let first = i64::try_from(rng.below(400)).unwrap();
@@ -149,6 +149,22 @@ fn a_hot_key_fills_only_the_waiting_records() {
     let mut partition = partition(&[("ottla.share.ordering", "key")]);
     assert_eq!(fetch(&mut partition, 500, i64::MAX, at(0)), [(0..1, 1)]);
     assert_eq!(partition.waiting(), WAITING_MAX);
+}
+
+#[test]
+fn a_key_is_held_until_its_acknowledgement_is_committed() {
+    let before_and_after_the_commit = |bug| {
+        arm(bug);
+        let mut partition = partition(&[("ottla.share.ordering", "key")]);
+        assert_eq!(fetch(&mut partition, 16, 16, at(0)), [(0..1, 1)]);
+        acknowledge(&mut partition, 0..1, Acknowledgement::Accept, at(0));
+        partition.begin_write().unwrap();
+        let before = fetch(&mut partition, 16, 16, at(0)).len();
+        partition.end_write(true);
+        (before, fetch(&mut partition, 16, 16, at(0)).len())
+    };
+    assert_eq!(before_and_after_the_commit(Some(Bug::H4)), (1, 0));
+    assert_eq!(before_and_after_the_commit(None), (0, 1));
 }
 
 #[test]

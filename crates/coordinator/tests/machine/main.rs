@@ -66,25 +66,19 @@ fn random_members_find_unwritten_state() {
     assert!(is_found, "D3 goes unnoticed");
 }
 
-/// Random members against the laws, over seeds that are always the same; `SEEDS=n` runs more, `SEED=n` one.
+/// Random members against the laws.
 #[test]
 fn random_members() {
-    let number =
-        |name| std::env::vars().find(|(key, _)| key == name).map(|(_, value)| value.parse().unwrap());
-    let seeds = match number("SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("SEEDS").unwrap_or(150),
-    };
-    for seed in seeds {
-        println!("SEED={seed}");
+    for seed in base::seeds(150) {
+        println!("TEST_SEED={seed}");
         model::run(seed, 300);
     }
 }
 
 #[test]
 fn random_consumers() {
-    for seed in 0..40 {
-        println!("SEED={seed}");
+    for seed in base::seeds(40) {
+        println!("TEST_SEED={seed}");
         consumer_model::run(seed, 250);
     }
 }

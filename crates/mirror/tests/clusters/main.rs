@@ -56,10 +56,10 @@ fn simulate(
 }
 
 /// The seeds to run: `FROM-TO` in the environment, or a few.
-fn seeds() -> std::ops::Range<u64> {
-    let Some(text) = variable("SEEDS") else { return 3..5 };
-    let (from, to) = text.split_once('-').unwrap();
-    from.parse().unwrap()..to.parse().unwrap()
+fn seeds() -> std::ops::RangeInclusive<u64> {
+    let Some(text) = variable("SEEDS") else { return base::seed(3)..=base::seed(4) };
+    let (from, to) = text.split_once('-').unwrap_or((&text, &text));
+    from.parse().unwrap()..=to.parse().unwrap()
 }
 
 #[expect(clippy::disallowed_methods, reason = "whoever looks for failures chooses where")]
@@ -88,7 +88,7 @@ const PLANTED: [(Bug, u64); 8] = [
     (Bug::F9, 1),
 ];
 /// How many seeds are tried.
-const TRIED: u64 = 10;
+const TRIED: u64 = 100;
 
 #[test]
 fn planted_bugs_are_noticed() {
@@ -97,7 +97,7 @@ fn planted_bugs_are_noticed() {
         if wanted.as_ref().is_some_and(|name| *name != format!("{bug:?}")) {
             continue;
         }
-        let mut seeds = if wanted.is_some() { seeds() } else { seed..seed + TRIED };
+        let mut seeds = if wanted.is_some() { seeds() } else { seed..=seed + TRIED };
         plant::arm(Some(bug));
         let found = seeds.find_map(|seed| Some((seed, run(seed).err()?)));
         plant::arm(None);

@@ -191,7 +191,7 @@ fn garbled_tokens_never_log_in() {
     let set =
         json!({"keys": [{"kty": "OKP", "crv": "Ed25519", "kid": "1", "x": encoded(pair.public_key())}]})
             .to_string();
-    let mut rng = Rng::new(5);
+    let mut rng = Rng::new(base::seed(5));
     for _ in 0..base::rounds(500) {
         let other = garbled(&valid, &mut rng);
         assert!(other == valid || check(&other, &keys).is_err(), "{other}");

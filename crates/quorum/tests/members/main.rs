@@ -26,14 +26,6 @@ const DEMANDED: [&str; 5] = [
     "quorum_snapshot_of_an_earlier_leader",
 ];
 
-/// Seeds of a run; `QUORUM_SEEDS` and `QUORUM_FROM` make it a longer or another one.
-#[expect(clippy::disallowed_methods, reason = "a longer run is asked for by the environment")]
-fn seeds() -> std::ops::Range<u64> {
-    let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
-    let from = number("QUORUM_FROM").unwrap_or(0);
-    from..from + number("QUORUM_SEEDS").unwrap_or(500)
-}
-
 fn run(seed: u64) -> Counts {
     let mut world = World::new(seed);
     let outcome = catch_unwind(AssertUnwindSafe(|| world.run()));
@@ -45,7 +37,7 @@ fn run(seed: u64) -> Counts {
 fn every_seed_ends_in_agreement() {
     let mut total = Counts::default();
     let _old = base::marks::take();
-    for seed in seeds() {
+    for seed in base::seeds(500) {
         let counts = run(seed);
         total.elections += counts.elections;
         total.acknowledged += counts.acknowledged;
@@ -66,7 +58,7 @@ fn every_seed_ends_in_agreement() {
 
 #[test]
 fn the_same_seed_is_the_same_run() {
-    for seed in 0..20 {
+    for seed in base::seeds(20) {
         assert_eq!(run(seed), run(seed));
     }
 }

@@ -182,7 +182,7 @@ mod tests {
         batch.push(&RecordFields { timestamp: 5, key: Some(b"key"), value: None, headers: &headers });
         batch.push(&RecordFields { timestamp: i64::MAX, key: None, value: Some(&[1; 70]), headers: &[] });
         batch.push(&RecordFields { timestamp: -1, key: Some(b""), value: Some(b""), headers: &headers });
-        let (mut rng, mut workspace, mut valid) = (Rng::new(1), Workspace::default(), 0);
+        let (mut rng, mut workspace, mut valid) = (Rng::new(base::seed(1)), Workspace::default(), 0);
         for _ in 0..5_000 {
             let mut payload = batch.payload().to_vec();
             let at = rng.index(payload.len());

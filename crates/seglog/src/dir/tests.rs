@@ -88,8 +88,8 @@ fn identity_and_watermarks_read_back() {
 
 #[test]
 fn a_point_on_the_device_never_claims_what_is_not_there() {
-    let mut rng = Rng::new(4);
-    for seed in 0..300 {
+    let mut rng = Rng::new(base::seed(4));
+    for seed in base::seeds(300) {
         let disk = MemDisk::new();
         let dir = open(&disk).unwrap();
         let mut rng_ops = Rng::new(seed);
@@ -294,9 +294,9 @@ fn the_clean_marker_is_consumed_before_loading() {
 #[test]
 fn small_files_are_whole_after_any_crash_unless_a_rule_is_broken() {
     let harm = |bug: Option<Bug>| {
-        let mut rng = Rng::new(2);
+        let mut rng = Rng::new(base::seed(2));
         let mut broken = 0;
-        for seed in 0..200 {
+        for seed in base::seeds(200) {
             let disk = MemDisk::new();
             write_small(&disk, "state", b"old").unwrap();
             let durable = disk.crash_clone(&mut rng, 0);

@@ -101,7 +101,7 @@ fn the_real_disk_keeps_the_contract() {
 
 #[test]
 fn synced_data_survives_any_crash() {
-    let mut rng = Rng::new(1);
+    let mut rng = Rng::new(base::seed(1));
     for survive in [0, 50, 100] {
         let (disk, file) = prepared(b"kept");
         write(&*file, 0, b"lost").unwrap();
@@ -126,7 +126,7 @@ fn an_unsynced_name_may_vanish_although_its_data_was_synced() {
     let file = disk.open("f", OpenMode::Create).unwrap();
     write(&*file, 0, b"data").unwrap();
     file.sync_data().unwrap();
-    let mut rng = Rng::new(1);
+    let mut rng = Rng::new(base::seed(1));
     assert!(names(&disk.crash_clone(&mut rng, 0), "").is_empty());
     disk.sync_dir("").unwrap();
     assert_eq!(read(&disk.crash_clone(&mut rng, 0), "f"), b"data");
@@ -146,7 +146,7 @@ fn a_rename_of_unsynced_data_may_leave_an_empty_file() {
 fn writes_are_torn_at_sectors_and_in_any_order() {
     let (disk, file) = prepared(&[1; 4096]);
     write(&*file, 0, &[2; 4096]).unwrap();
-    let mut rng = Rng::new(3);
+    let mut rng = Rng::new(base::seed(3));
     let (mut prefix, mut scattered) = (false, false);
     for _ in 0..200 {
         let content = read(&disk.crash_clone(&mut rng, 60), "d/f");

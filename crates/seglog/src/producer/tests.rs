@@ -242,7 +242,7 @@ fn only_what_was_seen_counts_as_stored() {
 /// Producers that number their batches and retry at random are never refused and never doubled.
 #[test]
 fn correct_producers_get_correct_results() {
-    for seed in 0..50 {
+    for seed in base::seeds(50) {
         let mut rng = Rng::new(seed);
         let mut states = ProducerStates::default();
         let mut sent: Vec<(BatchHeader, i64)> = Vec::new();

@@ -81,7 +81,7 @@ mod tests {
     /// Against a list of all transactions.
     #[test]
     fn the_first_unstable_offset_agrees_with_the_plain_model() {
-        for seed in 0..200 {
+        for seed in base::seeds(200) {
             let mut rng = Rng::new(seed);
             let mut transactions = Transactions::default();
             let mut all: Vec<(i64, Option<i64>)> = Vec::new();

@@ -55,7 +55,7 @@ fn partition(rng: &mut Rng) -> Vec<Row> {
 
 #[test]
 fn results_are_those_of_a_select_and_leave_no_state() {
-    for (seed, query) in (0..).zip(QUERIES.iter().cycle().take(6 * QUERIES.len())) {
+    for (seed, query) in (base::seed(0)..).zip(QUERIES.iter().cycle().take(6 * QUERIES.len())) {
         let (mut rng, sql) = (Rng::new(seed), expand(query));
         let lanes = [("e", 0), ("e", 1), ("f", 0), ("f", 1)]
             .map(|(table, index)| (table, index, partition(&mut rng)));

@@ -108,7 +108,7 @@ fn run(seed: u64, mut check: impl FnMut(&str, &Tables, &Bag)) {
 
 #[test]
 fn each_commit_has_the_result_of_a_select() {
-    for seed in 0..120 {
+    for seed in base::seeds(120) {
         run(seed, |sql, tables, rows| {
             assert_eq!(*rows, Rig::snapshot(sql, tables), "seed {seed}: {sql}\n{tables:?}")
         });
@@ -118,7 +118,7 @@ fn each_commit_has_the_result_of_a_select() {
 #[test]
 #[ignore = "needs psql and a server, which the variables PGHOST and PGPORT name"]
 fn each_commit_has_the_result_of_postgresql() {
-    for seed in 1_000..2_000 {
+    for seed in base::seed(1_000)..base::seed(2_000) {
         let mut last = None;
         run(seed, |sql, tables, rows| last = Some((sql.to_owned(), tables.clone(), rows.clone())));
         let Some((sql, tables, rows)) = last else { continue };

@@ -124,7 +124,7 @@ fn every_flipped_bit_is_found() {
 
 #[test]
 fn random_bytes_never_panic() {
-    let mut rng = Rng::new(1);
+    let mut rng = Rng::new(base::seed(1));
     let good = sample(BatchMeta::default(), 5);
     for _ in 0..20_000 {
         let mut bytes = vec![0; rng.index(200)];

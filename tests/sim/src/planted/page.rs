@@ -10,8 +10,8 @@ pub(super) const PAGE_AT: &str = "docs/internals/planted.md";
 const HEAD: &str = "# Planted bugs
 
 Generated from `tests/sim/planted.txt` (`ottla-sim --record-bugs N`). Each rule that prevents data loss is broken on purpose, at
-run time and only in builds for tests, and a test must detect it. That test is a simulation with a recorded seed, which passes
-without the bug, or a named test where no seed is known. The `sim` lane replays all of them and fails if a bug goes undetected.
+run time and only in builds for tests, and a test must detect it. The lane `sim` looks for a seed that fails with the bug and passes without it,
+beginning with the recorded one. Bugs that seeds rarely reach have a directed test, which runs with the other tests of its crate.
 
 This page defines the rule ids that the code cites. The letter is the area: A replication and leadership, B storage, C producers and
 transactions, D consumer groups, E controller and metadata, F mirroring, G SQL jobs, H share groups, whose seeds run with `--queue`, I grey failures. The numbers are not consecutive.
@@ -55,8 +55,8 @@ pub(super) fn page(mut all: Vec<(Bug, CaughtBy)>) -> Result<String, String> {
     all.sort_by_key(|(bug, _)| *bug);
     for (bug, caught_by) in all {
         let by = match caught_by {
-            CaughtBy::Seed(seed) if nodes_for(bug) == 1 => format!("seed {seed} of one node"),
-            CaughtBy::Seed(seed) => format!("seed {seed} of {} nodes", nodes_for(bug)),
+            CaughtBy::Seed(_) if nodes_for(bug) == 1 => "simulation of one node".to_owned(),
+            CaughtBy::Seed(_) => format!("simulation of {} nodes", nodes_for(bug)),
             CaughtBy::Test(test) => test,
         };
         text += &format!("| {bug:?} | {} | {by} |\n", bug.what());

@@ -185,7 +185,7 @@ mod tests {
 
     #[test]
     fn the_rate_equals_the_one_of_the_whole_history() {
-        for seed in 0..200 {
+        for seed in base::seeds(200) {
             let mut rng = Rng::new(seed);
             let (mut rate, mut history, mut now) = (Rate::default(), Vec::new(), 5);
             let pause_max = [3, 300, 3_000, 20_000][usize::try_from(seed % 4).unwrap()];

@@ -325,7 +325,7 @@ impl Follower {
 
 #[test]
 fn followers_get_all_records_in_any_order_of_events() {
-    for seed in 0..60 {
+    for seed in base::seeds(60) {
         let mut rng = Rng::new(seed);
         let mut node = TestNode::new();
         let mut written: BTreeMap<i32, i64> = BTreeMap::new();

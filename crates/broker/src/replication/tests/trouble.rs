@@ -114,7 +114,7 @@ fn planted_bugs_are_found() {
 
 #[test]
 fn acknowledged_records_survive_random_failures() {
-    for seed in 0..base::rounds(200) {
+    for seed in base::seeds(base::rounds(200)) {
         let outcome = std::panic::catch_unwind(|| trouble(seed));
         assert!(outcome.is_ok(), "seed {seed}");
     }

@@ -197,7 +197,7 @@ fn moved_replicas_are_in_as_many_racks_as_before() {
 
 #[test]
 fn balancing_ends_evenly_for_any_layout() {
-    for seed in 0..200 {
+    for seed in base::seeds(200) {
         let mut rng = Rng::new(seed);
         let mut world = World::new(i32::try_from(rng.between(2, 4)).unwrap());
         let old = world.image.as_ref().unwrap().brokers().count();

@@ -88,7 +88,7 @@ fn check(assignor: Assignor, spec: &Spec) {
 
 #[test]
 fn random_groups_are_assigned_evenly_and_once_and_for_all() {
-    for seed in 0..400 {
+    for seed in base::seeds(400) {
         let mut rng = Rng::new(seed);
         let assignor = Assignor::ALL[rng.index(2)];
         let racks = rng.between(0, 4);
@@ -118,7 +118,7 @@ fn random_groups_are_assigned_evenly_and_once_and_for_all() {
 
 #[test]
 fn members_with_other_subscriptions_get_what_they_subscribe_to() {
-    for seed in 0..400 {
+    for seed in base::seeds(400) {
         let mut rng = Rng::new(seed);
         let assignor = Assignor::ALL[rng.index(2)];
         let mut spec = group(&[None; 8], &[3, 5, 7, 1, 4]);

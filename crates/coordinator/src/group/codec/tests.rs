@@ -171,7 +171,7 @@ fn a_cut_record_is_damage() {
 
 #[test]
 fn random_records_come_back_and_stay_below_their_bound() {
-    let mut rng = Rng::new(11);
+    let mut rng = Rng::new(base::seed(11));
     for _ in 0..2_000 {
         let record = if rng.chance(1, 2) { random_group(&mut rng) } else { random_offset(&mut rng) };
         let (key, value) = plain(&record);

@@ -21,7 +21,7 @@ fn damage_is_not_given_a_fresh_checksum() {
 
 #[test]
 fn a_cut_or_a_deletion_meanwhile_wins() {
-    for (seed, step) in (0..60).flat_map(|seed| [(seed, 0), (seed, 1), (seed, 2)]) {
+    for (seed, step) in base::seeds(60).flat_map(|seed| [(seed, 0), (seed, 1), (seed, 2)]) {
         let disk = MemDisk::new();
         let (mut log, mut writer) = (open(&disk, at(0)), Writer::new(seed));
         for k in 0..120 {
@@ -104,7 +104,7 @@ fn uninterrupted(disk: &MemDisk, seed: u64) -> (Vec<ConsumedRecord>, Spans) {
 fn a_crash_leaves_the_old_or_the_new() {
     let (mut swaps, mut compacted) = (0, 0);
     let mut merged = 0;
-    for seed in 0..400 {
+    for seed in base::seeds(400) {
         let disk = MemDisk::new();
         let (mut log, mut writer) = (open(&disk, at(0)), Writer::new(seed));
         for k in 0..100 {

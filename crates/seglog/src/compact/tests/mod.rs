@@ -244,7 +244,7 @@ fn check_times(log: &mut Log, seen: &[ConsumedRecord], seed: u64) {
 #[test]
 fn random_logs_keep_the_latest_of_every_key() {
     let mut shrunk = 0;
-    for seed in 0..200 {
+    for seed in base::seeds(200) {
         let disk = MemDisk::new();
         let (mut log, mut writer) = (open(&disk, at(0)), Writer::new(seed));
         let mut now = 0;

@@ -386,7 +386,7 @@ impl Rig {
 #[test]
 fn readers_of_committed_records_see_the_same_before_and_after() {
     let mut tally = Tally::default();
-    for seed in 0..rounds(40) {
+    for seed in base::seeds(rounds(40)) {
         println!("seed {seed}");
         let mut rig = Rig::new(seed);
         for _ in 0..300 {

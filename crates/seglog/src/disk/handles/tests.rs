@@ -239,7 +239,7 @@ fn a_file_keeps_its_name_if_its_replacement_fails() {
 /// The same operations on a plain disk and on a cached one read the same. Only a removed file may fail instead.
 #[test]
 fn it_reads_what_a_disk_without_a_bound_reads() {
-    for seed in 0..200 {
+    for seed in base::seeds(200) {
         let mut rng = Rng::new(seed);
         let plain = MemDisk::new();
         let (_, cache) = cached(rng.index(4));

@@ -51,7 +51,7 @@ fn read_everything(disk: &MemDisk) -> Result<Vec<BatchHeader>, String> {
 #[test]
 fn a_rotten_bit_in_any_derived_file_changes_nothing() {
     let (disk, all) = full_log();
-    let mut rng = Rng::new(11);
+    let mut rng = Rng::new(base::seed(11));
     let derived: Vec<_> = files(&disk)
         .into_iter()
         .filter(|name| {
@@ -79,7 +79,7 @@ fn a_rotten_bit_in_any_derived_file_changes_nothing() {
 #[test]
 fn a_rotten_bit_in_the_log_is_seen_or_harmless() {
     let (disk, all) = full_log();
-    let mut rng = Rng::new(12);
+    let mut rng = Rng::new(base::seed(12));
     let logs: Vec<_> = files(&disk).into_iter().filter(|name| name.ends_with(".log")).collect();
     let (mut seen, mut astray) = (0, 0);
     let tries = rounds(400);
@@ -119,7 +119,7 @@ fn is_base_offset(all: &[BatchHeader], path: &str, at: u64) -> bool {
 #[test]
 fn opening_files_of_any_content_does_not_panic() {
     let (disk, _) = full_log();
-    let mut rng = Rng::new(13);
+    let mut rng = Rng::new(base::seed(13));
     for _ in 0..rounds(300) {
         let rotten = disk.crash_clone(&mut rng, 100);
         let names = files(&rotten);

@@ -78,7 +78,7 @@ fn a_round_of_small_appends_is_one_flush_and_survives_a_power_failure() {
 #[test]
 fn nothing_is_lost_when_the_journal_is_reused_or_large_appends_pass_it_by() {
     let disk = MemDisk::new();
-    let (mut logs, mut rng) = (logs(&disk, 3), Rng::new(1));
+    let (mut logs, mut rng) = (logs(&disk, 3), Rng::new(base::seed(1)));
     let _ = base::marks::take();
     for end in 2..200 {
         let bytes = if end % 17 == 0 { 60_000 } else { 200 };
@@ -92,7 +92,7 @@ fn nothing_is_lost_when_the_journal_is_reused_or_large_appends_pass_it_by() {
 fn a_replay_that_is_interrupted_at_any_point_is_repeated() {
     for count in [2, 13] {
         let disk = MemDisk::new();
-        let (mut logs, mut rng) = (logs(&disk, count), Rng::new(2));
+        let (mut logs, mut rng) = (logs(&disk, count), Rng::new(base::seed(2)));
         (0..3).for_each(|_| round(&mut logs, &plain(1)));
         for operations in 0.. {
             let after = power_failure(&disk);
@@ -294,7 +294,7 @@ fn the_entries_of_a_partition_follow_it_to_another_directory_or_are_saved() {
 #[test]
 fn a_stopped_directory_is_read_with_its_journal_and_changed_only_by_a_replay() {
     let disk = MemDisk::new();
-    let (mut logs, mut rng) = (logs(&disk, 1), Rng::new(3));
+    let (mut logs, mut rng) = (logs(&disk, 1), Rng::new(base::seed(3)));
     for bytes in [100, 100, 60_000, 700, 700] {
         round(&mut logs, &batch(BatchMeta::default(), 1, bytes, 1_000_000, b'x'));
     }

@@ -468,10 +468,9 @@ impl Rig {
 
 #[test]
 fn random_operations_and_crashes_agree_with_the_model() {
-    let seeds: u64 = std::option_env!("OTTLA_SEEDS").and_then(|text| text.parse().ok()).unwrap_or(300);
     let mut crashes = 0;
     let _ = base::marks::take();
-    for seed in 0..seeds {
+    for seed in base::seeds(300) {
         let mut rig = Rig::new(seed);
         rig.run(250);
         crashes += rig.crashes;

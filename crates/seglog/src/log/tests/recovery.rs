@@ -31,7 +31,7 @@ fn flushed_data_survives_and_the_rest_is_a_prefix() {
     let disk = MemDisk::new();
     drop(half_flushed(&disk, 17));
     let mut cut = 0;
-    for seed in 0..200 {
+    for seed in base::seeds(200) {
         let survive = [0, 30, 70, 95, 100][usize::try_from(seed % 5).unwrap()];
         let after = crashed(&disk, seed, survive);
         let (mut log, report) = open_with(&after, small()).unwrap();
@@ -77,7 +77,7 @@ fn only_the_tail_past_the_flush_point_is_checked() {
 fn the_recovered_tail_is_durable_before_it_is_seen() {
     let lost = |bug: Option<Bug>| {
         let mut lost = 0;
-        for seed in 0..40 {
+        for seed in base::seeds(40) {
             let disk = MemDisk::new();
             drop(half_flushed(&disk, 10));
             // The process died, not the machine: everything is still in the page cache.
@@ -406,7 +406,7 @@ fn a_partial_write_on_a_full_disk_is_cut_off() {
 fn names_are_durable_before_what_depends_on_them() {
     let lost = |bug: Option<Bug>| {
         let mut lost = 0;
-        for seed in 0..30 {
+        for seed in base::seeds(30) {
             let disk = MemDisk::new();
             arm(bug);
             drop(half_flushed(&disk, 30));
@@ -440,7 +440,7 @@ fn a_segment_that_was_not_recorded_as_flushed_gets_its_indexes_again() {
 
 #[test]
 fn a_tail_that_was_cut_off_before_its_segment_was_closed_is_no_damage() {
-    for seed in 0..60 {
+    for seed in base::seeds(60) {
         let disk = MemDisk::new();
         let mut log = create_with(&disk, small());
         let mut sent = 0;

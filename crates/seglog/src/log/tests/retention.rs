@@ -56,7 +56,7 @@ fn timestamps_are_believed_within_reason() {
 
 #[test]
 fn only_segments_beyond_a_limit_are_deleted() {
-    for seed in 0..300 {
+    for seed in base::seeds(300) {
         let mut rng = Rng::new(seed);
         let disk = MemDisk::new();
         let config = LogConfig {

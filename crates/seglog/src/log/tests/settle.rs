@@ -150,7 +150,7 @@ fn one_damaged_log_of_many_keeps_no_other_from_being_served() {
 fn a_crash_between_opening_and_settling_loses_no_flushed_records() {
     let (mut cut_short, mut torn) = (0, 0);
     let _ = base::marks::take();
-    for seed in 0..120 {
+    for seed in base::seeds(120) {
         let count = if seed % 2 == 0 { FEW } else { MANY };
         let disk = MemDisk::new();
         half_flushed(&disk, count);

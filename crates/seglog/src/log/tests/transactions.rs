@@ -198,7 +198,7 @@ fn run(seed: u64) -> Result<(), String> {
 #[test]
 fn readers_see_what_was_committed_and_nothing_else() {
     let _ = base::marks::take();
-    for seed in 0..rounds(150) {
+    for seed in base::seeds(rounds(150)) {
         run(seed).unwrap();
     }
     let marks = base::marks::take();
@@ -237,7 +237,7 @@ fn damage_to_the_files_of_aborted_transactions_changes_nothing() {
     let (disk, committed) = aborted_log();
     let files: Vec<_> = files(&disk).into_iter().filter(|name| name.ends_with(".txnindex")).collect();
     assert!(files.len() > 3, "{files:?}");
-    let mut rng = Rng::new(1);
+    let mut rng = Rng::new(base::seed(1));
     let _ = base::marks::take();
     for file in &files {
         let path = format!("t-0/{file}");
@@ -267,7 +267,7 @@ fn transactions_are_not_rebuilt_from_damaged_batches() {
     for file in files(&disk).iter().filter(|name| name.ends_with(".snapshot")) {
         disk.remove(&format!("t-0/{file}")).unwrap();
     }
-    let mut rng = Rng::new(1);
+    let mut rng = Rng::new(base::seed(1));
     let whole = disk.crash_clone(&mut rng, 100);
     assert!(open_with(&whole, small()).is_ok());
     let meta = BatchMeta { transactional: true, ..BatchMeta::default() };

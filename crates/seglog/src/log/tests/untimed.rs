@@ -44,7 +44,7 @@ fn check_lookups(log: &mut Log, times: &[i64]) {
 
 #[test]
 fn lookups_find_untimed_batches_after_restarts_truncations_and_deletions() {
-    for seed in 0..40 {
+    for seed in base::seeds(40) {
         let (disk, mut rng, mut times) = (MemDisk::new(), Rng::new(seed), Vec::new());
         let mut log = create_with(&disk, small());
         for _ in 0..6 {

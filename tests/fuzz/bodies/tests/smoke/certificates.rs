@@ -26,7 +26,7 @@ fn damaged_stores_do_not_panic() {
     store.add_entry("node", KeyStoreEntry::PrivateKeyChain(PrivateKeyChain::new(vec![1], private, chain)));
     let pkcs12 = store.writer("secret").write().unwrap();
     assert!(read(pem.as_bytes()) && read(&pkcs12));
-    let mut rng = Rng::new(3);
+    let mut rng = Rng::new(base::seed(3));
     for _ in 0..rounds(1_000) {
         let _any = read(&damaged(pem.as_bytes(), &mut rng));
         let der = CertificateDer::from(damaged(certificate.der(), &mut rng));
@@ -58,7 +58,7 @@ fn damage_to_a_jks_store_is_detected_with_its_password_and_does_not_panic_withou
             "{at}"
         );
     }
-    let mut rng = Rng::new(4);
+    let mut rng = Rng::new(base::seed(4));
     for _ in 0..rounds(1_000) {
         let _any = read(&damaged(whole, &mut rng), None);
     }

@@ -6,7 +6,7 @@ use ottla_fuzz_bodies::codecs as body;
 
 #[test]
 fn codecs_endure_the_fuzzer() {
-    let mut rng = Rng::new(11);
+    let mut rng = Rng::new(base::seed(11));
     let text = b"the same words again and again and again and again".repeat(20);
     for (index, codec) in (0u8..).zip(Codec::ALL) {
         let whole = [&[index << 1][..], &compress(codec, None, &text).unwrap()].concat();

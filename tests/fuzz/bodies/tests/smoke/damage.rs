@@ -17,7 +17,7 @@ pub(crate) fn damaged(bytes: &[u8], rng: &mut Rng) -> Vec<u8> {
 
 /// Runs a target with each seed, whole and damaged.
 pub(crate) fn feed(target: fn(&[u8]), seeds: &[Vec<u8>]) {
-    let mut rng = Rng::new(7);
+    let mut rng = Rng::new(base::seed(7));
     for seed in seeds {
         target(seed);
         (0..rounds(50)).for_each(|_| target(&damaged(seed, &mut rng)));

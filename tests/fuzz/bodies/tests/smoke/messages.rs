@@ -33,9 +33,9 @@ fn mutate(rng: &mut Rng, bytes: &mut Vec<u8>) {
 /// Unharmed samples, then damaged ones, through one target.
 fn feed<M: Sample>(target: &messages::Target, versions: RangeInclusive<i16>) {
     assert_eq!(target.versions, versions, "{}", target.name);
-    let (mut rng, mutants) = (Rng::new(7), rounds(MUTANTS));
+    let (mut rng, mutants) = (Rng::new(base::seed(7)), rounds(MUTANTS));
     for version in versions {
-        for seed in 0..4 {
+        for seed in base::seeds(4) {
             let sample = M::sample(&mut Sampler::new(seed, Shape::Mixed), version);
             let bytes = sample.to_bytes(version).unwrap().bytes;
             (target.check)(bytes.clone(), version);
@@ -79,7 +79,7 @@ ottla_wire::with_stored!(stored);
 
 #[test]
 fn noise_finds_no_hole() {
-    let mut rng = Rng::new(8);
+    let mut rng = Rng::new(base::seed(8));
     for _ in 0..rounds(30_000) {
         let mut bytes = vec![0; rng.index(80)];
         rng.fill(&mut bytes);
@@ -92,7 +92,7 @@ fn noise_finds_no_hole() {
 
 #[test]
 fn batches_endure_the_fuzzer() {
-    let mut rng = Rng::new(9);
+    let mut rng = Rng::new(base::seed(9));
     for records in 0..4 {
         let mut builder = BatchBuilder::new(BatchMeta::default());
         for k in 0..records {

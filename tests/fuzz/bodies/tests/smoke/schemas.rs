@@ -31,7 +31,7 @@ fn input(format: u8, schema: &[u8], record: &[u8]) -> Vec<u8> {
 
 #[test]
 fn schemas_endure_the_fuzzer() {
-    let mut rng = Rng::new(13);
+    let mut rng = Rng::new(base::seed(13));
     for (format, (schema, record)) in (0_u8..).zip(SEEDS) {
         let whole = input(format, schema.as_bytes(), record);
         body::schemas(&whole);

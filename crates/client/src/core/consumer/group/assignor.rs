@@ -267,7 +267,7 @@ mod tests {
 
     #[test]
     fn everything_is_given_once_and_evenly_for_many_shapes() {
-        let mut rng = base::Rng::new(5);
+        let mut rng = base::Rng::new(base::seed(5));
         for _ in 0..300 {
             let count = rng.between(1, 6);
             let members: Vec<_> = (0..count).map(|k| member(&format!("m{k}"), &["t", "u"], &[])).collect();
