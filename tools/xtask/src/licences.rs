@@ -43,11 +43,8 @@ fn packages() -> Result<Vec<(String, String, String)>, String> {
         ["--quiet", "--locked", "--all-features", "--edges=normal", "--prefix=none", "--format={p}|{l}"];
     let mut packages = Vec::new();
     // On other systems, Arrow has further dependencies.
-    let worker = [
-        "--manifest-path=crates/worker/Cargo.toml",
-        "--target=x86_64-unknown-linux-gnu",
-        "--target=aarch64-unknown-linux-gnu",
-    ];
+    let worker =
+        ["--package=ottla-sql", "--target=x86_64-unknown-linux-gnu", "--target=aarch64-unknown-linux-gnu"];
     for binary in [&["--package=ottla-cli", "--target=all"][..], &worker] {
         packages
             .extend(capture("cargo", &[&["tree"], binary, &options].concat())?.lines().filter_map(package));

@@ -3,6 +3,7 @@
 //! Every chore runs the same on a developer's machine and in CI; nothing is done by CI alone.
 
 mod bench;
+mod cargo;
 mod clock;
 mod codegen;
 mod compat;
@@ -22,9 +23,18 @@ const USAGE: &str = "usage: cargo xtask CHORE
   compat              compare the sources and target/debug/ottla, as it is, with the interface of the releases
   compat record NAME CHECKOUT BINARY LEVEL
                       add the list of a release; LEVEL names a data directory in crates/cli/tests/upgrade that it can open
-  test [--install] [--long] [--soak MINUTES] [--lane NAME]...
-                      everything that CI runs, or the named lanes; --install gets missing system packages; --long does
-                      more of everything that can be repeated, and an hour of load on one node (--soak: so long)
+  test [--install] [--lane NAME]...
+                      everything that CI runs, or the named lanes; --install gets missing prerequisites
+  test --changed [REVISION]
+                      the lints, and the tests of the crates that the changes since HEAD or REVISION affect
+  test --long [--minutes N] [--soak MINUTES] [--lane NAME]...
+                      the lanes and their slices with new seeds, for hours; or for N minutes, the slices that have
+                      waited longest
+  test --list         the lanes and the slices
+  lane NAME           one lane or slice, with the build as it is
+  cargo COMMAND [ARGUMENT]...
+                      a Cargo command that reuses the lanes' build, as in `cargo test --test cli lost_quorum`
+  site                the manual as a searchable site in target/site
   cluster [KILLS|PART]
                       only the clusters of the lane `process`: kill -9, pauses, restarts, growth, busy loops, power loss (as
                       root); or one part: `grow`, `starved`, `outage` or `full-disk`
@@ -32,7 +42,7 @@ const USAGE: &str = "usage: cargo xtask CHORE
   grey [NODES MIN_ISR FAULT...]
                       only the half-broken nodes of the lane `process`, with target/debug/ottla as it is (as root)
   metrics | containers
-                      only these parts of the lane `process`, with target/debug/ottla as it is; containers as root
+                      Prometheus from the lane `process`, or the lane `containers`, with target/debug/ottla as it is; containers as root
   install [ARGUMENT]...
                       `cargo install` of ottla and ottla-sql
   package [--binary FILE]
@@ -41,7 +51,7 @@ const USAGE: &str = "usage: cargo xtask CHORE
                       the lane `install`, or these parts of it (as root)
   sim [ARGUMENT]...   seeds in the simulator, as `ottla-sim` takes them: --seeds N --from S, --seed S --shrink
                       (docs/internals/recipes/reproduce-a-seed.md)
-  lint                only the lints and type checks of the lane `clients`: Python, JavaScript, Go
+  lint                the lane `lint`: Python, JavaScript, Go, workflows
   tidy                the rules of the house: edges, fences, sizes
   bench [cluster | sql | ROW]... [--blocks N] [--seconds S] [--kills N] [--rest S] [--report]
                       this broker, Apache Kafka and the floor, interleaved; `cluster` are the rows of three brokers
@@ -61,6 +71,9 @@ fn main() -> ExitCode {
         ["compat"] => compat::check(),
         ["compat", "record", name, checkout, binary, level] => compat::record(name, checkout, binary, level),
         ["test", rest @ ..] => test::main(rest),
+        ["lane", name] => test::lane(name),
+        ["cargo", command, rest @ ..] => shell::run("cargo", &cargo::arguments(command, rest)),
+        ["site"] => test::manual::site(),
         ["cluster"] => test::cluster::alone(None),
         ["cluster", what] => test::cluster::alone(Some(what)),
         ["net", rest @ ..] => test::net::alone(rest),

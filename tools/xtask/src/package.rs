@@ -54,9 +54,10 @@ pub(crate) fn build(binary: Option<&str>) -> Result<Packages, String> {
 }
 
 fn compile() -> Result<PathBuf, String> {
-    for manifest in ["--manifest-path=Cargo.toml", "--manifest-path=crates/worker/Cargo.toml"] {
-        run("cargo", &["build", "--locked", "--profile", "dist", "--target-dir", "target", manifest])?;
-    }
+    run(
+        "cargo",
+        &["build", "--locked", "--profile=dist", "--target-dir=target", "-p=ottla-cli", "-p=ottla-sql"],
+    )?;
     Ok(root().join("target/dist/ottla"))
 }
 

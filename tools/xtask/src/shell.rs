@@ -17,7 +17,7 @@ pub(crate) fn run(program: &str, arguments: &[&str]) -> Result<(), String> {
 
 /// The same without saying so.
 pub(crate) fn run_quietly(program: &str, arguments: &[&str]) -> Result<(), String> {
-    let status = Command::new(program).args(arguments).current_dir(root()).status();
+    let status = command(program).args(arguments).status();
     match status {
         Ok(status) if status.success() => Ok(()),
         Ok(status) => Err(format!("{program} {} failed: {status}", arguments.join(" "))),
@@ -27,9 +27,8 @@ pub(crate) fn run_quietly(program: &str, arguments: &[&str]) -> Result<(), Strin
 
 /// Runs a program and returns what it prints.
 pub(crate) fn capture(program: &str, arguments: &[&str]) -> Result<String, String> {
-    let output = Command::new(program)
+    let output = command(program)
         .args(arguments)
-        .current_dir(root())
         .stdin(Stdio::null())
         .output()
         .map_err(|error| format!("{program} cannot be run: {error}"))?;
@@ -45,11 +44,31 @@ pub(crate) fn has(program: &str) -> bool {
     locate(program).is_some()
 }
 
-/// Where a program is. Servers are in `/usr/sbin`, which only root has in its path.
+/// Where a program is.
 pub(crate) fn locate(program: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let folders = std::env::split_paths(&path).chain([PathBuf::from("/usr/sbin")]);
-    folders.map(|folder| folder.join(program)).find(|file| file.is_file())
+    search_path().into_iter().map(|folder| folder.join(program)).find(|file| file.is_file())
+}
+
+/// Whether a shell command succeeds. Its output is dropped.
+pub(crate) fn succeeds(line: &str) -> bool {
+    capture("sh", &["-c", line]).is_ok()
+}
+
+/// A program that runs in the repository's root, and finds the installed tools.
+pub(crate) fn command(program: &str) -> Command {
+    let mut command = Command::new(program);
+    command.current_dir(root()).envs(std::env::join_paths(search_path()).map(|path| ("PATH", path)));
+    command
+}
+
+/// The tools in `target/tools` come first. Servers are in `/usr/sbin`, which only root has in its path.
+fn search_path() -> Vec<PathBuf> {
+    let tools = std::fs::read_dir(root().join("target/tools")).into_iter().flatten().flatten();
+    let mut folders: Vec<_> = std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()).collect();
+    let added =
+        Vec::from_iter(tools.map(|tool| tool.path().join("bin")).filter(|folder| !folders.contains(folder)));
+    folders.extend(Some(PathBuf::from("/usr/sbin")).filter(|folder| !folders.contains(folder)));
+    [added, folders].concat()
 }
 
 /// Prints a message to the user.

@@ -1,5 +1,6 @@
 //! `cargo xtask tidy`: rules of the house that no compiler checks.
 
+mod features;
 mod layers;
 mod settings;
 
@@ -96,6 +97,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "client",
             "admin",
             "backup",
+            "features",
             "formats",
             "jobs",
             "mirror",
@@ -127,8 +129,13 @@ const EDGES: &[(&str, &[&str])] = &[
     ("formats", &["input"]),
     ("schema-registry", &["formats"]),
     ("dataflow", &[]),
-    ("sql", &["dataflow", "formats", "input"]),
-    ("worker", &["base", "input", "client", "dataflow", "formats", "jobs", "schema-registry", "sql"]),
+    ("features", &[]),
+    ("kernels", &["dataflow", "formats"]),
+    ("sql", &["dataflow", "input", "kernels"]),
+    (
+        "worker",
+        &["base", "input", "client", "dataflow", "features", "formats", "jobs", "schema-registry", "sql"],
+    ),
     ("xtask", &["schema"]),
 ];
 
@@ -150,11 +157,12 @@ pub(crate) fn check() -> Result<(), String> {
         check_fence(name, &mut wrong);
     }
     for (name, _) in EDGES {
+        layers::check(name, &folder(name).join("src"), &mut wrong);
         for file in sources(&folder(name)) {
             check_file(&file, &mut wrong);
         }
     }
-    layers::check(&folder("broker").join("src"), &mut wrong);
+    wrong.extend(features::check().err());
     check_marks(&mut wrong);
     check_scripts(&mut wrong);
     settings::check(&mut wrong);

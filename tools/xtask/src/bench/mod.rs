@@ -172,11 +172,12 @@ impl Selection {
 /// Builds what is measured and what measures, and fetches Kafka.
 fn build(selection: &Selection) -> Result<(), String> {
     if NOW.get().is_none() {
-        run("cargo", &["build", "--quiet", "--locked", "--profile", "dist", "--package", "ottla-cli"])?;
-        if selection.has_sql_rows() {
-            let worker = ["--manifest-path=crates/worker/Cargo.toml", "--target-dir=target"];
-            run("cargo", &[&["build", "--quiet", "--locked", "--profile", "dist"], &worker[..]].concat())?;
-        }
+        let worker = selection.has_sql_rows().then_some("--package=ottla-sql");
+        run(
+            "cargo",
+            &[&["build", "--quiet", "--locked", "--profile=dist", "--package=ottla-cli"], worker.as_slice()]
+                .concat(),
+        )?;
     }
     if selection.rows.iter().all(|row| row.name == backup::NAME) {
         return Ok(());

@@ -28,11 +28,11 @@ pub(super) const SAFE: [&str; 4] = ["-r", "3", "-c", "min.insync.replicas=2"];
 
 /// Runs this lane only, with the given number of kills or the given part.
 pub(crate) fn alone(what: Option<&str>) -> Result<(), String> {
-    crate::shell::run("cargo", &["build", "--quiet", "--locked", "-p", "ottla-cli"])?;
+    crate::cargo::build(crate::cargo::Stage::Broker)?;
     match what {
         Some("grow") => return super::grow::run(),
         Some("starved") => return super::starved::run(),
-        Some("outage") => return super::outage::run(Extent::ORDINARY),
+        Some("outage") => return super::outage::run(Extent::Ordinary),
         Some("full-disk") => return super::full_disk::run_all(),
         Some(_) | None => {}
     }
@@ -43,7 +43,7 @@ pub(crate) fn alone(what: Option<&str>) -> Result<(), String> {
     run(kills)?;
     super::grow::run()?;
     super::starved::run()?;
-    super::outage::run(Extent::ORDINARY)
+    super::outage::run(Extent::Ordinary)
 }
 
 /// All faults, `kills` of the first kind.

@@ -1,7 +1,7 @@
 //! Lane `console`: the pages of three real nodes in Chromium and Firefox, used by keyboard, and compared with what Kafka clients
 //! see. The scripts start the nodes themselves, because they also kill them.
 
-use super::{Extent, packages, unit};
+use super::packages;
 use crate::shell::{root, say};
 use std::path::Path;
 use std::process::Command;
@@ -9,9 +9,7 @@ use std::process::Command;
 /// Gets the logs of the nodes and pictures of all pages.
 const RESULTS: &str = "target/lanes/console";
 
-pub(super) fn run(_: Extent) -> Result<(), String> {
-    unit::compile()?;
-    super::sql::compile()?;
+pub(super) fn run() -> Result<(), String> {
     crate::shell::run("node", &["--test", "crates/console/tests/units.mjs"])?;
     let (tests, results) = (packages::console()?, root().join(RESULTS));
     let failed = |error: std::io::Error| format!("{RESULTS}: {error}");

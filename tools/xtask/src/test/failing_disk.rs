@@ -18,7 +18,7 @@ const TOPIC: &str = "wide";
 
 pub(super) fn run_all(extent: Extent) -> Result<(), String> {
     restart_after_failed_flush()?;
-    if extent.is_long {
+    if extent == Extent::Long {
         failing_device_below_overlayfs()?;
         power_failure_below_fuse()?;
         power_failure_of_linked_partitions()?;

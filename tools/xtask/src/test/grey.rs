@@ -14,13 +14,13 @@ const LONG: [&str; 4] = [
 ];
 
 pub(super) fn lane(extent: Extent) -> Result<(), String> {
-    let mut runs = [ORDINARY].into_iter().chain(LONG.into_iter().filter(|_| extent.is_long));
+    let mut runs = [ORDINARY].into_iter().chain(LONG.into_iter().filter(|_| extent == Extent::Long));
     runs.try_for_each(|arguments| run(&arguments.split(' ').collect::<Vec<_>>()))
 }
 
 /// With `target/debug/ottla` as it is. Without arguments, all runs.
 pub(crate) fn alone(arguments: &[&str]) -> Result<(), String> {
-    if arguments.is_empty() { lane(Extent { is_long: true, ..Extent::ORDINARY }) } else { run(arguments) }
+    if arguments.is_empty() { lane(Extent::Long) } else { run(arguments) }
 }
 
 fn run(arguments: &[&str]) -> Result<(), String> {

@@ -1,17 +1,10 @@
 //! The ways to install Ottla, each followed by producing and consuming. The checks are in `packaging/tests`.
 
-use super::{Extent, packages};
+use super::packages;
 use crate::package;
-use crate::shell::{has, locate, root, run};
-use std::path::PathBuf;
+use crate::shell::{locate, root, run};
 
 const USAGE: &str = "usage: cargo xtask install-test [tarball] [deb] [cargo] [--binary FILE]";
-const HELM: &str = "4.2.0";
-
-/// Lane `install`.
-pub(super) fn lane(_: Extent) -> Result<(), String> {
-    alone(&[])
-}
 
 /// The named ways, or all.
 pub(crate) fn alone(arguments: &[&str]) -> Result<(), String> {
@@ -34,27 +27,12 @@ pub(crate) fn alone(arguments: &[&str]) -> Result<(), String> {
 
 /// The image, the Compose file and the Helm chart, with the binaries that the lanes share.
 pub(crate) fn containers() -> Result<(), String> {
-    super::sql::compile()?;
-    let [python, binary, helm] =
-        [packages::environment("containers")?, root().join("target/debug/ottla"), helm()?]
-            .map(|path| path.display().to_string());
+    super::needs::require("helm")?;
+    let [python, binary, helm] = [
+        packages::environment("containers")?,
+        root().join("target/debug/ottla"),
+        locate("helm").unwrap_or_default(),
+    ]
+    .map(|path| path.display().to_string());
     run(&python, &["-B", "packaging/tests/containers.py", &binary, &helm])
-}
-
-/// The one in the path, or one in `target/tools`. Debian has no package; conda-forge's saves minutes of compiling.
-fn helm() -> Result<PathBuf, String> {
-    let prefix = root().join("target/tools/helm");
-    let own = prefix.join("bin/helm");
-    if let Some(found) = locate("helm").or_else(|| own.is_file().then(|| own.clone())) {
-        return Ok(found);
-    }
-    let prefix = prefix.to_string_lossy();
-    if has("micromamba") {
-        let package = format!("kubernetes-helm={HELM}");
-        run("micromamba", &["create", "-y", "-q", "-p", &prefix, "-c", "conda-forge", &package])?;
-    } else {
-        let (folder, module) = (format!("GOBIN={prefix}/bin"), format!("helm.sh/helm/v4/cmd/helm@v{HELM}"));
-        run("env", &["GOTOOLCHAIN=auto", "CGO_ENABLED=0", &folder, "go", "install", &module])?;
-    }
-    Ok(own)
 }

@@ -1,8 +1,9 @@
 //! A real Apache Kafka under test: one newly formatted node, removed after the lane.
 
 use super::packages::jars;
+use super::ports::free_address;
 use crate::shell::{capture, root};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -102,12 +103,6 @@ log.dirs={}
     let file = dir.join("server.properties");
     std::fs::write(&file, text).map_err(|error| error.to_string())?;
     Ok(file)
-}
-
-/// An address that was free a moment ago.
-pub(super) fn free_address() -> Result<String, String> {
-    let listener = TcpListener::bind("127.0.0.1:0").map_err(|error| error.to_string())?;
-    listener.local_addr().map(|address| address.to_string()).map_err(|error| error.to_string())
 }
 
 #[expect(clippy::disallowed_methods, reason = "a process comes up in real time")]

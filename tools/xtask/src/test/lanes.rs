@@ -1,168 +1,218 @@
-//! Runs lanes: a single one, or all in an order that keeps two cores busy. Lanes that mostly wait run beside lanes that
-//! compute, which get the remaining processor time.
+//! The lanes of an ordinary run.
 
-use super::{Extent, packages};
-use crate::clock::now;
-use crate::shell::{root, say};
-use std::fs::File;
-use std::path::Path;
-use std::process::{Command, Stdio};
-use std::time::Duration;
+use super::{
+    Extent, clients, console, differential, install, manual, mirrors, packages, process, script, sim, sql,
+    starved, streams, unit, uses,
+};
+use crate::cargo::Stage;
 
-/// One lane.
+/// Tests that run together, in one process.
 pub(super) struct Lane {
     pub(super) name: &'static str,
     pub(super) what: &'static str,
-    /// Debian packages it needs, each with a program that shows that it is there.
-    pub(super) needs: &'static [(&'static str, &'static str)],
-    /// How long it may take in a run of all lanes on two cores.
+    /// Names from [`super::needs`], separated by spaces.
+    pub(super) needs: &'static str,
+    /// How long it usually takes on two cores, which it shares with the other queues.
     pub(super) minutes: u32,
-    pub(super) schedule: Schedule,
-    pub(super) run: fn(Extent) -> Result<(), String>,
-}
-
-/// When a lane runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Schedule {
-    /// Before all others, alone.
-    First,
-    /// It waits for sessions, clients and file systems most of the time.
-    Waiting,
-    /// It takes all processor time that it gets.
-    Computing,
-    /// In a long run, after all others, alone.
-    OnlyLong,
-}
-
-/// A lane that has ended.
-pub(super) struct LaneResult {
-    pub(super) lane: &'static Lane,
-    pub(super) outcome: Result<(), String>,
-    took: Duration,
-}
-
-impl LaneResult {
-    /// Why it failed, and what it printed of its failures, for the end of a run: logs of such runs are often cut at the
-    /// front.
-    pub(super) fn failure(&self) -> Option<String> {
-        let error = self.outcome.as_ref().err()?;
-        let printed = match self.lane.schedule {
-            Schedule::First | Schedule::OnlyLong => Vec::new(),
-            Schedule::Waiting | Schedule::Computing => self.lane.failures(),
-        };
-        Some(format!("{}\n{}", error, printed.join("\n")))
-    }
-
-    pub(super) fn minutes(&self) -> f64 {
-        self.took.as_secs_f64() / 60.0
-    }
+    /// What has to be built first.
+    pub(super) stage: Option<Stage>,
+    pub(super) queue: Queue,
+    pub(super) run: fn() -> Result<(), String>,
 }
 
 impl Lane {
-    /// Runs it in this process.
-    pub(super) fn run_here(&'static self, extent: Extent) -> LaneResult {
-        say(&format!("\n== {}: {}", self.name, self.what));
-        self.timed(|| (self.run)(extent))
-    }
-
-    /// Runs it in a process of its own and prints the output once it has ended.
-    fn run_beside(&'static self, program: &Path, extent: Extent) -> LaneResult {
-        self.timed(|| {
-            let outcome = self.spawn(program, extent);
-            say(&std::fs::read_to_string(root().join(self.output())).unwrap_or_default());
-            outcome
-        })
-    }
-
-    fn timed(&'static self, work: impl FnOnce() -> Result<(), String>) -> LaneResult {
-        let start = now();
-        let outcome = work();
-        if let Err(error) = &outcome {
-            say(&format!("lane {} failed: {error}", self.name));
-        }
-        LaneResult { lane: self, outcome, took: start.elapsed() }
-    }
-
-    /// What it printed of its failures, where it ran in a process of its own.
-    fn failures(&self) -> Vec<String> {
-        let printed = std::fs::read_to_string(root().join(self.output())).unwrap_or_default();
-        failures(&printed)
-    }
-
-    fn output(&self) -> String {
-        format!("target/lanes/{}.out", self.name)
-    }
-
-    fn spawn(&self, program: &Path, extent: Extent) -> Result<(), String> {
-        let failed = |error: std::io::Error| format!("{}: {error}", self.output());
-        // A fresh clone has no such folder.
-        std::fs::create_dir_all(root().join("target/lanes")).map_err(failed)?;
-        let output = File::create(root().join(self.output())).map_err(failed)?;
-        let errors = output.try_clone().map_err(failed)?;
-        let priority = if self.schedule == Schedule::Computing { "19" } else { "0" };
-        let mut command = Command::new("nice");
-        command.args(["-n", priority]).arg(program).args(["test", "--lane", self.name]);
-        if extent.is_long {
-            command.arg("--long");
-        }
-        let status = command.stdin(Stdio::null()).stdout(output).stderr(errors).status().map_err(failed)?;
-        if status.success() { Ok(()) } else { Err(format!("{status}; see above")) }
+    pub(super) fn needs(&self) -> impl Iterator<Item = &'static str> + use<> {
+        self.needs.split_whitespace()
     }
 }
 
-/// As many lines of a lane's failures are repeated at most, each of as many characters.
-const FAILURE_LINES: usize = 40;
-const FAILURE_CHARS: usize = 400;
-
-/// The lines that name a failure, and those of what differs from what was expected.
-fn failures(printed: &str) -> Vec<String> {
-    let names_one = |line: &str| {
-        let is_count = line.contains(" 0 failed") || line.trim_start().starts_with("mark ");
-        ["FAILED", "failed", "panicked at", "error", "expected (-)"].iter().any(|word| line.contains(word))
-            && !is_count
-    };
-    let differs = |line: &str| line.trim_start().starts_with(['-', '+']);
-    let lines = printed.lines().filter(|line| names_one(line) || differs(line));
-    lines.take(FAILURE_LINES).map(|line| line.chars().take(FAILURE_CHARS).collect()).collect()
+/// The lanes of a queue run one after the other, beside the other queues.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Queue {
+    /// Before the other queues. Busy loops would make the nodes of other lanes time out.
+    First,
+    /// Many processes whose sessions must not expire.
+    Deadlines,
+    /// Mostly idle.
+    Waiting,
+    /// At the lowest priority, so without real nodes under deadlines.
+    Computing,
+    /// The same. It fills the time in which the previous queue uses only one core.
+    Simulating,
+    /// A slice of a long run. It runs alone, after the lanes.
+    Long,
 }
 
-/// Runs all of them; how each ended, in their order.
-pub(super) fn run_all(lanes: &[&'static Lane], extent: Extent) -> Result<Vec<LaneResult>, String> {
-    // The lane `build` may replace this program, whose path then reads as deleted.
-    let program = std::env::current_exe().map_err(|error| error.to_string())?;
-    let of = |schedule: Schedule| lanes.iter().copied().filter(move |lane| lane.schedule == schedule);
-    let here = |schedule: Schedule| of(schedule).map(|lane| lane.run_here(extent)).collect::<Vec<_>>();
-    let beside =
-        |schedule: Schedule| of(schedule).map(|lane| lane.run_beside(&program, extent)).collect::<Vec<_>>();
-    let mut ended = std::thread::scope(|scope| {
-        // Compilers leave the network idle.
-        scope.spawn(packages::fetch_all);
-        here(Schedule::First)
-    });
-    ended.extend(std::thread::scope(|scope| {
-        let waiting = scope.spawn(|| beside(Schedule::Waiting));
-        let computing = beside(Schedule::Computing);
-        let waiting = waiting.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-        waiting.into_iter().chain(computing)
-    }));
-    ended.extend(here(Schedule::OnlyLong));
-    Ok(ended)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::failures;
-
-    #[test]
-    fn failures_are_found_among_what_a_lane_prints() {
-        let printed = "seed 7 failed: node 4 does not serve\n  mark truncation_failed 1\n1 passed, 0 failed\n\
-            x.txt: expected (-) and found (+)\n     - a\n     + b\ntest one ... ok\n";
-        let expected = [
-            "seed 7 failed: node 4 does not serve",
-            "x.txt: expected (-) and found (+)",
-            "     - a",
-            "     + b",
-        ];
-        assert_eq!(failures(printed), expected);
-    }
-}
+pub(super) const LANES: &[Lane] = &[
+    Lane {
+        name: "packages",
+        what: "downloads and builds the clients and the peers of the other lanes, while the broker compiles",
+        needs: "java python node go",
+        minutes: 5,
+        stage: None,
+        queue: Queue::First,
+        run: packages::fetch_all,
+    },
+    Lane {
+        name: "starved",
+        what: "a cluster beside busy loops",
+        needs: "python kcat",
+        minutes: 1,
+        stage: Some(Stage::Broker),
+        queue: Queue::First,
+        run: starved::run,
+    },
+    Lane {
+        name: "process",
+        what: "real processes under kill -9, power loss, a full disk, clusters under faults and on bad networks, the tour, Prometheus",
+        needs: "root loop-devices open-files procps kcat java python node mkfs.ext4 prometheus strace nft faketime ip",
+        minutes: 9,
+        stage: Some(Stage::Broker),
+        queue: Queue::Deadlines,
+        run: process::run,
+    },
+    Lane {
+        name: "clients",
+        what: "real clients, content checked",
+        needs: "user-namespaces procps gssapi kerberos openssl ip go kcat java python node",
+        minutes: 6,
+        stage: Some(Stage::Broker),
+        queue: Queue::Deadlines,
+        run: clients::run,
+    },
+    Lane {
+        name: "mirrors",
+        what: "backups, and topics copied from Apache Kafka, byte for byte, while our node is killed",
+        needs: "procps kcat java",
+        minutes: 3,
+        stage: Some(Stage::Broker),
+        queue: Queue::Deadlines,
+        run: mirrors::run,
+    },
+    Lane {
+        name: "console",
+        what: "the console's pages in Chromium and Firefox, beside Kafka clients",
+        needs: "chromium firefox-esr node",
+        minutes: 2,
+        stage: Some(Stage::Worker),
+        queue: Queue::Deadlines,
+        run: console::run,
+    },
+    Lane {
+        name: "containers",
+        what: "the image, the Compose file and the Helm chart, as processes in namespaces",
+        needs: "root python ip helm",
+        minutes: 1,
+        stage: Some(Stage::Worker),
+        queue: Queue::Deadlines,
+        run: install::containers,
+    },
+    Lane {
+        name: "script",
+        what: "scripts against the machine, our server and Apache Kafka",
+        needs: "java",
+        minutes: 8,
+        stage: Some(Stage::Broker),
+        queue: Queue::Waiting,
+        run: script::run,
+    },
+    Lane {
+        name: "cli",
+        what: "the command line and the Rust client with real nodes",
+        needs: "user-namespaces procps ip",
+        minutes: 2,
+        stage: Some(Stage::Broker),
+        queue: Queue::Waiting,
+        run: unit::cli,
+    },
+    Lane {
+        name: "streams",
+        what: "Kafka Streams with exactly_once_v2, while nodes and instances are killed",
+        needs: "procps java",
+        minutes: 2,
+        stage: Some(Stage::Broker),
+        queue: Queue::Waiting,
+        run: || streams::run(Extent::Ordinary),
+    },
+    Lane {
+        name: "differential",
+        what: "random topic settings and operations against our server and Apache Kafka",
+        needs: "java python",
+        minutes: 2,
+        stage: Some(Stage::Broker),
+        queue: Queue::Waiting,
+        run: differential::run,
+    },
+    Lane {
+        name: "sql",
+        what: "queries, jobs and connectors on real nodes and PostgreSQL",
+        needs: "procps python postgres",
+        minutes: 4,
+        stage: Some(Stage::Worker),
+        queue: Queue::Waiting,
+        run: sql::lane,
+    },
+    Lane {
+        name: "uses",
+        what: "the examples with their real peers, while nodes and peers are killed",
+        needs: "python curl chromium chromedriver aiosmtpd",
+        minutes: 1,
+        stage: Some(Stage::Worker),
+        queue: Queue::Waiting,
+        run: uses::run,
+    },
+    Lane {
+        name: "manual",
+        what: "the commands and the output of the tutorials, the function reference, links, and the site",
+        needs: "user-namespaces procps ip python curl mdbook",
+        minutes: 2,
+        stage: Some(Stage::Worker),
+        queue: Queue::Waiting,
+        run: manual::run,
+    },
+    Lane {
+        name: "build",
+        what: "format, generated files, tidy, clippy, the released interface",
+        needs: "clippy gssapi",
+        minutes: 6,
+        stage: Some(Stage::Tests),
+        queue: Queue::Computing,
+        run: unit::build,
+    },
+    Lane {
+        name: "unit",
+        what: "unit tests, models and documentation examples",
+        needs: "",
+        minutes: 6,
+        stage: Some(Stage::Tests),
+        queue: Queue::Computing,
+        run: unit::tests,
+    },
+    Lane {
+        name: "fuzz",
+        what: "messages, batches, codecs and the log's files, damaged by a fixed generator",
+        needs: "",
+        minutes: 2,
+        stage: Some(Stage::Tests),
+        queue: Queue::Computing,
+        run: || unit::fuzz(20),
+    },
+    Lane {
+        name: "sim",
+        what: "nodes and clusters in the simulator",
+        needs: "",
+        minutes: 15,
+        stage: Some(Stage::Broker),
+        queue: Queue::Simulating,
+        run: sim::lane,
+    },
+    Lane {
+        name: "lint",
+        what: "Python, JavaScript, Go and the workflows",
+        needs: "python node go actionlint",
+        minutes: 2,
+        stage: None,
+        queue: Queue::Simulating,
+        run: clients::lint::check,
+    },
+];

@@ -2,18 +2,11 @@
 
 use super::net::{Listener, Net};
 use super::node::cli;
+pub(crate) use super::ports::free_addresses;
 use crate::shell::{capture, root};
 use std::io::{BufRead, BufReader};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
-
-/// Where free ports are looked for.
-const FIRST_PORT: u16 = 20_000;
-const LAST_PORT: u16 = 32_000;
-/// How many of them this process has looked at: clusters that run at once share none.
-static LOOKED_AT: AtomicU16 = AtomicU16::new(0);
 
 /// A cluster. Its processes end with it.
 pub(super) struct Cluster {
@@ -280,17 +273,6 @@ impl StartingNode {
             None => Err(format!("ottla ended before it served; see {}", self.log.display())),
         }
     }
-}
-
-/// Addresses that are free now, below the ports that the system uses for outgoing connections: the port of a node that
-/// is down must not be used by anything else, not even by a connection that tries to reach it.
-pub(crate) fn free_addresses(count: usize) -> Result<Vec<String>, String> {
-    let first = FIRST_PORT + u16::try_from(std::process::id() % 500).unwrap_or(0) * 16;
-    let ports = std::iter::from_fn(|| Some(first + LOOKED_AT.fetch_add(1, Ordering::Relaxed)));
-    let ports = ports.take_while(|port| *port < LAST_PORT);
-    let free = ports.filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).take(count);
-    let free: Vec<String> = free.map(|port| format!("127.0.0.1:{port}")).collect();
-    if free.len() == count { Ok(free) } else { Err("there are not enough free ports".into()) }
 }
 
 fn properties(id: usize, addresses: &NodeAddresses, line: &str, lane: &Path) -> String {

@@ -1,7 +1,7 @@
 //! A real Prometheus scrapes a real node; every query of docs/operating/metrics.md, the dashboard and the alerts must find something.
 
-use super::kafka::free_address;
 use super::node::Node;
+use super::ports::free_address;
 use super::queries;
 use crate::clock::sleep;
 use crate::shell::{capture, root, say};

@@ -1,15 +1,12 @@
 //! The clients of other people, from their registries into `target/clients`: fetched once for as long as the list of what is
 //! wanted stays the same.
 
-use crate::shell::{capture, root, say};
+use crate::shell::{capture, root};
+use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 
-/// Held while packages are installed: two installations at once would write to the same directory.
-static FETCHING: Mutex<()> = Mutex::new(());
-
-/// Installs the packages of all lanes in advance. A lane whose packages are missing tries again and reports the reason.
-pub(super) fn fetch_all() {
+/// Lane `packages`. The other lanes install what they need themselves if it has not run.
+pub(super) fn fetch_all() -> Result<(), String> {
     let fetched = [
         jars("kafka.xml", "kafka").map(drop),
         jars("kafka-3.9.xml", "kafka-3.9").map(drop),
@@ -26,12 +23,18 @@ pub(super) fn fetch_all() {
         environment("differential").map(drop),
         environment("lint-python").map(drop),
         node_project("lint").map(drop),
-        go(&["mod", "download"]).map(drop),
+        go_programs().map(drop),
         console().map(drop),
     ];
-    for error in fetched.into_iter().filter_map(Result::err) {
-        say(&format!("packages could not be fetched in advance: {error}"));
-    }
+    fetched.into_iter().collect()
+}
+
+/// Held while a folder is filled: two lanes at once would write to the same files.
+fn lock(name: &str) -> Result<File, String> {
+    let folder = root().join("target/clients");
+    let file =
+        std::fs::create_dir_all(&folder).and_then(|()| File::create(folder.join(format!("{name}.lock"))));
+    file.and_then(|file| file.lock().map(|()| file)).map_err(|error| format!("{}: {error}", folder.display()))
 }
 
 /// The jars of a Maven project in `tests/interop/java`, as a class path.
@@ -68,7 +71,7 @@ pub(super) fn node_project(name: &str) -> Result<PathBuf, String> {
         let prefix = dir.to_string_lossy();
         capture("npm", &["install", "--silent", "--no-audit", "--no-fund", "--prefix", &prefix]).map(drop)
     })?;
-    let _alone = FETCHING.lock().unwrap_or_else(PoisonError::into_inner);
+    let _alone = lock(name)?;
     let files =
         std::fs::read_dir(root().join("tests/interop").join(name)).map_err(|error| error.to_string())?;
     for file in files.filter_map(Result::ok) {
@@ -117,12 +120,8 @@ pub(super) fn console() -> Result<PathBuf, String> {
 }
 
 /// The folder of this name, filled by `fetch` unless it was filled for the same list before.
-fn fetched(
-    name: &str,
-    list: &str,
-    fetch: impl FnOnce(&Path) -> Result<(), String>,
-) -> Result<PathBuf, String> {
-    let _alone = FETCHING.lock().unwrap_or_else(PoisonError::into_inner);
+fn fetched(name: &str, list: &str, fetch: impl Fn(&Path) -> Result<(), String>) -> Result<PathBuf, String> {
+    let _alone = lock(name)?;
     let dir = root().join("target/clients").join(name);
     let filled_for = dir.with_file_name(format!("{name}.fetched"));
     let wanted = std::fs::read_to_string(root().join(list)).map_err(|error| format!("{list}: {error}"))?;
@@ -133,7 +132,8 @@ fn fetched(
         std::fs::remove_dir_all(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
     }
     std::fs::create_dir_all(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
-    fetch(&dir)?;
+    // A download can fail for a moment.
+    fetch(&dir).or_else(|_| fetch(&dir))?;
     std::fs::write(&filled_for, wanted).map_err(|error| format!("{}: {error}", filled_for.display()))?;
     Ok(dir)
 }

@@ -1,8 +1,8 @@
 //! Real processes: an unmodified idempotent producer writes while the broker is killed again and again. At the
 //! end every line is there exactly once and in order.
 
+use super::Extent;
 use super::node::Node;
-use super::{Extent, unit};
 use crate::clock::sleep;
 use crate::shell::{capture, say};
 use std::io::Write;
@@ -14,27 +14,26 @@ const KILLS: [usize; 2] = [25, 200];
 /// Lines per interval between two kills.
 const LINES: usize = 200;
 
-pub(super) fn run(extent: Extent) -> Result<(), String> {
-    unit::compile()?;
-    let kills = extent.choose(super::cluster::KILLS[0], super::cluster::KILLS[1]);
+pub(super) fn run() -> Result<(), String> {
     side_by_side(&[
-        &|| super::cluster::run(kills).and_then(|()| super::grow::run()),
-        &|| super::net::lane(extent),
-        &|| {
-            kill_loop(extent.choose(KILLS[0], KILLS[1]))?;
-            super::power::run_all(extent)?;
-            super::journal::run()?;
-            super::full_disk::run_all()?;
-            super::failing_disk::run_all(extent)?;
-            super::outage::run(extent)
-        },
+        &|| super::cluster::run(super::cluster::KILLS[0]).and_then(|()| super::grow::run()),
+        &|| super::net::lane(Extent::Ordinary),
+        &|| disks(Extent::Ordinary),
     ])?;
-    super::grey::lane(extent)?;
-    super::starved::run()?;
+    super::grey::lane(Extent::Ordinary)?;
     hostile()?;
     super::metrics::run()?;
-    super::install::containers()?;
     crate::tour::take(&crate::tour::Input::choose(&[])?)
+}
+
+/// Kills, power losses, and full and failing disks.
+pub(super) fn disks(extent: Extent) -> Result<(), String> {
+    kill_loop(extent.choose(KILLS[0], KILLS[1]))?;
+    super::power::run_all(extent)?;
+    super::journal::run()?;
+    super::full_disk::run_all()?;
+    super::failing_disk::run_all(extent)?;
+    super::outage::run(extent)
 }
 
 /// The parts that mostly wait: for sessions to end, for clients to return, and for file systems.

@@ -4,12 +4,10 @@
 
 use super::kafka::Kafka;
 use super::node::Node;
-use super::{Extent, unit};
 use crate::shell::{capture, root, say};
 use std::process::Command;
 
-pub(super) fn run(_: Extent) -> Result<(), String> {
-    unit::compile()?;
+pub(super) fn run() -> Result<(), String> {
     let listed = capture(SCRIPT, &["--list-settings"])?;
     // Scripts mostly wait, and most of them have no settings of their own.
     let (usual, others) = std::thread::scope(|scope| {

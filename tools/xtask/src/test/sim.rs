@@ -1,6 +1,7 @@
 //! Lane `sim`: nodes and clusters in the simulator, after the simulator has proved that it is worth something.
 
-use super::{Extent, unit};
+use super::long;
+use crate::cargo::{self, Stage, TestBinary};
 use crate::shell::{capture, run, say};
 
 /// The build that all lanes share.
@@ -14,60 +15,70 @@ const META_SEEDS: &str = "20";
 const BUILD_SEEDS: &str = "50";
 /// Seeds of three nodes with an authorizer, which the first thousand seeds do not have.
 const GUARDED_SEEDS: &str = "8";
-/// Nodes, and their seeds with a share group in an ordinary run and in a long one.
-const QUEUE_SEEDS: [(&str, [usize; 2]); 2] = [("1", [50, 1_000]), ("3", [25, 600])];
-/// A commit's own seeds for repairs, recoveries and each lasting fault, in a long run.
-const DISASTER_SEEDS: u64 = 60;
+/// Nodes, and their seeds with a share group.
+const QUEUE_SEEDS: [(&str, &str); 2] = [("1", "50"), ("3", "25")];
 /// Seeds that a commit's own seeds are apart from those of other commits.
 const SEEDS_PER_COMMIT: u64 = 1_000_000;
 
 /// Seeds with one number of nodes: the same ones each time, then others until the time limit.
 struct Campaign {
     nodes: &'static str,
-    /// In an ordinary run and in a long one.
-    seeds: [usize; 2],
+    seeds: &'static str,
     /// Seconds after which no further seed begins.
-    until: [usize; 2],
+    until: &'static str,
     /// Fifty seeds are too few to demand every fault and mark of them.
     requires_all: bool,
 }
 
 const CAMPAIGNS: [Campaign; 3] = [
-    Campaign { nodes: "1", seeds: [400, 5_000], until: [75, 1_200], requires_all: true },
-    Campaign { nodes: "3", seeds: [115, 2_000], until: [100, 2_400], requires_all: true },
-    Campaign { nodes: "5", seeds: [12, 400], until: [20, 1_200], requires_all: false },
+    Campaign { nodes: "1", seeds: "400", until: "75", requires_all: true },
+    Campaign { nodes: "3", seeds: "115", until: "100", requires_all: true },
+    Campaign { nodes: "5", seeds: "12", until: "20", requires_all: false },
 ];
 
 impl Campaign {
-    fn run(&self, extent: Extent, from: u64) -> Result<(), String> {
-        let seeds = extent.choose(self.seeds[0], self.seeds[1]).to_string();
-        let until = extent.choose(self.until[0], self.until[1]).to_string();
+    fn run(&self, from: u64) -> Result<(), String> {
         let from = from.to_string();
-        let mut arguments = vec!["--nodes", self.nodes, "--seeds", &seeds];
-        arguments.extend(["--then-from", &from, "--then-until", &until]);
+        let mut arguments = vec!["--nodes", self.nodes, "--seeds", self.seeds];
+        arguments.extend(["--then-from", &from, "--then-until", self.until]);
         arguments.extend(self.requires_all.then_some("--require-all"));
         run(DEV, &arguments)
     }
 }
 
-pub(super) fn lane(extent: Extent) -> Result<(), String> {
-    unit::compile()?;
+pub(super) fn lane() -> Result<(), String> {
     run(DEV, &["--meta", META_SEEDS])?;
     run(DEV, &["--replay-bugs", "1"])?;
-    // It compiles everything once more, which is as long as two of the campaigns take.
-    if extent.is_long {
-        compare_builds()?;
-    }
     let from = seeds_of(&capture("git", &["rev-parse", "HEAD"]).unwrap_or_default());
     run(DEV, &["--nodes", "3", "--seeds", GUARDED_SEEDS, "--from", &from.to_string()])?;
     for (nodes, seeds) in QUEUE_SEEDS {
-        let seeds = extent.choose(seeds[0], seeds[1]).to_string();
-        run(DEV, &["--queue", "--nodes", nodes, "--seeds", &seeds])?;
+        run(DEV, &["--queue", "--nodes", nodes, "--seeds", seeds])?;
     }
-    if extent.is_long {
-        unit::disasters(from..=from + DISASTER_SEEDS - 1)?;
-    }
-    CAMPAIGNS.iter().try_for_each(|campaign| campaign.run(extent, from))
+    CAMPAIGNS.iter().try_for_each(|campaign| campaign.run(from))
+}
+
+/// Runs the simulator with these arguments, from the seed of a slice.
+pub(super) fn new_seeds(arguments: &str) -> Result<(), String> {
+    let from = long::seed()?.unwrap_or(1).to_string();
+    run(DEV, &Vec::from_iter(arguments.split(' ').chain(["--from", &from])))
+}
+
+pub(super) fn queues() -> Result<(), String> {
+    new_seeds("--queue --nodes 1 --seeds 125")?;
+    new_seeds("--queue --nodes 3 --seeds 75")
+}
+
+pub(super) fn disasters() -> Result<(), String> {
+    TestBinary::named("disasters")?.run(&[&seed_range(10)?], &["--skip=planted_bugs"])
+}
+
+pub(super) fn mirrors() -> Result<(), String> {
+    TestBinary::named("clusters")?.run(&[&seed_range(15)?], &["clients_move_between_clusters"])
+}
+
+fn seed_range(count: u64) -> Result<String, String> {
+    let from = long::seed()?.unwrap_or(1);
+    Ok(format!("SEEDS={from}-{}", from + count - 1))
 }
 
 /// The first seed for a commit: each commit tries others, and the same ones when it is tested again.
@@ -78,13 +89,13 @@ fn seeds_of(commit: &str) -> u64 {
 
 /// Builds the simulator and hands the arguments on.
 pub(crate) fn seeds(arguments: &[&str]) -> Result<(), String> {
-    run("cargo", &["build", "--quiet", "--locked", "-p", "ottla-sim"])?;
+    cargo::build(Stage::Broker)?;
     run(DEV, arguments)
 }
 
 /// What happens in a seed may depend on nothing but the seed: not on checks that only one build has, nor on what
 /// the compiler makes of the code.
-fn compare_builds() -> Result<(), String> {
+pub(super) fn compare_builds() -> Result<(), String> {
     run(
         "cargo",
         &[

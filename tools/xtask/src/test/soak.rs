@@ -2,7 +2,6 @@
 //! roll and expire, groups whose members join and leave, and clients that connect and disconnect. It fails if a client
 //! fails, if the node comes close to that limit, or if its memory, descriptors or threads grow after the warm-up.
 
-use super::Extent;
 use super::node::{Node, Program};
 use super::packages::environment;
 use crate::clock::{now, sleep};
@@ -10,6 +9,8 @@ use crate::shell::{root, run as run_command, say};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
+/// The variable in which the lane gets the value of `--soak`.
+pub(super) const MINUTES: &str = "SOAK_MINUTES";
 /// Open files that the node may have. It has three times as many partitions.
 const OPEN_FILES: u32 = 1_024;
 /// The part of them that may be in use at any time. Beyond it, the node warns.
@@ -42,12 +43,14 @@ const WATCHED: [Watched; 3] = [
     Watched { name: "threads", measure: threads, grows: 2.0, grows_part: 0.0 },
 ];
 
-pub(super) fn run(extent: Extent) -> Result<(), String> {
+pub(super) fn run() -> Result<(), String> {
+    let minutes = std::env::var_os(MINUTES).and_then(|text| text.to_str()?.parse().ok());
+    let time = Duration::from_mins(minutes.unwrap_or(60));
     run_command("cargo", &["build", "--quiet", "--locked", "--release", "--package", "ottla-cli"])?;
     let settings = SETTINGS.map(str::to_owned).to_vec();
     let node = Node::start_as(Program::Release { open_files: OPEN_FILES }, "soak", settings)?;
-    let mut client = Load(start_client(&node, extent.soak)?);
-    let samples = watch(&node, &mut client, extent.soak)?;
+    let mut client = Load(start_client(&node, time)?);
+    let samples = watch(&node, &mut client, time)?;
     client.end()?;
     let warm = &samples[samples.len() / 4..];
     say("\n| | median | growth after the warm-up | allowed |\n|---|---:|---:|---:|");

@@ -1,40 +1,16 @@
-//! Lane `sql`: the SQL engine, which is a workspace of its own, and `ottla sql` with it.
+//! Lane `sql`: `ottla sql` on real nodes. Its slices compare the engine with Flink and PostgreSQL.
 
-use super::{Extent, packages, unit};
-use crate::shell::run;
+use super::{packages, unit};
+use crate::cargo::TestBinary;
+use crate::shell::{root, run};
 
-/// The worker is built beside `ottla`, where `ottla sql` expects it.
-const WORKSPACE: [&str; 6] = [
-    "--quiet",
-    "--locked",
-    "--workspace",
-    "--manifest-path=crates/worker/Cargo.toml",
-    "--target-dir=target",
-    "--features=ottla-sql/planted",
-];
-
-pub(super) fn lane(extent: Extent) -> Result<(), String> {
-    run("cargo", &[&["test"], &WORKSPACE[..]].concat())?;
+pub(super) fn lane() -> Result<(), String> {
     unit::with_worker()?;
-    with_postgres(&["--quiet", "--locked", "--workspace", unit::FEATURES, "--test=sql"])?;
-    if extent.is_long { ask_flink().and_then(|()| with_postgres(&WORKSPACE)) } else { Ok(()) }
-}
-
-/// Formats, lints and compiles the engine, for the lane `build`.
-pub(super) fn build() -> Result<(), String> {
-    let packages = ["--package=ottla-dataflow", "--package=ottla-planner", "--package=ottla-sql"];
-    run("cargo", &[&["fmt", "--check", WORKSPACE[3]], &packages[..]].concat())?;
-    run("cargo", &[&["clippy"], &WORKSPACE[..], &["--all-targets", "--", "-D", "warnings"]].concat())?;
-    compile()
-}
-
-/// Compiles the worker and its tests.
-pub(super) fn compile() -> Result<(), String> {
-    run("cargo", &[&["build"], &WORKSPACE[..], &["--all-targets"]].concat())
+    with_postgres("cli")
 }
 
 /// Checks that the recorded answers are still Flink's.
-fn ask_flink() -> Result<(), String> {
+pub(super) fn ask_flink() -> Result<(), String> {
     let jars = packages::jars("flink.xml", "flink")?;
     run(
         "java",
@@ -42,8 +18,8 @@ fn ask_flink() -> Result<(), String> {
     )
 }
 
-/// Runs those of some tests that need PostgreSQL.
-fn with_postgres(cargo: &[&str]) -> Result<(), String> {
-    let arguments = [&["cargo", "test"], cargo, &["--", "--ignored", "postgres"]].concat();
-    run("tests/interop/postgres/with-postgres", &arguments)
+/// Runs those tests of a binary that need PostgreSQL.
+pub(super) fn with_postgres(binary: &str) -> Result<(), String> {
+    let wrapper = root().join("tests/interop/postgres/with-postgres");
+    TestBinary::named(binary)?.run(&[&wrapper.to_string_lossy()], &["--ignored", "postgres"])
 }

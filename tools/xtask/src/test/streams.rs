@@ -2,9 +2,9 @@
 //! are killed. Every result must exist exactly once, compared with a recomputation of the whole input. It runs with
 //! the classic group protocol and with that of streams groups.
 
+use super::Extent;
 use super::members::Cluster;
 use super::packages::jars;
-use super::{Extent, unit};
 use crate::clock::sleep;
 use crate::shell::{capture, root, say};
 use std::fs::File;
@@ -102,7 +102,6 @@ fn end(child: &mut Child) {
 }
 
 pub(super) fn run(extent: Extent) -> Result<(), String> {
-    unit::compile()?;
     ["classic", "streams"].into_iter().try_for_each(|protocol| run_with(protocol, extent))
 }
 

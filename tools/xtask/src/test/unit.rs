@@ -1,72 +1,79 @@
 //! What needs nothing but the compiler: lints, unit tests, and the smoke tests of parsers for longer.
 
-use super::Extent;
+use crate::cargo::{self, TestBinary};
 use crate::shell::run;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// What the tests have beyond the usual binary.
-pub(super) const FEATURES: &str = "--features=ottla-cli/gssapi";
-
-/// Compiles every program, test and example of the workspace in the form that all lanes share: other selections of crates
-/// would have other features, and be compiled again.
-pub(super) fn compile() -> Result<(), String> {
-    run("cargo", &["build", "--quiet", "--locked", "--workspace", FEATURES, "--all-targets"])
-}
+/// Leaves out those tests of the program that the lanes `clients`, `mirrors` and `sql` run.
+pub(super) const WITHOUT_PEERS: [&str; 2] = ["--skip=with_deadlines::", "--skip=with_worker::"];
+/// For tests that mostly wait.
+const FOUR_THREADS: &str = "--test-threads=4";
 
 /// Lane `build`.
-pub(super) fn build(extent: Extent) -> Result<(), String> {
+pub(super) fn build() -> Result<(), String> {
+    lints()?;
+    crate::compat::check()
+}
+
+pub(super) fn lints() -> Result<(), String> {
     run("cargo", &["fmt", "--all", "--check"])?;
     crate::codegen::check()?;
     crate::tidy::check()?;
-    run(
-        "cargo",
-        &["clippy", "--quiet", "--locked", "--workspace", FEATURES, "--all-targets", "--", "-D", "warnings"],
-    )?;
-    compile()?;
-    super::sql::build()?;
-    crate::compat::check()?;
-    // It compiles the dependencies once more, with the features that each package has alone.
-    if extent.is_long { package() } else { Ok(()) }
-}
-
-fn cargo_test(selection: &[&str]) -> Result<(), String> {
-    run("cargo", &[&["test", "--quiet", "--locked", "--workspace", FEATURES], selection].concat())
+    run("cargo", &cargo::arguments("clippy", &["--timings", "--all-targets", "--", "-D", "warnings"]))
 }
 
 /// Lane `unit`.
-pub(super) fn tests(_: Extent) -> Result<(), String> {
-    cargo_test(&["--", "--skip", "with_deadlines::", "--skip", "with_worker::"])
+pub(super) fn tests() -> Result<(), String> {
+    let mut binaries = TestBinary::all()?;
+    binaries.retain(|binary| binary.name != "cli");
+    run_binaries(&binaries, &[], &[])?;
+    run("cargo", &cargo::arguments("test", &["--doc"]))
 }
 
-/// The tests that the lane `unit` leaves to the lane `clients`, because they cannot wait for the processor.
+/// Runs two binaries at a time, because many end with one long test. All of them run before a failure is returned.
+pub(super) fn run_binaries(
+    binaries: &[TestBinary],
+    prefix: &[&str],
+    arguments: &[&str],
+) -> Result<(), String> {
+    let next = AtomicUsize::new(0);
+    let work = || -> Vec<_> {
+        let own = std::iter::from_fn(|| binaries.get(next.fetch_add(1, Ordering::Relaxed)));
+        own.map(|binary| binary.count(prefix, arguments)).collect()
+    };
+    let outcomes = std::thread::scope(|scope| {
+        let other = scope.spawn(work);
+        [work(), other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))].concat()
+    });
+    let passed: usize = outcomes.into_iter().sum::<Result<_, _>>()?;
+    if passed > 0 { Ok(()) } else { Err(format!("no test has run for {}", arguments.join(" "))) }
+}
+
+/// Lane `cli`.
+pub(super) fn cli() -> Result<(), String> {
+    TestBinary::named("cli")?.run(&[], &WITHOUT_PEERS)
+}
+
+/// The tests that it leaves to the lane `clients`.
 pub(super) fn with_deadlines() -> Result<(), String> {
-    cargo_test(&["--test", "secure", "--test", "deployments"])
+    TestBinary::named("cli")?
+        .run(&[], &["with_deadlines::", "--skip=mirrors::with_deadlines", "--skip=backups::with_deadlines"])
 }
 
 /// Those that it leaves to the lane `sql`, because they need the program `ottla-sql`.
 pub(super) fn with_worker() -> Result<(), String> {
-    cargo_test(&["--test", "sql", "--test", "nodes", "--test", "upgrade", "with_worker::"])
+    TestBinary::named("cli")?.run(&[], &["with_worker::", FOUR_THREADS])
 }
 
-/// Those that it leaves to the lane `mirrors`. They mostly wait, so several run at once.
+/// Those that it leaves to the lane `mirrors`.
 pub(super) fn mirrors() -> Result<(), String> {
-    cargo_test(&["--test", "mirrors", "--test", "backups", "--", "--test-threads=4"])
+    TestBinary::named("cli")?.run(&[], &["mirrors::with_deadlines", "backups::with_deadlines", FOUR_THREADS])
 }
 
-/// Runs the tests of the Rust client that match a filter, or all, against another broker.
+/// Runs the tests of the Rust client that match a filter against another broker.
 pub(super) fn rust_client(broker: &str, filters: &[&str]) -> Result<(), String> {
-    let broker = format!("CLIENT_TEST_BROKER={broker}");
-    let cargo =
-        [&broker, "cargo", "test", "--quiet", "--locked", "--workspace", FEATURES, "--test", "rust_client"];
-    run("env", &[&cargo[..], &["--", "--test-threads=4"], filters].concat())
-}
-
-/// Runs the simulator's repairs, recoveries and lasting faults with other seeds than the lane `unit`.
-pub(super) fn disasters(seeds: std::ops::RangeInclusive<u64>) -> Result<(), String> {
-    let seeds = format!("SEEDS={}-{}", seeds.start(), seeds.end());
-    run(
-        "env",
-        &[&seeds, "cargo", "test", "--quiet", "--locked", "--workspace", FEATURES, "--test", "disasters"],
-    )
+    TestBinary::named("cli")?
+        .run(&[&format!("CLIENT_TEST_BROKER={broker}")], &[filters, &[FOUR_THREADS]].concat())
 }
 
 /// The public crates, and the one that they have in common.
@@ -84,7 +91,7 @@ const PUBLIC: [&str; 9] = [
 
 /// Packs the public crates as for their registry and builds each from what was packed, and from nothing else of this
 /// repository. With the profile and the target directory of the workspace, what they depend on is there already.
-fn package() -> Result<(), String> {
+pub(super) fn package() -> Result<(), String> {
     let cargo = ["CARGO_TARGET_DIR=target", "cargo", "--config", "Cargo.toml"];
     let package = ["package", "--quiet", "--locked", "--offline", "--allow-dirty"];
     let crates = PUBLIC.iter().flat_map(|name| ["-p", name]);
@@ -92,16 +99,16 @@ fn package() -> Result<(), String> {
 }
 
 /// Lane `fuzz`: the unit tests run the same less often; `cargo xtask fuzz` lets a fuzzer look for more.
-pub(super) fn fuzz(extent: Extent) -> Result<(), String> {
-    let factor = format!("FUZZ_FACTOR={}", extent.choose(20, 400));
-    let cargo = [&factor, "cargo", "test", "--quiet", "--locked", "--workspace", FEATURES];
-    let tests: [&[&str]; 3] = [&["--test", "smoke"], &["--lib", "damage"], &["--lib", "garbled"]];
-    tests.iter().try_for_each(|tests| run("env", &[&cargo[..], tests].concat()))?;
-    if extent.is_long { compare_formats() } else { Ok(()) }
+pub(super) fn fuzz(factor: usize) -> Result<(), String> {
+    let factor = format!("FUZZ_FACTOR={factor}");
+    TestBinary::named("smoke")?.run(&[&factor], &[])?;
+    let mut binaries = TestBinary::all()?;
+    binaries.retain(|binary| !binary.is_integration);
+    run_binaries(&binaries, &[&factor], &["damage", "garbled"])
 }
 
 /// The schema formats against their usual libraries, which only this compiles.
-fn compare_formats() -> Result<(), String> {
+pub(super) fn compare_formats() -> Result<(), String> {
     run(
         "cargo",
         &["test", "--quiet", "--manifest-path=tests/formats/Cargo.toml", "--target-dir=target/formats"],

@@ -1,4 +1,4 @@
-//! The layers of `broker`, and the size of its import cycles.
+//! The layers of `broker`, and the size of the import cycles of all crates.
 //!
 //! A file imports the files that define what it names; re-exports are followed. Tests do not count. For cycles, neither does an
 //! import from a file's own parent modules, by which one type's methods are spread over the files of its folder.
@@ -12,8 +12,30 @@ const LAYERS: [&[&str]; 6] =
     [&["node"], &["peer", "protocol", "session"], &["runtime"], OWNERS, &["api"], &["boot", "founding"]];
 /// Any module that is not listed is an owner. Owners do not import each other.
 const OWNERS: &[&str] = &[];
-/// The most files in a cycle.
-const CYCLE_MAX: usize = 5;
+/// The files in the largest cycle of each crate that has one. These numbers may only shrink.
+const CYCLES: &[(&str, usize)] = &[
+    ("admin", 3),
+    ("auth", 9),
+    ("broker", 5),
+    ("cli", 11),
+    ("client", 7),
+    ("cluster", 53),
+    ("codec", 2),
+    ("console", 20),
+    ("coordinator", 53),
+    ("dataflow", 2),
+    ("formats", 3),
+    ("kernels", 2),
+    ("mirror", 12),
+    ("replica", 11),
+    ("seglog", 23),
+    ("server", 36),
+    ("sim", 24),
+    ("sql", 8),
+    ("tls", 6),
+    ("worker", 10),
+    ("xtask", 8),
+];
 
 /// A module or an item, from the crate's root.
 type Name = Vec<String>;
@@ -29,23 +51,28 @@ struct Imports {
     bound: BTreeMap<String, Name>,
 }
 
-pub(super) fn check(source: &Path, wrong: &mut Vec<String>) {
+pub(super) fn check(name: &str, source: &Path, wrong: &mut Vec<String>) {
+    let root = if source.join("lib.rs").exists() { "lib" } else { "main" };
     let module = |file: &Path| -> Option<Name> {
         let path = file.strip_prefix(source).ok()?.with_extension("");
         Some(
             path.iter()
                 .filter_map(|part| part.to_str())
-                .filter(|part| !["mod", "lib"].contains(part))
+                .filter(|part| !["mod", root].contains(part))
                 .map(str::to_owned)
                 .collect(),
         )
     };
     let files = sources(source).into_iter().filter_map(|file| Some((module(&file)?, read(&file))));
-    wrong.extend(violations(&files.collect()).into_iter().map(|text| format!("broker: {text}")));
+    let graph = graph(&files.collect());
+    let recorded = CYCLES.iter().find(|(other, _)| *other == name).map_or(0, |(_, size)| *size);
+    let layers = if name == "broker" { violations(&graph) } else { Vec::new() };
+    wrong.extend(
+        layers.into_iter().chain(cycle_change(&graph, recorded)).map(|text| format!("{name}: {text}")),
+    );
 }
 
-fn violations(files: &BTreeMap<Name, String>) -> Vec<String> {
-    let graph = graph(files);
+fn violations(graph: &Graph) -> Vec<String> {
     let mut wrong = Vec::new();
     for (from, to) in graph.iter().flat_map(|(from, targets)| targets.iter().map(move |to| (from, to))) {
         let (Some(own), Some(other)) = (from.first(), to.first()) else { continue };
@@ -55,12 +82,17 @@ fn violations(files: &BTreeMap<Name, String>) -> Vec<String> {
             wrong.push(format!("{from} must not import {to}: see the layers in ARCHITECTURE.md"));
         }
     }
-    let cycle = largest_cycle(&graph);
-    if cycle.len() > CYCLE_MAX {
-        let names: Vec<String> = cycle.iter().map(|module| module.join("::")).collect();
-        wrong.push(format!("more than {CYCLE_MAX} files import each other: {}", names.join(", ")));
-    }
     wrong
+}
+
+fn cycle_change(graph: &Graph, recorded: usize) -> Option<String> {
+    let names: Vec<String> = largest_cycle(graph).iter().map(|module| module.join("::")).collect();
+    let size = names.len();
+    if size > recorded {
+        return Some(format!("{size} files import each other, and {recorded} may: {}", names.join(", ")));
+    }
+    (size < recorded)
+        .then(|| format!("its largest cycle has shrunk to {size} files: record that in {}", file!()))
 }
 
 fn layer(module: &str) -> usize {
@@ -186,8 +218,8 @@ fn reachable<'a>(graph: &'a Graph, start: &'a Name) -> BTreeSet<&'a Name> {
 mod tests {
     use super::*;
 
-    fn of(files: &[(&str, &str)]) -> Vec<String> {
-        violations(
+    fn of(files: &[(&str, &str)]) -> Graph {
+        graph(
             &files
                 .iter()
                 .map(|(module, text)| (absolute(&Name::new(), module), (*text).to_owned()))
@@ -207,18 +239,18 @@ mod tests {
             ("use crate::api::View;\nuse wire::api::Row;\nconst A: &str = \"use {x}}\";", 0),
             ("// crate::api::row\n#[cfg(test)]\nmod tests { use crate::api; }", 0),
         ] {
-            assert_eq!(of(&[&others[..], &[("reactor", text)]].concat()).len(), count, "{text}");
+            assert_eq!(violations(&of(&[&others[..], &[("reactor", text)]].concat())).len(), count, "{text}");
         }
     }
 
     #[test]
-    fn a_cycle_of_six_files_is_too_large() {
-        for (size, count) in [(5, 0), (6, 1)] {
+    fn a_cycle_may_not_grow_and_its_record_follows_when_it_shrinks() {
+        for (size, text) in [(4, "shrunk to 4"), (5, "unchanged"), (6, "6 files import")] {
             let ring: Vec<_> = (0..size)
                 .map(|at| (format!("node::m{at}"), format!("use super::m{0}::Item{0};", (at + 1) % size)))
                 .collect();
             let ring: Vec<_> = ring.iter().map(|(module, text)| (module.as_str(), text.as_str())).collect();
-            assert_eq!(of(&ring).len(), count);
+            assert!(cycle_change(&of(&ring), 5).as_deref().unwrap_or("unchanged").contains(text), "{size}");
         }
     }
 }

@@ -9,7 +9,7 @@ mod member;
 mod proof;
 
 use crate::clock::sleep;
-use crate::shell::{capture, has, run, say};
+use crate::shell::{capture, has, say};
 use crate::test::node::Node;
 pub(crate) use input::Input;
 use input::InputLine;
@@ -40,7 +40,7 @@ pub(crate) fn main(arguments: &[&str]) -> Result<(), String> {
     if !has("kcat") {
         return Err("the tour shows kcat at work: install it with `apt-get install kcat`".into());
     }
-    run("cargo", &["build", "--quiet", "--locked", "--package", "ottla-cli"])?;
+    crate::cargo::build(crate::cargo::Stage::Broker)?;
     take(&input)
 }
 

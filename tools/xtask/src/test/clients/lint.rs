@@ -4,7 +4,6 @@
 use crate::shell::{capture, root, run_quietly, say};
 use crate::test::packages::{environment, go, node_project};
 use std::path::Path;
-use std::process::Command;
 
 const EXEMPT: &str = "tests/interop/lint/exempt.txt";
 /// Minified copies of libraries.
@@ -19,6 +18,8 @@ pub(crate) fn check() -> Result<(), String> {
         listed.split('\0').filter(is_checked).filter(|file| root().join(file).is_file()).collect();
     check_python(&with_extension(&files, &["py"]))?;
     check_javascript(&with_extension(&files, &["js", "mjs", "cjs"]))?;
+    crate::test::needs::require("actionlint")?;
+    run_quietly("actionlint", &[])?;
     go(&["vet", "./..."])?;
     match capture("gofmt", &["-l", "tests/interop/go"])?.trim() {
         "" => Ok(()),
@@ -56,7 +57,7 @@ fn check_javascript(files: &[&str]) -> Result<(), String> {
 
 /// `tsc` also checks the libraries that a file imports. Their errors do not count.
 fn check_types(project: &Path, arguments: &[&str]) -> Result<(), String> {
-    let mut tsc = Command::new(project.join("node_modules/.bin/tsc"));
+    let mut tsc = crate::shell::command(&project.join("node_modules/.bin/tsc").to_string_lossy());
     let output = tsc.args(["--pretty", "false"]).args(arguments).current_dir(root()).output();
     let output = output.map_err(|error| format!("tsc cannot be run: {error}"))?;
     let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();

@@ -14,7 +14,7 @@ mod tools;
 
 use super::node::Node;
 use super::packages::{environment, go_programs, jars, package};
-use super::{Extent, unit};
+use super::unit;
 use crate::shell::{capture, root, say};
 use matrix::Column;
 
@@ -27,11 +27,9 @@ const PROGRAMS: &[Program] = &[java, confluent, kafka_python, aiokafka, kafkajs,
 const GO_CLIENTS: [(&str, &str); 3] =
     [("sarama 1.62", "sarama"), ("sarama 1.38", "sarama-1.38"), ("kafka-go 0.4", "kafka-go")];
 
-pub(super) fn run(_: Extent) -> Result<(), String> {
-    unit::compile()?;
+pub(super) fn run() -> Result<(), String> {
     unit::with_deadlines()?;
     let go = go_programs()?;
-    lint::check()?;
     let node = Node::start("clients")?;
     own_examples(&node)?;
     let (columns, tools) = std::thread::scope(|scope| {

@@ -15,12 +15,12 @@ use super::Extent;
 use super::cluster::{SAFE, controller, gap_titles, gaps, taken_over, whole};
 use super::leaders::Oracle;
 use super::load::{Client, Loads, check, create_topics};
+use super::long::draw_seed;
 use super::members::Cluster;
 use crate::clock::{now, sleep};
 use crate::shell::say;
 use conditions::{Direction, End, LinkConditions, Rng};
 use std::collections::BTreeSet;
-use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
 /// How long a cut lasts: longer than a broker's session (9 s).
@@ -49,21 +49,17 @@ pub(crate) fn alone(arguments: &[&str]) -> Result<(), String> {
         None => None,
         Some(text) => Some(text.parse().map_err(|_| format!("{text} is no seed"))?),
     };
-    super::unit::compile()?;
+    crate::cargo::build(crate::cargo::Stage::Broker)?;
     let named = arguments.get(1).copied().unwrap_or_default();
-    run(seed.unwrap_or_else(draw), |_, row| row.name.contains(named))
+    run(seed.unwrap_or_else(draw_seed), |_, row| row.name.contains(named))
 }
 
 /// Every second row, starting with the first or the second depending on the seed, and the last; all of them in a long
 /// run.
 pub(super) fn lane(extent: Extent) -> Result<(), String> {
-    let seed = draw();
+    let seed = super::long::seed()?.unwrap_or_else(draw_seed);
     let is_last = |at: usize| at + 1 == ROWS.len();
-    run(seed, |at, _| extent.is_long || is_last(at) || at % 2 == usize::from(seed.is_multiple_of(2)))
-}
-
-fn draw() -> u64 {
-    RandomState::new().hash_one(std::process::id()) >> 32
+    run(seed, |at, _| extent == Extent::Long || is_last(at) || at % 2 == usize::from(seed.is_multiple_of(2)))
 }
 
 fn run(seed: u64, is_chosen: impl Fn(usize, &Row) -> bool) -> Result<(), String> {

@@ -1,0 +1,106 @@
+//! Long runs: all rounds of some slices, or those that have waited longest within a time limit.
+
+use super::lanes::Lane;
+use super::schedule::{LaneResult, run_one};
+use super::slices::SLICES;
+use super::soak;
+use crate::cargo;
+use crate::clock::now;
+use crate::shell::{root, say};
+use std::hash::{BuildHasher as _, RandomState};
+
+/// The variable that shifts the seeds of all randomized tests.
+const SEED: &str = "TEST_SEED";
+/// The slices that have passed, one per line, the latest last.
+const HISTORY: &str = "target/slices.txt";
+
+/// The first seed of this process, if the environment has one.
+pub(super) fn seed() -> Result<Option<u64>, String> {
+    let parse =
+        |text: std::ffi::OsString| text.to_string_lossy().parse().map_err(|_| format!("{SEED} is no number"));
+    std::env::var_os(SEED).map(parse).transpose()
+}
+
+/// Leaves room for tests that compute with their seeds.
+pub(super) fn draw_seed() -> u64 {
+    RandomState::new().hash_one(std::process::id()) >> 33
+}
+
+/// How much of the slices runs.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Options {
+    pub(super) is_long: bool,
+    pub(super) minutes: Option<u32>,
+    pub(super) soak_minutes: Option<u32>,
+}
+
+impl Options {
+    fn minutes_of(self, slice: &Lane) -> f64 {
+        self.soak_minutes.filter(|_| slice.name == "soak").unwrap_or(slice.minutes).into()
+    }
+}
+
+pub(super) fn run(slices: &[&'static Lane], options: Options) -> Result<Vec<LaneResult>, String> {
+    let mut ended = Vec::new();
+    let Some(limit) = options.minutes.map(f64::from) else {
+        for slice in SLICES.iter().filter(|slice| slices.iter().any(|it| it.name == slice.lane.name)) {
+            for _ in 0..if options.is_long { slice.rounds } else { 1 } {
+                ended.push(run_round(&slice.lane, options)?);
+            }
+        }
+        return Ok(ended);
+    };
+    let (start, mut waiting) = (now(), by_age(slices, &history()));
+    let fits =
+        |slice: &&Lane| options.minutes_of(slice) + (start.elapsed().as_secs_f64() / 60.0).floor() <= limit;
+    while let Some(at) = waiting.iter().position(fits) {
+        ended.push(run_round(waiting.remove(at), options)?);
+    }
+    for slice in waiting {
+        say(&format!("no time left for {} ({} minutes)", slice.name, options.minutes_of(slice)));
+    }
+    Ok(ended)
+}
+
+/// A slice that fails keeps its place, so the next run tries it again.
+fn run_round(slice: &'static Lane, options: Options) -> Result<LaneResult, String> {
+    if let Some(Err(error)) = slice.stage.map(cargo::build) {
+        return Ok(LaneResult::unbuilt(slice, &error));
+    }
+    let seed = seed()?.unwrap_or_else(draw_seed);
+    let repeat = format!("{SEED}={seed} cargo xtask test --lane {}", slice.name);
+    say(&format!("$ {repeat}"));
+    let mut variables = vec![(SEED, seed.to_string())];
+    variables.extend(options.soak_minutes.map(|minutes| (soak::MINUTES, minutes.to_string())));
+    let result = run_one(slice, &variables, false);
+    if result.outcome.is_ok() {
+        let before = history();
+        let names = Vec::from_iter(before.lines().filter(|name| *name != slice.name).chain([slice.name]));
+        std::fs::write(root().join(HISTORY), names.join("\n") + "\n")
+            .map_err(|error| format!("{HISTORY}: {error}"))?;
+    }
+    Ok(LaneResult {
+        outcome: result.outcome.map_err(|error| format!("{error}repeat it with `{repeat}`")),
+        ..result
+    })
+}
+
+fn history() -> String {
+    std::fs::read_to_string(root().join(HISTORY)).unwrap_or_default()
+}
+
+fn by_age(slices: &[&'static Lane], history: &str) -> Vec<&'static Lane> {
+    let mut sorted = slices.to_vec();
+    sorted.sort_by_key(|slice| history.lines().position(|name| name == slice.name));
+    sorted
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn slices_that_have_never_passed_come_first_and_the_latest_last() {
+        let slices = ["soak", "install", "sim-five"].map(|name| crate::test::find(name).unwrap());
+        let sorted = super::by_age(&slices, "install\nremoved\nsoak\n");
+        assert_eq!(Vec::from_iter(sorted.iter().map(|slice| slice.name)), ["sim-five", "install", "soak"]);
+    }
+}
