@@ -25,6 +25,15 @@ pub(crate) fn check() -> Result<(), String> {
     if found == page()? { Ok(()) } else { Err(format!("{PAGE} is stale: run `cargo xtask licences`")) }
 }
 
+/// Runs the named checks of cargo-deny, or all. The advisories are fetched from the network.
+pub(crate) fn deny(checks: &[&str]) -> Result<(), String> {
+    crate::test::needs::require("cargo-deny")?;
+    crate::shell::run(
+        "cargo-deny",
+        &[&["--locked", "--workspace", "--log-level=error", "check"], checks].concat(),
+    )
+}
+
 fn page() -> Result<String, String> {
     let allowed = allowed()?;
     let mut page = HEAD.to_owned();

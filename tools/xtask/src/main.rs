@@ -48,7 +48,7 @@ const USAGE: &str = "usage: cargo xtask CHORE
   package [--binary FILE]
                       a tarball and a Debian package in target/packages, of a new binary or of this one
   install-test [tarball] [deb] [cargo] [--binary FILE]
-                      the lane `install`, or these parts of it (as root)
+                      the slices `install` and `install-git`, or these parts of them (as root)
   sim [ARGUMENT]...   seeds in the simulator, as `ottla-sim` takes them: --seeds N --from S, --seed S --shrink
                       (docs/internals/recipes/reproduce-a-seed.md)
   lint                the lane `lint`: Python, JavaScript, Go, workflows
@@ -56,6 +56,7 @@ const USAGE: &str = "usage: cargo xtask CHORE
   bench [cluster | sql | ROW]... [--blocks N] [--seconds S] [--kills N] [--rest S] [--report]
                       this broker, Apache Kafka and the floor, interleaved; `cluster` are the rows of three brokers
                       each, and docs/reference/benchmarks.md has the options of `sql`; --report writes the last results to the docs
+  deny [CHECK]...     cargo-deny: advisories, bans, licenses, sources
   licences            write docs/reference/third-party.md
   tour [--file F] [--key-field N]
                       a real log through a broker, with consumer groups and kills; `-` is standard input
@@ -84,6 +85,7 @@ fn main() -> ExitCode {
         ["package", rest @ ..] => package::main(rest),
         ["install-test", rest @ ..] => test::install::alone(rest),
         ["sim", rest @ ..] => test::sim::seeds(rest),
+        ["deny", checks @ ..] => licences::deny(checks),
         ["licences"] => licences::write(),
         ["lint"] => test::clients::lint::check(),
         ["tidy"] => tidy::check(),

@@ -26,7 +26,7 @@ pub(super) fn histories(count: u64) -> Result<(), String> {
     let node = Node::start_with("differential", settings.clone())?;
     settings.extend(ONLY_KAFKA.map(str::to_owned));
     let kafka = Kafka::start("differential-kafka", &settings)?;
-    let first = super::long::seed()?.unwrap_or(1);
+    let first = super::seeds::seed()?.unwrap_or(1);
     #[expect(clippy::disallowed_methods, reason = "the user chooses the seeds")]
     let seeds = std::env::var("SEEDS").unwrap_or_else(|_| format!("{first}-{}", first + count - 1));
     shell::run(

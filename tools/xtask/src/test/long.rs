@@ -2,29 +2,15 @@
 
 use super::lanes::Lane;
 use super::schedule::{LaneResult, run_one};
+use super::seeds::{SEED, draw_seed, seed};
 use super::slices::SLICES;
 use super::soak;
 use crate::cargo;
 use crate::clock::now;
 use crate::shell::{root, say};
-use std::hash::{BuildHasher as _, RandomState};
 
-/// The variable that shifts the seeds of all randomized tests.
-const SEED: &str = "TEST_SEED";
 /// The slices that have passed, one per line, the latest last.
 const HISTORY: &str = "target/slices.txt";
-
-/// The first seed of this process, if the environment has one.
-pub(super) fn seed() -> Result<Option<u64>, String> {
-    let parse =
-        |text: std::ffi::OsString| text.to_string_lossy().parse().map_err(|_| format!("{SEED} is no number"));
-    std::env::var_os(SEED).map(parse).transpose()
-}
-
-/// Leaves room for tests that compute with their seeds.
-pub(super) fn draw_seed() -> u64 {
-    RandomState::new().hash_one(std::process::id()) >> 33
-}
 
 /// How much of the slices runs.
 #[derive(Clone, Copy, Debug, Default)]

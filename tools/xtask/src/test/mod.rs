@@ -20,7 +20,7 @@ pub(crate) mod manual;
 pub(crate) mod members;
 pub(crate) mod metrics;
 mod mirrors;
-mod needs;
+pub(crate) mod needs;
 pub(crate) mod net;
 pub(crate) mod node;
 mod outage;
@@ -31,6 +31,7 @@ mod process;
 mod queries;
 mod schedule;
 mod script;
+mod seeds;
 pub(crate) mod sim;
 mod slices;
 mod soak;
@@ -123,7 +124,7 @@ impl Selection {
 
     fn run(&self) -> Result<(), String> {
         let start = now();
-        long::seed()?;
+        seeds::seed()?;
         let mut lanes: Vec<_> = all_lanes().filter(|lane| self.includes(lane)).collect();
         let missing =
             needs::provide(&Vec::from_iter(lanes.iter().flat_map(|lane| lane.needs())), self.installs);

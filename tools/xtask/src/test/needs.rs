@@ -115,6 +115,7 @@ const NEEDS: &[Need] = &[
         "actionlint",
         &[Conda("actionlint=1.7.12"), Go("github.com/rhysd/actionlint/cmd/actionlint@v1.7.12")],
     ),
+    program("cargo-deny", &[Conda("cargo-deny"), Crate("cargo-deny")]),
     program("helm", &[Conda("kubernetes-helm=4.2.0"), Go("helm.sh/helm/v4/cmd/helm@v4.2.0")]),
     program("mdbook", &[Conda("mdbook=0.5.2"), Crate("mdbook@0.5.2")]),
 ];

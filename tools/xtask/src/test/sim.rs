@@ -1,6 +1,6 @@
 //! Lane `sim`: nodes and clusters in the simulator, after the simulator has proved that it is worth something.
 
-use super::long;
+use super::seeds;
 use crate::cargo::{self, Stage, TestBinary};
 use crate::shell::{capture, run, say};
 
@@ -59,7 +59,7 @@ pub(super) fn lane() -> Result<(), String> {
 
 /// Runs the simulator with these arguments, from the seed of a slice.
 pub(super) fn new_seeds(arguments: &str) -> Result<(), String> {
-    let from = long::seed()?.unwrap_or(1).to_string();
+    let from = seeds::seed()?.unwrap_or(1).to_string();
     run(DEV, &Vec::from_iter(arguments.split(' ').chain(["--from", &from])))
 }
 
@@ -77,7 +77,7 @@ pub(super) fn mirrors() -> Result<(), String> {
 }
 
 fn seed_range(count: u64) -> Result<String, String> {
-    let from = long::seed()?.unwrap_or(1);
+    let from = seeds::seed()?.unwrap_or(1);
     Ok(format!("SEEDS={from}-{}", from + count - 1))
 }
 

@@ -257,12 +257,24 @@ pub(super) const SLICES: &[Slice] = &[
     Slice {
         lane: Lane {
             name: "install",
-            what: "the tarball, the Debian package and the git URL: installed, then produce, consume and a SQL job",
+            what: "the tarball and the Debian package: installed, then produce, consume and a SQL job",
             needs: "root python ip packaging",
-            minutes: 55,
+            minutes: 40,
             stage: None,
             queue: Queue::Long,
-            run: || install::alone(&[]),
+            run: || install::alone(&["tarball", "deb"]),
+        },
+        rounds: 1,
+    },
+    Slice {
+        lane: Lane {
+            name: "install-git",
+            what: "the same for `cargo install --git`",
+            needs: "root python ip",
+            minutes: 20,
+            stage: None,
+            queue: Queue::Long,
+            run: || install::alone(&["cargo"]),
         },
         rounds: 1,
     },

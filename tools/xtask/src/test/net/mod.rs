@@ -15,8 +15,8 @@ use super::Extent;
 use super::cluster::{SAFE, controller, gap_titles, gaps, taken_over, whole};
 use super::leaders::Oracle;
 use super::load::{Client, Loads, check, create_topics};
-use super::long::draw_seed;
 use super::members::Cluster;
+use super::seeds::draw_seed;
 use crate::clock::{now, sleep};
 use crate::shell::say;
 use conditions::{Direction, End, LinkConditions, Rng};
@@ -57,7 +57,7 @@ pub(crate) fn alone(arguments: &[&str]) -> Result<(), String> {
 /// Every second row, starting with the first or the second depending on the seed, and the last; all of them in a long
 /// run.
 pub(super) fn lane(extent: Extent) -> Result<(), String> {
-    let seed = super::long::seed()?.unwrap_or_else(draw_seed);
+    let seed = super::seeds::seed()?.unwrap_or_else(draw_seed);
     let is_last = |at: usize| at + 1 == ROWS.len();
     run(seed, |at, _| extent == Extent::Long || is_last(at) || at % 2 == usize::from(seed.is_multiple_of(2)))
 }
