@@ -14,7 +14,7 @@ fn x_of(ratio: f64) -> f64 {
 }
 
 /// Each ratio is above 1 where ours is better. The labels are ours, and have no markup.
-pub(super) fn svg(bars: &[(&str, f64)]) -> String {
+pub(super) fn svg(bars: &[(String, f64)]) -> String {
     let (bottom, even) = (TOP + ROW_HEIGHT * bars.len() as f64, x_of(1.0));
     let height = bottom + 28.0;
     let mut svg = format!(

@@ -1,4 +1,4 @@
-//! Findings as a Markdown table and as JSON under `tools/bench/results`, one file per row.
+//! Findings as text and as JSON under `tools/bench/results`, one file per row.
 
 use super::machine;
 use super::rows::Row;
@@ -29,7 +29,7 @@ pub(crate) struct GoalResult {
     pub(crate) verdict: &'static str,
 }
 
-/// A finding as a line of the table.
+/// A finding as one line, for the terminal.
 pub(crate) fn row(finding: &Finding) -> String {
     let sides: Vec<_> = finding.series.sides.iter().filter_map(|(label, _)| side(finding, label)).collect();
     let goals: Vec<_> = finding.goals.iter().map(goal_result).collect();
@@ -56,7 +56,7 @@ fn side(finding: &Finding, label: &str) -> Option<String> {
     (!figures.is_empty()).then(|| format!("{label}: {}", figures.join(", ")))
 }
 
-pub(super) fn goal_result(goal_result: &GoalResult) -> String {
+fn goal_result(goal_result: &GoalResult) -> String {
     let GoalResult { text, spread: Spread { median, low, high }, unit, bound, verdict } = goal_result;
     let (median, low, high) = (number(*median), number(*low), number(*high));
     let verdict = if *verdict == "missed" { "**missed**" } else { verdict };
@@ -96,9 +96,6 @@ fn path(row: &str) -> PathBuf {
 
 /// A finding as it was kept.
 pub(super) struct Kept {
-    /// Its line of the table.
-    pub(super) line: String,
-    /// Only the figures that the row shows.
     pub(super) series: Series,
     pub(super) blocks: u64,
     pub(super) machine: String,
@@ -110,15 +107,16 @@ pub(super) fn kept(row: &Row) -> Result<Option<Kept>, String> {
     let Ok(text) = std::fs::read_to_string(&path) else { return Ok(None) };
     let json: Value = serde_json::from_str(&text).map_err(|error| format!("{}: {error}", path.display()))?;
     let sample = |sample: &Value| -> Sample {
-        row.shown.iter().filter_map(|(name, _)| Some((*name, sample[name].as_f64()?))).collect()
+        let figures = sample.as_object().into_iter().flatten();
+        figures.filter_map(|(name, value)| Some((&*name.clone().leak(), value.as_f64()?))).collect()
     };
     let side = |(label, samples): (&String, &Value)| {
         (&*label.clone().leak(), samples.as_array().into_iter().flatten().map(sample).collect())
     };
     let sides = json["sides"].as_object().into_iter().flatten().map(side).collect();
-    let text = |key: &str| json[key].as_str().unwrap_or_default().to_owned();
+    let machine = json["machine"].as_str().unwrap_or_default().to_owned();
     let blocks = json["blocks"].as_u64().unwrap_or_default();
-    Ok(Some(Kept { line: text("line"), series: Series { sides, void: 0 }, blocks, machine: text("machine") }))
+    Ok(Some(Kept { series: Series { sides, void: 0 }, blocks, machine }))
 }
 
 fn json(finding: &Finding) -> String {
@@ -126,7 +124,6 @@ fn json(finding: &Finding) -> String {
     // Writing to a string cannot fail.
     let _ = write!(text, "  \"row\": {:?},\n  \"machine\": {:?},\n", finding.name, machine());
     let _ = write!(text, "  \"blocks\": {},\n  \"void\": {},\n", finding.blocks, finding.series.void);
-    let _ = writeln!(text, "  \"line\": {:?},", row(finding));
     let goals: Vec<_> = finding.goals.iter().map(goal_json).collect();
     let _ = write!(text, "  \"goals\": [\n{}\n  ],\n", goals.join(",\n"));
     let sides: Vec<_> = finding
