@@ -4,7 +4,7 @@ use crate::harness::{NodeProcess, OTTLA, dev, eventually, free_address, run};
 use std::io::Write as _;
 use std::ops::Range;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 const METADATA: &str = "__cluster_metadata-0";
 

@@ -8,7 +8,7 @@ use client::{Admin, ClusterSettings, ConfigResource, GroupOffset};
 use serde_json::{Value, json};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 /// Nodes that end with the test.

@@ -3,10 +3,9 @@
 use crate::harness::{NodeProcess, OTTLA, eventually, free_address, run};
 use client::{ProducerRecord, ProducerSettings, TransactionSettings, TransactionalProducer};
 use std::collections::BTreeMap;
-use std::io::Write as _;
 use std::ops::Range;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 const BOTH: &str = "broker,controller";
 

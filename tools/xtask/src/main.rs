@@ -55,7 +55,7 @@ const USAGE: &str = "usage: cargo xtask CHORE
   tidy                the rules of the house: edges, fences, sizes
   bench [cluster | sql | ROW]... [--blocks N] [--seconds S] [--kills N] [--rest S] [--report]
                       this broker, Apache Kafka and the floor, interleaved; `cluster` are the rows of three brokers
-                      each, and docs/reference/benchmarks.md has the options of `sql`; --report writes the last results to the docs
+                      each, and tools/bench/README.md has the options of `sql`; --report writes the last results to the docs
   deny [CHECK]...     cargo-deny: advisories, bans, licenses, sources
   licences            write docs/reference/third-party.md
   tour [--file F] [--key-field N]

@@ -9,10 +9,10 @@ use client::{
     TransactionalProducer,
 };
 use std::collections::BTreeMap;
-use std::io::{BufRead as _, BufReader, Lines, Write as _};
+use std::io::Write as _;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use wire::init_producer_id::InitProducerIdRequest;
 
 const SETTINGS: &str = "--set offsets.topic.num.partitions=1 --set transaction.state.log.num.partitions=1 \

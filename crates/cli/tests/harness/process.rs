@@ -1,9 +1,9 @@
 //! The process of a node, with its output and its log.
 
-use std::cell::Cell;
 use std::io::{BufRead as _, BufReader, Lines};
 use std::ops::{Deref, DerefMut};
 use std::process::{Child, ChildStdout, Command, Stdio};
+use std::sync::Mutex;
 use tempfile::NamedTempFile;
 
 /// How many lines of each node's log a failed test shows.
@@ -15,7 +15,7 @@ pub(crate) struct NodeProcess {
     output: Lines<BufReader<ChildStdout>>,
     log: NamedTempFile,
     /// The bytes of the log that [`Self::log_until`] has returned.
-    position: Cell<usize>,
+    position: Mutex<usize>,
 }
 
 impl NodeProcess {
@@ -24,7 +24,7 @@ impl NodeProcess {
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(log.reopen().unwrap());
         let mut child = command.spawn().unwrap();
         let output = BufReader::new(child.stdout.take().unwrap()).lines();
-        Self { child, output, log, position: Cell::new(0) }
+        Self { child, output, log, position: Mutex::new(0) }
     }
 
     /// The remaining lines of its standard output.
@@ -59,11 +59,11 @@ impl NodeProcess {
     /// Waits for the next log line with this text. Returns the lines since the previous call, up to that one.
     #[track_caller]
     pub(crate) fn log_until(&self, text: &str) -> String {
+        let mut position = self.position.lock().unwrap();
         let end = |log: &str| log.find(text).and_then(|at| Some(at + log[at..].find('\n')? + 1));
-        let mut log =
-            super::eventually(|| self.log().split_off(self.position.get()), |log| end(log).is_some());
+        let mut log = super::eventually(|| self.log().split_off(*position), |log| end(log).is_some());
         log.truncate(end(&log).unwrap());
-        self.position.set(self.position.get() + log.len());
+        *position += log.len();
         log
     }
 

@@ -4,8 +4,7 @@ mod health;
 mod with_worker;
 
 use crate::harness::{NodeProcess, OTTLA, free_range, signal};
-use std::io::{BufRead as _, BufReader, Lines};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 const PATIENCE: Duration = Duration::from_secs(60);

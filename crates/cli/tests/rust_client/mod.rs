@@ -12,7 +12,6 @@ use client::{
     Producer, ProducerRecord, ProducerSettings, Seek, TopicPartition,
 };
 use std::collections::BTreeSet;
-use std::process::Child;
 use std::time::Duration;
 
 /// Short intervals, which the lane gives Kafka too.

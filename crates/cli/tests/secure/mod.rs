@@ -3,9 +3,9 @@
 mod with_deadlines;
 
 use crate::harness::{HOST, NodeProcess, OTTLA, free_port, run};
-use std::io::{BufRead as _, BufReader, Lines, Read as _, Write as _};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
-use std::process::{Child, ChildStderr, Command, Stdio};
+use std::process::Command;
 use tempfile::TempDir;
 
 /// The directory of a test, and free ports for the clients, the nodes and the schema registry of two nodes.

@@ -16,7 +16,7 @@ fn the_certificate_of_a_client_cannot_form_a_cluster() {
     assert!(site.run("secure certificate mallory.pem --ca . --user mallory", ""));
     let voters =
         format!("controller.quorum.voters=1@{HOST}:{},2@{HOST}:{}", site.ports[0][1], site.ports[1][1]);
-    let (mut first, _second) = (site.start(1, &[&voters]), site.start(2, &[&voters, MALLORY]));
+    let (first, _second) = (site.start(1, &[&voters]), site.start(2, &[&voters, MALLORY]));
     first.log_until(NOT_A_NODE);
 }
 
@@ -33,7 +33,7 @@ fn the_certificate_of_a_client_cannot_join_a_cluster_without_acls() {
 #[test]
 fn refusals_and_changes_are_audited() {
     let site = Site::new();
-    let mut node = site.serve(&[]);
+    let node = site.serve(&[]);
     let bob = "security.protocol=SASL_SSL\nssl.truststore.location=ca.pem\nsasl.mechanism=SCRAM-SHA-512\n\
                sasl.username=bob\nsasl.password=secret";
     std::fs::write(site.directory.path().join("bob.properties"), bob).unwrap();
@@ -73,7 +73,7 @@ fn the_registry_demands_a_login_and_slows_parallel_guesses() {
 #[test]
 fn the_client_logs_in_again_without_a_new_connection() {
     let site = Site::new();
-    let mut node = site.serve(&["connections.max.reauth.ms=6000"]);
+    let node = site.serve(&["connections.max.reauth.ms=6000"]);
     assert!(site.run_as("admin", "topic create t", ""));
     let consume = format!("consume t -b {HOST}:{} --command-config admin.properties", site.ports[0][0]);
     let ended = Command::new("timeout")

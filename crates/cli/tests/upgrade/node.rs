@@ -2,9 +2,8 @@
 
 use crate::harness::{NodeProcess, OTTLA, run};
 use serde_json::Value;
-use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::Command;
 
 /// Nothing may expire, however old the archive is.
 const SETTINGS: [&str; 8] = [

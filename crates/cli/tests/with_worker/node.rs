@@ -4,7 +4,7 @@ use crate::harness::{NodeProcess, OTTLA, dev, eventually, free_address, run};
 use serde_json::Value;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
-use std::process::{Child, Command};
+use std::process::Command;
 
 const SECURE: [&str; 5] = [
     "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT",

@@ -1,6 +1,6 @@
 //! Two whole clusters that copy from each other, with faults in both and between them, in one thread and from one seed.
 //!
-//! `SEEDS=100-200 cargo test -p ottla-mirror --test clusters` runs other seeds, and `TRACE=500` shows the latest events of
+//! `SEEDS=100-200 cargo xtask cargo test --test clusters` runs other seeds, and `TRACE=500` shows the latest events of
 //! a cluster in which something is wrong.
 
 #![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]

@@ -1,7 +1,8 @@
 //! Puts the names in a statement in backticks, because Flink reserves many words that sqlparser does not.
 
+use super::quote;
 use super::table::Origin;
-use super::text::{Script, quote};
+use super::text::Script;
 use super::{Kind, Relation, parse_one};
 use crate::Result;
 use datafusion_sql::sqlparser::ast::{

@@ -546,11 +546,9 @@ impl Row {
         Ok(Finding { name: self.name, title: self.title, shown: self.shown, goals, series, blocks })
     }
 
-    /// The goals with their results, and for each the figure if it compares the defaults of ours and Kafka.
-    pub(super) fn judge(&self, series: &Series) -> Vec<(Option<&'static str>, GoalResult)> {
-        let figure =
-            |goal: &Goal| (goal.of.0 == "ours" && goal.by == Some(("kafka", goal.of.1))).then_some(goal.of.1);
-        self.goals.iter().filter_map(|goal| Some((figure(goal), goal.judge(series)?))).collect()
+    /// The results of its goals.
+    pub(super) fn judge(&self, series: &Series) -> Vec<GoalResult> {
+        self.goals.iter().filter_map(|goal| goal.judge(series)).collect()
     }
 }
 

@@ -34,7 +34,6 @@ const CYCLES: &[(&str, usize)] = &[
     ("sql", 8),
     ("tls", 6),
     ("worker", 10),
-    ("xtask", 8),
 ];
 
 /// A module or an item, from the crate's root.

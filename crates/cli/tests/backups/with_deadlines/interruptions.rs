@@ -62,7 +62,7 @@ fn killed_commands_are_finished_by_running_them_again() {
 #[test]
 fn a_backup_and_a_restore_outlast_the_death_of_a_leader() {
     let site = Site::new();
-    let kill_leader = |nodes: &Node<'_>, pids: &[String]| {
+    let kill_leader = |nodes: &Node<'_>, pids: &[u32]| {
         signal("KILL", pids[usize::try_from(nodes.leader("t").0).unwrap() - 1]);
         eventually(|| nodes.run("quota remove --user *", ""), |(exit, _)| *exit == 0);
     };

@@ -35,7 +35,7 @@ impl Site {
     }
 
     /// The first node, with a JKS store for clients and without an authorizer.
-    fn serve_with_jks(&self, settings: &[&str]) -> Node {
+    fn serve_with_jks(&self, settings: &[&str]) -> NodeProcess {
         let own = [
             format!("{CLIENTS}.ssl.keystore.location={STORES}/rsa.jks"),
             format!("{CLIENTS}.ssl.keystore.password=store-secret"),

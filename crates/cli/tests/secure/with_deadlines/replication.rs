@@ -2,7 +2,7 @@
 
 use crate::harness::{HOST, NodeProcess, OTTLA, eventually};
 use crate::secure::{Site, status};
-use std::io::{Read as _, Write as _};
+use std::io::Write as _;
 use std::net::TcpStream;
 use std::process::Command;
 
@@ -82,7 +82,7 @@ fn brokers_with_one_certificate_replicate_without_its_issuer() {
 fn a_broker_with_another_principal_is_not_ready_until_both_have_an_acl() {
     let site = site();
     let _first = serve(&site, 1, "ssl.keystore.location=node.pem");
-    let mut second = serve(&site, 2, "ssl.keystore.location=other.pem");
+    let second = serve(&site, 2, "ssl.keystore.location=other.pem");
     second.log_until("Add User:CN=other and the users of the other nodes to super.users");
     assert_eq!(readiness(&site), [200, 503]);
     doctor_finds(&site, "allow.everyone.if.no.acl.found is not enough");

@@ -159,7 +159,7 @@ impl Results {
     fn goals(&self) -> String {
         let mut text = head(&["row", "figure"], ["median (range)", "goal", "verdict"]);
         for row in ROWS {
-            for (_, goal) in self.rows.get(row.name).into_iter().flat_map(|kept| row.judge(&kept.series)) {
+            for goal in self.rows.get(row.name).into_iter().flat_map(|kept| row.judge(&kept.series)) {
                 let (result, verdict) =
                     (with_range(goal.spread, goal.unit), goal.verdict.replace("missed", "**missed**"));
                 text +=

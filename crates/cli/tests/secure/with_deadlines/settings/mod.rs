@@ -8,9 +8,8 @@ mod tls;
 
 use crate::harness::{NodeProcess, OTTLA};
 use cluster::config::{Update, broker_key};
-use std::io::Read as _;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
