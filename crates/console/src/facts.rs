@@ -31,7 +31,12 @@ impl From<&TopicConfig> for TopicFacts {
 impl TopicFacts {
     /// Whether a partition refuses writes with acks=all.
     pub(crate) fn refuses_writes(self, state: &PartitionState) -> bool {
-        state.leader.is_none() || state.isr.len() < self.min_isr
+        state.leader.is_none() || state.isr.len() < self.required(state)
+    }
+
+    /// The in-sync replicas that a write needs. As in the broker, these are never more than the partition has replicas.
+    pub(crate) fn required(self, state: &PartitionState) -> usize {
+        self.min_isr.min(state.replicas.len())
     }
 }
 

@@ -316,7 +316,13 @@ fn add_partitions<C: Cluster>(
     };
     body["topics"] = topics.iter().map(|topic| &*topic.name).collect();
     body["partitions"] = topics.iter().map(|topic| topic.partitions.len()).collect();
-    body["min_isr"] = topics.iter().map(|topic| facts.of(&topic.name).min_isr).collect();
+    body["min_isr"] = topics
+        .iter()
+        .map(|topic| {
+            let facts = facts.of(&topic.name);
+            topic.partitions.iter().map(|state| facts.required(state)).min().unwrap_or(facts.min_isr)
+        })
+        .collect();
     body["width"] = layout.width.into();
     body["replicas"] = BASE64_STANDARD.encode(&layout.replicas).into();
     body["leader"] = BASE64_STANDARD.encode(&layout.leaders).into();

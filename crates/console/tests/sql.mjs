@@ -138,7 +138,9 @@ async function queue() {
     seq 3 | ottla produce mails; ottla consume mails --group mailers --share -n 3; seq 2 | ottla produce mails`);
   await page.goto(`${source?.url ?? site}/ui/`);
   await says('mailers no members');
-  await page.getByRole('link', { name: 'Groups', exact: true }).click();
+  // The internal topics have min.insync.replicas=2, but only one replica.
+  assert.doesNotMatch(await page.innerText('main'), /\d partitions? rejects? writes/);
+  await page.goto(`${source?.url ?? site}/ui/groups`);
   await says(/mailers\s*share/, 'tr');
   await check('groups-types');
   await page.getByRole('link', { name: 'mailers' }).click();
