@@ -26,18 +26,18 @@ impl Lane {
     }
 }
 
-/// The lanes of a queue run one after the other, beside the other queues.
+/// When a lane runs, and beside which others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Queue {
     /// Before the other queues. Busy loops would make the nodes of other lanes time out.
     First,
-    /// Many processes whose sessions must not expire.
+    /// Sessions must not expire and Kafka must not lag, so only work of a low priority runs beside these.
     Deadlines,
-    /// Mostly idle.
+    /// Mostly idle. They follow the previous queue, two at a time.
     Waiting,
     /// At the lowest priority, so without real nodes under deadlines.
     Computing,
-    /// The same. It fills the time in which the previous queue uses only one core.
+    /// It fills the time that the build and the previous queue leave, because no other lane waits for it.
     Simulating,
     /// A slice of a long run. It runs alone, after the lanes.
     Long,
@@ -86,7 +86,7 @@ pub(super) const LANES: &[Lane] = &[
         needs: "procps kcat java",
         minutes: 3,
         stage: Some(Stage::Broker),
-        queue: Queue::Deadlines,
+        queue: Queue::Waiting,
         run: mirrors::run,
     },
     Lane {
@@ -95,7 +95,7 @@ pub(super) const LANES: &[Lane] = &[
         needs: "chromium firefox-esr node",
         minutes: 2,
         stage: Some(Stage::Worker),
-        queue: Queue::Deadlines,
+        queue: Queue::Waiting,
         run: console::run,
     },
     Lane {
@@ -104,7 +104,7 @@ pub(super) const LANES: &[Lane] = &[
         needs: "root python ip helm",
         minutes: 1,
         stage: Some(Stage::Worker),
-        queue: Queue::Deadlines,
+        queue: Queue::Waiting,
         run: install::containers,
     },
     Lane {
@@ -113,7 +113,7 @@ pub(super) const LANES: &[Lane] = &[
         needs: "java",
         minutes: 8,
         stage: Some(Stage::Broker),
-        queue: Queue::Waiting,
+        queue: Queue::Deadlines,
         run: script::run,
     },
     Lane {
@@ -140,7 +140,7 @@ pub(super) const LANES: &[Lane] = &[
         needs: "java python",
         minutes: 2,
         stage: Some(Stage::Broker),
-        queue: Queue::Waiting,
+        queue: Queue::Deadlines,
         run: differential::run,
     },
     Lane {

@@ -38,6 +38,7 @@ mod soak;
 mod sql;
 mod starved;
 mod streams;
+mod threads;
 mod unit;
 mod uses;
 

@@ -2,6 +2,7 @@
 //! as soon as their programs are built. The rest of the build and the lanes that compute get the remaining CPU time.
 
 use super::lanes::{Lane, Queue};
+use super::threads::{join, two_at_a_time};
 use crate::cargo::{self, Stage};
 use crate::clock::now;
 use crate::shell::{command, root, say};
@@ -27,13 +28,12 @@ pub(super) struct LaneResult {
 /// Builds what the lanes need, and runs them.
 pub(super) fn run_all(lanes: &[&'static Lane]) -> Vec<LaneResult> {
     let built: [OnceLock<Result<(), String>>; 3] = Default::default();
-    let run_queue = |queue: Queue| -> Vec<LaneResult> {
-        let run = |lane: &&'static Lane| match lane.stage.map(|stage| built[stage as usize].wait()) {
-            Some(Err(error)) => LaneResult::unbuilt(lane, error),
-            Some(Ok(())) | None => run_one(lane, &[], lanes.len() > 1),
-        };
-        lanes.iter().filter(|lane| lane.queue == queue).map(run).collect()
+    let run = |lane: &&'static Lane| match lane.stage.map(|stage| built[stage as usize].wait()) {
+        Some(Err(error)) => LaneResult::unbuilt(lane, error),
+        Some(Ok(())) | None => run_one(lane, &[], lanes.len() > 1),
     };
+    let of = |queue: Queue| Vec::from_iter(lanes.iter().copied().filter(|lane| lane.queue == queue));
+    let run_queue = |queue: Queue| Vec::from_iter(of(queue).iter().map(run));
     std::thread::scope(|scope| {
         scope.spawn(|| {
             let (start, mut outcome) = (now(), Ok(()));
@@ -48,23 +48,33 @@ pub(super) fn run_all(lanes: &[&'static Lane]) -> Vec<LaneResult> {
                 built[stage as usize].get_or_init(|| outcome.clone());
             }
         });
-        let first = run_queue(Queue::First);
-        let queues = [Queue::Deadlines, Queue::Waiting, Queue::Computing, Queue::Simulating];
-        let threads = queues.map(|queue| scope.spawn(move || run_queue(queue)));
-        let rest =
-            threads.map(|thread| thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)));
-        first.into_iter().chain(rest.into_iter().flatten()).collect()
+        let mut ended = run_queue(Queue::First);
+        let background =
+            [Queue::Computing, Queue::Simulating].map(|queue| scope.spawn(move || run_queue(queue)));
+        ended.extend(run_queue(Queue::Deadlines));
+        ended.extend(two_at_a_time(&of(Queue::Waiting), run));
+        ended.extend(background.into_iter().flat_map(join));
+        ended
     })
 }
 
 /// Runs a lane whose stage is built. The output of one that runs beside others is printed when it has ended.
 pub(super) fn run_one(lane: &'static Lane, variables: &[(&str, String)], is_beside: bool) -> LaneResult {
     let (start, output) = (now(), file_of(lane, "out"));
-    let is_background = is_beside && matches!(lane.queue, Queue::Computing | Queue::Simulating);
+    let priority: &[&str] = match lane.queue {
+        Queue::Simulating if is_beside => &["chrt", "--idle", "0"],
+        Queue::Computing if is_beside => &["nice", "-n19"],
+        Queue::First
+        | Queue::Deadlines
+        | Queue::Waiting
+        | Queue::Computing
+        | Queue::Simulating
+        | Queue::Long => &[],
+    };
     // A build may have replaced this program's file.
     let program = format!("/proc/{}/exe", std::process::id());
-    let mut child = command("nice");
-    child.args([if is_background { "-n19" } else { "-n0" }, &program, "lane", lane.name]);
+    let mut child = command("env");
+    child.args(priority).args([&program, "lane", lane.name]);
     child.envs(variables.iter().cloned()).stdin(Stdio::null());
     let status = std::fs::create_dir_all(root().join("target/lanes")).and_then(|()| {
         File::create(file_of(lane, "cpu"))?;

@@ -2,7 +2,6 @@
 
 use crate::cargo::{self, TestBinary};
 use crate::shell::run;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Leaves out those tests of the program that the lanes `clients`, `mirrors` and `sql` run.
 pub(super) const WITHOUT_PEERS: [&str; 2] = ["--skip=with_deadlines::", "--skip=with_worker::"];
@@ -36,15 +35,7 @@ pub(super) fn run_binaries(
     prefix: &[&str],
     arguments: &[&str],
 ) -> Result<(), String> {
-    let next = AtomicUsize::new(0);
-    let work = || -> Vec<_> {
-        let own = std::iter::from_fn(|| binaries.get(next.fetch_add(1, Ordering::Relaxed)));
-        own.map(|binary| binary.count(prefix, arguments)).collect()
-    };
-    let outcomes = std::thread::scope(|scope| {
-        let other = scope.spawn(work);
-        [work(), other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))].concat()
-    });
+    let outcomes = super::threads::two_at_a_time(binaries, |binary| binary.count(prefix, arguments));
     let passed: usize = outcomes.into_iter().sum::<Result<_, _>>()?;
     if passed > 0 { Ok(()) } else { Err(format!("no test has run for {}", arguments.join(" "))) }
 }

@@ -105,7 +105,11 @@ fn relay(port: u16) -> (String, Receiver<Vec<u8>>) {
 fn jks_stores_and_a_jaas_file_serve_commands_and_links() {
     let site = Site::new();
     let users = format!("{CLIENTS}.plain.sasl.jaas.config=a.PlainLoginModule required user_bob=\"t/ea\";");
+    // The stored certificate names no other loopback address.
+    let broker = format!("127.0.0.1:{}", site.ports[0][0]);
     let _node = site.serve_with_jks(&[
+        &format!("listeners=CLIENTS://{broker},NODES://{HOST}:{}", site.ports[0][1]),
+        &format!("advertised.listeners=CLIENTS://{broker}"),
         &users,
         "sasl.enabled.mechanisms=PLAIN",
         &format!("{CLIENTS}.ssl.client.auth=required"),
@@ -119,7 +123,7 @@ fn jks_stores_and_a_jaas_file_serve_commands_and_links() {
     for line in
         ["topic list -b BROKER --command-config file", "mirror link test --from BROKER --client-config file"]
     {
-        let (is_done, text) = site.with_file(&file, line, &options);
+        let (is_done, text) = site.with_file(&file, &line.replace("BROKER", &broker), &options);
         assert!(is_done && !text.contains("warning"), "{text}");
     }
     site.write("jaas", "KafkaClient {\n a.PlainLoginModule required password=t/ea; };");
