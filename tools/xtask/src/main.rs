@@ -73,6 +73,7 @@ fn main() -> ExitCode {
         ["compat", "record", name, checkout, binary, level] => compat::record(name, checkout, binary, level),
         ["test", rest @ ..] => test::main(rest),
         ["lane", name] => test::lane(name),
+        ["lane", name, "--here"] => test::lane_here(name),
         ["cargo", command, rest @ ..] => shell::run("cargo", &cargo::arguments(command, rest)),
         ["site"] => test::manual::site(),
         ["cluster"] => test::cluster::alone(None),

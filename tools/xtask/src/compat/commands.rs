@@ -38,5 +38,6 @@ fn add_flag(command: &str, line: &str, surface: &mut Surface) {
     for value in note("[possible values: ", ']').into_iter().flat_map(|values| values.split(", ")) {
         surface.insert(format!("{name}={value}"), String::new());
     }
-    surface.extend(note("[env: ", '=').map(|variable| (format!("{name} from ${variable}"), String::new())));
+    let variable = note("[env: ", ']').map(|text| text.trim_end_matches('='));
+    surface.extend(variable.map(|variable| (format!("{name} from ${variable}"), String::new())));
 }

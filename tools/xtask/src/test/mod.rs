@@ -84,8 +84,13 @@ pub(crate) fn main(arguments: &[&str]) -> Result<(), String> {
     }
 }
 
-/// Runs one lane in this process, with the build as it is.
+/// Runs one lane with the build as it is.
 pub(crate) fn lane(name: &str) -> Result<(), String> {
+    schedule::run_one(find(name)?, &[], false).outcome
+}
+
+/// The process of a lane, whose path has the installed tools.
+pub(crate) fn lane_here(name: &str) -> Result<(), String> {
     schedule::run_here(find(name)?)
 }
 

@@ -74,7 +74,7 @@ pub(super) fn run_one(lane: &'static Lane, variables: &[(&str, String)], is_besi
     // A build may have replaced this program's file.
     let program = format!("/proc/{}/exe", std::process::id());
     let mut child = command("env");
-    child.args(priority).args([&program, "lane", lane.name]);
+    child.args(priority).args([&program, "lane", lane.name, "--here"]);
     child.envs(variables.iter().cloned()).stdin(Stdio::null());
     let status = std::fs::create_dir_all(root().join("target/lanes")).and_then(|()| {
         File::create(file_of(lane, "cpu"))?;

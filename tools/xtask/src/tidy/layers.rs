@@ -34,6 +34,7 @@ const CYCLES: &[(&str, usize)] = &[
     ("sql", 8),
     ("tls", 6),
     ("worker", 10),
+    ("xtask", 3),
 ];
 
 /// A module or an item, from the crate's root.
