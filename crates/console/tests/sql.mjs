@@ -140,6 +140,7 @@ async function queue() {
   await says('mailers no members');
   // The internal topics have min.insync.replicas=2, but only one replica.
   assert.doesNotMatch(await page.innerText('main'), /\d partitions? rejects? writes/);
+  assert.match(await (await fetch(`${site}/metrics`)).text(), /^kafka_server_replicamanager_underminisrpartitioncount 0/m);
   await page.goto(`${source?.url ?? site}/ui/groups`);
   await says(/mailers\s*share/, 'tr');
   await check('groups-types');
