@@ -3,6 +3,8 @@
 package main
 
 import (
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/IBM/sarama"
@@ -103,12 +105,23 @@ func message(topic string, n int) *sarama.ProducerMessage {
 func produce(topic string, codec sarama.CompressionCodec) {
 	config := settings()
 	config.Producer.Compression = codec
-	producer := suite.Must(sarama.NewSyncProducer(suite.Brokers(), config))
+	client := suite.Must(sarama.NewClient(suite.Brokers(), config))
+	defer client.Close()
+	// Partitions that open a connection at the same time can get ErrNotConnected, and in release 1.38 the retry breaks
+	// the producer's sequence numbers. This request opens it first.
+	suite.Must(client.GetOffset(topic, 0, sarama.OffsetNewest))
+	producer := suite.Must(sarama.NewSyncProducerFromClient(client))
 	var messages []*sarama.ProducerMessage
 	for n := range suite.Records {
 		messages = append(messages, message(topic, n))
 	}
-	suite.OK(producer.SendMessages(messages))
+	err := producer.SendMessages(messages)
+	// The text of ProducerErrors has only their number.
+	var failures sarama.ProducerErrors
+	if errors.As(err, &failures) {
+		err = fmt.Errorf("%w The first, for partition %d: %w", err, failures[0].Msg.Partition, failures[0])
+	}
+	suite.OK(err)
 	suite.OK(producer.Close())
 }
 
