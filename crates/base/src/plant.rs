@@ -135,6 +135,7 @@ bugs! {
     G2 Node "Replay a job's state topic before the previous worker is fenced.",
     G3 Node "Start a job without the watermarks of its checkpoint.",
     G4 Node "Count an unreachable partition as idle.",
+    G5 Node "Take a lost state for that of a new job.",
     H1 Node "Confirm a share group's acknowledgements before they are committed.",
     H2 Cluster "Store the share state that an earlier leader of the partition sends.",
     H3 Cluster "Confirm the renewal of a record lock without extending it.",
@@ -157,6 +158,9 @@ bugs! {
     I14 Node "Let a request overtake an earlier one of its connection.",
     I15 Cluster "Assign the ids of lost schemas again.",
     I16 Cluster "Accept a client as a broker because no ACL denies it.",
+    I17 Node "Leave the first flush point of a segment to a later round.",
+    I18 Cluster "Wait for the markers of a former leader until the request times out.",
+    I19 Node "Skip the deleted records of a queue without a finding.",
 }
 
 #[cfg(feature = "sim")]

@@ -190,6 +190,16 @@ impl FlushPoints {
         }
     }
 
+    /// Writes what these logs have reached, without a flush. Only a point inside a segment shows after a crash that
+    /// another program has removed the segment. The points stay unrecorded, because they are not durable yet.
+    pub(crate) fn write_early(&mut self, keys: impl Iterator<Item = PartitionKey>) -> Result<(), DiskError> {
+        let entries: Vec<_> = keys.filter_map(|key| Some((key, *self.unrecorded.get(&key)?))).collect();
+        if entries.is_empty() {
+            return Ok(());
+        }
+        self.write(&entries).or_else(|error| if error.is_retriable() { Ok(()) } else { Err(error) })
+    }
+
     /// Durably lowers a partition's point before its log is cut (rule B8). Waits for the device.
     pub(crate) fn lower(&mut self, key: PartitionKey, point: FlushPoint) -> Result<u64, DiskError> {
         self.outdate(key);
@@ -240,6 +250,10 @@ impl FlushPoints {
     }
 
     fn append(&mut self, entries: &[(PartitionKey, FlushPoint)]) -> Result<(), DiskError> {
+        self.write(entries).map(|()| self.recorded.extend(entries.iter().copied()))
+    }
+
+    fn write(&mut self, entries: &[(PartitionKey, FlushPoint)]) -> Result<(), DiskError> {
         if self.is_renamed {
             // Else what follows might be in a file that a crash replaces by the old one.
             sync_parent(&*self.disk, FLUSH_POINTS)?;
@@ -249,7 +263,6 @@ impl FlushPoints {
         self.keep_room(block.len() as u64)?;
         self.file.write_at(&mut [IoSlice::new(&block)], self.length)?;
         self.length += block.len() as u64;
-        self.recorded.extend(entries.iter().copied());
         Ok(())
     }
 

@@ -32,6 +32,8 @@ pub struct FlushJob {
     pub(crate) dir_is_dirty: bool,
     /// The partition's own name in the data directory is not durable.
     pub(crate) is_new: bool,
+    /// It has the first records of a segment.
+    pub(crate) begins_segment: bool,
     /// Path, content and change number of the leader epochs, if their file is behind.
     pub(crate) epochs: Option<(String, String, u64)>,
     /// Until the partition is deleted.
@@ -118,7 +120,10 @@ impl LogDir {
                 points.reached(job.key, job.point, job.generation);
             }
         }
+        let begun = jobs.iter().filter(|job| job.begins_segment && !planted!(I17));
+        let written = points.write_early(begun.map(|job| job.key));
         drop(points);
+        self.fence_on_error(written)?;
         Ok(outcomes)
     }
 

@@ -176,3 +176,21 @@ fn a_failed_writeback_is_noticed_before_its_file_is_closed_where_syncfs_is_not_e
         logs[0].dir().flush_round(jobs).is_err()
     });
 }
+
+#[test]
+fn the_removal_of_a_new_segment_is_noticed_after_a_crash() {
+    for segments in [1, 2] {
+        holds_only_without(Bug::I17, || {
+            let disk = MemDisk::new();
+            let mut log = create_with(&disk, small());
+            while log.end() == EndOffset::ZERO || log.segments() < segments {
+                flush_twice(&mut log);
+                append(&mut log, &plain(30)).unwrap();
+            }
+            flush(&mut log);
+            let disk = disk.restart_clone();
+            disk.remove(&format!("t-0/{:020}.log", log.active_base().0)).unwrap();
+            matches!(open_with(&disk, small()), Err(OpenLogError::Damaged(_)))
+        });
+    }
+}
