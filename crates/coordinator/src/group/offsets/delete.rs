@@ -95,16 +95,15 @@ pub(in crate::group) fn topics_deleted(
     for (id, group) in hard.groups() {
         for topic in topics {
             for partition in offsets_of(group, topic) {
-                let key = OffsetKey { group: id.clone(), topic: topic.name.clone(), partition };
                 let own = group
                     .offset(&topic.name, partition)
                     .filter(|offset| [TopicId::ZERO, topic.id].contains(&offset.topic_id));
-                out.record(match own.zip(retained_at) {
-                    Some((offset, now)) => {
-                        CommittedOffset { topic_id: topic.id, ..offset.clone() }.retain(key, now)
-                    }
-                    None => Record::OffsetCommit { key, value: None },
-                });
+                if let Some((offset, now)) = own.zip(retained_at) {
+                    out.record(
+                        CommittedOffset { topic_id: topic.id, ..offset.clone() }.retain(id, partition, now),
+                    );
+                }
+                out.record(tombstone(id, &topic.name, partition));
             }
         }
     }

@@ -1,7 +1,8 @@
 //! Keeps the positions of groups in deleted topics, and gives them back when a topic is restored (ADR 0032).
 //!
-//! In place of a tombstone, the log gets a commit of the offset −1, which means "no offset" to clients and to earlier releases.
-//! Its metadata has the real offset. Retained offsets belong to no group's state, so no request or metric shows them.
+//! Before the tombstone, the log gets a commit of the offset −1, which means "no offset" to clients and to earlier releases.
+//! Its metadata has the real offset, and its key has the topic's id as the name, so commits in a new topic do not replace it.
+//! Retained offsets belong to no group's state, so no request or metric shows them.
 
 use super::delete::tombstone;
 use crate::group::command::MetadataChange;
@@ -23,7 +24,14 @@ const NO_OFFSET: EndOffset = EndOffset(-1);
 
 impl CommittedOffset {
     /// The record that retains this offset from `now` on.
-    pub(in crate::group) fn retain(&self, key: OffsetKey, now: Timestamp) -> Record {
+    pub(in crate::group) fn retain(
+        &self,
+        group: &GroupId,
+        partition: PartitionIndex,
+        now: Timestamp,
+    ) -> Record {
+        let topic = format!("{}", self.topic_id.0).as_str().into();
+        let key = OffsetKey { group: group.clone(), topic, partition };
         let metadata = format!("{PREFIX}{}:{}", self.offset.0, self.metadata.as_str());
         let value = (metadata.len() <= STRING_BYTES_MAX).then(|| Self {
             offset: NO_OFFSET,

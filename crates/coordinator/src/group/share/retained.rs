@@ -4,7 +4,7 @@
 //! restored topic is initialized with them, and then they are removed. Until then no member is assigned its partitions.
 
 use super::{Share, ShareOffsets, StateAction, StateWork};
-use crate::group::ids::{GroupId, TopicName};
+use crate::group::ids::GroupId;
 use crate::group::machine::Shard;
 use crate::group::offsets::{continues, retains_offsets};
 use crate::group::record::{CommittedOffset, OffsetKey, Record};
@@ -41,7 +41,9 @@ impl Shard<'_> {
         for (&(topic_id, partition), result) in
             results.iter().filter(|((topic, _), _)| !failed.contains(topic))
         {
-            let Some(topic) = topics.get(&topic_id).filter(|topic| !topic.is_deleting) else { continue };
+            if topics.get(&topic_id).is_none_or(|topic| topic.is_deleting) {
+                continue;
+            }
             read.insert(topic_id);
             let Some(found) = result.ok().filter(|found| found.start >= 0) else { continue };
             let offset = CommittedOffset {
@@ -52,8 +54,7 @@ impl Shard<'_> {
                 expire_timestamp: None,
                 topic_id,
             };
-            let key = OffsetKey { group: id.clone(), topic: TopicName::from(topic.name.as_str()), partition };
-            self.out.record(offset.retain(key, self.now.wall));
+            self.out.record(offset.retain(id, partition, self.now.wall));
         }
         let _without_metadata = self
             .with_roster::<Share, _>(id, false, |turn| Ok(turn.delete(|topic| read.contains(&topic), None)));
