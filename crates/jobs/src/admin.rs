@@ -31,6 +31,8 @@ pub enum Action {
     Resume = 3,
     /// Deletes it and its state.
     Delete = 4,
+    /// Records that the request's revision has committed input. The request has the generation in place of a definition.
+    RecordCommit = 5,
 }
 
 /// A job that the caller may see.

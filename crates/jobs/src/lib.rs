@@ -20,3 +20,10 @@ pub use wire::alter_sql_job::AlterSqlJobRequest;
 pub fn dead_letter_topic(job: &str) -> String {
     format!("dlq.sql.{job}")
 }
+
+/// The generation in a job's definition. Each rebuild raises it.
+#[must_use]
+pub fn generation(definition: &str) -> u64 {
+    let definition: serde_json::Value = serde_json::from_str(definition).unwrap_or_default();
+    definition["generation"].as_u64().unwrap_or_default()
+}

@@ -97,6 +97,9 @@ pub struct Task {
     /// The former and the present id of each input or state topic that `ottla topic restore` has brought back.
     #[serde(default)]
     pub undeleted: Vec<(String, String)>,
+    /// Whether the metadata says that this generation has committed input.
+    #[serde(default)]
+    pub has_committed: bool,
 }
 
 /// What a worker tells its parent.

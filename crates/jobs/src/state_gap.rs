@@ -8,6 +8,5 @@ pub const KEY: [u8; 4] = [0, 0, 0, 3];
 /// Its value for a job with this definition: the generation whose state is incomplete.
 #[must_use]
 pub fn value(definition: &str) -> Vec<u8> {
-    let definition: serde_json::Value = serde_json::from_str(definition).unwrap_or_default();
-    definition["generation"].to_string().into_bytes()
+    crate::generation(definition).to_string().into_bytes()
 }

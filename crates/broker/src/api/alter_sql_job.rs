@@ -32,6 +32,9 @@ impl OnController for AlterSqlJob {
             2 => Ok(JobAction::Pause),
             3 => Ok(JobAction::Resume),
             4 => Ok(JobAction::Delete),
+            5 if let Ok(generation) = request.definition.parse() => {
+                Ok(JobAction::RecordCommit { revision: request.revision, generation })
+            }
             other => {
                 Err(Refusal { code: ErrorCode::InvalidRequest, message: format!("Unknown action {other}.") })
             }
@@ -90,6 +93,7 @@ fn job(cx: &ViewContext<'_>, request: &AlterSqlJobRequest) -> Outcome<Box<SqlJob
         is_paused: false,
         revision: request.revision,
         state_topic_id: String::new(),
+        committed_generation: None,
     }))
 }
 

@@ -40,7 +40,7 @@ pub(super) struct Driven {
 /// The job `j`, which reads the topic `t` and writes `out`.
 pub(super) struct Job {
     pub(super) node: Node,
-    task: Task,
+    pub(super) task: Task,
     bug: &'static str,
 }
 
@@ -125,6 +125,7 @@ impl Job {
             released: Vec::new(),
             is_index: false,
             undeleted: Vec::new(),
+            has_committed: false,
         };
         Self { node, task, bug }
     }

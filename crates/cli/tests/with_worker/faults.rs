@@ -138,3 +138,14 @@ fn a_window_stays_open_while_its_partition_is_unreachable() {
     };
     assert_eq!(["", "G4"].map(output), ["{\"n\":2}\n", "{\"n\":1}\n"]);
 }
+
+#[test]
+fn a_job_that_has_committed_does_not_start_over_on_an_empty_state() {
+    for (bug, rows) in [("", 0), ("G5", 1)] {
+        let mut numbers = Numbers::new(bug);
+        numbers.job.task.has_committed = true;
+        let end = numbers.write();
+        numbers.job.start("a", None).until(|seen| seen.has_ended || seen.has_read(end));
+        assert_eq!(numbers.job.output().lines().count(), rows);
+    }
+}

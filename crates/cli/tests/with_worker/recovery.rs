@@ -94,11 +94,10 @@ fn a_job_continues_with_its_state_when_its_deleted_input_is_restored() {
 #[test]
 fn a_job_whose_state_partition_is_lost_fails_until_it_is_rebuilt() {
     let mut node = counting();
-    eventually(|| node.say("group list", ""), |said| said.contains("sql.totals"));
-    eventually(
-        || node.say("group describe sql.totals --output json", ""),
-        |said| said.contains("\"committed\":2"),
-    );
+    let metadata = node.data.path().join("__cluster_metadata-0/00000000000000000000.log");
+    let is_recorded =
+        || String::from_utf8_lossy(&std::fs::read(&metadata).unwrap()).contains("committed.generation");
+    eventually(is_recorded, |is_recorded| *is_recorded);
     node.restart(|node| {
         node.say("storage repair .", "");
         std::fs::remove_dir_all(node.data.path().join("__sql.totals-0")).unwrap();

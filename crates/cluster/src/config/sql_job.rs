@@ -48,6 +48,8 @@ pub struct SqlJob {
     pub revision: i64,
     /// The id of its state topic.
     pub state_topic_id: String,
+    /// The last generation that has committed input. If its state topic has no checkpoint, the state is lost.
+    pub committed_generation: Option<u64>,
 }
 
 impl SqlJob {
@@ -134,6 +136,7 @@ impl SqlJob {
             is_paused: set.contains_key("paused"),
             revision: text("revision")?.parse().ok()?,
             state_topic_id: text("state.topic.id")?,
+            committed_generation: text("committed.generation").and_then(|number| number.parse().ok()),
         })
     }
 
@@ -152,6 +155,7 @@ impl SqlJob {
             ("paused", self.is_paused.then(|| "true".into())),
             ("revision", Some(self.revision.to_string())),
             ("state.topic.id", Some(self.state_topic_id)),
+            ("committed.generation", self.committed_generation.map(|number| number.to_string())),
         ];
         all.into_iter().filter_map(|(key, value)| Some((key.into(), value?))).collect()
     }

@@ -146,7 +146,13 @@ fn create_job(image: &Image, resource: &Resource, set: &Overrides) -> Outcome<Ve
     let name = SqlJob::state_topic_name(&job.name);
     let state =
         image.topic(&name).ok_or_else(|| invalid(format!("Its state topic {name} does not exist.")))?;
-    let job = SqlJob { state_topic_id: state.id.0.to_string(), revision: next_broker_epoch(image), ..job };
+    // The backup may have been cut before the first commit.
+    let job = SqlJob {
+        state_topic_id: state.id.0.to_string(),
+        revision: next_broker_epoch(image),
+        committed_generation: None,
+        ..job
+    };
     Ok(difference(resource, &Overrides::new(), &job.into_configs()))
 }
 

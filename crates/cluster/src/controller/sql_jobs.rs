@@ -39,6 +39,13 @@ pub enum JobAction {
     Resume,
     /// Delete it and its state topic.
     Delete,
+    /// Record that it has committed input, if it still has this revision. Its worker keeps running.
+    RecordCommit {
+        /// The revision that the worker runs.
+        revision: i64,
+        /// The generation of its state.
+        generation: u64,
+    },
 }
 
 /// A client's change of a job.
@@ -61,6 +68,7 @@ impl fmt::Display for JobChange {
             JobAction::Pause => "pause",
             JobAction::Resume => "resumption",
             JobAction::Delete => "deletion",
+            JobAction::RecordCommit { .. } => "first commit",
         };
         write!(f, "{action} of job {}", self.name)
     }
@@ -75,7 +83,7 @@ pub(super) fn alter(
     let JobChange { name, action, required_owner } = change;
     check_level(image, SQL_JOBS_LEVEL, "SQL jobs")?;
     check_name("job", &name)?;
-    let mut decided = Vec::new();
+    let (mut decided, mut revision) = (Vec::new(), next_broker_epoch(image));
     let job = match (SqlJob::of(image, &name), action) {
         (None, JobAction::Create(job)) => {
             Some(SqlJob { state_topic_id: create_state_topic(image, soft, &job, &mut decided)?, ..*job })
@@ -104,7 +112,16 @@ pub(super) fn alter(
             return Err(Refusal::new(ErrorCode::InvalidRequest, message));
         }
         (Some(old), JobAction::Replace(job)) => {
-            Some(SqlJob { state_topic_id: old.state_topic_id, is_paused: old.is_paused, ..*job })
+            let SqlJob { state_topic_id, is_paused, committed_generation, .. } = old;
+            Some(SqlJob { state_topic_id, is_paused, committed_generation, ..*job })
+        }
+        (Some(old), JobAction::RecordCommit { revision: running, generation }) => {
+            revision = old.revision;
+            Some(if running == revision {
+                SqlJob { committed_generation: Some(generation), ..old }
+            } else {
+                old
+            })
         }
         (Some(old), JobAction::Pause) => Some(SqlJob { is_paused: true, ..old }),
         (Some(old), JobAction::Resume) => Some(SqlJob { is_paused: false, ..old }),
@@ -113,9 +130,7 @@ pub(super) fn alter(
             None
         }
     };
-    let after = job
-        .map(|job| SqlJob { revision: next_broker_epoch(image), ..job }.into_configs())
-        .unwrap_or_default();
+    let after = job.map(|job| SqlJob { revision, ..job }.into_configs()).unwrap_or_default();
     if let Some((key, _)) = after.iter().find(|(_, value)| value.len() > STRING_BYTES_MAX) {
         let message = format!(
             "The {key} of a job has at most {STRING_BYTES_MAX} bytes: declare only the columns that it needs."

@@ -1,7 +1,7 @@
 //! Keeps the worker of one job running, and publishes its status.
 
-use super::upstream;
 use super::worker::{Node, Worker};
+use super::{first_commit, upstream};
 use broker::loggers::NODE;
 use broker::{Action, CLUSTER_NAME, Caller, Operation, Principal, ResourceType};
 use cluster::config::{JobOwner, SqlJob};
@@ -40,11 +40,18 @@ pub(super) struct Runner {
     /// Where its local store is.
     pub(super) directory: PathBuf,
     status: Status,
+    has_committed: bool,
 }
 
 impl Runner {
     pub(super) fn new(node: Node, job: SqlJob, folder: &Path) -> Self {
-        Self { node, directory: folder.join(&job.state_topic_id), job, status: Status::default() }
+        Self {
+            node,
+            directory: folder.join(&job.state_topic_id),
+            job,
+            status: Status::default(),
+            has_committed: false,
+        }
     }
 
     /// Returns when the job is paused, finished or failed.
@@ -100,6 +107,9 @@ impl Runner {
     }
 
     fn publish(&mut self, status: Status) {
+        if status.records_in > Some(0) && !std::mem::replace(&mut self.has_committed, true) {
+            tokio::spawn(first_commit::record(self.node.clone(), self.job.clone()));
+        }
         self.status = Status { revision: self.job.revision, restarts: self.status.restarts, ..status };
         self.node.shared.sql_jobs.set(&self.job.name, self.status.to_json());
     }
@@ -222,6 +232,7 @@ impl Runner {
             is_paused: job.is_paused,
             released: Vec::new(),
             is_index: false,
+            has_committed: first_commit::is_recorded(&view, job),
             undeleted: job
                 .inputs
                 .iter()

@@ -1,5 +1,6 @@
 //! The SQL workers of a node: a process for each job whose state topic it leads, and for each script that arrives by HTTP.
 
+mod first_commit;
 mod indexes;
 mod job;
 mod release;

@@ -1,5 +1,4 @@
-//! Shows a job's positions as the offsets of a group, so that tools for lag work. Their metadata names the state that they
-//! come from, which tells a state that is lost from that of a new job.
+//! Shows a job's positions as the offsets of a group, so that tools for lag work.
 
 use super::report::Reporter;
 use crate::clock;
@@ -19,8 +18,6 @@ const COORDINATOR: &str = "the group coordinator";
 
 pub(super) struct Group {
     name: String,
-    /// The id of the state topic, and the generation.
-    state: String,
     admin: Arc<Admin>,
     shown: Vec<GroupOffset>,
     shown_at: Instant,
@@ -28,16 +25,15 @@ pub(super) struct Group {
 }
 
 impl Group {
-    pub(super) fn new(cluster: &Cluster, task: &Task, generation: u32) -> Self {
+    pub(super) fn new(cluster: &Cluster, task: &Task) -> Self {
         let admin = cluster.runtime.block_on(async { Arc::new(Admin::new(cluster.settings.clone())) });
-        let (name, state) = (task.client_name.clone(), format!("{}:{generation}", task.state_topic_id));
-        Self { name, state, admin, shown: Vec::new(), shown_at: clock::now(), request: None }
-    }
-
-    /// Whether this state has ever had a commit with records.
-    pub(super) fn has_progress(&self, cluster: &Cluster, reporter: &mut Reporter<'_>) -> Result<bool, Stop> {
-        let offsets = reporter.during(cluster, COORDINATOR, self.admin.group_offsets(&self.name))??;
-        Ok(offsets.iter().any(|at| at.metadata == self.state && at.offset.0 > 0))
+        Self {
+            name: task.client_name.clone(),
+            admin,
+            shown: Vec::new(),
+            shown_at: clock::now(),
+            request: None,
+        }
     }
 
     /// Does not wait for the coordinator, and does nothing while an earlier request does.
@@ -50,7 +46,7 @@ impl Group {
             topic: at.topic.clone(),
             partition: at.partition,
             offset: EndOffset(at.offset),
-            metadata: self.state.clone(),
+            metadata: String::new(),
         };
         let offsets: Vec<_> = positions.iter().map(offset).collect();
         if self.request.is_none()

@@ -162,27 +162,18 @@ impl<'a> Start<'a> {
     }
 
     /// Fails if a repair has left a gap in the state of this generation, or if all of it is lost.
-    fn complete_state(&mut self) -> Result<State, Stop> {
+    fn complete_state(&self) -> Result<State, Stop> {
         let mut state = State::new(Box::new(self.log.store.clone()), self.definition.ttl_millis);
         state.set_time(clock::now_millis());
         let has_gap = state.get(&state_gap::KEY)? == Some(state_gap::value(&self.task.definition));
-        if has_gap || (Checkpoint::read(&state)?.is_none() && self.has_committed()?) {
+        let is_empty = Checkpoint::read(&state)?.is_none_or(|it| it.generation < self.definition.generation);
+        if has_gap || (is_empty && self.task.has_committed && !planted!(G5)) {
             return Err(Stop::fail(format!(
                 "its state topic {} has lost records, so its results would be wrong. {REBUILD}",
                 self.task.state_topic
             )));
         }
         Ok(state)
-    }
-
-    /// A partition begins again empty only in a new leader epoch, so a new job does not wait for its group coordinator.
-    fn has_committed(&mut self) -> Result<bool, Stop> {
-        let topic = self.cluster.find(&self.task.state_topic)?;
-        if topic.iter().flat_map(|topic| &topic.partitions).all(|it| it.leader_epoch == 0) {
-            return Ok(false);
-        }
-        group::Group::new(self.cluster, self.task, self.definition.generation)
-            .has_progress(self.cluster, &mut self.reporter)
     }
 
     /// Where the job continues. A restored input has a new id, and counts as the same if it has all that the job had read.

@@ -85,7 +85,7 @@ impl<'a> Running<'a> {
     ) -> Self {
         let now = clock::now();
         let last = Times { flush: now, commit: now, upkeep: now, current: None, reachable: now };
-        let group = Group::new(cluster, task, checkpoint.generation);
+        let group = Group::new(cluster, task);
         Self {
             task,
             cluster,

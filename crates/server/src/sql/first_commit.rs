@@ -1,0 +1,34 @@
+//! Records a job's first commit in the metadata, which tells a lost state from that of a new job (ADR 0032).
+
+use super::worker::Node;
+use broker::View;
+use cluster::config::SqlJob;
+use jobs::{Action, AlterSqlJobRequest};
+use std::time::Duration;
+
+/// A controller of an earlier release rejects the request.
+const RETRY_AFTER: Duration = Duration::from_secs(10);
+
+pub(super) fn is_recorded(view: &View, job: &SqlJob) -> bool {
+    latest(view, job).as_ref().unwrap_or(job).committed_generation == Some(jobs::generation(&job.definition))
+}
+
+/// Retries until the job changes. The job does not wait for this, so it needs no quorum.
+pub(super) async fn record(node: Node, job: SqlJob) {
+    let request = AlterSqlJobRequest {
+        name: job.name.as_str().into(),
+        definition: jobs::generation(&job.definition).to_string().as_str().into(),
+        revision: job.revision,
+        ..AlterSqlJobRequest::default()
+    };
+    while latest(&node.view(), &job).is_some()
+        && !is_recorded(&node.view(), &job)
+        && jobs::alter(&node.admin(), Action::RecordCommit, request.clone()).await.is_err()
+    {
+        tokio::time::sleep(RETRY_AFTER).await;
+    }
+}
+
+fn latest(view: &View, job: &SqlJob) -> Option<SqlJob> {
+    SqlJob::of(&view.image, &job.name).filter(|latest| latest.revision == job.revision)
+}
