@@ -58,6 +58,9 @@ impl GroupSurveys {
                     None => unchecked(),
                 };
                 shared.health.set(Check::Groups, findings);
+                for (subject, loss) in survey.iter().flat_map(|it| it.losses.clone()) {
+                    shared.health.note_loss(Check::Groups, subject, loss);
+                }
                 publish.send_replace(survey.map(Arc::new));
                 waiting.clear();
             }

@@ -27,6 +27,7 @@ mod listen;
 mod logging;
 mod mirrors;
 mod owner;
+mod past_losses;
 mod peer_trust;
 mod reactor;
 mod router;

@@ -448,6 +448,8 @@ impl Running {
     fn watch_resources(&self, encrypted: Vec<Arc<ListenerTls>>, tasks: &mut JoinSet<()>) {
         tasks.spawn(descriptors::watch(self.shared.clone()));
         tasks.spawn(crate::saved_journals::watch(self.shared.clone()));
+        let directory = self.shared.directories.all()[0].path.to_string().into();
+        tasks.spawn(crate::past_losses::watch(self.shared.clone(), directory, self.clock));
         tasks.spawn(disk_space::watch(self.shared.clone()));
         tasks.spawn(tls_files::watch(encrypted, self.view.clone(), self.shared.clone(), self.clock));
     }

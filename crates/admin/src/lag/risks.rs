@@ -22,6 +22,9 @@ const LISTED_MAX: usize = 50;
 const AFTER_A_LOSS: &str =
     "Produce them again or restore them from a backup, and raise the topic's retention";
 
+/// The losses that are faults now, by their subjects.
+pub(super) type Losses = Vec<(String, Finding)>;
+
 /// The positions that are or were outside their logs.
 #[derive(Debug, Default)]
 pub(super) struct Incidents(HashMap<Key, Incident>);
@@ -67,6 +70,7 @@ impl Incidents {
         topics: &mut [TopicLag],
         oldest: &HashMap<Key, Oldest>,
         now: Instant,
+        acute: &mut Losses,
     ) -> Vec<Finding> {
         let (mut before, mut losses, mut skips) = (std::mem::take(&mut self.0), Vec::new(), Vec::new());
         for TopicLag { group, topic, partitions, id, is_share, .. } in
@@ -98,16 +102,15 @@ impl Incidents {
                     "{AFTER_A_LOSS}. Start the consumers, move the group with {reset}, or delete it if it is unused"
                 )
             };
-            losses.extend((!lost.is_empty()).then(|| Finding {
-                is_fault,
-                ..Finding::warning(
-                    format!(
-                        "Records were deleted before the group {group} committed them: {}",
-                        some_of(&lost)
-                    ),
-                    remedy(),
-                )
-            }));
+            let what = || {
+                format!("Records were deleted before the group {group} committed them: {}", some_of(&lost))
+            };
+            losses.extend(
+                (!lost.is_empty()).then(|| Finding { is_fault, ..Finding::warning(what(), remedy()) }),
+            );
+            acute.extend(
+                is_fault.then(|| (format!("{topic} {group}"), Finding::warning(what(), AFTER_A_LOSS))),
+            );
             skips.extend((!skipped.is_empty()).then(|| {
                 Finding::fault(
                     format!(
@@ -171,7 +174,7 @@ fn retention_used(
 }
 
 /// The losses and blockages in the share partitions that the node leads.
-pub(super) fn of_queues(queues: &QueueCensus) -> Vec<Finding> {
+pub(super) fn of_queues(queues: &QueueCensus, acute: &mut Losses) -> Vec<Finding> {
     let mut by_group: BTreeMap<&str, Vec<_>> = BTreeMap::new();
     queues
         .losses
@@ -185,10 +188,10 @@ pub(super) fn of_queues(queues: &QueueCensus) -> Vec<Finding> {
             "{count} records were deleted before the share group {group} finished them: {}",
             some_of(&ranges)
         );
-        Finding {
-            is_fault: all.iter().any(|(.., ago)| *ago < FAULT_FOR),
-            ..Finding::warning(what, AFTER_A_LOSS)
-        }
+        let is_fault = all.iter().any(|(.., ago)| *ago < FAULT_FOR);
+        let finding = Finding { is_fault, ..Finding::warning(what, AFTER_A_LOSS) };
+        acute.extend(is_fault.then(|| (group.to_owned(), finding.clone())));
+        finding
     });
     let blocked = queues.blocked.iter().map(|(at, blockage)| {
         let (why, remedy) = match blockage {

@@ -26,6 +26,8 @@ pub struct Survey {
     pub topics: Vec<TopicLag>,
     /// Records that they have lost or may lose.
     pub findings: Vec<Finding>,
+    /// For [`broker::health::Health::note_loss`].
+    pub losses: risks::Losses,
 }
 
 /// A group in a topic.
@@ -119,16 +121,17 @@ impl<T: Transport + Clone> Surveyor<T> {
         }
         let now = self.leaders.transport().now();
         self.ends.add(&logs, now);
-        let mut findings = self.incidents.update(&mut topics, &self.oldest, now);
+        let mut losses = Vec::new();
+        let mut findings = self.incidents.update(&mut topics, &self.oldest, now, &mut losses);
         self.add_ages(view, &mut topics, (now, wall)).await;
         let is_limited =
             |topic: &TopicLag| topic.watched.as_ref().is_some_and(|it| it.retention_bytes.is_some());
         let limited = parts(&topics, |topic, it| is_limited(topic) && it.lag() > Some(0));
         let sizes = leaders::sizes(&self.leaders, &view.image, limited).await;
         findings.extend(risks::of_retention(&mut topics, &sizes));
-        findings.extend(risks::of_queues(&census.queues));
+        findings.extend(risks::of_queues(&census.queues, &mut losses));
         shares::wake(&self.leaders, view, unattended(&census, &topics)).await;
-        Some(Survey { census, topics, findings })
+        Some(Survey { census, topics, findings, losses })
     }
 
     async fn offsets(&self, view: &View, census: &GroupCensus) -> Vec<TopicLag> {

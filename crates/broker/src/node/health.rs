@@ -3,7 +3,7 @@
 pub use super::report::NodeFinding;
 pub use super::status::{Standing, Status, StatusBoard};
 use base::BrokerId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
 /// What a finding is about.
@@ -57,6 +57,8 @@ pub struct Finding {
 pub struct Health {
     /// By check and by the part of the node that has made it.
     findings: Mutex<BTreeMap<(Check, &'static str), Vec<Finding>>>,
+    /// Losses that are not saved yet, by what has suffered them.
+    losses: Mutex<BTreeMap<(Check, String), Finding>>,
     /// The measurements behind them.
     pub board: StatusBoard,
 }
@@ -123,6 +125,16 @@ impl Health {
         self.findings.lock().unwrap_or_else(PoisonError::into_inner).insert((check, part), findings);
     }
 
+    /// Keeps a loss reported after its check no longer sees it. It replaces the last one of its subject.
+    pub fn note_loss(&self, check: Check, subject: String, finding: Finding) {
+        self.losses.lock().unwrap_or_else(PoisonError::into_inner).insert((check, subject), finding);
+    }
+
+    /// The losses since the last call.
+    pub fn take_losses(&self) -> BTreeMap<(Check, String), Finding> {
+        std::mem::take(&mut self.losses.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
     /// The findings of this node, which has the id `own`.
     pub(crate) fn findings_of(&self, own: BrokerId) -> Vec<NodeFinding> {
         self.findings().into_iter().map(|(check, finding)| finding.about(own, check)).collect()
@@ -134,11 +146,13 @@ impl Health {
         [self.findings_of(own), self.board.status().of_others.clone()].concat()
     }
 
-    /// Those of all checks.
+    /// Those of all checks. Of those with one text, that of the first part counts.
     #[must_use]
     pub fn findings(&self) -> Vec<(Check, Finding)> {
-        let all = self.findings.lock().unwrap_or_else(PoisonError::into_inner);
-        all.iter().flat_map(|((check, _), own)| own.iter().map(|finding| (*check, finding.clone()))).collect()
+        let (parts, mut seen) =
+            (self.findings.lock().unwrap_or_else(PoisonError::into_inner), BTreeSet::new());
+        let all = parts.iter().flat_map(|((check, _), own)| own.iter().map(|finding| (*check, finding)));
+        all.filter(|(_, it)| seen.insert(&it.what)).map(|(check, it)| (check, it.clone())).collect()
     }
 }
 

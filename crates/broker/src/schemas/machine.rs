@@ -39,6 +39,8 @@ pub(crate) struct Memory {
     unsafe_topic: Option<String>,
     /// The copy of the highest ids in the metadata.
     used_ids: SchemaIds,
+    /// The highest ids that were lost when ids last skipped ahead.
+    pub(super) skipped: SchemaIds,
     has_started: bool,
     lines: Vec<String>,
 }
@@ -114,6 +116,7 @@ impl Machine for RegistryMachine {
                 "Schema ids skip ahead, because {SCHEMAS_TOPIC} may have lost schemas up to {}",
                 lost.encode()
             ));
+            soft.skipped = lost.clone().lost_from(&hard.ids());
             let (skip, mut state) =
                 (Record::GreatestIds(hard.ids().merged(lost.with_margin()).0), hard.state.clone());
             state.replay(&skip);

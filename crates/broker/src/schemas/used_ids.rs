@@ -24,12 +24,14 @@ pub(super) struct UsedIds {
     unsaved: SchemaIds,
     /// The value that is on its way, and when to give up waiting for it.
     sent: Option<(String, Instant)>,
+    /// The last skip that was noted as a loss.
+    skipped: SchemaIds,
 }
 
 impl Schemas {
     pub(super) fn save_used_ids(&mut self, now: Now, fx: &mut Effects) {
         self.take_committed_ids();
-        let UsedIds { unsaved, sent } = &mut self.used_ids;
+        let UsedIds { unsaved, sent, .. } = &mut self.used_ids;
         if unsaved.0.is_empty() || self.view.image.feature_level(OTTLA_VERSION) < STORAGE_LEVEL {
             return;
         }
@@ -66,12 +68,20 @@ impl Schemas {
             ),
         };
         let lost = stored.map(|stored| used.lost_from(&stored)).unwrap_or_default();
-        let finding = lost.0.first_key_value().map(|(context, id)| {
-            let place = if context == "." { String::new() } else { format!(" in the context {context}") };
-            let what = format!("{SCHEMAS_TOPIC} may have lost schemas with ids up to {id}{place}, and records that use them cannot be decoded");
-            Finding::warning(what, remedy)
-        });
-        self.shared.health.set_part(Check::Damage, SCHEMAS_TOPIC, finding);
+        self.shared.health.set_part(Check::Damage, SCHEMAS_TOPIC, loss(&lost, remedy));
+        self.note_skip();
+    }
+
+    /// After a skip, the ids no longer show the loss.
+    fn note_skip(&mut self) {
+        let remedy = "New schema ids have skipped them. Import them with their ids, from a backup or from their producers";
+        if let Some((_, memory)) = self.runtime.states().next()
+            && memory.skipped != self.used_ids.skipped
+            && let Some(finding) = loss(&memory.skipped, remedy)
+        {
+            self.used_ids.skipped = memory.skipped.clone();
+            self.shared.health.note_loss(Check::Damage, memory.skipped.encode(), finding);
+        }
     }
 
     /// An id that is not committed would look like a loss after an ordinary failover.
@@ -84,4 +94,13 @@ impl Schemas {
             self.used_ids.unsaved = core::mem::take(&mut self.used_ids.unsaved).merged(stored.ids());
         }
     }
+}
+
+fn loss(lost: &SchemaIds, remedy: &str) -> Option<Finding> {
+    let (context, id) = lost.0.first_key_value()?;
+    let place = if context == "." { String::new() } else { format!(" in the context {context}") };
+    let what = format!(
+        "{SCHEMAS_TOPIC} may have lost schemas with ids up to {id}{place}, and records that use them cannot be decoded"
+    );
+    Some(Finding::warning(what, remedy))
 }

@@ -57,6 +57,11 @@ fn retention_is_announced_and_its_losses_are_named_without_a_fetch() {
     }
     node.ok("cluster info");
     node.says("group describe c", 0, "offsets 3 to 52 were deleted");
+    node.ok("group reset c t:0 --to beginning");
+    let saved = || std::fs::read_to_string(site.path("data/losses.json")).unwrap_or_default();
+    eventually(saved, |text| losses.iter().all(|loss| text.contains(loss)));
+    node.stop();
+    finds(&site.start("data"), 0, &losses);
 }
 
 #[test]

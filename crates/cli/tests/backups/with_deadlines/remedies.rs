@@ -1,6 +1,6 @@
 //! A remedy loses nothing that still exists, and reports success only for what it has done.
 
-use crate::backups::node::{Site, eventually};
+use crate::backups::node::{Node, Site, eventually};
 use client::{ProducerRecord, ProducerSettings, TransactionSettings, TransactionalProducer};
 
 #[test]
@@ -80,6 +80,10 @@ fn segments_that_retention_has_deleted_are_imported_on_request_and_never_ignored
     assert!(node.records("w").is_empty());
 }
 
+fn doctor_says(node: &Node, text: &str, is_said: bool) {
+    eventually(|| node.run("doctor", "").1, |said| said.contains(text) == is_said);
+}
+
 #[test]
 fn a_schema_id_that_a_repair_loses_is_not_assigned_again() {
     let site = Site::new();
@@ -90,15 +94,18 @@ fn a_schema_id_that_a_repair_loses_is_not_assigned_again() {
     site.edit("data/_schemas-0/00000000000000000000.log", |bytes| *bytes.last_mut().unwrap() ^= 1);
     site.says("storage repair data", 0, "schemas may be lost");
     let node = site.start("data");
-    let doctor_says =
-        |text, is_said| eventually(|| node.run("doctor", "").1, |said| said.contains(text) == is_said);
-    doctor_says("may have lost schemas with ids up to 2,", true);
+    doctor_says(&node, "may have lost schemas with ids up to 2,", true);
     node.feed("schema register c-value -", "\"string\"");
+    doctor_says(&node, "New schema ids have skipped them", true);
+    node.stop();
+    let node = site.start("data");
+    doctor_says(&node, "may have lost schemas with ids up to 2,", true);
+    std::fs::remove_file(site.path("data/losses.json")).unwrap();
     node.says("topic delete _schemas", 0, "warning: all schemas are deleted");
     node.ok("schema list");
-    doctor_says("ottla topic restore _schemas", true);
+    doctor_says(&node, "ottla topic restore _schemas", true);
     node.ok("topic restore _schemas");
-    doctor_says("lost schemas", false);
+    doctor_says(&node, "lost schemas", false);
     node.feed("schema register d-value -", "\"float\"");
     for (subject, id) in [("a", 1), ("c", 1003), ("d", 1004)] {
         node.says(&format!("schema get {subject}-value --output json"), 0, &format!("\"id\":{id},"));
@@ -157,7 +164,12 @@ fn groups_continue_in_a_restored_topic_and_not_in_a_new_one() {
     node.ok("topic delete t");
     node.ok("topic create t -p 1");
     assert_eq!(node.committed("readers"), []);
-    node.ok("topic restore t --as old");
+    node.ok("consume t -G queue --share -e");
+    node.write("t", 0..1, "new");
+    node.commit("readers", "t", 1);
+    let deleted: serde_json::Value = serde_json::from_str(&node.ok("topic restore --output json")).unwrap();
+    node.ok("topic delete t");
+    node.ok(&format!("topic restore t --as old --id {}", deleted[0]["id"].as_str().unwrap()));
     assert_eq!(node.ok("consume old -G queue --share -e -f %k,"), "3,4,5,");
     assert_eq!(node.ok("consume old -G readers -e -f %k,"), "3,4,5,");
 }

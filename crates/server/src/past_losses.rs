@@ -1,0 +1,137 @@
+//! Reports lost records and schemas for a day, also after a restart or after their coordinator has moved.
+
+use crate::clock::Clock;
+use base::Timestamp;
+use broker::health::{Check, Finding, shell_word};
+use broker::loggers::NODE;
+use broker::{LOSS_REPORTED_FOR, Shared};
+use seglog::disk::RealDisk;
+use seglog::durable::write_small;
+use serde::{Deserialize, Serialize};
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// In the first log directory. Earlier releases ignore it.
+const FILE: &str = "losses.json";
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+const LOSSES_MAX: usize = 100;
+/// Times are rounded, so that a lasting fault does not rewrite the file with each survey.
+const PRECISION_MILLIS: i64 = 600_000;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Loss {
+    check: String,
+    /// Checks count from the start of the process, so they replace no loss of an earlier one.
+    #[serde(skip)]
+    subject: String,
+    what: String,
+    remedy: String,
+    seen_ms: i64,
+}
+
+#[derive(Debug)]
+struct Ledger {
+    directory: PathBuf,
+    losses: Vec<Loss>,
+    saved: Vec<Loss>,
+}
+
+/// The disk may hang, so all access to the file is on another thread.
+pub(crate) async fn watch(shared: Arc<Shared>, directory: PathBuf, clock: Clock) {
+    let mut step = tokio::task::spawn_blocking(|| Ledger::open(directory)).await;
+    while let Ok(mut ledger) = step {
+        for check in [Check::Damage, Check::Groups] {
+            shared.health.set_part(check, FILE, ledger.findings(check));
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+        let new = shared.health.take_losses();
+        step = if new.is_empty() && ledger.losses.is_empty() {
+            Ok(ledger)
+        } else {
+            let update = move || {
+                ledger.update(new, clock.now().wall);
+                ledger
+            };
+            tokio::task::spawn_blocking(update).await
+        };
+    }
+}
+
+impl Ledger {
+    fn open(directory: PathBuf) -> Self {
+        let file = directory.join(FILE);
+        let losses = read(&file).unwrap_or_else(|error| {
+            tracing::warn!(target: NODE, "Earlier losses are not reported, because {} cannot be read: {error}", file.display());
+            Vec::new()
+        });
+        Self { directory, saved: losses.clone(), losses }
+    }
+
+    /// A failed write is repeated by the next call. The disk has findings of its own.
+    fn update(&mut self, new: impl IntoIterator<Item = ((Check, String), Finding)>, now: Timestamp) {
+        if matches!(self.directory.join(FILE).try_exists(), Ok(false)) {
+            let dismissed = std::mem::take(&mut self.saved);
+            self.losses.retain(|loss| !dismissed.contains(loss));
+        }
+        self.losses.retain(|loss| now.since(Timestamp(loss.seen_ms)) < LOSS_REPORTED_FOR);
+        let seen_ms = now.0 - now.0 % PRECISION_MILLIS;
+        for ((check, subject), Finding { what, remedy, .. }) in new.into_iter().take(LOSSES_MAX) {
+            let check = check.name();
+            self.losses.retain(|old| old.check != check || (old.subject != subject && old.what != what));
+            self.losses.push(Loss { check, subject, what, remedy, seen_ms });
+        }
+        self.losses.drain(..self.losses.len().saturating_sub(LOSSES_MAX));
+        if self.losses != self.saved
+            && let Ok(json) = serde_json::to_vec(&self.losses)
+            && RealDisk::open_root(&self.directory).and_then(|disk| write_small(&disk, FILE, &json)).is_ok()
+        {
+            self.saved.clone_from(&self.losses);
+        }
+    }
+
+    fn findings(&self, check: Check) -> Vec<Finding> {
+        let finding = |Loss { what, remedy, .. }: &Loss| {
+            let file = self.directory.join(FILE).display().to_string();
+            Finding::warning(
+                what,
+                format!("{remedy}. This warning ends after a day, or with `rm {}`", shell_word(&file)),
+            )
+        };
+        self.losses.iter().filter(|loss| loss.check == check.name()).map(finding).collect()
+    }
+}
+
+fn read(file: &Path) -> std::io::Result<Vec<Loss>> {
+    match std::fs::read(file) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        bytes => Ok(serde_json::from_slice(&bytes?)?),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn after(ledger: &mut Ledger, hours: i64, new: Option<&str>) -> Vec<String> {
+        let new = new.map(|what| ((Check::Groups, "g".to_owned()), Finding::fault(what, "")));
+        ledger.update(new, Timestamp(hours * 3_600_000));
+        ledger.findings(Check::Groups).into_iter().map(|finding| finding.what).collect()
+    }
+
+    #[test]
+    fn a_loss_outlasts_restarts_until_it_expires_or_is_dismissed() {
+        let directory = tempfile::tempdir().unwrap();
+        let (file, open) = (directory.path().join(FILE), || Ledger::open(directory.path().into()));
+        std::fs::write(&file, "[{").unwrap();
+        let mut ledger = open();
+        after(&mut ledger, 0, Some("0 to 4"));
+        assert_eq!(after(&mut ledger, 1, Some("0 to 9")), ["0 to 9"]);
+        assert_eq!(after(&mut open(), 24, Some("20 to 29")), ["0 to 9", "20 to 29"]);
+        let mut ledger = open();
+        assert_eq!(after(&mut ledger, 25, None), ["20 to 29"]);
+        std::fs::remove_file(file).unwrap();
+        assert_eq!(after(&mut ledger, 26, Some("40 to 49")), ["40 to 49"]);
+    }
+}
