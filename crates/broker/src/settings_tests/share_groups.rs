@@ -3,7 +3,7 @@
 use super::coordinators::{ready, rejects};
 use super::requests::{batch, produce_request};
 use super::{Case, Site, Trial, case, check};
-use crate::ConnId;
+use crate::{CensusCallback, ConnId, GroupsMail, Input, Loss, Owner};
 use cluster::config::ResourceKind;
 use cluster::{OFFSETS_TOPIC, SHARE_STATE_TOPIC};
 use coordinator::share::Acknowledgement::{self, Accept, Reject, Release, Renew};
@@ -67,6 +67,29 @@ const CASES: &[Case] = &[
 #[test]
 fn each_setting_takes_effect() {
     check(CASES);
+}
+
+#[test]
+fn unfinished_records_that_retention_deletes_are_reported() {
+    let mut site = Site::start(&["log.retention.check.interval.ms=100 offsets.topic.num.partitions=1"]);
+    site.create("t", &[1], "retention.ms=1000");
+    let mut worker = Worker::new(site.with_coordinators(), "");
+    (0..3).for_each(|_| worker.write());
+    assert_eq!(worker.after(35_000), 0);
+    let (sender, receiver) = std::sync::mpsc::channel();
+    let count = GroupsMail::Count(CensusCallback::new(move |census| sender.send(census).unwrap()));
+    worker.site.deliver(1, Owner::Groups, Input::Mail(crate::Mail::Groups(count)));
+    worker.site.run(100);
+    let losses = receiver.try_recv().unwrap().queues.losses.into_iter().map(|(_, loss, _)| loss);
+    assert_eq!(Vec::from_iter(losses), [Loss { count: 3, range: 0..3 }]);
+}
+
+#[test]
+fn without_the_rule_the_loss_of_a_queue_would_be_silent() {
+    crate::test_node::assert_caught(
+        base::plant::Bug::I19,
+        unfinished_records_that_retention_deletes_are_reported,
+    );
 }
 
 fn with_member(trial: &Trial) -> Site {

@@ -108,6 +108,7 @@ impl MarkerSender {
         let leader = |(topic, index): &Partition| image.topic(topic.as_str())?.partition(*index)?.leader;
         self.in_flight.expire_by(now + FORMER_LEADER_TIMEOUT, |to, request| {
             request.values().flat_map(|sent| &sent.partitions).filter_map(leader).any(|leader| leader != to)
+                && !base::planted!(I18)
         });
         self.retry_now(now);
     }

@@ -278,6 +278,11 @@ fn markers_for_a_frozen_leader_go_to_its_successor() {
 }
 
 #[test]
+fn without_the_rule_markers_would_wait_for_a_frozen_leader() {
+    crate::test_node::assert_caught(base::plant::Bug::I18, markers_for_a_frozen_leader_go_to_its_successor);
+}
+
+#[test]
 fn a_producer_that_was_replaced_is_fenced_and_its_transaction_aborted() {
     let mut client = Client::new();
     assert_eq!(client.write(0, "a"), ErrorCode::None);

@@ -276,7 +276,7 @@ impl Queues {
             let tally = queue.take_tally();
             cx.shared.counters.share.add(&tally);
             for (range, cause) in tally.dropped {
-                if cause == Cause::Deleted {
+                if cause == Cause::Deleted && !base::planted!(I19) {
                     self.losses.add(&led.key, &range, cx.now.mono);
                 }
                 let (count, all) = led.unlogged.entry(cause).or_insert((0, range.clone()));
