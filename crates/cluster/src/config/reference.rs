@@ -25,7 +25,12 @@ fn table(keys: impl Iterator<Item = &'static ConfigKey>) -> String {
     let mut text =
         String::from("| key | type | default | update mode | description |\n|---|---|---|---|---|");
     for key in keys.filter(|key| matches!(key.effect, Effect::Used(_))) {
-        let default = key.default.map_or("—".into(), |value| format!("`{value}`"));
+        let default = match key.default {
+            _ if key.name == "flush.messages" => "`1`".into(),
+            None => "—".into(),
+            Some("") => "empty".into(),
+            Some(value) => format!("`{value}`"),
+        };
         let update = match key.update {
             Update::ReadOnly => "read-only",
             Update::PerBroker => "per-broker",
@@ -48,6 +53,6 @@ fn the_reference_is_fresh() {
     let committed = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         committed == fresh,
-        "docs/reference/config.md is stale: run UPDATE=1 cargo test -p ottla-cluster"
+        "docs/reference/config.md is stale: run UPDATE=1 cargo xtask cargo test --lib the_reference"
     );
 }
