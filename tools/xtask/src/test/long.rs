@@ -36,19 +36,32 @@ pub(super) fn run(slices: &[&'static Lane], options: Options) -> Result<Vec<Lane
         }
         return Ok(ended);
     };
-    let (start, mut waiting) = (now(), by_age(slices, &history()));
-    let fits =
-        |slice: &&Lane| options.minutes_of(slice) + (start.elapsed().as_secs_f64() / 60.0).floor() <= limit;
-    while let Some(at) = waiting.iter().position(fits) {
-        ended.push(run_round(waiting.remove(at), options)?);
-    }
+    let start = now();
+    let waiting = fill(by_age(slices, &history()), limit, options, |slice| {
+        ended.push(run_round(slice, options)?);
+        Ok(start.elapsed().as_secs_f64() / 60.0)
+    })?;
     for slice in waiting {
         say(&format!("no time left for {} ({} minutes)", slice.name, options.minutes_of(slice)));
     }
     Ok(ended)
 }
 
-/// A slice that fails keeps its place, so the next run tries it again.
+/// Runs the first slice that fits until none does, and returns the others. `run` returns the minutes used so far.
+fn fill(
+    mut waiting: Vec<&'static Lane>,
+    limit: f64,
+    options: Options,
+    mut run: impl FnMut(&'static Lane) -> Result<f64, String>,
+) -> Result<Vec<&'static Lane>, String> {
+    let mut used = 0.0;
+    while let Some(at) = waiting.iter().position(|slice| used + options.minutes_of(slice) <= limit) {
+        used = run(waiting.remove(at))?.floor();
+    }
+    Ok(waiting)
+}
+
+/// A slice that fails or is shortened keeps its place, so the next run tries it again.
 fn run_round(slice: &'static Lane, options: Options) -> Result<LaneResult, String> {
     if let Some(Err(error)) = slice.stage.map(cargo::build) {
         return Ok(LaneResult::unbuilt(slice, &error));
@@ -59,7 +72,8 @@ fn run_round(slice: &'static Lane, options: Options) -> Result<LaneResult, Strin
     let mut variables = vec![(SEED, seed.to_string())];
     variables.extend(options.soak_minutes.map(|minutes| (soak::MINUTES, minutes.to_string())));
     let result = run_one(slice, &variables, false);
-    if result.outcome.is_ok() {
+    let is_shortened = slice.name == "soak" && options.minutes_of(slice) < soak::FULL_MINUTES.into();
+    if result.outcome.is_ok() && !is_shortened {
         let before = history();
         let names = Vec::from_iter(before.lines().filter(|name| *name != slice.name).chain([slice.name]));
         std::fs::write(root().join(HISTORY), names.join("\n") + "\n")
@@ -83,6 +97,18 @@ fn by_age(slices: &[&'static Lane], history: &str) -> Vec<&'static Lane> {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn a_slice_that_does_not_fit_the_remaining_time_waits() {
+        let slices = ["soak", "sim-node", "install", "sim-five", "sim-three"]
+            .map(|name| crate::test::find(name).unwrap());
+        let mut ran = Vec::new();
+        let left = super::fill(slices.to_vec(), 50.0, super::Options::default(), |slice| {
+            ran.push(slice.name);
+            Ok(40.0 * ran.len() as f64)
+        });
+        assert_eq!((ran, left.unwrap().len()), (vec!["sim-node", "sim-five"], 3));
+    }
+
     #[test]
     fn slices_that_have_never_passed_come_first_and_the_latest_last() {
         let slices = ["soak", "install", "sim-five"].map(|name| crate::test::find(name).unwrap());

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 /// The variable in which the lane gets the value of `--soak`.
 pub(super) const MINUTES: &str = "SOAK_MINUTES";
+pub(super) const FULL_MINUTES: u32 = 60;
 /// Open files that the node may have. It has three times as many partitions.
 const OPEN_FILES: u32 = 1_024;
 /// The part of them that may be in use at any time. Beyond it, the node warns.
@@ -45,7 +46,7 @@ const WATCHED: [Watched; 3] = [
 
 pub(super) fn run() -> Result<(), String> {
     let minutes = std::env::var_os(MINUTES).and_then(|text| text.to_str()?.parse().ok());
-    let time = Duration::from_mins(minutes.unwrap_or(60));
+    let time = Duration::from_mins(minutes.unwrap_or(FULL_MINUTES.into()));
     run_command("cargo", &["build", "--quiet", "--locked", "--release", "--package", "ottla-cli"])?;
     let settings = SETTINGS.map(str::to_owned).to_vec();
     let node = Node::start_as(Program::Release { open_files: OPEN_FILES }, "soak", settings)?;
