@@ -42,7 +42,20 @@ pub(super) fn jars(pom: &str, name: &str) -> Result<String, String> {
     let project = format!("tests/interop/java/{pom}");
     let target = fetched(name, &project, |dir| {
         let output = format!("-DoutputDirectory={}", dir.display());
-        capture("mvn", &["-q", "-B", "-f", &project, "dependency:copy-dependencies", &output]).map(drop)
+        capture(
+            "env",
+            &[
+                "JDK_JAVA_OPTIONS=-XX:TieredStopAtLevel=1",
+                "mvn",
+                "-q",
+                "-B",
+                "-f",
+                &project,
+                "dependency:copy-dependencies",
+                &output,
+            ],
+        )
+        .map(drop)
     })?;
     Ok(format!("{}/*", target.display()))
 }

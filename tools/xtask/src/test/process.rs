@@ -40,8 +40,7 @@ pub(super) fn disks(extent: Extent) -> Result<(), String> {
 fn side_by_side(parts: &[&(dyn Fn() -> Result<(), String> + Sync)]) -> Result<(), String> {
     std::thread::scope(|scope| {
         let parts: Vec<_> = parts.iter().map(|part| scope.spawn(part)).collect();
-        let ends =
-            parts.into_iter().map(|part| part.join().map_err(|_| "a part panicked".to_owned()).flatten());
+        let ends = parts.into_iter().map(super::threads::join);
         // All of them finish before one fails the lane.
         ends.collect::<Vec<_>>().into_iter().collect()
     })

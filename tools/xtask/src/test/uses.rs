@@ -10,7 +10,7 @@ pub(super) fn run() -> Result<(), String> {
     // These mostly wait for windows to close.
     let outcomes = std::thread::scope(|scope| {
         let tests = WITHOUT_JVM.map(|name| scope.spawn(|| test(name)));
-        tests.map(|test| test.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))).to_vec()
+        tests.map(super::threads::join).to_vec()
     });
     all_passed(outcomes)
 }

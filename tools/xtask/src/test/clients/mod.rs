@@ -14,6 +14,7 @@ mod tools;
 
 use super::node::Node;
 use super::packages::{environment, go_programs, jars, package};
+use super::threads::join;
 use super::unit;
 use crate::shell::{capture, root, say};
 use matrix::Column;
@@ -62,10 +63,6 @@ pub(super) fn run() -> Result<(), String> {
     matrix::check_page(&[("clients", &matrix), ("histories", &histories), ("tools", &tools)])
 }
 
-fn join<T>(handle: std::thread::ScopedJoinHandle<'_, Result<T, String>>) -> Result<T, String> {
-    handle.join().map_err(|_| "a client's program panicked".to_owned())?
-}
-
 fn kcat(node: &Node) -> Result<Column, String> {
     lines::kcat(&node.address)
 }
@@ -83,9 +80,26 @@ fn java(node: &Node) -> Result<Column, String> {
     let class_path = jars("pom.xml", "java")?;
     let cells = capture(
         "java",
-        &["-Xmx512m", "-cp", &class_path, "tests/interop/java/RoundTrip.java", &node.address],
+        &[
+            "-Xmx512m",
+            "-XX:TieredStopAtLevel=1",
+            "-cp",
+            &class_path,
+            "tests/interop/java/RoundTrip.java",
+            &node.address,
+        ],
     )?;
-    example("java", &["-Xmx256m", "-cp", &class_path, "examples/java/Orders.java", &node.address])?;
+    example(
+        "java",
+        &[
+            "-Xmx256m",
+            "-XX:TieredStopAtLevel=1",
+            "-cp",
+            &class_path,
+            "examples/java/Orders.java",
+            &node.address,
+        ],
+    )?;
     Column::parse("Java 4.4.0", &cells)
 }
 

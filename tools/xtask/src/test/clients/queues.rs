@@ -9,7 +9,12 @@ const REJECTED: [&str; 6] = ["1003", "1503", "2003", "2503", "3", "503"];
 
 pub(super) fn run(node: &Node) -> Result<(), String> {
     let class_path = jars("pom.xml", "java")?;
-    one(node, "queue-java", "java", &["-Xmx256m", "-cp", &class_path, "tests/interop/java/Queue.java"])?;
+    one(
+        node,
+        "queue-java",
+        "java",
+        &["-Xmx256m", "-XX:TieredStopAtLevel=1", "-cp", &class_path, "tests/interop/java/Queue.java"],
+    )?;
     let python = environment("confluent")?;
     one(node, "queue-python", &python.to_string_lossy(), &["tests/interop/python/share_consumer.py"])?;
     say("share consumers: Java and librdkafka finish each record once, in key order");
