@@ -1,9 +1,11 @@
 //! Records a job's first commit in the metadata, which tells a lost state from that of a new job (ADR 0032).
 
-use super::worker::Node;
+use admin::Gateway;
 use broker::View;
+use client::Admin;
 use cluster::config::SqlJob;
 use jobs::{Action, AlterSqlJobRequest};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A controller of an earlier release rejects the request.
@@ -14,16 +16,16 @@ pub(super) fn is_recorded(view: &View, job: &SqlJob) -> bool {
 }
 
 /// Retries until the job changes. The job does not wait for this, so it needs no quorum.
-pub(super) async fn record(node: Node, job: SqlJob) {
+pub(super) async fn record(admin: Admin<Gateway>, view: impl Fn() -> Arc<View>, job: SqlJob) {
     let request = AlterSqlJobRequest {
         name: job.name.as_str().into(),
         definition: jobs::generation(&job.definition).to_string().as_str().into(),
         revision: job.revision,
         ..AlterSqlJobRequest::default()
     };
-    while latest(&node.view(), &job).is_some()
-        && !is_recorded(&node.view(), &job)
-        && jobs::alter(&node.admin(), Action::RecordCommit, request.clone()).await.is_err()
+    while latest(&view(), &job).is_some()
+        && !is_recorded(&view(), &job)
+        && jobs::alter(&admin, Action::RecordCommit, request.clone()).await.is_err()
     {
         tokio::time::sleep(RETRY_AFTER).await;
     }

@@ -108,7 +108,8 @@ impl Runner {
 
     fn publish(&mut self, status: Status) {
         if status.records_in > Some(0) && !std::mem::replace(&mut self.has_committed, true) {
-            tokio::spawn(first_commit::record(self.node.clone(), self.job.clone()));
+            let node = self.node.clone();
+            tokio::spawn(first_commit::record(node.admin(), move || node.view(), self.job.clone()));
         }
         self.status = Status { revision: self.job.revision, restarts: self.status.restarts, ..status };
         self.node.shared.sql_jobs.set(&self.job.name, self.status.to_json());
