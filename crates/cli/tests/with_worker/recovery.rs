@@ -94,7 +94,7 @@ fn a_job_continues_with_its_state_when_its_deleted_input_is_restored() {
 #[test]
 fn a_job_whose_state_partition_is_lost_fails_until_it_is_rebuilt() {
     let mut node = counting();
-    let metadata = node.data.path().join("__cluster_metadata-0/00000000000000000000.log");
+    let metadata = node.data.path().join("__cluster_metadata-0/00000000000000000001.log");
     let is_recorded =
         || String::from_utf8_lossy(&std::fs::read(&metadata).unwrap()).contains("committed.generation");
     eventually(is_recorded, |is_recorded| *is_recorded);

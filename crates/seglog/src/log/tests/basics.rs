@@ -452,7 +452,7 @@ fn batches_without_a_known_topic_are_set_aside() {
     let disk = MemDisk::new();
     let mut log = create_with(&disk, small());
     append(&mut log, &plain(3)).unwrap();
-    flush(&mut log);
+    flush_without_point(&mut log);
     drop(log);
     disk.open("t-0/partition.metadata", OpenMode::Replace).unwrap();
     for round in 0..2 {

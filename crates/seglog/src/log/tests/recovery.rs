@@ -499,7 +499,7 @@ fn trimmed(disk: &MemDisk, batches: &[Vec<u8>], start: i64) -> String {
         append(&mut log, batch).unwrap();
     }
     log.delete_records(EndOffset(start), log.end()).unwrap().unwrap().run().unwrap();
-    flush(&mut log);
+    flush_without_point(&mut log);
     format!("t-0/{}", files(disk).into_iter().find(|file| file.ends_with(".log")).unwrap())
 }
 
