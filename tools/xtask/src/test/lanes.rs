@@ -12,7 +12,7 @@ pub(super) struct Lane {
     pub(super) what: &'static str,
     /// Names from [`super::needs`], separated by spaces.
     pub(super) needs: &'static str,
-    /// How long it usually takes on two cores, which it shares with the other queues.
+    /// Its time budget on two cores, which it shares with the other queues.
     pub(super) minutes: u32,
     /// What has to be built first.
     pub(super) stage: Option<Stage>,
