@@ -38,24 +38,41 @@ struct Ledger {
     saved: Vec<Loss>,
 }
 
-/// The disk may hang, so all access to the file is on another thread.
+/// Saves the latest losses when the node stops.
+struct Watcher {
+    shared: Arc<Shared>,
+    clock: Clock,
+    ledger: Ledger,
+}
+
+/// The disk may hang, so the file is accessed on another thread while the node runs.
 pub(crate) async fn watch(shared: Arc<Shared>, directory: PathBuf, clock: Clock) {
-    let mut step = tokio::task::spawn_blocking(|| Ledger::open(directory)).await;
-    while let Ok(mut ledger) = step {
+    let open = move || Watcher { shared, clock, ledger: Ledger::open(directory) };
+    let mut step = tokio::task::spawn_blocking(open).await;
+    while let Ok(mut watcher) = step {
         for check in [Check::Damage, Check::Groups] {
-            shared.health.set_part(check, FILE, ledger.findings(check));
+            watcher.shared.health.set_part(check, FILE, watcher.ledger.findings(check));
         }
         tokio::time::sleep(LOOK_EVERY).await;
-        let new = shared.health.take_losses();
-        step = if new.is_empty() && ledger.losses.is_empty() {
-            Ok(ledger)
+        let new = watcher.shared.health.take_losses();
+        step = if new.is_empty() && watcher.ledger.losses.is_empty() {
+            Ok(watcher)
         } else {
             let update = move || {
-                ledger.update(new, clock.now().wall);
-                ledger
+                watcher.ledger.update(new, clock.now().wall);
+                watcher
             };
             tokio::task::spawn_blocking(update).await
         };
+    }
+}
+
+impl Drop for Watcher {
+    fn drop(&mut self) {
+        let new = self.shared.health.take_losses();
+        if !new.is_empty() {
+            self.ledger.update(new, self.clock.now().wall);
+        }
     }
 }
 

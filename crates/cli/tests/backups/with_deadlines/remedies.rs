@@ -96,10 +96,9 @@ fn a_schema_id_that_a_repair_loses_is_not_assigned_again() {
     let node = site.start("data");
     doctor_says(&node, "may have lost schemas with ids up to 2,", true);
     node.feed("schema register c-value -", "\"string\"");
-    doctor_says(&node, "New schema ids have skipped them", true);
     node.stop();
     let node = site.start("data");
-    doctor_says(&node, "may have lost schemas with ids up to 2,", true);
+    doctor_says(&node, "New schema ids have skipped them", true);
     std::fs::remove_file(site.path("data/losses.json")).unwrap();
     node.says("topic delete _schemas", 0, "warning: all schemas are deleted");
     node.ok("schema list");
