@@ -132,7 +132,7 @@ fn restore(
     let (now, start, end) = (clock::now_millis(), offset(OffsetSpec::Earliest)?, offset(OffsetSpec::Latest)?);
     if start > 0 {
         return Err(Stop::fail(format!(
-            "records of its state topic {topic} were deleted: delete the job, and create it again"
+            "records of its state topic {topic} were deleted: delete the job and its target topic, and create it again"
         )));
     }
     // After the last record there is only the marker of its transaction.
