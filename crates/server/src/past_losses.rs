@@ -10,8 +10,9 @@ use seglog::durable::write_small;
 use serde::{Deserialize, Serialize};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tokio::task::spawn_blocking;
 
 /// In the first log directory. Earlier releases ignore it.
 const FILE: &str = "losses.json";
@@ -34,44 +35,51 @@ struct Loss {
 #[derive(Debug)]
 struct Ledger {
     directory: PathBuf,
+    new: Vec<((Check, String), Finding)>,
     losses: Vec<Loss>,
     saved: Vec<Loss>,
 }
 
-/// Saves the latest losses when the node stops.
+/// When the node stops, it waits for a write in progress and saves the latest losses.
 struct Watcher {
     shared: Arc<Shared>,
     clock: Clock,
-    ledger: Ledger,
+    ledger: Arc<Mutex<Ledger>>,
 }
 
 /// The disk may hang, so the file is accessed on another thread while the node runs.
 pub(crate) async fn watch(shared: Arc<Shared>, directory: PathBuf, clock: Clock) {
-    let open = move || Watcher { shared, clock, ledger: Ledger::open(directory) };
-    let mut step = tokio::task::spawn_blocking(open).await;
-    while let Ok(mut watcher) = step {
+    let Ok(ledger) = spawn_blocking(|| Ledger::open(directory)).await else { return };
+    let watcher = Watcher { shared, clock, ledger: Arc::new(Mutex::new(ledger)) };
+    loop {
         for check in [Check::Damage, Check::Groups] {
-            watcher.shared.health.set_part(check, FILE, watcher.ledger.findings(check));
+            watcher.shared.health.set_part(check, FILE, lock(&watcher.ledger).findings(check));
         }
         tokio::time::sleep(LOOK_EVERY).await;
-        let new = watcher.shared.health.take_losses();
-        step = if new.is_empty() && watcher.ledger.losses.is_empty() {
-            Ok(watcher)
-        } else {
-            let update = move || {
-                watcher.ledger.update(new, clock.now().wall);
-                watcher
-            };
-            tokio::task::spawn_blocking(update).await
-        };
+        if watcher.collect() || !lock(&watcher.ledger).losses.is_empty() {
+            let ledger = watcher.ledger.clone();
+            let _cancelled = spawn_blocking(move || lock(&ledger).update(clock.now().wall)).await;
+        }
+    }
+}
+
+fn lock(ledger: &Mutex<Ledger>) -> MutexGuard<'_, Ledger> {
+    ledger.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Watcher {
+    /// Returns whether there are new losses.
+    fn collect(&self) -> bool {
+        let mut ledger = lock(&self.ledger);
+        ledger.new.extend(self.shared.health.take_losses());
+        !ledger.new.is_empty()
     }
 }
 
 impl Drop for Watcher {
     fn drop(&mut self) {
-        let new = self.shared.health.take_losses();
-        if !new.is_empty() {
-            self.ledger.update(new, self.clock.now().wall);
+        if self.collect() {
+            lock(&self.ledger).update(self.clock.now().wall);
         }
     }
 }
@@ -83,18 +91,18 @@ impl Ledger {
             tracing::warn!(target: NODE, "Earlier losses are not reported, because {} cannot be read: {error}", file.display());
             Vec::new()
         });
-        Self { directory, saved: losses.clone(), losses }
+        Self { directory, new: Vec::new(), saved: losses.clone(), losses }
     }
 
     /// A failed write is repeated by the next call. The disk has findings of its own.
-    fn update(&mut self, new: impl IntoIterator<Item = ((Check, String), Finding)>, now: Timestamp) {
+    fn update(&mut self, now: Timestamp) {
         if matches!(self.directory.join(FILE).try_exists(), Ok(false)) {
             let dismissed = std::mem::take(&mut self.saved);
             self.losses.retain(|loss| !dismissed.contains(loss));
         }
         self.losses.retain(|loss| now.since(Timestamp(loss.seen_ms)) < LOSS_REPORTED_FOR);
         let seen_ms = now.0 - now.0 % PRECISION_MILLIS;
-        for ((check, subject), Finding { what, remedy, .. }) in new.into_iter().take(LOSSES_MAX) {
+        for ((check, subject), Finding { what, remedy, .. }) in self.new.drain(..).take(LOSSES_MAX) {
             let check = check.name();
             self.losses.retain(|old| old.check != check || (old.subject != subject && old.what != what));
             self.losses.push(Loss { check, subject, what, remedy, seen_ms });
@@ -133,7 +141,8 @@ mod tests {
 
     fn after(ledger: &mut Ledger, hours: i64, new: Option<&str>) -> Vec<String> {
         let new = new.map(|what| ((Check::Groups, "g".to_owned()), Finding::fault(what, "")));
-        ledger.update(new, Timestamp(hours * 3_600_000));
+        ledger.new.extend(new);
+        ledger.update(Timestamp(hours * 3_600_000));
         ledger.findings(Check::Groups).into_iter().map(|finding| finding.what).collect()
     }
 
