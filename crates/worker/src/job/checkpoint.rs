@@ -84,7 +84,7 @@ impl Checkpoint {
             return Err(Stop::Retry("a later release has written its state: upgrade this node".to_owned()));
         }
         serde_json::from_value(json).map(Some).map_err(|error| {
-            Stop::fail(format!("its checkpoint is damaged ({error}): delete the job, and create it again"))
+            Stop::fail(format!("its checkpoint is damaged ({error}): delete the job and its target topic, and create it again"))
         })
     }
 
