@@ -1,4 +1,4 @@
-//! AlterSqlJob (20012, Ottla's own): creates, replaces, pauses, resumes or deletes a job.
+//! AlterSqlJob (20012, Ottla's own): creates, replaces, pauses, resumes or deletes a job, or records its first commit.
 //!
 //! The definition is not read here. A job runs with its owner's permissions, so a wrong list of topics gains nothing; they are
 //! checked so that a job that could not run is not created, and so that only a writer of a topic describes its columns.

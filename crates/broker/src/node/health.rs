@@ -57,7 +57,7 @@ pub struct Finding {
 pub struct Health {
     /// By check and by the part of the node that has made it.
     findings: Mutex<BTreeMap<(Check, &'static str), Vec<Finding>>>,
-    /// Losses that are not saved yet, by what has suffered them.
+    /// Losses that are not saved yet, by check and subject, such as a group.
     losses: Mutex<BTreeMap<(Check, String), Finding>>,
     /// The measurements behind them.
     pub board: StatusBoard,
@@ -146,7 +146,7 @@ impl Health {
         [self.findings_of(own), self.board.status().of_others.clone()].concat()
     }
 
-    /// Those of all checks. Of those with one text, that of the first part counts.
+    /// The findings of all checks, deduplicated by text. The part whose name sorts first wins.
     #[must_use]
     pub fn findings(&self) -> Vec<(Check, Finding)> {
         let (parts, mut seen) =
