@@ -29,6 +29,14 @@ pub enum Function {
     Last,
 }
 
+impl Function {
+    /// Whether a value can be retracted from its result.
+    #[must_use]
+    pub const fn retracts(self) -> bool {
+        !matches!(self, Self::First | Self::Last)
+    }
+}
+
 type Value = Box<[u8]>;
 
 #[derive(Clone, Default)]

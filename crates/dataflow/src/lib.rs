@@ -27,6 +27,7 @@ mod tests;
 mod timers;
 mod watermarks;
 mod window;
+mod zone;
 
 pub use accumulator::{Function, divide_half_up};
 pub use aggregate::{Aggregate, Call};
@@ -45,6 +46,7 @@ pub use temporal::Temporal;
 pub use timers::{Timer, Timers};
 pub use watermarks::{Lane, Observed, Watermarks};
 pub use window::Windows;
+pub use zone::Zone;
 
 /// The watermark before the first record.
 pub const START: i64 = i64::MIN;

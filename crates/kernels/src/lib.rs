@@ -8,5 +8,6 @@ mod error;
 pub mod functions;
 pub mod text;
 pub mod types;
+pub mod zone;
 
 pub use error::{Error, NESTING_MAX, Position, Result};

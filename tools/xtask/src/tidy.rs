@@ -128,7 +128,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("schema", &[]),
     ("formats", &["input"]),
     ("schema-registry", &["formats"]),
-    ("dataflow", &[]),
+    ("dataflow", &["base"]),
     ("features", &[]),
     ("kernels", &["dataflow", "formats"]),
     ("sql", &["dataflow", "input", "kernels"]),

@@ -10,8 +10,8 @@ use crate::{Error, Result};
 use arrow::compute::SortOptions;
 use arrow::datatypes::{Field, Schema, SchemaRef};
 use dataflow::{
-    Aggregate, Call, Edge, Expiry, First, Function, Join, JoinKind, JoinShape, NodeId, Operator, Rank,
-    Ranking, Session, Stateful, Stateless, Temporal,
+    Aggregate, Call, Edge, Expiry, First, Join, JoinKind, JoinShape, NodeId, Operator, Rank, Ranking,
+    Session, Stateful, Stateless, Temporal,
 };
 use datafusion_common::ScalarValue;
 use datafusion_expr::{Expr, ExprSchemable as _, JoinType, LogicalPlan, lit, when};
@@ -104,8 +104,7 @@ impl Builder {
             };
             let function =
                 aggregate::named(call.func.name()).ok_or_else(|| Error::unsupported(expression))?;
-            if matches!(function, Function::First | Function::Last) && (has_deletions || call.params.distinct)
-            {
+            if !function.retracts() && (has_deletions || call.params.distinct) {
                 return Err(Error::unsupported(format!(
                     "{} with DISTINCT or of an updating input",
                     call.func.name()
