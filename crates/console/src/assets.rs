@@ -77,6 +77,10 @@ mod tests {
     #[test]
     fn the_pages_are_small() {
         let all: usize = FILES.iter().map(|file| file.gzip.len()).sum();
-        assert!(all < 150_000, "{all} bytes");
+        // Only the SQL page loads these files, which `tests/sql.mjs` checks.
+        let is_sql = |file: &&File| file.name.starts_with("sql/") || file.name == "pages/sql.js";
+        let sql: usize = FILES.iter().filter(is_sql).map(|file| file.gzip.len()).sum();
+        assert!(all - sql < 150_000, "{} bytes without the SQL page", all - sql);
+        assert!(sql < 30_000, "{sql} bytes for the SQL page");
     }
 }

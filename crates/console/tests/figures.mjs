@@ -59,7 +59,10 @@ async function assets() {
     const { ok, headers } = await fetch(site + base + name, { method: 'HEAD', headers: { 'Accept-Encoding': 'gzip' } });
     return ok ? Number(headers.get('content-length')) : NaN;
   };
-  report(`all ${names.length} assets, compressed`, sum(await Promise.all(names.map(size))) / 1000, 'kB', 150);
+  const isSql = (name) => name.startsWith('sql/') || name === 'pages/sql.js';
+  const kilobytes = async (some) => sum(await Promise.all(some.map(size))) / 1000;
+  report('assets without the SQL page, compressed', await kilobytes(names.filter((name) => !isSql(name))), 'kB', 150);
+  report('assets of the SQL page, compressed', await kilobytes(names.filter(isSql)), 'kB', 30);
 }
 
 /** Runs in a page: notes when the frame after the first one with the element begins. */
@@ -79,7 +82,8 @@ async function paints(chrome) {
   for (const [name, path, selector] of PAGES) {
     const { page, close } = await open(chrome, `${site}/ui/api/me`);
     const urls = new Set();
-    page.on('request', (request) => request.url().includes('/ui/api/') && urls.add(request.url()));
+    // `answers` repeats only addresses, so the statements that the SQL page posts are left out.
+    page.on('request', (request) => request.method() === 'GET' && request.url().includes('/ui/api/') && urls.add(request.url()));
     await page.addInitScript(notePaint, selector);
     await page.goto(`${site}/ui/${path}`, { waitUntil: 'networkidle' });
     report(`${name}: painted`, await (await page.waitForFunction(() => globalThis.paintedAt)).jsonValue(), 'ms', 1000);

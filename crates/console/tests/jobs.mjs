@@ -38,6 +38,7 @@ function row([name, inputs, output, state, rate, share, detail = null], i) {
   };
   return {
     ...{ name, owner: 'User:jana', node: 3, inputs, output, is_connector: output === TARGET, state, detail, revision: 1, restarts: 0, slots: [] },
+    warnings: i === 1 ? [{ kind: 'late-records', cause: '12 records were late.', remedy: 'Increase the delay of the watermark.' }] : [],
     sql: `CREATE TABLE ${name} AS\nSELECT merchant, SUM(amount) AS amount\nFROM \`${inputs[0]}\`\nWHERE amount > 0\nGROUP BY merchant;`,
     ...Object.fromEntries(Object.entries(figures).map(([key, value]) => [key, isKnown ? value : null])),
   };
@@ -68,7 +69,10 @@ export async function* script(text, follow) {
     return;
   }
   if (text.includes('CREATE')) yield* [{ warning: 'the job keeps state for each key for ever' }, { notice: 'job paid_orders created' }, { done: { rows: null } }];
-  if (text.includes('window_start')) {
+  if (text === 'SHOW TABLES') yield* [head({ name: 'STRING' }), ...[...new Set(JOBS.flatMap((job) => job[1]))].map((name) => ({ insert: [name] }))];
+  else if (text === 'SHOW FUNCTIONS') yield* [head({ name: 'STRING' }), { insert: ['COUNT'] }, { insert: ['SUM'] }];
+  else if (text.startsWith('DESCRIBE')) yield* [head({ name: 'STRING', type: 'STRING' }), { insert: ['city', 'STRING'] }, { insert: ['amount', 'DOUBLE'] }];
+  else if (text.includes('window_start')) {
     yield head({ window_start: 'TIMESTAMP(3)', city: 'STRING', n: 'BIGINT', balance: 'DOUBLE' });
     for (let i = 0; i < 135; i++)
       yield { insert: [minute(Math.floor(i / 3)), CITIES[i % 3], Math.round(300 * (1 + (i % 3) + rnd(i, 5))), i === 60 ? null : Math.round(rnd(i, 6) * 900 - 300) / 10] };

@@ -87,8 +87,101 @@ async function error() {
   await execute(script);
   await says('Line 2, column 8: unknown column `nope`', '[role=alert]');
   await page.waitForFunction((at) => document.activeElement.selectionStart === at, script.indexOf('nope'));
+  assert.equal(await page.textContent('.editor mark'), 'nope');
+  assert.deepEqual(await page.locator('.editor .keyword, .editor .string').allTextContents(), ['SELECT', "'😀'", 'FROM']);
   await page.reload();
   assert.equal(await page.inputValue('textarea'), script);
+}
+
+async function selection() {
+  const selected = "SELECT '😀', nope FROM clicks";
+  const script = `not SQL;${'\n'.repeat(40)}/* 😀😀 */ ${selected}; nor this`;
+  await page.fill('textarea', script);
+  assert.ok(await page.$eval('.editor', (box) => box.scrollTop > 0), 'the editor scrolls to the end of pasted text');
+  const from = script.indexOf(selected);
+  await page.$eval('textarea', (field, range) => field.setSelectionRange(...range), [from, from + selected.length]);
+  await press('Run selection');
+  await says('Line 41, column 22: unknown column `nope`', '[role=alert]');
+  assert.equal(await page.textContent('.editor mark'), 'nope');
+  await says('Run selection', 'button');
+  await press('Line 41, column 22');
+  assert.equal(await page.$eval('textarea', (field) => field.selectionEnd), script.indexOf('nope'));
+}
+
+async function tables() {
+  await shell('echo \'{"order":1,"<b>x`y</b>":2}\' | ottla produce web.page-views');
+  await press('Refresh');
+  await press('web.page-views');
+  await page.fill('textarea', 'SELECT');
+  await press('<b>x`y</b> BIGINT');
+  await page.keyboard.insertText(' FROM');
+  await press('Insert web.page-views');
+  assert.equal(await page.inputValue('textarea'), 'SELECT `<b>x``y</b>` FROM `web.page-views`');
+  await press('Run');
+  await shows('2');
+}
+
+async function completion() {
+  const complete = async (typed, option, ...keys) => {
+    await page.keyboard.type(typed);
+    await says(option, '[role=option]:first-child');
+    for (const key of keys) await page.keyboard.press(key);
+  };
+  await page.fill('textarea', '');
+  await complete('sel', 'SELECT', 'Tab');
+  await complete(' cou', 'COUNT', 'ArrowDown', 'Enter');
+  await complete('(*) from', 'FROM', 'Enter');
+  await complete('web.p', 'web.page-views', 'Tab');
+  await complete(' w WHERE w.', 'order', 'Escape');
+  assert.equal(await page.getByRole('listbox').count(), 0);
+  await page.keyboard.press('Control+Space');
+  await says('order', `#${await page.getAttribute('textarea', 'aria-activedescendant')}`);
+  await says('8 suggestions', '[role=status]');
+  await page.screenshot({ path: join(results, 'chromium-sql-completion.png') });
+  assert.deepEqual(await findings(page), []);
+  await page.getByRole('option', { name: 'order' }).click();
+  assert.equal(await page.inputValue('textarea'), 'SELECT COUNT(*) from\n`web.page-views` w WHERE w.`order`');
+  await page.keyboard.press('Tab');
+  await says('Run', 'button:focus');
+}
+
+async function history() {
+  await execute("CREATE TABLE t (a INT) WITH ('password' = 'hunter2'");
+  await says('Failed');
+  assert.doesNotMatch(await page.evaluate(() => JSON.stringify(localStorage)), /hunter2/);
+  await page.reload();
+  await page.fill('textarea', 'a draft');
+  await page.getByText('History', { exact: true }).click();
+  await page.locator('.past').nth(1).click();
+  assert.equal(await page.inputValue('textarea'), "SELECT '😀', nope FROM clicks");
+  await page.keyboard.press('Control+z');
+  assert.equal(await page.inputValue('textarea'), 'a draft');
+  await press('Clear history');
+  assert.doesNotMatch(await page.evaluate(() => JSON.stringify(localStorage)), /clicks/);
+  await page.getByText('Tables', { exact: true }).click();
+  await says('2 tables');
+}
+
+async function manyTables() {
+  const statements = [];
+  let events = [{ error: { message: 'no worker is free' } }];
+  await page.route('**/api/sql', (route) => {
+    statements.push(route.request().postData());
+    if (statements.at(-1) !== 'SHOW TABLES') return route.continue();
+    return route.fulfill({ body: events.map((event) => `${JSON.stringify(event)}\n`).join('') });
+  });
+  await press('Refresh');
+  await says('The tables could not be loaded: no worker is free', '[role=alert]');
+  events = Array.from({ length: 12000 }, (_, i) => ({ insert: [`topic-${i}`] }));
+  await press('Try again');
+  await press('Show more (11,900 left)');
+  assert.equal(await page.locator('.entry').count(), 200);
+  await page.getByLabel('Filter tables').fill('11999');
+  await press('topic-11999');
+  await says('The columns could not be loaded: unknown table', '[role=alert]');
+  assert.deepEqual(statements, ['SHOW TABLES', 'SHOW TABLES', 'DESCRIBE `topic-11999`']);
+  await page.unrouteAll();
+  await page.getByLabel('Filter tables').clear();
 }
 
 async function follow() {
@@ -106,6 +199,7 @@ async function job() {
   const isIn = (state) => says(state, '.graph .job');
   await execute('CREATE TABLE totals AS SELECT page, COUNT(*) AS n FROM clicks GROUP BY page');
   await says('Warning: the job keeps state');
+  await says('totals', '.entry');
   await page.getByRole('link', { name: 'totals' }).click();
   await isIn('running');
   assert.deepEqual(await page.locator('.graph .topic').allTextContents(), ['clicks', 'totals']);
@@ -126,10 +220,37 @@ async function job() {
 
 async function chain() {
   await shell('ottla sql --wait "CREATE TABLE one AS SELECT page FROM clicks"; ottla sql --wait "CREATE TABLE two AS SELECT page FROM one"');
+  await shell('ottla sql --wait "CREATE TABLE three AS SELECT page FROM two"');
   await page.setViewportSize({ width: 1360, height: 800 });
-  await says('two', '.graph .job');
+  await says('three', '.graph .job');
   await page.waitForFunction(() => document.querySelector('.graph').scrollWidth <= document.querySelector('.graph').clientWidth);
   await check('jobs-chain');
+}
+
+async function warnings() {
+  const json = await (await fetch(`${site}/ui/api/jobs`)).json();
+  const sent = [
+    { kind: 'late-records', cause: '3 records of <b>one</b> were late.', remedy: 'Increase the delay of the watermark.' },
+    { kind: 'future-kind', cause: 'A newer broker reports this.', remedy: 'Read its manual.' },
+  ];
+  for (const row of json.rows) Object.assign(row, { state: 'running', warnings: { one: [], two: sent }[row.name] });
+  await page.route('**/api/jobs', (route) => route.fulfill({ json }));
+  await page.reload();
+  await says('running, 2 warnings', '.graph [data-warned] .warn');
+  assert.match((await table())[0], /^two running, 2 warnings Late records · Future kind/);
+  await page.getByRole('link', { name: 'With warnings 1' }).click();
+  await says('1 of 3 jobs');
+  await page.click('a.row');
+  for (const { cause, remedy } of sent) await says(`${cause}Remedy: ${remedy}`, 'aside .banner');
+  await check('jobs-warnings');
+  await page.unrouteAll();
+}
+
+/** The page Jobs was loaded last. `editor-units.mjs` checks the imports of all other pages. */
+async function separateFiles() {
+  const loaded = await page.evaluate(() => performance.getEntriesByType('resource').map(({ name }) => name).join('\n'));
+  assert.match(loaded, /pages\/jobs\.js/);
+  assert.doesNotMatch(loaded, /\/sql(\/|\.js)/);
 }
 
 async function queue() {
@@ -158,7 +279,7 @@ try {
   if (process.argv.includes('--source')) source = await serve({ broker: site });
   ({ page, wrong } = await open(chrome, `${source?.url ?? site}/ui/sql?q=SHOW+JOBS`));
   page.setDefaultTimeout(PATIENCE);
-  for (const step of [query, chart, error, follow, job, chain, queue]) {
+  for (const step of [query, chart, error, selection, tables, completion, history, manyTables, follow, job, chain, warnings, separateFiles, queue]) {
     await step();
     console.log(`ok     ${step.name} (after ${(performance.now() / 1000).toFixed(1)} s)`);
   }

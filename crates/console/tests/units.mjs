@@ -11,6 +11,7 @@ import { jobs } from './jobs.mjs';
 import { pieces } from '../assets/js/pieces.js';
 import { fitRange } from '../assets/js/range.js';
 import { diff, distance, fold, linesOf } from '../assets/js/lines.js';
+import './editor-units.mjs';
 
 test('figures have a unit that keeps them short', () => {
   assert.deepEqual([0, 999, 1000, 999_600, 1_048_588, 3.3e12].map(bytes), [

@@ -5,7 +5,8 @@
  * @typedef {{name: string, owner: string, node: number | null, inputs: string[], output: string, is_connector: boolean, sql: string,
  *   state: string, detail: string | null, revision: number, lag: number | null, is_current: boolean, watermark_ms: number | null,
  *   state_bytes: number | null, memory_bytes: number | null, records_in: number | null, rows_out: number | null,
- *   dead_letters: number | null, restarts: number, slots: {name: string, retained_bytes: number | null}[]}} Job
+ *   dead_letters: number | null, restarts: number, slots: {name: string, retained_bytes: number | null}[],
+ *   warnings?: {kind: string, cause: string, remedy: string}[]}} Job
  */
 
 // ---- rates -------------------------------------------------------------------------------------------------------------

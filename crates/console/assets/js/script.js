@@ -24,7 +24,7 @@ async function refusal(response) {
 
 /** Passes the lines of the response to `outcome`, and calls `changed` after each part.
  * @param {Outcome} outcome @param {AbortSignal} signal @param {() => void} changed */
-async function read(outcome, signal, changed) {
+export async function read(outcome, signal, changed) {
   const request = { method: 'POST', headers: { 'Ottla-Console': '1' }, body: outcome.script, signal };
   const response = await fetch(`${ADDRESS}${outcome.follow ? '?follow' : ''}`, request).catch(() => {
     throw new Error('The broker does not respond');

@@ -34,10 +34,18 @@ const EVERY = 2000;
 /** The states, those that need help first. */
 const STATES = ['failed', 'unknown', 'waiting', 'starting', 'running', 'paused', 'finished'];
 const MARKS = { failed: 'bad', unknown: 'warn', waiting: 'warn' };
+/** @param {Job} job */
+const warningsOf = (job) => job.warnings ?? [];
+/** @param {Job} job */
+const hasWarnings = (job) => warningsOf(job).length > 0;
+/** A newer broker may send further kinds, so the title is made from the kind. @param {{kind: string}} warning */
+const titleOf = ({ kind }) => visible(kind.charAt(0).toUpperCase() + kind.slice(1).replaceAll('-', ' '));
+/** @param {Job} job */
+const reasonOf = (job) => [job.detail, ...warningsOf(job).map(({ cause }) => cause)].filter(Boolean).join(' · ');
 /** @type {Record<string, (job: Job) => string | number | null>} */
 const ORDERS = {
   name: (job) => job.name,
-  state: (job) => STATES.indexOf(job.state),
+  state: (job) => STATES.indexOf(job.state) - (hasWarnings(job) ? 0.5 : 0),
   lag: (job) => job.lag,
   in: (job) => job.rates.in,
   out: (job) => job.rates.out,
@@ -52,7 +60,13 @@ const perSecond = (n) => (n === 0 || n >= 9.95 ? count(n) : n < 0.05 ? '<0.1' : 
 /** @param {{n: number | null}} props */
 const Rate = ({ n }) => html`<span class=${n === null ? 'soft' : null}>${known(n, perSecond)}</span>`;
 /** @param {{job: Job}} props */
-const State = ({ job }) => html`<span class=${MARKS[job.state] ?? (job.state === 'running' ? null : 'soft')}>${job.state}</span>`;
+function State({ job }) {
+  const mark = MARKS[job.state] ?? (hasWarnings(job) ? 'warn' : job.state === 'running' ? null : 'soft');
+  return html`<span class=${mark}>${job.state}${hasWarnings(job) && `, ${plural(job.warnings.length, 'warning')}`}</span>`;
+}
+/** @param {{job: Job}} props */
+const Reason = ({ job }) =>
+  html`<span class="soft" title=${reasonOf(job)}>${visible([job.detail, ...warningsOf(job).map(titleOf)].filter(Boolean).join(' · '))}</span>`;
 /** @param {string} name */
 const topicLink = (name) => html`<a href=${to(['topics', name])}>${name}</a>`;
 
@@ -81,10 +95,11 @@ export default function Jobs() {
   const words = q.toLowerCase().split(/\s+/);
   /** @param {Job} job */
   const matches = (job) => words.every((word) => [job.name, job.output, ...job.inputs].some((name) => name.toLowerCase().includes(word)));
-  const shown = jobs.filter((job) => matches(job) && (!only || job.state === only));
+  const shown = jobs.filter((job) => matches(job) && (!only || job.state === only || (only === 'warnings' && hasWarnings(job))));
   const one = jobs.find((job) => job.name === at);
   usePage('Jobs', one ? `ottla job describe ${shell(one.name)}` : filtered('ottla job list', q));
   const states = STATES.map((state) => [state, state[0].toUpperCase() + state.slice(1), jobs.filter((job) => job.state === state).length, MARKS[state]]);
+  states.push(['warnings', 'With warnings', jobs.filter(hasWarnings).length, 'warn']);
 
   return html`<div class="full jobs">
     <div class="head">
@@ -133,8 +148,8 @@ const List = ({ jobs, at, sort, onsort }) =>
     onsort=${onsort}
     columns=${[
       { name: 'name', label: 'Job', sort: 'asc', cell: (job) => job.name },
-      { name: 'state', label: 'State', sort: 'asc', width: 80, cell: (job) => html`<${State} job=${job} />` },
-      { label: 'Reason', from: 'wide', cell: (job) => job.detail && html`<span class="soft" title=${job.detail}>${visible(job.detail)}</span>` },
+      { name: 'state', label: 'State', sort: 'asc', width: jobs.some(hasWarnings) ? 150 : 80, cell: (job) => html`<${State} job=${job} />` },
+      { label: 'Reason', from: 'wide', cell: (job) => html`<${Reason} job=${job} />` },
       { name: 'lag', label: 'Lag', sort: 'desc', align: 'r', width: 96, cell: (job) => html`<${Count} n=${job.lag} />` },
       { name: 'in', label: 'In/s', sort: 'desc', align: 'r', from: 'mid', width: 84, cell: (job) => html`<${Rate} n=${job.rates.in} />` },
       { name: 'out', label: 'Out/s', sort: 'desc', align: 'r', from: 'mid', width: 84, cell: (job) => html`<${Rate} n=${job.rates.out} />` },
@@ -200,8 +215,9 @@ function Graph({ jobs, at }) {
       key=${id}
       class="node job"
       data-state=${job.state}
+      data-warned=${hasWarnings(job) ? '' : null}
       style=${style}
-      title=${job.detail ? `${name}: ${job.detail}` : name}
+      title=${reasonOf(job) ? `${name}: ${reasonOf(job)}` : name}
       tabindex="-1"
       href=${withQuery({ at: name })}
       aria-current=${name === at ? 'true' : null}
@@ -270,6 +286,9 @@ function One({ job, done }) {
       <button class="quiet" data-close onClick=${() => settle({ at: null })}>Close<kbd aria-hidden="true">esc</kbd></button>
     </header>
     ${job.detail && html`<p class=${state === 'failed' ? 'banner failure' : 'banner'}>${why && html`<b>${why}</b><br />`}${visible(job.detail)}</p>`}
+    ${warningsOf(job).map(
+      (warning) => html`<p class="banner"><b class="warn">${titleOf(warning)}</b><br />${visible(warning.cause)}<br /><b>Remedy: </b>${visible(warning.remedy)}</p>`,
+    )}
     <dl class="pairs">
       ${facts.filter(Boolean).map(([label, value]) => html`<div key=${label}><dt>${label}</dt><dd>${value}</dd></div>`)}
     </dl>

@@ -9,7 +9,14 @@ import { ResultChart } from '../js/plot.js';
 import { RESULTS_MAX, cellsOf, isNumeric, offsetOf, sorted, textOf } from '../js/results.js';
 import { useScript } from '../js/script.js';
 import { Table } from '../js/table.js';
-import { Blank, Choice, Dialog, copy, html, usePage } from '../js/ui.js';
+import { Blank, Choice, Dialog, Waiting, copy, html, usePage } from '../js/ui.js';
+import { useCatalog } from '../sql/catalog.js';
+import { ERROR_ID, Editor, goToError, revealError } from '../sql/editor.js';
+import { hasSelection, insertName, replace, textToRun } from '../sql/field.js';
+import { History } from '../sql/history.js';
+import { addToHistory, draftOf, storeDraft } from '../sql/storage.js';
+import { isStyleSettled } from '../sql/style.js';
+import { Tables } from '../sql/tables.js';
 
 /** @typedef {import('../js/results.js').Outcome} Outcome */
 /** @typedef {import('../js/results.js').Result} Result */
@@ -18,35 +25,15 @@ import { Blank, Choice, Dialog, copy, html, usePage } from '../js/ui.js';
 
 // ---- the last script ---------------------------------------------------------------------------------------------------
 
-/** An option that holds a secret, or a URL with a password. */
-const SECRET = /'[^'\n]{0,80}(password|secret|token|header|jaas|user-info|keystore\.key)[^'\n]{0,80}'\s*=|:\/\/[^\s'/]*@|[?&;]password=/i;
-const storageKey = () => `sql ${me.value?.user}`;
-
-function stored() {
-  try {
-    return localStorage.getItem(storageKey()) ?? '';
-  } catch {
-    return '';
-  }
-}
-/** @param {string} script */
-function store(script) {
-  try {
-    localStorage.setItem(storageKey(), SECRET.test(script) ? '' : script);
-  } catch {
-    // Without storage, or with too little, the script lasts as long as the page.
-  }
-}
-
 /** The text of the editor. One from the address replaces the stored one only when the user edits or runs it.
  * @returns {{script: string, isLinked: boolean, edit: (script: string) => void}} */
 function useDraft() {
   const linked = here.value.query.get('q')?.replace(/\r\n?/g, '\n');
-  const [own, set] = useState(stored);
+  const [own, set] = useState(() => draftOf(me.value?.user));
   /** @param {string} script */
   const edit = (script) => {
     set(script);
-    store(script);
+    storeDraft(me.value?.user, script);
     if (linked !== undefined) settle({ q: null });
   };
   return { script: linked ?? own, isLinked: Boolean(linked), edit };
@@ -55,10 +42,38 @@ function useDraft() {
 // ---- the page ----------------------------------------------------------------------------------------------------------
 
 export default function Sql() {
+  const field = useRef(null);
+  const catalog = useCatalog();
+  const { run, start, cancel } = useScript();
+  const [panel, setPanel] = useState('tables');
+  useEffect(() => {
+    if (run && run.phase !== 'running' && /\b(CREATE|DROP|INSERT)\b/i.test(run.outcome.script)) catalog.refresh();
+  }, [run?.phase]);
+  /** @param {string} text */
+  const pick = (text) => replace(field.current, { from: 0, to: field.current.value.length }, text);
+  if (!isStyleSettled.value) return html`<${Waiting} />`;
+  return html`<div class="workbench">
+    <${Script} ...${{ field, catalog, run, start, cancel, pick }} />
+    <section class="sql-panel" aria-label="Tables and history">
+      <${Choice} name="Panel" options=${{ tables: 'Tables', history: 'History' }} value=${panel} onpick=${setPanel} />
+      ${
+        panel === 'tables'
+          ? html`<${Tables} catalog=${catalog} oninsert=${(name) => insertName(field.current, name)} />`
+          : html`<${History} user=${me.value?.user} lastRun=${run?.outcome} onpick=${pick} />`
+      }
+    </section>
+  </div>`;
+}
+
+/** The editor and the results.
+ * @param {ReturnType<typeof useScript> & {field: {current: HTMLTextAreaElement},
+ *   catalog: import('../sql/catalog.js').Catalog, pick: (script: string) => void}} props */
+function Script({ field, catalog, run, start, cancel, pick }) {
   const follow = here.value.query.has('follow');
   const { script, isLinked, edit } = useDraft();
-  const { run, start, cancel } = useScript();
-  const field = useRef(null);
+  const [isSelected, setSelected] = useState(false);
+  // The whole text of the editor at the last run. The position of an error refers to it.
+  const [source, setSource] = useState('');
   const isRunning = run?.phase === 'running';
   // Only a script that follows its input is replaced without being cancelled first.
   const mayRun = script.trim() !== '' && (!isRunning || run.outcome.follow);
@@ -68,7 +83,10 @@ export default function Sql() {
   const submit = () => {
     if (!mayRun) return;
     edit(script);
-    start(script, follow);
+    setSource(script);
+    const text = textToRun(field.current);
+    addToHistory(me.value.user, { script: text.trim(), at: Date.now() }, script);
+    start(text, follow);
   };
   /** @param {KeyboardEvent} e */
   const key = (e) => {
@@ -81,21 +99,14 @@ export default function Sql() {
     settle({ follow: follow ? null : 1 });
   };
   const error = run?.outcome.error;
-  const at = error?.line && run.outcome.script === script ? offsetOf(script, error.line, error.column ?? 1) : null;
-  const showError = () => {
-    // Browsers scroll to the caret when the field gets the focus.
-    field.current.blur();
-    field.current.setSelectionRange(at, at);
-    field.current.focus();
-  };
+  const at = error?.line && source === script ? offsetOf(script, error.line, error.column ?? 1) : null;
+  const showError = () => goToError(field.current, at);
   useEffect(() => {
-    if (at !== null) showError();
+    if (at === null) return;
+    // A selection stays, or the next Ctrl-Enter would run the whole script.
+    if (hasSelection(field.current)) revealError(field.current);
+    else showError();
   }, [error]);
-  /** @param {string} text */
-  const pick = (text) => {
-    edit(text);
-    field.current.focus();
-  };
 
   return html`<div class="full sql">
     <div class="head">
@@ -103,29 +114,16 @@ export default function Sql() {
       <span class="soft">Each topic is a table.${me.value.read_only && ' This console is read only: queries run, but jobs cannot be changed.'}</span>
     </div>
     ${isLinked && html`<p class="banner" role="status"><b>This script is from a link, and has ${plural(lines, 'line')}. </b>Read it before you run it.</p>`}
-    <textarea
-      ref=${field}
-      class="editor mono"
-      aria-label="SQL script"
-      aria-invalid=${at !== null ? 'true' : null}
-      placeholder="Statements, separated by semicolons"
-      rows=${Math.min(14, Math.max(6, lines + 1))}
-      spellcheck=${false}
-      autocapitalize="off"
-      autocomplete="off"
-      value=${script}
-      onInput=${(e) => edit(e.target.value)}
-      onKeyDown=${key}
-    ></textarea>
+    <${Editor} field=${field} script=${script} errorAt=${at} catalog=${catalog} onedit=${edit} onselect=${setSelected} onkey=${key} />
     <div class="bar" onKeyDown=${key}>
-      <button class="do" disabled=${!mayRun} onClick=${submit}>Run<kbd aria-hidden="true">ctrl enter</kbd></button>
+      <button class="do" disabled=${!mayRun} onClick=${submit}>${isSelected ? 'Run selection' : 'Run'}<kbd aria-hidden="true">ctrl enter</kbd></button>
       <button disabled=${!isRunning} onClick=${cancel}>Cancel</button>
       <label class="switch" title="Queries continue beyond the present end of their topics"
         ><input type="checkbox" role="switch" data-live checked=${follow} onChange=${toggle} />Follow</label
       >
       <span class="soft" role="status">${progress(run, follow)}</span>
     </div>
-    ${error && html`<${Failure} outcome=${run.outcome} onshow=${at === null ? null : showError} />`}
+    ${error && html`<${Failure} error=${error} script=${source} onshow=${at === null ? null : showError} />`}
     ${run && html`<${Messages} outcome=${run.outcome} />`}
     ${script.trim() === '' ? html`<${Starters} onpick=${pick} />` : !run && html`<p class="soft">Results appear here.</p>`}
     ${run?.outcome.results.length > 0 && html`<${Results} run=${run} />`}
@@ -170,14 +168,14 @@ function Starters({ onpick }) {
   </section>`;
 }
 
-/** The error, and its line with the place marked. @param {{outcome: Outcome, onshow: (() => void) | null}} props */
-function Failure({ outcome: { error, script }, onshow }) {
+/** The error, and its line with the place marked. @param {{error: Outcome['error'], script: string, onshow: (() => void) | null}} props */
+function Failure({ error, script, onshow }) {
   const place = error.line && `Line ${error.line}${error.column ? `, column ${error.column}` : ''}`;
   const at = place ? offsetOf(script, error.line, error.column ?? 1) : 0;
   const before = script.slice(Math.max(0, at - 60), at).split('\n').at(-1);
   const [, word, after] = /^([\w$]+|`[^`\n]*`|.?)(.*)/u.exec(script.slice(at, at + 80));
   return html`<div class="banner failure" role="alert">
-    <p>${place && html`${onshow ? html`<button class="text" onClick=${onshow}>${place}</button>` : place}: `}<b>${visible(error.message)}</b></p>
+    <p id=${ERROR_ID}>${place && html`${onshow ? html`<button class="text" onClick=${onshow}>${place}</button>` : place}: `}<b>${visible(error.message)}</b></p>
     ${place && html`<pre class="soft">${visible(before)}<mark>${visible(word) || ' '}</mark>${visible(after)}</pre>`}
   </div>`;
 }
