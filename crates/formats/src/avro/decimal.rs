@@ -9,7 +9,7 @@ use crate::digits::{DIGITS_MAX, Digits, Exact};
 use num_bigint::{BigInt, Sign};
 use serde_json::Value;
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Decimal {
     precision: usize,
     scale: usize,

@@ -27,15 +27,12 @@ pub(super) trait Outcome: Sized {
 
 /// Exactly one record.
 pub(super) fn decode<O: Outcome>(tree: &Tree, data: &[u8]) -> Result<O, RecordError> {
-    let mut input = Input { tree, rest: data, empty: data.len() + EMPTY_MAX };
+    let mut input = Input::new(tree, data);
     let value = input.value(tree.root, 0)?;
-    match input.rest.len() {
-        0 => Ok(value),
-        rest => Err(RecordError(format!("{rest} bytes are left after the end of the record"))),
-    }
+    input.finish(value)
 }
 
-struct Input<'a> {
+pub(super) struct Input<'a> {
     tree: &'a Tree,
     rest: &'a [u8],
     /// How many more values without a byte are allowed.
@@ -43,6 +40,35 @@ struct Input<'a> {
 }
 
 impl<'a> Input<'a> {
+    pub(super) const fn new(tree: &'a Tree, data: &'a [u8]) -> Self {
+        Self { tree, rest: data, empty: data.len() + EMPTY_MAX }
+    }
+
+    pub(super) fn finish<T>(self, value: T) -> Result<T, RecordError> {
+        match self.rest.len() {
+            0 => Ok(value),
+            rest => Err(RecordError(format!("{rest} bytes are left after the end of the record"))),
+        }
+    }
+
+    pub(super) fn boolean(&mut self) -> Result<bool, Misfit> {
+        match self.take(1)? {
+            [value @ (0 | 1)] => Ok(*value == 1),
+            other => Err(Misfit::new(format!("{other:?} is not a boolean"))),
+        }
+    }
+
+    pub(super) fn int(&mut self) -> Result<i32, Misfit> {
+        i32::try_from(self.long()?).map_err(|_| Misfit::new("the number is too large for an int"))
+    }
+
+    pub(super) fn fixed(&mut self, size: usize) -> Result<&'a [u8], Misfit> {
+        if size == 0 {
+            self.count_empty()?;
+        }
+        self.take(size)
+    }
+
     fn value<O: Outcome>(&mut self, id: TypeId, depth: usize) -> Result<O, Misfit> {
         let tree = self.tree;
         let shape = tree.shape(id);
@@ -53,10 +79,7 @@ impl<'a> Input<'a> {
         match shape {
             Shape::Primitive(primitive) => self.primitive(id, *primitive),
             Shape::Fixed(fixed) => {
-                if fixed.size == 0 {
-                    self.count_empty()?;
-                }
-                let bytes = self.take(fixed.size)?;
+                let bytes = self.fixed(fixed.size)?;
                 Ok(O::text(|| binary(tree, id, bytes)))
             }
             Shape::Enum(symbols) => {
@@ -86,14 +109,12 @@ impl<'a> Input<'a> {
                 self.count_empty()?;
                 O::leaf(|| Value::Null)
             }
-            Primitive::Boolean => match self.take(1)? {
-                [value @ (0 | 1)] => O::leaf(|| Value::Bool(*value == 1)),
-                other => return Err(Misfit::new(format!("{other:?} is not a boolean"))),
-            },
+            Primitive::Boolean => {
+                let value = self.boolean()?;
+                O::leaf(|| Value::Bool(value))
+            }
             Primitive::Int => {
-                let number = self.long()?;
-                let number = i32::try_from(number);
-                let number = number.map_err(|_| Misfit::new("the number is too large for an int"))?;
+                let number = self.int()?;
                 O::leaf(|| Value::from(number))
             }
             Primitive::Long => {
@@ -155,7 +176,10 @@ impl<'a> Input<'a> {
     }
 
     /// Arrays and maps come in blocks, each with its number of items. If that is negative, the block's size follows.
-    fn blocks(&mut self, mut item: impl FnMut(&mut Self) -> Result<(), Misfit>) -> Result<(), Misfit> {
+    pub(super) fn blocks(
+        &mut self,
+        mut item: impl FnMut(&mut Self) -> Result<(), Misfit>,
+    ) -> Result<(), Misfit> {
         loop {
             let count = self.long()?;
             if count == 0 {
@@ -176,7 +200,7 @@ impl<'a> Input<'a> {
         }
     }
 
-    fn position(&mut self, count: usize, of: &str) -> Result<usize, Misfit> {
+    pub(super) fn position(&mut self, count: usize, of: &str) -> Result<usize, Misfit> {
         let position = self.long()?;
         usize::try_from(position)
             .ok()
@@ -184,11 +208,11 @@ impl<'a> Input<'a> {
             .ok_or_else(|| Misfit::new(format!("number {position} of {count} {of}")))
     }
 
-    fn string(&mut self) -> Result<&'a str, Misfit> {
+    pub(super) fn string(&mut self) -> Result<&'a str, Misfit> {
         std::str::from_utf8(self.bytes()?).map_err(|_| Misfit::new("the text is not UTF-8"))
     }
 
-    fn bytes(&mut self) -> Result<&'a [u8], Misfit> {
+    pub(super) fn bytes(&mut self) -> Result<&'a [u8], Misfit> {
         let length = self.length()?;
         self.take(length)
     }
@@ -204,7 +228,7 @@ impl<'a> Input<'a> {
     }
 
     /// The lowest bit of the number is its sign, the highest bit of each byte says whether another one follows.
-    fn long(&mut self) -> Result<i64, Misfit> {
+    pub(super) fn long(&mut self) -> Result<i64, Misfit> {
         let mut number = 0_u64;
         for (position, &byte) in self.rest.iter().take(10).enumerate() {
             number |= u64::from(byte & 0x7f) << (7 * position);
@@ -223,7 +247,7 @@ impl<'a> Input<'a> {
         })
     }
 
-    fn array_of<const N: usize>(&mut self) -> Result<[u8; N], Misfit> {
+    pub(super) fn array_of<const N: usize>(&mut self) -> Result<[u8; N], Misfit> {
         let (bytes, rest) = self.rest.split_first_chunk().ok_or_else(|| self.short(N))?;
         self.rest = rest;
         Ok(*bytes)
@@ -239,7 +263,7 @@ impl<'a> Input<'a> {
         Misfit::new(format!("the record ends early: {length} bytes are needed, {} are left", self.rest.len()))
     }
 
-    fn count_empty(&mut self) -> Result<(), Misfit> {
+    pub(super) fn count_empty(&mut self) -> Result<(), Misfit> {
         let left = self.empty.checked_sub(1);
         self.empty = left.ok_or_else(|| Misfit::new("the record has too many values that take no space"))?;
         Ok(())
@@ -258,7 +282,7 @@ fn characters(bytes: &[u8]) -> Value {
 }
 
 /// JSON has no numbers for these three, so Avro writes strings.
-fn decimal(number: f64) -> Value {
+pub(super) fn decimal(number: f64) -> Value {
     match serde_json::Number::from_f64(number) {
         Some(number) => Value::Number(number),
         None if number.is_nan() => Value::from("NaN"),

@@ -6,6 +6,7 @@
 //! - [`decode`] and [`encode`] read and write records; [`infer`] proposes a schema for records that have none.
 
 mod compare;
+mod datum;
 mod decimal;
 mod decode;
 mod default;
@@ -22,11 +23,12 @@ mod tests;
 mod text;
 mod tree;
 
+pub use self::datum::{Datum, Resolver};
 pub use self::infer::infer;
 use self::print::{Form, print};
 use self::tree::{Shape, Tree};
 use crate::digits::Digits;
-use crate::json_text::JsonText;
+
 use crate::row::{Budget, RowType};
 use crate::schema::{Difference, Reader, RecordError, Referenced, SchemaError};
 use crate::tags::{EntityTags, TagChanges};
@@ -110,9 +112,13 @@ impl Schema {
 
     /// One record as a [row](crate::row).
     pub fn decode_row(&self, data: &[u8]) -> Result<String, RecordError> {
-        let json = self.decode_json(data)?;
-        let value = JsonText::parse(&json).map_err(|error| RecordError(error.to_string()))?;
-        Ok(row::plain(&self.tree, self.tree.root, value))
+        Ok(self.resolver(None).read(data)?.to_json())
+    }
+
+    /// Reads many records of this schema, and resolves them against a reader's schema if there is one.
+    #[must_use]
+    pub fn resolver(&self, reader: Option<&Self>) -> Resolver {
+        Resolver::new(&self.tree, reader.map(|reader| &reader.tree))
     }
 
     /// The reverse of [`Self::decode_json`]. Besides, a value of a union need not name its type if it fits only one, and
