@@ -163,3 +163,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The copy of {{ $labels.topic }} is {{ $value | humanizeDuration }} behind."
+
+      - alert: OttlaJobDown
+        expr: max by (job, name) (ottla_job_failed{job=~"ottla.*"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "SQL job {{ $labels.name }} has failed. `ottla job describe {{ $labels.name }}` says why."
+
+      - alert: OttlaJobIncomplete
+        expr: max by (job, name, kind) (ottla_job_warnings{job=~"ottla.*"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "SQL job {{ $labels.name }} reports {{ $labels.kind }}. `ottla job describe {{ $labels.name }}` has the cause and the remedy."

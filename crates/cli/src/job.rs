@@ -1,11 +1,12 @@
 //! `ottla job …`: the SQL jobs of a cluster. `ottla sql` creates and replaces them.
 
 use crate::connect::{Connect, Done, Failure, block_on};
-use crate::output::{Output, say, table, time};
+use crate::output::{Output, note, say, table, time};
 use crate::sql::{export, visible};
 use clap::{Args, Subcommand};
 use client::Admin;
 use jobs::{Action, AlterSqlJobRequest, State, Status};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 const POLL: Duration = Duration::from_millis(100);
@@ -24,7 +25,7 @@ pub(crate) enum Job {
     /// Delete a job and its state. Its output and its dead letters stay.
     Delete(Named),
     /// Print a script with which Apache Flink runs a job.
-    Export(Named),
+    Export(Export),
 }
 
 /// `ottla job list`
@@ -45,6 +46,15 @@ pub(crate) struct Describe {
     job: Named,
 }
 
+/// `ottla job export`
+#[derive(Debug, Args)]
+pub(crate) struct Export {
+    #[command(flatten)]
+    job: Named,
+    #[command(flatten)]
+    registry: crate::schema::At,
+}
+
 /// The arguments of a command for one job.
 #[derive(Debug, Args)]
 pub(crate) struct Named {
@@ -63,7 +73,7 @@ impl Job {
                 Self::Pause(job) => job.alter(Action::Pause).await,
                 Self::Resume(job) => job.alter(Action::Resume).await,
                 Self::Delete(job) => job.delete().await,
-                Self::Export(job) => export(&job.name, &job.connect).await,
+                Self::Export(Export { job, registry }) => export(&job.name, &job.connect, &registry).await,
             }
         })
     }
@@ -80,7 +90,10 @@ impl List {
             return say(&serde_json::Value::from_iter(all.iter().map(jobs::Job::to_json)).to_string());
         }
         let row = |jobs::Job { name, node, output, status, .. }: &jobs::Job| {
-            let detail = visible(status.detail.as_deref().unwrap_or_default());
+            let kinds: BTreeSet<_> = status.warnings.iter().map(|warning| warning.kind.name()).collect();
+            let warned =
+                (!kinds.is_empty()).then(|| format!("warning: {}", Vec::from_iter(kinds).join(", ")));
+            let detail = visible(&Vec::from_iter(warned.into_iter().chain(status.detail.clone())).join("; "));
             vec![
                 name.clone(),
                 status.state.name(),
@@ -91,8 +104,17 @@ impl List {
                 detail,
             ]
         };
-        say(table(&["JOB", "STATE", "NODE", "LAG", "DEAD LETTERS", "OUTPUT", "DETAIL"], all.iter().map(row))
-            .trim_end())
+        say(table(
+            &["JOB", "STATE", "NODE", "LAG", "DEAD LETTERS", "OUTPUT", "DETAIL"],
+            all.iter().map(row),
+        )
+        .trim_end())?;
+        for job in &all {
+            for warning in &job.status.warnings {
+                note(&visible(&format!("warning: job {}: {warning}", job.name)));
+            }
+        }
+        Ok(())
     }
 }
 
@@ -144,7 +166,8 @@ impl Describe {
             let bytes = slot.retained_bytes.map_or_else(String::new, |bytes| format!(" {bytes} bytes of"));
             ("slot", format!("{}, which retains{bytes} WAL", slot.name))
         });
-        let mut rows = rows.into_iter().chain(slots);
+        let warnings = job.status.warnings.iter().map(|warning| ("warning", warning.to_string()));
+        let mut rows = rows.into_iter().chain(slots).chain(warnings);
         rows.try_for_each(|(name, value)| say(&format!("{name:<13} {}", visible(&value))))?;
         say("")?;
         job.sql().lines().try_for_each(|line| say(&visible(&line.replace('\t', "    "))))

@@ -315,11 +315,24 @@ impl Alter {
         }
         if let Some(total) = self.partitions {
             admin.create_partitions(&self.name, total).await?;
+            self.warn_of_moving_keys(&admin).await;
         }
         if let Some(factor) = self.replication_factor {
             self.move_replicas(&admin, factor.into()).await?;
         }
         say(&format!("changed {}", self.name))
+    }
+
+    async fn warn_of_moving_keys(&self, admin: &Admin) {
+        let resource = ConfigResource::Topic(self.name.clone());
+        let configs = admin.describe_configs(&resource, Some(&["cleanup.policy"])).await.unwrap_or_default();
+        if configs.into_iter().filter_map(|config| config.value).any(|policy| policy.contains("compact")) {
+            note(&format!(
+                "warning: {} is compacted, and keys will move to other partitions. Their old records stay, so consumers \
+                 see both, and can see a deleted key again. In SQL, declare a PRIMARY KEY to get the later record",
+                self.name
+            ));
+        }
     }
 
     async fn move_replicas(&self, admin: &Admin, factor: usize) -> Done {

@@ -4,9 +4,12 @@
 
 use crate::encoding::{Codec, Encoded, Reader, bounded, damaged, ordered, put_bytes, put_int};
 use crate::state::{Space, State, after};
-use arrow::array::{Array as _, ArrayRef, AsArray as _, Decimal128Array, Float64Array, Int64Array};
+use arrow::array::{
+    Array as _, ArrayRef, AsArray as _, Decimal128Array, Float64Array, Int64Array, ListArray,
+};
+use arrow::buffer::OffsetBuffer;
 use arrow::compute::{CastOptions, cast, cast_with_options};
-use arrow::datatypes::{DataType, Decimal128Type, FieldRef, Float64Type, Int64Type, i256};
+use arrow::datatypes::{DataType, Decimal128Type, Field, FieldRef, Float64Type, Int64Type, i256};
 use datafusion_common::{DataFusionError, Result};
 use std::sync::Arc;
 
@@ -27,6 +30,8 @@ pub enum Function {
     First,
     /// `LAST_VALUE`, of an input without deletions.
     Last,
+    /// The values as an array, in the order of their arrival. A retraction removes the first equal value.
+    Collect,
 }
 
 impl Function {
@@ -61,6 +66,7 @@ enum Total {
     Exact(i128),
     Float(f64),
     Chosen(Value),
+    Collected(Vec<Value>),
 }
 
 /// How one call of an aggregate function is computed for all groups.
@@ -147,6 +153,7 @@ impl Aggregator {
         state.count += sign;
         state.total = match (&arguments.numbers, std::mem::take(&mut state.total)) {
             _ if state.count <= 0 || self.function == Function::Count => Total::Nothing,
+            (_, total) if self.function == Function::Collect => total.collect(value, sign),
             (Numbers::Unused, Total::Chosen(old)) if sign < 0 && *old == *value => {
                 occurrences.extreme(self.function == Function::Max)?.map_or(Total::Nothing, Total::Chosen)
             }
@@ -172,7 +179,7 @@ impl Aggregator {
             Function::Min => old <= new,
             Function::Max => old >= new,
             Function::First => true,
-            Function::Last | Function::Count | Function::Sum | Function::Avg => false,
+            Function::Last | Function::Count | Function::Sum | Function::Avg | Function::Collect => false,
         }
     }
 
@@ -207,11 +214,27 @@ impl Aggregator {
             Function::Min | Function::Max | Function::First | Function::Last => {
                 let chosen = |state: &'a Accumulator| match &state.total {
                     Total::Chosen(value) => &value[..],
-                    Total::Nothing | Total::Exact(_) | Total::Float(_) => &self.codec.nulls,
+                    Total::Nothing | Total::Exact(_) | Total::Float(_) | Total::Collected(_) => {
+                        &self.codec.nulls
+                    }
                 };
                 Ok(self.codec.decode(states.map(chosen))?.remove(0))
             }
+            Function::Collect => self.arrays(states),
         }
+    }
+
+    fn arrays<'a>(&self, states: impl Iterator<Item = &'a Accumulator>) -> Result<ArrayRef> {
+        let values = |state: &'a Accumulator| {
+            if let Total::Collected(values) = &state.total { &values[..] } else { &[] }
+        };
+        let groups: Vec<_> = states.map(values).collect();
+        Ok(Arc::new(ListArray::try_new(
+            Arc::new(Field::new_list_field(self.argument.clone(), true)),
+            OffsetBuffer::from_lengths(groups.iter().map(|values| values.len())),
+            self.codec.decode(groups.iter().copied().flatten().map(|value| &value[..]))?.remove(0),
+            Some(groups.iter().map(|values| !values.is_empty()).collect()),
+        )?))
     }
 
     pub(crate) fn has_same_result(&self, a: &Accumulator, b: &Accumulator) -> bool {
@@ -238,6 +261,18 @@ impl Aggregator {
     }
 }
 
+impl Total {
+    fn collect(self, value: &[u8], sign: i64) -> Self {
+        let mut values = if let Self::Collected(values) = self { values } else { Vec::new() };
+        if sign > 0 {
+            values.push(value.into());
+        } else if let Some(first) = values.iter().position(|old| **old == *value) {
+            values.remove(first);
+        }
+        Self::Collected(values)
+    }
+}
+
 impl Accumulator {
     pub(crate) fn write(&self, out: &mut Vec<u8>) {
         put_int(out, self.count);
@@ -249,6 +284,10 @@ impl Accumulator {
                 put_int(out, 3);
                 put_bytes(out, value);
             }
+            Total::Collected(values) => {
+                [4, values.len() as u64].into_iter().for_each(|number| put_int(out, number));
+                values.iter().for_each(|value| put_bytes(out, value));
+            }
         }
     }
 
@@ -259,7 +298,11 @@ impl Accumulator {
             1 => Total::Exact(reader.int()?),
             2 => Total::Float(f64::from_bits(reader.int()?)),
             3 => Total::Chosen(reader.bytes()?.into()),
-            4u8.. => return Err(damaged()),
+            4 => {
+                let length: u64 = reader.int()?;
+                Total::Collected((0..length).map(|_| Ok(reader.bytes()?.into())).collect::<Result<_>>()?)
+            }
+            5u8.. => return Err(damaged()),
         };
         Ok(Self { count, total })
     }

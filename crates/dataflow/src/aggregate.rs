@@ -15,7 +15,7 @@ use std::collections::HashMap;
 use std::rc::Rc;
 
 /// A call of an aggregate function.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Call {
     /// The function.
     pub function: Function,
@@ -52,7 +52,7 @@ pub struct Aggregate {
 }
 
 impl Aggregate {
-    /// The operator with a number. An aggregate of windows has the key `window_end`, and no deletions.
+    /// The operator with a number. An aggregate of windows has the key `window_end`.
     ///
     /// # Errors
     /// If a column has a type that cannot be compared.
@@ -163,11 +163,14 @@ impl Aggregate {
         for (index, aggregator) in self.aggregators.iter().enumerate() {
             columns.push(aggregator.results(rows.iter().map(|row| &row.1[index]))?);
         }
-        cx.emit(Changes::new(
+        let changes = Changes::new(
             self.output.clone(),
             columns,
             Int8Array::from_iter_values(rows.iter().map(|row| row.2)),
-        )?)
+        )?;
+        let Some((end, _)) = &self.windows else { return cx.emit(changes) };
+        let ends = changes.times(*end)?;
+        cx.emit(changes.stamped(ends.into_iter().map(|end| end - 1)))
     }
 
     fn close(&self, due: &[Timer], cx: &mut dyn Context) -> Result<()> {

@@ -144,3 +144,13 @@ impl Encoded {
         self.0.as_ref().map_or(&[], |rows| rows.row(row).data())
     }
 }
+
+/// The bytes of each row of some columns. They are equal exactly if the values are.
+///
+/// # Errors
+/// If a column has a type that cannot be compared.
+pub fn identities(columns: &[ArrayRef], rows: usize) -> Result<Vec<Vec<u8>>> {
+    let encoded = Codec::sorted(columns.iter().map(|column| (column.data_type(), SortOptions::default())))?
+        .encode(columns)?;
+    Ok((0..rows).map(|row| encoded.get(row).to_vec()).collect())
+}

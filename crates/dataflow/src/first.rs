@@ -58,17 +58,22 @@ impl Stateful for First {
 
     fn flush(&mut self, cx: &mut dyn Context) -> Result<()> {
         while let due @ [_, ..] = &cx.take_due(&mut self.waiting)?[..] {
-            let mut rows = Vec::new();
-            for mut reader in due.iter().map(|timer| Reader(&timer.value)) {
+            let (mut rows, mut times) = (Vec::new(), Vec::new());
+            for timer in due {
+                let mut reader = Reader(&timer.value);
                 let key = self.emitted.key(&[reader.bytes()?]);
                 if cx.state().get(&key)?.is_none() {
                     cx.state().set(key, Vec::new(), false);
                     rows.push(reader.0);
+                    times.push(timer.time);
                 }
             }
             let mut columns = self.columns.decode(rows.iter().copied())?;
             columns.push(Arc::new(Int64Array::from_value(1, rows.len())));
-            cx.emit(Changes::new(self.output.clone(), columns, Int8Array::from_value(1, rows.len()))?)?;
+            cx.emit(
+                Changes::new(self.output.clone(), columns, Int8Array::from_value(1, rows.len()))?
+                    .stamped(times),
+            )?;
         }
         Ok(())
     }

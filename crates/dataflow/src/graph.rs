@@ -4,7 +4,9 @@ use crate::changes::{self, Changes};
 use crate::operator::{Context, Stateful};
 use crate::state::State;
 use crate::stateless::{Pass, Stateless, Times};
+use crate::timeline::Timeline;
 use crate::timers::{Timer, Timers};
+use crate::zone::Zone;
 use crate::{BATCH_ROWS, END, START};
 use arrow::array::{AsArray as _, BooleanArray, UInt32Array};
 use datafusion_common::{DataFusionError, Result};
@@ -30,6 +32,7 @@ struct Node {
     operator: Operator,
     /// It receives the output. The root has none.
     parent: Option<Edge>,
+    timeline: Timeline,
 }
 
 /// What a dataflow passes to its caller.
@@ -38,6 +41,8 @@ pub enum Output {
     Changes(Changes),
     /// A row that is left out because its windows are closed.
     Late(Changes),
+    /// A late row that may have missed a match, or a late retraction. It must not be processed again.
+    Incomplete(Changes),
     /// A row that comes from state and fails in an expression, where that is tolerated.
     Failed(Changes, DataFusionError),
 }
@@ -52,6 +57,11 @@ pub struct Evaluated {
 }
 
 impl Evaluated {
+    /// Sets the [lifetime](Context::lifetime_of) of each record.
+    pub fn set_lifetimes(&mut self, lifetimes: Vec<i64>) {
+        self.pass.lifetimes = lifetimes;
+    }
+
     /// The positions of the records that have rows.
     pub fn origins(&self) -> impl Iterator<Item = usize> {
         (0..self.changes.len()).filter_map(|row| self.changes.origin(row))
@@ -94,6 +104,7 @@ struct Run<'a> {
 struct Above<'a, 'r> {
     nodes: &'a mut [Node],
     parent: Option<Edge>,
+    timeline: Timeline,
     run: &'a mut Run<'r>,
 }
 
@@ -112,8 +123,27 @@ impl Default for Dataflow {
 impl Dataflow {
     /// Adds an input of `parent`, or the root.
     pub fn add(&mut self, operator: Operator, parent: Option<Edge>) -> NodeId {
-        self.nodes.push(Node { operator, parent });
+        self.nodes.push(Node { operator, parent, timeline: Timeline::default() });
         NodeId(self.nodes.len() - 1)
+    }
+
+    /// Sets the timeline of an operator, before its inputs are added.
+    pub fn set_timeline(&mut self, node: NodeId, timeline: Timeline) {
+        self.nodes[node.0].timeline = timeline;
+    }
+
+    /// Declares that an operator emits rows up to some milliseconds behind its watermark.
+    pub fn hold_back(&mut self, mut node: NodeId, millis: i64) {
+        while let Some(Edge(parent, _)) = self.nodes[node.0].parent {
+            let lag = &mut self.nodes[parent.0].timeline.lag;
+            (*lag, node) = (lag.saturating_add(millis), parent);
+        }
+    }
+
+    /// The watermark of the result, after a complete flush at a watermark.
+    #[must_use]
+    pub fn output_watermark(&self, watermark: i64) -> i64 {
+        self.nodes.first().map_or(watermark, |root| root.timeline.at(watermark))
     }
 
     /// The most rows that a batch of a source should have.
@@ -145,7 +175,7 @@ impl Dataflow {
         let &mut Self { ref mut nodes, ref mut state, tolerates_errors, reports_deletions, .. } = self;
         let mut run =
             Run { state, receiver, tolerates_errors, reports_deletions, pass, watermark: START, share: None };
-        Above { nodes, parent: None, run: &mut run }.deliver(next, changes)
+        Above { nodes, parent: None, timeline: Timeline::default(), run: &mut run }.deliver(next, changes)
     }
 
     /// Outputs what has changed since the last flush, the windows that a watermark closes, and all sorted rows. Afterwards
@@ -169,7 +199,12 @@ impl Dataflow {
         let mut nodes = &mut self.nodes[..];
         while let Some((node, above)) = nodes.split_last_mut() {
             if let Operator::Stateful(operator) = &mut node.operator {
-                operator.flush(&mut Above { nodes: above, parent: node.parent, run: &mut run })?;
+                operator.flush(&mut Above {
+                    nodes: above,
+                    parent: node.parent,
+                    timeline: node.timeline,
+                    run: &mut run,
+                })?;
             }
             nodes = above;
         }
@@ -185,6 +220,7 @@ impl Dataflow {
     pub fn waits_for_watermark(&self) -> bool {
         self.nodes
             .iter()
+            .filter(|node| !node.timeline.is_proctime)
             .any(|node| matches!(&node.operator, Operator::Stateful(one) if one.waits_for_watermark()))
     }
 
@@ -219,8 +255,9 @@ impl Dataflow {
 impl Pass {
     const fn new(flushed: i64) -> Self {
         Self {
-            times: Times { watermark: START, latest: END },
+            times: Times { watermark: START, latest: END, limit: END },
             watermarks: Vec::new(),
+            lifetimes: Vec::new(),
             flushed,
             late: Vec::new(),
         }
@@ -246,15 +283,28 @@ fn run_stateless(
     mut changes: Changes,
     pass: &mut Pass,
 ) -> Result<(Option<Edge>, Changes)> {
-    while let Some(Node { operator: Operator::Stateless(operator), parent }) =
+    while let Some(Node { operator: Operator::Stateless(operator), parent, timeline }) =
         next.map(|Edge(id, _)| &nodes[id.0])
     {
-        (changes, next) = (operator.apply(changes, pass)?, *parent);
+        (changes, next) = (operator.apply(changes, pass, *timeline)?, *parent);
     }
     Ok((next, changes))
 }
 
 impl Above<'_, '_> {
+    fn pass_on(&mut self, changes: Changes) -> Result<()> {
+        for changes in changes.chunks(batch_rows(self.nodes, self.parent)) {
+            match run_stateless(self.nodes, self.parent, changes.clone(), &mut self.run.pass) {
+                Ok((next, changes)) => self.deliver(next, changes)?,
+                Err(error) => {
+                    self.run.pass.late.clear();
+                    self.narrow(&changes, error, Self::pass_on)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Passes changes to an operator with state, or to the caller.
     fn deliver(&mut self, to: Option<Edge>, changes: Changes) -> Result<()> {
         std::mem::take(&mut self.run.pass.late).into_iter().try_for_each(|row| self.reject_late(row))?;
@@ -262,12 +312,16 @@ impl Above<'_, '_> {
             return Ok(());
         }
         let Some(Edge(id, side)) = to else { return (self.run.receiver)(Output::Changes(changes)) };
-        let (nodes, [Node { operator: Operator::Stateful(operator), parent }, ..]) =
+        let (nodes, [Node { operator: Operator::Stateful(operator), parent, timeline }, ..]) =
             self.nodes.split_at_mut(id.0)
         else {
             unreachable!("stateless operators have run")
         };
-        operator.push(side, &changes, &mut Above { nodes, parent: *parent, run: self.run })
+        operator.push(
+            side,
+            &changes,
+            &mut Above { nodes, parent: *parent, timeline: *timeline, run: self.run },
+        )
     }
 
     /// Calls `retry` with the halves of a batch that has failed, or reports its only row.
@@ -292,23 +346,18 @@ impl Context for Above<'_, '_> {
         self.run.state
     }
 
-    fn emit(&mut self, changes: Changes) -> Result<()> {
-        for changes in changes.chunks(batch_rows(self.nodes, self.parent)) {
-            match run_stateless(self.nodes, self.parent, changes.clone(), &mut self.run.pass) {
-                Ok((next, changes)) => self.deliver(next, changes)?,
-                Err(error) => {
-                    self.run.pass.late.clear();
-                    self.narrow(&changes, error, Self::emit)?;
-                }
-            }
+    fn emit(&mut self, mut changes: Changes) -> Result<()> {
+        let zone = self.timeline.zone;
+        if let Some(local) = changes.timestamps.as_mut().filter(|_| zone != Zone::UTC) {
+            *local = local.unary(|time| zone.to_instants(time)[1]);
         }
-        Ok(())
+        self.pass_on(changes)
     }
 
     fn take_due(&mut self, timers: &mut Timers) -> Result<Vec<Timer>> {
         let Run { state, watermark, share, .. } = self.run;
         let Some(left) = *share else { return Ok(Vec::new()) };
-        let due = timers.due(state, *watermark, BATCH_ROWS)?;
+        let due = timers.due(state, self.timeline.due(*watermark, state.now_millis()), BATCH_ROWS)?;
         if left == 0 && !due.is_empty() {
             *share = None;
             return Ok(Vec::new());
@@ -324,11 +373,27 @@ impl Context for Above<'_, '_> {
     }
 
     fn watermark_of(&self, changes: &Changes, row: usize) -> i64 {
-        self.run.pass.watermark_of(changes, row)
+        if self.timeline.is_proctime {
+            START
+        } else {
+            self.timeline.at(self.run.pass.watermark_of(changes, row))
+        }
+    }
+
+    fn flushed(&self) -> i64 {
+        self.timeline.at(self.run.pass.flushed)
+    }
+
+    fn lifetime_of(&self, changes: &Changes, row: usize) -> i64 {
+        changes.origin(row).and_then(|record| self.run.pass.lifetimes.get(record)).copied().unwrap_or(0)
+    }
+
+    fn admit_late(&mut self, row: Changes) -> Result<()> {
+        (self.run.receiver)(Output::Incomplete(row))
     }
 
     fn reject_late(&mut self, row: Changes) -> Result<()> {
-        (self.run.receiver)(Output::Late(row))
+        if row.signs.value(0) < 0 { self.admit_late(row) } else { (self.run.receiver)(Output::Late(row)) }
     }
 
     fn test(&mut self, predicate: &PhysicalExprRef, changes: &Changes) -> Result<BooleanArray> {

@@ -1,6 +1,6 @@
 //! Regular, interval and window joins: keeps the rows of both inputs by key, and pairs each change with those of the other.
 
-use crate::changes::Changes;
+use crate::changes::{Changes, millis};
 use crate::encoding::{Reader, bounded, digest, put_int};
 use crate::operator::{Context, Stateful};
 use crate::pairs::{JoinShape, Pair, Pairs, Side, pair};
@@ -19,6 +19,8 @@ pub enum Expiry {
     AtEnd,
     /// When the watermark reaches the time in a column, not counting the keys, plus some milliseconds.
     After(usize, i64),
+    /// When the window closes whose end is in a column. Late rows do not reach the join.
+    WithWindow(usize),
 }
 
 /// The copies of a row in the state.
@@ -93,9 +95,45 @@ impl Join {
             Some(Expiry::After(column, plus)) => Some(
                 changes.times(self.pairs.key_count + column)?.into_iter().map(|time| time + plus).collect(),
             ),
+            Some(Expiry::WithWindow(end)) => {
+                Some(changes.times(self.pairs.key_count + end)?.into_iter().map(|end| end - 1).collect())
+            }
             Some(Expiry::AtEnd) if self.pairs.kind.has_single(side, false) => Some(vec![END; changes.len()]),
             Some(Expiry::AtEnd) | None => None,
         })
+    }
+
+    /// A row of the output has the later event time of its parts.
+    fn emit(&self, pairs: &[Pair<'_>], cx: &mut dyn Context) -> Result<()> {
+        let (changes, mut latest) = (self.pairs.output(pairs)?, vec![None; pairs.len()]);
+        for (side, expiry) in self.expiries.iter().flatten().enumerate() {
+            let (column, plus) = match *expiry {
+                Expiry::After(time, _) => (time, 0),
+                Expiry::WithWindow(end) => (end, -1),
+                Expiry::AtEnd => continue,
+            };
+            let Some(column) = self.pairs.position(side, column) else { continue };
+            for (latest, time) in latest.iter_mut().zip(&millis(changes.rows.column(column))?) {
+                *latest = time.map(|time| time + plus).max(*latest);
+            }
+        }
+        cx.emit(changes.stamped(latest))
+    }
+
+    /// A late row of an interval join still matches the rows that are stored. It is lost if it can give no output.
+    fn admits(&self, batch: &Batch<'_>, row: usize, is_matched: bool, cx: &mut dyn Context) -> Result<bool> {
+        let Some((Expiry::After(_, plus), times)) =
+            self.expiries.map(|both| both[batch.side]).zip(batch.expiry_times)
+        else {
+            return Ok(true);
+        };
+        if times[row] - plus >= cx.flushed() {
+            return Ok(true);
+        }
+        let is_kept =
+            is_matched || times[row] > cx.flushed() || self.pairs.kind.has_single(batch.side, false);
+        let row = batch.changes.slice(row, 1);
+        if is_kept { cx.admit_late(row) } else { cx.reject_late(row) }.map(|()| is_kept)
     }
 
     /// Counts a row in the state. False if it is the deletion of a row that has expired.
@@ -118,7 +156,8 @@ impl Join {
         Chunk { others, rows, .. }: Chunk<'_>,
         cx: &mut dyn Context,
     ) -> Result<()> {
-        let Batch { side, encoded, signs, expiry_times } = *batch;
+        let Batch { side, encoded, changes, expiry_times } = *batch;
+        let signs = changes.signs.values();
         let candidates = rows.iter().flat_map(|(row, range)| {
             others[range.clone()]
                 .iter()
@@ -137,6 +176,9 @@ impl Join {
                 out.extend(self.pairs.kind.has_single(side, false).then_some(pair(side, own, None, sign)));
                 continue;
             };
+            if !self.admits(batch, row, count > 0, cx)? {
+                continue;
+            }
             let key = self.spaces[side].key(&[&bounded(key), &digest(own)]);
             let stored = Stored { key, copies: sign.into(), matches: count, row: own.to_vec() };
             if !self.count(stored, expiry_times.map(|times| times[row]), cx.state())? {
@@ -155,7 +197,7 @@ impl Join {
                 out.extend(changes.into_iter().flatten().flat_map(|change| copies(change, other)));
             }
         }
-        self.pairs.emit(&out, cx)?;
+        self.emit(&out, cx)?;
         let needs_matches =
             [false, true].into_iter().any(|is_matched| self.pairs.kind.has_single(1 - side, is_matched));
         for (other, matches) in others.into_iter().zip(matches) {
@@ -171,15 +213,14 @@ impl Join {
 struct Batch<'a> {
     side: usize,
     encoded: &'a Side,
-    signs: &'a [i8],
+    changes: &'a Changes,
     expiry_times: Option<&'a [i64]>,
 }
 
 impl Stateful for Join {
     fn push(&mut self, side: usize, changes: &Changes, cx: &mut dyn Context) -> Result<()> {
         let (encoded, times) = (self.pairs.encode(side, changes)?, self.expiry_times(side, changes)?);
-        let batch =
-            Batch { side, encoded: &encoded, signs: changes.signs.values(), expiry_times: times.as_deref() };
+        let batch = Batch { side, encoded: &encoded, changes, expiry_times: times.as_deref() };
         let mut chunk = Chunk::default();
         for row in 0..changes.len() {
             let range = match encoded.key(row).map(|key| (key, chunk.by_key.get(key))) {
@@ -219,7 +260,7 @@ impl Stateful for Join {
             let out = unmatched
                 .iter()
                 .flat_map(|(side, one)| (0..one.copies).map(|_| pair(*side, &one.row, None, 1)));
-            self.pairs.emit(&out.collect::<Vec<_>>(), cx)?;
+            self.emit(&out.collect::<Vec<_>>(), cx)?;
         }
         Ok(())
     }

@@ -9,13 +9,16 @@
 
 mod accumulator;
 mod aggregate;
+mod barrier;
 mod changes;
 pub mod encoding;
 mod first;
 mod graph;
 mod join;
 mod operator;
+mod over;
 mod pairs;
+pub mod pattern;
 mod rank;
 mod session;
 mod sort;
@@ -24,6 +27,7 @@ mod stateless;
 mod temporal;
 #[cfg(test)]
 mod tests;
+mod timeline;
 mod timers;
 mod watermarks;
 mod window;
@@ -31,11 +35,13 @@ mod zone;
 
 pub use accumulator::{Function, divide_half_up};
 pub use aggregate::{Aggregate, Call};
+pub use barrier::{Barrier, Promise};
 pub use changes::Changes;
 pub use first::First;
 pub use graph::{Dataflow, Edge, Evaluated, NodeId, Operator, Output};
 pub use join::{Expiry, Join};
 pub use operator::{Context, Stateful};
+pub use over::{Analytic, Frame, Over, OverShape};
 pub use pairs::{JoinKind, JoinShape};
 pub use rank::{Rank, Ranking};
 pub use session::Session;
@@ -43,8 +49,9 @@ pub use sort::{Limit, Sort};
 pub use state::{Entry, Space, State, Store};
 pub use stateless::{Stateless, Times};
 pub use temporal::Temporal;
+pub use timeline::Timeline;
 pub use timers::{Timer, Timers};
-pub use watermarks::{Lane, Observed, Watermarks};
+pub use watermarks::{Idleness, Lane, Observed, Watermarks};
 pub use window::Windows;
 pub use zone::Zone;
 

@@ -60,6 +60,18 @@ pub trait Context {
     /// The watermark at the arrival of a row.
     fn watermark_of(&self, changes: &Changes, row: usize) -> i64;
 
+    /// The watermark of the last flush. Operators have discarded the state that it has passed.
+    fn flushed(&self) -> i64;
+
+    /// For a deletion that comes from a source: the time between the deleted record and its tombstone.
+    fn lifetime_of(&self, changes: &Changes, row: usize) -> i64;
+
+    /// Reports a late row that is processed, although rows that it would have matched may be discarded.
+    ///
+    /// # Errors
+    /// If the caller does not accept that.
+    fn admit_late(&mut self, row: Changes) -> Result<()>;
+
     /// Reports a row that is left out because it is late.
     ///
     /// # Errors

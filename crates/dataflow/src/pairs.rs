@@ -113,8 +113,13 @@ impl Pairs {
         Ok(cx.test(condition, &self.decode(pairs, 2)?)?.iter().map(|holds| holds == Some(true)).collect())
     }
 
-    pub(crate) fn emit(&self, pairs: &[Pair<'_>], cx: &mut dyn Context) -> Result<()> {
-        cx.emit(self.decode(pairs, if self.kind.has_pairs() { 2 } else { 1 })?)
+    pub(crate) fn output(&self, pairs: &[Pair<'_>]) -> Result<Changes> {
+        self.decode(pairs, if self.kind.has_pairs() { 2 } else { 1 })
+    }
+
+    /// The position of an input's column in the output, if that has it.
+    pub(crate) fn position(&self, side: usize, column: usize) -> Option<usize> {
+        (side == 0 || self.kind.has_pairs()).then(|| side * self.schemas[0].fields().len() + column)
     }
 
     fn decode(&self, pairs: &[Pair<'_>], sides: usize) -> Result<Changes> {

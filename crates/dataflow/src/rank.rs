@@ -35,6 +35,8 @@ pub struct Ranking {
 struct Row {
     sort_key: Rc<[u8]>,
     columns: Rc<[u8]>,
+    /// It is not stored.
+    timestamp: Option<i64>,
 }
 
 /// A partition that has changed since the last flush.
@@ -90,7 +92,7 @@ impl Rank {
     /// The first rows of a partition in the state.
     fn load(&self, state_key: &[u8], state: &State) -> Result<Vec<Row>> {
         if !self.ranking.has_deletions {
-            return decode(&state.get(state_key)?.unwrap_or_default());
+            return decode(&state.get(state_key)?.unwrap_or_default(), None);
         }
         let (mut rows, mut entries) = (Vec::new(), state.prefixed(state_key));
         while rows.len() < self.ranking.limit
@@ -99,7 +101,7 @@ impl Rank {
             let mut reader = Reader(&value);
             let count = reader.int::<usize>()?.min(self.ranking.limit - rows.len());
             rows.extend(std::iter::repeat_n(
-                Row { sort_key: Rc::default(), columns: reader.0.into() },
+                Row { sort_key: Rc::default(), columns: reader.0.into(), timestamp: None },
                 count,
             ));
         }
@@ -130,23 +132,23 @@ impl Rank {
 
     /// Emits the changes from one list of rows to another.
     fn emit(&self, lists: &mut Vec<(Vec<Row>, Vec<Row>)>, cx: &mut dyn Context) -> Result<()> {
-        let mut rows: Vec<(&[u8], i64, i8)> = Vec::new();
+        let mut rows: Vec<(&Row, i64, i8)> = Vec::new();
         for (before, after) in &*lists {
             for (own, other, sign) in [(before, after, -1), (after, before, 1)] {
                 let differs = |(at, row): &(usize, &Row)| {
                     other.get(*at).is_none_or(|other| other.columns != row.columns)
                 };
                 let number = |at: usize| i64::try_from(at + 1).unwrap_or(i64::MAX);
-                rows.extend(
-                    own.iter().enumerate().filter(differs).map(|(at, row)| (&*row.columns, number(at), sign)),
-                );
+                rows.extend(own.iter().enumerate().filter(differs).map(|(at, row)| (row, number(at), sign)));
             }
         }
-        let mut columns = self.codecs[2].decode(rows.iter().map(|row| row.0))?;
+        let mut columns = self.codecs[2].decode(rows.iter().map(|row| &*row.0.columns))?;
         columns.push(Arc::new(Int64Array::from_iter_values(rows.iter().map(|row| row.1))));
         let signs = Int8Array::from_iter_values(rows.iter().map(|row| row.2));
+        let changes = Changes::new(self.output.clone(), columns, signs)?
+            .stamped(rows.iter().map(|row| row.0.timestamp));
         lists.clear();
-        cx.emit(Changes::new(self.output.clone(), columns, signs)?)
+        cx.emit(changes)
     }
 }
 
@@ -168,10 +170,10 @@ impl Ranking {
     }
 }
 
-fn decode(value: &[u8]) -> Result<Vec<Row>> {
+fn decode(value: &[u8], timestamp: Option<i64>) -> Result<Vec<Row>> {
     let (mut reader, mut rows) = (Reader(value), Vec::new());
     while !reader.0.is_empty() {
-        rows.push(Row { sort_key: reader.bytes()?.into(), columns: reader.bytes()?.into() });
+        rows.push(Row { sort_key: reader.bytes()?.into(), columns: reader.bytes()?.into(), timestamp });
     }
     Ok(rows)
 }
@@ -221,7 +223,11 @@ impl Stateful for Rank {
             } else if self.ranking.has_deletions {
                 count(self.space.key(&[&key, ordered(sort_key)?, &digest(columns)]), columns, *sign, state)?;
             } else if let Some(Partition { candidates, .. }) = self.changed.get_mut(&*key) {
-                candidates.push(Row { sort_key: sort_key.into(), columns: columns.into() });
+                candidates.push(Row {
+                    sort_key: sort_key.into(),
+                    columns: columns.into(),
+                    timestamp: changes.timestamp(row),
+                });
                 if candidates.len() / 2 > self.ranking.limit {
                     self.ranking.select(candidates);
                     self.ranking.as_arrived(candidates);
@@ -262,7 +268,10 @@ impl Stateful for Rank {
         while self.ranking.window_end.is_some()
             && let due @ [_, ..] = &cx.take_due(&mut self.windows)?[..]
         {
-            lists = due.iter().map(|timer| Ok((Vec::new(), decode(&timer.value)?))).collect::<Result<_>>()?;
+            lists = due
+                .iter()
+                .map(|timer| Ok((Vec::new(), decode(&timer.value, Some(timer.time))?)))
+                .collect::<Result<_>>()?;
             self.emit(&mut lists, cx)?;
         }
         Ok(())

@@ -5,6 +5,7 @@ use crate::encoding::{Codec, Reader, bounded, put_int, sortable};
 use crate::operator::{Context, Stateful};
 use crate::state::{Space, State};
 use crate::timers::Timers;
+use crate::zone::Zone;
 use crate::{BATCH_ROWS, window};
 use arrow::array::Int8Array;
 use arrow::datatypes::{Schema, SchemaRef};
@@ -23,6 +24,8 @@ struct Window {
 /// Its input has the keys, the event time and then the columns. Its output has the columns and then those of the window.
 pub struct Session {
     gap: i64,
+    /// The zone in which it emits the bounds of windows.
+    pub zone: Zone,
     key_count: usize,
     keys: Codec,
     columns: Codec,
@@ -45,6 +48,7 @@ impl Session {
         let space = |collection| Space::new(number, collection, false);
         Ok(Self {
             gap,
+            zone: Zone::UTC,
             key_count,
             keys: Codec::new(&input.fields()[..key_count])?,
             columns: Codec::new(&input.fields()[key_count + 1..])?,
@@ -84,8 +88,15 @@ impl Session {
     fn emit(&self, rows: &mut Vec<(Vec<u8>, (i64, i64))>, cx: &mut dyn Context) -> Result<()> {
         let (rows, windows): (Vec<_>, Vec<_>) = rows.drain(..).unzip();
         let mut columns = self.columns.decode(rows.iter().map(Vec::as_slice))?;
-        columns.extend(window::columns(&windows, &self.output)?);
-        cx.emit(Changes::new(self.output.clone(), columns, Int8Array::from_value(1, rows.len()))?)
+        let local: Vec<_> = windows
+            .iter()
+            .map(|(start, end)| (self.zone.to_local(*start), self.zone.to_local(*end)))
+            .collect();
+        columns.extend(window::columns(&local, self.zone, &self.output)?);
+        cx.emit(
+            Changes::new(self.output.clone(), columns, Int8Array::from_value(1, rows.len()))?
+                .stamped(windows.iter().map(|(_, end)| end - 1)),
+        )
     }
 }
 

@@ -86,9 +86,13 @@ impl State {
         Self { store: Some(store), ttl_millis, ..Self::default() }
     }
 
-    /// Sets the wall-clock time, by which entries expire.
+    /// Sets the wall-clock time, by which entries expire and processing-time windows close.
     pub const fn set_time(&mut self, millis: i64) {
         self.now_millis = millis;
+    }
+
+    pub(crate) const fn now_millis(&self) -> i64 {
+        self.now_millis
     }
 
     pub(crate) const fn is_stored(&self) -> bool {

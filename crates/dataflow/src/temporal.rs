@@ -1,12 +1,13 @@
 //! `FOR SYSTEM_TIME AS OF`: pairs each left row with one version of the right row that has its key.
 
-use crate::START;
 use crate::changes::Changes;
 use crate::encoding::{Reader, bounded, put_bytes, sortable};
 use crate::operator::{Context, Stateful};
 use crate::pairs::{JoinShape, Pairs, pair};
 use crate::state::{Entry, Space, State, after};
 use crate::timers::Timers;
+use crate::zone::Zone;
+use crate::{END, START};
 use datafusion_common::Result;
 
 /// The first byte of a version.
@@ -21,13 +22,15 @@ pub struct Temporal {
     pairs: Pairs,
     /// The columns with the event times of both inputs, not counting the keys. Without them, left rows get the current version.
     times: Option<[usize; 2]>,
+    /// The zone in which the event times are local.
+    pub zone: Zone,
     versions: Space,
     sequence: Space,
     timers: Timers,
 }
 
-/// A left row, and the version that it gets.
-type Found<'a> = (&'a [u8], Option<Vec<u8>>);
+/// A left row, the version that it gets, and its timestamp.
+type Found<'a> = (&'a [u8], Option<Vec<u8>>, Option<i64>);
 
 impl Temporal {
     /// The operator with a number.
@@ -39,6 +42,7 @@ impl Temporal {
         Ok(Self {
             pairs: Pairs::new(shape)?,
             times,
+            zone: Zone::UTC,
             versions: space(0),
             sequence: space(1),
             timers: Timers::new(space(2)),
@@ -64,13 +68,54 @@ impl Temporal {
     }
 
     fn emit(&self, found: &[Found<'_>], cx: &mut dyn Context) -> Result<()> {
-        let both = found.iter().filter_map(|(row, version)| Some(pair(0, row, Some(version.as_deref()?), 1)));
+        let both =
+            found.iter().filter_map(|(row, version, _)| Some(pair(0, row, Some(version.as_deref()?), 1)));
         let mut holds = self.pairs.test(&both.collect::<Vec<_>>(), cx)?.into_iter();
-        let out = found.iter().filter_map(|(row, version)| {
+        let out = found.iter().filter_map(|(row, version, timestamp)| {
             let version = version.as_deref().filter(|_| holds.next() == Some(true));
-            (version.is_some() || self.pairs.kind.has_single(0, false)).then_some(pair(0, row, version, 1))
+            (version.is_some() || self.pairs.kind.has_single(0, false))
+                .then_some((pair(0, row, version, 1), *timestamp))
         });
-        self.pairs.emit(&out.collect::<Vec<_>>(), cx)
+        let (pairs, timestamps): (Vec<_>, Vec<_>) = out.unzip();
+        cx.emit(self.pairs.output(&pairs)?.stamped(timestamps))
+    }
+
+    /// A late row is joined if its version is still stored. Returns whether it can give output.
+    fn admits(&self, key: &[u8], time: i64, row: impl Fn() -> Changes, cx: &mut dyn Context) -> Result<bool> {
+        if time >= cx.flushed() || self.find(key, time, cx.state())?.is_some() {
+            return Ok(true);
+        }
+        let is_kept = self.pairs.kind.has_single(0, false);
+        if is_kept { cx.admit_late(row()) } else { cx.reject_late(row()) }.map(|()| is_kept)
+    }
+
+    /// A tombstone has no event time, and its row has that of the deleted version. The deletion takes effect at the
+    /// tombstone's timestamp, or later if event times are ahead of record timestamps, as local times east of UTC are.
+    fn deleted_at(&self, changes: &Changes, row: usize, time: i64, cx: &dyn Context) -> i64 {
+        let timestamp = changes.timestamp(row).map_or(time, |instant| self.zone.to_local(instant));
+        if timestamp == time {
+            time
+        } else {
+            timestamp.max(time.saturating_add(cx.lifetime_of(changes, row)))
+        }
+    }
+
+    fn add_version(&mut self, key: &[u8], time: i64, row: Option<&[u8]>, state: &mut State) -> Result<()> {
+        // A key that is written again exists, whatever time its deletion was given.
+        let later = state
+            .range(
+                &self.versions.key(&[key, &sortable(time)]),
+                &self.versions.key(&[key, &sortable(END)]),
+                true,
+            )
+            .next();
+        if let Some((deletion, _)) = later.transpose()?.filter(|(_, version)| version[0] == DELETED) {
+            state.delete(deletion);
+        }
+        let version = row.map_or_else(|| vec![DELETED], |row| [&[PRESENT], row].concat());
+        state.put(self.versions.key(&[key, &sortable(time)]), version);
+        self.timers.set(state, self.timers.key(time, &[&[VERSION], key].concat()), Vec::new(), true);
+        Ok(())
     }
 
     /// No later left row gets a version before this one, nor this one if it is a deletion.
@@ -84,38 +129,35 @@ impl Temporal {
 
 impl Stateful for Temporal {
     fn push(&mut self, side: usize, changes: &Changes, cx: &mut dyn Context) -> Result<()> {
-        let (encoded, state, mut found) = (self.pairs.encode(side, changes)?, cx.state(), Vec::new());
+        let (encoded, mut found) = (self.pairs.encode(side, changes)?, Vec::new());
         let times =
             self.times.map(|columns| changes.times(self.pairs.key_count + columns[side])).transpose()?;
         let first =
-            if side == 0 && times.is_some() { state.reserve(self.sequence, changes.len())? } else { 0 };
+            if side == 0 && times.is_some() { cx.state().reserve(self.sequence, changes.len())? } else { 0 };
         for ((index, sign), number) in changes.signs.values().iter().enumerate().zip(first..) {
             let (row, time) = (encoded.rows.get(index), times.as_ref().map(|times| times[index]));
             match (side, encoded.key(index).map(bounded), time) {
-                (0, None, _) => found.push((row, None)),
-                (0, Some(key), None) => found.push((row, self.find(&key, START, state)?)),
-                (0, Some(key), Some(time)) => {
+                (0, None, _) => found.push((row, None, time.or_else(|| changes.timestamp(index)))),
+                (0, Some(key), None) => {
+                    found.push((row, self.find(&key, START, cx.state())?, changes.timestamp(index)))
+                }
+                (0, Some(key), Some(time)) if self.admits(&key, time, || changes.slice(index, 1), cx)? => {
                     let mut value = Vec::new();
                     [&key, row].into_iter().for_each(|part| put_bytes(&mut value, part));
                     let timer = self.timers.key(time, &[&[EVENT][..], &sortable(number)].concat());
-                    self.timers.set(state, timer, value, false);
+                    self.timers.set(cx.state(), timer, value, false);
                 }
-                (_, None, _) => {}
+                (0, ..) | (_, None, _) => {}
                 (_, Some(key), None) if *sign < 0 => {
-                    state.delete(self.versions.key(&[&key, &sortable(START)]))
+                    cx.state().delete(self.versions.key(&[&key, &sortable(START)]))
                 }
-                (_, Some(key), _) => {
-                    let version = if *sign > 0 { [&[PRESENT], row].concat() } else { vec![DELETED] };
-                    state.put(self.versions.key(&[&key, &sortable(time.unwrap_or(START))]), version);
-                    if let Some(time) = time {
-                        self.timers.set(
-                            state,
-                            self.timers.key(time, &[&[VERSION], &*key].concat()),
-                            Vec::new(),
-                            true,
-                        );
-                    }
+                (_, Some(key), None) => {
+                    cx.state().put(self.versions.key(&[&key, &sortable(START)]), [&[PRESENT], row].concat())
                 }
+                (_, Some(key), Some(time)) if *sign < 0 => {
+                    self.add_version(&key, self.deleted_at(changes, index, time, cx), None, cx.state())?
+                }
+                (_, Some(key), Some(time)) => self.add_version(&key, time, Some(row), cx.state())?,
             }
         }
         self.emit(&found, cx)
@@ -130,7 +172,7 @@ impl Stateful for Temporal {
                 } else {
                     let mut reader = Reader(&timer.value);
                     let version = self.find(reader.bytes()?, timer.time, cx.state())?;
-                    found.push((reader.bytes()?, version));
+                    found.push((reader.bytes()?, version, Some(timer.time)));
                 }
             }
             self.emit(&found, cx)?;

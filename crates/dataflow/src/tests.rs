@@ -28,7 +28,8 @@ fn changes(columns: usize, rows: &[(Row, i8)]) -> Changes {
 }
 
 fn push(dataflow: &mut Dataflow, source: NodeId, changes: Changes) {
-    let evaluated = dataflow.evaluate(source, changes, Times { watermark: START, latest: END }).unwrap();
+    let evaluated =
+        dataflow.evaluate(source, changes, Times { watermark: START, latest: END, limit: END }).unwrap();
     dataflow.apply(evaluated, &mut |_| panic!("nothing is output before a flush")).unwrap();
 }
 
@@ -61,7 +62,7 @@ fn recompute(call: Call, mut values: Vec<i64>) -> Option<i64> {
         Function::Avg => sum.map(|sum| sum / count),
         Function::Min => values.into_iter().min(),
         Function::Max => values.into_iter().max(),
-        Function::First | Function::Last => unreachable!(),
+        Function::First | Function::Last | Function::Collect => unreachable!(),
     }
 }
 

@@ -3,8 +3,6 @@
 use crate::{END, START};
 use std::collections::BTreeMap;
 
-/// How long a partition has to be seen at its end before it is left out.
-const IDLE_AFTER_MILLIS: i64 = 5_000;
 /// The most time that one observation stands for. A process that was frozen has seen nothing meanwhile.
 const OBSERVED_MILLIS_MAX: i64 = 1_000;
 
@@ -22,16 +20,38 @@ pub enum Observed {
     Finished,
 }
 
+/// How long the partitions of a source have to be seen at their end before they are left out.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Idleness {
+    /// For one that has had records. [`END`] means never.
+    pub millis: i64,
+    /// For one that has had none.
+    pub empty_millis: i64,
+}
+
+impl Idleness {
+    /// For record timestamps, which follow the clock.
+    pub const SHORT: Self = Self { millis: 5_000, empty_millis: 5_000 };
+    /// For a declared watermark. It outlasts the retries of a producer.
+    pub const LONG: Self = Self { millis: 300_000, ..Self::SHORT };
+}
+
 #[derive(Clone, Copy)]
 struct Partition {
     watermark: i64,
     /// For how long it has been at its end.
     quiet_millis: i64,
+    is_idle: bool,
 }
 
 /// The lowest watermark of the partitions that are not idle. It never goes back.
 pub struct Watermarks {
     current: i64,
+    /// What the partitions alone would give.
+    unlimited: i64,
+    /// What the jobs that write the inputs allow.
+    limit: i64,
+    idleness: BTreeMap<usize, Idleness>,
     lanes: BTreeMap<Lane, Partition>,
     /// Whether it advances by the time that passes while all partitions are idle.
     advances_when_idle: bool,
@@ -41,7 +61,14 @@ impl Watermarks {
     /// Continues at a watermark, without any partition so far.
     #[must_use]
     pub const fn new(current: i64, advances_when_idle: bool) -> Self {
-        Self { current, lanes: BTreeMap::new(), advances_when_idle }
+        Self {
+            current,
+            unlimited: current,
+            limit: END,
+            idleness: BTreeMap::new(),
+            lanes: BTreeMap::new(),
+            advances_when_idle,
+        }
     }
 
     /// The watermark of the dataflow.
@@ -57,6 +84,48 @@ impl Watermarks {
         self.lanes.get(&lane).map_or(START, |partition| partition.watermark).max(self.current)
     }
 
+    /// The highest watermark that a record can be late by.
+    #[must_use]
+    pub fn limit(&self) -> i64 {
+        self.limit.max(self.current)
+    }
+
+    /// Replaces [`Idleness::SHORT`] for a source.
+    pub fn set_idleness(&mut self, source: usize, idleness: Idleness) {
+        self.idleness.insert(source, idleness);
+    }
+
+    /// The watermark does not advance beyond this, until all input has ended.
+    pub const fn set_limit(&mut self, limit: i64) {
+        self.limit = limit;
+    }
+
+    /// What the watermark would be without its limit.
+    #[must_use]
+    pub const fn unlimited(&self) -> i64 {
+        self.unlimited
+    }
+
+    /// The highest watermark of any partition.
+    #[must_use]
+    pub fn highest(&self) -> i64 {
+        self.lanes.values().map(|partition| partition.watermark).fold(self.unlimited, i64::max)
+    }
+
+    /// Whether all partitions are idle.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        self.lanes.values().all(|partition| partition.is_idle)
+    }
+
+    /// The partition without which the watermark would advance.
+    #[must_use]
+    pub fn holder(&self) -> Option<Lane> {
+        let active = self.lanes.iter().filter(|(_, partition)| !partition.is_idle);
+        let (lane, _) = active.min_by_key(|(_, partition)| partition.watermark)?;
+        (self.advances_when_idle || self.highest() > self.unlimited).then_some(*lane)
+    }
+
     /// The watermark of each partition.
     pub fn lanes(&self) -> impl Iterator<Item = (Lane, i64)> {
         self.lanes.iter().map(|(lane, partition)| (*lane, partition.watermark))
@@ -65,33 +134,36 @@ impl Watermarks {
     /// Adds a partition, or notes that records of it have arrived.
     pub fn advance(&mut self, lane: Lane, watermark: i64) {
         let before = self.lanes.get(&lane).map_or(START, |partition| partition.watermark);
-        self.lanes.insert(lane, Partition { watermark: watermark.max(before), quiet_millis: 0 });
+        self.lanes
+            .insert(lane, Partition { watermark: watermark.max(before), quiet_millis: 0, is_idle: false });
     }
 
     /// Advances the dataflow's watermark after some time has passed.
     pub fn observe(&mut self, elapsed_millis: i64, observe: impl Fn(Lane) -> Observed) {
-        let elapsed = elapsed_millis.clamp(0, OBSERVED_MILLIS_MAX);
-        let was_idle = self.lanes.values().all(|partition| partition.quiet_millis >= IDLE_AFTER_MILLIS);
+        let (elapsed, was_idle) = (elapsed_millis.clamp(0, OBSERVED_MILLIS_MAX), self.is_idle());
         let mut are_finished = !self.lanes.is_empty();
         for (lane, partition) in &mut self.lanes {
-            let observed = observe(*lane);
+            let (observed, idleness) =
+                (observe(*lane), self.idleness.get(&lane.0).unwrap_or(&Idleness::SHORT));
             are_finished &= observed == Observed::Finished;
             partition.quiet_millis = match observed {
                 Observed::Busy => 0,
-                Observed::AtEnd => (partition.quiet_millis + elapsed).min(IDLE_AFTER_MILLIS),
-                Observed::Finished => IDLE_AFTER_MILLIS,
+                Observed::AtEnd => partition.quiet_millis.saturating_add(elapsed),
+                Observed::Finished => END,
             };
+            partition.is_idle = partition.quiet_millis
+                >= if partition.watermark == START { idleness.empty_millis } else { idleness.millis };
         }
-        let active = self.lanes.values().filter(|partition| partition.quiet_millis < IDLE_AFTER_MILLIS);
-        let latest = || self.lanes.values().map(|partition| partition.watermark).fold(self.current, i64::max);
-        self.current = match active.map(|partition| partition.watermark).min() {
+        let active = self.lanes.values().filter(|partition| !partition.is_idle);
+        self.unlimited = match active.map(|partition| partition.watermark).min() {
             _ if are_finished => END,
-            Some(lowest) => self.current.max(lowest),
-            None if was_idle && self.advances_when_idle && self.current > START => {
-                latest().saturating_add(elapsed)
+            Some(lowest) => self.unlimited.max(lowest),
+            None if was_idle && self.advances_when_idle && self.unlimited > START => {
+                self.highest().saturating_add(elapsed)
             }
             // Whichever partition became idle last, the result is the same.
-            None => latest(),
+            None => self.highest(),
         };
+        self.current = if are_finished { END } else { self.current.max(self.unlimited.min(self.limit)) };
     }
 }

@@ -17,6 +17,8 @@ const ATTEMPTS: usize = 50;
 const PAUSE: Span = Span::from_millis(100);
 /// How often, with that pause, a node is asked whether it has dropped the slots of a deleted job.
 const RELEASE_POLLS: usize = 300;
+/// The fields of a status that only Ottla's own programs read.
+const INTERNAL_FIELDS: [&str; 3] = ["starts", "frontier", "upstream_rounds"];
 
 /// A change of a job. The numbers are those of the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,7 +83,10 @@ impl Job {
         let ttl = definition["ttl_millis"]
             .as_i64()
             .map(|millis| format!("SET 'table.exec.state.ttl' = '{millis} ms';"));
-        (on_error.into_iter().chain(ttl))
+        let settings = definition["settings"].as_object().into_iter().flatten();
+        let settings =
+            settings.filter_map(|(key, value)| Some(format!("SET '{key}' = '{}';", value.as_str()?)));
+        (on_error.into_iter().chain(ttl).chain(settings))
             .chain(statements.filter_map(|statement| Some(format!("{};", statement.as_str()?))))
             .collect::<Vec<_>>()
             .join("\n")
@@ -97,7 +102,7 @@ impl Job {
         if let (Some(own), Ok(serde_json::Value::Object(status))) =
             (json.as_object_mut(), serde_json::to_value(&self.status))
         {
-            own.extend(status);
+            own.extend(status.into_iter().filter(|(key, _)| !INTERNAL_FIELDS.contains(&key.as_str())));
         }
         json
     }

@@ -3,17 +3,23 @@
 #![forbid(unsafe_code)]
 
 mod admin;
+pub mod commit;
 #[cfg(feature = "process")]
 pub mod process;
 pub mod protocol;
 pub mod state_gap;
 mod status;
 mod undeleted;
+mod upstream;
 
 pub use admin::{Action, Job, Output, alter, delete, describe, describe_one, find_keys, outputs};
-pub use status::{Position, Slot, State, Status};
+pub use status::{Position, Slot, State, Status, Warning, WarningKind};
 pub use undeleted::restored_end;
+pub use upstream::{Frontier, Upstream, Writer};
 pub use wire::alter_sql_job::AlterSqlJobRequest;
+
+/// The `ottla.version` from which definitions and job state have format 2.
+pub const FORMAT_2_LEVEL: i16 = 9;
 
 /// The name of a job's dead-letter topic.
 #[must_use]

@@ -40,6 +40,9 @@ pub struct Request {
     pub job: Option<Task>,
     /// The name of the job whose script for Flink is the result.
     pub export: Option<String>,
+    /// The URL of the schema registry for that script, without a login.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub registry: Option<String>,
 }
 
 /// An earlier script.
@@ -100,6 +103,9 @@ pub struct Task {
     /// Whether the metadata says that this generation has committed input.
     #[serde(default)]
     pub has_committed: bool,
+    /// The finalized `ottla.version`.
+    #[serde(default)]
+    pub level: i16,
 }
 
 /// What a worker tells its parent.
@@ -126,14 +132,14 @@ pub enum Event {
     Warning(String),
     /// Asks for a schema, by `ids/ID` or `guids/GUID`. The response is a [`SchemaReply`].
     Schema(String),
-    /// Registers the schema of the values that a job writes. The response is a [`SchemaReply`] with its `id`.
+    /// Registers the schema of the keys or values that a job writes. The response is a [`SchemaReply`] with its `id`.
     Register {
-        /// The topic.
-        topic: String,
+        /// The subject.
+        subject: String,
         /// That of the request to the registry.
         body: String,
     },
-    /// The status of a job. The response is an array of the input topics that a job or a mirror is behind in writing.
+    /// The status of a job. The response is an [`Upstream`](crate::Upstream).
     Status(Box<Status>),
     /// The partitions and offsets of the latest records with some keys.
     Found(Vec<(i32, i64)>),

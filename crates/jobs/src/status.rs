@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::upstream::{Frontier, Upstream, Writer};
+
 /// The state of a job.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -81,6 +83,88 @@ pub struct Status {
     pub positions: Vec<Position>,
     /// One for each table that it reads from PostgreSQL.
     pub slots: Vec<Slot>,
+    /// What it has recently left out, or is holding back.
+    pub warnings: Vec<Warning>,
+    /// The offsets at which it began. Empty if unknown.
+    pub starts: Vec<Position>,
+    /// How complete its output is. Earlier releases report none.
+    pub frontier: Option<Frontier>,
+    /// How often it has caught up with the running jobs that write its inputs, if it waits for their watermarks.
+    pub upstream_rounds: Option<u64>,
+}
+
+/// Why the result of a job may be incomplete or wrong.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Warning {
+    /// Its class.
+    pub kind: WarningKind,
+    /// What has happened.
+    pub cause: String,
+    /// What to do about it.
+    pub remedy: String,
+}
+
+/// The class of a [`Warning`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum WarningKind {
+    /// Records or rows were rejected.
+    DeadLetters,
+    /// Records arrived after the watermark.
+    LateRecords,
+    /// Records have values that the result lacks.
+    DroppedFields,
+    /// Records no longer match the columns.
+    SchemaChange,
+    /// A partition or another job holds the watermark back.
+    WatermarkHeld,
+    /// An earlier release may have left a wrong result.
+    NeedsRebuild,
+    /// A correction waits for a feature level.
+    NeedsUpgrade,
+    /// One of a later release.
+    #[serde(other)]
+    Other,
+}
+
+impl WarningKind {
+    /// Those of this release.
+    pub const ALL: [Self; 7] = [
+        Self::DeadLetters,
+        Self::LateRecords,
+        Self::DroppedFields,
+        Self::SchemaChange,
+        Self::WatermarkHeld,
+        Self::NeedsRebuild,
+        Self::NeedsUpgrade,
+    ];
+
+    /// Its name in JSON and in metrics.
+    #[must_use]
+    pub fn name(self) -> String {
+        serde_json::json!(self).as_str().unwrap_or_default().to_owned()
+    }
+}
+
+impl std::fmt::Display for Warning {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}. {}", self.cause, self.remedy)
+    }
+}
+
+impl Upstream {
+    /// Adds a job that writes an input. An earlier release only reports whether it is current.
+    pub fn add(&mut self, job: &str, topic: &str, status: Status) {
+        let is_finished = status.state == State::Finished;
+        self.behind.extend((!status.is_current && !is_finished).then(|| topic.to_owned()));
+        let frontier = match status.frontier {
+            Some(frontier) if !is_finished => frontier,
+            None if !status.is_current && !is_finished => Frontier::default(),
+            Some(_) | None => Frontier::at(i64::MAX),
+        };
+        let is_up = is_finished || status.state == State::Running;
+        self.writers.push(Writer { job: job.to_owned(), topic: topic.to_owned(), is_up, frontier });
+    }
 }
 
 impl State {

@@ -88,6 +88,17 @@ pub fn parse_date(text: &str) -> Option<NaiveDate> {
     NaiveDate::parse_from_str(text.trim().split(' ').next()?, "%Y-%m-%d").ok()
 }
 
+/// Reads `10:20` or `10:20:30.5`, as a time on 1970-01-01.
+pub(crate) fn parse_time(text: &str) -> Option<NaiveDateTime> {
+    let parse = |pattern| NaiveTime::parse_from_str(text.trim(), pattern).ok();
+    Some(NaiveDate::default().and_time(parse("%H:%M:%S%.f").or_else(|| parse("%H:%M"))?))
+}
+
+/// What a TIME stores for a time. The date and the fraction of a second are dropped.
+pub(crate) fn time_of_day(time: NaiveDateTime) -> i32 {
+    time.num_seconds_from_midnight().cast_signed() * 1_000
+}
+
 /// Reads a date with an optional time, which follows a space.
 #[must_use]
 pub fn parse_sql_timestamp(text: &str) -> Option<NaiveDateTime> {

@@ -1,23 +1,20 @@
-//! The Avro schema with which a job writes its rows. Every field may be null.
+//! The Avro schema with which a job writes its rows.
 
-use crate::{Error, Result, Table, types};
+use crate::{Error, Result, types};
 use arrow::datatypes::{DataType, FieldRef, TimeUnit};
 use serde_json::{Value, json};
 
-impl Table {
-    /// The schema of its rows.
-    ///
-    /// # Errors
-    /// If Avro does not allow the name of a column.
-    pub fn avro_schema(&self) -> Result<String> {
-        Ok(record(self.fields(), "ottla.sql")?.to_string())
-    }
+/// The schema of some columns. Nested values may always be null.
+///
+/// # Errors
+/// If Avro does not allow the name of a column, or lacks its type.
+pub fn avro_schema(fields: &[FieldRef]) -> Result<String> {
+    Ok(record(fields, "ottla.sql")?.to_string())
 }
 
 /// The name of the type that values of a column have, unless that is a record.
-#[must_use]
 #[expect(clippy::wildcard_enum_match_arm, reason = "tables have no other types")]
-pub const fn avro_type(data_type: &DataType) -> Option<&'static str> {
+const fn avro_type(data_type: &DataType) -> Option<&'static str> {
     Some(match data_type {
         DataType::Struct(_) => return None,
         DataType::Boolean => "boolean",
@@ -43,9 +40,12 @@ fn record(fields: &[FieldRef], namespace: &str) -> Result<Value> {
         if !is_valid {
             return Err(Error::new(format!("`{name}` is not a valid name in Avro: rename it with AS")));
         }
-        Ok(
-            json!({ "name": name, "type": nullable(field.data_type(), &format!("{namespace}.{name}"))?, "default": null }),
-        )
+        let union = nullable(field.data_type(), &format!("{namespace}.{name}"))?;
+        Ok(if field.is_nullable() {
+            json!({ "name": name, "type": union, "default": null })
+        } else {
+            json!({ "name": name, "type": union[1] })
+        })
     };
     Ok(
         json!({ "type": "record", "name": name, "fields": fields.iter().map(field).collect::<Result<Vec<_>>>()? }),
@@ -61,6 +61,13 @@ fn nullable(data_type: &DataType, namespace: &str) -> Result<Value> {
             DataType::Struct(fields) => record(fields, namespace)?,
             DataType::List(element) => {
                 json!({ "type": base, "items": nullable(element.data_type(), namespace)? })
+            }
+            DataType::Time32(_) => json!({ "type": "int", "logicalType": "time-millis" }),
+            DataType::Time64(_) | DataType::Timestamp(TimeUnit::Nanosecond, _) => {
+                return Err(Error::new(format!(
+                    "Avro cannot have {}: use a lower precision",
+                    types::name(own)
+                )));
             }
             DataType::Date32 => json!({ "type": base, "logicalType": "date" }),
             DataType::Timestamp(TimeUnit::Microsecond, _) => {

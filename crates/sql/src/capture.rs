@@ -41,14 +41,14 @@ impl Table {
                 warning = Some(format!("each job has a slot of its own, whose name begins with {value}_"));
             }
             "debezium.database.sslmode" => {
-                option.choose(&["disable", "require", "verify-ca", "verify-full"].map(|mode| (mode, ())))?;
+                let mode = option
+                    .choose(&["disable", "require", "verify-ca", "verify-full"].map(|mode| (mode, mode)))?;
+                require(mode == value, mode)?;
             }
             "decoding.plugin.name" => option.choose(&[("pgoutput", ())])?,
             "scan.startup.mode" => option.choose(&[("initial", ())])?,
             "changelog-mode" => option.choose(&[("all", ()), ("upsert", ())])?,
-            "ottla.watermark.advance-when-idle" => {
-                self.advances_when_idle = option.choose(&[("true", true), ("false", false)])?;
-            }
+            _ if self.watermark_option(option)? => {}
             _ if key.starts_with("scan.incremental.snapshot.") => {
                 warning = Some(format!("the option '{key}' has no effect: a snapshot is one transaction"));
             }

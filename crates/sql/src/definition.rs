@@ -1,8 +1,9 @@
 //! The definition of a job, as the cluster stores it: its statement, and all that planning it needs.
 
+use crate::catalog::{Catalog, Mode, Topic};
 use crate::parser::{Kind, Write, parse_one};
 use crate::plan::{Job, Planner, Relations};
-use crate::session::{Catalog, Mode, OnError, Topic};
+use crate::settings::{OnError, Settings};
 use crate::{Error, Result};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -26,6 +27,15 @@ pub struct Definition {
     pub ttl_millis: Option<i64>,
     /// Counts rebuilds. The state of another generation is discarded.
     pub generation: u32,
+    /// 2 if it was stored at `ottla.version` 9 or later. Earlier releases reject this field and the following ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub format: Option<u32>,
+    /// The other settings that planning needs.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub settings: BTreeMap<String, String>,
+    /// The id of the newest Avro schema that each topic had when the job was created.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub readers: BTreeMap<String, i32>,
 }
 
 impl Definition {
@@ -35,7 +45,10 @@ impl Definition {
     /// If the definition is invalid.
     pub fn plan(&self, secrets: &Secrets) -> Result<Job> {
         let (relations, write) = self.parse()?;
-        let mut job = Planner::new(&relations, self, Mode::Follow).job(&write)?;
+        let settings = Settings::restored(&self.settings)?;
+        let mut job = kernels::zone::within(settings.zone, || {
+            Planner::new(&relations, self, Mode::Follow, &settings).job(&write)
+        })?;
         for (key, value) in job.secrets() {
             *value = secrets.get(&key).cloned().unwrap_or_default();
         }
@@ -60,6 +73,9 @@ impl Catalog for Definition {
     }
 
     fn topic(&self, name: &str) -> Result<Option<Topic>> {
-        Ok(self.topics.get(name).cloned().map(Topic::Declared))
+        Ok(self
+            .topics
+            .get(name)
+            .map(|declaration| Topic::Pinned(declaration.clone(), self.readers.get(name).copied())))
     }
 }

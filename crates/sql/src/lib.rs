@@ -6,23 +6,29 @@
 
 mod avro;
 mod capture;
+mod catalog;
 mod connector;
 mod definition;
+mod encoding;
 mod export;
 mod parser;
 mod plan;
 mod session;
+mod settings;
 mod table;
+mod topic;
 
-pub use avro::avro_type;
-pub use connector::{Connector, Format};
+pub use avro::avro_schema;
+pub use catalog::{Catalog, Mode, Topic};
 pub use definition::{Definition, Secrets};
-pub use export::Export;
+pub use encoding::{Encoding, Envelope, Format};
+pub use export::{Export, Exported, TopicFacts};
 pub use functions::cast::{lenient as try_cast, print};
 pub use input::sql_options::HEADER_PREFIX;
 use kernels::functions;
 pub use kernels::{Error, Position, Result, text, types};
 pub use parser::{IfExists, Statement, parse};
 pub use plan::{Job, Key, Query, Reading, Source};
-pub use session::{Catalog, Mode, NewJob, OnError, Outcome, Session, Topic};
-pub use table::{Hidden, Table};
+pub use session::{NewJob, Outcome, Session};
+pub use settings::OnError;
+pub use table::{Connector, EVENT_METADATA, Hidden, RecordKey, Start, Table};

@@ -1,69 +1,15 @@
 //! Runs statements, and remembers the tables, views and settings that they define.
 
-use crate::connector::Format;
+use crate::catalog::{Catalog, Mode};
 use crate::definition::{Definition, Secrets};
-use crate::parser::{IfExists, Kind, Relation, Setting, Statement, Write};
+use crate::parser::{
+    self, DEFAULT_CATALOG, DEFAULT_DATABASE, IfExists, Kind, Listing, Relation, Statement, Write,
+};
 use crate::plan::{Planner, Query, Relations};
+use crate::settings::{OnError, Settings};
 use crate::{Error, Result, functions, types};
-use arrow::datatypes::Field;
-use datafusion_sql::sqlparser::ast::Ident;
-use serde::{Deserialize, Serialize};
+use datafusion_sql::sqlparser::ast::{self, Ident};
 use std::collections::BTreeSet;
-
-/// The tables that exist without being declared.
-pub trait Catalog {
-    /// Their names.
-    ///
-    /// # Errors
-    /// If they cannot be listed.
-    fn names(&self) -> Result<Vec<String>>;
-
-    /// `None` if there is no such table.
-    ///
-    /// # Errors
-    /// If it cannot be read.
-    fn topic(&self, name: &str) -> Result<Option<Topic>>;
-}
-
-/// What is known about a topic or a file.
-pub enum Topic {
-    /// What a sample has shown.
-    Inferred {
-        /// The fields of its values.
-        columns: Vec<Field>,
-        /// Whether it is an upsert table.
-        is_compacted: bool,
-        /// [`Format::Avro`] if its values have a schema.
-        format: Format,
-    },
-    /// A [declaration](crate::Table::declaration).
-    Declared(String),
-}
-
-/// How long a query runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Mode {
-    /// It ends with the input that exists at its start.
-    Snapshot {
-        /// The value of `NOW()`, in milliseconds since 1970.
-        now: i64,
-    },
-    /// It continues, and emits changes.
-    Follow,
-}
-
-/// `ottla.on-error`: what happens to a record that cannot be decoded, fails in an expression, or is late.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum OnError {
-    /// A job writes it to its dead-letter topic. A query fails, unless the record is only late.
-    #[default]
-    DeadLetter,
-    /// It is counted and left out.
-    Skip,
-    /// The job or the query fails.
-    Fail,
-}
 
 /// What a statement asks of its caller.
 pub enum Outcome {
@@ -78,7 +24,7 @@ pub enum Outcome {
     },
     /// Run a query.
     Query(Query),
-    /// Start a job.
+    /// Start a job, or write the rows of a query that reads no table.
     Job(NewJob),
     /// Delete the job that has created a table, and fail without one unless the statement has `IF EXISTS`.
     DropJob {
@@ -89,6 +35,8 @@ pub enum Outcome {
     },
     /// List the jobs.
     ShowJobs,
+    /// Begin or end a statement set, whose jobs start only if all of them can be planned.
+    InSet(bool),
 }
 
 /// A job that a statement defines.
@@ -101,7 +49,12 @@ pub struct NewJob {
     pub secrets: Secrets,
     /// What happens if a job has the name.
     pub if_exists: IfExists,
+    /// Whether its statement waits for the present input.
+    pub waits: bool,
 }
+
+/// `None` while a statement is only repeated.
+type Context<'a> = Option<(&'a dyn Catalog, Mode)>;
 
 /// The state that the statements of a script or a shell share.
 #[derive(Default)]
@@ -109,9 +62,10 @@ pub struct Session {
     /// Without a cluster, `CREATE TABLE … AS` defines a view, and `INSERT INTO` is a query.
     has_cluster: bool,
     relations: Relations,
-    on_error: OnError,
-    job_name: Option<String>,
-    ttl_millis: Option<i64>,
+    settings: Settings,
+    databases: BTreeSet<String>,
+    /// `None` is the default database.
+    database: Option<String>,
     warnings: BTreeSet<String>,
 }
 
@@ -125,7 +79,7 @@ impl Session {
     /// What happens to bad records.
     #[must_use]
     pub const fn on_error(&self) -> OnError {
-        self.on_error
+        self.settings.on_error
     }
 
     /// The warnings since the last call.
@@ -137,89 +91,135 @@ impl Session {
     ///
     /// # Errors
     /// If it is invalid or not supported. The session stays as it was.
-    pub fn run(
-        &mut self,
-        Statement { kind, span, text, .. }: Statement,
-        catalog: &dyn Catalog,
-        mode: Mode,
-    ) -> Result<Outcome> {
-        let kind = self.without_jobs(kind);
-        let mode = if matches!(kind, Kind::Write(..)) { Mode::Follow } else { mode };
-        let mut planner = Planner::new(&self.relations, catalog, mode);
-        let outcome = match kind {
-            Kind::Query(query) => {
-                planner.warnings.extend(
-                    self.ttl_millis.map(|_| "'table.exec.state.ttl' applies only to jobs".to_owned()),
-                );
-                planner.plan(*query).and_then(|plan| planner.build(&plan)).map(Outcome::Query)
-            }
-            Kind::Write(write, if_exists) => {
-                self.job(&mut planner, (&write, text), if_exists).map(Outcome::Job)
-            }
-            Kind::Explain(query) => planner.plan(*query).map(|plan| {
-                listing(
-                    &["plan"],
-                    plan.display_indent().to_string().lines().map(|line| vec![line.to_owned()]),
-                )
-            }),
-            Kind::Describe(name) => planner.columns(&name).map(|columns| {
-                listing(
-                    &["name", "type"],
-                    columns.iter().map(|one| vec![one.name().clone(), types::name(one.data_type())]),
-                )
-            }),
-            Kind::ShowTables => catalog.names().map(|names| {
-                let all: BTreeSet<String> = names.into_iter().chain(self.relations.keys().cloned()).collect();
-                listing(&["name"], all.into_iter().map(|name| vec![name]))
-            }),
-            Kind::ShowFunctions => {
-                Ok(listing(&["name"], functions::names().into_iter().map(|name| vec![name.to_owned()])))
-            }
-            Kind::ShowJobs => Ok(Outcome::ShowJobs),
-            Kind::Create { name, if_not_exists, definition } => {
-                let checked = planner.check(&name, &definition);
-                self.warnings.extend(planner.warnings);
-                return checked
-                    .and_then(|()| self.create(name, if_not_exists, (definition, text)))
-                    .map_err(|error| error.at(span));
-            }
-            Kind::Drop { name, if_exists } => return Ok(self.drop(name, if_exists)),
-            Kind::Set(setting) => return self.set(&setting, false),
-            Kind::Reset(setting) => return self.set(&setting, true),
-        };
-        self.warnings.extend(planner.warnings);
-        outcome.map_err(|error| error.at(span))
+    pub fn run(&mut self, statement: Statement, catalog: &dyn Catalog, mode: Mode) -> Result<Outcome> {
+        let span = statement.span;
+        kernels::zone::within(self.settings.zone, || self.execute(statement, Some((catalog, mode))))
+            .map_err(|error| error.at(span))
     }
 
     /// Repeats a statement that has succeeded in an earlier process, if it has changed the session. Nothing is looked up.
-    pub fn restore(&mut self, Statement { kind, text, .. }: Statement) {
-        let _succeeded = match self.without_jobs(kind) {
-            Kind::Create { name, if_not_exists, definition } => {
-                self.create(name, if_not_exists, (definition, text))
+    pub fn restore(&mut self, statement: Statement) {
+        let _succeeded = self.execute(statement, None);
+        self.warnings.clear();
+    }
+
+    fn execute(&mut self, mut statement: Statement, context: Context<'_>) -> Result<Outcome> {
+        statement.qualify(self.database.as_deref(), &|name| self.relations.contains_key(name))?;
+        self.warnings.extend(statement.warnings);
+        match self.without_jobs(statement.kind) {
+            Kind::Create { name, if_exists: if_exists @ (IfExists::Fail | IfExists::Keep), .. }
+                if self.relations.contains_key(&name.value) =>
+            {
+                if if_exists == IfExists::Fail {
+                    return Err(defined_already(&name));
+                }
             }
-            Kind::Drop { name, if_exists } => Ok(self.drop(name, if_exists)),
-            Kind::Set(setting) => self.set(&setting, false),
-            Kind::Reset(setting) => self.set(&setting, true),
-            Kind::Query(_)
-            | Kind::Write(..)
-            | Kind::Explain(_)
-            | Kind::Describe(_)
-            | Kind::ShowTables
-            | Kind::ShowFunctions
-            | Kind::ShowJobs => return,
+            Kind::Create {
+                name, definition: Relation::Table(own), like: Some((other, excluded)), ..
+            } => {
+                let mut table = self.declared(&other)?;
+                excluded.into_iter().for_each(|part| table.exclude(part));
+                table.merge(own);
+                self.derive(&name, &table, context)?;
+            }
+            Kind::Create { name, definition, .. } => {
+                self.define(&name, definition, statement.text, context)?
+            }
+            Kind::Alter { name, if_exists: true, .. } if !self.relations.contains_key(&name.value) => {}
+            Kind::Alter { name, alteration, .. } => {
+                let (mut table, mut new) = (self.declared(&name)?, name.clone());
+                table.alter(&mut new, alteration)?;
+                if new.value != name.value && self.relations.contains_key(&new.value) {
+                    return Err(defined_already(&new));
+                }
+                self.derive(&new, &table, context)?;
+                self.relations.retain(|own, _| *own != name.value || *own == new.value);
+            }
+            Kind::Drop { name, if_exists } => return Ok(self.drop(name, if_exists)),
+            Kind::Set(setting) => self.warnings.extend(self.settings.set(&setting, false)?),
+            Kind::Reset(setting) => self.warnings.extend(self.settings.set(&setting, true)?),
+            Kind::Use(name) => self.database = Some(name.value).filter(|name| name != DEFAULT_DATABASE),
+            Kind::CreateDatabase(name) => self.databases.extend([name.value]),
+            Kind::DropDatabase(Ident { value: name, .. }) => {
+                self.relations.retain(|own, _| !own.starts_with(&format!("{name}.")));
+                self.databases.remove(&name);
+            }
+            Kind::Ignored(warning) => self.warnings.extend(warning.map(str::to_owned)),
+            Kind::BeginSet => return Ok(Outcome::InSet(true)),
+            Kind::EndSet => return Ok(Outcome::InSet(false)),
+            Kind::Show(what) => {
+                return context.map_or(Ok(Outcome::Defined), |(catalog, _)| self.show(what, catalog));
+            }
+            Kind::ShowCreate(name) => {
+                return Ok(listing(
+                    &["result"],
+                    self.relation(&name)?.1.lines().map(|line| vec![line.to_owned()]),
+                ));
+            }
+            Kind::Query(query) => {
+                return self.plan(context, |session, planner| session.query(planner, *query));
+            }
+            Kind::Explain(query) => return self.plan(context, |_, planner| explain(planner, *query)),
+            Kind::Describe(name) => return self.plan(context, |_, planner| describe(planner, &name)),
+            Kind::Write(write, if_exists) => {
+                let context = context.map(|(catalog, _)| (catalog, Mode::Follow));
+                return self.plan(context, |session, planner| {
+                    session.job(planner, (&write, statement.text), if_exists).map(Outcome::Job)
+                });
+            }
+        }
+        Ok(Outcome::Defined)
+    }
+
+    fn plan(
+        &mut self,
+        context: Context<'_>,
+        plan: impl FnOnce(&Self, &mut Planner<'_>) -> Result<Outcome>,
+    ) -> Result<Outcome> {
+        let Some((catalog, mode)) = context else { return Ok(Outcome::Defined) };
+        let mut planner = Planner::new(&self.relations, catalog, mode, &self.settings);
+        let outcome = plan(self, &mut planner);
+        self.warnings.extend(planner.warnings);
+        outcome
+    }
+
+    fn query(&self, planner: &mut Planner<'_>, query: ast::Query) -> Result<Outcome> {
+        planner.warnings.extend(
+            self.settings.ttl_millis.map(|_| "'table.exec.state.ttl' applies only to jobs".to_owned()),
+        );
+        planner.plan(query).and_then(|plan| planner.build(&plan, false)).map(Outcome::Query)
+    }
+
+    fn show(&self, what: Listing, catalog: &dyn Catalog) -> Result<Outcome> {
+        let names: BTreeSet<String> = match what {
+            Listing::Jobs => return Ok(Outcome::ShowJobs),
+            Listing::Tables => catalog.names()?.into_iter().chain(self.relations.keys().cloned()).collect(),
+            Listing::Views => self
+                .relations
+                .iter()
+                .filter(|(_, (one, _))| matches!(one, Relation::View(..)))
+                .map(|(name, _)| name.clone())
+                .collect(),
+            Listing::Functions => functions::names().into_iter().map(str::to_owned).collect(),
+            Listing::Databases => {
+                self.databases.iter().cloned().chain([DEFAULT_DATABASE.to_owned()]).collect()
+            }
+            Listing::Catalogs => [DEFAULT_CATALOG.to_owned()].into(),
         };
+        Ok(listing(&["name"], names.into_iter().map(|name| vec![name])))
     }
 
     fn without_jobs(&self, kind: Kind) -> Kind {
         if let (Kind::Write(Write { target, created, query, .. }, if_exists), false) =
             (&kind, self.has_cluster)
         {
-            let (name, if_not_exists) = (target.clone(), *if_exists == IfExists::Keep);
+            let (name, if_exists) = (target.clone(), *if_exists);
             return match created {
                 Some(_) => Kind::Create {
                     name,
-                    if_not_exists,
+                    if_exists,
                     definition: Relation::View(query.clone(), Vec::new()),
+                    like: None,
                 },
                 None => Kind::Query(query.clone()),
             };
@@ -234,9 +234,13 @@ impl Session {
         if_exists: IfExists,
     ) -> Result<NewJob> {
         let mut job = planner.job(write)?;
-        if job.query.is_unbounded && self.ttl_millis.is_none() {
-            planner.warnings.push(UNBOUNDED.to_owned());
-        }
+        let Settings { on_error, ttl_millis, waits, ref job_name, .. } = self.settings;
+        planner
+            .warnings
+            .extend((job.query.is_unbounded && ttl_millis.is_none()).then(|| UNBOUNDED.to_owned()));
+        planner
+            .warnings
+            .extend((job.query.ignores_ttl && ttl_millis.is_some()).then(|| IGNORES_TTL.to_owned()));
         let definition = Definition {
             statement,
             relations: planner
@@ -245,32 +249,68 @@ impl Session {
                 .filter_map(|name| Some(self.relations.get(name)?.1.clone()))
                 .collect(),
             topics: planner.topics.iter().map(|(name, table)| (name.clone(), table.declaration())).collect(),
-            on_error: self.on_error,
-            ttl_millis: self.ttl_millis,
+            on_error,
+            ttl_millis,
+            settings: self.settings.stored(),
+            readers: planner
+                .topics
+                .iter()
+                .filter_map(|(name, table)| Some((name.clone(), table.value.reader_id?)))
+                .collect(),
+            format: None,
             generation: 0,
         };
         let secrets = job.secrets().map(|(key, value)| (key, value.clone())).collect();
         Ok(NewJob {
-            name: self.job_name.clone().unwrap_or_else(|| write.target.value.clone()),
+            name: plain_name(job_name.as_ref().unwrap_or(&write.target.value)),
+            waits,
             definition,
             secrets,
             if_exists,
         })
     }
 
-    fn create(
+    fn define(
         &mut self,
-        name: Ident,
-        if_not_exists: bool,
-        definition: (Relation, String),
-    ) -> Result<Outcome> {
-        if self.relations.contains_key(&name.value) && !if_not_exists {
-            return Err(
-                Error::new(format!("`{}` is defined already: drop it first", name.value)).at(name.span)
-            );
+        name: &Ident,
+        definition: Relation,
+        text: String,
+        context: Context<'_>,
+    ) -> Result<()> {
+        self.plan(context, |_, planner| planner.check(name, &definition).map(|()| Outcome::Defined))?;
+        self.relations.insert(name.value.clone(), (definition, text));
+        Ok(())
+    }
+
+    /// Defines a table that is put together from several statements, so positions in its text mean nothing to the user.
+    fn derive(&mut self, name: &Ident, table: &parser::Definition, context: Context<'_>) -> Result<()> {
+        let defined =
+            parser::parse_one(&table.statement(&name.value)).and_then(|Statement { kind, text, .. }| {
+                let Kind::Create { definition, .. } = kind else {
+                    unreachable!("the text is a CREATE TABLE")
+                };
+                self.define(name, definition, text, context)
+            });
+        defined.map_err(|error| Error::new(error.message).at(name.span))
+    }
+
+    fn relation(&self, name: &Ident) -> Result<&(Relation, String)> {
+        self.relations.get(&name.value).ok_or_else(|| {
+            Error::new(format!(
+                "`{}` is not defined in this session: declare it with CREATE TABLE",
+                name.value
+            ))
+            .at(name.span)
+        })
+    }
+
+    fn declared(&self, name: &Ident) -> Result<parser::Definition> {
+        match &self.relation(name)?.0 {
+            Relation::Table(table) => Ok(table.clone()),
+            Relation::View(..) => {
+                Err(Error::new(format!("`{}` is a view: expected a table", name.value)).at(name.span))
+            }
         }
-        self.relations.entry(name.value).or_insert(definition);
-        Ok(Outcome::Defined)
     }
 
     fn drop(&mut self, Ident { value: table, span, .. }: Ident, if_exists: bool) -> Outcome {
@@ -281,33 +321,6 @@ impl Session {
             format!("`{table}` is not defined in this session or by a job; DROP never deletes a topic");
         Outcome::DropJob { table, missing: (!if_exists).then(|| Error::new(message).at(span)) }
     }
-
-    fn set(&mut self, Setting { key, value, span }: &Setting, is_reset: bool) -> Result<Outcome> {
-        let wrong = |expected: &str| {
-            Error::new(format!("'{key}' = '{value}' is not supported: expected {expected}")).at(*span)
-        };
-        match (key.as_str(), (!is_reset).then_some(value.as_str())) {
-            ("ottla.on-error", None | Some("dead-letter")) => self.on_error = OnError::DeadLetter,
-            ("ottla.on-error", Some("skip")) => self.on_error = OnError::Skip,
-            ("ottla.on-error", Some("fail")) => self.on_error = OnError::Fail,
-            ("ottla.on-error", Some(_)) => return Err(wrong("'dead-letter', 'skip' or 'fail'")),
-            ("pipeline.name", name) => self.job_name = name.map(str::to_owned),
-            ("table.exec.state.ttl", ttl) => {
-                let ttl =
-                    ttl.map(input::millis).transpose().map_err(|_| wrong("a duration such as '12 h'"))?;
-                self.ttl_millis =
-                    ttl.and_then(|ttl| i64::try_from(ttl.as_millis()).ok()).filter(|ttl| *ttl > 0);
-            }
-            ("table.local-time-zone", None | Some("UTC")) => {}
-            ("table.local-time-zone", Some(_)) => return Err(wrong("'UTC'")),
-            _ => {
-                return Err(wrong(
-                    "the key 'ottla.on-error', 'pipeline.name', 'table.exec.state.ttl' or 'table.local-time-zone'",
-                ));
-            }
-        }
-        Ok(Outcome::Defined)
-    }
 }
 
 const UNBOUNDED: &str = "the job keeps state for each key for ever. If keys keep coming, group by window_start and window_end, \
@@ -315,4 +328,33 @@ const UNBOUNDED: &str = "the job keeps state for each key for ever. If keys keep
 
 fn listing(columns: &'static [&'static str], rows: impl Iterator<Item = Vec<String>>) -> Outcome {
     Outcome::Listing { columns, rows: rows.collect() }
+}
+
+const IGNORES_TTL: &str = "'table.exec.state.ttl' does not apply to LAG and to bounded ROWS frames: the job keeps the last rows of each key";
+
+fn explain(planner: &mut Planner<'_>, query: ast::Query) -> Result<Outcome> {
+    Ok(listing(
+        &["plan"],
+        planner.plan(query)?.display_indent().to_string().lines().map(|line| vec![line.to_owned()]),
+    ))
+}
+
+fn describe(planner: &mut Planner<'_>, name: &Ident) -> Result<Outcome> {
+    Ok(listing(
+        &["name", "type"],
+        planner.columns(name)?.iter().map(|one| vec![one.name().clone(), types::name(one.data_type())]),
+    ))
+}
+
+fn defined_already(name: &Ident) -> Error {
+    Error::new(format!("`{}` is defined already: drop it first", name.value)).at(name.span)
+}
+
+/// A job's name is part of topic names. A hash keeps names apart that differ only in other characters.
+fn plain_name(name: &str) -> String {
+    let words = name
+        .split(|c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c))
+        .filter(|word| !word.is_empty());
+    let hash = (!name.is_ascii()).then(|| format!("{:08x}", dataflow::encoding::hash(name) >> 32));
+    words.chain(hash.as_deref()).collect::<Vec<_>>().join("-")
 }

@@ -1,9 +1,10 @@
 //! Tables: topics, files and sinks, with the columns that each of their records has.
 
-use crate::connector::{Connector, Format};
-use crate::parser::{literal, quote};
+use crate::encoding::{Encoding, Envelope, Format};
+use crate::parser::{literal, primary_key, quote};
 use crate::{Error, Result, types};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef, TimeUnit};
+use dataflow::{END, Idleness};
 use datafusion_expr::TableSource;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,12 +44,14 @@ impl Hidden {
             "offset" => Ok(Self::Offset),
             "headers" => Ok(Self::Headers),
             _ => Err(Error::new(format!(
-                "the metadata '{key}' is not supported: expected timestamp, partition, offset or headers"
+                "the metadata '{key}' is not supported: expected topic, timestamp, partition, offset or headers"
             ))),
         }
     }
 
-    pub(crate) const fn name(self) -> &'static str {
+    /// Its name in SQL.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
         match self {
             Self::Rowtime => "$rowtime",
             Self::Key => "$key",
@@ -59,7 +62,7 @@ impl Hidden {
         }
     }
 
-    fn field(self) -> Field {
+    pub(crate) fn field(self) -> Field {
         let data_type = match self {
             Self::Rowtime => types::timestamp(TimeUnit::Millisecond, true),
             Self::Key | Self::Value => DataType::Utf8,
@@ -70,6 +73,95 @@ impl Hidden {
         Field::new(self.name(), data_type, true)
     }
 }
+
+/// Where the rows of a table are.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Connector {
+    /// In the records of a topic.
+    Kafka,
+    /// In the latest record of each key of a topic.
+    UpsertKafka,
+    /// They are posted to a URL.
+    Http,
+    /// They are written to an index.
+    OpenSearch,
+    /// They are written to a table of PostgreSQL.
+    Jdbc,
+    /// They are read from a table of PostgreSQL, and follow its changes.
+    PostgresCdc,
+}
+
+pub(crate) const CONNECTORS: [(&str, Connector); 7] = [
+    ("kafka", Connector::Kafka),
+    ("upsert-kafka", Connector::UpsertKafka),
+    ("http", Connector::Http),
+    ("opensearch", Connector::OpenSearch),
+    ("opensearch-2", Connector::OpenSearch),
+    ("jdbc", Connector::Jdbc),
+    ("postgres-cdc", Connector::PostgresCdc),
+];
+
+impl Connector {
+    /// Whether its rows are in a topic.
+    #[must_use]
+    pub const fn is_topic(self) -> bool {
+        matches!(self, Self::Kafka | Self::UpsertKafka)
+    }
+
+    /// Its name in `WITH`.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        CONNECTORS.iter().find(|(_, one)| *one == self).map_or("", |(name, _)| name)
+    }
+
+    /// The options that it needs.
+    pub(crate) const fn required(self) -> &'static [&'static str] {
+        match self {
+            Self::Kafka | Self::UpsertKafka => &[],
+            Self::Http => &["url"],
+            Self::OpenSearch => &["hosts", "index"],
+            Self::Jdbc => &["url", "table-name", "username"],
+            Self::PostgresCdc => &["hostname", "username", "database-name", "table-name"],
+        }
+    }
+}
+
+/// `scan.startup.mode`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum Start {
+    /// The log start offsets.
+    #[default]
+    Earliest,
+    /// The last stable offsets.
+    Latest,
+    /// The committed offsets of a group.
+    Group {
+        /// The group.
+        id: String,
+        /// For a partition without one. `None` fails.
+        resets_to_end: Option<bool>,
+    },
+    /// The first records from a timestamp on.
+    Time(i64),
+    /// Offsets by partition. Other partitions are read from their start.
+    Offsets(BTreeMap<i32, i64>),
+}
+
+/// The columns in the key of a record.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RecordKey {
+    /// `key.format`.
+    pub encoding: Encoding,
+    /// `key.fields`. Without them, the key has the primary key.
+    pub(crate) fields: Vec<String>,
+    /// What the columns' names have before those in the key.
+    pub(crate) prefix: String,
+    /// Whether the value lacks these columns.
+    pub is_exclusive: bool,
+}
+
+/// What precedes the key of a change event's metadata in the name of its column.
+pub const EVENT_METADATA: &str = "$value.";
 
 /// A topic, a file or a sink, and how to read or write it.
 #[derive(Clone, Debug)]
@@ -82,10 +174,14 @@ pub struct Table {
     pub is_declared: bool,
     /// Where its rows are.
     pub connector: Connector,
-    /// How they are encoded in a topic.
-    pub format: Format,
-    /// Whether timestamps are written with a `T` in place of the space.
-    pub has_iso_times: bool,
+    /// How they are encoded in the values of a topic.
+    pub value: Encoding,
+    /// Likewise in its keys.
+    pub record_key: RecordKey,
+    /// The columns that are `NOT NULL`.
+    pub(crate) required: Vec<String>,
+    /// `sink.partitioner` is `fixed`.
+    pub writes_one_partition: bool,
     /// The columns of its primary key.
     pub key: Vec<String>,
     /// The options of a connector that is not a topic.
@@ -94,12 +190,17 @@ pub struct Table {
     pub(crate) has_watermark: bool,
     /// Whether its watermark advances with the wall clock while it is idle.
     pub advances_when_idle: bool,
-    /// `scan.startup.mode` is `latest-offset`.
-    pub starts_at_end: bool,
+    /// Its idle timeout, if that is set. Zero means never.
+    pub(crate) idle_millis: Option<i64>,
+    /// The field that is its event time, or `$rowtime`. `None` if that is computed.
+    pub event_time: Option<String>,
+    /// Where it is read from.
+    pub start: Start,
     /// `scan.bounded.mode` is `latest-offset`: a query that follows its input ends all the same.
     pub is_bounded: bool,
-    /// The fields of the values, and then the hidden columns.
+    /// The fields of the values, then the hidden columns, and then the metadata of change events.
     pub(crate) schema: SchemaRef,
+    pub(crate) field_count: usize,
 }
 
 impl Table {
@@ -113,13 +214,18 @@ impl Table {
             topic,
             is_declared,
             connector: Connector::Kafka,
-            format: Format::Json,
-            has_iso_times: false,
+            value: Encoding::default(),
+            record_key: RecordKey::default(),
+            required: Vec::new(),
+            writes_one_partition: false,
             key: Vec::new(),
             options: BTreeMap::new(),
             has_watermark: false,
             advances_when_idle: false,
-            starts_at_end: false,
+            idle_millis: None,
+            event_time: Some(Hidden::Rowtime.name().to_owned()),
+            start: Start::Earliest,
+            field_count: schema.fields().len() - Hidden::ALL.len(),
             is_bounded: false,
             schema,
         }
@@ -128,7 +234,7 @@ impl Table {
     /// The number of its columns that are not hidden.
     #[must_use]
     pub fn field_count(&self) -> usize {
-        self.schema.fields().len() - Hidden::ALL.len()
+        self.field_count
     }
 
     /// The columns that are not hidden.
@@ -146,8 +252,7 @@ impl Table {
     /// Whether its rows can be updated and deleted.
     #[must_use]
     pub fn is_updating(&self) -> bool {
-        matches!(self.connector, Connector::UpsertKafka | Connector::PostgresCdc)
-            || self.format == Format::Debezium
+        matches!(self.connector, Connector::UpsertKafka | Connector::PostgresCdc) || self.envelope().is_some()
     }
 
     /// The `CREATE TABLE` that gives a topic with its name these columns, this key and this format.
@@ -155,11 +260,124 @@ impl Table {
     pub fn declaration(&self) -> String {
         let elements = self.elements();
         let list = if elements.is_empty() { String::new() } else { format!(" ({})", elements.join(", ")) };
-        let [connector, format] = [self.connector.name(), self.format.name()].map(literal);
+        let [connector, format] = [self.connector.name(), self.value.format.name()].map(literal);
+        let is_needed = |(key, _): &(String, String)| self.needs_format_2() && key != "value.format";
+        let more = self.layout_options().into_iter().filter(is_needed);
+        let more: Vec<_> =
+            more.map(|(key, value)| format!(", {} = {}", literal(&key), literal(&value))).collect();
         format!(
-            "CREATE TABLE {}{list} WITH ('connector' = {connector}, 'format' = {format})",
-            quote(&self.name)
+            "CREATE TABLE {}{list} WITH ('connector' = {connector}, 'format' = {format}{})",
+            quote(&self.name),
+            more.concat()
         )
+    }
+
+    /// The options that say how its columns are encoded in records.
+    pub(crate) fn layout_options(&self) -> BTreeMap<String, String> {
+        let (RecordKey { encoding, prefix, is_exclusive, .. }, mut all) = (&self.record_key, BTreeMap::new());
+        let has_key = !self.key_names().is_empty();
+        for (part, Encoding { format, options, .. }) in
+            [("value", &self.value)].into_iter().chain(has_key.then_some(("key", encoding)))
+        {
+            let format = format.name();
+            all.insert(format!("{part}.format"), format.to_owned());
+            let own = options
+                .iter()
+                .filter(|(name, _)| format.ends_with("json") || *name != crate::encoding::TIMESTAMP_FORMAT);
+            all.extend(own.map(|(name, value)| (format!("{part}.{format}.{name}"), value.clone())));
+        }
+        all.extend(
+            (has_key && self.connector == Connector::Kafka)
+                .then(|| ("key.fields".to_owned(), self.key_names().join(";"))),
+        );
+        all.extend((!prefix.is_empty()).then(|| ("key.fields-prefix".to_owned(), prefix.clone())));
+        all.extend(is_exclusive.then(|| ("value.fields-include".to_owned(), "EXCEPT_KEY".to_owned())));
+        all
+    }
+
+    /// Whether it has a format or an option that releases before `ottla.version` 9 lack.
+    pub(crate) fn needs_format_2(&self) -> bool {
+        let RecordKey { encoding, fields, prefix, is_exclusive } = &self.record_key;
+        let mut options = self.value.options.keys().chain(encoding.options.keys());
+        !matches!(
+            self.value.format,
+            Format::Json | Format::Avro | Format::Raw | Format::Changelog(Envelope::Debezium)
+        ) || options
+            .any(|name| ![crate::encoding::TIMESTAMP_FORMAT, "schema-include"].contains(&name.as_str()))
+            || encoding.format != Format::Json
+            || !fields.is_empty()
+            || !prefix.is_empty()
+            || *is_exclusive
+            || !matches!(self.start, Start::Earliest | Start::Latest)
+            || self.idle_millis.is_some()
+            || self.writes_one_partition
+            || !self.event_metadata().is_empty()
+    }
+
+    pub(crate) fn has_topic_list(&self) -> bool {
+        self.connector.is_topic() && self.topic.contains(';')
+    }
+
+    /// The kind of its change events, if its values are such.
+    #[must_use]
+    pub const fn envelope(&self) -> Option<Envelope> {
+        if let Format::Changelog(envelope) = self.value.format { Some(envelope) } else { None }
+    }
+
+    /// The columns that come from a change event, beside its row.
+    #[must_use]
+    pub fn event_metadata(&self) -> &[FieldRef] {
+        &self.schema.fields()[self.field_count + Hidden::ALL.len()..]
+    }
+
+    /// The positions of some of its columns.
+    #[must_use]
+    pub fn positions(&self, names: &[String]) -> Vec<usize> {
+        names.iter().filter_map(|name| self.fields().iter().position(|field| field.name() == name)).collect()
+    }
+
+    /// The columns in the key of a record.
+    #[must_use]
+    pub fn key_names(&self) -> &[String] {
+        if self.record_key.fields.is_empty() { &self.key } else { &self.record_key.fields }
+    }
+
+    /// Those columns as the key's format has them: without their prefix, and nullable unless they are `NOT NULL`.
+    #[must_use]
+    pub fn key_fields(&self) -> Vec<FieldRef> {
+        self.positions(self.key_names())
+            .into_iter()
+            .map(|at| self.encoded(&self.fields()[at], &self.record_key.prefix))
+            .collect()
+    }
+
+    /// Likewise the columns in the value.
+    #[must_use]
+    pub fn value_fields(&self) -> Vec<FieldRef> {
+        let is_in_value =
+            |field: &&FieldRef| !self.record_key.is_exclusive || !self.key_names().contains(field.name());
+        self.fields().iter().filter(is_in_value).map(|field| self.encoded(field, "")).collect()
+    }
+
+    fn encoded(&self, field: &Field, prefix: &str) -> FieldRef {
+        let name = field.name();
+        let is_required = self.required.contains(name) || self.key.contains(name);
+        Arc::new(Field::new(
+            name.strip_prefix(prefix).unwrap_or(name),
+            field.data_type().clone(),
+            !is_required,
+        ))
+    }
+
+    /// When its partitions are idle.
+    #[must_use]
+    pub const fn idleness(&self) -> Idleness {
+        match self.idle_millis {
+            Some(0) => Idleness { millis: END, empty_millis: END },
+            Some(millis) => Idleness { millis, empty_millis: millis },
+            None if self.advances_when_idle => Idleness::SHORT,
+            None => Idleness::LONG,
+        }
     }
 
     /// Its columns and its key as `CREATE TABLE` lists them.
@@ -168,10 +386,7 @@ impl Table {
             .fields()
             .iter()
             .map(|field| format!("{} {}", quote(field.name()), types::name(field.data_type())));
-        let key: Vec<_> = self.key.iter().map(|name| quote(name)).collect();
-        columns
-            .chain((!key.is_empty()).then(|| format!("PRIMARY KEY ({}) NOT ENFORCED", key.join(", "))))
-            .collect()
+        columns.chain(primary_key(self.key.iter())).collect()
     }
 }
 

@@ -1,10 +1,10 @@
 //! The tables of a script: the files of `--input`, or the topics of a cluster.
 
 use crate::cluster::Cluster;
-use crate::infer;
+use crate::format::Schemas;
+use crate::format::{Payload, infer};
 use crate::parent::Parent;
-use crate::schemas::Schemas;
-use crate::source::{Extent, File, Reader, Record, Topic};
+use crate::source::{Extent, File, Reader, Record, Topic, start_offsets};
 use crate::stop::Stop;
 use jobs::protocol::Request;
 use sql::{Catalog, Error, Format, Result, Table};
@@ -28,6 +28,12 @@ impl<'a> Tables<'a> {
     pub(crate) fn open(&self, table: &Table) -> Result<Box<dyn Reader + '_>, Stop> {
         let Some(cluster) = self.cluster else {
             let missing = || Error::new(format!("`{0}` has no file: add --input {0}=FILE", table.name));
+            if table.record_key.is_exclusive {
+                return Err(Stop::fail(format!(
+                    "`{}` has columns in its key, and the lines of a file have none",
+                    table.name
+                )));
+            }
             if table.connector == sql::Connector::UpsertKafka {
                 return Err(Stop::fail(format!(
                     "`{}` is an upsert table, and the lines of a file have no keys",
@@ -36,27 +42,33 @@ impl<'a> Tables<'a> {
             }
             return Ok(Box::new(File::open(self.files.get(&table.name).ok_or_else(missing)?)?));
         };
-        let extent =
-            Extent { last: table.starts_at_end.then_some(0), first: None, catches_up: table.is_updating() };
+        let extent = Extent { last: None, first: None, catches_up: table.is_updating() };
         let missing = || Stop::fail(format!("the topic {} of `{}` does not exist", table.topic, table.name));
-        Ok(Box::new(Topic::open(cluster, &table.topic, extent)?.ok_or_else(missing)?))
+        let mut topic = Topic::open(cluster, &table.topic, extent)?.ok_or_else(missing)?;
+        if table.start != sql::Start::Earliest {
+            topic.begin_at(&start_offsets(cluster, table)?);
+        }
+        Ok(Box::new(topic))
     }
 
-    /// A topic is sampled at both ends, because its fields may have changed.
     fn sample(&self, name: &str) -> Result<Option<Vec<Record>>, Stop> {
         let Some(cluster) = self.cluster else {
             return self.files.get(name).map(|file| File::sample(file, SAMPLE)).transpose();
         };
-        let (mut sample, half) = (Vec::new(), Some(SAMPLE / 2));
-        for (first, last) in [(half, None), (None, half)] {
-            let Some(mut topic) = Topic::open(cluster, name, Extent { first, last, catches_up: false })?
-            else {
-                return Ok(None);
-            };
-            sample.extend(topic.take(SAMPLE / 2)?);
-        }
-        Ok(Some(sample))
+        sample(cluster, name)
     }
+}
+
+/// A topic is sampled at both ends, because its fields may have changed.
+pub(crate) fn sample(cluster: &Cluster, name: &str) -> Result<Option<Vec<Record>>, Stop> {
+    let (mut sample, half) = (Vec::new(), Some(SAMPLE / 2));
+    for (first, last) in [(half, None), (None, half)] {
+        let Some(mut topic) = Topic::open(cluster, name, Extent { first, last, catches_up: false })? else {
+            return Ok(None);
+        };
+        sample.extend(topic.take(SAMPLE / 2)?);
+    }
+    Ok(Some(sample))
 }
 
 impl Catalog for Tables<'_> {
@@ -72,7 +84,7 @@ impl Catalog for Tables<'_> {
         }
         let Some(mut sample) = self.sample(name)? else { return Ok(None) };
         sample.retain(|record| record.value.is_some());
-        self.schemas.fetch(sample.iter()).map_err(|stop| {
+        self.schemas.fetch(sample.iter().map(Payload::value)).map_err(|stop| {
             Error::new(format!(
                 "{} (for binary values without a schema, use CREATE TABLE and select $value)",
                 Error::from(stop)
@@ -83,7 +95,7 @@ impl Catalog for Tables<'_> {
                 "the permission DescribeConfigs on {name} is needed to know whether it is compacted; without it, declare the table with CREATE TABLE"
             ))
         })?;
-        let format = if sample.iter().any(|record| self.schemas.row_type(record).is_some()) {
+        let format = if sample.iter().any(|record| self.schemas.row_type(Payload::value(record)).is_some()) {
             Format::Avro
         } else {
             Format::Json
@@ -92,6 +104,7 @@ impl Catalog for Tables<'_> {
             columns: infer::columns(&sample, &self.schemas),
             is_compacted,
             format,
+            reader_id: infer::reader_id(&sample, &self.schemas),
         }))
     }
 }

@@ -160,6 +160,24 @@ impl Cluster {
         Ok(())
     }
 
+    /// The finalized `ottla.version`.
+    pub(crate) fn level(&self) -> Result<i16, Stop> {
+        let ask = async |admin: &Admin| {
+            let mut last = Ok(0);
+            for broker in admin.describe_cluster().await?.brokers {
+                last = admin
+                    .describe_features(broker.id)
+                    .await
+                    .map(|features| features.finalized.get("ottla.version").copied().unwrap_or(0));
+                if last.is_ok() {
+                    break;
+                }
+            }
+            last
+        };
+        Ok(self.ask(ask)?)
+    }
+
     /// The log start offsets, or the high watermarks.
     pub(crate) fn offsets(&self, topic: &str, spec: OffsetSpec) -> Result<Offsets, Stop> {
         let offsets = self.ask(async |admin| admin.list_offsets(topic, None, spec).await)?;

@@ -1,14 +1,24 @@
 //! The sources of a dataflow that read tables, and how each decodes its records.
 
-use crate::decode::Decoder;
-use crate::schemas::Schemas;
-use crate::source::{Record, Upserts};
+use crate::format::Decoder;
+use crate::format::Schemas;
+use crate::record::Record;
 use crate::stop::Stop;
+use crate::upsert::Upserts;
 use arrow::array::RecordBatch;
-use dataflow::{Changes, Dataflow, END, NodeId, START, Times};
-use sql::{Format, Reading, Source, Table};
+use dataflow::{Changes, Dataflow, NodeId, Times};
+use sql::{Reading, Result, Source, Table};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
+
+/// What the records of the sources come from, and how their state is stored.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Storage {
+    Files,
+    Topics,
+    /// Topics, with job state in format 1.
+    Format1,
+}
 
 /// A source that reads a table.
 pub(crate) struct Input {
@@ -19,30 +29,52 @@ pub(crate) struct Input {
     shared: Option<Rc<Decoder>>,
     pub(crate) upserts: Option<Upserts>,
     pub(crate) reading: Reading,
+    /// Whether operators wait for its watermark.
     pub(crate) is_timed: bool,
+    /// Whether it has a watermark, if only for the jobs that read the result.
+    pub(crate) has_watermark: bool,
     /// The only keys that are needed.
     pub(crate) keys: Option<RecordBatch>,
 }
 
 impl Input {
-    pub(crate) fn all(sources: Vec<Source>, are_files: bool) -> Vec<Self> {
-        let input = |(number, Source { node, table, schema, is_timed, reading, keys }): (u16, Source)| {
-            let table = table?;
-            let upserts = table.is_updating().then(|| Upserts::new(number, &table, reading));
-            Some(Self {
+    pub(crate) fn all(sources: Vec<Source>, storage: Storage) -> Result<Vec<Self>> {
+        let (has_timers, mut inputs) = (sources.iter().any(|source| source.is_timed), Vec::new());
+        for (number, Source { node, table, schema, is_timed, reading, keys }) in (0..).zip(sources) {
+            let Some(table) = table else { continue };
+            let upserts = table
+                .is_updating()
+                .then(|| Upserts::new(number, &table, reading, storage == Storage::Format1))
+                .transpose()?;
+            let (decoder, has_watermark) = (
+                Decoder::new(&schema, &table, storage == Storage::Files)?,
+                is_timed || (!has_timers && reading == Reading::Changes),
+            );
+            inputs.push(Self {
                 node,
-                decoder: Decoder::new(&schema, &table, are_files),
+                decoder,
                 shared: None,
                 upserts,
                 table,
                 reading,
                 is_timed,
+                has_watermark,
                 keys,
-            })
-        };
-        let mut inputs: Vec<Self> = (0..).zip(sources).filter_map(input).collect();
+            });
+        }
         share_decoders(&mut inputs);
-        inputs
+        Ok(inputs)
+    }
+
+    /// Where its records have not matched its table since the last call.
+    pub(crate) fn take_findings(&mut self) -> impl Iterator<Item = crate::format::Finding> {
+        let of_keys = self.upserts.as_mut().and_then(|upserts| upserts.finding.take());
+        self.shared
+            .as_deref()
+            .into_iter()
+            .chain([&self.decoder])
+            .flat_map(Decoder::take_findings)
+            .chain(of_keys)
     }
 
     /// Its columns, if it shares a decoder with others and no record fails in that.
@@ -59,7 +91,7 @@ impl Input {
         decoder.project(all.as_ref()?)
     }
 
-    /// Makes tombstones of the records of an upsert table that its filter drops, so that only matching rows are kept.
+    /// Marks the records of an upsert table that its filter drops, so that only matching rows are kept.
     pub(crate) fn drop_filtered(
         &self,
         records: &mut [Record],
@@ -67,23 +99,22 @@ impl Input {
         schemas: &Schemas<'_>,
     ) -> Result<(), Stop> {
         let Self { node, table, decoder, .. } = self;
-        if table.format == Format::Debezium || !dataflow.filters(*node) {
+        if table.envelope().is_some() || !dataflow.filters(*node) {
             return Ok(());
         }
-        if decoder.parses_values {
-            schemas.fetch(records.iter())?;
-        }
+        decoder.fetch(records.iter(), schemas)?;
         let mut rows: Vec<_> =
             records.iter_mut().filter(|record| record.key.is_some() && record.value.is_some()).collect();
         for chunk in rows.chunks_mut(dataflow.batch_rows(*node)) {
-            let copies: Vec<Record> = chunk.iter().map(|record| Record::clone(record)).collect();
-            let times = Times { watermark: START, latest: END };
+            let copies: Vec<Record> =
+                chunk.iter().map(|record| Record { fills_key: true, ..Record::clone(record) }).collect();
+            let times = Times::default();
             // A record that fails counts only if it is the latest of its key.
             let Ok(changes) = decoder.changes(&copies, schemas) else { continue };
             let Ok(evaluated) = dataflow.evaluate(*node, changes, times) else { continue };
             let kept: BTreeSet<usize> = evaluated.origins().collect();
             let dropped = chunk.iter_mut().enumerate().filter(|(at, _)| !kept.contains(at));
-            dropped.for_each(|(_, record)| record.value = None);
+            dropped.for_each(|(_, record)| record.is_filtered = true);
         }
         Ok(())
     }
@@ -96,6 +127,13 @@ fn share_decoders(inputs: &mut [Input]) {
         tables.entry(input.table.name.clone()).or_default().push(input);
     }
     for readers in tables.into_values().filter(|readers| readers.len() > 1) {
+        // Hints can give them different options.
+        if readers.iter().any(|input| {
+            (&input.table.value, &input.table.record_key)
+                != (&readers[0].table.value, &readers[0].table.record_key)
+        }) {
+            continue;
+        }
         let shared =
             Decoder::of_all(readers.iter().map(|input| &input.decoder), &readers[0].table).map(Rc::new);
         readers.into_iter().for_each(|input| input.shared.clone_from(&shared));

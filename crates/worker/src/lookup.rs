@@ -3,7 +3,7 @@
 //! The records come from the topic. If the index is unavailable or names a record that is gone, the query reads the whole topic.
 
 use crate::cluster::Cluster;
-use crate::encode::{Objects, Style};
+use crate::format::{Objects, Style};
 use crate::inputs::Input;
 use crate::parent::Parent;
 use crate::source::{Reader, Record, records_at};
@@ -21,7 +21,8 @@ pub(crate) fn open<'a>(
     cluster: Option<&'a Cluster>,
     parent: &Parent,
 ) -> Result<Option<Box<dyn Reader + 'a>>, Stop> {
-    let Some((cluster, keys)) = cluster.zip(keys.as_ref()).filter(|_| !table.starts_at_end) else {
+    let Some((cluster, keys)) = cluster.zip(keys.as_ref()).filter(|_| table.start == sql::Start::Earliest)
+    else {
         return Ok(None);
     };
     let output = cluster.ask(jobs::outputs)?.remove(&table.topic);
@@ -57,6 +58,10 @@ fn encode(keys: &RecordBatch) -> Result<Vec<String>, Stop> {
 impl Reader for Found {
     fn next(&mut self) -> Result<Option<Vec<Record>>, Stop> {
         Ok(self.records.take())
+    }
+
+    fn is_partitioned(&self) -> bool {
+        true
     }
 
     fn name(&self) -> &str {

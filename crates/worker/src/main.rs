@@ -4,27 +4,27 @@
 #![forbid(unsafe_code)]
 
 mod catalog;
+mod chain;
 mod clock;
 mod cluster;
-mod decode;
+mod connector;
 mod editor;
-mod encode;
+mod export;
+mod format;
 mod goal;
-mod infer;
 mod inputs;
 mod job;
 mod lookup;
 mod manage;
+mod output;
 mod parent;
 mod pipeline;
-mod postgres;
 mod query;
-mod schemas;
+mod record;
 mod script;
-mod sink;
 mod source;
 mod stop;
-mod targets;
+mod upsert;
 
 use cluster::Cluster;
 use jobs::protocol::{Event, Request};
@@ -70,7 +70,9 @@ fn run(parent: &Parent, request: &Request) -> Result<(), Stop> {
     let cluster = request.cluster.as_ref().map(Cluster::new).transpose()?;
     match (&cluster, &request.job, &request.export) {
         (Some(cluster), Some(task), _) => job::run(task, cluster, parent, request.memory_bytes),
-        (Some(cluster), None, Some(job)) => Ok(manage::export(job, cluster, parent)?),
+        (Some(cluster), None, Some(job)) => {
+            Ok(export::run(job, request.registry.as_deref().unwrap_or_default(), cluster, parent)?)
+        }
         _ => {
             let mut next = Some(request.clone());
             while let Some(request) = next.take() {

@@ -1,16 +1,17 @@
-//! What statements do to jobs: creates the target of a new one, replaces, drops, lists, exports, and waits for them.
+//! What statements do to jobs: creates the target of a new one, replaces, drops,  lists, and waits for them.
 
 use crate::cluster::Cluster;
+use crate::format::Encoder;
 use crate::goal::Goal;
 use crate::parent::Parent;
 use crate::source::{Extent, Reader as _, Topic};
 use crate::stop::Stop;
-use crate::{clock, sink};
+use crate::{clock, connector, output};
 use client::{NewTopic, OffsetSpec};
 use jobs::protocol::{Event, Request};
 use jobs::{Action, AlterSqlJobRequest, State, Status};
-use sql::{Connector, Definition, Error, Export, IfExists, Job, Key, NewJob, Result, Secrets};
-use std::collections::{BTreeMap, BTreeSet};
+use sql::{Connector, Definition, Error, IfExists, Job, Key, NewJob, Result, Secrets};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 const POLL: Duration = Duration::from_millis(50);
@@ -21,6 +22,8 @@ pub(crate) struct Manager<'a> {
     pub(crate) cluster: &'a Cluster,
     pub(crate) parent: &'a Parent,
     pub(crate) request: &'a Request,
+    /// Whether a statement waits for the present input of its job.
+    pub(crate) waits: bool,
 }
 
 pub(crate) fn definition(json: &str) -> Result<Definition> {
@@ -32,6 +35,24 @@ pub(crate) fn definition(json: &str) -> Result<Definition> {
 /// The topics that a job reads.
 fn inputs(job: &Job) -> BTreeSet<&str> {
     job.inputs().filter(|table| table.connector.is_topic()).map(|table| table.topic.as_str()).collect()
+}
+
+/// Without its revision and its definition.
+fn request(name: &str, job: &Job, secrets: &Secrets) -> Result<AlterSqlJobRequest> {
+    let (target, connector) = (&job.target, connector::of(&job.target));
+    Encoder::of_keys(target).and(Encoder::of_values(target))?;
+    Ok(AlterSqlJobRequest {
+        name: name.into(),
+        secrets: (!secrets.is_empty()).then(|| serde_json::json!(secrets).to_string().into()),
+        inputs: BTreeSet::from_iter(job.inputs().map(|table| &*table.topic))
+            .into_iter()
+            .map(Into::into)
+            .collect(),
+        output: connector.map_or_else(|| Ok(target.topic.clone()), |own| own.describe(target))?.into(),
+        is_connector: connector.is_some(),
+        declaration: (job.creates_target && connector.is_none()).then(|| target.declaration().into()),
+        ..AlterSqlJobRequest::default()
+    })
 }
 
 impl Manager<'_> {
@@ -77,33 +98,22 @@ impl Manager<'_> {
         self.notice(format!("job {} deleted; the topic {} stays", job.name, job.output)).map(|()| true)
     }
 
-    pub(crate) fn start(&self, NewJob { name, mut definition, secrets, if_exists }: NewJob) -> Result<()> {
+    pub(crate) fn start(
+        &self,
+        NewJob { name, mut definition, secrets, if_exists, .. }: NewJob,
+    ) -> Result<()> {
         self.require_changes()?;
         let (job, old) = (definition.plan(&secrets)?, self.find(Some(&name))?.pop());
+        self.choose_format(&job, &mut definition)?;
         let request = AlterSqlJobRequest {
-            name: name.as_str().into(),
             revision: old.as_ref().map_or(-1, |old| old.revision),
-            secrets: (!secrets.is_empty()).then(|| serde_json::json!(secrets).to_string().into()),
-            inputs: BTreeSet::from_iter(job.inputs().map(|table| &*table.topic))
-                .into_iter()
-                .map(Into::into)
-                .collect(),
-            output: if job.target.connector.is_topic() {
-                job.target.topic.clone()
-            } else {
-                sink::describe(&job.target)?
-            }
-            .into(),
-            is_connector: !job.target.connector.is_topic(),
-            declaration: (job.creates_target && job.target.connector.is_topic())
-                .then(|| job.target.declaration().into()),
-            ..AlterSqlJobRequest::default()
+            ..request(&name, &job, &secrets)?
         };
         let done = match &old {
             None => "created",
             Some(old) if if_exists == IfExists::Keep => {
                 self.notice(format!("job {name} exists, and stays as it is"))?;
-                return if self.request.wait {
+                return if self.waits {
                     self.wait(&name, &self::definition(&old.definition)?.plan(&Secrets::new())?, -1)
                 } else {
                     Ok(())
@@ -149,6 +159,32 @@ impl Manager<'_> {
         self.wait(&name, &job, revision)
     }
 
+    /// Writes the rows of a query without a table.
+    pub(crate) fn insert(&self, job: Job) -> Result<()> {
+        self.require_changes()?;
+        self.target_topic(&job, false)?.map(|topic| self.cluster.create(topic)).transpose()?;
+        let topic = job.target.topic.clone();
+        let count = output::values::insert(job, self.cluster, self.parent)?;
+        self.notice(format!("{count} {} written to {topic}", if count == 1 { "record" } else { "records" }))
+    }
+
+    /// Until the level is finalized, a job can fail over to an earlier release, which has to read its definition and its state.
+    fn choose_format(&self, job: &Job, definition: &mut Definition) -> Result<()> {
+        const FINALIZE: &str = "run `ottla cluster upgrade --finalize`";
+        if self.cluster.level()? >= jobs::FORMAT_2_LEVEL {
+            definition.format = Some(2);
+            return Ok(());
+        }
+        if job.needs_format_2() || !definition.settings.is_empty() {
+            return Err(Error::new(format!(
+                "this job needs ottla.version {} for its operators, options or settings: {FINALIZE}",
+                jobs::FORMAT_2_LEVEL
+            )));
+        }
+        definition.readers.clear();
+        self.parent.warn_once(format!("the upgrade is not finalized, so the job ignores Avro's defaults and aliases, and fails on a node whose release lacks its SQL: {FINALIZE}"))
+    }
+
     fn prepare_replacement(&self, job: &Job, new: &mut Definition, old: &jobs::Job) -> Result<&'static str> {
         let before = definition(&old.definition)?;
         new.generation = before.generation + u32::from(self.request.rebuild);
@@ -167,13 +203,22 @@ impl Manager<'_> {
                 .map_or(Ok(()), |warning| self.parent.warn_once(warning.to_owned()))
                 .map(|()| "rebuilt");
         }
+        // Stored rows have to be decoded as they were.
+        if new.topics == before.topics && job.inputs().any(sql::Table::is_updating) {
+            new.readers.clone_from(&before.readers);
+        }
+        let job = new.plan(&Secrets::new())?;
         if *new != before && !before.plan(&Secrets::new()).is_ok_and(|before| job.continues(&before)) {
             return Err(Error::new(format!(
                 "the state of the job {} does not fit the new query, which differs in its inputs or the types of their stored rows, its key, the rows that it deletes, the names of a connector's columns, or before its last stateful step: --rebuild recomputes it",
                 old.name
             )));
         }
-        Ok("replaced; it keeps its state and positions")
+        Ok(if job.creates_target {
+            "replaced; it keeps its state and positions"
+        } else {
+            "replaced; it keeps its state and positions. For a second job with this target, SET 'pipeline.name'"
+        })
     }
 
     /// A rebuild reads the keys of its target, and deletes those that it does not write again.
@@ -237,7 +282,7 @@ impl Manager<'_> {
             Some(false) if is_upsert && job.infers_target => {
                 Err(Stop::fail(format!("the query updates rows, so the topic {name} has to be compacted")))
             }
-            Some(true) if job.key == Key::None && job.is_stateful() => {
+            Some(true) if job.key == Key::None && job.is_stateful() && job.target.key_names().is_empty() => {
                 Err(Stop::fail(format!("the topic {name} is compacted, so its table needs a PRIMARY KEY")))
             }
             Some(_) | None => Ok(None),
@@ -269,7 +314,7 @@ impl Manager<'_> {
             let is_late = clock::now() >= deadline;
             match status.state {
                 State::Failed => return Err(Error::new(format!("the job {name} has failed: {detail}"))),
-                State::Paused if self.request.wait => {
+                State::Paused if self.waits => {
                     return Err(Error::new(format!("the job {name} is paused: ottla job resume {name}")));
                 }
                 State::Paused => {
@@ -278,12 +323,12 @@ impl Manager<'_> {
                         .warn_once(format!("the job {name} is paused: ottla job resume {name}"));
                 }
                 State::Finished => return self.report_rejected(name, &status),
-                State::Running if !self.request.wait => return Ok(()),
+                State::Running if !self.waits => return Ok(()),
                 State::Running => {
                     if goal.is_none() {
                         goal = Goal::now(self.cluster, inputs(plan), &status)?;
                     }
-                    if goal.as_ref().is_some_and(|goal| goal.is_reached(&status)) {
+                    if goal.as_mut().is_some_and(|goal| goal.is_reached(&status)) {
                         return self.report_rejected(name, &status);
                     }
                 }
@@ -293,7 +338,7 @@ impl Manager<'_> {
                 State::Starting | State::Waiting | State::Unknown if is_late => {
                     self.parent.warn_once(format!("the job {name} is not running yet: {detail}"))?;
                     self.parent.flush()?;
-                    if !self.request.wait {
+                    if !self.waits {
                         return Ok(());
                     }
                 }
@@ -304,24 +349,14 @@ impl Manager<'_> {
     }
 
     fn report_rejected(&self, name: &str, status: &Status) -> Result<()> {
+        status
+            .warnings
+            .iter()
+            .try_for_each(|warning| self.parent.warn_once(format!("job {name}: {warning}")))?;
         let rejected = status.dead_letters.filter(|count| *count > 0);
         rejected.map_or(Ok(()), |count| {
             self.parent
                 .warn_once(format!("the job {name} has rejected {count} records: ottla job describe {name}"))
         })
     }
-}
-
-/// Sends the script with which Flink runs a job.
-pub(crate) fn export(name: &str, cluster: &Cluster, parent: &Parent) -> Result<()> {
-    let job = cluster.ask(async |admin| jobs::describe_one(admin, name).await).map_err(Stop::from)?;
-    let servers: Vec<_> = cluster.settings.bootstrap.iter().map(ToString::to_string).collect();
-    let positions: BTreeMap<_, _> =
-        job.status.positions.into_iter().map(|at| ((at.topic, at.partition), at.offset)).collect();
-    let (script, warnings) =
-        Export { name, servers: &servers.join(","), positions }.script(&definition(&job.definition)?)?;
-    let is_running = !matches!(job.status.state, State::Paused | State::Finished);
-    let running = is_running.then(|| format!("the job is not paused, so Flink would repeat its results: ottla job pause {name}, and export it again"));
-    running.into_iter().chain(warnings).try_for_each(|warning| parent.warn_once(warning))?;
-    parent.send(&Event::Notice(script))
 }

@@ -37,13 +37,12 @@ impl Parent {
         self.ask(&Event::Schema(path))
     }
 
-    pub(crate) fn register(&self, topic: &str, schema: &str) -> Result<SchemaReply> {
-        let body = serde_json::json!({ "schema": schema }).to_string();
-        self.ask(&Event::Register { topic: topic.to_owned(), body })
+    pub(crate) fn register(&self, subject: &str, schema_type: &str, schema: &str) -> Result<SchemaReply> {
+        let body = serde_json::json!({ "schemaType": schema_type, "schema": schema }).to_string();
+        self.ask(&Event::Register { subject: subject.to_owned(), body })
     }
 
-    /// Returns the input topics whose writers are behind.
-    pub(crate) fn report(&self, status: Status) -> Result<BTreeSet<String>> {
+    pub(crate) fn report(&self, status: Status) -> Result<jobs::Upstream> {
         self.ask(&Event::Status(Box::new(status)))
     }
 

@@ -1,10 +1,12 @@
 //! Passes records through a dataflow: resolves updates, decodes, and finds the records that fail. Queries and jobs share it.
 
 use crate::clock;
-use crate::inputs::Input;
-use crate::schemas::Schemas;
-use crate::source::{Record, Stored, Streams};
+use crate::connector::Stored;
+use crate::format::Schemas;
+use crate::inputs::{Input, Storage};
+use crate::source::{Record, Streams};
 use crate::stop::Stop;
+use crate::upsert::{Applied, Retention};
 use arrow::array::Int8Array;
 use dataflow::{Changes, Dataflow, END, Lane, Output, START, Times, Watermarks};
 use sql::{Error, Reading, Result, Source, Table};
@@ -20,13 +22,30 @@ const DRIFT_MILLIS_MAX: i64 = 60_000;
 const CLOSED_BYTES_MAX: usize = 8 << 20;
 const UNDELETED: &str =
     "; this is a deletion, so a row from before the job was replaced may remain: --rebuild removes it";
+const INCOMPLETE: &str = "it is late, so rows that it would match or change may be final";
 const LATE: &str = "it is late: the watermark has passed its event time";
 
 /// What is left out of the result.
 pub(crate) struct Rejected<'a> {
     pub(crate) subject: Subject<'a>,
     pub(crate) cause: String,
-    pub(crate) is_late: bool,
+    pub(crate) reason: Reason,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reason {
+    Invalid,
+    /// It cannot be decoded, and its table has `ignore-parse-errors`.
+    Ignored,
+    Late,
+    /// It is late, and was processed as far as the state allowed.
+    Incomplete,
+}
+
+impl Reason {
+    fn of_undecodable(table: &Table) -> Self {
+        if table.value.is("ignore-parse-errors") { Self::Ignored } else { Self::Invalid }
+    }
 }
 
 pub(crate) enum Subject<'a> {
@@ -72,17 +91,21 @@ impl<'a> Pipeline<'a> {
         dataflow: Dataflow,
         sources: Vec<Source>,
         schemas: &'a Schemas<'a>,
-        are_files: bool,
+        storage: Storage,
         watermark: i64,
-    ) -> Self {
+    ) -> Result<Self> {
         let (sources, single_rows): (Vec<_>, Vec<_>) =
             sources.into_iter().partition(|source| source.table.is_some());
-        let inputs = Input::all(sources, are_files);
-        let watermarks = Watermarks::new(
+        let inputs = Input::all(sources, storage)?;
+        let mut watermarks = Watermarks::new(
             watermark,
-            inputs.iter().all(|input| !input.is_timed || input.table.advances_when_idle),
+            inputs.iter().all(|input| !input.has_watermark || input.table.advances_when_idle),
         );
-        Self {
+        inputs
+            .iter()
+            .enumerate()
+            .for_each(|(source, input)| watermarks.set_idleness(source, input.table.idleness()));
+        Ok(Self {
             dataflow,
             inputs,
             watermarks,
@@ -90,7 +113,7 @@ impl<'a> Pipeline<'a> {
             schemas,
             observed_at: clock::now(),
             has_loaded: false,
-        }
+        })
     }
 
     pub(crate) fn tables(&self) -> Vec<&Table> {
@@ -100,7 +123,7 @@ impl<'a> Pipeline<'a> {
     pub(crate) fn push_single_rows(&mut self, receiver: &mut dyn Receiver) -> Result<()> {
         for Source { node, schema, .. } in std::mem::take(&mut self.single_rows) {
             let row = Changes::new(schema, Vec::new(), Int8Array::from(vec![1]))?;
-            let evaluated = self.dataflow.evaluate(node, row, Times { watermark: START, latest: END })?;
+            let evaluated = self.dataflow.evaluate(node, row, Times::default())?;
             self.dataflow.apply(evaluated, &mut |output| Ok(forward(output, (&[], ""), receiver)?))?;
         }
         Ok(())
@@ -113,10 +136,8 @@ impl<'a> Pipeline<'a> {
         (records, name): (&'r [Record], &str),
         receiver: &mut dyn Receiver,
     ) -> Result<Cow<'r, [Record]>, Stop> {
-        let Input { decoder, upserts, .. } = &self.inputs[index];
-        if decoder.parses_values {
-            self.schemas.fetch(records.iter())?;
-        }
+        let Input { decoder, upserts, table, .. } = &mut self.inputs[index];
+        decoder.fetch(records.iter(), self.schemas)?;
         let Some(upserts) = upserts else {
             let rows = records.iter().filter(|record| record.value.is_some());
             return Ok(if rows.clone().count() == records.len() {
@@ -125,38 +146,33 @@ impl<'a> Pipeline<'a> {
                 rows.cloned().collect()
             });
         };
-        let mut changes = Vec::with_capacity(records.len());
-        for record in records {
-            if let Some(error) =
-                upserts.apply(record, self.schemas, &mut self.dataflow.state, &mut changes)?
-            {
-                receiver.reject(Rejected {
-                    subject: Subject::Record(record, name),
-                    cause: error.message,
-                    is_late: false,
-                })?;
-            }
+        let Applied { changes, rejected } = upserts.apply(records, self.schemas, &mut self.dataflow.state)?;
+        for (at, error) in rejected {
+            receiver.reject(Rejected {
+                subject: Subject::Record(&records[at], name),
+                cause: error.message,
+                reason: Reason::of_undecodable(table),
+            })?;
         }
         // A replaced record may have a schema that this process has not seen.
-        if decoder.parses_values {
-            self.schemas.fetch(changes.iter().filter(|record| !record.is_insert))?;
-        }
+        decoder.fetch(changes.iter(), self.schemas)?;
         Ok(changes.into())
     }
 
-    /// Processes changes of an input. If operators wait for its watermark, they are of one partition.
+    /// Processes changes of an input that advance no watermark.
     pub(crate) fn push(
         &mut self,
         index: usize,
         (changes, name): (&[Record], &str),
         receiver: &mut dyn Receiver,
     ) -> Result<()> {
-        self.push_decoded(index, (changes, name), None, receiver)
+        self.push_decoded((index, None), (changes, name), None, receiver)
     }
 
+    /// With a partition, the changes come from its records.
     fn push_decoded(
         &mut self,
-        index: usize,
+        source @ (index, _): (usize, Option<i32>),
         (changes, name): (&[Record], &str),
         decoded: Option<Changes>,
         receiver: &mut dyn Receiver,
@@ -164,30 +180,48 @@ impl<'a> Pipeline<'a> {
         let rows = self.dataflow.batch_rows(self.inputs[index].node);
         changes.chunks(rows).enumerate().try_for_each(|(at, chunk)| {
             let decoded = decoded.as_ref().map(|all| all.slice(at * rows, chunk.len()));
-            self.process(index, (chunk, name), decoded, receiver)
+            self.process(source, (chunk, name), decoded, receiver)
         })
     }
 
     /// One bad record fails a whole batch before any state has changed, so the halves are tried until it is found.
     fn process(
         &mut self,
-        index: usize,
+        source @ (index, partition): (usize, Option<i32>),
         batch @ (records, name): (&[Record], &str),
         decoded: Option<Changes>,
         receiver: &mut dyn Receiver,
     ) -> Result<()> {
-        let (input, lane) = (&self.inputs[index], (index, records[0].partition));
+        let (input, lane) = (&self.inputs[index], partition.map(|partition| (index, partition)));
         if self.dataflow.is_satisfied(input.node) {
             return Ok(());
         }
-        let times =
-            Times { watermark: self.watermarks.of(lane), latest: clock::now_millis() + AHEAD_MILLIS_MAX };
+        // A job has accepted the event times that it passes on in a header.
+        let latest = if records.iter().all(|record| record.is_restamped) {
+            END
+        } else {
+            clock::now_millis() + AHEAD_MILLIS_MAX
+        };
+        let times = Times {
+            watermark: lane.map_or(self.watermarks.current(), |lane| self.watermarks.of(lane)),
+            latest,
+            limit: self.watermarks.limit(),
+        };
         let decoded = decoded.map_or_else(|| input.decoder.changes(records, self.schemas), Ok);
+        let reason = if decoded.is_err() { Reason::of_undecodable(&input.table) } else { Reason::Invalid };
         let misfits =
             !input.table.is_declared && decoded.as_ref().is_err_and(|error| error.message.starts_with('`'));
         match (decoded.and_then(|changes| Ok(self.dataflow.evaluate(input.node, changes, times)?)), records) {
-            (Ok(evaluated), _) => {
-                if input.is_timed {
+            (Ok(mut evaluated), _) => {
+                if input.reading == Reading::Versions {
+                    evaluated.set_lifetimes(
+                        records
+                            .iter()
+                            .map(|record| record.deleted.map_or(0, |(_, lifetime)| lifetime))
+                            .collect(),
+                    );
+                }
+                if let Some(lane) = lane.filter(|_| input.has_watermark) {
                     self.watermarks.advance(lane, evaluated.watermark());
                 }
                 Ok(self.dataflow.apply(evaluated, &mut |output| Ok(forward(output, batch, receiver)?))?)
@@ -205,12 +239,12 @@ impl<'a> Pipeline<'a> {
                 receiver.reject(Rejected {
                     subject: Subject::Record(record, name),
                     cause: format!("{error}{remedy}"),
-                    is_late: false,
+                    reason,
                 })
             }
             (Err(_), _) => records
                 .chunks(records.len().div_ceil(2))
-                .try_for_each(|half| self.process(index, (half, name), None, receiver)),
+                .try_for_each(|half| self.process(source, (half, name), None, receiver)),
         }
     }
 
@@ -225,22 +259,32 @@ impl<'a> Pipeline<'a> {
         self.schemas.forget_missing();
         let stored = |name: &str| {
             let input = self.inputs.iter().find(|input| input.table.topic == name)?;
-            Some(Stored(input.upserts.as_ref()?, &self.dataflow.state))
+            Some(Stored(&input.upserts.as_ref()?.by_record, &self.dataflow.state))
         };
         let (batches, mut count) = (streams.poll(wait, stored)?, 0);
         for batch in &batches {
             let mut shared = None;
             for index in 0..self.inputs.len() {
                 if self.inputs[index].table.topic == batch.topic {
+                    if let Some(upserts) = &mut self.inputs[index].upserts {
+                        let is_partitioned = streams.progress[&batch.topic].positions.len() > 1;
+                        upserts.retention =
+                            if is_partitioned { Retention::Expiring } else { Retention::None };
+                    }
                     let changes = self.resolve(index, (&batch.records, &batch.topic), receiver)?;
                     let decoded = self.inputs[index].decode_shared(&changes, self.schemas, &mut shared);
-                    self.push_decoded(index, (&changes, &batch.topic), decoded, receiver)?;
+                    self.push_decoded(
+                        (index, Some(batch.records[0].partition)),
+                        (&changes, &batch.topic),
+                        decoded,
+                        receiver,
+                    )?;
                 }
             }
             count += batch.records.len() as u64;
         }
         let known: BTreeSet<Lane> = self.watermarks.lanes().map(|(lane, _)| lane).collect();
-        for (index, input) in self.inputs.iter().enumerate().filter(|(_, input)| input.is_timed) {
+        for (index, input) in self.inputs.iter().enumerate().filter(|(_, input)| input.has_watermark) {
             let own =
                 streams.progress[&input.table.topic].positions.keys().map(|partition| (index, *partition));
             let is_active = |lane: &Lane| {
@@ -257,6 +301,14 @@ impl<'a> Pipeline<'a> {
         let observe = |(index, partition): Lane| streams.observe(&self.inputs[index].table.topic, partition);
         self.watermarks.observe(i64::try_from(elapsed.as_millis()).unwrap_or(0), observe);
         Ok(count)
+    }
+
+    /// Forgets old deletions, given that all inputs are read up to a wall-clock time.
+    pub(crate) fn expire(&mut self, complete_ms: i64) -> Result<()> {
+        self.inputs
+            .iter_mut()
+            .filter_map(|input| input.upserts.as_mut())
+            .try_for_each(|upserts| upserts.expire(complete_ms, &mut self.dataflow.state))
     }
 
     /// The partitions that wait for a table for lookups, or for partitions with earlier event times.
@@ -278,9 +330,9 @@ impl<'a> Pipeline<'a> {
                 .collect();
         }
         let lanes = || {
-            self.watermarks.lanes().map(|((index, partition), watermark)| {
-                ((&self.inputs[index].table.topic, partition), watermark)
-            })
+            self.watermarks.lanes().filter(|((index, _), _)| self.inputs[*index].is_timed).map(
+                |((index, partition), watermark)| ((&self.inputs[index].table.topic, partition), watermark),
+            )
         };
         let has_backlog = |(topic, partition): (&String, i32)| {
             streams.backlog(topic, partition).is_some_and(|(_, has_records)| has_records)
@@ -298,6 +350,7 @@ impl<'a> Pipeline<'a> {
 
     /// Outputs what has changed, and some of the windows that a watermark closes. Returns whether those were all.
     pub(crate) fn flush(&mut self, watermark: i64, receiver: &mut dyn Receiver) -> Result<bool> {
+        self.dataflow.state.set_time(clock::now_millis());
         Ok(self
             .dataflow
             .flush(watermark, CLOSED_BYTES_MAX, &mut |output| Ok(forward(output, (&[], ""), receiver)?))?)
@@ -309,17 +362,18 @@ fn forward(
     batch @ (records, name): (&[Record], &str),
     receiver: &mut dyn Receiver,
 ) -> Result<()> {
-    let (row, cause, is_late) = match output {
+    let (row, cause, reason) = match output {
         Output::Changes(changes) => return receiver.changes(&changes, batch),
-        Output::Late(row) => (row, LATE.to_owned(), true),
+        Output::Late(row) => (row, LATE.to_owned(), Reason::Late),
+        Output::Incomplete(row) => (row, INCOMPLETE.to_owned(), Reason::Incomplete),
         Output::Failed(row, error) => {
             let remedy = if row.signs.value(0) < 0 { UNDELETED } else { "" };
-            (row, Error::from(error).message + remedy, false)
+            (row, Error::from(error).message + remedy, Reason::Invalid)
         }
     };
     let subject = row
         .origin(0)
         .and_then(|at| records.get(at))
         .map_or(Subject::Row(&row), |record| Subject::Record(record, name));
-    receiver.reject(Rejected { subject, cause, is_late })
+    receiver.reject(Rejected { subject, cause, reason })
 }

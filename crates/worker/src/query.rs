@@ -1,13 +1,18 @@
 //! Runs a query, and sends the changes to its result.
 
 use crate::catalog::Tables;
-use crate::encode::{Style, Values, enclose};
+use crate::chain::Chain;
+use crate::cluster::Cluster;
+use crate::format::{Style, Values, enclose};
+use crate::inputs::{Input, Storage};
 use crate::parent::Parent;
-use crate::pipeline::{Pipeline, Receiver, Rejected};
+use crate::pipeline::{Pipeline, Reason, Receiver, Rejected};
 use crate::source::{Reader, Record, Streams};
 use crate::stop::Stop;
+use crate::upsert::Retention;
 use crate::{clock, lookup};
 use dataflow::{Changes, END, START};
+use jobs::Upstream;
 use jobs::protocol::{Column, Event};
 use sql::{Error, Mode, OnError, Query, Reading, Result, types};
 use std::collections::BTreeMap;
@@ -15,6 +20,7 @@ use std::time::Duration;
 
 /// How often a query that follows its input emits its aggregates.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(100);
+const SURVEY_INTERVAL: Duration = Duration::from_millis(500);
 const POLL: Duration = Duration::from_millis(50);
 
 struct Output<'a> {
@@ -45,7 +51,8 @@ pub(crate) fn run(
         )));
     }
     dataflow.tolerates_errors = on_error == OnError::Skip;
-    let mut pipeline = Pipeline::new(dataflow, sources, &tables.schemas, tables.cluster.is_none(), START);
+    let storage = if tables.cluster.is_some() { Storage::Topics } else { Storage::Files };
+    let mut pipeline = Pipeline::new(dataflow, sources, &tables.schemas, storage, START)?;
     let mut output = Output { parent, on_error, rows: 0, skipped: 0, has_changed: true };
     let streams = tables
         .cluster
@@ -66,8 +73,8 @@ pub(crate) fn run(
         .map(|field| Column { name: field.name().clone(), r#type: types::name(field.data_type()) });
     parent.send(&Event::Result { columns: columns.collect(), updating: is_updating })?;
     pipeline.push_single_rows(&mut output)?;
-    match streams {
-        Some(streams) => follow(&mut pipeline, streams, &mut output)?,
+    match streams.zip(tables.cluster) {
+        Some((streams, cluster)) => follow(&mut pipeline, streams, cluster, &mut output)?,
         None => read(&mut pipeline, readers, &mut output)?,
     }
     output.flush(&mut pipeline, END)?;
@@ -87,6 +94,9 @@ fn read(
     readers.sort_by_key(|(index, _)| pipeline.inputs[*index].reading != Reading::Lookup);
     for (index, mut reader) in readers {
         let (node, name) = (pipeline.inputs[index].node, reader.name().to_owned());
+        if let Some(upserts) = &mut pipeline.inputs[index].upserts {
+            upserts.retention = if reader.is_partitioned() { Retention::ToEnd } else { Retention::None };
+        }
         let waits_for_end =
             pipeline.inputs[index].upserts.is_some() && pipeline.inputs[index].reading == Reading::Changes;
         while !pipeline.dataflow.is_satisfied(node)
@@ -112,12 +122,25 @@ fn read(
 fn follow(
     pipeline: &mut Pipeline<'_>,
     mut streams: Streams<'_>,
+    cluster: &Cluster,
     output: &mut Output<'_>,
 ) -> Result<(), Stop> {
-    let mut flushed_at = clock::now();
+    let (mut flushed_at, mut surveyed_at, mut chain) = (clock::now(), clock::now(), Chain::default());
+    let mut upstream = writers(pipeline, cluster).unwrap_or_default();
     while !streams.is_finished()
         && !pipeline.inputs.iter().all(|input| pipeline.dataflow.is_satisfied(input.node))
     {
+        if clock::now() - surveyed_at >= SURVEY_INTERVAL && streams.outage().is_none() {
+            (upstream, surveyed_at) = (writers(pipeline, cluster).unwrap_or(upstream), clock::now());
+            chain.frontier(pipeline, &streams).complete_ms.map(|time| pipeline.expire(time)).transpose()?;
+            for writer in upstream.writers.iter().filter(|writer| !writer.is_up) {
+                output.parent.warn_once(format!(
+                    "the watermark waits for the job {}, which is not running",
+                    writer.job
+                ))?;
+            }
+        }
+        chain.follow(&upstream, pipeline, &mut streams);
         pipeline.follow(&mut streams, POLL, output)?;
         streams
             .take_warnings()
@@ -131,12 +154,25 @@ fn follow(
     Ok(())
 }
 
+/// The jobs that write the timed inputs, as far as the user may see them. `None` if the cluster does not say.
+fn writers(pipeline: &Pipeline<'_>, cluster: &Cluster) -> Option<Upstream> {
+    let (mut upstream, timed) =
+        (Upstream::default(), || pipeline.inputs.iter().filter(|input| input.is_timed));
+    timed().next()?;
+    let all = cluster.ask(async |admin| jobs::describe(admin, None).await).ok()?;
+    all.into_iter()
+        .filter(|job| timed().any(|input| input.table.topic == job.output))
+        .for_each(|job| upstream.add(&job.name, &job.output, job.status));
+    Some(upstream)
+}
+
 impl Output<'_> {
     fn flush(&mut self, pipeline: &mut Pipeline<'_>, watermark: i64) -> Result<()> {
         pipeline
             .inputs
-            .iter()
-            .flat_map(|input| input.decoder.warnings(&input.table.name))
+            .iter_mut()
+            .flat_map(Input::take_findings)
+            .filter_map(|(_, warning)| Some(warning?.to_string()))
             .try_for_each(|one| self.parent.warn_once(one))?;
         while !pipeline.flush(watermark, self)? {}
         if std::mem::take(&mut self.has_changed) {
@@ -165,7 +201,15 @@ impl Receiver for Output<'_> {
     }
 
     fn reject(&mut self, rejected: Rejected<'_>) -> Result<()> {
-        if self.on_error == OnError::Fail || (self.on_error == OnError::DeadLetter && !rejected.is_late) {
+        let is_fatal = match rejected.reason {
+            Reason::Invalid => self.on_error != OnError::Skip,
+            Reason::Late => self.on_error == OnError::Fail,
+            Reason::Ignored => false,
+            Reason::Incomplete => {
+                return self.parent.warn_once(format!("a record may lack results: {}", rejected.cause));
+            }
+        };
+        if is_fatal {
             return Err(Error::new(format!(
                 "{} (SET 'ottla.on-error' = 'skip' leaves such records out)",
                 rejected.describe()

@@ -6,7 +6,7 @@ use crate::manage::Manager;
 use crate::parent::Parent;
 use crate::{clock, query};
 use jobs::protocol::{Column, Event, Request};
-use sql::{Error, IfExists, Mode, Outcome, Result, Session};
+use sql::{Error, IfExists, Mode, NewJob, Outcome, Result, Session};
 use std::collections::BTreeSet;
 
 /// Runs the statements until one fails. A syntax error anywhere runs none.
@@ -19,12 +19,13 @@ pub(crate) fn run(request: &Request, cluster: Option<&Cluster>, parent: &Parent)
             .for_each(|statement| session.restore(statement));
     }
     let (statements, tables) = (sql::parse(&request.sql)?, Tables::new(request, cluster, parent));
-    let manager = || {
+    let manager = |waits: bool| {
         cluster
-            .map(|cluster| Manager { cluster, parent, request })
+            .map(|cluster| Manager { cluster, parent, request, waits: waits || request.wait })
             .ok_or_else(|| Error::new("jobs need a cluster"))
     };
-    let mut started = BTreeSet::new();
+    let (mut started, mut set) = (BTreeSet::new(), None::<Vec<NewJob>>);
+    let mut start = |job: NewJob| start(&manager(job.waits)?, job, &mut started);
     for statement in statements {
         let mode = if request.follow { Mode::Follow } else { Mode::Snapshot { now: clock::now_millis() } };
         let outcome = session.run(statement, &tables, mode);
@@ -33,32 +34,52 @@ pub(crate) fn run(request: &Request, cluster: Option<&Cluster>, parent: &Parent)
             Outcome::Defined => None,
             Outcome::Listing { columns, rows } => Some(list(parent, columns, &rows)?),
             Outcome::Query(query) => Some(query::run(query, &tables, parent, mode, session.on_error())?),
-            Outcome::Job(job) => {
-                if !started.insert(job.name.clone())
-                    && ![IfExists::Replace, IfExists::Keep].contains(&job.if_exists)
-                {
-                    return Err(Error::new(format!(
-                        "this script has started the job {} already: SET 'pipeline.name' to another name",
-                        job.name
-                    )));
+            Outcome::Job(job) => match &mut set {
+                Some(set) => {
+                    set.push(job);
+                    None
                 }
-                manager()?.start(job).map(|()| None)?
-            }
+                None => start(job).map(|()| None)?,
+            },
+            Outcome::InSet(is_open) => std::mem::replace(&mut set, is_open.then(Vec::new))
+                .into_iter()
+                .flatten()
+                .try_for_each(&mut start)
+                .map(|()| None)?,
             Outcome::DropJob { table, missing } => {
-                let is_dropped = cluster.is_some() && manager()?.drop_table(&table)?;
+                let is_dropped = cluster.is_some() && manager(false)?.drop_table(&table)?;
                 missing.filter(|_| !is_dropped).map_or(Ok(None), Err)?
             }
             Outcome::ShowJobs => {
-                Some(list(parent, &["name", "state", "output", "detail"], &manager()?.list()?)?)
+                Some(list(parent, &["name", "state", "output", "detail"], &manager(false)?.list()?)?)
             }
         };
         parent.send(&Event::Done { rows })?;
         parent.flush()?;
     }
+    // A shell sends the statements of a set one by one.
+    set.into_iter().flatten().try_for_each(start)?;
     if (request.wait || request.rebuild) && started.is_empty() {
         parent.warn_once("--wait and --rebuild apply only to statements that start a job".to_owned())?;
     }
     Ok(())
+}
+
+/// A further `INSERT INTO` with the same name in one script is another job, with a number.
+fn start(manager: &Manager<'_>, mut job: NewJob, started: &mut BTreeSet<String>) -> Result<()> {
+    let planned = job.definition.plan(&job.secrets)?;
+    if planned.inputs().next().is_none() {
+        return manager.insert(planned);
+    }
+    let mut numbered = (2..).map(|number| format!("{}-{number}", job.name));
+    if started.contains(&job.name)
+        && job.if_exists == IfExists::Fail
+        && !(planned.creates_target && job.name == planned.target.name)
+    {
+        job.name = numbered.find(|name| !started.contains(name)).unwrap_or_default();
+    }
+    started.insert(job.name.clone());
+    manager.start(job)
 }
 
 fn list(parent: &Parent, columns: &[&str], rows: &[Vec<String>]) -> Result<u64> {

@@ -4,6 +4,8 @@
 
 #![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
 
+#[path = "flink/invariants.rs"]
+mod invariants;
 mod script;
 
 use formats::json_text::JsonText;
@@ -37,7 +39,7 @@ fn results_are_those_of_flink() {
             (read("tables.sql"), read(&format!("{name}.sql")), read(&format!("{name}.flink")));
         let (mut answers, mut number) = (answers.lines(), 0);
         for statement in script.split_inclusive(";\n").filter(|statement| statement.ends_with(";\n")) {
-            if statement.lines().any(|line| line.starts_with("CREATE ")) {
+            if statement.lines().any(|line| line.starts_with("CREATE ") || line.starts_with("SET ")) {
                 definitions.push_str(statement);
                 continue;
             }
@@ -59,7 +61,8 @@ fn results_are_those_of_flink() {
 #[test]
 fn each_function_is_compared() {
     // Their values change.
-    const CLOCK: [&str; 4] = ["NOW", "CURRENT_TIMESTAMP", "LOCALTIMESTAMP", "CURRENT_DATE"];
+    const CLOCK: [&str; 6] =
+        ["NOW", "CURRENT_TIMESTAMP", "LOCALTIMESTAMP", "CURRENT_DATE", "CURRENT_TIME", "LOCALTIME"];
     let text: String = scripts().iter().map(|name| read(&format!("{name}.sql"))).collect();
     let code = text.lines().filter(|line| !line.starts_with("--"));
     let words: Vec<&str> =
@@ -76,7 +79,10 @@ fn compare(statement: &str, events: &[String], flink: &Value) -> Vec<String> {
     match (script::of_kind(events, "error").first(), flink.get("error")) {
         (Some(_), Some(_)) => return Vec::new(),
         (None, None) => {}
-        (Some(ours), None) => return vec![format!("only Ottla fails: {ours}")],
+        (Some(ours), None) => {
+            let error: Value = serde_json::from_str(ours).unwrap();
+            return vec![format!("only Ottla fails: {}", error["message"])];
+        }
         (None, Some(_)) => return vec!["only Flink fails".to_owned()],
     }
     let result: Value = serde_json::from_str(script::of_kind(events, "result")[0]).unwrap();

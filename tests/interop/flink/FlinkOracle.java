@@ -4,6 +4,7 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Instant;
 import java.time.LocalDateTime;
+import java.time.LocalTime;
 import java.time.ZoneOffset;
 import java.time.format.DateTimeFormatter;
 import java.util.ArrayList;
@@ -25,15 +26,19 @@ import org.apache.flink.table.types.logical.LogicalType;
 import org.apache.flink.table.types.logical.RowType;
 import org.apache.flink.table.types.logical.utils.LogicalTypeChecks;
 import org.apache.flink.types.Row;
+import org.apache.flink.types.RowKind;
 
 /**
  * FlinkOracle [--check] DIR [NAME...] runs each DIR/NAME.sql in batch mode and writes DIR/NAME.flink, one JSON line
  * per query. Without names it runs all scripts. With --check it writes nothing, and fails if an answer differs.
- * DIR/tables.sql declares the tables, whose rows are in DIR/TABLE.jsonl.
+ * DIR/tables.sql declares the tables, whose rows are in DIR/TABLE.jsonl. A SET applies to the rest of its script.
+ * After SET 'execution.runtime-mode' = 'streaming', an answer has the rows that remain after all retractions.
  */
 public class FlinkOracle {
     private static final ObjectMapper JSON = new ObjectMapper();
     private static final Pattern TABLE_NAME = Pattern.compile("CREATE TABLE (\\w+)");
+    private static final Pattern SET = Pattern.compile("SET '([^']*)' *= *'([^']*)'");
+    private static final String MODE = "execution.runtime-mode";
     private static final Pattern QUOTED_OR_COMMENT = Pattern.compile("'[^']*'|`[^`]*`|--.*");
     private static final Pattern INNERMOST_PARENTHESES = Pattern.compile("\\([^()]*\\)");
     private static final Map<String, String> SETTINGS = Map.of(
@@ -96,29 +101,41 @@ public class FlinkOracle {
     }
 
     private static List<String> run(Path dir, String name) throws IOException {
-        var batch = environment(dir, "BATCH");
+        var settings = Configuration.fromMap(SETTINGS);
+        settings.setString(MODE, "batch");
+        var views = new ArrayList<String>();
+        var flink = environment(dir, settings, views);
         var answers = new ArrayList<String>();
         for (String statement : statements(dir.resolve(name + ".sql"))) {
-            if (statement.startsWith("CREATE VIEW")) {
-                batch.executeSql(statement);
-            } else {
+            var set = SET.matcher(statement);
+            if (set.matches()) {
+                // An environment cannot change its mode.
+                settings.setString(set.group(1), set.group(2));
+                flink = environment(dir, settings, views);
+            } else if (statement.startsWith("CREATE VIEW")) {
+                views.add(statement);
+                flink.executeSql(statement);
+            } else if (statement.contains("SESSION(")) {
                 // Batch mode has no session windows.
-                var flink = statement.contains("SESSION(") ? environment(dir, "STREAMING") : batch;
+                var streaming = settings.clone();
+                streaming.setString(MODE, "streaming");
+                answers.add(answer(environment(dir, streaming, views), statement).toString());
+            } else {
                 answers.add(answer(flink, statement).toString());
             }
         }
         return answers;
     }
 
-    private static TableEnvironment environment(Path dir, String mode) throws IOException {
-        var settings = Configuration.fromMap(SETTINGS);
-        settings.setString("execution.runtime-mode", mode);
-        var flink = TableEnvironment.create(settings);
+    private static TableEnvironment environment(Path dir, Configuration settings, List<String> views)
+            throws IOException {
+        var flink = TableEnvironment.create(settings.clone());
         for (String table : statements(dir.resolve("tables.sql"))) {
             Path data = dir.resolve(TABLE_NAME.matcher(table).results().findFirst().orElseThrow().group(1) + ".jsonl");
             flink.executeSql("%s WITH ('connector' = 'filesystem', 'format' = 'json', 'path' = '%s')"
                 .formatted(table, data.toString().replace("'", "''")));
         }
+        views.forEach(flink::executeSql);
         return flink;
     }
 
@@ -142,7 +159,14 @@ public class FlinkOracle {
         var columns = answer.putArray("columns");
         type.getFields().forEach(field -> columns.addArray().add(field.getName()).add(field.getType().asSummaryString()));
         var values = new ArrayList<JsonNode>();
-        rows.forEach(row -> values.add(JSON.valueToTree(fields(row, type).values())));
+        for (Row row : rows) {
+            JsonNode value = JSON.valueToTree(fields(row, type).values());
+            if (row.getKind() == RowKind.INSERT || row.getKind() == RowKind.UPDATE_AFTER) {
+                values.add(value);
+            } else if (!values.remove(value)) {
+                throw new IllegalStateException("a retraction has no row: " + value);
+            }
+        }
         if (!isOrdered(query)) {
             values.sort(Comparator.comparing(JsonNode::toString));
         }
@@ -184,6 +208,7 @@ public class FlinkOracle {
             case FLOAT, DOUBLE, DATE -> value.toString();
             case DECIMAL -> ((BigDecimal) value).toPlainString();
             case BINARY, VARBINARY -> Base64.getEncoder().encodeToString((byte[]) value);
+            case TIME_WITHOUT_TIME_ZONE -> DateTimeFormatter.ISO_LOCAL_TIME.format((LocalTime) value);
             case TIMESTAMP_WITHOUT_TIME_ZONE -> timestamp((LocalDateTime) value, type);
             case TIMESTAMP_WITH_LOCAL_TIME_ZONE ->
                 timestamp(LocalDateTime.ofInstant((Instant) value, ZoneOffset.UTC), type) + "Z";

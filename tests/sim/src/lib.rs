@@ -9,6 +9,8 @@ mod client;
 mod earlier;
 mod group;
 mod history;
+#[cfg(test)]
+mod jobs;
 mod logs;
 mod node;
 mod operator;

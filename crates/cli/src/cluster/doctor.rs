@@ -151,12 +151,14 @@ async fn jobs(admin: &Admin) -> Checked {
         let what = format!("The job {name} {state}: {}", status.detail.unwrap_or_default());
         Some(severity.finding("jobs", what, format!("See `ottla job describe {name}`")))
     };
-    Ok(jobs::describe(admin, None)
-        .await
-        .map_err(|error| error.to_string())?
-        .into_iter()
-        .filter_map(finding)
-        .collect())
+    let all = jobs::describe(admin, None).await.map_err(|error| error.to_string())?;
+    let warnings = all.iter().flat_map(|job| {
+        job.status.warnings.iter().map(|jobs::Warning { cause, remedy, .. }| {
+            let what = format!("The job {}: {cause}", job.name);
+            Severity::Warning.finding("jobs", crate::sql::visible(&what), crate::sql::visible(remedy))
+        })
+    });
+    Ok(all.iter().cloned().filter_map(finding).chain(warnings).collect())
 }
 
 async fn upgrade(admin: &Admin, cluster: &ClusterDescription) -> Checked {

@@ -85,6 +85,15 @@ impl Schemas {
         Ok(schema)
     }
 
+    /// Posts a new version of a subject, and returns the response.
+    pub(crate) fn post_version(&self, subject: &str, body: &Value) -> Done<Value> {
+        self.registry.send(
+            "POST",
+            &format!("/subjects/{}/versions", super::registry::escaped(subject)),
+            Some(body),
+        )
+    }
+
     /// The schema at a path below `/schemas/`, as text.
     pub(crate) fn source(&self, path: &str) -> Done<Source> {
         self.source_in(&self.registry.get(&format!("/schemas/{path}"))?)

@@ -30,6 +30,13 @@ pub(crate) struct At {
 }
 
 impl At {
+    /// The URL without its login.
+    pub(crate) fn public_url(&self, file: &Overrides) -> String {
+        let url = self.registry.as_ref().or(file.get(URL_KEY)).map_or(DEFAULT_URL, String::as_str);
+        let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
+        format!("{scheme}://{}", rest.rsplit('@').next().unwrap_or(rest))
+    }
+
     /// The client. `file` has the settings of a Kafka client.
     pub(crate) fn open(&self, file: &Overrides) -> Done<Registry> {
         let url = self.registry.as_ref().or_else(|| file.get(URL_KEY));

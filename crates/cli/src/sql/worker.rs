@@ -41,23 +41,32 @@ fn cluster(connect: &Connect) -> Done<Cluster> {
 }
 
 /// Prints the script with which Flink runs a job.
-pub(crate) async fn export(job: &str, connect: &Connect) -> Done {
+pub(crate) async fn export(job: &str, connect: &Connect, registry: &crate::schema::At) -> Done {
     let (version, cluster) = (VERSION.to_owned(), Some(cluster(connect)?));
     let request = Request {
         version,
         cluster,
         export: Some(job.to_owned()),
+        registry: Some(registry.public_url(&connect.client_settings()?)),
         memory_bytes: EXPORT_MEMORY_BYTES,
         ..Request::default()
     };
     let mut worker = Worker::start(&request).await.map_err(Failure::failed)?;
+    let (mut schemas, mut has_script) = (None, false);
     while let Some(event) = worker.next().await.and_then(|line| Event::parse(&line)) {
         if let Event::Error { message, .. } = &event {
             return Err(Failure::failed(visible(message)));
         } else if let Event::Warning(warning) = &event {
             note(&format!("warning: {}", visible(warning)));
-        } else if let Event::Notice(script) = &event {
-            say(script.trim_end())?;
+        } else if let Event::Schema(path) = &event {
+            worker.send(&schema(opened(&mut schemas, registry, connect), path)).await;
+        } else if let Event::Notice(text) = &event {
+            // The steps of the cut-over follow the script.
+            if std::mem::replace(&mut has_script, true) {
+                note(&visible(text));
+            } else {
+                say(text.trim_end())?;
+            }
         }
     }
     worker.finish().await.map_err(|crash| crashed(crash, EXPORT_MEMORY_BYTES))
@@ -131,7 +140,8 @@ impl<'a> Session<'a> {
                 Event::Warning(text) => {
                     printer.flush().map(|()| note(&format!("warning: {}", visible(&text))))?
                 }
-                Event::Schema(path) => worker.send(&self.schema(&path)).await,
+                Event::Register { subject, body } => worker.send(&self.register(&subject, &body)).await,
+                Event::Schema(path) => worker.send(&schema(self.registry(), &path)).await,
                 Event::Error { message, line, column } => {
                     progress.error = Some(explain(&message, line.zip(column), script))
                 }
@@ -140,32 +150,43 @@ impl<'a> Session<'a> {
                     progress.has_defined |= rows.is_none();
                     rows.map(|rows| printer.end(rows)).transpose()?;
                 }
-                Event::Status(_)
-                | Event::Found(_)
-                | Event::Ready {}
-                | Event::Retry(_)
-                | Event::Register { .. } => return Err(malformed()),
+                Event::Status(_) | Event::Found(_) | Event::Ready {} | Event::Retry(_) => {
+                    return Err(malformed());
+                }
             }
         }
         Ok(())
     }
 
-    fn schema(&mut self, path: &str) -> SchemaReply {
-        let registry =
-            self.registry.take().map_or_else(|| self.options.registry.open_with(&self.options.connect), Ok);
-        match registry.and_then(|registry| self.registry.insert(registry).source(path)) {
-            Ok((schema_type, text, references)) => {
-                let references: Vec<_> = references
-                    .into_iter()
-                    .map(|one| json!({ "name": one.name, "schema": one.text }))
-                    .collect();
-                SchemaReply::Found(
-                    json!({ "schemaType": schema_type, "schema": text, "references": references }),
-                )
-            }
-            Err(failure) if failure.is_not_found() => SchemaReply::Missing(failure.to_string()),
-            Err(failure) => SchemaReply::Failed(failure.to_string()),
+    fn registry(&mut self) -> Done<&Schemas> {
+        opened(&mut self.registry, &self.options.registry, &self.options.connect)
+    }
+
+    fn register(&mut self, subject: &str, body: &str) -> SchemaReply {
+        let body = serde_json::from_str(body).unwrap_or_default();
+        let posted = self.registry().and_then(|registry| registry.post_version(subject, &body));
+        posted.map_or_else(|failure| SchemaReply::Failed(failure.to_string()), SchemaReply::Found)
+    }
+}
+
+fn opened<'a>(
+    known: &'a mut Option<Schemas>,
+    at: &crate::schema::At,
+    connect: &Connect,
+) -> Done<&'a Schemas> {
+    let registry = known.take().map_or_else(|| at.open_with(connect), Ok)?;
+    Ok(known.insert(registry))
+}
+
+fn schema(registry: Done<&Schemas>, path: &str) -> SchemaReply {
+    match registry.and_then(|registry| registry.source(path)) {
+        Ok((schema_type, text, references)) => {
+            let references: Vec<_> =
+                references.into_iter().map(|one| json!({ "name": one.name, "schema": one.text })).collect();
+            SchemaReply::Found(json!({ "schemaType": schema_type, "schema": text, "references": references }))
         }
+        Err(failure) if failure.is_not_found() => SchemaReply::Missing(failure.to_string()),
+        Err(failure) => SchemaReply::Failed(failure.to_string()),
     }
 }
 

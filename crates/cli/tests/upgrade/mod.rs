@@ -9,6 +9,7 @@
 //! | 2 | ffb456e | quotas, a delegation token, schemas, a mirror link |
 //! | 3 | 696943b | roles |
 //! | 8 | 36dcbf19 | stateful jobs, a share and a streams group, two log directories, records that only the journals have |
+//! | 9 | release 0.2.0 | job state in format 2 |
 //!
 //! No release has formed clusters at the levels 4 to 7.
 
@@ -42,10 +43,18 @@ fn a_directory_of_level_3_is_complete_before_and_after_the_upgrade() {
     upgrade_from(3);
 }
 
+#[test]
+fn a_directory_of_level_8_is_complete_before_and_after_the_upgrade() {
+    open_and_finalize(8);
+}
+
 /// A new level fails here until it has an archive. The previous level then needs a test of its own.
 #[test]
 fn a_directory_of_the_newest_level_is_archived_and_complete() {
-    let level = newest()[OTTLA_VERSION];
+    open_and_finalize(newest()[OTTLA_VERSION]);
+}
+
+fn open_and_finalize(level: i64) {
     let directory = Directory::unpack(level);
     let (contents, node) = (Contents::read(&directory), directory.start());
     assert_eq!(levels(&node)[OTTLA_VERSION], level);

@@ -9,8 +9,27 @@ const VISITS: &str = r#"{"page": "a", "who": "jana", "cents": 20, "ts": "2023-01
 
 #[test]
 fn the_jobs_of_level_8_combine_their_state_with_new_records() {
-    let directory = Directory::unpack(8);
+    continue_jobs(8, false);
+}
+
+#[test]
+fn so_they_do_after_their_migration() {
+    continue_jobs(8, true);
+}
+
+#[test]
+fn so_do_those_of_level_9() {
+    continue_jobs(9, false);
+}
+
+fn continue_jobs(level: i64, finalizes: bool) {
+    let directory = Directory::unpack(level);
     let node = directory.start();
+    if finalizes {
+        let refused = node.run("sql", "CREATE TABLE sorted AS SELECT page FROM visits ORDER BY $rowtime");
+        assert!(refused.unwrap_err().contains("needs ottla.version 9"));
+        node.ok("cluster upgrade --finalize");
+    }
     node.run("produce visits", VISITS).unwrap();
     node.run("produce pages", r#"{"page": "b", "title": "Blog"}"#).unwrap();
     let results = [

@@ -42,6 +42,8 @@ pub(super) struct Job {
     pub(super) node: Node,
     pub(super) task: Task,
     bug: &'static str,
+    /// A worker of release 0.1.0, to start in place of this build's.
+    pub(super) earlier: Option<std::path::PathBuf>,
 }
 
 /// Holds a step of the worker's transactions, and all after it. Each request and each response is one.
@@ -126,8 +128,9 @@ impl Job {
             is_index: false,
             undeleted: Vec::new(),
             has_committed: false,
+            level: jobs::FORMAT_2_LEVEL,
         };
-        Self { node, task, bug }
+        Self { node, task, bug, earlier: None }
     }
 
     /// Starts a worker with the local store of this name.
@@ -146,7 +149,7 @@ impl Job {
         });
         let directory = self.node.data.path().join("stores").join(store).display().to_string();
         let request = Request {
-            version: VERSION.to_owned(),
+            version: self.earlier.as_ref().map_or(VERSION, |_| "0.1.0").to_owned(),
             memory_bytes: 512 << 20,
             cluster: Some(Cluster {
                 bootstrap: self.node.kafka.clone(),
@@ -157,7 +160,9 @@ impl Job {
             job: Some(Task { directory, ..self.task.clone() }),
             ..Request::default()
         };
-        let mut command = Command::new(Path::new(OTTLA).with_file_name(jobs::process::PROGRAM));
+        let mut command = Command::new(
+            self.earlier.clone().unwrap_or_else(|| Path::new(OTTLA).with_file_name(jobs::process::PROGRAM)),
+        );
         command.env("OTTLA_PLANTED", self.bug).stdin(Stdio::piped()).stdout(Stdio::piped());
         let (mut process, parent) = (command.spawn().unwrap(), shared.clone());
         let (mut replies, events) =

@@ -149,3 +149,26 @@ fn a_job_that_has_committed_does_not_start_over_on_an_empty_state() {
         assert_eq!(numbers.job.output().lines().count(), rows);
     }
 }
+
+#[test]
+fn a_migration_that_is_killed_at_any_step_retracts_duplicates_without_the_input() {
+    let mut job =
+        Job::new("(id INT PRIMARY KEY NOT ENFORCED, v INT)", "SELECT SUM(v) AS s, SUM(id) AS ids FROM t", "");
+    let warns =
+        |seen: &super::driven::Seen, kind| seen.status.warnings.iter().any(|warning| warning.kind == kind);
+    job.node.say(
+        "produce t -K |",
+        "{\"id\":1}|{\"id\":1,\"v\":10}\n{\"id\": 1}|{\"id\":1,\"v\":20}\n{\"id\":5}|{\"v\":1}\n",
+    );
+    job.task.level = 8;
+    job.start("a", None).until(|seen| seen.has_read(3) && warns(seen, jobs::WarningKind::NeedsUpgrade));
+    assert!(job.output().ends_with("{\"s\":31,\"ids\":2}\n"));
+    job.task.level = 9;
+    (0..10).for_each(|step| {
+        job.start("a", Some(at_step(step))).until(|seen| seen.is_held || seen.has_read(3));
+    });
+    job.node.say("produce t -K |", "5|{\"v\":2}\n");
+    job.start("b", None)
+        .until(|seen| seen.status.records_in == Some(4) && warns(seen, jobs::WarningKind::NeedsRebuild));
+    assert!(job.output().ends_with("{\"s\":21,\"ids\":6}\n{\"s\":22,\"ids\":6}\n"), "{}", job.output());
+}

@@ -192,7 +192,7 @@ fn a_job_fails_if_it_has_missed_records() {
 }
 
 #[test]
-fn a_primary_key_stands_in_for_a_missing_record_key_in_one_partition() {
+fn a_primary_key_stands_in_for_a_missing_record_key() {
     let node = Node::new(&[]);
     node.say("topic create t -p 2", "");
     node.say("produce t -p 0", &clicks(&[("a", 1), ("b", 2), ("a", 4)]));
@@ -201,7 +201,8 @@ fn a_primary_key_stands_in_for_a_missing_record_key_in_one_partition() {
     node.start(&sum.replace("SELECT SUM(n)", "CREATE TABLE copy AS SELECT *"));
     assert_eq!(node.query("SELECT * FROM copy ORDER BY page"), "a,4 b,2");
     node.say("produce t -p 1", &clicks(&[("a", 8)]));
-    assert!(node.query(sum).contains("needs a key"));
+    assert_eq!(node.query(sum), "10");
+    node.shows("SELECT * FROM copy ORDER BY page", "a,8 b,2");
 }
 
 #[test]
@@ -223,8 +224,11 @@ fn a_script_does_not_replace_its_own_job_by_mistake() {
         "CREATE TABLE u (n BIGINT); INSERT INTO u SELECT n FROM t; INSERT INTO u SELECT -n FROM t",
         &[],
     );
-    assert!(exit == 1 && said.contains("pipeline.name"), "{said}");
-    node.shows("SELECT * FROM u", "1");
+    assert!(exit == 0 && said.contains("job u-2 created"), "{said}");
+    node.shows("SELECT * FROM u ORDER BY n", "-1 1");
+    assert!(
+        node.start("CREATE TABLE u (n BIGINT); INSERT INTO u SELECT 2 * n FROM t").contains("pipeline.name")
+    );
 }
 
 #[test]

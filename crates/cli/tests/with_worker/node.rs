@@ -78,6 +78,35 @@ impl Node {
         output
     }
 
+    /// Writes lines of the form `PARTITION|TIMESTAMP|KEY|VALUE`. An empty value is a tombstone.
+    #[track_caller]
+    pub(super) fn write(&self, topic: &str, lines: &[impl AsRef<str>]) {
+        let lines: String = lines.iter().flat_map(|line| [line.as_ref(), "\n"]).collect();
+        self.say(&format!(r"produce {topic} -Z --timeout 90 -f %p|%T|%k|%v\n"), &lines);
+    }
+
+    /// Creates topics that keep records with any timestamp.
+    pub(super) fn topics(&self, names: &str, partitions: usize) {
+        names.split(' ').for_each(|name| {
+            drop(self.say(&format!("topic create {name} -p {partitions} --config retention.ms=-1"), ""))
+        });
+    }
+
+    /// The committed records of a topic, in a format of `ottla consume`.
+    pub(super) fn records(&self, topic: &str, format: &str) -> String {
+        self.say(&format!("consume {topic} -e --read-committed --timeout 90 -f {format}"), "")
+    }
+
+    /// Waits until a job has a warning with a text.
+    #[track_caller]
+    pub(super) fn warns(&self, name: &str, kind: &str, cause: &str) {
+        let is_meant = |one: &Value| one["kind"] == kind && one["cause"].as_str().unwrap().contains(cause);
+        eventually(
+            || self.job(name),
+            |job| job["warnings"].as_array().is_some_and(|all| all.iter().any(is_meant)),
+        );
+    }
+
     /// The lines of a result in CSV without its header, or the error.
     pub(super) fn query(&self, sql: &str) -> String {
         let (exit, output, error) =

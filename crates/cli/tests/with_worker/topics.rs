@@ -139,7 +139,7 @@ fn a_compacted_topic_is_an_upsert_table_and_its_aggregates_follow_it() {
     node.say("produce users -p 2 -k d", r#"{"city":"Rome","age":50}"#);
     follower.until(&["Oslo,1,30", "Rome,2,50"]);
     for (rejected, cause) in [
-        ("SELECT * FROM users ORDER BY age", "follows its input is not supported"),
+        ("SELECT * FROM users ORDER BY age", "has to begin with the ascending event time"),
         ("SELECT * FROM users LIMIT 1", "follows its input is not supported"),
         ("SELECT NOW() FROM users", "of rows that can change is not supported"),
     ] {

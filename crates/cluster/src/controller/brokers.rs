@@ -36,7 +36,7 @@ pub const FEATURES: &[(&str, i16, i16)] = &[
     (GROUP_VERSION, 0, 1),
     ("kraft.version", 0, 0),
     ("metadata.version", 7, 33),
-    (OTTLA_VERSION, 0, 8),
+    (OTTLA_VERSION, 0, 9),
     (SHARE_VERSION, 0, 2),
     (STREAMS_VERSION, 0, 1),
     (TRANSACTION_VERSION, 0, 2),

@@ -1,5 +1,6 @@
 //! The names and types of the aggregate functions. The crate `dataflow` computes them.
 
+use super::derived;
 use crate::{Error, types};
 use arrow::datatypes::DataType;
 use dataflow::Function;
@@ -10,7 +11,7 @@ use datafusion_sql::sqlparser::tokenizer::Span;
 use std::hash::{Hash, Hasher};
 use std::sync::{Arc, Mutex, PoisonError};
 
-pub(super) const NAMES: [(&str, Function); 7] = [
+const NAMES: [(&str, Function); 8] = [
     ("COUNT", Function::Count),
     ("SUM", Function::Sum),
     ("AVG", Function::Avg),
@@ -18,7 +19,13 @@ pub(super) const NAMES: [(&str, Function); 7] = [
     ("MAX", Function::Max),
     ("FIRST_VALUE", Function::First),
     ("LAST_VALUE", Function::Last),
+    ("ARRAY_AGG", Function::Collect),
 ];
+
+/// All aggregate functions, including those that are computed from others.
+pub fn names() -> impl Iterator<Item = &'static str> {
+    NAMES.into_iter().map(|(name, _)| name).chain(derived::SPREADS).chain([derived::LISTAGG])
+}
 
 /// The aggregate function with this name in upper case.
 pub fn named(name: &str) -> Option<Function> {
@@ -81,6 +88,7 @@ impl AggregateUDFImpl for Definition {
             }
             (Function::Sum | Function::Avg, _) if argument.is_numeric() => Ok(argument.clone()),
             (Function::Min | Function::Max, _) if !argument.is_nested() => Ok(argument.clone()),
+            (Function::Collect, _) => Ok(types::array(argument.clone())),
             (Function::First | Function::Last, _) => Ok(argument.clone()),
             _ => {
                 let message =

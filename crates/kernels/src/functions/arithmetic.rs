@@ -5,6 +5,7 @@ use super::{Rule, time};
 use crate::{Error, Result, text, types};
 use arrow::array::{ArrayRef, AsArray as _, Decimal128Array};
 use arrow::compute::kernels::numeric;
+use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{DataType, Decimal128Type, i256};
 use dataflow::divide_half_up;
 use std::sync::Arc;
@@ -13,7 +14,10 @@ pub(super) const RULES: &[(&str, Rule)] = &[("+,-,*,/,%,MOD", |name, mut argumen
     let name = if name == "MOD" { "%" } else { name };
     match arguments.len() {
         1 => sign(name, arguments.remove(0)),
-        2 if arguments.iter().any(|one| types::is_time(&one.data_type)) => time::shift(name, arguments),
+        2 if arguments.iter().any(|one| types::is_time(&one.data_type) || one.data_type == types::TIME) => {
+            time::shift(name, arguments)
+        }
+        2 if arguments.iter().any(|one| types::is_interval(&one.data_type)) => intervals(name, arguments),
         2 if arguments.iter().all(|one| one.data_type.is_numeric() || one.data_type.is_null()) => {
             numbers(name, arguments)
         }
@@ -30,6 +34,25 @@ fn sign(name: &str, value: Typed) -> Result<Option<Typed>> {
             .map(Some),
         _ => Ok(None),
     }
+}
+
+/// The sum or the difference of two intervals, or a multiple of one.
+fn intervals(name: &str, mut arguments: Vec<Typed>) -> Result<Option<Typed>> {
+    arguments.sort_by_key(|one| !types::is_interval(&one.data_type));
+    let (result, other) = (arguments[0].data_type.clone(), &arguments[1].data_type);
+    let kernel = match name {
+        "+" if *other == result => numeric::add,
+        "-" if *other == result => numeric::sub,
+        "*" if other.is_integer() => numeric::mul,
+        _ => return Ok(None),
+    };
+    let stored = if result == types::YEAR_MONTH { DataType::Int32 } else { DataType::Int64 };
+    let call = Call::new(name, result.clone(), move |arrays| {
+        let strict = CastOptions { safe: false, ..CastOptions::default() };
+        let counts = kernel(&time::integers(&arrays[0])?, &time::integers(&arrays[1])?)?;
+        Ok(cast_with_options(&cast_with_options(&counts, &stored, &strict)?, &result, &strict)?)
+    });
+    call.apply(arguments).map(Some)
 }
 
 fn numbers(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {

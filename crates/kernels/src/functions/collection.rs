@@ -2,13 +2,14 @@
 
 use super::Rule;
 use super::call::{Call, Typed, unify};
-use super::cast::lenient;
+use super::cast::in_zone;
+pub(super) use super::nested::{list, map, ranges};
 use super::rows::{Bool, Int, Text};
-use crate::{Error, Result, types};
-use arrow::array::{Array, ArrayRef, AsArray as _, ListArray, UInt64Array, make_comparator};
+use crate::{Error, Result, types, zone};
+use arrow::array::{Array, ArrayRef, AsArray as _, StructArray, UInt64Array, make_comparator};
 use arrow::buffer::OffsetBuffer;
 use arrow::compute::{SortOptions, interleave, is_null, nullif, take};
-use arrow::datatypes::{DataType, Field, Int64Type};
+use arrow::datatypes::{DataType, Field, Fields, Int64Type};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -16,6 +17,8 @@ pub(super) const RULES: &[(&str, Rule)] = &[
     (super::FIELD, field),
     (super::ITEM, item),
     ("ARRAY", array),
+    ("MAP", map_of_pairs),
+    ("ROW", row),
     ("CARDINALITY,MAP_KEYS,MAP_VALUES", summary),
     ("ARRAY_CONTAINS,ARRAY_POSITION", search),
     ("ARRAY_JOIN", join),
@@ -38,17 +41,7 @@ fn field(_: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
     call.infallible().apply([row]).map(Some)
 }
 
-/// Where the elements of each array or map are. `None` for NULL.
-fn ranges(array: &ArrayRef) -> impl Iterator<Item = Option<Range<usize>>> {
-    let offsets = array.as_map_opt().map_or_else(|| array.as_list::<i32>().offsets(), |map| map.offsets());
-    let at = |offset: i32| usize::try_from(offset).unwrap_or(0);
-    offsets
-        .windows(2)
-        .enumerate()
-        .map(move |(row, ends)| array.is_valid(row).then(|| at(ends[0])..at(ends[1])))
-}
-
-fn element_type(array: &Typed) -> Option<DataType> {
+pub(super) fn element_type(array: &Typed) -> Option<DataType> {
     if let DataType::List(element) = &array.data_type { Some(element.data_type().clone()) } else { None }
 }
 
@@ -70,7 +63,7 @@ fn item(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
         return call.infallible().apply([collection, key.to(&DataType::Utf8)?]).map(Some);
     }
     if matches!(collection.data_type, DataType::Struct(_)) {
-        return Err(Error::new("a field of a ROW follows a dot, as in row.field"));
+        return field(name, vec![collection, key]);
     }
     let Some(element) = element_type(&collection).filter(|_| key.data_type.is_integer()) else {
         return Ok(None);
@@ -89,9 +82,40 @@ fn item(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
     call.infallible().apply([collection, key.to(&DataType::Int64)?]).map(Some)
 }
 
-fn list(values: ArrayRef, offsets: OffsetBuffer<i32>, like: Option<&ArrayRef>) -> Result<ArrayRef> {
-    let element = Arc::new(Field::new_list_field(values.data_type().clone(), true));
-    Ok(Arc::new(ListArray::try_new(element, offsets, values, like.and_then(|like| like.nulls().cloned()))?))
+fn row(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
+    let field =
+        |(index, one): (usize, &Typed)| Field::new(format!("EXPR${index}"), one.data_type.clone(), true);
+    let fields: Fields = arguments.iter().enumerate().map(field).collect();
+    let call = Call::new(name, DataType::Struct(fields.clone()), move |arrays| {
+        Ok(Arc::new(StructArray::try_new(fields.clone(), arrays.to_vec(), None)?))
+    });
+    (!arguments.is_empty()).then(|| call.infallible().apply(arguments)).transpose()
+}
+
+/// Of equal keys, the last one counts.
+fn map_of_pairs(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
+    let (pairs @ [_, ..], []) = arguments.as_chunks::<2>() else { return Ok(None) };
+    let (keys, values): (Vec<_>, Vec<_>) = pairs.iter().cloned().map(|[key, value]| (key, value)).unzip();
+    if keys.iter().any(|key| key.data_type != DataType::Utf8) {
+        return Err(Error::new("the keys of a MAP have to be STRING: use CAST"));
+    }
+    let Some(values) = unify(values)? else { return Ok(None) };
+    let call = Call::new(name, types::map(values[0].data_type.clone()), |arrays| {
+        let arrays: Vec<&dyn Array> = arrays.iter().map(AsRef::as_ref).collect();
+        let (keys, values) = arrays.split_at(arrays.len() / 2);
+        if keys.iter().any(|key| key.null_count() > 0) {
+            return Err(Error::new("NULL as the key of a MAP is not supported: use COALESCE"));
+        }
+        let entries = |row: usize| {
+            let key = |pair: usize| keys[pair].as_string::<i32>().value(row);
+            let is_last = |pair: &usize| (pair + 1..keys.len()).all(|later| key(later) != key(*pair));
+            (0..keys.len()).filter(is_last).map(|pair| (pair, row)).collect::<Vec<_>>()
+        };
+        let rows: Vec<_> = (0..keys[0].len()).map(entries).collect();
+        let (order, offsets) = (rows.concat(), OffsetBuffer::from_lengths(rows.iter().map(Vec::len)));
+        map(vec![interleave(keys, &order)?, interleave(values, &order)?], offsets, None)
+    });
+    call.apply(keys.into_iter().chain(values)).map(Some)
 }
 
 fn array(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
@@ -126,7 +150,7 @@ fn summary(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
                     list(
                         if is_keys { map.keys() } else { map.values() }.clone(),
                         map.offsets().clone(),
-                        Some(&arrays[0]),
+                        map.nulls().cloned(),
                     )
                 },
             )
@@ -144,10 +168,13 @@ fn search(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
         return Ok(None);
     };
     let (wanted, is_position) = (wanted.to(&common)?, name == "ARRAY_POSITION");
-    let call =
-        Call::new(name, if is_position { DataType::Int32 } else { DataType::Boolean }, move |arrays| {
+    let zone = zone::of(&common);
+    let call = Call::new(
+        zone::label(name, zone),
+        if is_position { DataType::Int32 } else { DataType::Boolean },
+        move |arrays| {
             let compare = make_comparator(
-                &lenient(arrays[0].as_list::<i32>().values(), &common)?,
+                &in_zone(arrays[0].as_list::<i32>().values(), &common, zone)?,
                 &arrays[1],
                 SortOptions::default(),
             )?;
@@ -160,7 +187,8 @@ fn search(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
             let positions: Int =
                 found.map(|found| i32::try_from(found?.map_or(0, |at| at + 1)).ok()).collect();
             Ok(nullif(&positions, &is_null(&arrays[1])?)?)
-        });
+        },
+    );
     call.infallible().apply([array, wanted]).map(Some)
 }
 

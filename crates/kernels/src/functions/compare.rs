@@ -1,21 +1,27 @@
 //! Comparisons and logical operators.
 
-use super::Rule;
 use super::call::{Call, Typed, unify};
 use super::rows::{Bool, Double, each_row};
-use crate::{Error, Result, types};
+use super::{Rule, random};
+use crate::{Error, Result, types, zone};
 use arrow::datatypes::DataType;
+use dataflow::Zone;
 use datafusion_common::ScalarValue;
 use datafusion_expr::{Case, Expr, Operator, binary_expr, case, lit};
 
 pub(super) const RULES: &[(&str, Rule)] = &[
     ("=,<>,<,<=,>,>=,IS DISTINCT FROM", |name, arguments| {
-        comparable(arguments)?
+        let is_order = matches!(name, "<" | "<=" | ">" | ">=");
+        comparable(if is_order { orderable(arguments)? } else { arguments })?
             .and_then(|all| all.try_into().ok())
             .map(|[a, b]: [Typed; 2]| compare(name, a, b))
             .transpose()
     }),
-    ("BETWEEN", |_, arguments| {
+    ("BETWEEN", |name, arguments| {
+        let arguments = orderable(arguments)?;
+        if arguments.len() == 3 && random::is_random(&arguments[0]) {
+            return random::evaluated_once(name, arguments);
+        }
         let Some([value, low, high]) =
             comparable(arguments)?.and_then(|all| <[Typed; 3]>::try_from(all).ok())
         else {
@@ -24,6 +30,8 @@ pub(super) const RULES: &[(&str, Rule)] = &[
         logical(true, compare(">=", value.clone(), low)?, compare("<=", value, high)?).map(Some)
     }),
     ("IN", |_, arguments| {
+        let is_number = arguments.first().is_some_and(|value| value.data_type.is_numeric());
+        let arguments = if is_number { texts_as_numbers(arguments)? } else { arguments };
         let Some(all) = comparable(arguments)? else { return Ok(None) };
         let mut all = all.into_iter().map(|one| one.expr);
         Ok(all.next().map(|value| Typed::boolean(value.in_list(all.collect(), false))))
@@ -62,15 +70,46 @@ fn booleans(arguments: Vec<Typed>) -> Result<Option<Vec<Typed>>> {
     are_booleans.then(|| arguments.into_iter().map(|one| one.to(&DataType::Boolean)).collect()).transpose()
 }
 
+/// The conversions that Flink makes for `<` and its like, but not for `=`: text becomes a number, and an instant
+/// beside a TIMESTAMP becomes a local time.
+fn orderable(arguments: Vec<Typed>) -> Result<Vec<Typed>> {
+    let is_local = zone::current() != Zone::UTC
+        && arguments.iter().any(|one| matches!(one.data_type, DataType::Timestamp(_, None)));
+    let localize = |one: Typed| {
+        let (&DataType::Timestamp(unit, _), true) = (&one.data_type, is_local) else { return Ok(one) };
+        one.to(&types::timestamp(unit, false))
+    };
+    texts_as_numbers(arguments)?.into_iter().map(localize).collect()
+}
+
+/// Text gets the common type of the numbers and BIGINT, so beside an integer it loses its fraction.
+fn texts_as_numbers(arguments: Vec<Typed>) -> Result<Vec<Typed>> {
+    let mut others = arguments.iter().map(|one| &one.data_type).filter(|one| **one != DataType::Utf8);
+    let common = others.try_fold(DataType::Null, |common, one| types::common(&common, one));
+    let Some(number) =
+        common.filter(DataType::is_numeric).and_then(|number| types::common(&number, &DataType::Int64))
+    else {
+        return Ok(arguments);
+    };
+    texts_as(arguments, &number)
+}
+
+fn texts_as(arguments: Vec<Typed>, to: &DataType) -> Result<Vec<Typed>> {
+    arguments
+        .into_iter()
+        .map(|one| if one.data_type == DataType::Utf8 { one.to(to) } else { Ok(one) })
+        .collect()
+}
+
 /// Casts values to the type in which they are compared. Text is compared with a time as a time.
 pub(super) fn comparable(mut arguments: Vec<Typed>) -> Result<Option<Vec<Typed>>> {
     let has = |is_meant: fn(&DataType) -> bool| arguments.iter().any(|one| is_meant(&one.data_type));
     if has(|one| *one == DataType::Date32) && has(|one| matches!(one, DataType::Timestamp(..))) {
         return Ok(None);
     }
-    if let Some(time) = arguments.iter().map(|one| one.data_type.clone()).find(types::is_time) {
-        let as_time = |one: Typed| if one.data_type == DataType::Utf8 { one.to(&time) } else { Ok(one) };
-        arguments = arguments.into_iter().map(as_time).collect::<Result<_>>()?;
+    let is_time = |one: &DataType| types::is_time(one) || *one == types::TIME;
+    if let Some(time) = arguments.iter().map(|one| one.data_type.clone()).find(is_time) {
+        arguments = texts_as(arguments, &time)?;
     }
     if arguments.iter().all(|one| one.data_type.is_null()) {
         return booleans(arguments);

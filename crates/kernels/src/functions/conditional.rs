@@ -3,6 +3,7 @@
 use super::Rule;
 use super::call::{Call, Typed, unify};
 use super::compare::{comparable, compare};
+use super::random::{evaluated_once, is_random};
 use crate::Result;
 use arrow::compute::kernels::{cmp, zip::zip};
 use arrow::compute::{is_null, nullif, or};
@@ -15,6 +16,9 @@ pub(super) const RULES: &[(&str, Rule)] = &[
     ("IF", |_, arguments| if arguments.len() == 3 { case(arguments) } else { Ok(None) }),
     (super::SWITCH, |_, mut arguments| {
         let value = arguments.remove(0);
+        if is_random(&value) {
+            return switch_once(value, arguments);
+        }
         for branch in arguments.chunks_exact_mut(2) {
             let Some(is_equal) = equal(&value, &branch[0])? else { return Ok(None) };
             branch[0] = is_equal;
@@ -25,12 +29,19 @@ pub(super) const RULES: &[(&str, Rule)] = &[
         let Some(last) = arguments.pop().filter(|_| name == "COALESCE" || arguments.len() == 1) else {
             return Ok(None);
         };
+        if arguments.iter().any(is_random) {
+            arguments.push(last);
+            return evaluated_once(name, arguments);
+        }
         let branches =
             arguments.into_iter().flat_map(|one| [Typed::boolean(one.expr.clone().is_not_null()), one]);
         case(branches.chain([last]).collect())
     }),
-    ("NULLIF", |_, arguments| {
+    ("NULLIF", |name, arguments| {
         let Ok([value, other]) = <[Typed; 2]>::try_from(arguments) else { return Ok(None) };
+        if is_random(&value) {
+            return evaluated_once(name, vec![value, other]);
+        }
         equal(&value, &other)?
             .map_or(Ok(None), |is_equal| case(vec![is_equal, Typed::literal(ScalarValue::Null), value]))
     }),
@@ -40,6 +51,21 @@ pub(super) const RULES: &[(&str, Rule)] = &[
 fn equal(a: &Typed, b: &Typed) -> Result<Option<Typed>> {
     let both = comparable(vec![a.clone(), b.clone()])?.and_then(|both| both.try_into().ok());
     both.map(|[a, b]: [Typed; 2]| compare("=", a, b)).transpose()
+}
+
+/// `CASE value WHEN` that evaluates the value once.
+fn switch_once(value: Typed, mut branches: Vec<Typed>) -> Result<Option<Typed>> {
+    let otherwise = branches.pop();
+    let (keys, results): (Vec<_>, Vec<_>) =
+        branches.chunks_exact(2).map(|both| (both[0].clone(), both[1].clone())).unzip();
+    let keys = comparable([value].into_iter().chain(keys).collect())?;
+    let Some((keys, results)) = keys.zip(unify(results.into_iter().chain(otherwise).collect())?) else {
+        return Ok(None);
+    };
+    let data_type = results[0].data_type.clone();
+    let [mut keys, mut results] = [keys, results].map(|all| all.into_iter().map(|one| Box::new(one.expr)));
+    let (value, otherwise) = (keys.next(), results.next_back());
+    Ok(Some(Typed { expr: Expr::Case(Case::new(value, keys.zip(results).collect(), otherwise)), data_type }))
 }
 
 /// Pairs of a condition and a result, and then the result for all other rows.

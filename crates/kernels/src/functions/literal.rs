@@ -1,21 +1,25 @@
 //! The values and types of literals.
 
-use crate::{Error, Result, text, types};
+use super::time::Length;
+use crate::{Error, Result, text, types, zone};
 use arrow::datatypes::{Date32Type, TimeUnit};
 use datafusion_common::ScalarValue;
 use datafusion_sql::sqlparser::ast::{self, Expr, Interval, TimezoneInfo, TypedString, UnaryOperator, Value};
 
 /// The functions of the current time.
-pub const CURRENT: [&str; 4] = ["NOW", "CURRENT_TIMESTAMP", "LOCALTIMESTAMP", "CURRENT_DATE"];
+pub const CURRENT: [&str; 6] =
+    ["NOW", "CURRENT_TIMESTAMP", "LOCALTIMESTAMP", "CURRENT_DATE", "CURRENT_TIME", "LOCALTIME"];
 
 /// The value of one of [`CURRENT`].
 pub fn current(name: &str, now: i64) -> Option<ScalarValue> {
+    let local = zone::current().to_local(now);
     match name {
         "NOW" | "CURRENT_TIMESTAMP" => {
             Some(ScalarValue::TimestampMillisecond(Some(now), Some(types::UTC.into())))
         }
-        "LOCALTIMESTAMP" => Some(ScalarValue::TimestampMillisecond(Some(now), None)),
-        "CURRENT_DATE" => Some(ScalarValue::Date32(now.div_euclid(86_400_000).try_into().ok())),
+        "LOCALTIMESTAMP" => Some(ScalarValue::TimestampMillisecond(Some(local), None)),
+        "CURRENT_DATE" => Some(ScalarValue::Date32(local.div_euclid(86_400_000).try_into().ok())),
+        "CURRENT_TIME" | "LOCALTIME" => text::from_ticks(local, TimeUnit::Millisecond).map(time_of_day),
         _ => None,
     }
 }
@@ -48,6 +52,9 @@ pub fn value(expression: &Expr) -> Result<Option<ScalarValue>> {
                 let date = text::parse_date(date).filter(|_| !date.contains(' '));
                 date.map(|date| ScalarValue::Date32(Some(Date32Type::from_naive_date(date))))
             }
+            (ast::DataType::Time(None, TimezoneInfo::None), Value::SingleQuotedString(time)) => {
+                text::parse_time(time).filter(|_| !time.contains('.')).map(time_of_day)
+            }
             (ast::DataType::Timestamp(None, TimezoneInfo::None), Value::SingleQuotedString(time)) => {
                 timestamp(time)
             }
@@ -75,27 +82,61 @@ fn number(digits: &str) -> Option<ScalarValue> {
     Some(ScalarValue::Decimal128(Some(text::parse_decimal(digits, precision, scale)?), precision, scale))
 }
 
+fn time_of_day(time: chrono::NaiveDateTime) -> ScalarValue {
+    ScalarValue::Time32Millisecond(Some(text::time_of_day(time)))
+}
+
 fn timestamp(literal: &str) -> Option<ScalarValue> {
     let ticks = |unit| text::to_ticks(text::parse_sql_timestamp(literal)?, unit).map(Some);
     Some(match literal.split_once('.').map_or(0, |(_, fraction)| fraction.len()) {
         0 => ScalarValue::TimestampSecond(ticks(TimeUnit::Second)?, None),
         1..=3 => ScalarValue::TimestampMillisecond(ticks(TimeUnit::Millisecond)?, None),
         4..=6 => ScalarValue::TimestampMicrosecond(ticks(TimeUnit::Microsecond)?, None),
+        7..=9 => ScalarValue::TimestampNanosecond(ticks(TimeUnit::Nanosecond)?, None),
         _ => return None,
     })
 }
 
-/// An interval of one unit.
 fn interval(Interval { value, leading_field, last_field, .. }: &Interval) -> Option<ScalarValue> {
     let Expr::Value(ast::ValueWithSpan { value: Value::SingleQuotedString(count), .. }) = &**value else {
         return None;
     };
-    let unit = leading_field.as_ref().filter(|_| last_field.is_none())?.to_string();
-    match super::time::Length::of(unit.strip_suffix('S').unwrap_or(&unit))? {
-        super::time::Length::Months(months) => Some(ScalarValue::IntervalYearMonth(Some(
+    let first = leading_field.as_ref()?.to_string();
+    match last_field {
+        None => single_interval(count, &first),
+        Some(last) => compound_interval(count, &first, &last.to_string()),
+    }
+}
+
+/// An interval such as `'1 02:30' DAY TO MINUTE`.
+fn compound_interval(literal: &str, first: &str, last: &str) -> Option<ScalarValue> {
+    // Each unit, the separator after it, and the bound of its count unless it is the first.
+    let units: &[(&str, char, f64)] = match first {
+        "YEAR" => &[("YEAR", '-', 0.0), ("MONTH", '-', 12.0)],
+        _ => &[("DAY", ' ', 0.0), ("HOUR", ':', 24.0), ("MINUTE", ':', 60.0), ("SECOND", ':', 60.0)],
+    };
+    let index = |name| units.iter().position(|(unit, ..)| *unit == name);
+    let mut rest = literal.strip_prefix(['-', '+']).unwrap_or(literal);
+    let mut total = single_interval("0", first)?;
+    for &(unit, separator, bound) in units.get(index(first)?..=index(last)?).filter(|all| all.len() > 1)? {
+        let (count, after) = if unit == last { (rest, "") } else { rest.split_once(separator)? };
+        if !(0.0..if unit == first { f64::MAX } else { bound }).contains(&count.parse().ok()?) {
+            return None;
+        }
+        let part = single_interval(count, unit)?;
+        total =
+            if literal.starts_with('-') { total.sub_checked(part) } else { total.add_checked(part) }.ok()?;
+        rest = after;
+    }
+    Some(total)
+}
+
+fn single_interval(count: &str, unit: &str) -> Option<ScalarValue> {
+    match Length::of(unit.strip_suffix('S').unwrap_or(unit))? {
+        Length::Months(months) => Some(ScalarValue::IntervalYearMonth(Some(
             count.parse::<i32>().ok()?.checked_mul(months.try_into().ok()?)?,
         ))),
-        super::time::Length::Millis(millis) => {
+        Length::Millis(millis) => {
             let fraction = count.split_once('.').map_or(0, |(_, fraction)| fraction.len());
             let thousandths = text::parse_decimal(count, 15, 3)
                 .filter(|_| fraction <= if millis == 1_000 { 3 } else { 0 })?;

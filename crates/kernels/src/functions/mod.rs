@@ -4,20 +4,28 @@
 
 pub mod aggregate;
 mod arithmetic;
+mod array;
 mod call;
 pub mod cast;
 pub mod clock;
 mod collection;
 mod compare;
 mod conditional;
+pub mod derived;
+mod encoding;
 mod json;
 pub mod literal;
+mod nested;
 mod number;
 mod pattern;
+pub mod random;
 mod regex;
 mod rows;
+mod similar;
 mod string;
 mod time;
+mod time_text;
+mod url;
 
 pub use call::{Typed, arguments_of, can_fail, marker, placeholder};
 pub use compare::{conjunction, conjuncts};
@@ -40,24 +48,32 @@ pub const FIELD: &str = ".";
 type Rule = fn(&str, Vec<Typed>) -> Result<Option<Typed>>;
 
 /// Functions whose types depend on their arguments. Each rule has a list of names, separated by commas.
-const RULES: [&[(&str, Rule)]; 10] = [
+const RULES: &[&[(&str, Rule)]] = &[
     arithmetic::RULES,
+    array::RULES,
     cast::RULES,
     clock::RULES,
     collection::RULES,
     compare::RULES,
     conditional::RULES,
+    derived::RULES,
+    encoding::RULES,
     json::RULES,
     number::RULES,
+    random::RULES,
     regex::RULES,
+    similar::RULES,
+    string::RULES,
     time::RULES,
+    time_text::RULES,
 ];
 
 /// Functions with fixed types.
-const OVERLOADS: [&[Overload]; 2] = [number::OVERLOADS, string::OVERLOADS];
+const OVERLOADS: [&[Overload]; 4] =
+    [encoding::OVERLOADS, number::OVERLOADS, string::OVERLOADS, url::OVERLOADS];
 
 fn rules() -> impl Iterator<Item = (&'static str, Rule)> {
-    let all = RULES.into_iter().flatten().chain(string::RULES);
+    let all = RULES.iter().copied().flatten();
     all.flat_map(|(names, rule)| names.split(',').map(|name| (name, *rule)))
 }
 
@@ -74,7 +90,7 @@ fn all_names() -> impl Iterator<Item = &'static str> {
 
 /// The functions and the operators that are a word.
 pub fn names() -> BTreeSet<&'static str> {
-    let all = all_names().chain(aggregate::NAMES.map(|(name, _)| name)).chain(literal::CURRENT);
+    let all = all_names().chain(aggregate::names()).chain(literal::CURRENT);
     all.filter(|name| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')).collect()
 }
 

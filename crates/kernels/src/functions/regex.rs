@@ -2,27 +2,24 @@
 
 use super::Rule;
 use super::call::{Call, Typed};
+use super::collection::map;
 use super::rows::{Bool, Text, each_row};
 use super::string::texts;
-use crate::{Error, Result};
-use arrow::array::{AsArray as _, Scalar};
+use crate::{Error, Result, types};
+use arrow::array::{ArrayRef, AsArray as _, Scalar};
+use arrow::buffer::OffsetBuffer;
 use arrow::compute::kernels::comparison::like;
 use arrow::datatypes::DataType;
 use regex_lite::{Regex, RegexBuilder};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub(super) const RULES: &[(&str, Rule)] =
-    &[("LIKE", matches_like), ("REGEXP,REGEXP_EXTRACT,REGEXP_REPLACE", regexp)];
+    &[("LIKE", matches_like), ("REGEXP,REGEXP_EXTRACT,REGEXP_REPLACE", regexp), ("STR_TO_MAP", text_to_map)];
 
 fn matches_like(_: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
     let Some(mut arguments) = texts(arguments)? else { return Ok(None) };
-    let escape = arguments.get(2).map(|escape| {
-        escape
-            .literal_text("escape character")?
-            .parse::<char>()
-            .map_err(|_| Error::new("ESCAPE takes one character"))
-    });
-    let escape = escape.transpose()?;
+    let escape = escape_character(&arguments)?;
     arguments.truncate(2);
     let is_constant = arguments[1].as_literal().is_some();
     let call = Call::new(
@@ -41,6 +38,13 @@ fn matches_like(_: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
         },
     );
     if escape.is_none() { call.infallible() } else { call }.apply(arguments).map(Some)
+}
+
+/// The third argument of `LIKE` or `SIMILAR TO`.
+pub(super) fn escape_character(arguments: &[Typed]) -> Result<Option<char>> {
+    let Some(escape) = arguments.get(2) else { return Ok(None) };
+    let character = escape.literal_text("escape character")?.parse();
+    character.map(Some).map_err(|_| Error::new("ESCAPE takes one character"))
 }
 
 /// Arrow's escape character is always the backslash.
@@ -103,8 +107,42 @@ fn replace_all(regex: &Regex, text: &str, new: &str) -> String {
     replaced + &text[copied..]
 }
 
+fn text_to_map(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
+    let Some(mut arguments) = texts(arguments)? else { return Ok(None) };
+    let (outer, inner) = match &arguments[..] {
+        [_] => (",", "="),
+        [_, outer, inner] => (outer.literal_text("delimiter")?, inner.literal_text("delimiter")?),
+        _ => return Ok(None),
+    };
+    let (outer, inner) = (compile(outer)?, compile(inner)?);
+    if outer.is_match("") || inner.is_match("") {
+        return Err(Error::new(
+            "a delimiter is a regular expression that must not match empty text: write \\| for |",
+        ));
+    }
+    let call = Call::new(format!("{name}/{outer}/{inner}/"), types::map(DataType::Utf8), move |arrays| {
+        let texts = arrays[0].as_string::<i32>().iter();
+        let rows: Vec<_> = texts.map(|text| entries(text.unwrap_or_default(), &outer, &inner)).collect();
+        let keys: Text = rows.iter().flatten().map(|(key, _)| Some(*key)).collect();
+        let values: Text = rows.iter().flatten().map(|(_, value)| *value).collect();
+        let offsets = OffsetBuffer::from_lengths(rows.iter().map(BTreeMap::len));
+        map(vec![Arc::new(keys) as ArrayRef, Arc::new(values)], offsets, arrays[0].nulls().cloned())
+    });
+    call.infallible().apply([arguments.remove(0)]).map(Some)
+}
+
+/// Java drops empty pairs at the end.
+fn entries<'a>(text: &'a str, outer: &Regex, inner: &Regex) -> BTreeMap<&'a str, Option<&'a str>> {
+    let mut pairs: Vec<_> = outer.split(text).collect();
+    while pairs.pop_if(|pair| pair.is_empty()).is_some() {}
+    let entry = |pair: &'a str| {
+        inner.find(pair).map_or((pair, None), |found| (&pair[..found.start()], Some(&pair[found.end()..])))
+    };
+    pairs.into_iter().map(entry).collect()
+}
+
 /// Rejects what the library would read differently from Java.
-fn compile(pattern: &str) -> Result<Regex> {
+pub(super) fn compile(pattern: &str) -> Result<Regex> {
     let unsupported = |cause: &dyn std::fmt::Display| {
         Error::new(format!("the regular expression '{pattern}' is invalid or not supported: {cause}"))
     };

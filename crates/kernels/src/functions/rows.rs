@@ -2,11 +2,12 @@
 
 use super::call::{Call, Typed};
 use crate::{Result, types};
-use arrow::array::{ArrayRef, BooleanArray, Float64Array, Int32Array, Int64Array, StringArray};
+use arrow::array::{ArrayRef, BinaryArray, BooleanArray, Float64Array, Int32Array, Int64Array, StringArray};
 use arrow::datatypes::DataType;
 use std::fmt;
 
 pub(super) type Text = StringArray;
+pub(super) type Bytes = BinaryArray;
 pub(super) type Int = Int32Array;
 /// As a parameter, it takes any integer.
 pub(super) type Long = Int64Array;
@@ -27,7 +28,7 @@ macro_rules! columns {
     };
 }
 
-columns!(Text: Utf8, Int: Int32, Long: Int64, Double: Float64, Bool: Boolean);
+columns!(Text: Utf8, Bytes: Binary, Int: Int32, Long: Int64, Double: Float64, Bool: Boolean);
 
 /// Evaluates an expression that returns an `Option` for each row of some arrays.
 macro_rules! each_row {

@@ -7,7 +7,14 @@ use arrow::array::{Array as _, AsArray as _, ListBuilder, StringBuilder};
 use arrow::datatypes::DataType;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use std::sync::Arc;
+use regex::Regex;
+use std::sync::{Arc, LazyLock};
+
+// Java tests these categories for each UTF-16 unit. Rust's `is_numeric` and `is_alphabetic` include others.
+static DIGITS: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"^[\p{Nd}&&\x00-\uFFFF]+$").expect("it is valid"));
+static LETTERS: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"^[\p{L}&&\x00-\uFFFF]+$").expect("it is valid"));
 
 pub(super) const OVERLOADS: &[Overload] = overloads! {
     "UPPER" (text: Text) -> Text: Some(text.to_uppercase());
@@ -63,6 +70,22 @@ pub(super) const RULES: &[(&str, Rule)] = &[
         });
         call.infallible().apply(texts).map(Some)
     }),
+    ("IS_DIGIT,IS_ALPHA,IS_DECIMAL", |name, arguments| match name {
+        "IS_DIGIT" => test(name, arguments, |text| DIGITS.is_match(text)),
+        "IS_ALPHA" => test(name, arguments, |text| LETTERS.is_match(text)),
+        _ => test(name, arguments, |text| crate::text::parse_float::<f64>(text).is_some()),
+    }),
+    ("TRANSLATE", |name, arguments| {
+        let Some(texts) = texts(arguments)?.filter(|all| all.len() == 3) else { return Ok(None) };
+        let call = Call::new(name, DataType::Utf8, |arrays| {
+            let [texts, old, new] = [0, 1, 2].map(|index| arrays[index].as_string::<i32>());
+            let rows = texts.iter().zip(old).zip(new).map(|((text, old), new)| {
+                Some(translate(text?, old.unwrap_or_default(), new.unwrap_or_default()))
+            });
+            Ok(Arc::new(rows.collect::<Text>()))
+        });
+        call.infallible().apply(texts).map(Some)
+    }),
     ("SPLIT", |name, arguments| {
         let Some(texts) = texts(arguments)?.filter(|all| all.len() == 2) else { return Ok(None) };
         let call = Call::new(name, crate::types::array(DataType::Utf8), |arrays| {
@@ -84,6 +107,26 @@ pub(super) const RULES: &[(&str, Rule)] = &[
 pub(super) fn texts(arguments: Vec<Typed>) -> crate::Result<Option<Vec<Typed>>> {
     let are_texts = arguments.iter().all(|one| one.is(&DataType::Utf8));
     are_texts.then(|| arguments.into_iter().map(|one| one.to(&DataType::Utf8)).collect()).transpose()
+}
+
+/// A predicate of one text, which is false for NULL.
+pub(super) fn test(
+    name: &str,
+    arguments: Vec<Typed>,
+    holds: fn(&str) -> bool,
+) -> crate::Result<Option<Typed>> {
+    let Some(texts) = texts(arguments)?.filter(|all| all.len() == 1) else { return Ok(None) };
+    let call = Call::new(name, DataType::Boolean, move |arrays| {
+        Ok(Arc::new(
+            arrays[0].as_string::<i32>().iter().map(|text| Some(text.is_some_and(holds))).collect::<Bool>(),
+        ))
+    });
+    call.infallible().apply(texts).map(Some)
+}
+
+fn translate(text: &str, old: &str, new: &str) -> String {
+    let replace = |c| old.chars().position(|old| old == c).map_or(Some(c), |at| new.chars().nth(at));
+    text.chars().filter_map(replace).collect()
 }
 
 fn count(text: &str) -> i64 {

@@ -1,20 +1,18 @@
-//! Functions of dates and timestamps. The time zone is UTC.
+//! Arithmetic and fields of dates and times. As in Flink, sums and differences of `TIMESTAMP_LTZ` ignore the time zone.
 
 use super::Rule;
 use super::call::{Call, Typed};
 use super::cast::{from_times, times};
-use super::pattern::Pattern;
-use super::rows::{Int, Long, Text};
-use crate::{Error, Result, text, types};
+use super::rows::{Int, Long};
+use crate::{Error, Result, text, types, zone};
 use arrow::array::{ArrayRef, AsArray as _};
-use arrow::datatypes::{DataType, Int64Type, TimeUnit};
+use arrow::datatypes::{DataType, DurationMillisecondType, Int64Type, TimeUnit};
 use chrono::{Datelike as _, Months, NaiveDate, NaiveDateTime, TimeDelta, Timelike as _};
 use datafusion_common::ScalarValue;
 use datafusion_expr::Expr;
 use std::sync::Arc;
 
 const DAY: i64 = 86_400_000;
-const DEFAULT_PATTERN: &str = "yyyy-MM-dd HH:mm:ss";
 
 pub(super) const RULES: &[(&str, Rule)] = &[
     ("EXTRACT", |_, mut arguments| {
@@ -33,9 +31,6 @@ pub(super) const RULES: &[(&str, Rule)] = &[
             .transpose()
     }),
     ("TIMESTAMPDIFF", difference),
-    ("DATE_FORMAT,FROM_UNIXTIME", format),
-    ("TO_TIMESTAMP,TO_DATE", parse),
-    ("TO_TIMESTAMP_LTZ", from_epoch),
 ];
 
 /// A unit of time.
@@ -120,7 +115,7 @@ fn out_of_range() -> Error {
     Error::new("overflow: the time is out of range")
 }
 
-fn integers(array: &ArrayRef) -> Result<Long> {
+pub(super) fn integers(array: &ArrayRef) -> Result<Long> {
     let array = if *array.data_type() == types::YEAR_MONTH {
         &arrow::compute::cast(&months(array), &DataType::Int64)?
     } else {
@@ -151,11 +146,21 @@ pub(super) fn shift(operator: &str, mut arguments: Vec<Typed>) -> Result<Option<
         Some(ScalarValue::DurationMillisecond(Some(millis))) if is_date => {
             Typed::literal(ScalarValue::DurationMillisecond(Some(millis - millis % DAY)))
         }
-        None if is_date && !is_months => return Ok(None),
+        None if is_date && interval.data_type == types::DAY_TIME => whole_days(interval)?,
+        _ if is_months && time.data_type == types::TIME => return Ok(None),
         Some(_) | None => interval,
     };
     let length = if is_months { Length::Months(sign) } else { Length::Millis(sign) };
     types::is_interval(&interval.data_type).then(|| add(time, interval, length, is_date)).transpose()
+}
+
+fn whole_days(interval: Typed) -> Result<Typed> {
+    let call = Call::new("WHOLE DAYS", types::DAY_TIME, |arrays| {
+        Ok(Arc::new(
+            integers(&arrays[0])?.unary::<_, DurationMillisecondType>(|millis| millis - millis % DAY),
+        ))
+    });
+    call.infallible().apply([interval])
 }
 
 /// The expression to which another one adds a fixed number of milliseconds, and that number.
@@ -177,14 +182,19 @@ fn add(time: Typed, count: Typed, length: Length, is_date: bool) -> Result<Typed
     let is_from_date = time.data_type == DataType::Date32;
     let unit = if has_fraction { TimeUnit::Millisecond } else { TimeUnit::Second };
     let finest = types::timestamp(if is_from_date { TimeUnit::Microsecond } else { unit }, false);
-    let result =
-        if is_date { DataType::Date32 } else { types::common(&time.data_type, &finest).unwrap_or(finest) };
+    let result = if is_date || time.data_type == types::TIME {
+        time.data_type.clone()
+    } else {
+        types::common(&time.data_type, &finest).unwrap_or(finest)
+    };
     let call = Call::new(format!("ADD {length:?}"), result.clone(), move |arrays| {
         let counts = integers(&arrays[1])?;
         let sums = times(&arrays[0])?.into_iter().zip(&counts).map(|(time, count)| {
             time.zip(count).map(|(time, count)| length.add(time, count).ok_or_else(out_of_range)).transpose()
         });
-        from_times(sums.collect::<Result<Vec<_>>>()?, &result)
+        let sums = sums.collect::<Result<Vec<_>>>()?;
+        let nulls = sums.iter().filter(|sum| sum.is_none()).count();
+        Some(from_times(sums, &result)?).filter(|sums| sums.null_count() == nulls).ok_or_else(out_of_range)
     });
     call.apply([time, count])
 }
@@ -192,6 +202,9 @@ fn add(time: Typed, count: Typed, length: Length, is_date: bool) -> Result<Typed
 fn difference(_: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
     let Ok([unit, from, to]) = <[Typed; 3]>::try_from(arguments) else { return Ok(None) };
     let length = Length::named(&unit)?;
+    if zone::of(&from.data_type) != zone::of(&to.data_type) {
+        return Err(Error::new("TIMESTAMPDIFF does not mix TIMESTAMP_LTZ with local times: use CAST"));
+    }
     let call = Call::new(format!("TIMESTAMPDIFF {length:?}"), DataType::Int32, move |arrays| {
         let count = |(from, to)| {
             length.between(from, to).and_then(|count| i32::try_from(count).ok()).ok_or_else(out_of_range)
@@ -214,9 +227,15 @@ pub(super) fn round(name: &str, mut arguments: Vec<Typed>) -> Result<Option<Type
         return Err(Error::unsupported("CEIL to a unit above DAY"));
     }
     let time = arguments.remove(0);
-    let call = Call::new(format!("{name} {length:?}"), time.data_type.clone(), move |arrays| {
-        let round =
-            |time| length.floor(time).and_then(|floor| length.add(floor, (is_up && floor < time).into()));
+    let zone = zone::of(&time.data_type);
+    let label = zone::label(&format!("{name} {length:?}"), zone);
+    let call = Call::new(label, time.data_type.clone(), move |arrays| {
+        // Flink keeps the UTC offset of the argument, also across a change of daylight saving time.
+        let round = |time| {
+            let local = zone::to_local(zone, time)?;
+            let floor = length.floor(local)?;
+            length.add(floor, (is_up && floor < local).into())?.checked_sub_signed(local - time)
+        };
         from_times(times(&arrays[0])?.into_iter().map(|time| round(time?)), arrays[0].data_type())
     });
     call.infallible().apply([time]).map(Some)
@@ -237,82 +256,15 @@ fn extract(unit: &str, time: Typed) -> Result<Option<Typed>> {
         "EPOCH" => |time| time.and_utc().timestamp(),
         _ => return Err(Error::unsupported(format!("EXTRACT({unit})"))),
     };
-    let call = Call::new(unit, DataType::Int64, move |arrays| {
-        Ok(Arc::new(times(&arrays[0])?.into_iter().map(|time| time.map(part)).collect::<Long>()))
+    let zone = zone::of(&time.data_type);
+    let call = Call::new(zone::label(unit, zone), DataType::Int64, move |arrays| {
+        Ok(Arc::new(
+            times(&arrays[0])?
+                .into_iter()
+                .map(|time| zone::to_local(zone, time?).map(part))
+                .collect::<Long>(),
+        ))
     });
-    types::is_time(&time.data_type).then(|| call.infallible().apply([time])).transpose()
-}
-
-/// The first argument, and the pattern in the second one.
-fn with_pattern(mut arguments: Vec<Typed>) -> Result<Option<(Typed, Option<String>)>> {
-    let pattern =
-        arguments.get(1).map(|pattern| pattern.literal_text("pattern").map(str::to_owned)).transpose()?;
-    Ok(matches!(arguments.len(), 1 | 2).then(|| (arguments.remove(0), pattern)))
-}
-
-fn format(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
-    let Some((value, pattern)) = with_pattern(arguments)? else { return Ok(None) };
-    let time = match name {
-        "FROM_UNIXTIME" if value.data_type.is_integer() => epoch(value, 1_000)?,
-        "DATE_FORMAT" if pattern.is_some() && matches!(value.data_type, DataType::Timestamp(..)) => value,
-        "DATE_FORMAT" if pattern.is_some() && value.data_type == DataType::Utf8 => {
-            let Some(time) = parse("TO_TIMESTAMP", vec![value])? else { return Ok(None) };
-            time
-        }
-        _ => return Ok(None),
-    };
-    let text = pattern.unwrap_or_else(|| DEFAULT_PATTERN.to_owned());
-    let pattern = Pattern::new(&text)?;
-    if pattern.has_offset {
-        return Err(Error::unsupported(format!("a UTC offset in the pattern of {name}")));
-    }
-    let call = Call::new(format!("FORMAT '{text}'"), DataType::Utf8, move |arrays| {
-        Ok(Arc::new(times(&arrays[0])?.into_iter().map(|time| Some(pattern.format(time?))).collect::<Text>()))
-    });
-    call.infallible().apply([time]).map(Some)
-}
-
-/// Text that does not fit the pattern gives NULL.
-fn parse(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
-    let Some((value, text)) = with_pattern(arguments)?.filter(|(value, _)| value.is(&DataType::Utf8)) else {
-        return Ok(None);
-    };
-    let (pattern, is_date) = (text.as_deref().map(Pattern::new).transpose()?, name == "TO_DATE");
-    let result = if is_date { DataType::Date32 } else { types::timestamp(TimeUnit::Millisecond, false) };
-    let call = Call::new(format!("{name} '{}'", text.unwrap_or_default()), result.clone(), move |arrays| {
-        let standard = text::parse_sql_timestamp;
-        let parse = |text: &str| match &pattern {
-            Some(pattern) if is_date => pattern.parse(text),
-            Some(pattern) => pattern.parse(text).or_else(|| standard(text.trim())),
-            None if is_date => text::parse_date(text).map(Into::into),
-            None => standard(text),
-        };
-        from_times(arrays[0].as_string::<i32>().iter().map(|text| parse(text?)), &result)
-    });
-    call.infallible().apply([value.to(&DataType::Utf8)?]).map(Some)
-}
-
-fn from_epoch(_: &str, mut arguments: Vec<Typed>) -> Result<Option<Typed>> {
-    let millis = match arguments.get(1).map(|precision| precision.literal_int("precision")).transpose()? {
-        Some(0) => 1_000,
-        Some(3) | None => 1,
-        Some(_) => return Err(Error::new("the precision has to be 0 for seconds or 3 for milliseconds")),
-    };
-    let is_valid = matches!(arguments.len(), 1 | 2) && arguments[0].data_type.is_integer();
-    is_valid.then(|| epoch(arguments.remove(0), millis)).transpose()
-}
-
-/// The time of a count of units since 1970. It is NULL outside the years 0 to 9999.
-fn epoch(count: Typed, millis: i64) -> Result<Typed> {
-    let result = types::timestamp(TimeUnit::Millisecond, true);
-    let call = Call::new(format!("EPOCH {millis}"), result.clone(), move |arrays| {
-        let time = |count: i64| text::from_ticks(count.checked_mul(millis)?, TimeUnit::Millisecond);
-        from_times(
-            integers(&arrays[0])?
-                .iter()
-                .map(|count| time(count?).filter(|time| (0..=9_999).contains(&time.year()))),
-            &result,
-        )
-    });
-    call.infallible().apply([count])
+    let is_of_day = time.data_type == types::TIME && matches!(unit, "HOUR" | "MINUTE" | "SECOND");
+    (is_of_day || types::is_time(&time.data_type)).then(|| call.infallible().apply([time])).transpose()
 }

@@ -12,6 +12,9 @@ pub const DAY_TIME: DataType = DataType::Duration(TimeUnit::Millisecond);
 /// An interval of years or months.
 pub const YEAR_MONTH: DataType = DataType::Interval(IntervalUnit::YearMonth);
 
+/// `TIME(0)`. Its values are whole seconds, in the unit of Avro's `time-millis`.
+pub const TIME: DataType = DataType::Time32(TimeUnit::Millisecond);
+
 /// The time zone of `TIMESTAMP_LTZ`.
 pub const UTC: &str = "+00:00";
 
@@ -30,9 +33,27 @@ pub fn array(element: DataType) -> DataType {
 /// `MAP<STRING, value>`.
 #[must_use]
 pub fn map(value: DataType) -> DataType {
-    let entry =
-        Fields::from(vec![Field::new("key", DataType::Utf8, false), Field::new("value", value, true)]);
-    DataType::Map(Arc::new(Field::new("entries", DataType::Struct(entry), false)), false)
+    DataType::Map(Arc::new(Field::new("entries", DataType::Struct(map_entry(value)), false)), false)
+}
+
+pub(crate) fn map_entry(value: DataType) -> Fields {
+    Fields::from(vec![Field::new("key", DataType::Utf8, false), Field::new("value", value, true)])
+}
+
+/// The element of an ARRAY, the key and the value of a MAP, or the fields of a ROW.
+#[expect(clippy::wildcard_enum_match_arm, reason = "Flink has no other nested types")]
+pub(crate) fn children(data_type: &DataType) -> Vec<&DataType> {
+    match data_type {
+        DataType::List(element) => vec![element.data_type()],
+        DataType::Map(entries, _) => children(entries.data_type()),
+        DataType::Struct(fields) => fields.iter().map(|field| field.data_type()).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// Whether it is `TIMESTAMP_LTZ`, or contains it.
+pub(crate) fn has_instant(data_type: &DataType) -> bool {
+    matches!(data_type, DataType::Timestamp(_, Some(_))) || children(data_type).into_iter().any(has_instant)
 }
 
 /// The type of the values of a `MAP`.
@@ -55,7 +76,7 @@ pub const fn fraction_digits(unit: TimeUnit) -> u32 {
 }
 
 /// The types without parameters, by their usual name first.
-pub(crate) const PLAIN: [(&str, DataType); 12] = [
+pub(crate) const PLAIN: [(&str, DataType); 11] = [
     ("BOOLEAN", DataType::Boolean),
     ("TINYINT", DataType::Int8),
     ("SMALLINT", DataType::Int16),
@@ -65,7 +86,6 @@ pub(crate) const PLAIN: [(&str, DataType); 12] = [
     ("FLOAT", DataType::Float32),
     ("DOUBLE", DataType::Float64),
     ("STRING", DataType::Utf8),
-    ("VARCHAR", DataType::Utf8),
     ("BYTES", DataType::Binary),
     ("DATE", DataType::Date32),
 ];
@@ -86,6 +106,8 @@ pub fn name(data_type: &DataType) -> String {
     } else if let DataType::Struct(fields) = data_type {
         let field = |field: &Arc<Field>| format!("{} {}", quote(field.name()), name(field.data_type()));
         format!("ROW<{}>", fields.iter().map(field).collect::<Vec<_>>().join(", "))
+    } else if *data_type == TIME {
+        "TIME(0)".to_owned()
     } else if is_interval(data_type) {
         "INTERVAL".to_owned()
     } else {
@@ -118,7 +140,8 @@ pub fn decimal(precision: i32, scale: i32) -> DataType {
     DataType::Decimal128(precision, i8::try_from(scale).unwrap_or(i8::MAX).min(precision.cast_signed()))
 }
 
-/// The type in which Flink combines values of both. For FLOAT and DOUBLE that is FLOAT.
+/// The type in which Flink combines values of both. For FLOAT and DOUBLE that is FLOAT. Fields of rows
+/// are matched by position, and keep their names in `a`.
 #[must_use]
 pub fn common(a: &DataType, b: &DataType) -> Option<DataType> {
     match (a, b) {
@@ -133,6 +156,15 @@ pub fn common(a: &DataType, b: &DataType) -> Option<DataType> {
             Some(DataType::Float64)
         }
         _ if a.is_integer() && b.is_integer() => Some(if digits(a) > digits(b) { a } else { b }.clone()),
+        (DataType::List(a), DataType::List(b)) => common(a.data_type(), b.data_type()).map(array),
+        (DataType::Map(..), DataType::Map(..)) => common(map_value(a)?, map_value(b)?).map(map),
+        (DataType::Struct(a), DataType::Struct(b)) if a.len() == b.len() => {
+            let fields = a
+                .iter()
+                .zip(b)
+                .map(|(a, b)| Some(Field::new(a.name(), common(a.data_type(), b.data_type())?, true)));
+            fields.collect::<Option<_>>().map(DataType::Struct)
+        }
         (DataType::Date32, DataType::Timestamp(..)) => Some(b.clone()),
         (DataType::Timestamp(..), DataType::Date32) => Some(a.clone()),
         (DataType::Timestamp(unit_a, zone_a), DataType::Timestamp(unit_b, zone_b)) => {

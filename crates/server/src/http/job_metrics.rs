@@ -2,7 +2,7 @@
 
 use super::metrics::Page;
 use broker::JobStatuses;
-use jobs::{State, Status};
+use jobs::{State, Status, WarningKind};
 use std::fmt;
 
 type Figure = (&'static str, &'static str, fn(&Status) -> Option<u64>);
@@ -41,6 +41,13 @@ pub(super) fn write(statuses: &JobStatuses, page: &mut Page<'_>) -> fmt::Result 
         let rows = jobs.iter().filter_map(|(job, status)| Some(([("name", job.clone())], figure(status)?)));
         page.gauges(&format!("ottla_job_{name}"), help, rows)?;
     }
+    let warnings = jobs.iter().filter(|(_, status)| status.records_in.is_some()).flat_map(|(job, status)| {
+        WarningKind::ALL.map(|kind| {
+            let count = status.warnings.iter().filter(|warning| warning.kind == kind).count();
+            ([("name", job.clone()), ("kind", kind.name())], count as u64)
+        })
+    });
+    page.gauges("ottla_job_warnings", "Signs that the job's result is incomplete or wrong", warnings)?;
     for (name, help, figure) in COUNTERS {
         let rows = jobs.iter().filter_map(|(job, status)| Some(([("name", job.as_str())], figure(status)?)));
         page.counters(&format!("ottla_job_{name}"), help, rows)?;

@@ -5,8 +5,9 @@ use super::{first_commit, upstream};
 use broker::loggers::NODE;
 use broker::{Action, CLUSTER_NAME, Caller, Operation, Principal, ResourceType};
 use cluster::config::{JobOwner, SqlJob};
+use cluster::controller::OTTLA_VERSION;
 use jobs::protocol::{Event, Request, Task};
-use jobs::{State, Status};
+use jobs::{FORMAT_2_LEVEL, State, Status, Upstream};
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -22,7 +23,8 @@ const PAUSE_MAX: Duration = Duration::from_secs(10);
 /// After this time without a status a worker is reported as silent, and after so many such times it is killed.
 const SILENCE: Duration = Duration::from_secs(10);
 const SILENCES_MAX: u32 = 12;
-const UPSTREAM_EVERY: Duration = Duration::from_secs(1);
+const UPSTREAM_EVERY: Duration = Duration::from_millis(500);
+const UPSTREAM_TIMEOUT: Duration = Duration::from_secs(2);
 /// In the error of a worker of another release, as during an upgrade. Released workers give no other sign of it.
 const OTHER_VERSION: &str = "is started by `ottla` of the same version";
 
@@ -43,6 +45,8 @@ pub(super) struct Runner {
     pub(super) directory: PathBuf,
     status: Status,
     has_committed: bool,
+    /// The `ottla.version` when its worker was started.
+    level: i16,
 }
 
 impl Runner {
@@ -53,6 +57,7 @@ impl Runner {
             job,
             status: Status::default(),
             has_committed: false,
+            level: 0,
         }
     }
 
@@ -63,6 +68,9 @@ impl Runner {
             .then(|| format!("this node runs at most {limit} jobs (ottla.sql.workers.max)"));
         self.stop(if full.is_some() { self.waiting() } else { State::Starting }, full);
         let _turn = workers.acquire().await;
+        if self.has_unaware_readers() {
+            sleep(3 * UPSTREAM_EVERY).await;
+        }
         let (mut crashes, mut pause) = (0, PAUSE_MIN);
         loop {
             let (end, has_progressed) = self.attempt().await;
@@ -127,15 +135,16 @@ impl Runner {
 
     /// Runs one worker. Also returns whether it has committed any input.
     async fn attempt(&mut self) -> (End, bool) {
+        self.level = self.finalized_level();
         let worker = match self.start(|task| task).await {
             Ok(worker) => worker,
             Err(cause) => return (End::Retry(cause), false),
         };
-        let (node, inputs) = (self.node.clone(), self.job.inputs.clone());
-        let (behind, mut has_progressed) = (Mutex::new(upstream::written(&node.view(), &inputs)), false);
+        let (node, job) = (self.node.clone(), self.job.clone());
+        let (behind, mut has_progressed) = (Mutex::new(upstream::unknown(&node.view(), &job)), false);
         let end = tokio::select! {
             end = self.converse(worker, &behind, &mut has_progressed) => end,
-            never = watch_upstream(&node, &inputs, &behind) => match never {},
+            never = watch_upstream(&node, &job, &behind) => match never {},
         };
         (end, has_progressed)
     }
@@ -143,7 +152,7 @@ impl Runner {
     async fn converse(
         &mut self,
         mut worker: Worker,
-        behind: &Mutex<Vec<String>>,
+        behind: &Mutex<Upstream>,
         has_progressed: &mut bool,
     ) -> End {
         let (mut end, mut first_read) = (None, None);
@@ -153,6 +162,11 @@ impl Runner {
             match Event::parse(&line) {
                 Some(Event::Status(_)) if may_connect && !self.may_connect(&worker.caller) => {
                     return End::Retry("its owner has lost the permission Alter on the cluster".to_owned());
+                }
+                Some(Event::Status(_))
+                    if self.level < FORMAT_2_LEVEL && self.finalized_level() >= FORMAT_2_LEVEL =>
+                {
+                    return End::Retry("the upgrade is finalized, so it migrates its state".to_owned());
                 }
                 Some(Event::Status(status)) => {
                     *has_progressed |=
@@ -212,6 +226,17 @@ impl Runner {
         may_alter == [true]
     }
 
+    /// The jobs that read a new job's output have to find it before its backlog can advance their watermarks.
+    fn has_unaware_readers(&self) -> bool {
+        let view = self.node.view();
+        !first_commit::is_recorded(&view, &self.job)
+            && SqlJob::all(&view.image).any(|other| other.inputs.contains(&self.job.output))
+    }
+
+    fn finalized_level(&self) -> i16 {
+        self.node.view().image.feature_level(OTTLA_VERSION)
+    }
+
     fn has_connector(&self) -> bool {
         self.job.is_connector || !self.job.inputs.iter().all(|input| SqlJob::is_topic(input))
     }
@@ -241,6 +266,7 @@ impl Runner {
             is_paused: job.is_paused,
             released: Vec::new(),
             is_index: false,
+            level: self.level,
             has_committed: first_commit::is_recorded(&view, job),
             undeleted: job
                 .inputs
@@ -252,11 +278,11 @@ impl Runner {
     }
 }
 
-async fn watch_upstream(node: &Node, inputs: &[String], behind: &Mutex<Vec<String>>) -> Infallible {
+async fn watch_upstream(node: &Node, job: &SqlJob, behind: &Mutex<Upstream>) -> Infallible {
     loop {
         let set = |topics| *behind.lock().unwrap_or_else(PoisonError::into_inner) = topics;
-        let found = timeout(UPSTREAM_EVERY * 2, upstream::behind(node, inputs)).await;
-        set(found.unwrap_or_else(|_| upstream::written(&node.view(), inputs)));
+        let found = timeout(UPSTREAM_TIMEOUT, upstream::survey(node, job)).await;
+        set(found.unwrap_or_else(|_| upstream::unknown(&node.view(), job)));
         sleep(UPSTREAM_EVERY).await;
     }
 }

@@ -1,33 +1,51 @@
-//! Finds the inputs of a job that another job or a mirror is behind in writing. They are not idle, however quiet they are.
+//! Finds how far other jobs and mirrors have written the inputs of a job.
 
 use super::worker::Node;
 use broker::View;
 use client::core::Target;
 use client::{Admin, Transport};
 use cluster::config::{Mirroring, ResourceKind, SqlJob};
-use jobs::State;
+use jobs::{Status, Upstream};
 use std::collections::BTreeSet;
 use wire::describe_mirror_links::DescribeMirrorLinksRequest;
 
-/// The inputs that have such a writer.
-pub(super) fn written(view: &View, inputs: &[String]) -> Vec<String> {
-    let has_writer =
-        |topic: &&String| SqlJob::writers(&view.image, topic).next().is_some() || is_mirrored(view, topic);
-    inputs.iter().filter(has_writer).cloned().collect()
+/// What holds until a survey has succeeded: every writer is behind.
+pub(super) fn unknown(view: &View, job: &SqlJob) -> Upstream {
+    let mut upstream = Upstream::default();
+    for topic in &job.inputs {
+        upstream.behind.extend(is_mirrored(view, topic).then(|| topic.clone()));
+        writers(view, job, topic).iter().for_each(|writer| upstream.add(writer, topic, Status::default()));
+    }
+    upstream
 }
 
-/// A writer whose state is unknown is behind.
-pub(super) async fn behind(node: &Node, inputs: &[String]) -> Vec<String> {
-    let (view, admin, mut behind) = (node.view(), node.admin(), Vec::new());
-    for topic in written(&view, inputs) {
-        let mut is_current = !is_mirrored(&view, &topic) || is_copied(&admin, &view, &topic).await;
-        for writer in SqlJob::writers(&view.image, &topic).collect::<Vec<_>>() {
-            let status = jobs::describe_one(&admin, writer).await.map(|job| job.status);
-            is_current &= status.is_ok_and(|status| status.is_current || status.state == State::Finished);
+pub(super) async fn survey(node: &Node, job: &SqlJob) -> Upstream {
+    let (view, admin, mut upstream) = (node.view(), node.admin(), Upstream::default());
+    for topic in &job.inputs {
+        if is_mirrored(&view, topic) && !is_copied(&admin, &view, topic).await {
+            upstream.behind.insert(topic.clone());
         }
-        behind.extend((!is_current).then_some(topic));
+        for writer in writers(&view, job, topic) {
+            let status = jobs::describe_one(&admin, &writer).await.map(|job| job.status);
+            upstream.add(&writer, topic, status.unwrap_or_default());
+        }
     }
-    behind
+    upstream
+}
+
+/// Leaves out those that depend on the job, because jobs in a cycle would wait for each other.
+fn writers(view: &View, job: &SqlJob, topic: &str) -> Vec<String> {
+    let of_topic = |topic: &str| SqlJob::writers(&view.image, topic).map(str::to_owned).collect::<Vec<_>>();
+    let is_independent = |writer: &String| {
+        let (mut open, mut seen) = (vec![writer.clone()], BTreeSet::new());
+        while let Some(name) = open.pop() {
+            if let Some(other) = SqlJob::of(&view.image, &name).filter(|_| seen.insert(name)) {
+                open.extend(other.inputs.iter().flat_map(|input| of_topic(input)));
+            }
+        }
+        !seen.contains(&job.name)
+    };
+    of_topic(topic).into_iter().filter(is_independent).collect()
 }
 
 fn is_mirrored(view: &View, topic: &str) -> bool {

@@ -78,8 +78,8 @@ impl Worker {
             let is_request = line.starts_with(b"{\"schema\"") || line.starts_with(b"{\"register\"");
             let (path, body) = match is_request.then(|| Event::parse(&line)).flatten() {
                 Some(Event::Schema(path)) => (format!("/schemas/{path}/resolved"), None),
-                Some(Event::Register { topic, body }) => {
-                    (format!("/subjects/{topic}-value/versions"), Some(body))
+                Some(Event::Register { subject, body }) => {
+                    (format!("/subjects/{subject}/versions"), Some(body))
                 }
                 Some(_) | None => return Some(line),
             };

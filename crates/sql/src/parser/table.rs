@@ -1,33 +1,47 @@
 //! The body of `CREATE TABLE`.
 
-use super::{data_type, span_since, words};
+use super::text::Script;
+use super::tokens::is_synthetic;
 use crate::{Error, Result};
 use arrow::datatypes::DataType;
 use datafusion_sql::sqlparser::ast::{Expr, Ident};
 use datafusion_sql::sqlparser::keywords::Keyword;
 use datafusion_sql::sqlparser::parser::{IsOptional, Parser};
 use datafusion_sql::sqlparser::tokenizer::{Span, Token};
+use kernels::types::syntax::{self as data_type, words};
 
 /// A declared table.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Definition {
     pub(crate) columns: Vec<Column>,
-    /// The event time and its watermark.
-    pub(crate) watermark: Option<(Ident, Box<Expr>)>,
-    /// Where that is in the statement.
-    pub(crate) watermark_span: Option<Span>,
+    pub(crate) watermark: Option<Watermark>,
     /// The columns of its primary key.
     pub(crate) key: Vec<Ident>,
     pub(crate) options: Vec<Setting>,
-    pub(crate) has_not_null: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Watermark {
+    pub(crate) column: Ident,
+    pub(crate) expression: Box<Expr>,
+    /// Where the expression is in the statement.
+    pub(crate) span: Span,
+    /// The whole element, as it was written.
+    pub(super) text: String,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct Column {
     pub(crate) name: Ident,
     pub(crate) origin: Origin,
-    /// Its name and its origin in the statement.
+    /// Where its origin is in the statement.
     pub(crate) span: Span,
+    /// Its name and its origin, as they were written.
+    pub(super) text: String,
+    /// Whether it is `NOT NULL`.
+    pub(crate) is_required: bool,
+    /// Whether a type inside its type is.
+    pub(crate) has_required_parts: bool,
 }
 
 /// Where the values of a column come from.
@@ -48,28 +62,98 @@ pub(crate) struct Setting {
     pub(crate) span: Span,
 }
 
-pub(super) fn definition(parser: &mut Parser<'_>) -> Result<Definition> {
-    let mut table = Definition::default();
-    if parser.consume_token(&Token::LParen) {
-        element(parser, &mut table)?;
-        while parser.consume_token(&Token::Comma) {
-            element(parser, &mut table)?;
-        }
-        parser.expect_token(&Token::RParen)?;
+impl Setting {
+    pub(crate) fn choose<T: Copy>(&self, allowed: &[(&str, T)]) -> Result<T> {
+        let found = allowed.iter().find(|(name, _)| name.eq_ignore_ascii_case(&self.value));
+        found.map(|(_, chosen)| *chosen).ok_or_else(|| {
+            self.invalid(&allowed.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(" or "))
+        })
     }
+
+    pub(crate) fn millis(&self) -> Result<i64> {
+        let millis = input::millis(&self.value).ok().and_then(|time| i64::try_from(time.as_millis()).ok());
+        millis.ok_or_else(|| self.invalid("a duration such as '12 h'"))
+    }
+
+    pub(crate) fn invalid(&self, expected: &str) -> Error {
+        Error::new(format!("'{}' = '{}' is not supported: expected {expected}", self.key, self.value))
+            .at(self.span)
+    }
+}
+
+pub(super) fn definition(parser: &mut Parser<'_>, script: &Script<'_>) -> Result<Definition> {
+    let has_elements = parser.peek_token_ref().token == Token::LParen;
+    let mut table = if has_elements { elements(parser, script)? } else { Definition::default() };
     comment(parser)?;
     if words(parser, &["WITH"]) {
-        parser.expect_token(&Token::LParen)?;
-        table.options.push(setting(parser)?);
-        while parser.consume_token(&Token::Comma) {
-            table.options.push(setting(parser)?);
-        }
-        parser.expect_token(&Token::RParen)?;
+        table.options = list(parser, setting)?;
     }
     Ok(table)
 }
 
-fn element(parser: &mut Parser<'_>, table: &mut Definition) -> Result<()> {
+pub(super) fn elements(parser: &mut Parser<'_>, script: &Script<'_>) -> Result<Definition> {
+    let mut table = Definition::default();
+    list(parser, |parser| element(parser, script, &mut table))?;
+    Ok(table)
+}
+
+/// Items in parentheses, or a single one without them.
+pub(super) fn list<T>(
+    parser: &mut Parser<'_>,
+    mut item: impl FnMut(&mut Parser<'_>) -> Result<T>,
+) -> Result<Vec<T>> {
+    let (is_enclosed, mut items) = (parser.consume_token(&Token::LParen), vec![item(parser)?]);
+    if is_enclosed {
+        while parser.consume_token(&Token::Comma) {
+            items.push(item(parser)?);
+        }
+        parser.expect_token(&Token::RParen)?;
+    }
+    Ok(items)
+}
+
+/// From a token to the last one that was consumed.
+pub(super) fn span_since(start: Span, parser: &Parser<'_>) -> Span {
+    start.union(&parser.get_current_token().span)
+}
+
+/// The quote style of a name that was written with its database.
+pub(super) const QUALIFIED: Option<char> = Some('[');
+pub(crate) const DEFAULT_CATALOG: &str = "default_catalog";
+pub(crate) const DEFAULT_DATABASE: &str = "default_database";
+
+/// The name of a table, without a hint after it.
+pub(super) fn name(parser: &mut Parser<'_>) -> Result<Ident> {
+    let mut parts = vec![parser.parse_identifier()?];
+    while let [Token::Period, Token::Word(next)] = parser.peek_tokens()
+        && !is_synthetic(&next.to_ident(Span::empty()))
+    {
+        parser.advance_token();
+        parts.push(parser.parse_identifier()?);
+    }
+    if parser.peek_token_ref().token == Token::Minus {
+        return Err(Error::new("a name with a hyphen needs backticks: `like-this`").at(parts[0].span));
+    }
+    Ok(joined(&parts))
+}
+
+/// A database is a prefix of its tables' names. The default database has none.
+pub(super) fn joined(parts: &[Ident]) -> Ident {
+    if let [only] = parts {
+        return only.clone();
+    }
+    let mut names: Vec<_> = parts.iter().map(|part| part.value.as_str()).collect();
+    for default in [DEFAULT_CATALOG, DEFAULT_DATABASE] {
+        names.drain(..usize::from(names.len() > 1 && names[0] == default));
+    }
+    Ident {
+        value: names.join("."),
+        quote_style: QUALIFIED,
+        span: Span::union_iter(parts.iter().map(|part| part.span)),
+    }
+}
+
+fn element(parser: &mut Parser<'_>, script: &Script<'_>, table: &mut Definition) -> Result<()> {
     if words(parser, &["CONSTRAINT"]) {
         parser.parse_identifier()?;
     }
@@ -81,22 +165,27 @@ fn element(parser: &mut Parser<'_>, table: &mut Definition) -> Result<()> {
     if words(parser, &["WATERMARK", "FOR"]) {
         let column = parser.parse_identifier()?;
         parser.expect_keyword(Keyword::AS)?;
-        table.watermark = Some((column, Box::new(parser.parse_expr()?)));
-        table.watermark_span = Some(span_since(start, parser));
+        let (first, expression) = (parser.peek_token_ref().span, Box::new(parser.parse_expr()?));
+        let (span, text) = (span_since(first, parser), script.edited(span_since(start, parser), []));
+        table.watermark = Some(Watermark { column, expression, span, text });
         return Ok(());
     }
     let name = parser.parse_identifier()?;
     if table.columns.iter().any(|column| column.name.value == name.value) {
         return Err(Error::new(format!("the column `{}` is declared twice", name.value)).at(name.span));
     }
-    let (origin, span) = (origin(parser, &name)?, span_since(start, parser));
-    table.has_not_null |= words(parser, &["NOT", "NULL"]);
-    words(parser, &["NULL"]);
+    let (first, index) = (parser.peek_token_ref().span, parser.index());
+    let origin = origin(parser, &name)?;
+    nullability(parser);
+    let (span, text) = (span_since(first, parser), script.edited(span_since(start, parser), []));
+    let is_not = |at: usize| matches!((&origin, &parser.token_at(at).token), (Origin::Field(_), Token::Word(word)) if word.keyword == Keyword::NOT);
+    let (is_required, has_required_parts) =
+        (is_not(parser.index() - 2), (index..parser.index() - 2).any(is_not));
     if words(parser, &["PRIMARY", "KEY"]) {
         primary_key(parser, table, vec![name.clone()])?;
     }
     comment(parser)?;
-    table.columns.push(Column { name, origin, span });
+    table.columns.push(Column { name, origin, span, text, is_required, has_required_parts });
     Ok(())
 }
 
@@ -113,6 +202,7 @@ fn origin(parser: &mut Parser<'_>, name: &Ident) -> Result<Origin> {
         return Ok(Origin::Computed(Box::new(parser.parse_expr()?)));
     }
     let data_type = data_type::parse_column(parser)?;
+    nullability(parser);
     if !words(parser, &["METADATA"]) {
         return Ok(Origin::Field(data_type));
     }
@@ -120,7 +210,13 @@ fn origin(parser: &mut Parser<'_>, name: &Ident) -> Result<Origin> {
     Ok(Origin::Metadata(data_type, key, words(parser, &["VIRTUAL"])))
 }
 
-fn comment(parser: &mut Parser<'_>) -> Result<()> {
+fn nullability(parser: &mut Parser<'_>) {
+    if !words(parser, &["NOT", "NULL"]) {
+        words(parser, &["NULL"]);
+    }
+}
+
+pub(super) fn comment(parser: &mut Parser<'_>) -> Result<()> {
     if words(parser, &["COMMENT"]) { text(parser).map(drop) } else { Ok(()) }
 }
 
@@ -136,4 +232,26 @@ pub(super) fn text(parser: &mut Parser<'_>) -> Result<String> {
         return Ok(parser.expected("text in single quotes", next)?);
     };
     Ok(text)
+}
+
+/// The rest of `SET` or `RESET`, whose key and value need no quotes.
+pub(super) fn assignment(parser: &mut Parser<'_>, script: &Script<'_>, has_value: bool) -> Result<Setting> {
+    let part = |parser: &mut Parser<'_>| {
+        let (first, is_end) = (parser.peek_token(), |token: &Token| matches!(token, Token::Eq | Token::EOF));
+        if matches!(first.token, Token::SingleQuotedString(_)) || is_end(&first.token) {
+            return text(parser);
+        }
+        while !is_end(&parser.peek_token_ref().token) {
+            parser.advance_token();
+        }
+        Ok(script.edited(span_since(first.span, parser), []))
+    };
+    let (span, key) = (parser.peek_token_ref().span, part(parser)?);
+    let value = if has_value {
+        parser.expect_token(&Token::Eq)?;
+        part(parser)?
+    } else {
+        String::new()
+    };
+    Ok(Setting { key, value, span })
 }

@@ -1,5 +1,8 @@
 //! Plans a `FROM` clause with its joins, and the subqueries of `WHERE`, which are joins too.
 
+use super::group_window::{parts, replace_all};
+use super::lateral::{all_of, binary, split};
+use super::pattern::Clauses;
 use super::properties::{Properties, Role, column_of};
 use super::relation::{names, rename};
 use super::scope::Input;
@@ -7,6 +10,7 @@ use super::step::{Action, Step};
 use super::window::{call_of, is_window};
 use super::{Planner, join};
 use crate::functions::{self, clock::PROCTIME, conjuncts};
+use crate::parser::{call, hint_options};
 use crate::{Error, Result, types};
 use arrow::datatypes::{DataType, Field};
 use datafusion_expr::{Expr, ExprSchemable as _, JoinType, LogicalPlan, LogicalPlanBuilder};
@@ -20,7 +24,7 @@ impl Planner<'_> {
         let mut all: Option<Input> = None;
         for TableWithJoins { relation, joins } in from {
             let mut input = match all {
-                Some(left) => self.join(left, relation, JoinType::Inner, None)?,
+                Some(left) => self.join(left, relation, JoinType::Inner, JoinConstraint::None)?,
                 None => self.factor(relation)?,
             };
             for ast::Join { relation, join_operator, .. } in joins {
@@ -36,30 +40,52 @@ impl Planner<'_> {
     fn factor(&mut self, relation: TableFactor) -> Result<Input> {
         self.count_relations(1)?;
         let (span, text) = (relation.span(), relation.to_string());
-        let (mut input, alias) =
-            if let TableFactor::Derived { lateral: false, subquery, alias, sample: None } = relation {
-                (Input::derived(self.query(*subquery)?, None), alias)
-            } else if let TableFactor::NestedJoin { table_with_joins, alias: None } = relation {
-                (self.from(vec![*table_with_joins])?, None)
-            } else if let Some((name, arguments, alias)) =
-                function(&relation).filter(|(name, ..)| is_window(name))
-            {
-                (self.window(&name, arguments).map_err(|error| error.at(span))?, alias)
-            } else if let TableFactor::Table { name, alias, .. } = relation
-                && text == alias.as_ref().map_or_else(|| name.to_string(), |alias| format!("{name} {alias}"))
-            {
-                let [ast::ObjectNamePart::Identifier(name)] = &name.0[..] else {
-                    return Err(Error::new(format!("a name with a dot needs backticks: `{name}`")).at(span));
-                };
-                (self.named(name)?, alias)
-            } else {
-                return Err(Error::unsupported(if text.contains(" MATCH_RECOGNIZE(") {
-                    "MATCH_RECOGNIZE"
-                } else {
-                    &text
-                })
-                .at(span));
-            };
+        let (input, alias) = if let TableFactor::Derived { lateral: false, subquery, alias, sample: None } =
+            relation
+        {
+            (Input::derived(self.query(*subquery)?, None), alias)
+        } else if let TableFactor::MatchRecognize {
+            table,
+            partition_by: keys,
+            order_by: order,
+            measures,
+            rows_per_match,
+            after_match_skip: skip,
+            pattern,
+            symbols,
+            alias,
+        } = relation
+        {
+            if matches!(rows_per_match, Some(ast::RowsPerMatch::AllRows(_))) {
+                return Err(
+                    Error::new("ALL ROWS PER MATCH is not supported: expected ONE ROW PER MATCH").at(span)
+                );
+            }
+            let (input, clauses) =
+                (self.factor(*table)?, Clauses { keys, order, measures, skip, pattern, symbols });
+            (self.pattern(input, clauses).map_err(|error| error.at(span))?, alias)
+        } else if let TableFactor::NestedJoin { table_with_joins, alias: None } = relation {
+            (self.from(vec![*table_with_joins])?, None)
+        } else if let Some((name, arguments, alias)) =
+            function(&relation).filter(|(name, ..)| is_window(name))
+        {
+            (self.window(&name, arguments).map_err(|error| error.at(span))?, alias)
+        } else if let TableFactor::Table { name, alias, .. } = relation
+            && text == alias.as_ref().map_or_else(|| name.to_string(), |alias| format!("{name} {alias}"))
+        {
+            let parts: Vec<_> = name.0.iter().filter_map(|part| part.as_ident()).collect();
+            let options = parts[1..].iter().map(|hint| hint_options(hint)).collect::<Result<Vec<_>>>()?;
+            (self.named(parts[0], &options.concat())?, alias)
+        } else {
+            return Err(Error::new(format!(
+                "{text} is not supported: expected a table, a subquery, a window function or UNNEST"
+            ))
+            .at(span));
+        };
+        Self::aliased(input, alias)
+    }
+
+    fn aliased(mut input: Input, alias: Option<TableAlias>) -> Result<Input> {
         let Some(alias) = alias else { return Ok(input) };
         if alias.columns.is_empty() {
             input.alias(&alias.name.value);
@@ -76,24 +102,43 @@ impl Planner<'_> {
         left: Input,
         mut right: TableFactor,
         kind: JoinType,
-        condition: Option<ast::Expr>,
+        constraint: JoinConstraint,
     ) -> Result<Input> {
         let span = right.span();
+        let condition =
+            if let JoinConstraint::On(condition) = &constraint { Some(condition.clone()) } else { None };
         if let Some((_, arguments, alias)) =
             function(&right).filter(|(name, ..)| name.eq_ignore_ascii_case("UNNEST"))
         {
-            if kind != JoinType::Inner || condition.is_some() {
-                return Err(Error::new("UNNEST has to follow a comma or CROSS JOIN").at(span));
+            let is_unconditional = constraint == JoinConstraint::None
+                || condition.is_some_and(|on| ["true", "1 = 1"].contains(&&*on.to_string()));
+            if !is_unconditional || ![JoinType::Inner, JoinType::Left].contains(&kind) {
+                return Err(Error::new(
+                    "UNNEST has to follow a comma or CROSS JOIN, or be in LEFT JOIN … ON TRUE",
+                )
+                .at(span));
             }
-            return self.unnest(left, &arguments, alias).map_err(|error| error.at(span));
+            let action = if kind == JoinType::Left { Action::OuterUnnest } else { Action::Unnest };
+            return self.unnest(left, action, &arguments, alias).map_err(|error| error.at(span));
         }
         let as_of = if let TableFactor::Table { version, .. } = &mut right { version.take() } else { None };
-        let right = self.factor(right)?;
+        let (right, outer) = self.right_input(right, kind).map_err(|error| error.at(span))?;
+        let common = common_columns(&constraint, &left, &right)?;
         let right_time =
             right.time.as_ref().and_then(|time| right.columns.iter().position(|one| one.name == *time));
         let left_width = left.columns.len();
         let (mut both, [left, right]) = side_by_side(left, right)?;
-        let mut parts = condition
+        let equal = |one, other: usize| binary(one, BinaryOperator::Eq, both.columns[other].reference());
+        let keys = both.columns.len() - outer.len()..;
+        let outer = outer
+            .into_iter()
+            .map(|one| outer_reference(one, &both, left_width))
+            .collect::<Result<Vec<_>>>()?;
+        let equalities = common
+            .iter()
+            .map(|[own, other]| (both.columns[*own].reference(), *other))
+            .chain(outer.into_iter().zip(keys));
+        let mut parts = all_of(equalities.map(|(one, other)| equal(one, other)).chain(condition))
             .map(|condition| self.join_conditions(condition, &both))
             .transpose()?
             .unwrap_or_default();
@@ -112,6 +157,51 @@ impl Planner<'_> {
             }
         }
         both.plan = join::plan(left, right, kind, parts)?;
+        self.merge(both, &common, kind)
+    }
+
+    /// Also returns the outer expressions of a `LATERAL` subquery.
+    fn right_input(&mut self, relation: TableFactor, kind: JoinType) -> Result<(Input, Vec<ast::Expr>)> {
+        let TableFactor::Derived { lateral: true, subquery, alias, sample: None } = relation else {
+            return Ok((self.factor(relation)?, Vec::new()));
+        };
+        if ![JoinType::Inner, JoinType::Left].contains(&kind)
+            || alias.as_ref().is_some_and(|alias| !alias.columns.is_empty())
+        {
+            return Err(Error::new(
+                "LATERAL needs an inner or a left join, and an alias without a list of columns",
+            ));
+        }
+        let (input, outer) = self.lateral(*subquery)?;
+        Ok((Self::aliased(input, alias)?, outer))
+    }
+
+    /// Puts one column for each pair of `USING` before all others.
+    fn merge(&mut self, mut both: Input, common: &[[usize; 2]], kind: JoinType) -> Result<Input> {
+        if common.is_empty() {
+            return Ok(both);
+        }
+        let merged = |pair: &[usize; 2]| {
+            let [left, right] = pair.map(|at| both.columns[at].reference());
+            if kind == JoinType::Full {
+                call("COALESCE".into(), vec![left, right])
+            } else if kind == JoinType::Right {
+                right
+            } else {
+                left
+            }
+        };
+        let (width, values) = (both.columns.len(), common.iter().map(merged).collect());
+        self.append(values, &mut both)?;
+        for (at, pair) in (width..).zip(common) {
+            (both.columns[at].name, both.columns[at].is_hidden) = (both.columns[pair[0]].name.clone(), false);
+            pair.iter().for_each(|own| both.columns[*own].is_merged = true);
+        }
+        let mut columns = both.plan.schema().columns();
+        columns.rotate_left(width);
+        both.columns.rotate_left(width);
+        both.plan =
+            LogicalPlanBuilder::from(both.plan).project(columns.into_iter().map(Expr::Column))?.build()?;
         Ok(both)
     }
 
@@ -146,11 +236,17 @@ impl Planner<'_> {
     fn unnest(
         &mut self,
         mut input: Input,
+        action: Action,
         arguments: &[FunctionArg],
         alias: Option<TableAlias>,
     ) -> Result<Input> {
-        let ([FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(nested))], Some(alias)) = (arguments, alias)
-        else {
+        let alias = alias.unwrap_or_else(|| TableAlias {
+            explicit: true,
+            name: "EXPR$0".into(),
+            columns: Vec::new(),
+            at: None,
+        });
+        let [FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(nested))] = arguments else {
             return Err(Error::new("expected UNNEST(array or map) AS name (columns)"));
         };
         let (plan, expressions) = self.expressions(vec![nested.clone()], &input)?;
@@ -163,7 +259,7 @@ impl Planner<'_> {
         };
         let (width, element) = (input.columns.len(), element.data_type());
         input.plan = Step::plan(
-            Action::Unnest,
+            action,
             (plan, expressions),
             vec![Field::new(format!("$element{width}"), element.clone(), true)],
         )?;
@@ -171,22 +267,21 @@ impl Planner<'_> {
         let whole = input.columns[width].reference();
         let parts: Vec<(String, ast::Expr)> = if let DataType::Struct(fields) = element {
             let field = |name: &str| {
-                crate::parser::call(
+                call(
                     functions::FIELD.into(),
                     vec![whole.clone(), ast::Expr::value(ast::Value::SingleQuotedString(name.to_owned()))],
                 )
             };
             fields.iter().map(|one| (one.name().clone(), field(one.name()))).collect()
         } else {
-            vec![("EXPR$0".to_owned(), whole)]
+            // Without a list of names, the column has that of the alias, and a hidden second name.
+            let second =
+                (alias.columns.is_empty() && alias.name.value != "EXPR$0").then(|| "EXPR$0".to_owned());
+            [alias.name.value.clone()].into_iter().chain(second).map(|name| (name, whole.clone())).collect()
         };
-        if !alias.columns.is_empty() && alias.columns.len() != parts.len() {
-            return Err(Error::new(format!(
-                "`{}` has {} columns, and {} names for them",
-                alias.name.value,
-                parts.len(),
-                alias.columns.len()
-            )));
+        let (name, count, given) = (&alias.name.value, parts.len(), alias.columns.len());
+        if given > 0 && given != count {
+            return Err(Error::new(format!("`{name}` has {count} columns, and {given} names for them")));
         }
         input.columns.truncate(width);
         let kept = input.columns.iter().map(|column| (column.planned.clone(), column.reference()));
@@ -203,6 +298,7 @@ impl Planner<'_> {
         for (index, (column, (name, _))) in input.columns[width..].iter_mut().zip(parts).enumerate() {
             column.name = alias.columns.get(index).map_or(name, |given| given.name.value.clone());
             column.relation.clone_from(&alias.name.value);
+            column.is_hidden = index > 0 && !matches!(element, DataType::Struct(_));
         }
         input.time = None;
         Ok(input)
@@ -215,12 +311,7 @@ impl Planner<'_> {
         let (subqueries, plain): (Vec<_>, Vec<_>) = parts
             .into_iter()
             .partition(|part| matches!(part, ast::Expr::InSubquery { .. } | ast::Expr::Exists { .. }));
-        let and = |left, right| ast::Expr::BinaryOp {
-            left: Box::new(left),
-            op: BinaryOperator::And,
-            right: Box::new(right),
-        };
-        let mut plain = plain.into_iter().reduce(and);
+        let mut plain = all_of(plain);
         plain.iter().try_for_each(|condition| self.limit_ranks(condition, input))?;
         if let Some(condition) = plain.take_if(|_| input.is_joined) {
             input.plan = join::filter(input.plan.clone(), self.join_conditions(condition, input)?)?;
@@ -303,17 +394,6 @@ fn correlatable(query: &mut ast::Query) -> Option<&mut ast::Select> {
     (is_plain && has_no_groups && select.projection.iter().all(is_simple)).then_some(select)
 }
 
-fn split(condition: ast::Expr, parts: &mut Vec<ast::Expr>) {
-    let mut open = vec![condition];
-    while let Some(next) = open.pop() {
-        if let ast::Expr::BinaryOp { left, op: BinaryOperator::And, right } = next {
-            open.extend([*right, *left]);
-        } else {
-            parts.push(next);
-        }
-    }
-}
-
 /// The name, the arguments and the alias of a table function, also inside `TABLE(…)`.
 fn function(relation: &TableFactor) -> Option<(String, Vec<FunctionArg>, Option<TableAlias>)> {
     if let TableFactor::Table {
@@ -327,23 +407,58 @@ fn function(relation: &TableFactor) -> Option<(String, Vec<FunctionArg>, Option<
     {
         return Some((name.to_string(), arguments.args.clone(), alias.clone()));
     }
+    if let TableFactor::Function { name, args, with_ordinality: false, alias, .. } = relation {
+        return Some((name.to_string(), args.clone(), alias.clone()));
+    }
     let TableFactor::TableFunction { expr: ast::Expr::Function(call), alias } = relation else { return None };
     let FunctionArguments::List(arguments) = &call.args else { return None };
     Some((call.name.to_string(), arguments.args.clone(), alias.clone()))
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "Flink has no other joins")]
-fn kind_and_condition(operator: JoinOperator) -> Result<(JoinType, Option<ast::Expr>)> {
+fn kind_and_condition(operator: JoinOperator) -> Result<(JoinType, JoinConstraint)> {
     let (kind, constraint) = match operator {
-        JoinOperator::CrossJoin(JoinConstraint::None) => return Ok((JoinType::Inner, None)),
+        JoinOperator::CrossJoin(JoinConstraint::None) => return Ok((JoinType::Inner, JoinConstraint::None)),
         JoinOperator::Join(on) | JoinOperator::Inner(on) => (JoinType::Inner, on),
         JoinOperator::Left(on) | JoinOperator::LeftOuter(on) => (JoinType::Left, on),
         JoinOperator::Right(on) | JoinOperator::RightOuter(on) => (JoinType::Right, on),
         JoinOperator::FullOuter(on) => (JoinType::Full, on),
         _ => return Err(Error::unsupported("this kind of join")),
     };
-    let JoinConstraint::On(condition) = constraint else {
-        return Err(Error::new("a join needs ON; USING and NATURAL are not supported"));
+    if constraint == JoinConstraint::None {
+        return Err(Error::new("a join needs ON or USING"));
+    }
+    Ok((kind, constraint))
+}
+
+/// The positions in the join of the columns that `USING` or `NATURAL` compares.
+fn common_columns(constraint: &JoinConstraint, left: &Input, right: &Input) -> Result<Vec<[usize; 2]>> {
+    let names: Vec<Ident> = match constraint {
+        JoinConstraint::Using(names) => {
+            names.iter().filter_map(|name| name.0.last()?.as_ident().cloned()).collect()
+        }
+        JoinConstraint::Natural => left
+            .expand(None)
+            .filter(|own| right.expand(None).any(|other| other.name == own.name))
+            .map(|own| Ident::new(&own.name))
+            .collect(),
+        JoinConstraint::On(_) | JoinConstraint::None => Vec::new(),
     };
-    Ok((kind, Some(condition)))
+    let find = |input: &Input, name: &Ident| {
+        let found = input.resolve(std::slice::from_ref(name))?;
+        found
+            .and_then(|(column, _)| input.columns.iter().position(|own| own.planned == column.planned))
+            .ok_or_else(|| Error::new(format!("both tables need the column `{}`", name.value)).at(name.span))
+    };
+    names.iter().map(|name| Ok([find(left, name)?, left.columns.len() + find(right, name)?])).collect()
+}
+
+/// Resolves the columns of an expression among the first ones of a join.
+fn outer_reference(mut expression: ast::Expr, both: &Input, width: usize) -> Result<ast::Expr> {
+    let left = Input { columns: both.columns[..width].to_vec(), ..both.clone() };
+    replace_all(&mut expression, |part| {
+        let found = parts(part).map(|name| left.resolve(name)).transpose()?.flatten();
+        Ok(found.filter(|(_, fields)| fields.is_empty()).map(|(column, _)| column.reference()))
+    })?;
+    Ok(expression)
 }

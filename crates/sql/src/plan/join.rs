@@ -135,7 +135,10 @@ impl Condition {
         let key_with = |role| {
             keys.iter().filter_map(|[left, right]| columns([left, right])).find(|both| have(role, *both))
         };
-        let window = key_with(Role::WindowStart).and(key_with(Role::WindowEnd)).map(Timing::Window);
+        let window = key_with(Role::WindowStart)
+            .and(key_with(Role::WindowEnd))
+            .filter(|_| inputs[0].timeline == inputs[1].timeline)
+            .map(Timing::Window);
         let is_append_only = inputs.iter().all(|input| !input.is_updating);
         let timing = temporal.or_else(|| window.or_else(|| interval(&bounds)).filter(|_| is_append_only));
         Self { keys, rest, timing: timing.unwrap_or(Timing::Unbounded) }

@@ -1,8 +1,13 @@
 //! Plans a query from the inside out: each `SELECT` is planned by DataFusion once its input has a plan.
 
+mod calls;
 mod expression;
 mod from;
+mod group_window;
 mod join;
+mod lateral;
+mod over;
+mod pattern;
 mod physical;
 mod properties;
 mod rank;
@@ -15,12 +20,13 @@ mod target;
 mod window;
 
 pub use physical::{Query, Reading, Source};
-pub(crate) use relation::{DEFAULT_WATERMARK, declared_table, published};
+
 pub use target::{Job, Key};
 
+use crate::catalog::{Catalog, Mode};
 use crate::functions::cast::cast;
 use crate::parser::Relation;
-use crate::session::{Catalog, Mode};
+use crate::settings::Settings;
 use crate::{Error, Result, Table, types};
 use arrow::datatypes::DataType;
 use datafusion_expr::{Expr, LogicalPlan, LogicalPlanBuilder};
@@ -28,6 +34,7 @@ use datafusion_optimizer::optimize_projections::OptimizeProjections;
 use datafusion_optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggregate;
 use datafusion_optimizer::{Optimizer, OptimizerContext};
 use datafusion_sql::sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier, Spanned as _};
+use datafusion_sql::sqlparser::tokenizer::Span;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -37,11 +44,15 @@ const RELATIONS_MAX: usize = 200;
 /// The tables and views that statements have defined, with the text of each statement.
 pub(crate) type Relations = BTreeMap<String, (Relation, String)>;
 
+/// A `*`: the view that has it, where it is, and the list of its columns.
+pub(crate) type Wildcard = (Option<String>, Span, String);
+
 /// Plans one statement.
 pub(crate) struct Planner<'a> {
     relations: &'a Relations,
     catalog: &'a dyn Catalog,
     mode: Mode,
+    settings: &'a Settings,
     /// The queries of the enclosing `WITH` clauses, innermost last, each with the relations that it reads.
     with: Vec<(String, LogicalPlan, usize)>,
     /// The views whose queries are being planned.
@@ -52,11 +63,19 @@ pub(crate) struct Planner<'a> {
     pub(crate) used: Vec<String>,
     /// The tables of the catalog that it has used.
     pub(crate) topics: BTreeMap<String, Table>,
+    wildcards: Vec<Wildcard>,
 }
 
 impl<'a> Planner<'a> {
-    pub(crate) fn new(relations: &'a Relations, catalog: &'a dyn Catalog, mode: Mode) -> Self {
+    pub(crate) fn new(
+        relations: &'a Relations,
+        catalog: &'a dyn Catalog,
+        mode: Mode,
+        settings: &'a Settings,
+    ) -> Self {
         Self {
+            settings,
+            wildcards: Vec::new(),
             relations,
             catalog,
             mode,
@@ -146,7 +165,7 @@ impl<'a> Planner<'a> {
     }
 }
 
-fn first_span(set: &SetExpr) -> datafusion_sql::sqlparser::tokenizer::Span {
+fn first_span(set: &SetExpr) -> Span {
     if let SetExpr::Select(select) = set { select.select_token.0.span } else { set.span() }
 }
 

@@ -2,11 +2,13 @@
 
 use super::join::{Condition, Timing};
 use super::step::{Action, Step};
+use crate::catalog::Mode;
 use crate::functions::{arguments_of, clock::PROCTIME};
-use crate::session::Mode;
 use crate::{Hidden, Table};
+use arrow::datatypes::DataType;
+use dataflow::{Timeline, Zone};
 use datafusion_common::DFSchema;
-use datafusion_expr::{Expr, Join, JoinType, LogicalPlan, TableScan};
+use datafusion_expr::{Expr, ExprSchemable as _, Join, JoinType, LogicalPlan, TableScan};
 use std::any::Any;
 
 /// What a column says about time.
@@ -14,6 +16,8 @@ use std::any::Any;
 pub(super) enum Role {
     /// The watermark applies to it.
     EventTime,
+    /// An event time after an interval join. Joins and ranks ignore it, because stored jobs have plans without it.
+    Delayed,
     /// It grows with the order of arrival.
     Proctime,
     WindowStart,
@@ -28,6 +32,25 @@ pub(super) struct Properties {
     pub(super) roles: Vec<Option<Role>>,
     /// Sets of columns in which no two rows are equal.
     pub(super) keys: Vec<Vec<usize>>,
+    /// The time by which its windows close.
+    pub(super) timeline: Timeline,
+    /// Whether some rows have no timestamp that follows the watermark.
+    pub(super) lacks_timestamps: bool,
+}
+
+impl Role {
+    pub(super) const fn is_event_time(self) -> bool {
+        matches!(self, Self::EventTime | Self::Delayed)
+    }
+}
+
+/// The zone in which the windows of a time have their bounds.
+pub(super) fn zone_of(time: &Expr, schema: &DFSchema) -> Zone {
+    if let Ok(DataType::Timestamp(_, Some(_))) = time.get_type(schema) {
+        kernels::zone::current()
+    } else {
+        Zone::UTC
+    }
 }
 
 /// The position of an expression that is only a column.
@@ -45,6 +68,8 @@ pub(super) fn table(scan: &TableScan) -> Option<&Table> {
 impl Properties {
     pub(super) fn of(plan: &LogicalPlan, mode: Mode) -> Self {
         let mut inputs: Vec<Self> = plan.inputs().into_iter().map(|input| Self::of(input, mode)).collect();
+        let timeline = inputs.first().map(|first| first.timeline).unwrap_or_default();
+        let lacks_timestamps = inputs.iter().any(|input| input.lacks_timestamps);
         let mut own = match (plan, Step::of(plan)) {
             (_, Some(step)) => inputs.remove(0).after(step),
             (LogicalPlan::TableScan(scan), _) => {
@@ -61,14 +86,25 @@ impl Properties {
             (LogicalPlan::Join(join), _) => Self::join(join, [&inputs[0], &inputs[1]]),
             (LogicalPlan::Union(_), _) => {
                 let common = |(column, role): (usize, &Option<Role>)| {
-                    role.filter(|_| inputs.iter().all(|one| one.roles[column] == *role))
+                    role.filter(|_| {
+                        inputs.iter().all(|one| {
+                            one.roles[column] == *role
+                                && (one.timeline == timeline || *role == Some(Role::EventTime))
+                        })
+                    })
                 };
                 let roles = inputs[0].roles.iter().enumerate().map(common).collect();
-                Self { is_updating: inputs.iter().any(|one| one.is_updating), roles, keys: Vec::new() }
+                Self {
+                    is_updating: inputs.iter().any(|one| one.is_updating),
+                    roles,
+                    timeline,
+                    ..Self::default()
+                }
             }
             _ => inputs.pop().unwrap_or_default(),
         };
         own.is_updating &= mode == Mode::Follow;
+        own.lacks_timestamps |= lacks_timestamps || own.timeline.is_proctime;
         own.roles.resize(plan.schema().fields().len(), None);
         own
     }
@@ -80,8 +116,8 @@ impl Properties {
         let of_record = find(Hidden::Key.name()).filter(|_| table.connector == crate::Connector::UpsertKafka);
         Self {
             is_updating: table.is_updating(),
-            roles: Vec::new(),
             keys: declared.into_iter().chain(of_record.map(|key| vec![key])).collect(),
+            ..Self::default()
         }
     }
 
@@ -96,16 +132,16 @@ impl Properties {
             key.iter().map(|old| columns.iter().position(|new| *new == Some(*old))).collect()
         };
         Self {
-            is_updating: self.is_updating,
             roles: expressions.iter().zip(&columns).map(role).collect(),
             keys: self.keys.iter().filter_map(moved).collect(),
+            ..*self
         }
     }
 
     /// The end of the windows that these columns group by.
     pub(super) fn window_end(&self) -> Option<usize> {
         let find = |role| self.roles.iter().position(|own| *own == Some(role));
-        find(Role::WindowStart).and(find(Role::WindowEnd)).filter(|_| !self.is_updating)
+        find(Role::WindowStart).and(find(Role::WindowEnd))
     }
 
     /// Those of the groups of these columns. Windows are emitted once. An event time among their keys is taken for their
@@ -113,6 +149,7 @@ impl Properties {
     fn grouped(self) -> Self {
         match self.window_end() {
             Some(_) => Self {
+                timeline: self.timeline,
                 roles: self
                     .roles
                     .into_iter()
@@ -120,7 +157,7 @@ impl Properties {
                     .collect(),
                 ..Self::default()
             },
-            None => Self { is_updating: true, roles: Vec::new(), keys: Vec::new() },
+            None => Self { is_updating: true, ..Self::default() },
         }
     }
 
@@ -142,15 +179,31 @@ impl Properties {
                 .into_iter()
                 .for_each(|time| self.roles[time] = Some(Role::EventTime)),
             Action::Windows(_) | Action::Session(_) => {
-                let is_timed =
-                    self.project(&step.expressions, schema).roles.last() == Some(&Some(Role::EventTime));
+                let time = &step.expressions[step.expressions.len() - 1];
+                let role = self.project(std::slice::from_ref(time), schema).roles[0];
+                let is_proctime = role == Some(Role::Proctime);
+                self.timeline = Timeline { is_proctime, zone: zone_of(time, schema), lag: 0 };
                 (self.roles, self.keys) = (vec![None; step.width()], Vec::new());
-                self.roles.extend(OF_WINDOWS.into_iter().filter(|_| is_timed));
+                self.roles.extend(
+                    &OF_WINDOWS[..if role.is_some_and(Role::is_event_time) {
+                        3
+                    } else if is_proctime {
+                        2
+                    } else {
+                        0
+                    }],
+                );
             }
-            Action::Unnest => self.keys.clear(),
+            Action::Unnest | Action::OuterUnnest => self.keys.clear(),
+            Action::CurrentWatermark => {}
+            Action::Over { .. } | Action::Match(..) => {
+                self.keys.clear();
+                self.lacks_timestamps |=
+                    self.project(&step.expressions, schema).roles.contains(&Some(Role::Proctime));
+            }
             Action::Rank { order, limit } => {
                 let (keys, sort_keys) = step.expressions.split_at(step.expressions.len() - order.len());
-                let is_windowed = self.project(keys, schema).window_end().is_some();
+                let is_windowed = self.project(keys, schema).window_end().is_some() && !self.is_updating;
                 let by_arrival =
                     self.project(sort_keys, schema).roles == [Some(Role::Proctime)] && !order[0].0;
                 if !is_windowed && !by_arrival && !self.keeps_earliest(step) {
@@ -202,11 +255,19 @@ impl Properties {
         let is_window = matches!(timing, Timing::Window(_));
         let roles = kept(0, is_temporal || (is_window && !matches!(kind, JoinType::Right | JoinType::Full)))
             .chain(kept(1, is_window && matches!(kind, JoinType::Inner | JoinType::Right)));
+        let is_interval = matches!(timing, Timing::Interval(..));
+        let delayed = kept(0, is_interval && matches!(kind, JoinType::Inner | JoinType::Left))
+            .chain(kept(1, is_interval && matches!(kind, JoinType::Inner | JoinType::Right)));
+        let roles = roles.zip(delayed).map(|(role, delayed)| {
+            role.or(delayed.filter(|role| role.is_event_time()).and(Some(Role::Delayed)))
+        });
         let retracts = timing == Timing::Unbounded && !matches!(kind, JoinType::Inner | JoinType::LeftSemi);
         Self {
             is_updating: retracts || left.is_updating || (right.is_updating && !is_temporal),
             roles: roles.collect(),
             keys,
+            timeline: left.timeline,
+            lacks_timestamps: timing == Timing::Unbounded,
         }
     }
 }

@@ -34,10 +34,7 @@ impl Planner<'_> {
             return Err(Error::new("ROW_NUMBER() needs ORDER BY")
                 .at(span.unwrap_or_else(datafusion_sql::sqlparser::tokenizer::Span::empty)));
         }
-        let direction = |key: &ast::OrderByExpr| {
-            let is_descending = key.options.to_string().contains("DESC");
-            (is_descending, key.options.nulls_first.unwrap_or(!is_descending))
-        };
+
         let action = Action::Rank { order: window.order_by.iter().map(direction).collect(), limit: None };
         let keys = window.partition_by.iter().chain(window.order_by.iter().map(|key| &key.expr));
         let planned = self.expressions(keys.cloned().collect(), input)?;
@@ -96,4 +93,10 @@ fn with_limit(plan: &LogicalPlan, column: usize, highest: usize) -> Option<Logic
         matches!(plan, LogicalPlan::SubqueryAlias(_) | LogicalPlan::Filter(_)).then_some(column)?
     };
     plan.with_new_exprs(plan.expressions(), vec![with_limit(plan.inputs()[0], column, highest)?]).ok()
+}
+
+/// Whether a sort key is descending, and whether NULL comes first.
+pub(super) fn direction(key: &ast::OrderByExpr) -> (bool, bool) {
+    let is_descending = key.options.to_string().contains("DESC");
+    (is_descending, key.options.nulls_first.unwrap_or(!is_descending))
 }

@@ -3,23 +3,23 @@
 use super::Planner;
 use super::scope::Input;
 use super::step::{Action, Step};
-use crate::connector::{Connector, Format};
-use crate::parser::{CAST, Column, Definition, Kind, Origin, Relation, call, parse_expression, parse_one};
-use crate::session::{Mode, Topic};
+use crate::catalog::{Mode, Topic};
+use crate::encoding::{Encoding, Format};
+use crate::parser::{
+    CAST, Column, Definition, Kind, Origin, Relation, Setting, Watermark, call, parse_expression, parse_one,
+};
+use crate::table::{Connector, EVENT_METADATA};
 use crate::{Error, Hidden, Result, Table, types};
-use arrow::datatypes::{DataType, Field, FieldRef};
+use arrow::datatypes::{DataType, Field, FieldRef, Schema, TimeUnit};
 use datafusion_common::TableReference;
 use datafusion_expr::{Expr, ExprSchemable as _, LogicalPlan, LogicalPlanBuilder};
 use datafusion_sql::sqlparser::ast::{self, Ident, SelectItem, TableAlias};
 use std::sync::Arc;
 
-/// The watermark of a table that declares none.
-pub(crate) const DEFAULT_WATERMARK: &str = "`$rowtime` - INTERVAL '5' SECOND";
-
 impl Planner<'_> {
     /// The columns of `SELECT * FROM name`.
     pub(crate) fn columns(&mut self, name: &Ident) -> Result<Vec<FieldRef>> {
-        let input = self.named(name)?;
+        let input = self.named(name, &[])?;
         Ok(input.visible().map(|(index, _)| input.plan.schema().fields()[index].clone()).collect())
     }
 
@@ -31,16 +31,25 @@ impl Planner<'_> {
         self.defined(name, definition).map(drop)
     }
 
-    pub(super) fn named(&mut self, name: &Ident) -> Result<Input> {
+    pub(super) fn named(&mut self, name: &Ident, options: &[Setting]) -> Result<Input> {
+        let mut defined = self.relations.get(&name.value).map(|(definition, _)| definition.clone());
+        match (&mut defined, options.first()) {
+            (_, None) => {}
+            (Some(Relation::Table(table)), _) => {
+                table.merge(Definition { options: options.to_vec(), ..Definition::default() })
+            }
+            (_, Some(option)) => {
+                return Err(Error::new("the hint OPTIONS needs a table that CREATE TABLE has declared")
+                    .at(option.span));
+            }
+        }
         if let Some((_, plan, relations)) = self.with.iter().rfind(|(with, ..)| *with == name.value).cloned()
         {
             self.count_relations(relations)?;
             return Ok(Input::derived(plan, Some(&name.value)));
         }
         // A view may have the name of the topic that it reads.
-        if let Some((definition, _)) =
-            self.relations.get(&name.value).filter(|_| !self.views.contains(&name.value))
-        {
+        if let Some(definition) = defined.as_ref().filter(|_| !self.views.contains(&name.value)) {
             let input = self.defined(name, definition);
             self.used.extend(Some(name.value.clone()).filter(|name| !self.used.contains(name)));
             // Positions in the definition may belong to another script.
@@ -54,7 +63,8 @@ impl Planner<'_> {
                 names.iter().chain(self.relations.keys()).chain(self.with.iter().map(|(with, ..)| with));
             return Err(Error::unknown("table", &name.value, known.map(String::as_str)).at(name.span));
         };
-        let input = scan(Table { advances_when_idle: true, ..table })?;
+        let input =
+            scan(Table { advances_when_idle: true, idle_millis: self.settings.idle_millis, ..table })?;
         self.with_watermark(input, None)
     }
 
@@ -65,11 +75,20 @@ impl Planner<'_> {
         }
         let table = match self.catalog.topic(name)? {
             None => return Ok(None),
-            Some(Topic::Inferred { columns, is_compacted, format }) => {
+            Some(Topic::Inferred { columns, is_compacted, format, reader_id }) => {
                 let connector = if is_compacted { Connector::UpsertKafka } else { Connector::Kafka };
-                Table { connector, format, ..Table::new(name, columns, false) }
+                Table {
+                    connector,
+                    value: Encoding { format, reader_id, ..Encoding::default() },
+                    ..Table::new(name, columns, false)
+                }
             }
             Some(Topic::Declared(declaration)) => published(name, &declaration)?,
+            Some(Topic::Pinned(declaration, reader_id)) => {
+                let mut table = published(name, &declaration)?;
+                (table.is_declared, table.value.reader_id) = (false, reader_id);
+                table
+            }
         };
         self.topics.insert(name.to_owned(), table.clone());
         Ok(Some(table))
@@ -88,10 +107,29 @@ impl Planner<'_> {
         Ok(Input::derived(rename(plan?, name, columns)?, Some(&name.value)))
     }
 
-    /// A scan, and above it the metadata columns and then the computed ones.
+    /// A table with several topics is their union.
     fn declared(&mut self, name: &Ident, definition: &Definition) -> Result<Input> {
-        let (mut table, warnings) = declared_table(&name.value, definition, None)?;
+        let (table, warnings) = declared_table(&name.value, definition, None)?;
         self.warnings.extend(warnings);
+        if !table.has_topic_list() {
+            return self.columns_of(table, name, definition);
+        }
+        if table.is_updating() {
+            return Err(Error::new(
+                "a table with updates has one topic: declare a table for each, and use UNION ALL",
+            ));
+        }
+        let topics: std::collections::BTreeSet<_> =
+            table.topic.split_terminator(';').map(str::trim).collect();
+        self.count_relations(topics.len())?;
+        let plans = topics.into_iter().map(|topic| {
+            Ok(self.columns_of(Table { topic: topic.to_owned(), ..table.clone() }, name, definition)?.plan)
+        });
+        Ok(of_table(super::union(plans.collect::<Result<_>>()?)?, &name.value))
+    }
+
+    /// A scan, and above it the metadata columns and then the computed ones.
+    fn columns_of(&mut self, mut table: Table, name: &Ident, definition: &Definition) -> Result<Input> {
         let (mut stored, mut all) = (Vec::new(), Vec::new());
         for Column { name, origin, .. } in &definition.columns {
             let named = |expr| SelectItem::ExprWithAlias { expr, alias: name.clone() };
@@ -99,15 +137,31 @@ impl Planner<'_> {
             match origin {
                 Origin::Field(_) => stored.push(named(value.clone())),
                 Origin::Metadata(data_type, key, _) => {
-                    let hidden = Hidden::of_metadata(key).map_err(|error| error.at(name.span))?;
+                    let source = metadata(&mut table, key, data_type).map_err(|error| error.at(name.span))?;
                     let target = ast::Expr::value(ast::Value::SingleQuotedString(types::name(data_type)));
-                    stored.push(named(call(Ident::with_span(name.span, CAST), vec![column(hidden), target])));
+                    stored.push(named(call(Ident::with_span(name.span, CAST), vec![source, target])));
                 }
                 Origin::Computed(expression) => value = ast::Expr::clone(expression),
             }
             all.push(named(value));
         }
         table.has_watermark = definition.watermark.is_some();
+        table.idle_millis = table.idle_millis.or(self.settings.idle_millis);
+        if let Some(Watermark { column, .. }) = &definition.watermark {
+            table.event_time = definition.columns.iter().find(|own| own.name.value == column.value).map_or(
+                table.event_time,
+                |own| match &own.origin {
+                    Origin::Field(_) => Some(column.value.clone()),
+                    Origin::Metadata(DataType::Timestamp(_, zone), key, _)
+                        if key == "timestamp"
+                            && (zone.is_some() || self.settings.zone == dataflow::Zone::UTC) =>
+                    {
+                        Some(Hidden::Rowtime.name().to_owned())
+                    }
+                    Origin::Metadata(..) | Origin::Computed(_) => None,
+                },
+            );
+        }
         table.advances_when_idle |= !table.has_watermark;
         let mut input = scan(table)?;
         for mut items in [stored, all] {
@@ -118,18 +172,16 @@ impl Planner<'_> {
     }
 
     /// No record is late for a query that ends, so its watermark is only checked.
-    fn with_watermark(
-        &mut self,
-        mut input: Input,
-        declared: Option<&(Ident, Box<ast::Expr>)>,
-    ) -> Result<Input> {
-        let time = declared.map_or_else(|| Hidden::Rowtime.name().into(), |(time, _)| time.clone());
+    fn with_watermark(&mut self, mut input: Input, declared: Option<&Watermark>) -> Result<Input> {
+        let time = declared.map_or_else(|| Hidden::Rowtime.name().into(), |declared| declared.column.clone());
         input.time = Some(time.value.clone());
         if declared.is_none() && self.mode != Mode::Follow {
             return Ok(input);
         }
-        let watermark = declared
-            .map_or_else(|| parse_expression(DEFAULT_WATERMARK), |(_, watermark)| Ok(*watermark.clone()))?;
+        let watermark = declared.map_or_else(
+            || parse_expression(&self.settings.default_watermark()),
+            |declared| Ok(*declared.expression.clone()),
+        )?;
         let (plan, both) = self.expressions(vec![ast::Expr::Identifier(time.clone()), watermark], &input)?;
         if !both.iter().all(|one| matches!(one.get_type(plan.schema()), Ok(DataType::Timestamp(..)))) {
             return Err(Error::new("a watermark and its column have to be timestamps").at(time.span));
@@ -168,25 +220,56 @@ pub(crate) fn declared_table(
         }
         table.key.push(key.value.clone());
     }
+    table.required = definition
+        .columns
+        .iter()
+        .filter(|column| column.is_required)
+        .map(|column| column.name.value.clone())
+        .collect();
     let mut warnings = table.configure(&definition.options)?;
-    warnings.extend(definition.has_not_null.then(|| format!("NOT NULL is not enforced in `{name}`")));
-    if table.format == Format::Raw && !matches!(table.fields(), [only] if *only.data_type() == DataType::Utf8)
+    warnings.extend((!table.required.is_empty()).then(|| format!("NOT NULL is not enforced in `{name}`")));
+    let is_plain_avro = [table.value.format, table.record_key.encoding.format].contains(&Format::PlainAvro);
+    if let Some(column) = definition.columns.iter().find(|column| column.has_required_parts && is_plain_avro)
     {
-        return Err(Error::new("the format raw needs exactly one column, of the type STRING"));
+        return Err(Error::new(
+            "NOT NULL inside a type is not supported with the format avro: use avro-confluent",
+        )
+        .at(column.span));
     }
     Ok((table, warnings))
 }
 
 /// The table of a topic that a job has described. Another user may have written the text, so only a layout is taken from it.
-pub(crate) fn published(name: &str, declaration: &str) -> Result<Table> {
+fn published(name: &str, declaration: &str) -> Result<Table> {
     let Kind::Create { definition: Relation::Table(mut definition), .. } = parse_one(declaration)?.kind
     else {
         return Err(Error::new(format!("the job that writes `{name}` has an invalid description of it")));
     };
     definition.options.retain(|option| {
-        option.key == "format" || (option.key == "connector" && option.value.ends_with("kafka"))
+        ["format", "key.", "value."].iter().any(|start| option.key.starts_with(start))
+            || (option.key == "connector" && option.value.ends_with("kafka"))
     });
     Ok(declared_table(name, &definition, None)?.0)
+}
+
+/// The value of a `METADATA` column. That of a change event becomes a column of the table.
+fn metadata(table: &mut Table, key: &str, data_type: &DataType) -> Result<ast::Expr> {
+    if key == "topic" {
+        return Ok(ast::Expr::value(ast::Value::SingleQuotedString(table.topic.clone())));
+    }
+    let Some((key, (_, is_time))) =
+        key.strip_prefix("value.").and_then(|key| Some((key, table.envelope()?.metadata(key)?)))
+    else {
+        return Hidden::of_metadata(key).map(column);
+    };
+    let name = format!("{EVENT_METADATA}{key}");
+    let field = Field::new(
+        &name,
+        if is_time { types::timestamp(TimeUnit::Millisecond, true) } else { data_type.clone() },
+        true,
+    );
+    table.schema = Arc::new(Schema::try_merge([Schema::clone(&table.schema), Schema::new(vec![field])])?);
+    Ok(super::scope::reference(&name))
 }
 
 fn scan(table: Table) -> Result<Input> {

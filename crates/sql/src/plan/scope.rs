@@ -18,6 +18,8 @@ pub(super) struct Column {
     pub(super) is_hidden: bool,
     /// Whether it belongs to the query around a subquery, whose own columns come first.
     is_outer: bool,
+    /// Whether `USING` has merged it with another, so that it needs its qualifier.
+    pub(super) is_merged: bool,
 }
 
 #[derive(Clone)]
@@ -35,10 +37,21 @@ pub(super) struct Input {
     pub(super) is_joined: bool,
 }
 
+/// An expression for the column with a name in the plan.
+pub(super) fn reference(planned: &str) -> ast::Expr {
+    ast::Expr::Identifier(Ident::with_quote('"', planned))
+}
+
 impl Column {
+    /// As a query can write it.
+    pub(super) fn text(&self) -> String {
+        let [relation, name] = [&self.relation, &self.name].map(|name| crate::types::quote(name));
+        if self.relation == UNNAMED { name } else { format!("{relation}.{name}") }
+    }
+
     /// An expression for exactly this column. Statements cannot have double quotes.
     pub(super) fn reference(&self) -> ast::Expr {
-        ast::Expr::Identifier(Ident::with_quote('"', &self.planned))
+        reference(&self.planned)
     }
 }
 
@@ -60,13 +73,27 @@ impl Input {
     pub(super) fn add_columns(&mut self, is_hidden: bool) {
         for field in self.plan.schema().fields().iter().skip(self.columns.len()) {
             let (relation, name) = (self.name.clone(), field.name().clone());
-            self.columns.push(Column { relation, planned: name.clone(), name, is_hidden, is_outer: false });
+            self.columns.push(Column {
+                relation,
+                planned: name.clone(),
+                name,
+                is_hidden,
+                is_outer: false,
+                is_merged: false,
+            });
         }
     }
 
     /// The columns of `*`.
     pub(super) fn visible(&self) -> impl Iterator<Item = (usize, &Column)> {
-        self.columns.iter().enumerate().filter(|(_, column)| !column.is_hidden)
+        self.columns.iter().enumerate().filter(|(_, column)| !column.is_hidden && !column.is_merged)
+    }
+
+    /// The columns of `*`, or of `relation.*`.
+    pub(super) fn expand(&self, relation: Option<&str>) -> impl Iterator<Item = &Column> {
+        self.columns.iter().filter(move |column| {
+            !column.is_hidden && relation.map_or(!column.is_merged, |name| column.relation == name)
+        })
     }
 
     pub(super) fn alias(&mut self, alias: &str) {
@@ -113,7 +140,7 @@ impl Input {
         {
             return Ok(Some((column, fields)));
         }
-        Ok(self.only(first, |_| true)?.zip(Some(&parts[1..])))
+        Ok(self.only(first, |column| !column.is_merged)?.zip(Some(&parts[1..])))
     }
 
     fn only(&self, name: &Ident, is_meant: impl Fn(&Column) -> bool) -> Result<Option<&Column>> {

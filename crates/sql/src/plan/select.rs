@@ -3,8 +3,10 @@
 
 use super::Planner;
 use super::expression::{Lowering, start};
+use super::group_window::{property, replace_all};
+use super::over::{Calls, with_definition};
 use super::rank::window_of;
-use super::scope::Input;
+use super::scope::{Input, reference};
 use super::sites::Sites;
 use crate::functions::CONDITION;
 use crate::parser::call;
@@ -28,7 +30,7 @@ pub(super) fn template() -> Result<Query> {
     Ok(*Parser::new(&GenericDialect).try_with_sql("SELECT * FROM input")?.parse_query()?)
 }
 
-fn body(query: &mut Query) -> Result<&mut Select> {
+pub(super) fn body(query: &mut Query) -> Result<&mut Select> {
     let SetExpr::Select(select) = &mut *query.body else { return Err(Error::new("expected SELECT")) };
     Ok(select)
 }
@@ -38,10 +40,65 @@ impl Planner<'_> {
     pub(super) fn select(&mut self, mut query: Query) -> Result<LogicalPlan> {
         let select = body(&mut query)?;
         let mut input = self.from(std::mem::take(&mut select.from))?;
+        self.note_wildcards(&select.projection, &input);
+        self.current_watermark(select, &mut input)?;
         if let Some(condition) = select.selection.take() {
             select.selection = self.restrict(&mut input, condition)?;
         }
+        let (mut items, named) = (
+            name_columns(std::mem::take(&mut select.projection), &input)?,
+            std::mem::take(&mut select.named_window),
+        );
+        items.iter_mut().try_for_each(|(item, _)| replace_all(item, |part| with_definition(part, &named)))?;
+        let window = self.group_window(select, &mut input)?;
+        select.projection =
+            items.into_iter().map(|(expr, alias)| SelectItem::ExprWithAlias { expr, alias }).collect();
+        replace_all(&mut query, |part| property(part, window.as_ref(), &input))?;
+        self.analytics(body(&mut query)?, &mut input)?;
         self.select_from(query, input)
+    }
+
+    /// The export spells them out.
+    fn note_wildcards(&mut self, items: &[SelectItem], input: &Input) {
+        for item in items {
+            let relation = match item {
+                SelectItem::Wildcard(_) => None,
+                SelectItem::QualifiedWildcard(SelectItemQualifiedWildcardKind::ObjectName(name), _) => {
+                    name.0[0].as_ident()
+                }
+                SelectItem::QualifiedWildcard(..)
+                | SelectItem::UnnamedExpr(_)
+                | SelectItem::ExprWithAlias { .. }
+                | SelectItem::ExprWithAliases { .. } => continue,
+            };
+            let columns: Vec<_> =
+                input.expand(relation.map(|name| name.value.as_str())).map(|column| column.text()).collect();
+            self.wildcards.push((self.views.last().cloned(), item.span(), columns.join(", ")));
+        }
+    }
+
+    /// Moves the `WHERE` clause into the input.
+    pub(super) fn apply_filter(&mut self, select: &mut Select, input: &mut Input) -> Result<()> {
+        if let Some(condition) = select.selection.take() {
+            let (plan, condition) = self.condition(condition, input)?;
+            input.plan = LogicalPlanBuilder::from(plan).filter(condition)?.build()?;
+        }
+        Ok(())
+    }
+
+    /// Adds hidden columns to an input, and returns them.
+    pub(super) fn append(&mut self, values: Vec<Expr>, input: &mut Input) -> Result<Vec<Expr>> {
+        let (width, kept) = (
+            input.columns.len(),
+            input.columns.iter().map(|column| (column.planned.clone(), column.reference())),
+        );
+        let all = kept.chain((width..).map(|at| format!("$column{at}")).zip(values));
+        input.plan = self.project(
+            all.map(|(name, expr)| SelectItem::ExprWithAlias { expr, alias: quoted(&name) }).collect(),
+            input,
+        )?;
+        input.add_columns(true);
+        Ok(input.columns[width..].iter().map(|column| column.reference()).collect())
     }
 
     /// Plans some expressions. They refer to the plan that is returned with them, which has the rows of the input.
@@ -73,25 +130,68 @@ impl Planner<'_> {
         self.expressions(vec![checked], input).map(|(plan, mut all)| (plan, all.remove(0)))
     }
 
-    /// Replaces each `ROW_NUMBER()` by a new column of the input, which numbers the rows that `WHERE` keeps.
-    fn number_rows(
+    /// Replaces each call with `OVER` by a new column of the input, over the rows that `WHERE` keeps.
+    fn analytics(&mut self, select: &mut Select, input: &mut Input) -> Result<()> {
+        let (mut items, mut calls) =
+            (name_columns(std::mem::take(&mut select.projection), input)?, Calls::default());
+        let has_groups = !matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty());
+        for (item, _) in items.iter_mut().filter(|(item, _)| window_of(item).is_none()) {
+            replace_all(item, |part| match calls.extract(part)? {
+                Some(_) if has_groups => {
+                    Err(Error::new("OVER cannot be beside GROUP BY: aggregate in a subquery"))
+                }
+                column => Ok(column),
+            })?;
+        }
+        self.over(calls, select, input)?;
+        if has_groups && items.iter().any(|(item, _)| window_of(item).is_some()) {
+            self.group_first(select, &mut items, input)?;
+        }
+        for (mut expr, alias) in items {
+            if let Some(window) = window_of(&expr) {
+                self.apply_filter(select, input)?;
+                expr = self.rank(window, input).map_err(|error| error.at(start(&expr)))?;
+            }
+            select.projection.push(SelectItem::ExprWithAlias { expr, alias });
+        }
+        Ok(())
+    }
+
+    /// Moves `GROUP BY` into the input, so that `ROW_NUMBER()` numbers the groups.
+    fn group_first(
         &mut self,
         select: &mut Select,
         items: &mut [(Expr, Ident)],
         input: &mut Input,
     ) -> Result<()> {
+        let (mut query, mut values) = (template()?, Vec::new());
+        let mut hoist = |value: &mut Expr| {
+            let at = values.iter().position(|known| known == value).unwrap_or(values.len());
+            let value = std::mem::replace(value, reference(&format!("${at}")));
+            values.extend((at == values.len()).then_some(value));
+        };
         for (item, _) in items {
-            let Some(window) = window_of(item) else { continue };
-            if !matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty()) {
-                return Err(Error::new("ROW_NUMBER() cannot be beside GROUP BY: aggregate in a subquery")
-                    .at(start(item)));
+            if let Expr::Function(ast::Function { over: Some(ast::WindowType::WindowSpec(window)), .. }) =
+                item
+            {
+                window
+                    .partition_by
+                    .iter_mut()
+                    .chain(window.order_by.iter_mut().map(|key| &mut key.expr))
+                    .for_each(&mut hoist);
+            } else {
+                hoist(item);
             }
-            if let Some(condition) = select.selection.take() {
-                let (plan, condition) = self.condition(condition, input)?;
-                input.plan = LogicalPlanBuilder::from(plan).filter(condition)?.build()?;
-            }
-            *item = self.rank(window, input).map_err(|error| error.at(start(item)))?;
         }
+        let inner = body(&mut query)?;
+        inner.projection = values
+            .into_iter()
+            .enumerate()
+            .map(|(at, expr)| SelectItem::ExprWithAlias { expr, alias: quoted(&format!("${at}")) })
+            .collect();
+        (inner.selection, inner.having) = (select.selection.take(), select.having.take());
+        std::mem::swap(&mut inner.group_by, &mut select.group_by);
+        *input = Input::derived(self.select_from(query, input.clone())?, None);
         Ok(())
     }
 
@@ -103,11 +203,10 @@ impl Planner<'_> {
     }
 
     /// Plans a query with `input` in place of its `FROM` clause.
-    pub(super) fn select_from(&mut self, mut query: Query, mut input: Input) -> Result<LogicalPlan> {
+    pub(super) fn select_from(&mut self, mut query: Query, input: Input) -> Result<LogicalPlan> {
         reject_clauses(&mut query)?;
         let select = body(&mut query)?;
-        let mut items = name_columns(std::mem::take(&mut select.projection), &input)?;
-        self.number_rows(select, &mut items, &mut input)?;
+        let items = name_columns(std::mem::take(&mut select.projection), &input)?;
         let mut lowering = Lowering::new(self.mode, &input);
         select.from = std::mem::take(&mut body(&mut template()?)?.from);
         if let ast::TableFactor::Table { alias, .. } = &mut select.from[0].relation {
@@ -164,7 +263,7 @@ fn is_number(expression: &Expr) -> bool {
 }
 
 /// Also turns `FETCH` into `LIMIT`.
-fn reject_clauses(query: &mut Query) -> Result<()> {
+pub(super) fn reject_clauses(query: &mut Query) -> Result<()> {
     let (fetch, has_locks) = (query.fetch.take(), !query.locks.is_empty() || query.for_clause.is_some());
     let (mut limit, offset) = match query.limit_clause.take() {
         Some(LimitClause::LimitOffset { limit, offset, .. }) => (limit, offset),
@@ -199,7 +298,6 @@ fn reject_clauses(query: &mut Query) -> Result<()> {
         (!select.cluster_by.is_empty(), "CLUSTER BY"),
         (!select.distribute_by.is_empty(), "DISTRIBUTE BY"),
         (!select.sort_by.is_empty(), "SORT BY"),
-        (!select.named_window.is_empty(), "WINDOW"),
         (select.qualify.is_some(), "QUALIFY"),
     ];
     let found = clauses.into_iter().find(|(is_present, _)| *is_present);
@@ -207,7 +305,7 @@ fn reject_clauses(query: &mut Query) -> Result<()> {
 }
 
 /// Expands `*`. An expression without an alias is called `EXPR$` and its index, and a repeated name gets a number.
-fn name_columns(items: Vec<SelectItem>, input: &Input) -> Result<Vec<(Expr, Ident)>> {
+pub(super) fn name_columns(items: Vec<SelectItem>, input: &Input) -> Result<Vec<(Expr, Ident)>> {
     let mut columns: Vec<(Expr, Ident)> = Vec::new();
     for item in items {
         let relation = |name: &ast::ObjectName| {
@@ -249,9 +347,7 @@ fn name_columns(items: Vec<SelectItem>, input: &Input) -> Result<Vec<(Expr, Iden
 }
 
 fn all_columns(input: &Input, relation: Option<String>) -> Vec<(Expr, String)> {
-    let columns =
-        input.visible().filter(|(_, column)| relation.as_ref().is_none_or(|name| column.relation == *name));
-    columns.map(|(_, column)| (column.reference(), column.name.clone())).collect()
+    input.expand(relation.as_deref()).map(|column| (column.reference(), column.name.clone())).collect()
 }
 
 fn column_name(expression: &Expr) -> Option<String> {

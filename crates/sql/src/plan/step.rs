@@ -2,7 +2,8 @@
 
 use crate::Result;
 use arrow::datatypes::{Field, Schema};
-use dataflow::Windows;
+use dataflow::pattern::Pattern;
+use dataflow::{Analytic, Frame, Windows};
 use datafusion_common::{DFSchema, DFSchemaRef};
 use datafusion_expr::{Expr, Extension, LogicalPlan, UserDefinedLogicalNodeCore};
 use std::cmp::Ordering;
@@ -10,7 +11,7 @@ use std::fmt;
 use std::sync::Arc;
 
 /// What a step does, and which expressions it has.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Action {
     /// The event time of a table, and its watermark.
     Watermark,
@@ -27,6 +28,23 @@ pub(super) enum Action {
     },
     /// An ARRAY or a MAP.
     Unnest,
+    /// The same, and a row without elements stays.
+    OuterUnnest,
+    /// An event time.
+    CurrentWatermark,
+    /// The partition keys, a time, further sort keys, and the argument of each call.
+    Over { order: Vec<(bool, bool)>, frame: Frame, calls: Vec<Analytic> },
+    /// The partition keys, a time, and the argument of each register.
+    Match(Pattern, Vec<Define>),
+}
+
+/// The condition of a pattern's variable.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Define {
+    /// The argument of a register.
+    OfRow(usize),
+    /// A predicate over the registers.
+    OfRun(Box<Expr>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -75,11 +93,7 @@ impl From<Step> for LogicalPlan {
 
 impl PartialOrd for Step {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        let order = (&self.action, &self.input, &self.expressions).partial_cmp(&(
-            &other.action,
-            &other.input,
-            &other.expressions,
-        ));
+        let order = (&self.input, &self.expressions).partial_cmp(&(&other.input, &other.expressions));
         order.filter(|order| order.is_ne() || self == other)
     }
 }

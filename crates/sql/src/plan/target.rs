@@ -1,15 +1,17 @@
 //! Plans a job: fits a query to the table that it writes, and finds the key of its rows.
 
 use super::Planner;
-use super::physical::Query;
-use super::properties::Properties;
+use super::physical::{Query, Reading, reads_clock};
+use super::properties::{Properties, Role};
 use super::relation::declared_table;
 use super::step::{Action, Step};
-use crate::connector::{Connector, Format};
+use crate::encoding::{Envelope, Format};
 use crate::functions::cast::cast;
 use crate::parser::{Definition, Origin, Relation, Write};
+use crate::table::Connector;
 use crate::{Error, Hidden, Result, Table, types};
 use arrow::datatypes::{DataType, Field, FieldRef};
+use dataflow::Zone;
 use datafusion_common::ScalarValue;
 use datafusion_common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion_expr::{Expr, LogicalPlan, LogicalPlanBuilder, lit};
@@ -29,7 +31,7 @@ pub enum Key {
 
 /// A job that is ready to run.
 pub struct Job {
-    /// Its result has the columns of the target.
+    /// Its result has the columns of the target, and then `$rowtime` and `$headers` if it writes those.
     pub query: Query,
     /// The table that it writes.
     pub target: Table,
@@ -43,6 +45,17 @@ pub struct Job {
     pub plan: String,
     /// The parts of its plan that decide whether a deletion matches a row that it has written.
     deletions: Vec<String>,
+    /// `table.local-time-zone`.
+    pub zone: Zone,
+    /// The columns of the target, and `$rowtime`, to which its watermark applies.
+    pub event_times: Vec<String>,
+    /// Whether each column of the result can differ between a row and its retraction.
+    pub volatile: Vec<bool>,
+    /// The columns that `INSERT INTO` gives by default, with metadata under the names of hidden columns.
+    pub(crate) written: Vec<(String, FieldRef)>,
+    /// The column with `window_end`, if each row is emitted exactly when the watermark closes that window.
+    pub(crate) window_end: Option<usize>,
+    pub(crate) wildcards: Vec<super::Wildcard>,
 }
 
 impl Job {
@@ -50,6 +63,12 @@ impl Job {
     #[must_use]
     pub fn is_stateful(&self) -> bool {
         !self.query.stateful.is_empty()
+    }
+
+    /// Whether it has operators or options that releases before `ottla.version` 9 lack.
+    #[must_use]
+    pub fn needs_format_2(&self) -> bool {
+        self.query.needs_format_2 || self.inputs().chain([&self.target]).any(Table::needs_format_2)
     }
 
     /// The tables that it reads.
@@ -70,7 +89,11 @@ impl Job {
     /// Whether it can continue with the state and the positions of another job.
     #[must_use]
     pub fn continues(&self, other: &Self) -> bool {
-        let place = |table: &Table| (table.topic.clone(), table.connector, table.format, table.starts_at_end);
+        let place =
+            |table: &Table| (table.topic.clone(), table.connector, table.value.format, table.start.clone());
+        let spelling = |table: &Table| {
+            (table.record_key.encoding.format, table.record_key.prefix.clone(), table.writes_one_partition)
+        };
         let sources = |job: &Self| {
             // The key of a table with updates is that of its rows in the state.
             let input = |table: &Table| (place(table), table.key.clone());
@@ -93,12 +116,17 @@ impl Job {
             let is_retyped = |field: &FieldRef| {
                 other.fields().iter().any(|old| old.name() == field.name() && old != field)
             };
-            !own.is_updating() || !own.fields().iter().any(is_retyped)
+            let decodes_alike = own.value.reader_id == other.value.reader_id
+                && (!(own.needs_format_2() || other.needs_format_2())
+                    || own.declaration() == other.declaration());
+            !own.is_updating() || (decodes_alike && !own.fields().iter().any(is_retyped))
         };
         self.query.stateful == other.query.stateful
             && self.inputs().zip(other.inputs()).all(keeps_types)
             && (self.target.connector.is_topic() || has_all(self, other) || has_all(other, self))
             && self.deletions == other.deletions
+            && (self.zone == other.zone || !(self.is_stateful() || self.query.is_updating))
+            && (self.key == Key::None || spelling(&self.target) == spelling(&other.target))
             && sources(self) == sources(other)
             && (place(&self.target), key(self)) == (place(&other.target), key(other))
     }
@@ -112,48 +140,30 @@ impl Planner<'_> {
         }
         let Properties { is_updating, mut keys, .. } = Properties::of(&plan, self.mode);
         let declared = self.declared_target(write)?;
-        let definition = declared.or(write.created.as_ref()).cloned().unwrap_or_default();
+        let mut definition = declared.or(write.created.as_ref()).cloned().unwrap_or_default();
+        definition.merge(Definition { options: write.options.clone(), ..Definition::default() });
         let fields = declared.is_none().then(|| fields_of(&plan)).transpose()?;
         let (mut target, warnings) = declared_table(&write.target.value, &definition, fields)?;
         self.warnings.extend(warnings);
+        let written = written_columns(&definition, &target)?;
         let positions;
         (plan, positions) =
-            fit(plan, &target, &write.columns).map_err(|error| error.at(write.target.span))?;
+            fit(plan, &target, &written, &write.columns).map_err(|error| error.at(write.target.span))?;
         keys.iter_mut().flatten().for_each(|column| *column = positions[*column]);
-        let position = |name: &String| target.fields().iter().position(|field| field.name() == name);
-        let declared_key: Vec<usize> = target.key.iter().filter_map(position).collect();
+        keys.retain(|key| key.iter().all(|column| *column < target.field_count()));
+        let declared_key = target.positions(&target.key);
         if is_updating
             && !declared_key.is_empty()
             && !keys.iter().any(|key| key.iter().all(|column| declared_key.contains(column)))
         {
             plan = one_per_key(plan, &declared_key)?;
         }
-        let query = self.build(&plan)?;
+        let query = self.build(&plan, target.envelope().is_none())?;
         check(&target, &query, is_updating)?;
         let has_connector = definition.options.iter().any(|option| option.key == "connector");
-        let infers_target = declared.is_none() && !has_connector && target.format != Format::Debezium;
-        let key = match keys.first() {
-            _ if !declared_key.is_empty() => Key::Columns(declared_key),
-            _ if target.format == Format::Debezium
-                || (!is_updating && target.connector != Connector::UpsertKafka) =>
-            {
-                Key::None
-            }
-            _ if !infers_target => {
-                let what = if is_updating {
-                    "the query updates rows, so its target needs"
-                } else {
-                    "upsert-kafka needs"
-                };
-                return Err(Error::new(format!(
-                    "{what} a PRIMARY KEY (…) NOT ENFORCED, or the format debezium-json"
-                ))
-                .at(write.target.span));
-            }
-            _ if keeps_record_keys(&query) => Key::OfRecord,
-            Some(key) => Key::Columns(key.clone()),
-            None => return Err(Error::new(NO_KEY).at(write.target.span)),
-        };
+        let infers_target = declared.is_none() && !has_connector && target.envelope().is_none();
+        let key = key_of(&target, &query, keys.first(), infers_target)
+            .map_err(|error| error.at(write.target.span))?;
         if infers_target && is_updating && target.key.is_empty() {
             target.connector = Connector::UpsertKafka;
             target.key = keys
@@ -168,6 +178,12 @@ impl Planner<'_> {
         deletions.extend(if is_updating { deciding_steps(&plan, &key)? } else { Vec::new() });
         Ok(Job {
             plan: plan.display_indent().to_string(),
+            zone: self.settings.zone,
+            event_times: event_times(&plan, &query),
+            volatile: volatile(&plan),
+            window_end: window_end(&plan, &query),
+            written,
+            wildcards: std::mem::take(&mut self.wildcards),
             deletions,
             query,
             target,
@@ -186,14 +202,7 @@ impl<'a> Planner<'a> {
             None => Ok(None),
             Some(_) if created.is_some() => refuse("is defined already: use INSERT INTO"),
             Some((Relation::View(..), _)) => refuse("is a view, and cannot be written"),
-            Some((Relation::Table(table), _))
-                if table
-                    .columns
-                    .iter()
-                    .any(|column| matches!(column.origin, Origin::Metadata(_, _, false))) =>
-            {
-                refuse("has a METADATA column, and those are not written: declare it VIRTUAL")
-            }
+
             Some((Relation::Table(table), _)) => {
                 self.used.push(target.value.clone());
                 Ok(Some(table))
@@ -204,6 +213,94 @@ impl<'a> Planner<'a> {
 
 const NO_KEY: &str = "the query updates rows, and none of its columns is known to be a key: select all columns of GROUP BY or \
     PARTITION BY, write CREATE TABLE name (PRIMARY KEY (…) NOT ENFORCED) AS …, or use the format debezium-json";
+
+/// `unique` is a key of the query.
+fn key_of(target: &Table, query: &Query, unique: Option<&Vec<usize>>, infers_target: bool) -> Result<Key> {
+    match unique {
+        _ if !target.key.is_empty() => Ok(Key::Columns(target.positions(&target.key))),
+        _ if target.envelope().is_some()
+            || (!query.is_updating && target.connector != Connector::UpsertKafka) =>
+        {
+            Ok(Key::None)
+        }
+        _ if !infers_target || !target.key_names().is_empty() => {
+            let what = if query.is_updating {
+                "the query updates rows, so its target needs"
+            } else {
+                "upsert-kafka needs"
+            };
+            Err(Error::new(format!("{what} a PRIMARY KEY (…) NOT ENFORCED, or the format debezium-json")))
+        }
+        _ if keeps_record_keys(query) => Ok(Key::OfRecord),
+        Some(key) => Ok(Key::Columns(key.clone())),
+        None => Err(Error::new(NO_KEY)),
+    }
+}
+
+fn written_columns(definition: &Definition, target: &Table) -> Result<Vec<(String, FieldRef)>> {
+    let mut all: Vec<_> = target.fields().iter().map(|field| (field.name().clone(), field.clone())).collect();
+    let stored = definition
+        .columns
+        .iter()
+        .filter(|column| matches!(column.origin, Origin::Field(_) | Origin::Metadata(_, _, false)));
+    for (at, column) in stored.enumerate() {
+        let Origin::Metadata(data_type, key, _) = &column.origin else { continue };
+        let Some(hidden) = Hidden::of_metadata(key).ok().filter(|hidden| {
+            [Hidden::Rowtime, Hidden::Headers].contains(hidden) && target.connector.is_topic()
+        }) else {
+            return Err(Error::new(format!("the metadata '{key}' cannot be written: declare it VIRTUAL")));
+        };
+        all.insert(
+            at,
+            (column.name.value.clone(), Field::new(hidden.name(), data_type.clone(), true).into()),
+        );
+    }
+    Ok(all)
+}
+
+fn event_times(plan: &LogicalPlan, query: &Query) -> Vec<String> {
+    let (Properties { roles, is_updating, lacks_timestamps, .. }, rowtime) =
+        (Properties::of(plan, crate::catalog::Mode::Follow), Hidden::Rowtime.name());
+    let sources = || query.sources.iter().filter(|source| source.reading != Reading::Lookup);
+    let is_timed = sources().any(|source| source.is_timed);
+    if is_updating || sources().any(|source| source.is_timed != is_timed) {
+        return Vec::new();
+    }
+    let is_stamped = (is_timed && !query.stateful.is_empty())
+        || sources()
+            .filter_map(|source| source.table.as_ref())
+            .all(|table| table.event_time.as_deref() == Some(rowtime));
+    let columns =
+        plan.schema().fields().iter().zip(roles).filter(|(_, role)| role.is_some_and(Role::is_event_time));
+    let own = (is_stamped && !lacks_timestamps && query.schema.index_of(rowtime).is_err())
+        .then(|| rowtime.to_owned());
+    columns.map(|(field, _)| field.name().clone()).chain(own).collect()
+}
+
+fn window_end(plan: &LogicalPlan, query: &Query) -> Option<usize> {
+    let steps = std::iter::successors(Some(plan), |plan| plan.inputs().first().copied()).filter_map(Step::of);
+    let windows = steps.filter(|step| matches!(step.action, Action::Windows(_) | Action::Session(_))).count();
+    let is_windowed = windows == 1
+        && query.sources.len() == 1
+        && !query.layout.is_empty()
+        && query.layout.iter().all(|kind| kind.starts_with("window ") || kind.starts_with("session "));
+    Properties::of(plan, crate::catalog::Mode::Follow)
+        .roles
+        .iter()
+        .position(|role| *role == Some(Role::WindowEnd))
+        .filter(|_| is_windowed)
+}
+
+/// Whether the last projections compute each column from the clock.
+fn volatile(plan: &LogicalPlan) -> Vec<bool> {
+    if let LogicalPlan::SubqueryAlias(alias) = plan {
+        return volatile(&alias.input);
+    }
+    let LogicalPlan::Projection(node) = plan else { return vec![false; plan.schema().fields().len()] };
+    let below = volatile(&node.input);
+    let is_volatile = |column| node.input.schema().maybe_index_of_column(column).is_some_and(|at| below[at]);
+    node.expr.iter().map(|one| reads_clock(one) || one.column_refs().into_iter().any(is_volatile)).collect()
+}
 
 /// The steps that decide whether a deletion matches a row that was written.
 fn deciding_steps(plan: &LogicalPlan, key: &Key) -> Result<Vec<String>> {
@@ -218,7 +315,11 @@ fn deciding_steps(plan: &LogicalPlan, key: &Key) -> Result<Vec<String>> {
 
 fn keeps_record_keys(query: &Query) -> bool {
     let is_upsert = |source: &super::Source| {
-        source.table.as_ref().is_some_and(|table| table.connector == Connector::UpsertKafka)
+        source.table.as_ref().is_some_and(|table| {
+            table.connector == Connector::UpsertKafka
+                && table.record_key.encoding.format == Format::Json
+                && table.record_key.prefix.is_empty()
+        })
     };
     query.stateful.is_empty() && matches!(&query.sources[..], [only] if is_upsert(only)) && !query.has_unnest
 }
@@ -229,17 +330,27 @@ fn check(target: &Table, query: &Query, is_updating: bool) -> Result<()> {
     if let Some(Table { topic, .. }) = inputs().find(|one| !one.connector.is_topic() && is_twin(one)) {
         return Err(Error::new(format!("two tables of the job read {topic}: use one of them twice")));
     }
-    if inputs().next().is_none() {
-        return Err(Error::new("a job has to read a table; `ottla produce` writes single records"));
+    if inputs().next().is_none() && !target.connector.is_topic() {
+        return Err(Error::new("a query without a table can only write to a topic"));
     }
     if target.connector.is_topic() && inputs().any(|input| input.topic == target.topic) {
         return Err(Error::new(format!("the job would read the topic {} that it writes", target.topic)));
     }
+    if target.has_topic_list() {
+        return Err(Error::new("a table with several topics cannot be written"));
+    }
     if target.connector == Connector::PostgresCdc {
         return Err(Error::new("the connector postgres-cdc only reads: use jdbc to write"));
     }
-    if target.format == Format::Avro {
-        target.avro_schema()?;
+    for (encoding, fields) in
+        [(&target.value, target.value_fields()), (&target.record_key.encoding, target.key_fields())]
+    {
+        if [Format::Avro, Format::PlainAvro].contains(&encoding.format) {
+            crate::avro::avro_schema(&fields)?;
+        }
+    }
+    if target.envelope() == Some(Envelope::DebeziumAvro) {
+        return Err(Error::new("debezium-avro-confluent is only read: write debezium-json"));
     }
     if target.connector == Connector::Http && (is_updating || !target.key.is_empty()) {
         return Err(Error::new(
@@ -264,20 +375,23 @@ fn fields_of(plan: &LogicalPlan) -> Result<Vec<Field>> {
 }
 
 /// The plan with the columns of a table, and the position that each of its own gets. Those that `named` leaves out are NULL.
-fn fit(plan: LogicalPlan, target: &Table, named: &[Ident]) -> Result<(LogicalPlan, Vec<usize>)> {
-    let (fields, schema) = (target.fields(), plan.schema().clone());
+fn fit(
+    plan: LogicalPlan,
+    target: &Table,
+    written: &[(String, FieldRef)],
+    named: &[Ident],
+) -> Result<(LogicalPlan, Vec<usize>)> {
+    let (mut sorted, schema) = (written.to_vec(), plan.schema().clone());
+    sorted.sort_by_key(|(_, field)| Hidden::named(field.name()).is_some());
+    let (names, fields): (Vec<_>, Vec<_>) = sorted.into_iter().unzip();
     let find = |name: &Ident| {
-        let unknown = || {
-            Error::unknown("column", &name.value, fields.iter().map(|field| field.name().as_str()))
-                .at(name.span)
-        };
-        fields.iter().position(|field| *field.name() == name.value).ok_or_else(unknown)
+        names.iter().position(|known| *known == name.value).ok_or_else(|| {
+            Error::unknown("column", &name.value, names.iter().map(String::as_str)).at(name.span)
+        })
     };
-    let positions: Vec<usize> = if named.is_empty() {
-        (0..fields.len()).collect()
-    } else {
-        named.iter().map(find).collect::<Result<_>>()?
-    };
+    let all: Vec<_> = written.iter().map(|(name, _)| Ident::new(name)).collect();
+    let positions: Vec<usize> =
+        if named.is_empty() { &all } else { named }.iter().map(find).collect::<Result<_>>()?;
     if positions.len() != schema.fields().len()
         || (1..positions.len()).any(|at| positions[..at].contains(&positions[at]))
     {
@@ -291,10 +405,12 @@ fn fit(plan: LogicalPlan, target: &Table, named: &[Ident]) -> Result<(LogicalPla
     let mut columns = Vec::new();
     for (position, field) in fields.iter().enumerate() {
         let to = field.data_type();
+        let stored = Hidden::named(field.name())
+            .map_or_else(|| to.clone(), |hidden| hidden.field().data_type().clone());
         let Some(own) =
             positions.iter().position(|one| *one == position).map(|at| schema.qualified_field(at))
         else {
-            columns.push(lit(ScalarValue::try_from(to)?).alias(field.name()));
+            columns.push(lit(ScalarValue::try_from(&stored)?).alias(field.name()));
             continue;
         };
         let from = own.1.data_type();
@@ -305,16 +421,30 @@ fn fit(plan: LogicalPlan, target: &Table, named: &[Ident]) -> Result<(LogicalPla
                 field.name()
             )));
         }
-        columns.push(cast(Expr::from(own), from, to)?.alias(field.name()));
+        columns.push(cast(cast(Expr::from(own), from, to)?, to, &stored)?.alias(field.name()));
     }
     Ok((LogicalPlanBuilder::from(plan).project(columns)?.build()?, positions))
 }
 
 /// Flink's implicit casts.
 fn is_assignable(from: &DataType, to: &DataType) -> bool {
+    if let (DataType::Struct(from), DataType::Struct(to)) = (from, to) {
+        return from.len() == to.len()
+            && from.iter().zip(to).all(|(from, to)| is_assignable(from.data_type(), to.data_type()));
+    }
+    if let (DataType::List(from), DataType::List(to)) | (DataType::Map(from, _), DataType::Map(to, _)) =
+        (from, to)
+    {
+        return is_assignable(from.data_type(), to.data_type());
+    }
+
     types::common(from, to).as_ref() == Some(to) && !(*from == DataType::Float64 && *to == DataType::Float32)
         || (from.is_numeric() && (to.is_decimal() || *to == DataType::Float64))
-        || matches!((from, to), (DataType::Timestamp(..), DataType::Timestamp(..)))
+        || matches!(
+            (from, to),
+            (DataType::Timestamp(..), DataType::Timestamp(..) | DataType::Date32)
+                | (DataType::Decimal128(..), DataType::Float32)
+        )
 }
 
 /// Of the existing rows with the same key, the latest is in the result.

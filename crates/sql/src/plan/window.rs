@@ -37,7 +37,8 @@ pub(super) fn call_of(expression: &Expr, name: &str) -> Option<Vec<Expr>> {
         let FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) = argument else { return None };
         Some(value.clone())
     };
-    function.name.to_string().eq_ignore_ascii_case(name).then(|| list.args.iter().map(plain).collect())?
+    (list.clauses.is_empty() && function.name.to_string().eq_ignore_ascii_case(name))
+        .then(|| list.args.iter().map(plain).collect())?
 }
 
 impl Planner<'_> {
@@ -58,7 +59,7 @@ impl Planner<'_> {
         let (mut input, mut keys) = match (data, call_of(data, TABLE).as_deref()) {
             (Expr::Subquery(query), _) => (Input::derived(self.query(*query.clone())?, None), Vec::new()),
             (_, Some([Expr::Identifier(name), keys @ ..])) if keys.is_empty() || function == "SESSION" => {
-                (self.named(name)?, keys.to_vec())
+                (self.named(name, &[])?, keys.to_vec())
             }
             _ => return Err(usage()),
         };
@@ -81,9 +82,22 @@ impl Planner<'_> {
                 taken.name
             )));
         }
-        let span = time.span();
         keys.push(time);
-        let (plan, expressions) = self.expressions(keys, &input)?;
+        self.add_windows(action, keys, COLUMNS, &mut input)?;
+        input.add_columns(false);
+        Ok(input)
+    }
+
+    /// Appends the start, the end and the time of windows to the plan. The last of `keys` is the time.
+    pub(super) fn add_windows(
+        &mut self,
+        action: Action,
+        keys: Vec<Expr>,
+        names: [&str; 3],
+        input: &mut Input,
+    ) -> Result<()> {
+        let span = keys[keys.len() - 1].span();
+        let (plan, expressions) = self.expressions(keys, input)?;
         let time_type = expressions[expressions.len() - 1].get_type(plan.schema())?;
         let DataType::Timestamp(_, zone) = &time_type else {
             let message = format!(
@@ -95,14 +109,13 @@ impl Planner<'_> {
         let field = |name| {
             Field::new(
                 name,
-                types::timestamp(TimeUnit::Millisecond, name == "window_time" && zone.is_some()),
+                types::timestamp(TimeUnit::Millisecond, name == names[2] && zone.is_some()),
                 true,
             )
         };
-        input.plan = Step::plan(action, (plan, expressions), COLUMNS.map(field).into())?;
+        input.plan = Step::plan(action, (plan, expressions), names.map(field).into())?;
         input.time = None;
-        input.add_columns(false);
-        Ok(input)
+        Ok(())
     }
 }
 
@@ -125,7 +138,7 @@ fn in_order(arguments: Vec<FunctionArg>, names: &[&str]) -> Option<Vec<Expr>> {
     ordered.into_iter().collect()
 }
 
-fn length(interval: &Expr) -> Result<i64> {
+pub(super) fn length(interval: &Expr) -> Result<i64> {
     match literal::value(interval).map_err(|error| error.at(interval.span()))? {
         Some(ScalarValue::DurationMillisecond(Some(millis))) if millis.abs() <= LENGTH_MAX => Ok(millis),
         _ => Err(Error::new(
@@ -135,11 +148,9 @@ fn length(interval: &Expr) -> Result<i64> {
     }
 }
 
-fn windows([step, size]: [i64; 2], offset: &[i64], is_cumulative: bool) -> Result<Action> {
-    if step <= 0 || size <= 0 || size % step != 0 {
-        return Err(Error::new(
-            "the size of a window has to be positive, and a multiple of its slide or step",
-        ));
+pub(super) fn windows([step, size]: [i64; 2], offset: &[i64], is_cumulative: bool) -> Result<Action> {
+    if step <= 0 || size <= 0 || (size % step != 0 && is_cumulative) {
+        return Err(Error::new("the size of a window has to be positive, and a multiple of its step"));
     }
     let windows = Windows { size, step, offset: offset.first().copied().unwrap_or(0), is_cumulative };
     if windows.overlap() > OVERLAP_MAX {

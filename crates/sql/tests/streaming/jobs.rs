@@ -1,7 +1,7 @@
 //! What the planner decides about jobs: their keys, their errors, whether one continues another, and their secrets.
 
 use crate::rig::outcome;
-use ottla_planner::{Export, Job, Key, Mode, NewJob, Outcome};
+use ottla_planner::{Export, Job, Key, Mode, NewJob, Outcome, TopicFacts};
 
 fn define(sql: &str) -> Result<NewJob, String> {
     let Outcome::Job(job) = outcome(sql, Mode::Follow).map_err(|error| error.message)? else {
@@ -53,7 +53,7 @@ fn what_a_job_cannot_do_is_refused_with_a_remedy() {
             "needs an outer query",
         ),
         (
-            "CREATE TABLE t AS SELECT k, PROCTIME() AS p FROM a".to_owned(),
+            "CREATE TABLE t AS SELECT k FROM a WHERE RAND() < 0.5".to_owned(),
             "PROCTIME() of rows that can change",
         ),
         ("CREATE TABLE t WITH ('topic' = 'e') AS SELECT k FROM e".to_owned(), "would read the topic e"),
@@ -64,8 +64,7 @@ fn what_a_job_cannot_do_is_refused_with_a_remedy() {
             "its target needs a PRIMARY KEY",
         ),
         (window("$rowtime", "e"), "has no watermark"),
-        (window("p", "e"), "by processing time"),
-        (window("$rowtime", "a"), "needs an input without updates"),
+        (window("$rowtime", "a").replace("TUMBLE", "SESSION"), "needs an input without updates"),
         (format!("{http} INSERT INTO t SELECT k, COUNT(*) FROM e GROUP BY k"), "takes no updates"),
         (format!("{http} CREATE TABLE u AS SELECT * FROM t"), "only writes"),
         (http.replace("//", "//me:secret@"), "is not stored encrypted"),
@@ -121,14 +120,14 @@ fn secrets_are_in_no_definition_and_no_export() {
          CREATE VIEW user AS SELECT k AS views FROM e; INSERT INTO t SELECT user.views FROM user",
     )
     .unwrap();
-    let positions = [(("e".to_owned(), 0), 7)].into();
-    let (script, _) =
-        Export { name: "t", servers: "localhost:9092", positions }.script(&job.definition).unwrap();
+    let topics =
+        [("e".to_owned(), TopicFacts { positions: [(0, 7)].into(), ..TopicFacts::default() })].into();
+    let script = Export { name: "t", topics, ..Export::default() }.script(&job.definition).unwrap().script;
     assert!(!format!("{:?} {script}", job.definition).contains("hun"), "{script}");
     assert_eq!(job.definition.plan(&job.secrets).unwrap().target.options["password"], "hun'ter2");
     for part in [
         "CREATE VIEW `user` AS SELECT `k` AS `views` FROM `e`;",
-        "SELECT `user`.`views` FROM `user`;",
+        "SELECT `user`.`views` FROM `user`",
         "'partition:0,offset:7'",
     ] {
         assert!(script.contains(part), "{script}");

@@ -3,7 +3,10 @@
 
 #![expect(clippy::unwrap_used, reason = "a test may stop at the first surprise")]
 
+mod chains;
 mod jobs;
+mod lateness;
+mod layouts;
 mod rig;
 mod timed;
 mod updating;

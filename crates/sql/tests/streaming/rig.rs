@@ -49,7 +49,8 @@ fn plan(sql: &str, mode: Mode) -> Query {
         | Outcome::Listing { .. }
         | Outcome::Job(_)
         | Outcome::DropJob { .. }
-        | Outcome::ShowJobs => panic!("{sql}"),
+        | Outcome::ShowJobs
+        | Outcome::InSet(_) => panic!("{sql}"),
     }
 }
 
@@ -81,8 +82,11 @@ impl Store for Memory {
 #[derive(Clone, Default)]
 pub(crate) struct Results {
     pub(crate) rows: Bag,
+    /// The rows in order, each with its timestamp.
+    pub(crate) log: Vec<(Row, Option<i64>)>,
     pub(crate) deletions: usize,
     pub(crate) late: usize,
+    pub(crate) incomplete: usize,
     pub(crate) failed: usize,
 }
 
@@ -102,6 +106,7 @@ impl Results {
     fn add(&mut self, output: Output) -> Result<()> {
         match output {
             Output::Late(_) => self.late += 1,
+            Output::Incomplete(_) => self.incomplete += 1,
             Output::Failed(..) => self.failed += 1,
             Output::Changes(changes) => {
                 let column = |column| {
@@ -112,6 +117,10 @@ impl Results {
                     let count =
                         self.rows.entry(columns.iter().map(|column| column[index]).collect()).or_default();
                     *count += i64::from(*sign);
+                    self.log.push((
+                        columns.iter().map(|column| column[index]).collect(),
+                        changes.timestamp(index),
+                    ));
                     assert!(*count >= 0, "a row is deleted before it is inserted");
                     self.deletions += usize::from(*sign < 0);
                 }
@@ -168,7 +177,11 @@ impl Rig {
             (State::new(Box::new(self.store.clone()), self.ttl), true);
         (self.results, self.watermarks) =
             (self.committed.0.clone(), Watermarks::new(self.committed.1, false));
-        for (source, _) in self.query.sources.iter().enumerate().filter(|(_, source)| source.is_timed) {
+        let has_timers = self.query.sources.iter().any(|source| source.is_timed);
+        for (source, _) in
+            self.query.sources.iter().enumerate().filter(|(_, source)| source.is_timed || !has_timers)
+        {
+            self.watermarks.set_idleness(source, dataflow::Idleness::LONG);
             (0..2).for_each(|partition| self.watermarks.advance((source, partition), START));
         }
         self.committed.2.iter().for_each(|(lane, watermark)| self.watermarks.advance(*lane, *watermark));
@@ -197,9 +210,13 @@ impl Rig {
                 signs,
             )
             .unwrap();
-            let times = Times { watermark: self.watermarks.of((index, partition)), latest: END };
+            let times = Times {
+                watermark: self.watermarks.of((index, partition)),
+                latest: END,
+                limit: self.watermarks.limit(),
+            };
             let evaluated = dataflow.evaluate(source.node, changes, times).unwrap();
-            if source.is_timed {
+            if source.is_timed || sources.iter().all(|other| !other.is_timed) {
                 self.watermarks.advance((index, partition), evaluated.watermark());
             }
             dataflow.apply(evaluated, &mut |output| self.results.add(output)).unwrap();

@@ -6,7 +6,7 @@ use dataflow::END;
 use std::collections::BTreeMap;
 
 /// Abbreviations: `~N` is an interval of N ms, `W` the bounds of a window, and `@` the time column.
-const QUERIES: [&str; 18] = [
+pub(crate) const QUERIES: [&str; 28] = [
     "SELECT k, W, COUNT(*), SUM(v), COUNT(DISTINCT v), MIN(v) FROM TUMBLE(TABLE e, @, ~20) GROUP BY k, W",
     "SELECT W, MAX(v) FROM HOP(TABLE e, @, ~5, ~20, ~3) WHERE k > 0 GROUP BY W",
     "SELECT k, W, SUM(v) FROM CUMULATE(TABLE e, @, ~10, ~40) GROUP BY k, W",
@@ -25,9 +25,20 @@ const QUERIES: [&str; 18] = [
     "SELECT e.v, e.ts, f.ts FROM e LEFT JOIN f FOR SYSTEM_TIME AS OF e.ts ON e.k = f.k AND e.v > 0",
     "SELECT W, COUNT(*) FROM TUMBLE((SELECT ts FROM (SELECT ts, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts) AS first_row FROM e) WHERE first_row = 1), @, ~20) GROUP BY W",
     "SELECT W, COUNT(*) FROM TUMBLE((SELECT e.ts FROM e JOIN f FOR SYSTEM_TIME AS OF e.ts ON e.k = f.k), @, ~20) GROUP BY W",
+    "SELECT k, TUMBLE_END(ts, ~20), COUNT(*) FROM e GROUP BY k, TUMBLE(ts, ~20)",
+    "SELECT k, SESSION_START(ts, ~9), SUM(v) FROM e WHERE v > 0 GROUP BY SESSION(ts, ~9), k",
+    "SELECT ts, SUM(v) OVER w, MIN(v) OVER w, COUNT(DISTINCT v) OVER w FROM e WINDOW w AS (PARTITION BY k ORDER BY ts RANGE ~15 PRECEDING)",
+    "SELECT ts, MAX(v) OVER w, FIRST_VALUE(v) OVER w, LAST_VALUE(v) OVER w FROM e WINDOW w AS (ORDER BY ts, v ROWS 3 PRECEDING)",
+    "SELECT ts, LAG(v, 2, 9) OVER (PARTITION BY k ORDER BY ts, v), COUNT(*) OVER (ORDER BY ts) FROM e",
+    "SELECT W, SUM(n) FROM TUMBLE((SELECT ts, COUNT(*) OVER (ORDER BY ts) AS n FROM e), @, ~5) GROUP BY W",
+    "SELECT W, COUNT(*) FROM TUMBLE((SELECT e.ts FROM e LEFT JOIN f ON e.k = f.k AND f.ts BETWEEN e.ts AND e.ts + ~30), @, ~5) GROUP BY W",
+    "SELECT * FROM e MATCH_RECOGNIZE (PARTITION BY k ORDER BY ts, v MEASURES A.ts AS t, SUM(B.v) AS s PATTERN (A B+ C) DEFINE B AS v >= A.v)",
+    "SELECT W, COUNT(*) FROM TUMBLE((SELECT * FROM e MATCH_RECOGNIZE (ORDER BY ts, v MEASURES MATCH_ROWTIME() AS ts \
+     AFTER MATCH SKIP PAST LAST ROW PATTERN (A B*? C) WITHIN ~25 DEFINE C AS C.v = A.v)), @, ~5) GROUP BY W",
+    "SELECT ts, v FROM e ORDER BY ts",
 ];
 
-fn expand(query: &str) -> String {
+pub(crate) fn expand(query: &str) -> String {
     let mut parts = query.split('~');
     let first = parts.next().unwrap().to_owned();
     let sql = parts.fold(first, |sql, part| {
@@ -43,7 +54,7 @@ fn expand(query: &str) -> String {
 }
 
 /// The records of a partition. None is further behind than the watermark's delay.
-fn partition(rng: &mut Rng) -> Vec<Row> {
+pub(crate) fn partition(rng: &mut Rng) -> Vec<Row> {
     let (mut time, count) = (-40, rng.below(40));
     let record = |_| {
         time += rng.below(8).cast_signed();
@@ -87,8 +98,20 @@ fn results_are_those_of_a_select_and_leave_no_state() {
             "seed {seed}: {sql}"
         );
         // A sequence stays, and the latest version of each key, or that it has had its first row.
-        let left = [("SESSION", 1), ("SYSTEM_TIME", 4), ("first_row", 5)]
-            .map(|(word, count)| count * usize::from(sql.contains(word)));
+        // So do the rows of a ROWS frame, and partial matches without WITHIN.
+        let left = [
+            ("SESSION", 1),
+            ("RANGE", 1),
+            ("ROWS 3", 6),
+            ("LAG", 17),
+            ("(ORDER BY ts)", 2),
+            ("e ORDER BY", 1),
+            ("MATCH_RECOGNIZE", 2),
+            ("B+", 4),
+            ("SYSTEM_TIME", 4),
+            ("first_row", 5),
+        ]
+        .map(|(word, count)| count * usize::from(sql.contains(word)));
         let left: usize = left.iter().sum();
         assert!(rig.store.0.borrow().len() <= left, "seed {seed}: {sql}");
     }

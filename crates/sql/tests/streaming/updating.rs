@@ -169,3 +169,17 @@ fn state_expires_after_its_last_change() {
         assert_eq!(rig.store.0.borrow().len(), left);
     }
 }
+
+#[test]
+fn a_lateral_limit_keeps_the_first_rows_of_each_outer_row() {
+    let mut rig = Rig::new(
+        "SELECT * FROM (SELECT DISTINCT k FROM a) p, LATERAL (SELECT v FROM b WHERE k = p.k AND v < 9 ORDER BY v DESC LIMIT 2)",
+    );
+    rig.push("b", 0, &inserts(&[[1, 3], [1, 9], [1, 5], [2, 1], [3, 1]]));
+    rig.commit(0, usize::MAX);
+    rig.restart();
+    rig.push("a", 0, &inserts(&[[1, 0], [2, 0]]));
+    rig.push("b", 0, &inserts(&[[1, 4]]));
+    rig.commit(0, usize::MAX);
+    assert_eq!(rig.results.rows, bag(&[[1, 4], [1, 5], [2, 1]]));
+}

@@ -1,15 +1,17 @@
 //! The entry of a job's state that says which input the state includes.
 
-use super::topic_target::Placement;
+use super::warnings::Recent;
 use crate::cluster::Offsets;
+use crate::output::Placement;
 use crate::source::Progress;
 use crate::stop::Stop;
+use base::planted;
 use dataflow::{START, Space, State};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// That of the checkpoint and of all other entries. A release reads its own and all earlier ones.
-const FORMAT: u32 = 1;
+pub(super) const FORMAT: u32 = 2;
 
 /// The collections of a job beside those of its sources and operators. The collection 3 is [`jobs::state_gap::KEY`].
 const CHECKPOINT: Space = Space::of_caller(0, 0);
@@ -46,6 +48,20 @@ pub(super) struct Checkpoint {
     /// The log start offset of the state topic when this generation began.
     #[serde(default)]
     pub(super) state_start: i64,
+    /// What format 2 adds. In format 1 it lasts only as long as the worker.
+    #[serde(default)]
+    pub(super) extension: Extension,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Extension {
+    /// The [layout](sql::Query::layout) of the operators that have written the state.
+    layout: Option<Vec<String>>,
+    /// Whether all timers up to the watermark have fired.
+    pub(super) is_flushed: bool,
+    pub(super) warnings: Recent,
+    /// Why the results from the time in format 1 may be wrong.
+    pub(super) doubts: std::collections::BTreeSet<String>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,7 +75,8 @@ impl Checkpoint {
     pub(super) fn new(generation: u32) -> Self {
         let (topics, lanes, counts) = Default::default();
         Self {
-            format: FORMAT,
+            format: 1,
+            extension: Extension::default(),
             generation,
             topics,
             watermark: START,
@@ -90,7 +107,78 @@ impl Checkpoint {
         Ok(serde_json::from_value(json).ok())
     }
 
+    /// Raises its format once the level for that is finalized, and earlier releases can no longer run the job (G13).
+    pub(super) fn upgrade(&mut self, level: i16) {
+        if level >= jobs::FORMAT_2_LEVEL || planted!(G13) {
+            self.format = FORMAT;
+        }
+    }
+
+    /// Fails if the state is that of other operators, which would misread it (G12).
+    pub(super) fn require_layout(&mut self, planned: &[String]) -> Result<(), String> {
+        let stored = self.extension.layout.get_or_insert_with(|| planned.to_vec());
+        let Some(at) = (0..stored.len().max(planned.len()))
+            .find(|at| stored.get(*at) != planned.get(*at) && !planted!(G12))
+        else {
+            return Ok(());
+        };
+        let [stored, planned] =
+            [stored, planned].map(|all: &[String]| all.get(at).map_or("nothing", String::as_str));
+        Err(format!(
+            "its state does not fit its plan: operator {} is stored as {stored}, and planned as {planned}",
+            at + 1
+        ))
+    }
+
     pub(super) fn write(&self, state: &mut State) {
-        state.put(Self::key(), serde_json::to_vec(self).unwrap_or_default());
+        let mut json = serde_json::json!(self);
+        if let Some(members) = json.as_object_mut().filter(|_| self.format == 1) {
+            members.remove("extension");
+            let topics = members["topics"]
+                .as_object_mut()
+                .into_iter()
+                .flatten()
+                .filter_map(|(_, topic)| topic.as_object_mut());
+            topics.for_each(|topic| topic.retain(|name, _| !["starts", "leaders"].contains(&name.as_str())));
+        }
+        state.put(Self::key(), json.to_string().into_bytes());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use base::plant::{Bug, assert_caught};
+
+    fn stored_at(level: i16) -> Checkpoint {
+        let (mut checkpoint, mut state) = (Checkpoint::new(0), State::default());
+        checkpoint.upgrade(level);
+        assert_eq!(checkpoint.require_layout(&["first (INT)".to_owned()]), Ok(()));
+        checkpoint.write(&mut state);
+        Checkpoint::read(&state).ok().flatten().expect("it is whole")
+    }
+
+    #[test]
+    fn format_2_waits_for_its_level() {
+        assert_eq!((stored_at(8), stored_at(9).format), (Checkpoint::new(0), 2));
+    }
+
+    #[test]
+    fn only_the_stored_layout_gets_the_state() {
+        for (planned, fits) in [
+            (&["first (INT)"][..], true),
+            (&["first (BIGINT)"], false),
+            (&["first (INT)"; 2], false),
+            (&[], false),
+        ] {
+            let planned: Vec<_> = planned.iter().map(ToString::to_string).collect();
+            assert_eq!(stored_at(9).require_layout(&planned).is_ok(), fits);
+        }
+    }
+
+    #[test]
+    fn their_planted_bugs_are_caught() {
+        assert_caught(Bug::G12, only_the_stored_layout_gets_the_state);
+        assert_caught(Bug::G13, format_2_waits_for_its_level);
     }
 }

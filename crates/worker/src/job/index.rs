@@ -35,7 +35,7 @@ pub(super) fn run(
 ) -> Result<(), Stop> {
     let target = &job.target;
     let is_iso = |field: &arrow::datatypes::FieldRef| {
-        target.has_iso_times
+        target.record_key.encoding.has_iso_times()
             && target.key.contains(field.name())
             && matches!(field.data_type(), DataType::Timestamp(..))
     };
@@ -67,13 +67,18 @@ pub(super) fn run(
 }
 
 fn entries(records: Vec<Record>, columns: &[String]) -> Result<Vec<(Bytes, Option<Bytes>)>, Stop> {
-    let entry = |Record { key, value, partition, offset, .. }| {
+    let entry = |Record { key, value, partition, offset, timestamp, .. }| {
         let key =
             key.ok_or_else(|| Stop::fail(format!("partition {partition}, offset {offset} has no key")))?;
         let kind = if is_canonical(&key, columns) { OWN } else { FOREIGN };
         let mut place = Vec::new();
-        [partition.into(), offset].into_iter().for_each(|number| put_int(&mut place, number));
-        Ok(([kind, &bounded(&key), &partition.to_be_bytes()].concat().into(), value.map(|_| place.into())))
+        [partition.into(), offset, value.is_some().into()]
+            .into_iter()
+            .for_each(|number| put_int(&mut place, number));
+        Ok((
+            [kind, &bounded(&key), &partition.to_be_bytes()].concat().into(),
+            (value.is_some() || timestamp != Some(crate::record::CLEANUP_MILLIS)).then(|| place.into()),
+        ))
     };
     records.into_iter().map(entry).collect()
 }
@@ -98,7 +103,7 @@ fn find(store: &Store, keys: &[String]) -> Result<Vec<(i32, i64)>, Stop> {
     let between = |from: &[u8], to: &[u8], count: usize| {
         let place = |(_, value): (Vec<u8>, Vec<u8>)| {
             let mut reader = Reader(&value);
-            Ok::<_, Stop>((reader.int()?, reader.int()?))
+            Ok::<_, Stop>(((reader.int()?, reader.int()?), reader.int::<u8>()? == 1))
         };
         store
             .range(from, to, false)
@@ -115,10 +120,15 @@ fn find(store: &Store, keys: &[String]) -> Result<Vec<(i32, i64)>, Stop> {
             "more than {FOREIGN_MAX} of its keys are not those that its job writes"
         )));
     }
+    // A tombstone counts only against a row in another partition or spelling, and compaction may have removed it.
+    let has_foreign_rows = found.iter().any(|(_, is_row)| *is_row);
     for key in keys {
         let [from, to] =
             [0, u32::MAX].map(|partition| [OWN, &bounded(key.as_bytes()), &partition.to_be_bytes()].concat());
-        found.extend(between(&from, &to, usize::MAX)?);
+        let own = between(&from, &to, usize::MAX)?;
+        if has_foreign_rows || own.iter().any(|(_, is_row)| *is_row) {
+            found.extend(own);
+        }
     }
-    Ok(found.into_iter().collect())
+    Ok(found.into_iter().map(|(place, _)| place).collect())
 }

@@ -1,7 +1,8 @@
 //! The transactions of a job, and its state topic.
 //!
-//! Results, dead letters, changed state and the checkpoint are committed together, and only then written to the local store.
-//! A new worker first fences the old one, and then replays what the store lacks. After any failed commit the worker ends.
+//! [`Protocol`] decides the order of its operations.
+
+use std::time::Duration;
 
 use super::load::Load;
 use super::report::Reporter;
@@ -9,9 +10,10 @@ use super::room;
 use super::store::{Mark, Place, Store};
 use crate::clock;
 use crate::cluster::Cluster;
+use crate::output::RECORD_BYTES_MAX;
 use crate::source::{Reader as _, Topic};
 use crate::stop::Stop;
-use base::{Span, planted};
+use base::Span;
 use bytes::Bytes;
 use client::{
     ErrorCode, OffsetSpec, ProduceError, ProducerRecord, ProducerSettings, TransactionError,
@@ -19,10 +21,9 @@ use client::{
 };
 use datafusion_common::DataFusionError;
 use jobs::State;
+use jobs::commit::{Facts, Protocol, Step};
 use jobs::protocol::Task;
 
-/// The largest record: the `max.message.bytes` of state topics and dead-letter topics.
-pub(super) const RECORD_BYTES_MAX: usize = 16 << 20;
 /// Half of the `delete.retention.ms` of state topics. A store that is further behind may miss a deletion.
 const STALE_AFTER_MILLIS: i64 = 12 * 3_600_000;
 const WAITS: &str = "its transaction: a leader or the transaction coordinator is unavailable, or too few replicas are in sync";
@@ -34,6 +35,24 @@ pub(super) struct Log<'a> {
     pub(super) store: Store,
     /// The log start offset of the state topic.
     pub(super) start: i64,
+    pub(super) protocol: Protocol,
+}
+
+/// What one transaction writes.
+pub(super) struct Commit {
+    records: Vec<ProducerRecord>,
+    changes: Vec<(Bytes, Option<Bytes>)>,
+    /// Once it has committed.
+    mark: Option<Mark>,
+}
+
+impl Commit {
+    /// Takes the changes of a state, which has some.
+    pub(super) fn new(records: Vec<ProducerRecord>, state: &mut dataflow::State) -> Self {
+        let changes =
+            state.take_changes().into_iter().map(|(key, value)| (key.into(), value.map(Bytes::from)));
+        Self { records, changes: changes.collect(), mark: None }
+    }
 }
 
 impl<'a> Log<'a> {
@@ -53,31 +72,21 @@ impl<'a> Log<'a> {
             linger: Span::from_secs(1),
             ..ProducerSettings::new(Vec::new())
         };
-        let early = planted!(G2).then(|| restore(task, place, cluster, reporter)).transpose()?;
-        let producer = TransactionalProducer::init(settings, TransactionSettings::new(&task.client_name));
-        let producer = reporter.during(cluster, WAITS, producer)?.map_err(failed)?;
-        let id = cluster.describe(&task.state_topic)?.id.to_string();
-        if id != task.state_topic_id && !task.undeleted.contains(&(task.state_topic_id.clone(), id)) {
-            return Err(Stop::Retry("its state topic was replaced".to_owned()));
+        let (mut protocol, mut producer, mut restored) = (Protocol::default(), None, None);
+        while producer.is_none() || restored.is_none() {
+            if protocol.next(Duration::ZERO, &Facts::default()) == Step::Fence {
+                producer = Some(fence(task, settings.clone(), cluster, reporter)?);
+            } else {
+                restored = Some(restore(task, place, cluster, reporter)?);
+            }
         }
-        let (store, start) = early.map_or_else(|| restore(task, place, cluster, reporter), Ok)?;
-        Ok(Self { cluster, topic: task.state_topic.as_str().into(), producer, store, start })
+        let (producer, (store, start)) = producer.zip(restored).expect("the loop has ended");
+        Ok(Self { cluster, topic: task.state_topic.as_str().into(), producer, store, start, protocol })
     }
 
-    /// The state has a change.
-    pub(super) fn commit(
-        &mut self,
-        records: Vec<ProducerRecord>,
-        state: &mut dataflow::State,
-        reporter: &mut Reporter<'_>,
-    ) -> Result<(), Stop> {
-        let (millis, changes) = (clock::now_millis(), state.take_changes().into_iter());
-        let changes: Vec<(Bytes, Option<Bytes>)> =
-            changes.map(|(key, value)| (key.into(), value.map(Bytes::from))).collect();
-        if planted!(G1) {
-            self.store.write(changes.clone(), self.store.mark()?.unwrap_or(Mark { offset: 0, millis }))?;
-        }
-        let mut of_state = changes.iter().map(|(key, value)| ProducerRecord {
+    pub(super) fn transact(&mut self, commit: &mut Commit, reporter: &mut Reporter<'_>) -> Result<(), Stop> {
+        let (millis, records) = (clock::now_millis(), std::mem::take(&mut commit.records));
+        let mut of_state = commit.changes.iter().map(|(key, value)| ProducerRecord {
             topic: self.topic.clone(),
             partition: Some(0),
             key: Some(key.clone()),
@@ -97,18 +106,42 @@ impl<'a> Log<'a> {
         };
         let last = reporter.during(self.cluster, WAITS, transaction)?.map_err(failed)?;
         let last = last.ok_or_else(|| Stop::Retry("the offset of its checkpoint is unknown".to_owned()))?;
-        Ok(self.store.write(changes, Mark { offset: last.0 + 1, millis })?)
+        commit.mark = Some(Mark { offset: last.0 + 1, millis });
+        Ok(())
+    }
+
+    /// Without a mark of its own, the commit leaves that of the store.
+    pub(super) fn store(&self, Commit { changes, mark, .. }: &Commit) -> Result<(), Stop> {
+        let mark = mark.map_or_else(|| self.store.mark(), |mark| Ok(Some(mark)))?;
+        Ok(self.store.write(
+            changes.iter().map(|(key, value)| (key, value.as_ref())),
+            mark.unwrap_or(Mark { offset: 0, millis: clock::now_millis() }),
+        )?)
     }
 }
 
-/// A topic that rejects a record would do so again, unless a permission is missing.
+fn fence(
+    task: &Task,
+    settings: ProducerSettings,
+    cluster: &Cluster,
+    reporter: &mut Reporter<'_>,
+) -> Result<TransactionalProducer, Stop> {
+    let producer = TransactionalProducer::init(settings, TransactionSettings::new(&task.client_name));
+    let producer = reporter.during(cluster, WAITS, producer)?.map_err(failed)?;
+    let id = cluster.describe(&task.state_topic)?.id.to_string();
+    if id != task.state_topic_id && !task.undeleted.contains(&(task.state_topic_id.clone(), id)) {
+        return Err(Stop::Retry("its state topic was replaced".to_owned()));
+    }
+    Ok(producer)
+}
+
+/// A topic that rejects a record would do so again, unless a permission is missing or its limits for timestamps have changed.
 fn failed(error: TransactionError) -> Stop {
     let is_final = |code: &ErrorCode| {
         [
             ErrorCode::InvalidRecord,
             ErrorCode::MessageTooLarge,
             ErrorCode::RecordListTooLarge,
-            ErrorCode::InvalidTimestamp,
             ErrorCode::InvalidTopicException,
         ]
         .contains(code)

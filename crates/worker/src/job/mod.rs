@@ -1,40 +1,43 @@
 //! Runs a job: restores its state, and then reads, computes and commits until it is stopped.
 
-mod avro;
 mod checkpoint;
 mod group;
 mod index;
 mod load;
 mod log;
+mod migration;
 mod outbox;
-mod output;
 mod report;
 mod room;
 mod running;
+mod stale;
+mod status;
 mod store;
-mod topic_target;
+mod warnings;
 
 use crate::cluster::Cluster;
+use crate::format::Schemas;
+use crate::inputs::Storage;
+use crate::output::{Output, TopicTarget};
 use crate::parent::Parent;
 use crate::pipeline::Pipeline;
-use crate::schemas::Schemas;
-use crate::source::{Capture, Extent, Progress, Reader as _, Streams, Topic, stable_ends};
+use crate::source::{Extent, Progress, Reader as _, Streams, Topic, stable_ends};
 use crate::stop::Stop;
-use crate::{clock, manage, sink};
+use crate::{clock, connector, manage};
 use base::planted;
 use checkpoint::Checkpoint;
 use dataflow::State;
+use group::Group;
 use jobs::protocol::Task;
-use jobs::{Slot, state_gap};
-use log::Log;
+use jobs::{Frontier, state_gap};
+use log::{Commit, Log};
 use outbox::Outbox;
-use output::Output;
 use report::Reporter;
-use running::{COMMIT_BYTES, Running, Target};
+use running::{COMMIT_BYTES, Cycle, Running, Target};
 use sql::{Definition, Job, Key};
+use status::Monitor;
 use std::collections::{BTreeMap, BTreeSet};
 use store::Place;
-use topic_target::TopicTarget;
 
 /// The most bytes in a batch of several records.
 const BATCH_BYTES: usize = 512 << 10;
@@ -49,7 +52,8 @@ pub(crate) fn run(task: &Task, cluster: &Cluster, parent: &Parent, memory_bytes:
     let job = definition.plan(&secrets)?;
     if !task.released.is_empty() {
         let mut released = job.inputs().filter(|table| task.released.contains(&table.topic));
-        return released.try_for_each(|table| Capture::release(table, task));
+        return released
+            .try_for_each(|table| connector::of(table).map_or(Ok(()), |own| own.release(table, task)));
     }
     let place = Place { directory: task.directory.clone().into(), memory_bytes };
     if task.is_index {
@@ -58,14 +62,14 @@ pub(crate) fn run(task: &Task, cluster: &Cluster, parent: &Parent, memory_bytes:
     let inputs: BTreeSet<String> = job.inputs().map(|table| table.topic.clone()).collect();
     let inputs = Vec::from_iter(inputs);
     let topic = (job.target.connector.is_topic() && !task.is_paused)
-        .then(|| TopicTarget::open(&job, &inputs, cluster, parent))
+        .then(|| TopicTarget::open(&job, &inputs, cluster))
         .transpose()?;
     let batch_bytes =
         topic.as_ref().map_or(BATCH_BYTES, |topic| (topic.message_bytes_max / 2).min(BATCH_BYTES));
     let mut reporter = Reporter::new(parent);
     let log = Log::open(task, &place, cluster, batch_bytes, &mut reporter)?;
     let is_damaged = log.store.is_damaged.clone();
-    let start = Start { task, cluster, definition, inputs, log, reporter };
+    let start = Start { task, cluster, parent, definition, inputs, log, reporter };
     match start.run(job, topic, &Schemas::new(parent)) {
         Err(stop) if is_damaged.get() => {
             place.discard();
@@ -82,6 +86,7 @@ pub(crate) fn run(task: &Task, cluster: &Cluster, parent: &Parent, memory_bytes:
 struct Start<'a> {
     task: &'a Task,
     cluster: &'a Cluster,
+    parent: &'a Parent,
     definition: Definition,
     /// The topics that it reads, by name.
     inputs: Vec<String>,
@@ -92,8 +97,76 @@ struct Start<'a> {
 impl<'a> Start<'a> {
     fn run(mut self, job: Job, topic: Option<TopicTarget>, schemas: &'a Schemas<'a>) -> Result<(), Stop> {
         let mut state = self.complete_state()?;
-        let (stored, generation) = (Checkpoint::read(&state)?, self.definition.generation);
         self.reporter.status.state_bytes = Some(self.log.store.bytes());
+        let (mut checkpoint, is_new) = self.checkpoint(&job, &mut state)?;
+        let monitor = Monitor::new(&job, self.definition.clone(), &checkpoint);
+        if self.task.is_paused {
+            return self.report_paused(&job, &checkpoint, &monitor, &state);
+        }
+        checkpoint
+            .require_layout(&job.query.layout)
+            .map_err(|cause| Stop::fail(format!("{cause}. {REBUILD}")))?;
+        // The first flush then commits the new format and the layout.
+        checkpoint.extension.is_flushed = false;
+        if planted!(G3) {
+            (checkpoint.watermark, checkpoint.lanes) = (dataflow::START, Vec::new());
+        }
+        let plan = dataflow::encoding::hash(&job.plan);
+        checkpoint.is_replaced |= *checkpoint.first_plan.get_or_insert(plan) != plan;
+        let mut output = Output::new(&job, self.definition.on_error, self.inputs.clone(), self.parent)?;
+        let Job { mut query, target: table, .. } = job;
+        (query.dataflow.state, query.dataflow.tolerates_errors) = (state, true);
+        query.dataflow.reports_deletions = checkpoint.is_replaced;
+        let storage = if checkpoint.format == 1 { Storage::Format1 } else { Storage::Topics };
+        let mut pipeline =
+            Pipeline::new(query.dataflow, query.sources, schemas, storage, checkpoint.watermark)?;
+        for &(source, partition, watermark) in checkpoint
+            .lanes
+            .iter()
+            .filter(|(source, ..)| pipeline.inputs.get(*source).is_some_and(|input| input.has_watermark))
+        {
+            pipeline.watermarks.advance((source, partition), watermark);
+        }
+        if is_new {
+            pipeline.push_single_rows(&mut output)?;
+        }
+        let mut streams = Streams::open(self.cluster, &pipeline.tables(), self.progress(&checkpoint)?)?;
+        streams.capture(&pipeline.tables(), self.task)?;
+        if checkpoint.is_finished && !streams.is_finished() && pipeline.dataflow.waits_for_watermark() {
+            return Err(Stop::fail(format!("it has finished, and closed all its windows. {REBUILD}")));
+        }
+        let target = match connector::of(&table) {
+            None => Target::Topic(topic.expect("a job that is not paused has opened its topic")),
+            Some(connector) => {
+                let prefix = connector.id_prefix(self.task);
+                let ids = self.inputs.iter().map(|topic| format!("{prefix}-{}", streams.progress[topic].id));
+                Target::Connector(Outbox::new(
+                    connector.open_sink(&table, self.task)?,
+                    ids.chain([self.task.state_topic_id.clone()]).collect(),
+                ))
+            }
+        };
+        let (Self { task, cluster, log, reporter, .. }, cycle) = (self, Cycle::new());
+        Running {
+            task,
+            cluster,
+            pipeline,
+            streams,
+            output,
+            target,
+            log,
+            checkpoint,
+            reporter,
+            monitor,
+            group: Group::new(cluster, task),
+            cycle,
+        }
+        .run()
+    }
+
+    /// That of this generation, and whether it is new.
+    fn checkpoint(&mut self, job: &Job, state: &mut State) -> Result<(Checkpoint, bool), Stop> {
+        let (stored, generation) = (Checkpoint::read(state)?, self.definition.generation);
         let is_new = stored.as_ref().is_none_or(|stored| stored.generation != generation);
         let mut checkpoint = match stored {
             Some(checkpoint) if checkpoint.generation == generation => checkpoint,
@@ -105,60 +178,33 @@ impl<'a> Start<'a> {
             Some(_) | None if self.task.is_paused || (stored.is_none() && generation == 0) => {
                 Checkpoint::new(generation)
             }
-            Some(_) | None => self.rebuild(&job, &mut state)?,
+            Some(_) | None => self.rebuild(job, state)?,
         };
-        if self.task.is_paused {
-            let captured = job.inputs().filter(|table| !table.connector.is_topic());
-            let names: BTreeSet<_> = captured.map(|table| Capture::slot_name(table, self.task)).collect();
-            self.reporter.status.slots =
-                names.into_iter().map(|name| Slot { name, ..Slot::default() }).collect();
-            self.reporter.note(&checkpoint, state.prefixed(&checkpoint::OUTBOX.key(&[])).next().is_none());
-            return self.reporter.send(jobs::State::Paused, None);
-        }
-        if planted!(G3) {
-            (checkpoint.watermark, checkpoint.lanes) = (dataflow::START, Vec::new());
-        }
-        let plan = dataflow::encoding::hash(&job.plan);
-        checkpoint.is_replaced |= *checkpoint.first_plan.get_or_insert(plan) != plan;
-        let mut output = Output::new(&job, self.definition.on_error, self.inputs.clone());
-        let Job { mut query, target: table, key, .. } = job;
-        (query.dataflow.state, query.dataflow.tolerates_errors) = (state, true);
-        query.dataflow.reports_deletions = checkpoint.is_replaced;
-        let mut pipeline = Pipeline::new(query.dataflow, query.sources, schemas, false, checkpoint.watermark);
-        checkpoint.lanes.iter().for_each(|&(source, partition, watermark)| {
-            pipeline.watermarks.advance((source, partition), watermark)
-        });
-        if is_new {
-            pipeline.push_single_rows(&mut output)?;
-        }
-        let mut streams = Streams::open(self.cluster, &pipeline.tables(), self.progress(&checkpoint)?)?;
-        streams.capture(&pipeline.tables(), self.task)?;
-        if checkpoint.is_finished && !streams.is_finished() && pipeline.dataflow.waits_for_watermark() {
-            return Err(Stop::fail(format!("it has finished, and closed all its windows. {REBUILD}")));
-        }
-        let target = match topic {
-            Some(topic) => Target::Topic(topic),
-            None => {
-                // A document of a rebuilt job replaces its predecessor, and a request is a new one.
-                let job = if table.connector == sql::Connector::Http {
-                    format!("{}-{generation}", self.task.state_topic_id)
-                } else {
-                    self.task.name.clone()
-                };
-                let ids = self
-                    .inputs
-                    .iter()
-                    .map(|topic| format!("{job}-{}", streams.progress[topic].id))
-                    .chain([self.task.state_topic_id.clone()]);
-                Target::Connector(Outbox::new(
-                    sink::open(&table, &query.schema, key != Key::None, self.task)?,
-                    ids.collect(),
-                ))
-            }
-        };
-        let Self { task, cluster, log, reporter, .. } = self;
-        Running::new((task, cluster), (pipeline, streams), (output, target), (log, checkpoint), reporter)
-            .run()
+        checkpoint.extension.doubts.extend(migration::doubts(job, &checkpoint));
+        checkpoint.upgrade(self.task.level);
+        Ok((checkpoint, is_new))
+    }
+
+    fn report_paused(
+        mut self,
+        job: &Job,
+        checkpoint: &Checkpoint,
+        monitor: &Monitor,
+        state: &State,
+    ) -> Result<(), Stop> {
+        let slots: BTreeMap<_, _> = job
+            .inputs()
+            .filter_map(|table| connector::of(table)?.slot(table, self.task))
+            .map(|slot| (slot.name.clone(), slot))
+            .collect();
+        let (status, is_written) =
+            (&mut self.reporter.status, state.prefixed(&checkpoint::OUTBOX.key(&[])).next().is_none());
+        (status.slots, status.warnings) = (slots.into_values().collect(), monitor.warnings(checkpoint));
+        let watermarks = monitor.watermarks(&job.query.dataflow, checkpoint.watermark);
+        status.frontier = (checkpoint.extension.is_flushed && is_written)
+            .then(|| Frontier { watermarks, ..Frontier::default() });
+        self.reporter.note(checkpoint, is_written);
+        self.reporter.send(jobs::State::Paused, None)
     }
 
     /// Fails if a repair has left a gap in the state of this generation, or if its beginning or its checkpoint is lost.
@@ -216,7 +262,7 @@ impl<'a> Start<'a> {
         }
         let mut target = Topic::open(self.cluster, &job.target.topic, Extent::default())?;
         while let Some(records) = target.as_mut().map_or(Ok(None), Topic::next)? {
-            records.iter().for_each(|record| topic_target::mark_stale(record, state));
+            records.iter().for_each(|record| stale::mark_stale(record, state));
             if state.changed_bytes() >= COMMIT_BYTES {
                 self.commit_rebuild(state)?;
             }
@@ -228,7 +274,9 @@ impl<'a> Start<'a> {
     }
 
     fn commit_rebuild(&mut self, state: &mut State) -> Result<(), Stop> {
-        self.log.commit(Vec::new(), state, &mut self.reporter)?;
+        let mut commit = Commit::new(Vec::new(), state);
+        self.log.transact(&mut commit, &mut self.reporter)?;
+        self.log.store(&commit)?;
         self.reporter.send(jobs::State::Starting, Some("discarding its state for a rebuild".to_owned()))
     }
 }

@@ -2,9 +2,9 @@
 //! committed rows, at least once, and with the same ids each time.
 
 use super::checkpoint::OUTBOX;
-use super::output::{Origin, Row};
 use crate::clock;
-use crate::sink::{Message, Sink};
+use crate::connector::{Message, Sink};
+use crate::output::{Origin, Row};
 use crate::stop::Stop;
 use bytes::Bytes;
 use dataflow::encoding::{Reader, put_bytes, put_int};
@@ -41,7 +41,7 @@ impl Outbox {
             let (mut entry, mut numbers) = (Vec::new(), 0..ENTRY_ROWS);
             while entry.len() < ENTRY_BYTES
                 && let Some(number) = numbers.next()
-                && let Some(Row { key, value, origin }) = rows.next()
+                && let Some(Row { key, value, origin, .. }) = rows.next()
             {
                 let id = match origin {
                     Some(Origin { topic, partition, offset, .. }) => {

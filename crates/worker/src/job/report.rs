@@ -2,12 +2,13 @@
 
 use super::checkpoint::Checkpoint;
 use crate::clock;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Offsets};
 use crate::parent::Parent;
+use crate::source::Progress;
 use crate::stop::Stop;
 use dataflow::{END, START};
-use jobs::{Position, Slot, State, Status};
-use std::collections::BTreeSet;
+use jobs::{Position, Slot, State, Status, Upstream};
+
 use std::time::{Duration, Instant};
 
 const EVERY: Duration = Duration::from_millis(250);
@@ -19,13 +20,13 @@ pub(super) struct Reporter<'a> {
     /// As of the last commit.
     pub(super) status: Status,
     sent_at: Option<Instant>,
-    /// The input topics whose writers are behind, as the node has last said.
-    pub(super) behind: BTreeSet<String>,
+    /// As the node has last reported it.
+    pub(super) upstream: Upstream,
 }
 
 impl<'a> Reporter<'a> {
     pub(super) fn new(parent: &'a Parent) -> Self {
-        Self { parent, status: Status::default(), sent_at: None, behind: BTreeSet::new() }
+        Self { parent, status: Status::default(), sent_at: None, upstream: Upstream::default() }
     }
 
     pub(super) fn is_due(&self) -> bool {
@@ -40,7 +41,7 @@ impl<'a> Reporter<'a> {
             Status { is_current: false, lag: None, ..status }
         };
         let has_ended = matches!(state, State::Paused | State::Finished);
-        self.behind = self
+        self.upstream = self
             .parent
             .report(Status { memory_bytes: status.memory_bytes.filter(|_| !has_ended), ..status })?;
         self.sent_at = Some(clock::now());
@@ -49,24 +50,26 @@ impl<'a> Reporter<'a> {
 
     /// Takes the figures of a committed checkpoint. Its positions count once all results before them are written.
     pub(super) fn note(&mut self, checkpoint: &Checkpoint, is_written: bool) {
-        let Status { watermark_ms, records_in, rows_out, dead_letters, positions, .. } = &mut self.status;
+        let Status { watermark_ms, records_in, rows_out, dead_letters, positions, starts, .. } =
+            &mut self.status;
         *watermark_ms = Some(checkpoint.watermark).filter(|watermark| ![START, END].contains(watermark));
         let counts = checkpoint.counts;
         (*records_in, *rows_out, *dead_letters) =
             (Some(counts.records_in), Some(counts.rows_out), Some(counts.dead_letters));
-        if is_written {
-            let all = checkpoint
-                .topics
-                .iter()
-                .filter(|(_, own)| own.captured.is_none())
-                .flat_map(|(topic, own)| own.positions.iter().map(move |at| (topic, at)));
-            *positions = all
-                .map(|(topic, (partition, offset))| Position {
-                    topic: topic.clone(),
-                    partition: *partition,
-                    offset: *offset,
+        let list = |offsets: fn(&Progress) -> &Offsets| {
+            let topics = checkpoint.topics.iter().filter(|(_, own)| own.captured.is_none());
+            topics
+                .flat_map(|(topic, own)| {
+                    offsets(own).iter().map(|(partition, offset)| Position {
+                        topic: topic.clone(),
+                        partition: *partition,
+                        offset: *offset,
+                    })
                 })
-                .collect();
+                .collect()
+        };
+        if is_written {
+            (*positions, *starts) = (list(|own| &own.positions), list(|own| &own.starts));
         }
     }
 

@@ -1,183 +1,200 @@
-//! The loop of a job.
+//! Performs the steps of a job's [commit protocol](jobs::commit) on its dataflow, its topics and its connector.
 
 use super::checkpoint::Checkpoint;
 use super::group::Group;
-use super::log::{Log, RECORD_BYTES_MAX};
+use super::log::{Commit, Log};
+use super::migration::Migration;
 use super::outbox::Outbox;
-use super::output::{DeadLetter, Output, Row};
 use super::report::Reporter;
 use super::room;
-use super::topic_target::{TopicTarget, mark_fresh};
+use super::stale::{mark_fresh, take_stale};
+use super::status::Monitor;
 use crate::clock;
 use crate::cluster::Cluster;
+use crate::connector::{Message, Sent};
+use crate::inputs::Input;
+use crate::output::{DeadLetter, Output, RECORD_BYTES_MAX, Row, TopicTarget};
 use crate::pipeline::Pipeline;
-use crate::sink::{Message, Sent};
 use crate::source::Streams;
 use crate::stop::Stop;
 use client::{NewTopic, ProducerRecord};
 use dataflow::END;
 use jobs::State;
+use jobs::commit::{CATCH_UP_INTERVAL, Delivery, Facts, Step};
 use jobs::protocol::Task;
 use std::time::{Duration, Instant};
 
-/// A job commits so often if anything has changed, and earlier once it has about so many bytes to write.
-const COMMIT_EVERY: Duration = Duration::from_millis(100);
-/// While it has had a backlog for this long, it commits only so often, which merges more updates of its state.
-const CATCH_UP_EVERY: Duration = Duration::from_secs(1);
+/// A job commits early once it has about so many bytes to write.
 pub(super) const COMMIT_BYTES: usize = 8 << 20;
-/// How long it waits for records while it has nothing to commit.
-const IDLE_POLL: Duration = Duration::from_millis(250);
+/// How often it reads the settings of its target again.
+const REFRESH_EVERY: Duration = Duration::from_secs(30);
 /// How often it commits a watermark that has only advanced with the clock, while windows are open.
 const WATERMARK_EVERY: Duration = Duration::from_secs(60);
 /// How often it shows its positions in its group, checks the disk and looks for expired state.
 const UPKEEP_EVERY: Duration = Duration::from_secs(1);
 const SWEPT_MAX: usize = 20_000;
 const STALE_MAX: usize = 20_000;
-/// After this time without reaching the end of its inputs a job is behind, and after it without a fetch it waits.
-const GRACE: Duration = Duration::from_secs(2);
-/// The pause after a connector has failed, which doubles up to the longest one.
-const PAUSE_MIN: Duration = Duration::from_millis(200);
-const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 pub(super) enum Target {
     Topic(TopicTarget),
     Connector(Outbox),
 }
 
-/// When things have last happened.
-struct Times {
-    flush: Instant,
-    commit: Instant,
-    upkeep: Instant,
-    /// No input had committed records left.
-    current: Option<Instant>,
-    /// All inputs could be read.
-    reachable: Instant,
-}
-
-pub(super) struct Running<'a> {
-    task: &'a Task,
-    cluster: &'a Cluster,
-    pipeline: Pipeline<'a>,
-    streams: Streams<'a>,
-    output: Output,
-    target: Target,
-    log: Log<'a>,
-    /// That of the last commit.
-    checkpoint: Checkpoint,
-    reporter: Reporter<'a>,
-    /// The records since then.
+/// What a worker keeps between steps.
+pub(super) struct Cycle {
+    committed_at: Instant,
+    upkeep_at: Instant,
+    refreshed_at: Instant,
+    /// The records since the last commit.
     read: u64,
     /// Whether all results for the positions are committed.
     is_complete: bool,
+    /// Whether all partitions were idle at the last commit.
+    was_idle: bool,
     has_dead_letter_topic: bool,
-    last: Times,
-    group: Group,
+    prepared: Option<Commit>,
+    delivery: Delivery,
+    migration: Migration,
 }
 
-impl<'a> Running<'a> {
-    pub(super) fn new(
-        (task, cluster): (&'a Task, &'a Cluster),
-        (pipeline, streams): (Pipeline<'a>, Streams<'a>),
-        (output, target): (Output, Target),
-        (log, checkpoint): (Log<'a>, Checkpoint),
-        reporter: Reporter<'a>,
-    ) -> Self {
+impl Cycle {
+    pub(super) fn new() -> Self {
         let now = clock::now();
-        let last = Times { flush: now, commit: now, upkeep: now, current: None, reachable: now };
-        let group = Group::new(cluster, task);
         Self {
-            task,
-            cluster,
-            pipeline,
-            streams,
-            output,
-            target,
-            log,
-            checkpoint,
-            reporter,
+            committed_at: now,
+            upkeep_at: now,
+            refreshed_at: now,
             read: 0,
             is_complete: false,
+            was_idle: false,
             has_dead_letter_topic: false,
-            last,
-            group,
+            prepared: None,
+            delivery: Delivery::Complete,
+            migration: Migration::default(),
+        }
+    }
+}
+
+pub(super) struct Running<'a> {
+    pub(super) task: &'a Task,
+    pub(super) cluster: &'a Cluster,
+    pub(super) pipeline: Pipeline<'a>,
+    pub(super) streams: Streams<'a>,
+    pub(super) output: Output,
+    pub(super) target: Target,
+    pub(super) log: Log<'a>,
+    /// That of the last prepared commit.
+    pub(super) checkpoint: Checkpoint,
+    pub(super) reporter: Reporter<'a>,
+    pub(super) monitor: Monitor,
+    pub(super) group: Group,
+    pub(super) cycle: Cycle,
+}
+
+impl Running<'_> {
+    /// Returns when all input is bounded and processed.
+    pub(super) fn run(mut self) -> Result<(), Stop> {
+        let start = clock::now();
+        loop {
+            let facts = self.facts();
+            match self.log.protocol.next(clock::now() - start, &facts) {
+                Step::Fence | Step::Replay => unreachable!("the log is open"),
+                Step::Read(wait) => self.read(wait)?,
+                Step::Prepare { is_forced } => self.cycle.prepared = self.prepare(is_forced)?,
+                Step::Transact => self
+                    .cycle
+                    .prepared
+                    .iter_mut()
+                    .try_for_each(|commit| self.log.transact(commit, &mut self.reporter))?,
+                Step::Store => self.cycle.prepared.iter().try_for_each(|commit| self.log.store(commit))?,
+                Step::Confirm => {
+                    self.cycle.prepared = None;
+                    self.streams.confirm(&self.checkpoint.topics);
+                }
+                Step::Deliver => self.cycle.delivery = self.deliver()?,
+                Step::BackOff(time) => self.cluster.sleep(time),
+                Step::Report => self.report()?,
+                Step::Finish => return self.finish(),
+            }
         }
     }
 
-    /// Returns when all input is bounded and processed.
-    pub(super) fn run(mut self) -> Result<(), Stop> {
-        loop {
-            let has_changed = self.read > 0 || self.streams.progress != self.checkpoint.topics;
-            let is_behind = self.last.current.is_none_or(|at| clock::now() - at >= CATCH_UP_EVERY);
-            let period = if is_behind && self.streams.has_records() { CATCH_UP_EVERY } else { COMMIT_EVERY };
-            let is_due = clock::now() - self.last.flush >= period || self.uncommitted_bytes() >= COMMIT_BYTES;
-            if is_due || !self.is_complete || self.streams.is_finished() {
-                self.commit(false)?;
-                self.streams.confirm(&self.checkpoint.topics);
-                self.deliver()?;
-                let is_written = self.is_complete && self.checkpoint.rebuilds_until.is_none();
-                self.reporter.note(&self.checkpoint, is_written);
-                self.reporter.note_slots(self.streams.slots(), is_written);
-                self.upkeep()?;
-                if self.checkpoint.is_finished {
-                    return self.finish();
-                }
-                self.report()?;
-                if !self.is_complete || self.streams.is_finished() {
-                    continue;
-                }
-            }
-            let wait =
-                if has_changed { period.saturating_sub(clock::now() - self.last.flush) } else { IDLE_POLL };
-            self.pipeline.dataflow.state.set_time(clock::now_millis());
-            let before = self.uncommitted_bytes();
-            let count = self.pipeline.follow(&mut self.streams, wait, &mut self.output)?;
-            self.read += count;
-            // A poll is committed as a whole, and a join or a hopping window makes many rows of one record.
-            if let Some(each) = (self.uncommitted_bytes().saturating_sub(before) as u64).checked_div(count) {
-                self.streams.limit_polls(COMMIT_BYTES / usize::try_from(each).unwrap_or(usize::MAX).max(1));
-            }
+    fn facts(&self) -> Facts {
+        let is_finished = self.checkpoint.is_finished;
+        Facts {
+            has_read: self.cycle.read > 0 || self.streams.progress != self.checkpoint.topics,
+            is_catching_up: self.monitor.current_at.is_none_or(|at| clock::now() - at >= CATCH_UP_INTERVAL)
+                && self.streams.has_records(),
+            must_flush: self.uncommitted_bytes() >= COMMIT_BYTES
+                || !self.cycle.is_complete
+                || self.streams.is_finished(),
+            is_prepared: self.cycle.prepared.is_some(),
+            delivery: self.cycle.delivery,
+            has_receipts: self.output.rejected > 0
+                || (is_finished && self.pipeline.dataflow.state.changed_bytes() > 0),
+            is_finished,
         }
+    }
+
+    fn read(&mut self, wait: Duration) -> Result<(), Stop> {
+        self.monitor.chain.follow(&self.reporter.upstream, &mut self.pipeline, &mut self.streams);
+        let before = self.uncommitted_bytes();
+        let count = self.pipeline.follow(&mut self.streams, wait, &mut self.output)?;
+        self.cycle.read += count;
+        // A poll is committed as a whole, and a join or a hopping window makes many rows of one record.
+        if let Some(each) = (self.uncommitted_bytes().saturating_sub(before) as u64).checked_div(count) {
+            self.streams.limit_polls(COMMIT_BYTES / usize::try_from(each).unwrap_or(usize::MAX).max(1));
+        }
+        Ok(())
     }
 
     fn uncommitted_bytes(&self) -> usize {
         self.output.bytes + self.pipeline.dataflow.changed_bytes()
     }
 
-    /// Flushes the dataflow, and commits if anything has changed.
-    fn commit(&mut self, is_forced: bool) -> Result<(), Stop> {
+    /// Flushes the dataflow. `None` if nothing has changed.
+    fn prepare(&mut self, is_forced: bool) -> Result<Option<Commit>, Stop> {
         let (now, is_finished) = (clock::now(), self.streams.is_finished());
-        let watermark = if is_finished { END } else { self.pipeline.watermarks.current() };
-        (self.is_complete, self.last.flush) = (self.pipeline.flush(watermark, &mut self.output)?, now);
         let mut next = Checkpoint { topics: self.streams.progress.clone(), ..self.checkpoint.clone() };
+        let is_migrating =
+            self.cycle.migration.step(&mut self.pipeline, &mut self.output, &mut next.extension.doubts)?;
+        let watermark = if is_finished { END } else { self.pipeline.watermarks.current() };
+        self.cycle.is_complete = self.pipeline.flush(watermark, &mut self.output)? && !is_migrating;
         let mut records = self.results(&mut next)?;
-        next.counts.records_in += std::mem::take(&mut self.read);
+        next.counts.records_in += std::mem::take(&mut self.cycle.read);
         next.counts.dead_letters += std::mem::take(&mut self.output.rejected);
-        next.is_finished = is_finished && self.is_complete;
+        (next.is_finished, next.extension.is_flushed) =
+            (is_finished && self.cycle.is_complete, self.cycle.is_complete);
         records.extend(self.dead_letters()?);
-        let dataflow = &mut self.pipeline.dataflow;
+        let (Pipeline { dataflow, watermarks, inputs, .. }, warnings) =
+            (&mut self.pipeline, &mut next.extension.warnings);
+        warnings.note_findings(inputs.iter_mut().flat_map(Input::take_findings), clock::now_millis());
+        warnings.note_losses(&mut self.output, &self.task.name, clock::now_millis());
+        let follows_clock = watermarks.is_idle()
+            && (self.cycle.was_idle || !dataflow.waits_for_watermark())
+            && !self.monitor.chain.has_watermarks;
         let saves_watermark = watermark != next.watermark
-            && dataflow.waits_for_watermark()
-            && now - self.last.commit >= WATERMARK_EVERY;
+            && inputs.iter().any(|input| input.is_timed)
+            && (!follows_clock
+                || (dataflow.waits_for_watermark() && now - self.cycle.committed_at >= WATERMARK_EVERY));
         if !is_forced
             && !saves_watermark
             && next == self.checkpoint
             && records.is_empty()
             && dataflow.state.changed_bytes() == 0
         {
-            return Ok(());
+            return Ok(None);
         }
-        next.lanes = self
-            .pipeline
-            .watermarks
+        next.lanes = watermarks
             .lanes()
             .map(|((source, partition), watermark)| (source, partition, watermark))
             .collect();
-        next.watermark = if next.lanes.is_empty() { dataflow::START } else { watermark };
+        // A job without timers can be replaced by one that is not bounded.
+        let is_open = watermark == END && !inputs.iter().any(|input| input.is_timed);
+        next.watermark = if next.lanes.is_empty() || is_open { dataflow::START } else { watermark };
         next.write(&mut dataflow.state);
-        self.log.commit(records, &mut dataflow.state, &mut self.reporter)?;
-        (self.checkpoint, self.last.commit) = (next, now);
-        Ok(())
+        (self.checkpoint, self.cycle.committed_at, self.cycle.was_idle) = (next, now, watermarks.is_idle());
+        Ok(Some(Commit::new(records, &mut dataflow.state)))
     }
 
     /// The records for the rows since the last commit. Those for a connector go to the state.
@@ -193,16 +210,18 @@ impl<'a> Running<'a> {
         };
         next.placement = Some(topic.place_as(next.placement));
         next.target_id = topic.continuing(next.target_id.as_deref())?;
-        let mut records = Vec::with_capacity(rows.len());
+        let (mut records, now) = (Vec::with_capacity(rows.len()), clock::now_millis());
         for row in rows {
-            let record = match topic.value(&row) {
-                Ok(value) => topic.record(Row { value, ..row }),
-                Err(cause) => {
+            let record = match topic.refusal(&row) {
+                None => topic.record(row, now),
+                Some(cause) => {
                     // The previous row of its key no longer holds.
                     let deletion = self.output.is_keyed().then(|| Row { value: None, ..row.clone() });
                     self.output.reject_row(row, cause)?;
-                    let Some(deletion) = deletion.filter(|row| topic.value(row).is_ok()) else { continue };
-                    topic.record(deletion)
+                    let Some(deletion) = deletion.filter(|row| topic.refusal(row).is_none()) else {
+                        continue;
+                    };
+                    topic.record(deletion, now)
                 }
             };
             if next.rebuilds_until.is_some() {
@@ -220,13 +239,13 @@ impl<'a> Running<'a> {
         };
         let is_loaded =
             next.topics.values().filter_map(|own| own.captured.as_ref()).all(|one| one.is_loaded());
-        if self.is_complete
+        if self.cycle.is_complete
             && is_loaded
             && next.rebuilds_until.as_ref().is_some_and(|until| until.iter().all(has_reached))
         {
-            let stale = topic.take_stale(state, STALE_MAX)?;
-            self.is_complete = stale.len() < STALE_MAX;
-            next.rebuilds_until.take_if(|_| self.is_complete);
+            let stale = take_stale(topic, state, STALE_MAX)?;
+            self.cycle.is_complete = stale.len() < STALE_MAX;
+            next.rebuilds_until.take_if(|_| self.cycle.is_complete);
             records.extend(stale);
         }
         next.counts.rows_out += records.len() as u64;
@@ -236,7 +255,7 @@ impl<'a> Running<'a> {
     fn dead_letters(&mut self) -> Result<Vec<ProducerRecord>, Stop> {
         let (letters, name) =
             (std::mem::take(&mut self.output.dead_letters), jobs::dead_letter_topic(&self.task.name));
-        if !letters.is_empty() && !std::mem::replace(&mut self.has_dead_letter_topic, true) {
+        if !letters.is_empty() && !std::mem::replace(&mut self.cycle.has_dead_letter_topic, true) {
             let configs = [
                 ("cleanup.policy", "delete".to_owned()),
                 ("max.message.bytes", RECORD_BYTES_MAX.to_string()),
@@ -272,98 +291,81 @@ impl<'a> Running<'a> {
         Ok(letters.into_iter().map(record).collect())
     }
 
-    /// Sends the committed rows to the connector, for as long as that takes. No input is read meanwhile.
-    fn deliver(&mut self) -> Result<(), Stop> {
-        let mut pause = PAUSE_MIN;
-        while let Target::Connector(outbox) = &mut self.target
-            && let Some(((version, rest), sink)) = outbox.next(&mut self.pipeline.dataflow.state)?
-        {
-            match sink.send(rest.make_contiguous(), *version)? {
-                // A worker that has been fenced ends here, before it overwrites the rows of its successor.
-                Sent::Connected => self.commit(true)?,
-                Sent::Done { count, rejected } => {
-                    let done: Vec<Message> = rest.drain(..count).collect();
-                    for (index, cause) in rejected {
-                        let Message { key, value, .. } = done[index].clone();
-                        self.output.reject_row(
-                            Row { key: Some(key).filter(|key| !key.is_empty()), value, origin: None },
-                            cause,
-                        )?;
-                    }
-                    pause = PAUSE_MIN;
-                    if clock::now() - self.last.flush >= UPKEEP_EVERY {
-                        self.commit(false)?;
-                        self.reporter.note(&self.checkpoint, false);
-                    }
-                    self.report()?;
+    /// Makes one attempt to send committed rows to the connector.
+    fn deliver(&mut self) -> Result<Delivery, Stop> {
+        let Target::Connector(outbox) = &mut self.target else { return Ok(Delivery::Complete) };
+        let Some(((version, rest), sink)) = outbox.next(&mut self.pipeline.dataflow.state)? else {
+            return Ok(Delivery::Complete);
+        };
+        match sink.send(rest.make_contiguous(), *version)? {
+            Sent::Connected => Ok(Delivery::Connected),
+            Sent::Done { count, rejected } => {
+                let done: Vec<Message> = rest.drain(..count).collect();
+                for (index, cause) in rejected {
+                    let Message { key, value, .. } = done[index].clone();
+                    self.output.reject_row(
+                        Row { key: Some(key).filter(|key| !key.is_empty()), value, ..Row::default() },
+                        cause,
+                    )?;
                 }
-                Sent::Unavailable(cause) => {
-                    self.reporter.note_slots(self.streams.slots(), false);
-                    self.reporter.send(State::Waiting, Some(cause))?;
-                    self.cluster.sleep(pause);
-                    pause = (pause * 2).min(PAUSE_MAX);
-                }
+                self.reporter.note(&self.checkpoint, false);
+                self.monitor
+                    .report(&self.pipeline, &self.streams, &self.checkpoint, false, &mut self.reporter)
+                    .map(|()| Delivery::Sent)
+            }
+            Sent::Unavailable(cause) => {
+                self.reporter.note_slots(self.streams.slots(), false);
+                self.reporter.send(State::Waiting, Some(cause)).map(|()| Delivery::Unavailable)
             }
         }
-        // Rejected rows count before the positions are reported.
-        if self.output.rejected > 0
-            || (self.checkpoint.is_finished && self.pipeline.dataflow.state.changed_bytes() > 0)
-        {
-            self.commit(false)?;
-        }
-        Ok(())
     }
 
     fn upkeep(&mut self) -> Result<(), Stop> {
-        if clock::now() - self.last.upkeep < UPKEEP_EVERY {
+        if clock::now() - self.cycle.upkeep_at < UPKEEP_EVERY {
             return Ok(());
         }
-        self.last.upkeep = clock::now();
+        self.cycle.upkeep_at = clock::now();
         self.pipeline.dataflow.state.sweep(SWEPT_MAX)?;
+        self.reporter
+            .status
+            .frontier
+            .as_ref()
+            .and_then(|own| own.complete_ms)
+            .map(|time| self.pipeline.expire(time))
+            .transpose()?;
         // During an outage the request would delay the report of it.
-        if let (Target::Topic(topic), None) = (&self.target, self.streams.outage()) {
+        if let (Target::Topic(topic), None) = (&mut self.target, self.streams.outage()) {
             topic.watch(self.cluster)?;
+            if self.cycle.committed_at.saturating_duration_since(self.cycle.refreshed_at) >= REFRESH_EVERY {
+                topic.refresh(self.cluster);
+                self.cycle.refreshed_at = clock::now();
+            }
         }
         self.group.show(self.cluster, &self.reporter.status.positions);
         room::require(&self.log.store, self.task, self.cluster, &mut self.reporter)
     }
 
     fn report(&mut self) -> Result<(), Stop> {
-        let (now, streams) = (clock::now(), &self.streams);
-        if streams.partitions().all(|(topic, index, _)| {
-            streams.backlog(topic, index).is_some_and(|(_, has_records)| !has_records)
-        }) {
-            self.last.current = Some(now);
+        let is_written = self.cycle.is_complete && self.checkpoint.rebuilds_until.is_none();
+        self.reporter.note(&self.checkpoint, is_written);
+        self.reporter.note_slots(self.streams.slots(), is_written);
+        if self.cycle.is_complete {
+            self.reporter.status.frontier =
+                Some(self.monitor.frontier(&self.pipeline, &self.streams, &self.checkpoint));
         }
-        if !self.reporter.is_due() {
+        self.reporter.status.state_bytes = Some(self.log.store.bytes());
+        self.upkeep()?;
+        if self.checkpoint.is_finished {
+            self.reporter.status.warnings = self.monitor.warnings(&self.checkpoint);
             return Ok(());
         }
-        // The job itself does not fetch while it waits for its connector.
-        let outage = streams.outage().filter(|_| now - self.last.flush < GRACE);
-        if outage.is_none() {
-            self.last.reachable = now;
-        }
-        let status = &mut self.reporter.status;
-        (status.lag, status.state_bytes) = (streams.lag(), Some(self.log.store.bytes()));
-        status.is_current = self.is_complete
-            && streams.behind.is_empty()
-            && self.last.current.is_some_and(|at| now - at < GRACE);
-        let waiter = match () {
-            () if !self.pipeline.has_loaded => Some("lookup join"),
-            () => self.pipeline.dataflow.waits_for_watermark().then_some("watermark"),
-        };
-        let held = waiter.zip(streams.behind.first());
-        let held = held
-            .map(|(what, topic)| format!("its {what} waits for the job or the mirror that writes {topic}"));
-        match (outage.filter(|_| now - self.last.reachable >= GRACE), streams.activity()) {
-            (Some(outage), _) => self.reporter.send(State::Waiting, Some(outage))?,
-            (None, Some((activity, false))) => self.reporter.send(State::Starting, Some(activity))?,
-            (None, activity) => {
-                self.reporter.send(State::Running, activity.map(|(text, _)| text).or(held))?
-            }
-        }
-        self.streams.behind.clone_from(&self.reporter.behind);
-        Ok(())
+        self.monitor.report(
+            &self.pipeline,
+            &self.streams,
+            &self.checkpoint,
+            self.cycle.is_complete,
+            &mut self.reporter,
+        )
     }
 
     fn finish(mut self) -> Result<(), Stop> {

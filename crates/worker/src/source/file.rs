@@ -56,6 +56,10 @@ impl Reader for File {
         Ok((!records.is_empty()).then_some(records))
     }
 
+    fn is_partitioned(&self) -> bool {
+        false
+    }
+
     fn name(&self) -> &str {
         &self.path
     }

@@ -1,43 +1,21 @@
 //! Where the records of a table come from.
 
-mod capture;
-mod debezium;
 mod file;
+mod leaders;
 mod poller;
+mod start;
 mod streams;
 mod topic;
-mod upserts;
 mod watch;
 
-pub(crate) use capture::{Capture, Stored};
 pub(crate) use file::File;
 pub(crate) use streams::{Progress, Streams};
 pub(crate) use topic::{Extent, Topic, records_at, stable_ends};
-pub(crate) use upserts::Upserts;
 
+pub(crate) use crate::record::Record;
+use crate::record::{BATCH_BYTES, BATCH_RECORDS};
 use crate::stop::Stop;
-use bytes::Bytes;
-use client::Header;
-
-/// The most records in a batch.
-const BATCH_RECORDS: usize = 4_096;
-/// About the most bytes in a batch.
-const BATCH_BYTES: usize = 1 << 20;
-
-/// A record of a topic, or a line of a file.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Record {
-    pub(crate) key: Option<Bytes>,
-    pub(crate) value: Option<Bytes>,
-    pub(crate) headers: Vec<Header>,
-    pub(crate) partition: i32,
-    pub(crate) offset: i64,
-    pub(crate) timestamp: Option<i64>,
-    /// In a file, from 1.
-    pub(crate) line: Option<u64>,
-    /// Otherwise a later record with its key has replaced it.
-    pub(crate) is_insert: bool,
-}
+pub(crate) use start::start_offsets;
 
 /// Reads one table once.
 pub(crate) trait Reader {
@@ -46,6 +24,9 @@ pub(crate) trait Reader {
 
     /// The topic or the file.
     fn name(&self) -> &str;
+
+    /// Whether its records can be in several partitions.
+    fn is_partitioned(&self) -> bool;
 
     /// The first records.
     fn take(&mut self, count: usize) -> Result<Vec<Record>, Stop> {
@@ -57,15 +38,5 @@ pub(crate) trait Reader {
         }
         records.truncate(count);
         Ok(records)
-    }
-}
-
-impl Record {
-    /// Where it is in the topic or the file with this name.
-    pub(crate) fn place(&self, name: &str) -> String {
-        match self.line {
-            Some(line) => format!("{name}, line {line}"),
-            None => format!("{name}, partition {}, offset {}", self.partition, self.offset),
-        }
     }
 }

@@ -2,6 +2,7 @@
 
 use super::{BATCH_BYTES, BATCH_RECORDS, Record};
 use crate::cluster::{Cluster, Offsets};
+use crate::record::ROWTIME_HEADER;
 use crate::stop::Stop;
 use base::Span;
 use client::{
@@ -148,9 +149,21 @@ impl<'a> Poller<'a> {
 
 impl From<ConsumerRecord> for Record {
     fn from(
-        ConsumerRecord { key, value, headers, partition, offset, timestamp, .. }: ConsumerRecord,
+        ConsumerRecord { key, value, mut headers, partition, offset, timestamp, .. }: ConsumerRecord,
     ) -> Self {
-        let timestamp = Some(timestamp.0).filter(|millis| *millis != -1);
-        Self { key, value, headers, partition, offset: offset.0, timestamp, line: None, is_insert: true }
+        let header = headers.extract_if(.., |header| header.key == ROWTIME_HEADER).last();
+        let rowtime = header.and_then(|header| std::str::from_utf8(&header.value?).ok()?.parse().ok());
+        let timestamp = rowtime.or(Some(timestamp.0).filter(|millis| *millis != -1));
+        Self {
+            key,
+            value,
+            headers,
+            partition,
+            offset: offset.0,
+            timestamp,
+            is_insert: true,
+            is_restamped: rowtime.is_some(),
+            ..Self::default()
+        }
     }
 }

@@ -1,12 +1,14 @@
 //! Follows the topics and the captured tables of a query or a job, and knows how far each partition is read.
 
 use super::Record;
-use super::capture::{Capture, Captured, Stored};
+use super::leaders::Leaders;
 use super::poller::{Poller, partition};
+use super::start::start_offsets;
 use super::topic::stable_ends;
 use super::watch::Watch;
 use crate::clock;
 use crate::cluster::{Cluster, Offsets};
+use crate::connector::{Capture, Captured, Stored};
 use crate::stop::Stop;
 use base::{EndOffset, Span, planted};
 use client::{OffsetSpec, Seek};
@@ -36,6 +38,11 @@ pub(crate) struct Progress {
     /// Of a table in PostgreSQL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) captured: Option<Captured>,
+    /// The first positions.
+    #[serde(default)]
+    pub(crate) starts: Offsets,
+    #[serde(default)]
+    pub(crate) leaders: Leaders,
 }
 
 /// Records of one partition.
@@ -70,10 +77,9 @@ impl<'a> Streams<'a> {
     ) -> Result<Self, Stop> {
         let mut watches = BTreeMap::new();
         let topics = tables.iter().filter(|table| table.connector.is_topic());
-        for Table { topic, name, starts_at_end, is_bounded, .. } in topics {
+        for table @ Table { topic, name, start, is_bounded, .. } in topics {
             if tables.iter().any(|other| {
-                other.topic == *topic
-                    && (other.starts_at_end, other.is_bounded) != (*starts_at_end, *is_bounded)
+                other.topic == *topic && (&other.start, other.is_bounded) != (start, *is_bounded)
             }) {
                 return Err(Stop::fail(format!(
                     "two tables of the topic {topic} have different scan options"
@@ -87,19 +93,20 @@ impl<'a> Streams<'a> {
                 return Err(Stop::fail(format!("the topic {topic} was deleted and created again")));
             }
             if !progress.contains_key(topic) {
-                let ends =
-                    (*starts_at_end || *is_bounded).then(|| stable_ends(cluster, topic)).transpose()?;
-                let positions = ends
-                    .clone()
-                    .filter(|_| *starts_at_end)
-                    .map_or_else(|| cluster.offsets(topic, OffsetSpec::Earliest), Ok)?;
-                progress.insert(topic.clone(), Progress { id, positions, ..Progress::default() });
+                let positions = start_offsets(cluster, table)?;
+                progress.insert(
+                    topic.clone(),
+                    Progress { id, starts: positions.clone(), positions, ..Progress::default() },
+                );
             }
             if let Some(own) = progress.get_mut(topic) {
                 own.ends = is_bounded
                     .then(|| own.ends.take().map_or_else(|| stable_ends(cluster, topic), Ok))
                     .transpose()?;
                 own.add_partitions(described.partitions.iter().map(|one| one.index));
+                let led: Vec<_> =
+                    described.partitions.iter().filter(|one| one.leader.is_some()).cloned().collect();
+                own.leaders.update(&led, clock::now_millis());
             }
             watches.insert(topic.clone(), Watch::new(&described));
         }
@@ -203,6 +210,7 @@ impl<'a> Streams<'a> {
             }
         }
         let (before, mut has_more) = (self.open_partitions().count(), false);
+        self.note_arrivals(&batches);
         for (topic, Progress { positions, ends, .. }) in &mut self.progress {
             for (index, offset) in positions {
                 let bound =
@@ -217,8 +225,9 @@ impl<'a> Streams<'a> {
         if clock::now() - self.described_at >= DESCRIBE_EVERY {
             for (topic, own) in &mut self.progress {
                 let Some(watch) = self.watches.get_mut(topic) else { continue };
-                has_more |=
-                    own.add_partitions(watch.update(self.poller.cluster.describe(topic))?.into_iter());
+                let described = self.poller.cluster.describe(topic);
+                described.iter().for_each(|topic| own.leaders.update(&topic.partitions, clock::now_millis()));
+                has_more |= own.add_partitions(watch.update(described)?.into_iter());
             }
             self.described_at = clock::now();
         }
@@ -226,6 +235,48 @@ impl<'a> Streams<'a> {
             self.assign();
         }
         Ok(batches)
+    }
+
+    fn note_arrivals(&mut self, batches: &[Batch]) {
+        let waiting = self
+            .partitions()
+            .filter(|(topic, index, _)| self.progress[*topic].leaders.awaits_producers(*index));
+        let waiting: Vec<_> = waiting
+            .map(|(topic, index, _)| {
+                (topic.to_owned(), index, matches!(self.backlog(topic, index), Some((0, _))))
+            })
+            .collect();
+        for (topic, index, is_at_end) in waiting {
+            let Some(Progress { leaders, .. }) = self.progress.get_mut(&topic) else { continue };
+            if batches.iter().any(|batch| batch.topic == topic && batch.records[0].partition == index) {
+                leaders.note_records(index);
+            } else if is_at_end {
+                leaders.note_end(index);
+            }
+        }
+    }
+
+    /// The high watermarks of a topic, from its leaders.
+    pub(crate) fn latest(&self, topic: &str) -> Result<Offsets, Stop> {
+        self.poller.cluster.offsets(topic, OffsetSpec::Latest)
+    }
+
+    /// The position of a partition. One that is read to its bound has passed every offset.
+    pub(crate) fn position(&self, topic: &str, index: i32) -> i64 {
+        let own = &self.progress[topic];
+        if own.is_finished(index) { i64::MAX } else { own.positions.get(&index).copied().unwrap_or(0) }
+    }
+
+    /// A wall-clock time, and an offset before which a partition has all that was committed then.
+    pub(crate) fn horizon(&self, topic: &str, index: i32) -> Option<(i64, i64)> {
+        if let Some(capture) = self.captures.get(topic) {
+            return Some((capture.slot().complete_ms?, 0));
+        }
+        if self.progress[topic].is_finished(index) {
+            return Some((clock::now_millis(), 0));
+        }
+        let fetched = self.poller.consumer.fetched(&partition(topic, index))?;
+        Some((clock::now_millis().saturating_sub_unsigned(fetched.age.as_millis()), fetched.end.0))
     }
 
     /// The next poll returns at most so many records of topics.
@@ -269,7 +320,11 @@ impl<'a> Streams<'a> {
     }
 
     pub(crate) fn observe(&self, topic: &str, index: i32) -> Observed {
-        let is_held = || self.behind.contains(topic) || self.paused.contains(&(topic.to_owned(), index));
+        let is_held = || {
+            self.behind.contains(topic)
+                || self.progress[topic].leaders.awaits_producers(index)
+                || self.paused.contains(&(topic.to_owned(), index))
+        };
         match self.backlog(topic, index) {
             _ if self.progress[topic].is_finished(index) => Observed::Finished,
             Some((0, _)) if !is_held() => Observed::AtEnd,

@@ -117,6 +117,14 @@ impl<'a> Topic<'a> {
         self.ends.insert(index, end.max(start));
     }
 
+    /// Skips the records before some offsets.
+    pub(crate) fn begin_at(&mut self, starts: &Offsets) {
+        self.open.clear();
+        for (index, end) in self.ends.clone() {
+            self.read_range(index, starts.get(&index).copied().unwrap_or(0), end);
+        }
+    }
+
     /// Continues to the present end, after the last one was reached.
     pub(crate) fn extend(&mut self) -> Result<(), Stop> {
         let latest = self.poller.cluster.offsets(&self.name, OffsetSpec::Latest)?;
@@ -164,6 +172,10 @@ impl Reader for Topic<'_> {
             .extract_if(.., is_read)
             .for_each(|(index, _)| consumer.pause(&partition(name, index), true));
         Ok(Some(records.into_iter().map(Record::from).collect()))
+    }
+
+    fn is_partitioned(&self) -> bool {
+        self.ends.len() > 1
     }
 
     fn name(&self) -> &str {

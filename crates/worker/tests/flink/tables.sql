@@ -55,3 +55,8 @@ CREATE TABLE events (
 );
 
 CREATE TABLE replies (id INT, who STRING, score INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '1' MINUTE);
+
+-- Lengths and constraints that do not restrict the values.
+CREATE TABLE declared (
+  id INT, t TIME, t9 TIMESTAMP(9), b BINARY(2), r ROW<s VARCHAR(2) NOT NULL 'a code', a ARRAY<ARRAY<INT NOT NULL>> NULL>
+);

@@ -220,6 +220,30 @@ pub(super) const SLICES: &[Slice] = &[
     },
     Slice {
         lane: Lane {
+            name: "sql-moves",
+            what: "running jobs move to Flink",
+            needs: "java",
+            minutes: 5,
+            stage: Some(Stage::Worker),
+            queue: Queue::Long,
+            run: sql::move_to_flink,
+        },
+        rounds: 1,
+    },
+    Slice {
+        lane: Lane {
+            name: "sql-releases",
+            what: "jobs fail over between releases",
+            needs: "",
+            minutes: 12,
+            stage: Some(Stage::Worker),
+            queue: Queue::Long,
+            run: sql::fail_over_between_releases,
+        },
+        rounds: 1,
+    },
+    Slice {
+        lane: Lane {
             name: "sql-postgres",
             what: "random queries against PostgreSQL",
             needs: "python postgres",

@@ -23,3 +23,19 @@ pub(super) fn with_postgres(binary: &str) -> Result<(), String> {
     let wrapper = root().join("tests/interop/postgres/with-postgres");
     TestBinary::named(binary)?.run(&[&wrapper.to_string_lossy()], &["--ignored", "postgres"])
 }
+
+/// Moves running jobs to Flink.
+pub(super) fn move_to_flink() -> Result<(), String> {
+    let jars = format!("FLINK_JARS={}", packages::jars("flink.xml", "flink")?);
+    TestBinary::named("cli")?.run(&[&jars], &["--ignored", "with_worker::moves"])
+}
+
+/// Builds the worker of the last release with state format 1 from the history, and lets jobs fail over to it and back.
+pub(super) fn fail_over_between_releases() -> Result<(), String> {
+    const BUILD: &str = "mkdir -p target/36dcbf19 && git archive 36dcbf19 | tar -x -C target/36dcbf19 && cd target/36dcbf19/crates/worker \
+        && CARGO_PROFILE_DEV_DEBUG=0 CARGO_INCREMENTAL=0 cargo build --quiet --locked --bin ottla-sql --target-dir ../../target";
+    run("sh", &["-c", BUILD])?;
+    let worker =
+        format!("EARLIER_WORKER={}", root().join("target/36dcbf19/target/debug/ottla-sql").display());
+    TestBinary::named("cli")?.run(&[&worker], &["--ignored", "with_worker::releases"])
+}

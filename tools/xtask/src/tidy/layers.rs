@@ -31,9 +31,9 @@ const CYCLES: &[(&str, usize)] = &[
     ("seglog", 23),
     ("server", 36),
     ("sim", 24),
-    ("sql", 8),
+    ("sql", 2),
     ("tls", 6),
-    ("worker", 10),
+    ("worker", 2),
     ("xtask", 3),
 ];
 

@@ -17,7 +17,10 @@ const KEYS_MAX: usize = 100;
 /// One row for each key, with the columns of the primary key. No row with another key passes the filter.
 pub(super) fn keys(filter: &Filter) -> Option<RecordBatch> {
     let (table, origins) = origins(&filter.input)?;
-    if table.connector != Connector::UpsertKafka || table.format == Format::Debezium {
+    if table.connector != Connector::UpsertKafka
+        || table.record_key.encoding.format != Format::Json
+        || !table.record_key.prefix.is_empty()
+    {
         return None;
     }
     let (conditions, mut keys) = (conjuncts(&filter.predicate), vec![Vec::new()]);

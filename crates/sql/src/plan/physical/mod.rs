@@ -1,13 +1,14 @@
 //! Turns a logical plan into the operators of a dataflow.
 
 mod lookup;
+mod ordered;
 mod stateful;
 
 use super::Planner;
-use super::properties::{Properties, Role, column_of, table};
+use super::properties::{Properties, Role, column_of, table, zone_of};
 use super::step::{Action, Step};
+use crate::catalog::Mode;
 use crate::functions::{arguments_of, clock::PROCTIME};
-use crate::session::Mode;
 use crate::{Connector, Error, Result, Table, types};
 use arrow::array::RecordBatch;
 use arrow::compute::SortOptions;
@@ -37,6 +38,14 @@ pub struct Query {
     pub(crate) has_unnest: bool,
     /// The plans whose operators have state. That of one query fits another if these are equal.
     pub(crate) stateful: Vec<String>,
+    /// The kind and the column types of each operator with state, in the order of their numbers.
+    pub layout: Vec<String>,
+    /// Whether its event times have no zone.
+    pub has_local_times: bool,
+    /// Whether it has state for each key that a TTL does not expire.
+    pub(crate) ignores_ttl: bool,
+    /// Whether it has operators that releases before `ottla.version` 9 lack.
+    pub(crate) needs_format_2: bool,
 }
 
 /// An input of a query.
@@ -75,6 +84,8 @@ struct Needs {
     reading: Reading,
     /// Whether one of them has state.
     is_below_state: bool,
+    /// Whether they are only projections of a result whose rows are replaced by key, and not retracted by value.
+    is_upserted: bool,
 }
 
 struct Builder {
@@ -85,7 +96,7 @@ struct Builder {
 }
 
 impl Planner<'_> {
-    pub(crate) fn build(&self, plan: &LogicalPlan) -> Result<Query> {
+    pub(crate) fn build(&self, plan: &LogicalPlan, is_upserted: bool) -> Result<Query> {
         if let Some(field) = plan.schema().fields().iter().find(|field| types::is_interval(field.data_type()))
         {
             return Err(Error::unsupported(format!("the INTERVAL `{}` in a result", field.name())));
@@ -96,16 +107,36 @@ impl Planner<'_> {
             schema: nullable(plan.schema()),
             is_updating: Properties::of(plan, self.mode).is_updating,
             is_unbounded: false,
-            has_unnest: plan
-                .exists(|plan| Ok(Step::of(plan).is_some_and(|step| step.action == Action::Unnest)))?,
+            has_unnest: plan.exists(|plan| {
+                Ok(Step::of(plan)
+                    .is_some_and(|step| matches!(step.action, Action::Unnest | Action::OuterUnnest)))
+            })?,
             stateful: Vec::new(),
+            layout: Vec::new(),
+            has_local_times: false,
+            ignores_ttl: false,
+            needs_format_2: false,
         };
         let mut builder = Builder { mode: self.mode, query, numbered: 0 };
         builder.add(
             plan,
             None,
-            Needs { rows: usize::MAX, is_timed: false, reading: Reading::Changes, is_below_state: false },
+            Needs {
+                rows: usize::MAX,
+                is_timed: false,
+                reading: Reading::Changes,
+                is_below_state: false,
+                is_upserted,
+            },
         )?;
+        if self.settings.is_batch
+            && self.mode == Mode::Follow
+            && builder.query.sources.iter().any(|source| source.table.is_some())
+        {
+            return Err(Error::new(
+                "'execution.runtime-mode' = 'batch' is only supported for a query that ends: for a job, use 'scan.bounded.mode'",
+            ));
+        }
         Ok(builder.query)
     }
 }
@@ -115,7 +146,7 @@ impl Builder {
         let inputs = plan.inputs();
         if !matches!(plan, LogicalPlan::Projection(_) | LogicalPlan::SubqueryAlias(_) | LogicalPlan::Sort(_))
         {
-            needs.rows = usize::MAX;
+            (needs.rows, needs.is_upserted) = (usize::MAX, false);
         }
         let operator = match (plan, Step::of(plan)) {
             (_, Some(step)) => return self.step(plan, step, parent, needs),
@@ -128,15 +159,17 @@ impl Builder {
             (LogicalPlan::SubqueryAlias(_) | LogicalPlan::Union(_), _) => {
                 Operator::Stateless(Stateless::Merge)
             }
-            (LogicalPlan::Projection(projection), _) => Operator::Stateless(Stateless::Project(
-                self.compile_all(&projection.expr, inputs[0])?,
-                nullable(plan.schema()),
-            )),
+            (LogicalPlan::Projection(projection), _) => {
+                Operator::Stateless(self.projection(projection, needs)?)
+            }
+            (LogicalPlan::Sort(sort), _) if self.mode == Mode::Follow => {
+                return self.sort_by_time(sort, parent, needs);
+            }
             (LogicalPlan::Filter(filter), _) => Operator::Stateless(Stateless::Filter(
                 self.compile_all(std::slice::from_ref(&filter.predicate), inputs[0])?.remove(0),
             )),
             (LogicalPlan::Sort(sort), _) => {
-                Operator::Stateful(self.sort(sort, std::mem::replace(&mut needs.rows, usize::MAX))?)
+                Operator::Stateful(Self::sort(sort, std::mem::replace(&mut needs.rows, usize::MAX))?)
             }
             (LogicalPlan::Limit(limit), _) => {
                 let limit = self.limit(limit)?;
@@ -155,6 +188,14 @@ impl Builder {
             source.keys = Some(keys);
         }
         Ok(())
+    }
+
+    fn projection(&self, node: &datafusion_expr::Projection, needs: Needs) -> Result<Stateless> {
+        if !needs.is_upserted {
+            self.refuse_clock(&node.expr, &node.input)?;
+        }
+        let columns = node.expr.iter().map(|column| compile(column, node.input.schema()));
+        Ok(Stateless::Project(columns.collect::<Result<_>>()?, nullable(&node.schema)))
     }
 
     fn stateless(&mut self, operator: Stateless, parent: Option<Edge>) -> Option<Edge> {
@@ -191,21 +232,42 @@ impl Builder {
         Ok(())
     }
 
-    fn step(&mut self, plan: &LogicalPlan, step: &Step, parent: Option<Edge>, needs: Needs) -> Result<()> {
+    fn step(
+        &mut self,
+        plan: &LogicalPlan,
+        step: &Step,
+        parent: Option<Edge>,
+        mut needs: Needs,
+    ) -> Result<()> {
         let (schema, output) = (step.input.schema(), nullable(plan.schema()));
         let time = || {
             column_of(&step.expressions[0], schema).ok_or_else(|| Error::new("the time has to be a column"))
         };
         let operator = match &step.action {
             Action::Watermark if needs.is_timed => {
+                self.query.has_local_times |=
+                    matches!(schema.field(time()?).data_type(), DataType::Timestamp(_, None));
                 Stateless::Watermark(time()?, compile(&step.expressions[1], schema)?)
             }
-            Action::Watermark => Stateless::Merge,
-            Action::Windows(windows) => {
-                self.require_event_time(&step.input, time()?, "a window")?;
-                Stateless::Windows(*windows, time()?, output)
+            Action::Watermark => Stateless::Observe(compile(&step.expressions[1], schema)?),
+            Action::CurrentWatermark => {
+                needs.is_timed |=
+                    !self.is_proctime(&step.input, &step.expressions[0], "CURRENT_WATERMARK")?;
+                self.require_appends(&step.input, "CURRENT_WATERMARK")?;
+                Stateless::CurrentWatermark(output)
             }
-            Action::Unnest => Stateless::Unnest(compile(&step.expressions[0], schema)?, output),
+            Action::Windows(windows) => {
+                self.query.needs_format_2 |=
+                    self.is_proctime(&step.input, &step.expressions[0], "a window")?;
+                Stateless::Windows(*windows, zone_of(&step.expressions[0], schema), time()?, output)
+            }
+            Action::Unnest | Action::OuterUnnest => Stateless::Unnest {
+                nested: compile(&step.expressions[0], schema)?,
+                is_outer: step.action == Action::OuterUnnest,
+                output,
+            },
+            Action::Over { .. } => return self.over(plan, step, parent, needs),
+            Action::Match(..) => return self.pattern(plan, step, parent, needs),
             Action::Session(gap) => return self.session(plan, step, *gap, (parent, needs)),
             Action::Rank { order, limit } => return self.rank(plan, step, (order, *limit), (parent, needs)),
         };
@@ -213,33 +275,32 @@ impl Builder {
         self.add(&step.input, parent, needs)
     }
 
-    /// A query that ends can use any time.
-    fn require_event_time(&self, plan: &LogicalPlan, column: usize, user: &str) -> Result<()> {
-        let (Properties { is_updating, roles, .. }, name) =
-            (Properties::of(plan, self.mode), plan.schema().field(column).name());
-        if is_updating {
-            let message = format!(
-                "{user} needs an input without updates; if it reads a compacted topic, declare that without a PRIMARY KEY to get each record"
-            );
-            return Err(Error::new(message));
+    fn require_appends(&self, plan: &LogicalPlan, user: &str) -> Result<()> {
+        if !Properties::of(plan, self.mode).is_updating {
+            return Ok(());
         }
-        match roles[column] {
-            _ if self.mode != Mode::Follow => Ok(()),
-            Some(Role::EventTime) => Ok(()),
-            Some(Role::Proctime) => {
-                Err(Error::new(format!("{user} by processing time is not supported: use $rowtime")))
-            }
+        Err(Error::new(format!(
+            "{user} needs an input without updates; if it reads a compacted topic, declare that without a PRIMARY KEY to get each record"
+        )))
+    }
+
+    /// Fails unless it is the processing time or an event time. A query that ends can use any time.
+    fn is_proctime(&self, plan: &LogicalPlan, time: &Expr, user: &str) -> Result<bool> {
+        let name = time
+            .try_as_col()
+            .map_or_else(|| "this expression".to_owned(), |column| format!("`{}`", column.name));
+        match Properties::of(plan, self.mode).project(std::slice::from_ref(time), plan.schema()).roles[0] {
+            _ if self.mode != Mode::Follow => Ok(false),
+            Some(Role::EventTime | Role::Delayed) => Ok(false),
+            Some(Role::Proctime) => Ok(true),
             Some(Role::WindowStart | Role::WindowEnd) | None => Err(Error::new(format!(
-                "{user} needs an event time, and `{name}` has no watermark: use the column of the table's WATERMARK, or $rowtime if it declares none. \
-                 After a window, use window_time; a join or an updating result has none"
+                "{user} needs an event time, and {name} has no watermark: use the column of the table's WATERMARK, or $rowtime if it declares none. \
+                 After a window, use window_time; a regular join or an updating result has none"
             ))),
         }
     }
 
-    fn sort(&self, sort: &datafusion_expr::Sort, needed: usize) -> Result<Box<dyn Stateful>> {
-        if self.mode == Mode::Follow {
-            return Err(Error::unsupported("ORDER BY in a job or a query that follows its input"));
-        }
+    fn sort(sort: &datafusion_expr::Sort, needed: usize) -> Result<Box<dyn Stateful>> {
         let key = |key: &datafusion_expr::SortExpr| {
             Ok((
                 compile(&key.expr, sort.input.schema())?,
@@ -263,11 +324,10 @@ impl Builder {
 
     /// The deletion of a row has to give the same values as its insertion.
     fn refuse_clock(&self, expressions: &[Expr], input: &LogicalPlan) -> Result<()> {
-        let reads_clock = |expression: &Expr| {
-            expression.exists(|part| Ok(arguments_of(part, PROCTIME).is_some())).unwrap_or(true)
-        };
         if expressions.iter().any(reads_clock) && Properties::of(input, self.mode).is_updating {
-            return Err(Error::unsupported("NOW() or PROCTIME() of rows that can change"));
+            return Err(Error::new(
+                "RAND(), NOW() or PROCTIME() of rows that can change is not supported, except in the last SELECT of a job with a key",
+            ));
         }
         Ok(())
     }
@@ -288,4 +348,8 @@ fn nullable(schema: &DFSchema) -> SchemaRef {
 
 fn compile(expression: &Expr, schema: &DFSchema) -> Result<PhysicalExprRef> {
     Ok(create_physical_expr(expression, schema, &ExecutionProps::new(), &PhysicalPlanningContext::default())?)
+}
+
+pub(super) fn reads_clock(expression: &Expr) -> bool {
+    expression.exists(|part| Ok(arguments_of(part, PROCTIME).is_some())).unwrap_or(true)
 }

@@ -1,20 +1,21 @@
 //! Builds the operators that have state. Below each is a projection of what it needs, and one that drops late rows.
 
 use super::{Builder, Needs, Reading, compile, nullable};
-use crate::functions::{aggregate, conjunction};
+use crate::catalog::Mode;
+use crate::functions::conjunction;
+use crate::plan::calls;
 use crate::plan::join::{Condition, Timing};
-use crate::plan::properties::{Properties, Role, column_of};
+use crate::plan::properties::{Properties, Role, column_of, zone_of};
 use crate::plan::step::Step;
-use crate::session::Mode;
 use crate::{Error, Result};
 use arrow::compute::SortOptions;
-use arrow::datatypes::{Field, Schema, SchemaRef};
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use dataflow::{
-    Aggregate, Call, Edge, Expiry, First, Join, JoinKind, JoinShape, NodeId, Operator, Rank, Ranking,
-    Session, Stateful, Stateless, Temporal,
+    Aggregate, Edge, Expiry, First, Function, Join, JoinKind, JoinShape, NodeId, Operator, Rank, Ranking,
+    Session, Stateful, Stateless, Temporal, Timeline, Zone,
 };
-use datafusion_common::ScalarValue;
-use datafusion_expr::{Expr, ExprSchemable as _, JoinType, LogicalPlan, lit, when};
+
+use datafusion_expr::{Expr, ExprSchemable as _, JoinType, LogicalPlan};
 use std::sync::Arc;
 
 /// The most rows per partition that `ROW_NUMBER()` keeps up to date.
@@ -22,10 +23,10 @@ const RANK_MAX: usize = 10_000;
 /// A window is closed when the watermark reaches its last millisecond.
 const CLOSED: i64 = -1;
 /// An event time is late when the watermark has passed it.
-const PASSED: i64 = 1;
+pub(super) const PASSED: i64 = 1;
 
 /// An input of an operator with state.
-struct Feed<'a> {
+pub(super) struct Feed<'a> {
     plan: &'a LogicalPlan,
     columns: Vec<Expr>,
     /// A column of the plan, and what is added to it to find late rows.
@@ -34,7 +35,7 @@ struct Feed<'a> {
 
 impl<'a> Feed<'a> {
     /// Some expressions, and then all columns of the plan.
-    fn with_all(plan: &'a LogicalPlan, first: Vec<Expr>, late: Option<(usize, i64)>) -> Self {
+    pub(super) fn with_all(plan: &'a LogicalPlan, first: Vec<Expr>, late: Option<(usize, i64)>) -> Self {
         Self {
             plan,
             columns: first.into_iter().chain(plan.schema().columns().into_iter().map(Expr::Column)).collect(),
@@ -42,19 +43,32 @@ impl<'a> Feed<'a> {
         }
     }
 
-    fn schema(&self) -> Result<SchemaRef> {
+    pub(super) fn schema(&self) -> Result<SchemaRef> {
         let field = |column: &Expr| Ok(Field::new("", column.get_type(self.plan.schema())?, true));
         Ok(Arc::new(Schema::new(self.columns.iter().map(field).collect::<Result<Vec<_>>>()?)))
     }
 }
 
 impl Builder {
-    fn next_number(&mut self) -> u16 {
+    /// The number of the next operator, whose layout it records.
+    pub(super) fn number(&mut self, kind: &str, feeds: &[&Feed<'_>]) -> Result<u16> {
+        let types = |feed: &&Feed<'_>| {
+            Ok(feed
+                .schema()?
+                .fields()
+                .iter()
+                .map(|field| crate::types::name(field.data_type()))
+                .collect::<Vec<_>>()
+                .join(", "))
+        };
+        self.query
+            .layout
+            .push(format!("{kind} ({})", feeds.iter().map(types).collect::<Result<Vec<_>>>()?.join("; ")));
         self.numbered += 1;
-        self.numbered
+        Ok(self.numbered)
     }
 
-    fn stateful(
+    pub(super) fn stateful(
         &mut self,
         plan: &LogicalPlan,
         operator: impl Stateful + 'static,
@@ -67,18 +81,27 @@ impl Builder {
         self.query.dataflow.add(Operator::Stateful(Box::new(operator)), parent)
     }
 
-    fn feed(&mut self, feed: &Feed<'_>, to: Edge, needs: Needs) -> Result<()> {
+    pub(super) fn feed(&mut self, feed: &Feed<'_>, to: Edge, needs: Needs) -> Result<()> {
         let mut parent = self.stateless(
             Stateless::Project(self.compile_all(&feed.columns, feed.plan)?, feed.schema()?),
             Some(to),
         );
-        if let Some((column, plus)) = feed.late {
-            parent = self.stateless(Stateless::Late(column, plus), parent);
+        let is_window = matches!(feed.late, Some((_, CLOSED)));
+        let timeline =
+            if is_window { Properties::of(feed.plan, self.mode).timeline } else { Timeline::default() };
+        if is_window && to.1 == 0 {
+            self.query.dataflow.set_timeline(to.0, timeline);
+        }
+        let late = feed.late.filter(|_| !timeline.is_proctime);
+        if let Some((column, plus)) = late {
+            let node = self.query.dataflow.add(Operator::Stateless(Stateless::Late(column, plus)), parent);
+            self.query.dataflow.set_timeline(node, timeline);
+            parent = Some(Edge(node, 0));
         }
         self.add(
             feed.plan,
             parent,
-            Needs { is_timed: needs.is_timed || feed.late.is_some(), is_below_state: true, ..needs },
+            Needs { is_timed: needs.is_timed || late.is_some(), is_below_state: true, ..needs },
         )
     }
 
@@ -88,7 +111,6 @@ impl Builder {
         Some((key, column_of(&keys[key], input.schema())?))
     }
 
-    /// `FILTER` makes an argument NULL.
     pub(super) fn aggregate(
         &mut self,
         plan: &LogicalPlan,
@@ -97,34 +119,38 @@ impl Builder {
         needs: Needs,
     ) -> Result<()> {
         let has_deletions = Properties::of(&node.input, self.mode).is_updating;
-        let (mut columns, mut calls) = (node.group_expr.clone(), Vec::new());
-        for expression in &node.aggr_expr {
-            let Expr::AggregateFunction(call) = expression.clone().unalias() else {
-                return Err(Error::unsupported(expression));
-            };
-            let function =
-                aggregate::named(call.func.name()).ok_or_else(|| Error::unsupported(expression))?;
-            if !function.retracts() && (has_deletions || call.params.distinct) {
-                return Err(Error::unsupported(format!(
-                    "{} with DISTINCT or of an updating input",
-                    call.func.name()
-                )));
-            }
-            let argument = call.params.args[0].clone();
-            let null = lit(ScalarValue::try_from(argument.get_type(node.input.schema())?)?);
-            columns.push(match call.params.filter {
-                Some(filter) => when(*filter, argument).otherwise(null)?,
-                None => argument,
-            });
-            calls.push(Call { function, is_distinct: call.params.distinct });
+        let (calls, arguments) = calls::of(node)?;
+        self.query.needs_format_2 |= calls.iter().any(|call| call.function == Function::Collect);
+        let is_refused = |call: &dataflow::Call| {
+            (has_deletions && !call.function.retracts())
+                || (call.is_distinct && [Function::First, Function::Last].contains(&call.function))
+        };
+        if let Some(Expr::AggregateFunction(call)) =
+            calls.iter().position(is_refused).map(|at| node.aggr_expr[at].clone().unalias())
+        {
+            return Err(Error::unsupported(format!(
+                "{} with DISTINCT or of an updating input",
+                call.func.name()
+            )));
         }
+        let columns = [node.group_expr.clone(), arguments].concat();
         let window = self.window_of(&node.group_expr, &node.input);
         self.query.is_unbounded |=
             window.is_none() && (!node.group_expr.is_empty() || calls.iter().any(|call| call.is_distinct));
         let feed = Feed { plan: &node.input, columns, late: window.map(|(_, end)| (end, CLOSED)) };
         let schemas = (&*feed.schema()?, nullable(plan.schema()));
-        let operator =
-            Aggregate::new(self.next_number(), &calls, schemas, has_deletions, window.map(|(key, _)| key))?;
+        let names: Vec<_> = calls
+            .iter()
+            .map(|call| format!(" {:?}{}", call.function, if call.is_distinct { " distinct" } else { "" }))
+            .collect();
+        let kind = format!("{}aggregate{}", variant(window.is_some(), has_deletions), names.concat());
+        let operator = Aggregate::new(
+            self.number(&kind, &[&feed])?,
+            &calls,
+            schemas,
+            has_deletions,
+            window.map(|(key, _)| key),
+        )?;
         let node = self.stateful(plan, operator, parent, needs);
         self.feed(&feed, Edge(node, 0), needs)
     }
@@ -137,13 +163,21 @@ impl Builder {
         (parent, needs): (Option<Edge>, Needs),
     ) -> Result<()> {
         let key_count = step.expressions.len() - 1;
-        let time = column_of(&step.expressions[key_count], step.input.schema()).unwrap_or_default();
-        self.require_event_time(&step.input, time, "a window")?;
+        let time = &step.expressions[key_count];
+        self.require_appends(&step.input, "SESSION")?;
+        let is_proctime = self.is_proctime(&step.input, time, "a window")?;
         let feed = Feed::with_all(&step.input, step.expressions.clone(), None);
-        let operator =
-            Session::new(self.next_number(), gap, key_count, &*feed.schema()?, nullable(plan.schema()))?;
+        let mut operator = Session::new(
+            self.number("session", &[&feed])?,
+            gap,
+            key_count,
+            &*feed.schema()?,
+            nullable(plan.schema()),
+        )?;
+        operator.zone = zone_of(time, step.input.schema());
         let node = self.stateful(plan, operator, parent, needs);
-        self.feed(&feed, Edge(node, 0), Needs { is_timed: true, ..needs })
+        self.query.dataflow.set_timeline(node, Timeline { is_proctime, ..Timeline::default() });
+        self.feed(&feed, Edge(node, 0), Needs { is_timed: needs.is_timed || !is_proctime, ..needs })
     }
 
     fn first(&mut self, plan: &LogicalPlan, step: &Step, parent: Option<Edge>, needs: Needs) -> Result<()> {
@@ -151,7 +185,12 @@ impl Builder {
         let time = column_of(&step.expressions[key_count], step.input.schema()).unwrap_or_default();
         self.query.is_unbounded |= key_count > 0;
         let feed = Feed::with_all(&step.input, step.expressions.clone(), Some((time, PASSED)));
-        let operator = First::new(self.next_number(), key_count, &*feed.schema()?, nullable(plan.schema()))?;
+        let operator = First::new(
+            self.number("first", &[&feed])?,
+            key_count,
+            &*feed.schema()?,
+            nullable(plan.schema()),
+        )?;
         let node = self.stateful(plan, operator, parent, needs);
         self.feed(&feed, Edge(node, 0), needs)
     }
@@ -174,8 +213,10 @@ impl Builder {
             return self.first(plan, step, parent, needs);
         }
         let (keys, sort_keys) = step.expressions.split_at(key_count);
-        let (window, roles) =
-            (self.window_of(keys, &step.input), input.project(sort_keys, step.input.schema()).roles);
+        let (window, roles) = (
+            self.window_of(keys, &step.input).filter(|_| !input.is_updating),
+            input.project(sort_keys, step.input.schema()).roles,
+        );
         // The order of arrival needs no key, and holds if the clock goes back.
         let sorted = if roles == [Some(Role::Proctime)] { 0 } else { order.len() };
         let ranking = Ranking {
@@ -198,7 +239,12 @@ impl Builder {
             step.expressions[..key_count + sorted].to_vec(),
             window.map(|(_, end)| (end, CLOSED)),
         );
-        let operator = Rank::new(self.next_number(), ranking, &*feed.schema()?, nullable(plan.schema()))?;
+        let kind = format!(
+            "{}rank by {key_count} keys and {sorted} sort keys",
+            variant(window.is_some(), input.is_updating)
+        );
+        let operator =
+            Rank::new(self.number(&kind, &[&feed])?, ranking, &*feed.schema()?, nullable(plan.schema()))?;
         let node = self.stateful(plan, operator, parent, needs);
         self.feed(&feed, Edge(node, 0), needs)
     }
@@ -217,9 +263,7 @@ impl Builder {
         let late = |side: usize| match timing {
             _ if self.mode != Mode::Follow => None,
             Timing::Window(ends) => Some((ends[side], CLOSED)),
-            Timing::Interval(times, _) => Some((times[side], PASSED)),
-            Timing::Temporal(Some(times)) if side == 0 => Some((times[0], PASSED)),
-            Timing::Temporal(_) | Timing::Unbounded => None,
+            Timing::Interval(..) | Timing::Temporal(_) | Timing::Unbounded => None,
         };
         let feeds = [0, 1].map(|side| {
             Feed::with_all(inputs[side], keys.iter().map(|key| key[side].clone()).collect(), late(side))
@@ -232,31 +276,54 @@ impl Builder {
             inputs: [feeds[0].schema()?, feeds[1].schema()?],
             condition: conjunction(rest)?.map(|condition| compile(&condition, &both)).transpose()?,
         };
-        let (number, mut right_needs) = (self.next_number(), needs);
+        let number = self.number(
+            &format!("{:?} join by {} keys, {timing:?}", shape.kind, keys.len()),
+            &[&feeds[0], &feeds[1]],
+        )?;
+        let needs = Needs {
+            is_timed: needs.is_timed || matches!(timing, Timing::Interval(..) | Timing::Temporal(Some(_))),
+            ..needs
+        };
+        let mut right_needs = needs;
         let node = if let Timing::Temporal(times) = timing {
             if keys.is_empty() || left.is_updating {
                 return Err(Error::new(
                     "FOR SYSTEM_TIME AS OF needs an equality in ON, and a left input without updates",
                 ));
             }
-            times
-                .map(|[time, _]| self.require_event_time(inputs[0], time, "FOR SYSTEM_TIME AS OF"))
-                .transpose()?;
+            let mut operator = Temporal::new(number, shape, times)?;
+            operator.zone = times.map_or(Ok(Zone::UTC), |times| self.zone_of_versions(inputs, times))?;
             (right_needs.is_timed, right_needs.reading) =
                 (times.is_some(), if times.is_some() { Reading::Versions } else { Reading::Lookup });
-            self.stateful(plan, Temporal::new(number, shape, times)?, parent, needs)
+            self.stateful(plan, operator, parent, needs)
         } else {
             self.query.is_unbounded |= timing == Timing::Unbounded;
             self.stateful(plan, Join::new(number, shape, self.expiries(timing))?, parent, needs)
         };
+        if let Timing::Interval(_, [least, most]) = timing {
+            self.query
+                .dataflow
+                .hold_back(node, most.max(least.saturating_neg()).max(0).saturating_add(PASSED));
+        }
         self.feed(&feeds[0], Edge(node, 0), needs)?;
         self.feed(&feeds[1], Edge(node, 1), right_needs)
+    }
+
+    /// Checks the event time of a temporal join's left input, and returns the zone in which the right one is local.
+    fn zone_of_versions(&self, [left, right]: [&LogicalPlan; 2], times: [usize; 2]) -> Result<Zone> {
+        self.is_proctime(
+            left,
+            &Expr::from(left.schema().qualified_field(times[0])),
+            "FOR SYSTEM_TIME AS OF",
+        )?;
+        let is_local = matches!(right.schema().field(times[1]).data_type(), DataType::Timestamp(_, None));
+        Ok(if is_local { kernels::zone::current() } else { Zone::UTC })
     }
 
     fn expiries(&self, timing: Timing) -> Option<[Expiry; 2]> {
         match timing {
             _ if self.mode != Mode::Follow => Some([Expiry::AtEnd; 2]),
-            Timing::Window(ends) => Some(ends.map(|end| Expiry::After(end, CLOSED))),
+            Timing::Window(ends) => Some(ends.map(Expiry::WithWindow)),
             Timing::Interval([left, right], [least, most]) => Some([
                 Expiry::After(left, most.saturating_add(PASSED)),
                 Expiry::After(right, PASSED.saturating_sub(least)),
@@ -277,4 +344,8 @@ fn kind(kind: JoinType) -> Result<JoinKind> {
         JoinType::LeftAnti => JoinKind::Anti,
         other => return Err(Error::unsupported(other)),
     })
+}
+
+fn variant(is_windowed: bool, has_deletions: bool) -> String {
+    [if has_deletions { "retracting " } else { "" }, if is_windowed { "window " } else { "" }].concat()
 }

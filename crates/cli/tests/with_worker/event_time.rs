@@ -1,0 +1,85 @@
+//! Event time across jobs and time zones, and the warnings of a job that leaves something out.
+
+use super::node::Node;
+use crate::harness::run;
+
+const TIMED: &str = "(ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '5' SECOND)";
+
+#[test]
+fn a_window_over_the_backlog_of_a_union_counts_every_record() {
+    let node = Node::new(&[]);
+    node.topics("a b", 3);
+    node.topics("merged", 1);
+    for (topic, parity) in [("a", 0), ("b", 1)] {
+        let record = |s: i32| {
+            format!(
+                r#"{}|{}|k|{{"ts":"1970-01-01 0{}:{:02}:{:02}"}}"#,
+                s % 3,
+                s * 1_000,
+                s / 3_600,
+                s / 60 % 60,
+                s % 60
+            )
+        };
+        node.write(topic, &Vec::from_iter((3_600..7_220).filter(|s| s % 2 == parity).map(record)));
+    }
+    let count = |name, time| {
+        format!(
+            "CREATE TABLE {name} AS SELECT COUNT(*) AS n FROM merged GROUP BY TUMBLE({time}, INTERVAL '1' MINUTE)"
+        )
+    };
+    node.start(&format!(
+        "CREATE TABLE a {TIMED}; CREATE TABLE b {TIMED}; CREATE TABLE merged {TIMED}; {};
+         INSERT INTO merged SELECT * FROM a UNION ALL SELECT * FROM b",
+        count("before", "ts")
+    ));
+    node.start(&count("after", "$rowtime"));
+    for job in ["before", "after"] {
+        node.shows(&format!("SELECT SUM(n) FROM {job} WHERE n = 60"), "3600");
+        assert_eq!(node.job(job)["dead_letters"], 0);
+    }
+}
+
+#[test]
+fn local_times_may_be_ahead_and_losses_are_reported_everywhere() {
+    let mut node = Node::new(&[]);
+    let times = [481, 482, 470, 1_000]
+        .map(|minutes| format!("(TIMESTAMPADD(MINUTE, {minutes}, LOCALTIMESTAMP))"))
+        .join(", ");
+    node.start(&format!(
+        "CREATE TABLE t {TIMED}; INSERT INTO t VALUES {times};
+         CREATE TABLE counts AS SELECT COUNT(*) AS n FROM t GROUP BY TUMBLE(ts, INTERVAL '10' SECOND)"
+    ));
+    node.shows("SELECT n, $rowtime > NOW() + INTERVAL '7' HOUR FROM counts", "1,true");
+    node.restart(|_| ());
+    node.warns("counts", "late-records", "t, partition 0, offset 2");
+    node.warns("counts", "dead-letters", "15 hours ahead");
+    for command in [&["job", "list"][..], &["job", "describe", "counts"], &["doctor"]] {
+        let (_, output, error) = run(&mut node.command(command), "");
+        let said = output + &error;
+        assert!(said.contains("1 recent record was late") && said.contains("Raise the delay"), "{said}");
+    }
+    assert!(
+        node.ask("GET /metrics", "", "")
+            .1
+            .contains(r#"ottla_job_warnings{name="counts",kind="late-records"} 1"#)
+    );
+}
+
+#[test]
+fn a_job_names_the_partition_that_holds_its_watermark() {
+    let node = Node::new(&[]);
+    node.topics("t", 2);
+    node.write("t", &["0|1000|k|{}", "0|200000|k|{}", "1|2000|k|{}"]);
+    node.start(
+        "SET 'table.exec.source.idle-timeout' = '1 h'; SET 'ottla.watermark.delay' = '1 min';
+         CREATE TABLE counts AS SELECT COUNT(*) AS n FROM t GROUP BY TUMBLE($rowtime, INTERVAL '1' MINUTE)",
+    );
+    node.becomes(
+        "counts",
+        "running",
+        "t-1, which is idle after 3600 s without records ('scan.watermark.idle-timeout')",
+    );
+    node.write("t", &["1|100000|k|{}", "1|50000|k|{}", "1|120000|k|{}"]);
+    node.shows("SELECT n FROM counts", "3");
+}

@@ -1,0 +1,91 @@
+//! The formats of keys and values, and records that outgrow their columns.
+
+use super::node::Node;
+
+#[test]
+fn each_format_reads_what_it_writes() {
+    let node = Node::new(&[]);
+    let columns = "k_id INT, s STRING, m DECIMAL(9, 2), d DOUBLE, b BOOLEAN, y BYTES, day DATE, ts TIMESTAMP(3), a ARRAY<INT>, r ROW<x INT, z STRING>";
+    let values = "(1, 'é, \"q\"', -1.28, 0.5, TRUE, x'00ff', DATE '2026-01-02', TIMESTAMP '2026-01-02 03:04:05.678', ARRAY[1, 2], ROW(3, 'z')),
+        (2, '', NULL, NULL, NULL, x'01', NULL, NULL, ARRAY[0], NULL)";
+    let read = |format: &str| {
+        let key = if format == "json" { "raw" } else { format };
+        node.query(&format!("CREATE TABLE t ({columns}) WITH ('connector' = 'kafka', 'topic' = '{format}', 'value.format' = '{format}', 'key.format' = '{key}',
+             'key.fields' = 'k_id', 'key.fields-prefix' = 'k_', 'value.fields-include' = 'EXCEPT_KEY');
+             INSERT INTO t VALUES {values}; SELECT * FROM t"))
+    };
+    let expected = read("json");
+    assert!(
+        expected
+            .starts_with(r#"1,"é, ""q""",-1.28,0.5,true,AP8=,2026-01-02,2026-01-02 03:04:05.678,"[1,2]""#),
+        "{expected}"
+    );
+    for format in ["csv", "avro", "avro-confluent", "proto-registry", "json-registry"] {
+        assert_eq!(read(format), expected, "{format}");
+    }
+    assert_eq!(node.records("json", "%k"), "\0\0\0\x01\0\0\0\x02");
+    assert!(
+        node.records("csv", r"%k:%v\n").starts_with(
+            "1:\"é, \"\"q\"\"\",-1.28,0.5,true,AP8=,2026-01-02,2026-01-02 03:04:05.678,1;2,3;z\n"
+        )
+    );
+    assert_eq!(node.records("proto-registry", "%k --schema"), r#"{"id":1}{"id":2}"#);
+}
+
+#[test]
+fn options_for_bad_records_take_effect() {
+    let node = Node::new(&[]);
+    node.say("produce j", "{\"a\":1,\"b\":2}\n{\"a\":3}\n{\"a\":\"x\",\"b\":4}\nnot JSON\n");
+    node.say("produce c", "1\t'2'\nn/a\t3\n4\n");
+    let csv = r"'topic' = 'c', 'format' = 'csv', 'csv.field-delimiter' = '\t', 'csv.quote-character' = '''', 'csv.null-literal' = 'n/a'";
+    let cases = [
+        ("'json.ignore-parse-errors' = 'true'", "1,2 3, ,4"),
+        ("'json.ignore-parse-errors' = 'false'", "offset 2: `a`"),
+        ("'json.fail-on-missing-field' = 'true'", "offset 1: the field `b` is missing"),
+        (csv, "offset 2: expected one line of CSV with 2 fields"),
+        (&format!("{csv}, 'csv.ignore-parse-errors' = 'true'"), "1,2 ,3 4,"),
+    ];
+    for (options, expected) in cases {
+        let found = node.query(&format!("CREATE TABLE j (a INT, b INT) WITH ({options}); SELECT * FROM j"));
+        assert!(found.contains(expected), "{options}: {found}");
+    }
+}
+
+#[test]
+fn avro_is_resolved_and_a_job_reports_what_it_misses() {
+    let node = Node::new(&[]);
+    let write = |fields: &str, record: &str| {
+        std::fs::write(
+            node.data.path().join("s.avsc"),
+            format!(r#"{{"type":"record","name":"P","fields":[{fields}]}}"#),
+        )
+        .unwrap();
+        node.say("schema register p-value s.avsc", "");
+        node.say("produce p --schema", record);
+    };
+    write(r#"{"name":"amt","type":"int"},{"name":"w","type":"float"}"#, r#"{"amt":10,"w":1}"#);
+    node.start("CREATE TABLE old AS SELECT * FROM p; CREATE TABLE weights AS SELECT w FROM p");
+    write(
+        r#"{"name":"amount","type":"long","aliases":["amt"]},{"name":"w","type":"double"},{"name":"currency","type":"string","default":"EUR"}"#,
+        r#"{"amount":5,"w":1,"currency":"EUR"}"#,
+    );
+    let query = "SELECT SUM(amount) AS s, COUNT(*) AS n FROM p WHERE currency = 'EUR'";
+    node.start(&format!("CREATE TABLE sums AS {query}"));
+    assert_eq!([query, "SELECT * FROM sums"].map(|sql| node.query(sql)), ["15,2"; 2]);
+    node.warns("old", "schema-change", "the column `amt` has gone");
+    node.warns("old", "dropped-fields", "`amount`");
+    node.warns("weights", "schema-change", "`w` is DOUBLE, and its column is FLOAT");
+    assert_eq!(node.job("sums")["warnings"], serde_json::json!([]));
+}
+
+#[test]
+fn a_job_keeps_headers_and_reports_json_that_outgrows_its_sample() {
+    let node = Node::new(&[]);
+    node.say("produce p -H traceparent=00-1", r#"{"price":10,"coupon":null}"#);
+    node.start("CREATE TABLE copied AS SELECT * FROM p WHERE price > 0");
+    assert_eq!(node.records("copied", "%h"), "traceparent=00-1");
+    node.say("produce p", "{\"price\":9.99}\n{\"price\":1,\"coupon\":9,\"country\":\"DE\"}\n");
+    node.warns("copied", "dead-letters", "`price`: a value is not a valid BIGINT");
+    node.warns("copied", "dropped-fields", "`country`");
+    node.warns("copied", "schema-change", "`coupon` has numbers");
+}

@@ -1,0 +1,124 @@
+//! The decoded primary key identifies a row, in queries and in jobs.
+
+use super::node::Node;
+
+const TABLE: &str = "CREATE TABLE t (id INT, v INT, PRIMARY KEY (id) NOT ENFORCED)";
+
+#[test]
+fn spellings_and_partitions_do_not_matter() {
+    let mut node = Node::new(&[]);
+    node.say("topic create t -p 1 --config cleanup.policy=compact", "");
+    node.start(&format!(
+        "{TABLE}; CREATE TABLE copied AS SELECT * FROM t; CREATE TABLE total AS SELECT SUM(v) AS s FROM t"
+    ));
+    let check = |node: &Node, rows: &str, sum: &str| {
+        assert_eq!(node.query(&format!("{TABLE}; SELECT * FROM t WHERE v > 0 ORDER BY id")), rows);
+        node.shows("SELECT * FROM copied ORDER BY id", rows);
+        node.shows("SELECT s FROM total", sum);
+    };
+    node.write(
+        "t",
+        &[
+            r#"0|5|{"id":1}|{"id":1,"v":10}"#,
+            r#"0|5|{"id":2}|{"v":1}"#,
+            r#"0|5|row-3|{"id":3,"v":1}"#,
+            r#"0|5|4|{"v":1}"#,
+        ],
+    );
+    check(&node, "1,10 2,1 3,1 4,1", "13");
+    node.write("t", &[r#"0|4|{"id": 1}|{"id":1,"v":20}"#, r#"0|6|{ "id" : "2" }|"#]);
+    check(&node, "1,20 3,1 4,1", "22");
+    let (_, _, warning) =
+        crate::harness::run(&mut node.command(&["topic", "alter", "t", "--partitions", "3"]), "");
+    assert!(warning.contains("keys will move"), "{warning}");
+    node.restart(|_| ());
+    node.write(
+        "t",
+        &[
+            r#"1|7|{"id":1}|{"id":1,"v":30}"#,
+            "2|7|row-3|",
+            r#"2|3|4|{"v":99}"#,
+            r#"2|9|{"id":5}|"#,
+            "2|9|row-6|",
+        ],
+    );
+    check(&node, "1,30 4,1", "31");
+    node.write("t", &[r#"0|8|{"id":5}|{"id":5,"v":7}"#, r#"0|8|row-6|{"id":6,"v":7}"#, r#"0|8|4|{"v":2}"#]);
+    check(&node, "1,30 4,2", "32");
+    node.write("t", &[r#"0|9|row-7|{"v":7}"#]);
+    assert!(
+        node.query(&format!("{TABLE}; SELECT * FROM t")).contains("neither its value nor its key has `id`")
+    );
+}
+
+#[test]
+fn change_events_may_share_a_record_key() {
+    let node = Node::new(&[]);
+    let debezium = [
+        r#"{"op":"c","after":{"id":1,"v":1}}"#,
+        r#"{"op":"c","after":{"id":2,"v":2}}"#,
+        r#"{"op":"c","after":{"id":3,"v":3}}"#,
+        r#"{"op":"d","before":{"id":1}}"#,
+        "",
+        r#"{"op":"u","before":{"id":2},"after":{"id":4,"v":5}}"#,
+    ];
+    let canal = [
+        r#"{"type":"INSERT","data":[{"id":"1","v":"1"},{"id":"2","v":null},{"id":"3","v":"3"}]}"#,
+        r#"{"type":"ALTER","data":null}"#,
+        r#"{"type":"DELETE","data":[{"v":"1","id":"1"}]}"#,
+        r#"{"type":"UPDATE","data":[{"id":"4","v":"5"}],"old":[{"id":"2","v":null}]}"#,
+    ];
+    let ogg = [
+        r#"{"op_type":"I","after":{"id":3,"v":3}}"#,
+        r#"{"op_type":"I","after":{"id":2,"v":5}}"#,
+        r#"{"op_type":"U","before":{"id":2,"v":5},"after":{"id":4,"v":5}}"#,
+    ];
+    let maxwell = [
+        r#"{"type":"insert","data":{"id":3,"v":3}}"#,
+        r#"{"type":"insert","data":{"id":4,"v":1}}"#,
+        r#"{"type":"update","data":{"id":4,"v":5},"old":{"v":1}}"#,
+    ];
+    for (name, events) in
+        [("debezium", &debezium[..]), ("canal", &canal), ("ogg", &ogg), ("maxwell", &maxwell)]
+    {
+        node.topics(name, 1);
+        let with = format!("WITH ('topic' = '{name}', 'format' = '{name}-json')");
+        node.start(&format!("{TABLE} {with}; CREATE TABLE {name}2 (PRIMARY KEY (id) NOT ENFORCED) WITH ('format' = '{name}-json') AS SELECT * FROM t"));
+        node.write(name, &Vec::from_iter(events.iter().map(|event| format!(r#"0|1|{{"cust":7}}|{event}"#))));
+        assert_eq!(node.query(&format!("{TABLE} {with}; SELECT * FROM t ORDER BY id")), "3,3 4,5", "{name}");
+        node.shows(&format!("SELECT * FROM {name}2 ORDER BY id"), "3,3 4,5");
+        let (_, unkeyed) = node.script(
+            &format!("CREATE TABLE t (id INT, v INT) {with}; SELECT * FROM t ORDER BY id"),
+            &["--format", "csv"],
+        );
+        assert!(
+            unkeyed.contains(if name == "debezium" { "declare a PRIMARY KEY" } else { "id,v\n3,3\n4,5\n" }),
+            "{unkeyed}"
+        );
+    }
+}
+
+#[test]
+fn a_tombstone_leaves_the_past_of_a_versioned_table() {
+    let node = Node::new(&[]);
+    node.topics("r o", 1);
+    let tables = "CREATE TABLE r (c STRING PRIMARY KEY NOT ENFORCED, rate INT, s INT, ts AS TO_TIMESTAMP_LTZ(s, 0), WATERMARK FOR ts AS ts);
+        CREATE TABLE o (c STRING, s INT, ts AS TO_TIMESTAMP_LTZ(s, 0), WATERMARK FOR ts AS ts);";
+    node.write(
+        "r",
+        &[
+            r#"0|49000|EUR|{"rate":100,"s":0}"#,
+            "0|50000|EUR|",
+            r#"0|70000|EUR|{"rate":200,"s":70}"#,
+            r#"0|99000|USD|{"s":100}"#,
+        ],
+    );
+    node.write("o", &[20, 60, 80].map(|s| format!(r#"0|1|k|{{"c":"EUR","s":{s}}}"#)));
+    let query = "SELECT o.s, rate FROM o JOIN r FOR SYSTEM_TIME AS OF o.ts ON o.c = r.c";
+    assert_eq!(node.query(&format!("{tables} {query}")), "20,100 80,200");
+    node.start(&format!("{tables} CREATE TABLE priced AS {query}"));
+    node.shows("SELECT s, rate, EXTRACT(EPOCH FROM $rowtime) FROM priced", "20,100,20 80,200,80");
+    // With its event time as its timestamp, retention would delete the record at once.
+    let first = node.records("priced", r"%T,%h\n");
+    assert!(first.split_once(',').is_some_and(|(timestamp, rest)| timestamp.len() == 13 && rest.starts_with("ottla.rowtime=20000")), "{first}");
+}

@@ -1,0 +1,185 @@
+//! Jobs move to Flink halfway through their input, and their consumers see what those of a twin that stays see.
+
+use super::node::Node;
+use crate::harness::{eventually, run};
+use base::Rng;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::io::{BufRead as _, BufReader};
+use std::process::{Command, Stdio};
+
+const TABLES: &str = "
+    CREATE TABLE e (id INT, user STRING, n INT, tags ARRAY<STRING>, ts TIMESTAMP(3), twice AS 2 * n, WATERMARK FOR ts AS ts - INTERVAL '2' SECOND);
+    CREATE TABLE u (user STRING PRIMARY KEY NOT ENFORCED, level INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '2' SECOND);
+    CREATE TABLE c (user STRING, id INT) WITH ('format' = 'csv', 'key.format' = 'raw', 'key.fields' = 'user', 'value.fields-include' = 'EXCEPT_KEY');
+    CREATE VIEW small (id, n) AS SELECT id, n FROM e WHERE n < 3;";
+
+/// What follows the name of a job, and whether Flink can continue its topic.
+const JOBS: [(&str, bool); 22] = [
+    ("AS SELECT * FROM e WHERE n != 1", true),
+    ("AS SELECT 0 AS z, s.* FROM small s UNION ALL SELECT 1, id, twice FROM e WHERE n > 90", true),
+    ("AS SELECT id, tag, MD5(tag) AS hash, JSON_OBJECT('n' VALUE n) AS j, tag SIMILAR TO 'a+' AS s FROM e LEFT JOIN UNNEST(tags) AS t (tag) ON TRUE", true),
+    ("AS SELECT * FROM c", true),
+    ("WITH ('format' = 'avro-confluent') AS SELECT id, user, ts FROM e", true),
+    ("WITH ('format' = 'avro', 'key.format' = 'raw', 'key.fields' = 'user') AS SELECT id, user, tags FROM e", true),
+    ("AS SELECT * FROM u WHERE level > 3", false),
+    ("AS SELECT user, COUNT(*) AS c, SUM(n) AS s FROM e GROUP BY user", false),
+    ("AS SELECT user, COUNT(*) AS c FROM e /*+ OPTIONS('scan.startup.mode' = 'latest-offset') */ GROUP BY user", false),
+    ("AS SELECT user, window_end, SUM(n) AS s FROM TUMBLE(TABLE e, DESCRIPTOR(ts), INTERVAL '20' SECOND) GROUP BY user, window_start, window_end", true),
+    ("AS SELECT COUNT(*) AS c FROM e GROUP BY HOP(ts, INTERVAL '10' SECOND, INTERVAL '30' SECOND)", false),
+    ("AS SELECT user, SESSION_END(ts, INTERVAL '4' SECOND) AS t, COUNT(*) AS c FROM e GROUP BY user, SESSION(ts, INTERVAL '4' SECOND)", true),
+    ("AS SELECT a.id, b.id AS next FROM e a LEFT JOIN e b ON a.user = b.user AND b.ts BETWEEN a.ts + INTERVAL '1' SECOND AND a.ts + INTERVAL '5' SECOND", false),
+    ("AS SELECT id, level FROM e JOIN u FOR SYSTEM_TIME AS OF e.ts ON e.user = u.user", false),
+    ("AS SELECT * FROM small JOIN c USING (id)", false),
+    ("AS SELECT id FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY user, n ORDER BY ts) AS r FROM e) WHERE r = 1", false),
+    ("AS SELECT user, r, id FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY user ORDER BY n DESC, id) AS r FROM e) WHERE r <= 2", false),
+    ("AS SELECT id, SUM(n) OVER w AS s FROM e WINDOW w AS (PARTITION BY user ORDER BY ts ROWS 2 PRECEDING)", false),
+    ("WITH ('key.fields' = 'user') AS SELECT user, id, LAG(n) OVER (PARTITION BY user ORDER BY ts) AS before FROM e", false),
+    ("AS SELECT * FROM e MATCH_RECOGNIZE (PARTITION BY user ORDER BY ts MEASURES A.id AS first, C.id AS last AFTER MATCH SKIP PAST LAST ROW
+      PATTERN (A B* C) WITHIN INTERVAL '20' SECOND DEFINE B AS B.n < A.n)", false),
+    ("AS SELECT id, ts FROM e ORDER BY ts", false),
+    ("AS SELECT window_start, SUM(level) AS s FROM TUMBLE(TABLE u, DESCRIPTOR(ts), INTERVAL '10' MINUTE) GROUP BY window_start, window_end", false),
+];
+
+/// The records of some seconds. Their timestamps have three styles, and two records are malformed.
+fn feed(node: &Node, rng: &mut Rng, seconds: impl Iterator<Item = u64>) {
+    let mut lines = [
+        "u0|not JSON\nu1|{\"id\":1.5,\"n\":\"x\",\"ts\":\"never\"}\n".to_owned(),
+        String::new(),
+        String::new(),
+    ];
+    for (turn, id) in seconds.enumerate() {
+        let (user, n) = (if turn < 6 { turn } else { rng.index(6) }, rng.below(9));
+        let time = format!("{:02}:{:02}", id / 60, id % 60);
+        let styles = [
+            format!("2026-01-01 10:{time}"),
+            format!("2026-01-01T10:{time}.000Z"),
+            format!("2026-01-01T15:{time}+05:00"),
+        ];
+        let (ts, tags) = (&styles[rng.index(3)], &["aa", "b"][..rng.index(3)]);
+        lines[0] += &format!(
+            "u{user}|{{\"id\":{id},\"user\":\"u{user}\",\"n\":{n},\"tags\":{tags:?},\"ts\":\"{ts}\"}}\n"
+        );
+        let owner = if id < 600 { format!("u{}", turn % 6) } else { format!("v{turn}") };
+        lines[1] += &format!(
+            "{{\"user\":\"{owner}\"}}|{{\"user\":\"{owner}\",\"level\":{n},\"ts\":\"2026-01-01T10:{time}\"}}\n"
+        );
+        lines[2] += &format!("u{user}|{id}\n");
+    }
+    ["e", "u", "c"].iter().zip(lines).for_each(|(topic, lines)| {
+        drop(node.say(&format!("produce {topic} -K | -H h=1 --timeout 90"), &lines))
+    });
+}
+
+/// By key: the partition, the headers and the value of its records. Of an upsert table, only the last counts.
+fn seen(node: &Node, topic: &str, is_table: bool) -> BTreeMap<String, Vec<String>> {
+    let mut keys = BTreeMap::<_, Vec<_>>::new();
+    for line in node
+        .say(&format!("consume {topic} -e --read-committed --schema --output json --timeout 90"), "")
+        .lines()
+    {
+        let mut record: Value = serde_json::from_str(line).unwrap();
+        let (is_keyed, own) = (!record["key"].is_null(), keys.entry(record["key"].to_string()).or_default());
+        let is_row = !is_table || !record["value"].is_null();
+        let has_headers = !is_table
+            && !line.contains("ottla.rowtime")
+            && record["headers"].as_array().is_some_and(|all| !all.is_empty());
+        record.as_object_mut().unwrap().retain(|name, _| {
+            name.starts_with("value")
+                || (name == "partition" && is_keyed)
+                || (name == "headers" && has_headers)
+        });
+        own.retain(|_| !is_table);
+        // Flink leaves out a fraction of zero.
+        own.extend(is_row.then(|| record.to_string().replace(".000", "")));
+        if !is_keyed {
+            own.sort();
+        }
+    }
+    keys.retain(|_, records| !records.is_empty());
+    keys
+}
+
+/// Pauses and exports a job, and follows the steps before Flink starts. Returns the script, the messages, and Flink's topic.
+fn export(node: &Node, job: &str) -> (String, String, String) {
+    node.say(&format!("job pause {job} --timeout 90"), "");
+    let (exit, script, said) = run(&mut node.command(&["job", "export", job, "--timeout", "90"]), "");
+    assert_eq!(exit, 0, "{said}");
+    let created = said
+        .lines()
+        .find_map(|line| line.split_once("step 1: ottla "))
+        .map(|(_, command)| node.say(command, ""));
+    (script, said, created.map_or_else(|| job.to_owned(), |_| format!("{job}-flink")))
+}
+
+#[test]
+#[ignore = "needs Flink: the slice sql-moves"]
+#[expect(clippy::disallowed_methods, reason = "the slice passes Flink's jars")]
+fn flink_continues_each_kind_of_job() {
+    let (node, mut rng) = (Node::new(&["ottla.sql.workers.max=64"]), Rng::new(base::seed(1)));
+    node.topics("e u c", 2);
+    feed(&node, &mut rng, 0..10);
+    let script = |prefix| {
+        JOBS.iter().enumerate().fold(TABLES.to_owned(), |all, (at, (job, _))| {
+            format!("{all} CREATE TABLE IF NOT EXISTS {prefix}{at} {job};")
+        })
+    };
+    let await_all = |prefix| drop(node.start(&script(prefix)));
+    ["moves", "stays"].into_iter().for_each(await_all);
+    feed(&node, &mut rng, 10..75);
+    await_all("moves");
+    let (mut flink, mut topics) = (Command::new("java"), Vec::new());
+    flink.args([
+        "-XX:TieredStopAtLevel=1",
+        "-XX:+UseSerialGC",
+        "-cp",
+        &std::env::var("FLINK_JARS").unwrap(),
+        concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/interop/flink/RunScripts.java"),
+    ]);
+    for (at, (job, continues)) in JOBS.iter().enumerate() {
+        let ((script, said, topic), file) =
+            (export(&node, &format!("moves{at}")), node.data.path().join(format!("{at}.sql")));
+        assert_eq!(!topic.ends_with("-flink"), *continues, "{job}: {said}");
+        std::fs::write(&file, script).unwrap();
+        flink.arg(file);
+        topics.push((topic, said.contains("=compact")));
+    }
+    let mut flink = flink.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
+    let started: Vec<_> =
+        BufReader::new(flink.stdout.as_mut().unwrap()).lines().take(JOBS.len()).map(Result::unwrap).collect();
+    assert_eq!(started, ["started"; JOBS.len()]);
+    feed(&node, &mut rng, 75..150);
+    feed(&node, &mut rng, [3_000; 6].into_iter());
+    await_all("stays");
+    let differences = || {
+        let both = |(at, (topic, is_table)): (usize, &(String, bool))| {
+            (at, seen(&node, &format!("stays{at}"), *is_table), seen(&node, topic, *is_table))
+        };
+        topics
+            .iter()
+            .enumerate()
+            .map(both)
+            .filter(|(_, stayed, moved)| stayed.is_empty() || stayed != moved)
+            .collect::<Vec<_>>()
+    };
+    eventually(differences, Vec::is_empty);
+    assert!(flink.wait().unwrap().success());
+}
+
+#[test]
+fn an_export_names_lost_input_and_spares_the_topic_where_flink_would_differ() {
+    let node = Node::new(&[]);
+    node.topics("t", 2);
+    node.write("t", &[r#"0|1|a|{"n":1}"#, r#"0|1|a|{"n":2}"#, r#"1|1|a|{"n":3}"#]);
+    node.start("CREATE TABLE total AS SELECT SUM(n) AS s, n > 0 AS k FROM t GROUP BY n > 0; CREATE TABLE copied AS SELECT * FROM t");
+    let settings = client::ClusterSettings::new(client::core::parse_addresses(&node.kafka).unwrap());
+    let trim =
+        async { client::Admin::new(settings).delete_records("t", 0, base::EndOffset(2)).await.unwrap() };
+    tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(trim);
+    let (script, said, _) = export(&node, "total");
+    assert!(
+        said.contains("offsets 0 to 1 of t-0 are gone") && script.contains("'topic' = 'total-flink'"),
+        "{said}{script}"
+    );
+    assert!(export(&node, "copied").1.contains("some keys to other partitions"));
+}

@@ -1,0 +1,69 @@
+//! The statements, options and settings around the queries of Flink scripts.
+
+use super::node::Node;
+
+const INPUT: &str = "CREATE TABLE t (n INT, at TIMESTAMP_LTZ(3) METADATA FROM 'timestamp', h MAP<STRING, BYTES> METADATA FROM 'headers')
+    WITH ('connector' = 'kafka', 'topic' = 't', 'format' = 'json', 'sink.parallelism' = '4');";
+
+fn with_input() -> Node {
+    let node = Node::new(&[]);
+    node.topics("t", 1);
+    node.start(&format!("{INPUT} INSERT INTO t SELECT n, TO_TIMESTAMP_LTZ(n, 0), MAP['a', x'62'] FROM (VALUES (1), (2), (3)) AS v (n)"));
+    node
+}
+
+#[test]
+fn a_statement_set_starts_a_job_for_each_insert_or_none() {
+    let mut node = with_input();
+    assert_eq!(node.records("t", "%T,%h,%v;"), r#"1000,a=b,{"n":1};2000,a=b,{"n":2};3000,a=b,{"n":3};"#);
+    let script = |column| {
+        format!("SET parallelism.default=2; SET 'pipeline.name' = 'My job'; {INPUT} CREATE DATABASE dw; USE dw;
+             CREATE TABLE o WITH ('topic' = 'x') LIKE t (EXCLUDING METADATA); ALTER TABLE o SET ('topic' = 'o');
+             ALTER TABLE o ADD m INT; CREATE VIEW v AS SELECT t.n FROM default_database.t;
+             EXECUTE STATEMENT SET BEGIN INSERT INTO o SELECT v.n, 0 FROM v WHERE n = 1;
+             INSERT INTO dw.o (m) SELECT {column} FROM dw.v WHERE n > 2; END")
+    };
+    let refused = node.query(&script("x"));
+    assert!(refused.contains("line 6, column 42: unknown column"), "{refused}");
+    assert_eq!(node.query("SHOW JOBS"), "");
+    let said = node.start(&script("n"));
+    assert!(
+        ["'parallelism.default' has no effect", "'sink.parallelism' has no effect", "job My-job-2 created"]
+            .iter()
+            .all(|part| said.contains(part)),
+        "{said}"
+    );
+    node.restart(|_| ());
+    node.say("produce t", r#"{"n":4}"#);
+    node.shows("SELECT * FROM o ORDER BY m", "1,0 ,3 ,4");
+    let both = "CREATE TABLE b (x INT); CREATE OR REPLACE TABLE b (n INT, origin STRING METADATA FROM 'topic')
+        WITH ('topic' = 't;o', 'format' = 'json', 'value.format' = 'raw'); SELECT origin, SUM(n) FROM b GROUP BY origin ORDER BY 1";
+    assert_eq!(node.query(both), "o,1 t,10");
+}
+
+#[test]
+fn a_table_starts_where_its_options_say() {
+    let node = with_input();
+    node.start(&format!("{INPUT} CREATE TABLE seen AS SELECT n % 2 AS odd, COUNT(*) AS c, NOW() AS at FROM t GROUP BY n % 2 HAVING COUNT(*) < 3"));
+    let query = |options: &str| format!("SELECT n FROM t /*+ OPTIONS('scan.startup.mode' = {options}) */");
+    node.shows(&(INPUT.to_owned() + &query("'group-offsets', 'properties.group.id' = 'sql.seen'")), "");
+    let cases = [
+        ("'timestamp', 'scan.startup.timestamp-millis' = '1001'", "2 3"),
+        ("'specific-offsets', 'scan.startup.specific-offsets' = 'partition:0,offset:2'", "3"),
+        (
+            "'group-offsets', 'properties.group.id' = 'new', 'properties.auto.offset.reset' = 'earliest'",
+            "1 2 3",
+        ),
+    ];
+    for (at, (options, rows)) in cases.into_iter().enumerate() {
+        assert_eq!(node.query(&(INPUT.to_owned() + &query(options))), rows);
+        node.start(&format!("{INPUT} CREATE TABLE o{at} AS {}", query(options)));
+        assert_eq!(node.query(&format!("SELECT n FROM o{at}")), rows);
+    }
+    assert!(
+        node.query(&(INPUT.to_owned() + &query("'group-offsets', 'properties.group.id' = 'new'")))
+            .contains("no valid offset for t-0")
+    );
+    node.say("produce t", "{\"n\":4}\n{\"n\":5}\n");
+    node.shows("SELECT odd, c FROM seen WHERE at IS NOT NULL", "0,2");
+}

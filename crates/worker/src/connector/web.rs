@@ -1,0 +1,174 @@
+//! POST requests to an allowed target, without proxies and redirects.
+
+use super::interface::excerpt;
+use crate::clock;
+use crate::connector::targets::Targets;
+use crate::stop::Stop;
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use sql::{Error, HEADER_PREFIX, Result, Table};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use ureq::config::Config;
+use ureq::http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
+use ureq::tls::{Certificate, RootCerts, TlsConfig};
+use ureq::unversioned::resolver::{ResolvedSocketAddrs, Resolver};
+use ureq::unversioned::transport::{DefaultConnector, NextTimeout};
+
+const TIMEOUT: Duration = Duration::from_secs(30);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// The longest `Retry-After`.
+const POSTPONED_MAX: Duration = Duration::from_secs(300);
+const RESPONSE_BYTES_MAX: u64 = 8 << 20;
+
+/// A URL, and the headers of all requests to it.
+pub(super) struct Address {
+    pub(super) url: Uri,
+    headers: HeaderMap,
+}
+
+pub(super) struct Client {
+    pub(super) address: Address,
+    agent: ureq::Agent,
+    /// Until when the server wants no request, and its response.
+    postponed: Option<(Instant, String)>,
+}
+
+pub(super) struct Response {
+    pub(super) status: u16,
+    pub(super) body: String,
+}
+
+fn host_and_port(url: &Uri) -> (&str, u16) {
+    (
+        url.host().unwrap_or_default(),
+        url.port_u16().unwrap_or(if url.scheme_str() == Some("https") { 443 } else { 80 }),
+    )
+}
+
+impl Resolver for Targets {
+    fn resolve(&self, url: &Uri, _: &Config, _: NextTimeout) -> Result<ResolvedSocketAddrs, ureq::Error> {
+        const ADDRESSES_MAX: usize = 16;
+        let ((host, port), mut resolved) = (host_and_port(url), self.empty());
+        let addresses =
+            self.addresses(host, port).map_err(|stop| std::io::Error::other(Error::from(stop).message))?;
+        addresses.into_iter().take(ADDRESSES_MAX).for_each(|address| resolved.push(address));
+        Ok(resolved)
+    }
+}
+
+impl Address {
+    pub(super) fn new(url: &str, table: &Table, content_type: &'static str) -> Result<Self> {
+        let parsed = url
+            .parse::<Uri>()
+            .ok()
+            .filter(|url| matches!(url.scheme_str(), Some("http" | "https")) && url.host().is_some());
+        let url = parsed.ok_or_else(|| {
+            Error::new(format!("expected one URL that begins with http:// or https://, found '{url}'"))
+        })?;
+        let mut headers =
+            HeaderMap::from_iter([(header::CONTENT_TYPE, HeaderValue::from_static(content_type))]);
+        if table.options.contains_key("password") && !table.options.contains_key("username") {
+            return Err(Error::new("the option 'password' needs a 'username'"));
+        }
+        let login = table.options.get("username").map(|user| {
+            format!("Basic {}", BASE64_STANDARD.encode(format!("{user}:{}", table.option("password"))))
+        });
+        let given =
+            table.options.iter().filter_map(|(key, value)| Some((key.strip_prefix(HEADER_PREFIX)?, value)));
+        for (name, value) in given.chain(login.iter().map(|login| ("Authorization", login))) {
+            let both = HeaderName::try_from(name).ok().zip(HeaderValue::try_from(value).ok());
+            let is_ours = |name: &HeaderName| {
+                [header::CONTENT_LENGTH, header::TRANSFER_ENCODING].contains(name)
+                    || name == "idempotency-key"
+            };
+            let (name, value) = both
+                .filter(|(name, _)| !is_ours(name))
+                .ok_or_else(|| Error::new(format!("the header {name} or its value is not allowed")))?;
+            headers.insert(name, value);
+        }
+        Ok(Self { url, headers })
+    }
+
+    /// Without its path, which may be a secret.
+    pub(super) fn origin(&self) -> String {
+        format!(
+            "{}://{}",
+            self.url.scheme_str().unwrap_or_default(),
+            self.url.authority().map_or("", |authority| authority.as_str())
+        )
+    }
+
+    pub(super) fn open(self, targets: &Targets) -> Result<Client, Stop> {
+        let (host, port) = host_and_port(&self.url);
+        targets.check(host, port)?;
+        let roots = (self.url.scheme_str() == Some("https"))
+            .then(rustls_native_certs::load_native_certs)
+            .unwrap_or_default();
+        let roots = roots.certs.iter().map(|root| Certificate::from_der(root).to_owned()).collect();
+        let tls = TlsConfig::builder()
+            .root_certs(RootCerts::Specific(Arc::new(roots)))
+            .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
+        let config = ureq::Agent::config_builder()
+            .tls_config(tls.build())
+            .proxy(None)
+            .max_redirects(0)
+            .accept_encoding("identity")
+            .user_agent("ottla-sql")
+            .timeout_connect(Some(CONNECT_TIMEOUT))
+            .timeout_global(Some(TIMEOUT))
+            .http_status_as_error(false);
+        Ok(Client {
+            agent: ureq::Agent::with_parts(config.build(), DefaultConnector::default(), targets.clone()),
+            address: self,
+            postponed: None,
+        })
+    }
+}
+
+impl Client {
+    /// The error says why there is no response.
+    pub(super) fn post(&mut self, body: &[u8], more: Option<(&str, &str)>) -> Result<Response, String> {
+        if let Some((_, cause)) = self.postponed.as_ref().filter(|(until, _)| clock::now() < *until) {
+            return Err(cause.clone());
+        }
+        let request =
+            self.address.headers.iter().fold(self.agent.post(&self.address.url), |request, (name, value)| {
+                request.header(name, value)
+            });
+        let request = more.into_iter().fold(request, |request, (name, value)| request.header(name, value));
+        let mut response =
+            request.send(body).map_err(|error| format!("{}: {error}", self.address.origin()))?;
+        let body = response
+            .body_mut()
+            .with_config()
+            .limit(RESPONSE_BYTES_MAX)
+            .lossy_utf8(true)
+            .read_to_string()
+            .unwrap_or_default();
+        let seconds =
+            response.headers().get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
+        let response = Response { status: response.status().as_u16(), body };
+        let until = seconds.map(|seconds| clock::now() + Duration::from_secs(seconds).min(POSTPONED_MAX));
+        self.postponed = until
+            .filter(|_| [429, 503].contains(&response.status))
+            .map(|until| (until, self.explain(&response)));
+        Ok(response)
+    }
+
+    pub(super) fn explain(&self, Response { status, body }: &Response) -> String {
+        let remedy = match status {
+            300..=399 => " (redirects are not followed)",
+            401 | 403 => " (check the credentials)",
+            _ => "",
+        };
+        format!("{} responds with {status}{remedy} {}", self.address.origin(), excerpt(body))
+            .trim_end()
+            .to_owned()
+    }
+}
+
+/// Whether a status says that the request itself is wrong, and not the moment or the credentials.
+pub(super) const fn is_rejection(status: u16) -> bool {
+    matches!(status, 400..500) && !matches!(status, 401 | 403 | 407 | 408 | 425 | 429)
+}

@@ -1,0 +1,124 @@
+//! The change events of Debezium, with or without their schema.
+
+use arrow::datatypes::i256;
+use arrow::temporal_conversions::{
+    date32_to_datetime, timestamp_ms_to_datetime, timestamp_ns_to_datetime, timestamp_us_to_datetime,
+};
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use formats::json_text::JsonText;
+use serde_json::Value;
+use sql::{Error, Result};
+
+/// What Debezium sends for a large value of PostgreSQL that an update has not changed: as text, and as bytes.
+const UNCHANGED: [&str; 2] =
+    ["\"__debezium_unavailable_value\"", "\"X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==\""];
+
+/// The row before and after a change, as JSON objects.
+pub(crate) struct Event {
+    pub(crate) before: Option<String>,
+    pub(crate) after: Option<String>,
+    /// Whether it updates or deletes a row.
+    pub(crate) has_predecessor: bool,
+    /// Whether it inserts one, and is not part of a snapshot.
+    pub(crate) is_creation: bool,
+}
+
+/// The values of some columns of a row, or `None` if it lacks one.
+pub(crate) fn key_of(row: &str, columns: &[String]) -> Option<String> {
+    let row = JsonText::parse(row).ok()?;
+    let values = columns.iter().map(|name| member(row, name).map(|value| value.raw()));
+    Some(values.collect::<Option<Vec<_>>>()?.join(","))
+}
+
+pub(super) fn member<'a>(object: JsonText<'a>, name: &str) -> Option<JsonText<'a>> {
+    object
+        .members()?
+        .find(|(key, _)| key.string().is_some_and(|key| key == name))
+        .map(|(_, value)| value)
+        .filter(|value| !value.is_null())
+}
+
+pub(crate) fn parse(whole: JsonText<'_>) -> Result<Event> {
+    let payload = member(whole, "payload").filter(|_| member(whole, "op").is_none());
+    let schema: Value = payload
+        .and(member(whole, "schema"))
+        .and_then(|schema| serde_json::from_str(schema.raw()).ok())
+        .unwrap_or_default();
+    let event = payload.unwrap_or(whole);
+    let row = |name: &str| member(event, name).map(|row| with_logical_types(row, field(&schema, name)));
+    match (member(event, "op").and_then(JsonText::string).as_deref(), row("after")) {
+        (Some(op @ ("c" | "r")), after @ Some(_)) => {
+            Ok(Event { before: None, after, has_predecessor: false, is_creation: op == "c" })
+        }
+        (Some("u"), after @ Some(_)) => {
+            Ok(Event { before: row("before"), after, has_predecessor: true, is_creation: false })
+        }
+        (Some("d"), _) => {
+            Ok(Event { before: row("before"), after: None, has_predecessor: true, is_creation: false })
+        }
+        (Some("t"), _) => Err(Error::new("the source table was truncated, and its rows stay here")),
+        _ => Err(Error::new("expected a change event of Debezium, with `op` and `after`")),
+    }
+}
+
+fn field<'a>(schema: &'a Value, name: &str) -> &'a Value {
+    schema["fields"]
+        .as_array()
+        .and_then(|fields| fields.iter().find(|field| field["field"] == name))
+        .unwrap_or(&Value::Null)
+}
+
+/// Writes the decimals, dates and timestamps that a schema names as SQL does.
+fn with_logical_types(row: JsonText<'_>, schema: &Value) -> String {
+    let Some(members) = row.members().filter(|_| !schema.is_null()) else { return row.raw().to_owned() };
+    let members = members.map(|(name, value)| {
+        let converted = logical(value, field(schema, &name.string().unwrap_or_default()));
+        format!("{}:{}", name.raw(), converted.as_deref().unwrap_or(value.raw()))
+    });
+    format!("{{{}}}", members.collect::<Vec<_>>().join(","))
+}
+
+fn logical(value: JsonText<'_>, schema: &Value) -> Option<String> {
+    let time = match schema["name"].as_str()?.rsplit('.').next()? {
+        "Decimal" => return decimal(value, schema["parameters"]["scale"].as_str()?),
+        "VariableScaleDecimal" => return decimal(member(value, "value")?, member(value, "scale")?.raw()),
+        "Date" => return Some(format!("\"{}\"", date32_to_datetime(value.raw().parse().ok()?)?.date())),
+        "Timestamp" => timestamp_ms_to_datetime,
+        "MicroTimestamp" => timestamp_us_to_datetime,
+        "NanoTimestamp" => timestamp_ns_to_datetime,
+        _ => return None,
+    };
+    Some(format!("\"{}\"", time(value.raw().parse().ok()?)?))
+}
+
+/// The value is the base64 of an integer in two's complement.
+fn decimal(value: JsonText<'_>, scale: &str) -> Option<String> {
+    let bytes = BASE64_STANDARD.decode(&*value.string()?).ok()?;
+    let mut wide = [if *bytes.first()? < 0x80 { 0 } else { 0xff }; 32];
+    wide.get_mut(32usize.checked_sub(bytes.len())?..)?.copy_from_slice(&bytes);
+    Some(format!("{}E{}", i256::from_be_bytes(wide), -scale.parse::<i32>().ok()?))
+}
+
+/// The row with the previous values in place of unchanged ones. `None` if it has all its values.
+pub(crate) fn with_unchanged(row: &[u8], previous: Option<&[u8]>) -> Result<Option<String>> {
+    let parse = |row| JsonText::parse(std::str::from_utf8(row).ok()?).ok();
+    let Some(row) =
+        std::str::from_utf8(row).ok().filter(|row| UNCHANGED.iter().any(|marker| row.contains(marker)))
+    else {
+        return Ok(None);
+    };
+    let Some(members) = parse(row.as_bytes()).and_then(JsonText::members) else { return Ok(None) };
+    let members = members.map(|(name, value)| {
+        let known = || member(parse(previous?)?, &name.string()?);
+        let missing = || {
+            Error::new(format!(
+                "the event lacks the unchanged value of {}: set REPLICA IDENTITY FULL on the table",
+                name.raw()
+            ))
+        };
+        let value = if UNCHANGED.contains(&value.raw()) { known().ok_or_else(missing)? } else { value };
+        Ok(format!("{}:{}", name.raw(), value.raw()))
+    });
+    Ok(Some(format!("{{{}}}", members.collect::<Result<Vec<_>>>()?.join(","))))
+}

@@ -1,0 +1,154 @@
+//! The columns of a table that is not declared: those of its records' schemas, or else of their JSON.
+
+use super::schemas::{Payload, Schemas};
+use crate::record::Record;
+use arrow::datatypes::{DataType, Field, TimeUnit};
+use formats::json_text::JsonText;
+use formats::row::RowType;
+use formats::schema_id::SchemaRef;
+use schema_registry::parsed::Parsed;
+use sql::types;
+
+/// An object with more members, or inside more others, is a MAP of text.
+const FIELDS_MAX: usize = 1_000;
+const DEPTH_MAX: usize = 20;
+
+/// The columns in the order in which they first occur. A record that is no object has none.
+pub(crate) fn columns(records: &[Record], schemas: &Schemas<'_>) -> Vec<Field> {
+    let (reader, mut seen) = (
+        reader_id(records, schemas).and_then(|id| schemas.get(SchemaRef::Id(id)).ok()),
+        std::collections::BTreeSet::new(),
+    );
+    let resolved = |record: Payload<'_>| match (&*schemas.get(record.framed()?.0).ok()?, reader.as_deref()) {
+        (Parsed::Avro(writer), Some(Parsed::Avro(reader))) => Some(writer.resolver(Some(reader)).row_type()),
+        _ => schemas.row_type(record),
+    };
+    let is_new = |record: &Payload<'_>| {
+        schemas.format_of(*record) != Some(sql::Format::Avro)
+            || seen.insert(record.framed().map(|(schema, _)| schema))
+    };
+    let of_record = |record: Payload<'_>| match resolved(record) {
+        Some(row_type) => Some(of_schema(&row_type)),
+        None => Some(of_json(JsonText::parse(&schemas.json(record).ok()?).ok()?, 0)),
+    };
+    let mut columns = Vec::new();
+    for row in records.iter().map(Payload::value).filter(is_new).filter_map(of_record) {
+        if let DataType::Struct(fields) = row {
+            add_fields(&mut columns, fields.iter().map(|field| Field::clone(field)));
+        }
+    }
+    columns.truncate(FIELDS_MAX);
+    columns.into_iter().map(|column| Field::new(column.name(), settle(column.data_type()), true)).collect()
+}
+
+/// The newest Avro schema of some records. Older ones are resolved against it.
+pub(crate) fn reader_id(records: &[Record], schemas: &Schemas<'_>) -> Option<i32> {
+    let avro = records
+        .iter()
+        .map(Payload::value)
+        .filter(|value| schemas.format_of(*value) == Some(sql::Format::Avro));
+    avro.filter_map(|value| if let SchemaRef::Id(id) = value.framed()?.0 { Some(id) } else { None }).max()
+}
+
+pub(super) fn of_schema(row_type: &RowType) -> DataType {
+    match row_type {
+        RowType::Boolean => DataType::Boolean,
+        RowType::Int => DataType::Int32,
+        RowType::Long => DataType::Int64,
+        RowType::Float => DataType::Float32,
+        RowType::Double => DataType::Float64,
+        RowType::Decimal { precision, scale } => DataType::Decimal128(*precision, scale.cast_signed()),
+        RowType::Text => DataType::Utf8,
+        RowType::Bytes => DataType::Binary,
+        RowType::Date => DataType::Date32,
+        RowType::Timestamp { is_micros, is_instant } => types::timestamp(
+            if *is_micros { TimeUnit::Microsecond } else { TimeUnit::Millisecond },
+            *is_instant,
+        ),
+        RowType::Array(element) => types::array(of_schema(element)),
+        RowType::Map(value) => types::map(of_schema(value)),
+        RowType::Row(fields) => DataType::Struct(
+            fields.iter().map(|(name, one)| Field::new(name, of_schema(one), true)).collect(),
+        ),
+    }
+}
+
+/// NULL stands for a type that is not known yet.
+fn of_json(value: JsonText<'_>, depth: usize) -> DataType {
+    let raw = value.raw();
+    if value.is_null() {
+        DataType::Null
+    } else if depth >= DEPTH_MAX || raw.starts_with('"') {
+        DataType::Utf8
+    } else if let Some(members) = value.members() {
+        let mut fields = Vec::new();
+        add_fields(
+            &mut fields,
+            members
+                .filter_map(|(key, value)| Some(Field::new(key.string()?, of_json(value, depth + 1), true))),
+        );
+        DataType::Struct(fields.into())
+    } else if let Some(items) = value.items() {
+        types::array(items.fold(DataType::Null, |all, item| merge(&all, &of_json(item, depth + 1))))
+    } else if raw.starts_with(['t', 'f']) {
+        DataType::Boolean
+    } else if raw.contains(['.', 'e', 'E']) {
+        DataType::Float64
+    } else if raw.parse::<i64>().is_ok() {
+        DataType::Int64
+    } else if sql::text::parse_decimal(raw, types::DIGITS_MAX, 0).is_some() {
+        DataType::Decimal128(types::DIGITS_MAX, 0)
+    } else {
+        DataType::Utf8
+    }
+}
+
+/// Keeps one field more than the limit, which shows that it is exceeded.
+fn add_fields(fields: &mut Vec<Field>, more: impl Iterator<Item = Field>) {
+    for (place, field) in more.enumerate() {
+        let same_place = fields.get(place).filter(|known| known.name() == field.name()).map(|_| place);
+        match same_place.or_else(|| fields.iter().position(|known| known.name() == field.name())) {
+            Some(at) => {
+                fields[at] = field.clone().with_data_type(merge(fields[at].data_type(), field.data_type()))
+            }
+            None if fields.len() <= FIELDS_MAX => fields.push(field),
+            None => return,
+        }
+    }
+}
+
+/// Text holds values of different kinds, as their JSON.
+pub(super) fn merge(a: &DataType, b: &DataType) -> DataType {
+    match (a, b, types::map_value(a).zip(types::map_value(b))) {
+        _ if a == b => a.clone(),
+        (DataType::Struct(a), DataType::Struct(b), _) => {
+            let mut fields = a.iter().map(|field| Field::clone(field)).collect();
+            add_fields(&mut fields, b.iter().map(|field| Field::clone(field)));
+            DataType::Struct(fields.into())
+        }
+        (DataType::List(a), DataType::List(b), _) => types::array(merge(a.data_type(), b.data_type())),
+        (_, _, Some((a, b))) => types::map(merge(a, b)),
+        _ if a.is_numeric() && b.is_numeric() && (a.is_floating() || b.is_floating()) => DataType::Float64,
+        _ => types::common(a, b).unwrap_or(DataType::Utf8),
+    }
+}
+
+/// Replaces what is still unknown.
+fn settle(data_type: &DataType) -> DataType {
+    if let DataType::Struct(fields) = data_type {
+        if fields.is_empty() || fields.len() > FIELDS_MAX {
+            return types::map(DataType::Utf8);
+        }
+        DataType::Struct(
+            fields.iter().map(|field| Field::new(field.name(), settle(field.data_type()), true)).collect(),
+        )
+    } else if let DataType::List(element) = data_type {
+        types::array(settle(element.data_type()))
+    } else if let Some(value) = types::map_value(data_type) {
+        types::map(settle(value))
+    } else if data_type.is_null() {
+        DataType::Utf8
+    } else {
+        data_type.clone()
+    }
+}

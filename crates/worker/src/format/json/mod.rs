@@ -1,0 +1,4 @@
+//! JSON objects.
+
+pub(super) mod read;
+pub(super) mod write;

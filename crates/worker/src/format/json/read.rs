@@ -1,0 +1,82 @@
+//! Decodes JSON objects into columns. A number may be in quotes. As text, a value of another kind is its JSON.
+
+use crate::format::columns::{self, Name, Value};
+use crate::format::interface::{Context, misfit};
+use arrow::array::ArrayRef;
+use arrow::datatypes::{DataType, FieldRef};
+use formats::json_text::JsonText;
+use jobs::WarningKind;
+use sql::{Error, Result};
+use std::borrow::Cow;
+
+pub(crate) fn rows(
+    texts: &[Option<Cow<'_, str>>],
+    fields: &[FieldRef],
+    cx: &Context<'_>,
+) -> Result<Vec<ArrayRef>> {
+    let objects =
+        texts.iter().map(|text| text.as_deref().map(object).transpose()).collect::<Result<Vec<_>>>()?;
+    columns::members(&objects, fields, cx)
+}
+
+fn object(text: &str) -> Result<JsonText<'_>> {
+    let value = JsonText::parse(text).map_err(|error| {
+        Error::new(format!("invalid JSON: {}", error.to_string().replace(" line 1 ", " ")))
+    })?;
+    if value.raw().starts_with('{') { Ok(value) } else { Err(misfit(value.raw(), "JSON object")) }
+}
+
+fn present(value: JsonText<'_>) -> Option<JsonText<'_>> {
+    (!value.is_null()).then_some(value)
+}
+
+impl<'a> Name<'a> for JsonText<'a> {
+    fn raw(self) -> &'a str {
+        &self.raw()[1..self.raw().len() - 1]
+    }
+
+    fn text(self) -> Option<Cow<'a, str>> {
+        self.string()
+    }
+}
+
+impl<'a> Value<'a> for JsonText<'a> {
+    type Name = Self;
+
+    fn members(self) -> Option<impl Iterator<Item = (Self, Option<Self>)>> {
+        Some(self.members()?.map(|(name, value)| (name, present(value))))
+    }
+
+    fn items(self) -> Option<impl Iterator<Item = Option<Self>>> {
+        Some(self.items()?.map(present))
+    }
+
+    fn shown(self) -> Cow<'a, str> {
+        self.raw().into()
+    }
+
+    fn scalars(
+        values: &[Option<Self>],
+        name: &str,
+        data_type: &DataType,
+        cx: &Context<'_>,
+    ) -> Result<ArrayRef> {
+        let is_number = |value: &Self| {
+            JsonText::raw(*value).starts_with(|first: char| first == '-' || first.is_ascii_digit())
+        };
+        if cx.is_inferred && *data_type == DataType::Utf8 && values.iter().flatten().any(is_number) {
+            let cause =
+                format!("`{name}` has numbers, but its inferred type is STRING, so they compare as text");
+            cx.warn(
+                &format!("`{name}`"),
+                WarningKind::SchemaChange,
+                cause,
+                "TRY_CAST converts them, and CREATE TABLE can declare the type",
+            );
+        }
+        let text = |value: Self| {
+            if value.raw().starts_with('"') { value.string() } else { Some(value.raw().into()) }
+        };
+        columns::parse(values.iter().map(|value| value.and_then(text)), data_type, cx)
+    }
+}

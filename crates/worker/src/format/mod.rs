@@ -1,0 +1,27 @@
+//! Converts between the bytes of record keys and values, and columns.
+//!
+//! Each format implements [`interface::Format`], and [`list::open`] lists them. A [`Decoder`] and an [`Encoder`] combine
+//! the formats of a table's key and value. Change events are unwrapped by [`changelog`] before their rows are decoded.
+
+mod avro;
+pub(crate) mod changelog;
+mod columns;
+mod csv;
+mod debezium;
+mod decoder;
+mod encoder;
+pub(crate) mod infer;
+mod interface;
+mod json;
+mod list;
+mod raw;
+mod registered;
+mod schemas;
+
+pub(crate) use columns::scale_of;
+pub(crate) use debezium::{key_of, with_unchanged};
+pub(crate) use decoder::Decoder;
+pub(crate) use encoder::Encoder;
+pub(crate) use interface::{Finding, Writer};
+pub(crate) use json::write::{Objects, Style, Values, enclose};
+pub(crate) use schemas::{KEY_HEADER, Payload, Schemas, VALUE_HEADER};

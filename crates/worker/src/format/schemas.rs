@@ -1,0 +1,177 @@
+//! The schemas of the registry that keys and values name.
+
+use crate::clock;
+use crate::parent::Parent;
+use crate::record::Record;
+use crate::stop::Stop;
+use formats::row::RowType;
+use formats::schema::Referenced;
+use formats::schema_id::{SchemaRef, split};
+use jobs::protocol::SchemaReply;
+use schema_registry::parsed::Parsed;
+use serde_json::Value;
+use sql::{Error, Format, Result};
+use std::borrow::Cow;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+/// The most schemas that one script looks up. Binary values without a schema can name any number.
+const SCHEMAS_MAX: usize = 1_000;
+const MISSING_FOR: Duration = Duration::from_secs(1);
+
+/// The headers that can name a schema in place of the first bytes.
+pub(crate) const KEY_HEADER: &[u8] = b"__key_schema_id";
+pub(crate) const VALUE_HEADER: &[u8] = b"__value_schema_id";
+
+/// The key or the value of a record.
+#[derive(Clone, Copy)]
+pub(crate) struct Payload<'a> {
+    pub(crate) data: Option<&'a [u8]>,
+    record: &'a Record,
+    header: &'static [u8],
+}
+
+impl<'a> Payload<'a> {
+    pub(crate) fn key(record: &'a Record) -> Self {
+        Self { data: record.key.as_deref(), record, header: KEY_HEADER }
+    }
+
+    pub(crate) fn value(record: &'a Record) -> Self {
+        Self { data: record.value.as_deref(), record, header: VALUE_HEADER }
+    }
+
+    /// Its schema, and the data after that.
+    pub(crate) fn framed(self) -> Option<(SchemaRef, Cow<'a, [u8]>)> {
+        let header = self.record.headers.iter().rfind(|header| header.key == self.header);
+        split(
+            self.data.filter(|_| self.record.line.is_none())?,
+            header.and_then(|header| header.value.as_deref()),
+        )
+    }
+}
+
+/// The schemas that records have named so far.
+pub(crate) struct Schemas<'a> {
+    parent: &'a Parent,
+    known: RefCell<BTreeMap<SchemaRef, Result<Rc<Parsed>>>>,
+    resolvers: RefCell<BTreeMap<SchemaRef, formats::avro::Resolver>>,
+    /// When missing schemas were last forgotten.
+    forgotten_at: Cell<Option<Instant>>,
+}
+
+impl<'a> Schemas<'a> {
+    pub(crate) const fn new(parent: &'a Parent) -> Self {
+        Self {
+            parent,
+            known: RefCell::new(BTreeMap::new()),
+            resolvers: RefCell::new(BTreeMap::new()),
+            forgotten_at: Cell::new(None),
+        }
+    }
+
+    /// Missing schemas may be registered later. From the first call on, they do not count for the limit.
+    pub(crate) fn forget_missing(&self) {
+        let mut known = self.known.borrow_mut();
+        if known.len() >= SCHEMAS_MAX
+            || self.forgotten_at.get().is_none_or(|at| clock::now() - at >= MISSING_FOR)
+        {
+            known.retain(|_, parsed| parsed.is_ok());
+            self.forgotten_at.set(Some(clock::now()));
+        }
+    }
+
+    /// Looks up the schemas of some records. It fails if the registry does, which says nothing about the records.
+    pub(crate) fn fetch<'r>(&self, payloads: impl Iterator<Item = Payload<'r>>) -> Result<(), Stop> {
+        self.fetch_all(payloads.filter_map(|payload| Some(payload.framed()?.0)))
+    }
+
+    pub(super) fn fetch_all(&self, schemas: impl Iterator<Item = SchemaRef>) -> Result<(), Stop> {
+        let mut known = self.known.borrow_mut();
+        for schema in schemas {
+            if known.contains_key(&schema) {
+                continue;
+            }
+            let counts = |parsed: &&Result<_>| parsed.is_ok() || self.forgotten_at.get().is_none();
+            if known.len() >= SCHEMAS_MAX && known.values().filter(counts).count() >= SCHEMAS_MAX {
+                return Err(Stop::Retry(format!("the records name more than {SCHEMAS_MAX} schemas")));
+            }
+            let path = match schema {
+                SchemaRef::Id(id) => format!("ids/{id}"),
+                SchemaRef::Guid(guid) => format!("guids/{guid}"),
+            };
+            let parsed = match self.parent.schema(path)? {
+                SchemaReply::Found(found) => parse(&found).map(Rc::new),
+                SchemaReply::Missing(cause) => Err(cause),
+                SchemaReply::Failed(cause) => {
+                    return Err(Stop::Retry(format!("the schema {schema} cannot be read: {cause}")));
+                }
+            };
+            known.insert(schema, parsed.map_err(|cause| Error::new(format!("the schema {schema}: {cause}"))));
+        }
+        Ok(())
+    }
+
+    /// The value as JSON text, which is not checked unless a schema has produced it. Its schema has been fetched.
+    pub(crate) fn json<'r>(&self, payload: Payload<'r>) -> Result<Cow<'r, str>> {
+        let Some((schema, data)) = payload.framed() else {
+            let text = input::text::of_line(payload.data.unwrap_or_default());
+            return text
+                .map(Cow::Borrowed)
+                .map_err(|cause| Error::new(cause.split(';').next().unwrap_or(cause)));
+        };
+        let json = match &*self.get(schema)? {
+            Parsed::Avro(avro) => self
+                .resolvers
+                .borrow_mut()
+                .entry(schema)
+                .or_insert_with(|| avro.resolver(None))
+                .read(&data)
+                .map(|row| row.to_json()),
+            Parsed::Protobuf(protobuf) => protobuf.decode_row(&data),
+            Parsed::Json(_) => String::from_utf8(data.into_owned())
+                .map_err(|error| formats::schema::RecordError(error.to_string())),
+        };
+        json.map(Cow::Owned)
+            .map_err(|error| Error::new(format!("the value does not fit its schema {schema}: {error}")))
+    }
+
+    /// The type of a value whose schema determines it.
+    pub(crate) fn row_type(&self, payload: Payload<'_>) -> Option<RowType> {
+        let (schema, data) = payload.framed()?;
+        match &*self.get(schema).ok()? {
+            Parsed::Avro(avro) => Some(avro.row_type()),
+            Parsed::Protobuf(protobuf) => protobuf.row_type(&data).ok(),
+            Parsed::Json(_) => None,
+        }
+    }
+
+    /// The format of a payload with a known schema.
+    pub(crate) fn format_of(&self, payload: Payload<'_>) -> Option<Format> {
+        Some(match &*self.get(payload.framed()?.0).ok()? {
+            Parsed::Avro(_) => Format::Avro,
+            Parsed::Protobuf(_) => Format::Protobuf,
+            Parsed::Json(_) => Format::JsonSchema,
+        })
+    }
+
+    pub(super) fn get(&self, schema: SchemaRef) -> Result<Rc<Parsed>> {
+        self.known
+            .borrow()
+            .get(&schema)
+            .cloned()
+            .unwrap_or_else(|| Err(Error::new(format!("the schema {schema} was not fetched"))))
+    }
+}
+
+fn parse(found: &Value) -> Result<Parsed, String> {
+    let text = |value: &Value, name: &str| value[name].as_str().unwrap_or_default().to_owned();
+    let schema_type =
+        serde_json::from_value(found["schemaType"].clone()).map_err(|error| error.to_string())?;
+    let references = found["references"].as_array().into_iter().flatten();
+    let references: Vec<_> = references
+        .map(|other| Referenced { name: text(other, "name"), text: text(other, "schema") })
+        .collect();
+    Parsed::parse(schema_type, &text(found, "schema"), &references, false).map_err(|error| error.to_string())
+}

@@ -1,0 +1,137 @@
+//! Derives the status of a job from its checkpoint and its inputs.
+
+use super::checkpoint::Checkpoint;
+use super::report::Reporter;
+use super::{migration, warnings};
+use crate::chain::Chain;
+use crate::clock;
+use crate::pipeline::Pipeline;
+use crate::source::Streams;
+use crate::stop::Stop;
+use dataflow::{Dataflow, Zone};
+use jobs::{Frontier, State, Warning};
+use sql::{Definition, Hidden, Job};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// After this time without reaching the end of its inputs a job is behind, and after it without a fetch it waits.
+const GRACE: Duration = Duration::from_secs(2);
+/// A watermark that is held back for this long is a warning.
+const HELD_MAX: Duration = Duration::from_secs(30);
+
+pub(super) struct Monitor {
+    pub(super) chain: Chain,
+    definition: Definition,
+    pending: Option<Warning>,
+    event_times: Vec<String>,
+    /// The zone in which the watermark is local.
+    zone: Zone,
+    /// When no input last had committed records left.
+    pub(super) current_at: Option<Instant>,
+    /// When all inputs could last be read.
+    reachable_at: Instant,
+    /// The watermark while it is held back, and since when.
+    held: Option<(i64, Instant)>,
+}
+
+impl Monitor {
+    pub(super) fn new(job: &Job, definition: Definition, checkpoint: &Checkpoint) -> Self {
+        Self {
+            chain: Chain::default(),
+            definition,
+            pending: migration::pending(job, checkpoint),
+            event_times: job.event_times.clone(),
+            zone: if job.query.has_local_times { job.zone } else { Zone::UTC },
+            current_at: None,
+            reachable_at: clock::now(),
+            held: None,
+        }
+    }
+
+    pub(super) fn warnings(&self, checkpoint: &Checkpoint) -> Vec<Warning> {
+        checkpoint
+            .extension
+            .warnings
+            .current(clock::now_millis())
+            .chain(migration::warnings(&self.definition, checkpoint))
+            .chain(self.pending.clone())
+            .collect()
+    }
+
+    /// Those of the output, after a complete flush at a watermark.
+    pub(super) fn watermarks(&self, dataflow: &Dataflow, watermark: i64) -> BTreeMap<String, i64> {
+        let time = dataflow.output_watermark(watermark);
+        let of = |column: &String| {
+            if column == Hidden::Rowtime.name() { self.zone.to_instants(time)[0] } else { time }
+        };
+        self.event_times.iter().map(|column| (column.clone(), of(column))).collect()
+    }
+
+    /// An idle job that holds no rows publishes no watermark, so that it is left out as an idle partition is.
+    pub(super) fn frontier(
+        &mut self,
+        pipeline: &Pipeline<'_>,
+        streams: &Streams<'_>,
+        checkpoint: &Checkpoint,
+    ) -> Frontier {
+        let (Pipeline { dataflow, watermarks, inputs, .. }, mut frontier) =
+            (pipeline, self.chain.frontier(pipeline, streams));
+        if !watermarks.is_idle() || dataflow.waits_for_watermark() || self.chain.has_watermarks {
+            let is_timed = inputs.iter().any(|input| input.is_timed);
+            frontier.watermarks =
+                self.watermarks(dataflow, if is_timed { checkpoint.watermark } else { watermarks.current() });
+        }
+        frontier
+    }
+
+    /// Sends the status, if that is due. A job does not fetch while it delivers rows to its connector.
+    pub(super) fn report(
+        &mut self,
+        pipeline: &Pipeline<'_>,
+        streams: &Streams<'_>,
+        checkpoint: &Checkpoint,
+        is_fetching: bool,
+        reporter: &mut Reporter<'_>,
+    ) -> Result<(), Stop> {
+        let now = clock::now();
+        if streams.partitions().all(|(topic, index, _)| {
+            streams.backlog(topic, index).is_some_and(|(_, has_records)| !has_records)
+        }) {
+            self.current_at = Some(now);
+        }
+        if !reporter.is_due() {
+            return Ok(());
+        }
+        let outage = streams.outage().filter(|_| is_fetching);
+        if outage.is_none() {
+            self.reachable_at = now;
+        }
+        let (holder, watermark) =
+            (warnings::holder(pipeline, streams, &self.chain), pipeline.watermarks.current());
+        self.held = self
+            .held
+            .filter(|(at, _)| *at == watermark)
+            .or(Some((watermark, now)))
+            .filter(|_| holder.is_some());
+        let held_for =
+            |time| holder.clone().filter(|_| self.held.is_some_and(|(_, since)| now - since >= time));
+        let (status, writers) = (&mut reporter.status, &reporter.upstream.writers);
+        (status.lag, status.warnings) = (streams.lag(), self.warnings(checkpoint));
+        status.warnings.extend(held_for(HELD_MAX));
+        status.is_current = checkpoint.extension.is_flushed
+            && streams.behind.is_empty()
+            && self.current_at.is_some_and(|at| now - at < GRACE);
+        let waits = !writers.is_empty()
+            && writers.iter().all(|writer| writer.is_up)
+            && pipeline.dataflow.waits_for_watermark();
+        status.upstream_rounds = waits.then_some(self.chain.rounds);
+        match (outage.filter(|_| now - self.reachable_at >= GRACE), streams.activity()) {
+            (Some(outage), _) => reporter.send(State::Waiting, Some(outage)),
+            (None, Some((activity, false))) => reporter.send(State::Starting, Some(activity)),
+            (None, activity) => reporter.send(
+                State::Running,
+                activity.map(|(text, _)| text).or(held_for(GRACE).map(|held| held.cause)),
+            ),
+        }
+    }
+}

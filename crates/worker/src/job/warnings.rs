@@ -1,0 +1,138 @@
+//! The warnings in a job's status: what it has recently left out, and what holds its watermark back.
+
+use crate::chain::Chain;
+use crate::format::Finding;
+use crate::output::Output;
+use crate::pipeline::Pipeline;
+use crate::source::Streams;
+use jobs::{Warning, WarningKind};
+use serde::{Deserialize, Serialize};
+use sql::OnError;
+use std::collections::BTreeMap;
+
+/// How long a warning stays after its last occurrence.
+const RECENT_MILLIS: i64 = 3_600_000;
+const WARNINGS_MAX: usize = 20;
+
+/// By subject: the time of the last occurrence, their number, and the warning.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Recent(BTreeMap<String, (i64, u64, Warning)>);
+
+impl Recent {
+    pub(super) fn current(&self, now: i64) -> impl Iterator<Item = Warning> {
+        self.0.values().filter(move |(at, ..)| now - at < RECENT_MILLIS).map(|(.., warning)| warning.clone())
+    }
+
+    pub(super) fn note_findings(&mut self, findings: impl Iterator<Item = Finding>, now: i64) {
+        self.0.retain(|_, (at, ..)| now - *at < RECENT_MILLIS);
+        for (subject, warning) in findings {
+            self.0.remove(&subject);
+            if let Some(warning) = warning.filter(|_| self.0.len() < WARNINGS_MAX) {
+                self.0.insert(subject, (now, 1, warning));
+            }
+        }
+    }
+
+    pub(super) fn note_losses(&mut self, output: &mut Output, job: &str, now: i64) {
+        let all = [
+            (output.invalid.take(), WarningKind::DeadLetters, "rejected", "Correct the records or the table"),
+            (
+                output.late.take(),
+                WarningKind::LateRecords,
+                "late",
+                "Raise the delay of the WATERMARK, 'ottla.watermark.delay' for $rowtime, or 'scan.watermark.idle-timeout'",
+            ),
+        ];
+        for (losses, kind, adjective, remedy) in all {
+            let Some((count, last)) = losses else { continue };
+            let count = count + self.0.get(adjective).map_or(0, |(_, before, _)| *before);
+            let cause = format!(
+                "{count} recent {} {adjective}; the last is {:.400}",
+                if count == 1 { "record was" } else { "records were" },
+                without_value(&last)
+            );
+            let kept = if output.on_error == OnError::DeadLetter {
+                format!("; `ottla consume {}` shows those that were left out", jobs::dead_letter_topic(job))
+            } else {
+                String::new()
+            };
+            self.0.insert(
+                adjective.to_owned(),
+                (
+                    now,
+                    count,
+                    Warning {
+                        kind,
+                        cause,
+                        remedy: format!(
+                            "{remedy}, and run the job's statement with --rebuild to count them{kept}"
+                        ),
+                    },
+                ),
+            );
+        }
+    }
+}
+
+/// Users who may see a job's status may not be allowed to read its input.
+fn without_value(cause: &str) -> String {
+    const INVALID: &str = " is not a valid ";
+    let Some((before, expected)) = cause.rsplit_once(INVALID) else { return cause.to_owned() };
+    let names = before
+        .split_inclusive(": ")
+        .enumerate()
+        .take_while(|(at, part)| *at == 0 || (part.starts_with('`') && part.ends_with("`: ")));
+    format!("{}a value{INVALID}{expected}", names.map(|(_, part)| part).collect::<String>())
+}
+
+/// What keeps the watermark from advancing, unless that is only the job's own lag.
+pub(super) fn holder(pipeline: &Pipeline<'_>, streams: &Streams<'_>, chain: &Chain) -> Option<Warning> {
+    let held = |cause, remedy: &str| {
+        Some(Warning { kind: WarningKind::WatermarkHeld, cause, remedy: remedy.to_owned() })
+    };
+    let waiter = if pipeline.has_loaded {
+        pipeline.dataflow.waits_for_watermark().then_some("watermark")?
+    } else {
+        "lookup join"
+    };
+    if let Some(topic) = streams.behind.first() {
+        return held(
+            format!("its {waiter} waits for the job or the mirror that writes {topic}"),
+            "Resume that, or delete it",
+        );
+    }
+    let watermarks = &pipeline.watermarks;
+    if let Some(writer) = chain.slowest.as_ref().filter(|_| watermarks.current() < watermarks.unlimited()) {
+        return held(
+            format!("its watermark waits for that of the job {}, which writes {}", writer.job, writer.topic),
+            &format!(
+                "See `ottla job describe {}`: its inputs need later records, or a lower 'scan.watermark.idle-timeout'",
+                writer.job
+            ),
+        );
+    }
+    let (source, index) = watermarks.holder()?;
+    let table = &pipeline.inputs[source].table;
+    let (why, remedy) = match (streams.backlog(&table.topic, index)?, table.idleness().millis) {
+        ((_, true), _) => return None,
+        ((1.., _), _) => ("has an open transaction".to_owned(), "It advances when that ends or times out"),
+        _ if streams.progress[&table.topic].leaders.awaits_producers(index) => (
+            "has lost its leader".to_owned(),
+            "It advances when producers write to it again, or after five minutes",
+        ),
+        (_, dataflow::END) => (
+            "is quiet, and never idle ('scan.watermark.idle-timeout')".to_owned(),
+            "Set that option to a duration",
+        ),
+        (_, millis)
+            if millis <= dataflow::Idleness::SHORT.millis && watermarks.highest() == watermarks.current() =>
+        {
+            return None;
+        }
+        (_, millis) => (
+            format!("is idle after {} s without records ('scan.watermark.idle-timeout')", millis / 1_000),
+            "A lower timeout closes windows earlier, and makes delayed records late",
+        ),
+    };
+    held(format!("its watermark waits for {}-{index}, which {why}", table.topic), remedy)
+}

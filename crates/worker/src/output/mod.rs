@@ -1,0 +1,9 @@
+//! Turns the changes to a result into the records of a topic, or the messages of a connector.
+
+mod rows;
+mod timestamps;
+mod topic;
+pub(crate) mod values;
+
+pub(crate) use rows::{DeadLetter, Origin, Output, Row};
+pub(crate) use topic::{Placement, RECORD_BYTES_MAX, TopicTarget};

@@ -1,0 +1,202 @@
+//! Rows that their decoded primary key identifies, whatever its spelling or partition.
+//!
+//! A tombstone deletes the row that its record key last wrote. In a topic with several partitions the deletion is kept
+//! for a while, because an older record of the row may still be read from another partition.
+
+use super::identity::{Id, Identifier, Names, is_opaque, opaque};
+use super::stored::{Write, batch, deletion};
+use super::versions::Versions;
+use crate::clock;
+use crate::format::{Payload, Schemas};
+use crate::record::{BATCH_RECORDS, CLEANUP_MILLIS, Record};
+use dataflow::{Space, State, Timers};
+use sql::{Error, Reading, Result, Table};
+
+/// How long a deletion is kept after all partitions are read up to it.
+const DELETION_MILLIS: i64 = 3_600_000;
+
+pub(super) struct ByKey {
+    pub(super) identifier: Identifier,
+    reading: Reading,
+    /// The versions of each primary key.
+    rows: Space,
+    /// The versions of each record key that is not its row's primary key. Their values are the ids of rows.
+    owners: Space,
+    /// The entries of both that are deleted, by the time when that was read.
+    deletions: Timers,
+}
+
+/// Where writes go.
+pub(super) struct Target<'a> {
+    pub(super) state: &'a mut State,
+    pub(super) schemas: &'a Schemas<'a>,
+    pub(super) changes: &'a mut Vec<Record>,
+    pub(super) retention: Retention,
+}
+
+/// How long deletions are kept.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Retention {
+    /// The topic has one partition.
+    None,
+    /// The query ends.
+    ToEnd,
+    Expiring,
+}
+
+fn marker(record: &Record) -> Record {
+    Record { key: None, value: None, headers: Vec::new(), ..record.clone() }
+}
+
+fn load(key: &[u8], state: &State) -> Result<Versions> {
+    Versions::decode(&state.get(key)?.unwrap_or_default())
+}
+
+impl ByKey {
+    pub(super) fn new(number: u16, table: &Table, reading: Reading) -> Result<Self> {
+        let [rows, owners, deletions] = [1, 2, 3].map(|collection| Space::of_caller(number + 1, collection));
+        Ok(Self {
+            identifier: Identifier::new(table)?,
+            reading,
+            rows,
+            owners,
+            deletions: Timers::new(deletions),
+        })
+    }
+
+    /// Returns why the write is rejected, if it is.
+    pub(super) fn apply(
+        &mut self,
+        write: Write,
+        Names { row, before, record_key }: Names,
+        to: &mut Target<'_>,
+    ) -> Result<Option<Error>> {
+        let place = record_key.as_ref().map(|key| self.owners.key(&[key]));
+        let mut owner = place.as_ref().map_or(Ok(Versions::default()), |place| load(place, to.state))?;
+        let (had_owner, is_event) = (owner.latest().is_some(), write.event.is_some());
+        let owned: Option<Id> =
+            owner.row().and_then(|last| Some(last.value.as_ref()?.to_vec())).or_else(|| record_key.clone());
+        let id = match (row, before.clone().or_else(|| owned.clone())) {
+            (Some(Ok(id)), _) => id,
+            (Some(Err(error)), known) if is_event || known.is_none() => return Ok(Some(error)),
+            // A bad value replaces the row of its key, and is rejected when it is decoded.
+            (_, Some(id)) => id,
+            (_, None) => {
+                return Ok(Some(Error::new(
+                    "it deletes a row, and has neither a key nor the columns of the PRIMARY KEY",
+                )));
+            }
+        };
+        let key = self.rows.key(&[&id]);
+        let (versions, moved) = (
+            load(&key, to.state)?,
+            before.or(owned.filter(|owned| is_opaque(owned) && !is_event)).filter(|old| *old != id),
+        );
+        let moved = moved
+            .map(|old| self.rows.key(&[&old]))
+            .map(|old| load(&old, to.state).map(|versions| (old, versions)))
+            .transpose()?;
+        let record = match write.completed(moved.as_ref().map_or(&versions, |(_, old)| old).row()) {
+            Ok(record) => record,
+            Err(rejection) => return Ok(Some(rejection)),
+        };
+        let is_tombstone = record.value.is_none() && !is_event;
+        if let Some((old, versions)) = moved.filter(|(_, versions)| is_event || versions.row().is_some()) {
+            self.replace(old, versions, vec![marker(&record)], to);
+        }
+        let mut records = Vec::from_iter(
+            (!is_tombstone
+                || deletes(&record, record_key.as_deref().unwrap_or_default(), &versions, to.schemas))
+            .then(|| record.clone()),
+        );
+        if let Some(place) = place.filter(|_| had_owner || record_key.as_ref() != Some(&id) || is_opaque(&id))
+        {
+            owner.put(Record { value: (!is_tombstone).then(|| id.into()), ..marker(&record) });
+            // Its tombstone may have been read first, from another partition.
+            records.extend(owner.latest().filter(|last| last.value.is_none() && !is_tombstone).cloned());
+            self.store(place, &owner, had_owner, to);
+        }
+        self.replace(key, versions, records, to);
+        Ok(None)
+    }
+
+    fn replace(&mut self, key: Vec<u8>, mut versions: Versions, records: Vec<Record>, to: &mut Target<'_>) {
+        let (was_stored, mut before) = (versions.latest().is_some(), versions.row().cloned());
+        let Some(first) = records.first().cloned() else { return };
+        records.into_iter().for_each(|record| {
+            versions.put(if record.value.is_none() || record.is_filtered { marker(&record) } else { record })
+        });
+        let (after, place) =
+            (versions.row(), |record: &Record| (record.partition, record.offset, record.value.clone()));
+        if self.reading == Reading::Versions {
+            // Each row is a version, also one that is superseded already.
+            if first.value.is_some() {
+                to.changes.push(before.insert(first).clone());
+            }
+            to.changes.extend(
+                before
+                    .zip(versions.latest())
+                    .filter(|_| after.is_none())
+                    .map(|(old, by)| deletion(old, by, self.reading)),
+            );
+        } else if before.as_ref().map(place) != after.map(place) {
+            to.changes.extend(
+                before.map(|old| deletion(old, &first, self.reading)).into_iter().chain(after.cloned()),
+            );
+        }
+        self.store(key, &versions, was_stored, to);
+    }
+
+    fn store(&mut self, key: Vec<u8>, versions: &Versions, was_stored: bool, to: &mut Target<'_>) {
+        match (versions.row(), to.retention) {
+            (None, Retention::None) => {
+                return was_stored.then_some(key).into_iter().for_each(|key| to.state.delete(key));
+            }
+            (None, Retention::Expiring) => {
+                self.deletions.set(to.state, self.deletions.key(clock::now_millis(), &key), Vec::new(), true)
+            }
+            (None, Retention::ToEnd) | (Some(_), _) => {}
+        }
+        to.state.set(key, versions.encode(), was_stored);
+    }
+
+    /// Forgets some deletions, given that all partitions are read up to a wall-clock time.
+    pub(super) fn expire(&mut self, complete_ms: i64, state: &mut State) -> Result<()> {
+        for timer in
+            self.deletions.due(state, complete_ms.saturating_sub(DELETION_MILLIS), 8 * BATCH_RECORDS)?
+        {
+            state.delete(self.deletions.key(timer.time, &timer.name));
+            if load(&timer.name, state)?.row().is_none() {
+                state.delete(timer.name);
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes some of the rows, and returns them. There are none only at the end.
+    pub(super) fn take_latest(&self, state: &mut State) -> Result<Vec<Record>> {
+        let mut rows = Vec::new();
+        while rows.is_empty()
+            && let entries = batch(self.rows, &[], state)?
+            && !entries.is_empty()
+        {
+            for (key, stored) in entries {
+                state.delete(key);
+                rows.extend(Versions::decode(&stored)?.row().cloned());
+            }
+        }
+        Ok(rows)
+    }
+}
+
+/// A tombstone with an opaque key spares a row that another key has written since, as compaction does.
+fn deletes(tombstone: &Record, key: &[u8], versions: &Versions, schemas: &Schemas<'_>) -> bool {
+    let Some(row) =
+        versions.of(tombstone.partition).filter(|row| row.key.is_some() && row.key != tombstone.key)
+    else {
+        return true;
+    };
+    // After a restart, the schema of the stored key may be unknown.
+    let is_same = || Payload::key(row).framed().is_some() || opaque(row, schemas).as_deref() == Some(key);
+    tombstone.timestamp != Some(CLEANUP_MILLIS) && (!is_opaque(key) || is_same())
+}

@@ -1,0 +1,209 @@
+//! A table with updates: turns its records into deletions and insertions. The latest records are in the dataflow's state.
+
+mod by_key;
+mod by_record;
+mod identity;
+mod stored;
+mod versions;
+
+pub(crate) use by_key::Retention;
+pub(crate) use by_record::ByRecord;
+
+use crate::format::changelog::Changelog;
+use crate::format::{Finding, Schemas, VALUE_HEADER};
+use crate::record::{CLEANUP_MILLIS, Record};
+use crate::stop::Stop;
+use by_key::{ByKey, Target};
+use dataflow::State;
+use jobs::{Warning, WarningKind};
+use sql::{Error, Reading, Result, Table};
+use stored::Write;
+
+pub(crate) struct Upserts {
+    pub(crate) by_record: ByRecord,
+    /// It takes the place of `by_record`, once that is migrated.
+    by_key: Option<ByKey>,
+    changelog: Option<Changelog>,
+    reading: Reading,
+    table: String,
+    pub(crate) retention: Retention,
+    pub(crate) finding: Option<Finding>,
+}
+
+/// What some records mean.
+#[derive(Default)]
+pub(crate) struct Applied {
+    pub(crate) changes: Vec<Record>,
+    /// The positions of the records that are rejected, and why.
+    pub(crate) rejected: Vec<(usize, Error)>,
+}
+
+/// Whether state format 2 identifies the rows of a table by their decoded primary key.
+pub(crate) fn has_decoded_keys(table: &Table) -> bool {
+    table.connector.is_topic() && !table.key.is_empty()
+}
+
+impl Upserts {
+    /// Those of the source with a number.
+    pub(crate) fn new(number: u16, table: &Table, reading: Reading, has_format_1: bool) -> Result<Self> {
+        let by_key = (has_decoded_keys(table) && !has_format_1)
+            .then(|| ByKey::new(number, table, reading))
+            .transpose()?;
+        Ok(Self {
+            by_record: ByRecord::new(number, table, reading),
+            by_key,
+            changelog: Changelog::of(table)?,
+            reading,
+            table: table.name.clone(),
+            retention: Retention::Expiring,
+            finding: None,
+        })
+    }
+
+    pub(crate) fn apply(
+        &mut self,
+        records: &[Record],
+        schemas: &Schemas<'_>,
+        state: &mut State,
+    ) -> Result<Applied, Stop> {
+        self.by_key.iter().try_for_each(|own| own.identifier.decoder.fetch(records.iter(), schemas))?;
+        let (Applied { mut changes, mut rejected }, mut writes, mut origins) =
+            (Applied::default(), Vec::new(), Vec::new());
+        for (at, record) in records.iter().enumerate() {
+            rejected.extend(self.add_writes(record, schemas, &mut writes).err().map(|error| (at, error)));
+            origins.resize(writes.len(), at);
+        }
+        if let Some(by_key) = &mut self.by_key {
+            let (names, mut target) = (
+                by_key.identifier.names(&writes, schemas),
+                Target { state, schemas, changes: &mut changes, retention: self.retention },
+            );
+            for ((write, names), at) in writes.into_iter().zip(names).zip(origins) {
+                rejected.extend(by_key.apply(write, names, &mut target)?.map(|error| (at, error)));
+            }
+        } else {
+            let uses_key = self.changelog.as_ref().is_none_or(Changelog::has_row_keys);
+            for (write, at) in writes.into_iter().zip(origins) {
+                let (is_insertion, count) =
+                    (write.event.as_ref().is_some_and(|event| event.is_creation), changes.len());
+                rejected.extend(
+                    self.by_record
+                        .apply(write, uses_key, schemas, state, &mut changes)?
+                        .map(|error| (at, error)),
+                );
+                if is_insertion && matches!(&changes[count..], [old, new] if old.value != new.value) {
+                    self.warn_of_shared_key();
+                }
+            }
+        }
+        rejected.dedup_by_key(|(at, _)| *at);
+        Ok(Applied { changes, rejected })
+    }
+
+    fn warn_of_shared_key(&mut self) {
+        let cause =
+            format!("an insertion into `{}` has replaced another row with the same record key", self.table);
+        let remedy = "If rows share record keys, declare a PRIMARY KEY".to_owned();
+        self.finding = Some((
+            format!("{} keys", self.table),
+            Some(Warning { kind: WarningKind::DroppedFields, cause, remedy }),
+        ));
+    }
+
+    fn add_writes(&self, record: &Record, schemas: &Schemas<'_>, writes: &mut Vec<Write>) -> Result<()> {
+        let mut own = Record { fills_key: self.by_key.is_some(), ..record.clone() };
+        let Some(changelog) = self.changelog.as_ref().filter(|_| record.value.is_some()) else {
+            writes.extend(
+                self.changelog
+                    .as_ref()
+                    .is_none_or(Changelog::has_row_keys)
+                    .then_some(Write { record: own, event: None }),
+            );
+            return Ok(());
+        };
+        let mut events = changelog.parse(record, schemas)?;
+        own.headers.retain(|header| header.key != VALUE_HEADER);
+        for event in std::mem::take(&mut events.all) {
+            let deleted =
+                events.millis.filter(|_| event.after.is_none() && changelog.has_metadata()).map(|at| (at, 0));
+            writes.push(Write {
+                record: Record {
+                    value: event.after.as_deref().map(|row| events.value(row)),
+                    deleted,
+                    ..own.clone()
+                },
+                event: Some(event),
+            });
+        }
+        Ok(())
+    }
+
+    /// Moves some rows from state format 1 to their primary keys, and returns the corrections. `None` if all are moved.
+    pub(crate) fn migrate(
+        &mut self,
+        from: &mut Vec<u8>,
+        schemas: &Schemas<'_>,
+        state: &mut State,
+    ) -> Result<Option<Migrated>, Stop> {
+        let Some(by_key) = &mut self.by_key else { return Ok(None) };
+        let (places, records): (Vec<_>, Vec<_>) =
+            self.by_record.latest_from(from, state)?.into_iter().unzip();
+        let Some(last) = places.last() else { return Ok(None) };
+        from.clone_from(last);
+        places.into_iter().for_each(|place| state.delete(place));
+        by_key.identifier.decoder.fetch(records.iter(), schemas)?;
+        let writes = |fills_key| {
+            Vec::from_iter(
+                records
+                    .iter()
+                    .map(|record| Write { record: Record { fills_key, ..record.clone() }, event: None }),
+            )
+        };
+        let [before, names] =
+            [false, true].map(|fills_key| by_key.identifier.names(&writes(fills_key), schemas));
+        let mut migrated = Migrated::default();
+        for (((write, names), before), old) in writes(true).into_iter().zip(names).zip(before).zip(&records) {
+            let (is_unchanged, mut changes) = (before.row == names.row, Vec::new());
+            migrated.is_doubtful |= !is_unchanged || by_key.identifier.has_other_key(old, &names, schemas);
+            by_key.apply(
+                write,
+                names,
+                &mut Target { state, schemas, changes: &mut changes, retention: Retention::Expiring },
+            )?;
+            // The dataflow has the row already, unless it has lost to another, or gains its key.
+            if changes.pop_if(|new| new.is_insert && is_unchanged).is_none() {
+                changes.insert(0, Record { is_insert: false, ..old.clone() });
+            }
+            migrated.is_doubtful |= !changes.is_empty();
+            let correction = |record: Record| Record {
+                deleted: (!record.is_insert).then_some((CLEANUP_MILLIS, 0)),
+                ..record
+            };
+            migrated
+                .corrections
+                .extend(changes.into_iter().filter(|_| self.reading == Reading::Changes).map(correction));
+        }
+        Ok(Some(migrated))
+    }
+
+    /// All partitions are read up to this wall-clock time.
+    pub(crate) fn expire(&mut self, complete_ms: i64, state: &mut State) -> Result<()> {
+        self.by_key.iter_mut().try_for_each(|own| own.expire(complete_ms, state))
+    }
+
+    /// Removes some of the latest records, and returns them.
+    pub(crate) fn take_latest(&self, state: &mut State) -> Result<Vec<Record>> {
+        match &self.by_key {
+            Some(by_key) => by_key.take_latest(state),
+            None => self.by_record.take_latest(state),
+        }
+    }
+}
+
+/// A step of a migration.
+#[derive(Default)]
+pub(crate) struct Migrated {
+    pub(crate) corrections: Vec<Record>,
+    /// Whether record keys and primary keys have disagreed, so that format 1 may have lost rows or missed deletions.
+    pub(crate) is_doubtful: bool,
+}

@@ -1,0 +1,47 @@
+-- Patterns, seconds since 1970, intervals and TIME.
+
+SELECT id, DATE_FORMAT(t6, 'YYYYww YY-w W') AS w, DATE_FORMAT(t6, 'y uuuu Q QQ E e DD') AS d,
+  DATE_FORMAT(t6, 'k kk K KK S SS SSSS SSSSSSSSS') AS t, FROM_UNIXTIME(e, 'YYYYww W E k K S SS u') AS u,
+  DATE_FORMAT(CAST(t3 AS STRING), 'YYYYww') AS s, FROM_UNIXTIME(e, 'X XXX Z') AS z,
+  TO_TIMESTAMP(DATE_FORMAT(t3, 'y/M/d H:m:s.SS'), 'y/M/d H:m:s.SS') AS p,
+  TO_DATE('2026-01-31 23:59:59.999', 'yyyy-MM-dd') AS prefix
+FROM times;
+
+SELECT id, UNIX_TIMESTAMP(s) AS u, UNIX_TIMESTAMP(s, 'yyyy-MM-dd') AS d, TO_DATE(s, 'yyyy-MM-dd') AS td,
+  UNIX_TIMESTAMP(s || ' +0800', 'yyyy-MM-dd HH:mm:ss Z') AS z, UNIX_TIMESTAMP(s, 'yyyy-MM-dd HH:mm:ss.SSS') AS f,
+  UNIX_TIMESTAMP('20261226', 'yyyyMMdd') AS n, UNIX_TIMESTAMP('03/feb/2026 1:05 PM', 'dd/MMM/yyyy h:mm a') AS m,
+  UNIX_TIMESTAMP(s, 'yyyy-MM-dd hh:mm:ss') AS h, TO_DATE('Monday 2 March 2026', 'E d MMM yyyy') AS names,
+  CONVERT_TZ(s, 'UTC', 'America/Los_Angeles') AS la, CONVERT_TZ(s, 'GMT+08:00', 'GMT-3') AS g
+FROM datelines WHERE id NOT IN (7, 9, 12, 13);
+
+SELECT id, TO_TIMESTAMP_LTZ(d, 0) AS d0, TO_TIMESTAMP_LTZ(d, 3) AS d3, TO_TIMESTAMP_LTZ(f, 0) AS f0,
+  TO_TIMESTAMP_LTZ(n, 0) AS n0, TO_TIMESTAMP_LTZ(m, 3) AS m3
+FROM nums;
+
+SELECT id, TO_TIMESTAMP_LTZ(CASE WHEN id < 7 THEN s END) AS l, TO_TIMESTAMP_LTZ(s, 'yyyy-MM-dd''T''HH:mm:ss') AS p,
+  TO_TIMESTAMP_LTZ(s, 'yyyy-MM-dd HH:mm:ss', 'Asia/Shanghai') AS z
+FROM datelines WHERE id NOT IN (7, 8, 9);
+
+SELECT id, t3 + INTERVAL '100' DAY(3) AS a, t3 + INTERVAL '1:30' HOUR TO MINUTE AS b,
+  t3 + INTERVAL '-1 02:03:04.5' DAY TO SECOND AS c, t3 - INTERVAL '2 12' DAY TO HOUR AS e,
+  t3 + INTERVAL '10:05' MINUTE TO SECOND AS f, d + INTERVAL '1-2' YEAR TO MONTH AS g, t3 + n * INTERVAL '1' HOUR AS h,
+  d + INTERVAL '2' MONTH * n AS i, d - n * INTERVAL '10' HOUR AS j, t3 + (INTERVAL '1' DAY - INTERVAL '1' SECOND) AS k,
+  t0 + n * INTERVAL '0.5' SECOND AS l, t0 + n * INTERVAL '1' SECOND AS m
+FROM times;
+
+SELECT TO_TIMESTAMP_LTZ(s) FROM datelines;
+
+SELECT CEIL(DATE '2026-05-04' TO DAY) AS d;
+
+SELECT id, CAST(t0 AS TIME) AS t, CAST(CAST(t3 AS TIME) AS STRING) AS s, HOUR(CAST(t0 AS TIME)) AS h,
+  CAST(t0 AS TIME) BETWEEN TIME '09:00:00' AND TIME '11:00:00' AS b, CAST(t0 AS TIME) - INTERVAL '90' MINUTE AS m,
+  CAST(CAST(t0 AS TIME) AS TIMESTAMP(0)) AS ts, CAST(t3 AS TIME) = TIME '10:20:30' AS e, CAST(t0 AS TIME) > '10:30:00' AS g,
+  TRY_CAST('1:2:3' AS TIME) AS p1, TRY_CAST('10:20' AS TIME) AS p2, TRY_CAST('10:20:30.9' AS TIME) AS p3,
+  TRY_CAST('soon' AS TIME) AS p4, CAST(t6 AS TIMESTAMP(9)) AS t9, TIMESTAMP '2026-01-01 00:00:00.123456789' AS nanos
+FROM times WHERE id NOT IN (4, 7);
+
+SELECT CONVERT_TZ('2026-01-01 00:00:00', 'UTC', '+08:00') AS t;
+
+SELECT DATE_FORMAT(CAST(t3 AS STRING), 'S SS SSS') AS s FROM times WHERE id = 1;
+
+SELECT * FROM declared;

@@ -1,0 +1,34 @@
+-- table.local-time-zone. In Berlin, 02:30 is skipped on 2026-03-29 and repeated on 2026-10-25.
+
+SET 'table.local-time-zone' = 'Europe/Berlin';
+
+CREATE VIEW changes AS SELECT id, s, CAST(s AS TIMESTAMP(3)) AS t, e, TO_TIMESTAMP_LTZ(e, 0) AS l FROM (VALUES
+  (1, '2026-03-29 02:30:00', 1774747800), (2, '2026-10-25 02:30:00', 1792891815), (3, '2026-10-24 23:00:00', 1792888215),
+  (4, '2026-12-31 23:30:00', 1798759800), (5, '2026-03-01 00:10:00', 1772321400),
+  (6, '2026-10-25 02:40:00', 1792891815), (7, CAST(NULL AS STRING), CAST(NULL AS INT))) AS v (id, s, e);
+
+SELECT id, l, CAST(l AS STRING) AS ls, CAST(l AS TIMESTAMP(3)) AS lt, CAST(l AS DATE) AS ld, CAST(l AS TIME) AS lc,
+  CAST(l AS TIMESTAMP_LTZ(6)) AS ll, CAST(t AS TIMESTAMP_LTZ(3)) AS tl, CAST(s AS TIMESTAMP_LTZ(3)) AS sl,
+  CAST(CAST(t AS DATE) AS TIMESTAMP_LTZ(3)) AS dl, CAST(ARRAY[l] AS STRING) AS al, FROM_UNIXTIME(e) AS fu,
+  UNIX_TIMESTAMP(s) AS ut, DATE_FORMAT(l, 'yyyy-MM-dd HH:mm') AS fl, DATE_FORMAT(t, 'dd HH:mm') AS ft,
+  DATE_FORMAT(s, 'dd HH:mm') AS fs, TO_TIMESTAMP(s) AS tt, TO_TIMESTAMP_LTZ(s) AS ttl, JSON_STRING(l) AS js,
+  TO_TIMESTAMP_LTZ(s, 'yyyy-MM-dd HH:mm:ss', 'Europe/Berlin') AS tz, CONVERT_TZ(s, 'Europe/Berlin', 'UTC') AS cv,
+  FROM_UNIXTIME(e, 'X XX XXX Z') AS uo
+FROM changes;
+
+SELECT id, YEAR(l) AS y, DAYOFMONTH(l) AS d, HOUR(l) AS h, WEEK(l) AS w, EXTRACT(EPOCH FROM l) AS ep, FLOOR(l TO DAY) AS fd,
+  FLOOR(l TO HOUR) AS fh, FLOOR(l TO MINUTE) AS fm, FLOOR(l TO MONTH) AS fo, CEIL(l TO DAY) AS cd, CEIL(l TO HOUR) AS ch,
+  l + INTERVAL '1' DAY AS ad, l + INTERVAL '1' MONTH AS am, TIMESTAMPADD(DAY, 1, l) AS ta,
+  TIMESTAMPDIFF(HOUR, l, TO_TIMESTAMP_LTZ(1800000000, 0)) AS df, TIMESTAMPDIFF(MONTH, l, TO_TIMESTAMP_LTZ(1775000000, 0)) AS dm
+FROM changes;
+
+SELECT id, l > t AS a, t < l AS b, l = t AS c, l > TIMESTAMP '2026-10-25 02:00:00' AS d, l > '2026-10-25 02:00:00' AS e,
+  l = '2027-01-01 00:30:00' AS f, COALESCE(t, l) AS g, CASE WHEN id > 2 THEN l ELSE t END AS h,
+  l BETWEEN t AND TIMESTAMP '2027-01-01 00:00:00' AS i
+FROM changes;
+
+SET 'table.local-time-zone' = 'GMT+05:45';
+
+SELECT id, CAST(l6 AS STRING) AS s, CAST(t6 AS TIMESTAMP_LTZ(6)) AS l, MINUTE(l3) AS m, FLOOR(l3 TO HOUR) AS h,
+  FROM_UNIXTIME(e) AS u, l3 > t3 AS later
+FROM times WHERE id NOT IN (4, 7);
