@@ -168,7 +168,11 @@ fn a_migration_that_is_killed_at_any_step_retracts_duplicates_without_the_input(
         job.start("a", Some(at_step(step))).until(|seen| seen.is_held || seen.has_read(3));
     });
     job.node.say("produce t -K |", "5|{\"v\":2}\n");
-    job.start("b", None)
-        .until(|seen| seen.status.records_in == Some(4) && warns(seen, jobs::WarningKind::NeedsRebuild));
+    job.start("b", None).until(|seen| {
+        let doubts =
+            seen.status.warnings.iter().filter(|warning| warning.kind == jobs::WarningKind::NeedsRebuild);
+        let causes: String = doubts.map(|warning| warning.cause.as_str()).collect();
+        seen.status.records_in == Some(4) && causes.contains("lost rows") && causes.contains("any tombstone")
+    });
     assert!(job.output().ends_with("{\"s\":21,\"ids\":6}\n{\"s\":22,\"ids\":6}\n"), "{}", job.output());
 }

@@ -98,11 +98,11 @@ fn results_are_those_of_a_select_and_leave_no_state() {
             "seed {seed}: {sql}"
         );
         // A sequence stays, and the latest version of each key, or that it has had its first row.
-        // So do the rows of a ROWS frame, and partial matches without WITHIN.
+        // So do the rows of a ROWS frame with their values for MAX, and partial matches without WITHIN.
         let left = [
             ("SESSION", 1),
             ("RANGE", 1),
-            ("ROWS 3", 6),
+            ("ROWS 3", 10),
             ("LAG", 17),
             ("(ORDER BY ts)", 2),
             ("e ORDER BY", 1),

@@ -60,6 +60,10 @@ pub(super) fn doubts(job: &Job, checkpoint: &Checkpoint) -> Vec<String> {
             job.inputs().any(|table| !table.is_declared && table.value.format == Format::Avro),
             "ignored Avro's defaults and aliases",
         ),
+        (
+            job.inputs().any(has_decoded_keys),
+            "ignored any tombstone whose key had another spelling or partition than its row",
+        ),
     ];
     all.into_iter()
         .filter(|(applies, _)| *applies && checkpoint.format < FORMAT && counts.records_in > 0)
