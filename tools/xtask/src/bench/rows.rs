@@ -464,7 +464,7 @@ pub(crate) const ROWS: &[Row] = &[
         &[EVENTS, FLINK_EVENTS, BROKER_CPU, FLINK_BROKER_CPU, EQUAL],
         &[
             goal("equal results", EQUAL, AtLeast(20.0)),
-            ratio("events per CPU-s, Flink", "ours", "flink", EVENTS, AtLeast(2.0)),
+            ratio("events per CPU-s, Flink", "ours", "flink", EVENTS, AtLeast(2.5)),
             goal("the lowest ratio of a query", LOWEST, AtLeast(1.0)),
         ],
     ),
@@ -512,6 +512,23 @@ pub(crate) const ROWS: &[Row] = &[
         "a job with 5 GiB of state in keys of 1 KiB, under the default memory limit",
         &[STATE, PEAK, EVENTS, RECORDS],
         &[goal("MiB", PEAK, AtMost(512.0))],
+    ),
+    row(
+        "sql-frames",
+        sql::frames,
+        "`LAG` and `MATCH_RECOGNIZE` with 1 GiB of pending rows, under the default memory limit",
+        &[PEAK, EVENTS],
+        &[
+            goal_of("MiB, LAG", "frames", PEAK, AtMost(512.0)),
+            goal_of("MiB, patterns", "patterns", PEAK, AtMost(512.0)),
+        ],
+    ),
+    row(
+        "sql-avro",
+        sql::avro,
+        "an aggregate of the same records in Avro and in JSON",
+        &[EVENTS],
+        &[ratio("events per CPU-s, Avro : JSON", "avro", "json", EVENTS, AtLeast(1.0))],
     ),
     row(
         "sql-idle",

@@ -140,12 +140,14 @@ pub(super) const TABLES: &[Table] = &[
     table("streams", Sides(&[("Ottla", "ours"), ("Kafka Streams", "streams")]), &[
         ("sql-window", "", "clicks per page and minute"), ("sql-restore", "", "restore of 1 GiB of state"),
     ]),
+    table("formats", Sides(&[("Avro", "avro"), ("JSON", "json")]), &[("sql-avro", "", "sum per page")]),
     table("job-latency", ALONE, &[
         ("sql-latency", "ours", "input to committed result"), ("sql-kill", "ours", "`kill -9` of the worker"),
         ("sql-lookup", "ours", "lookup by key"),
     ]),
     table("job-resources", ALONE, &[
-        ("sql-state", "ours", "large state"), ("sql-idle", "ours", "idle job"),
+        ("sql-state", "ours", "large state"), ("sql-frames", "frames", "`LAG`"),
+        ("sql-frames", "patterns", "`MATCH_RECOGNIZE`"), ("sql-idle", "ours", "idle job"),
         ("sql-idle", "node without jobs", "node without jobs"),
     ]),
     table("runaway", Sides(&[("beside the job", "beside"), ("alone", "without")]), &[("sql-runaway", "", "producer")]),

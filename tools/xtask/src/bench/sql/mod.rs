@@ -1,5 +1,7 @@
 //! The rows of SQL jobs. Each starts a node, which holds the topics of the peers too.
 
+mod formats;
+mod frames;
 mod isolation;
 mod latency;
 mod lookup;
@@ -9,6 +11,8 @@ mod peer;
 mod state;
 mod window;
 
+pub(super) use formats::avro;
+pub(super) use frames::frames;
 pub(super) use isolation::{idle, runaway};
 pub(super) use latency::{kill, latency};
 pub(super) use lookup::lookup;

@@ -8,7 +8,7 @@ use crate::shell::capture;
 use std::time::Duration;
 
 /// The columns of the records that `load sql clicks` writes.
-const CLICKS: &str = "page STRING, visitor BIGINT, note STRING";
+pub(super) const CLICKS: &str = "page STRING, visitor BIGINT, note STRING";
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 /// How long a worker may take to end.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -82,6 +82,30 @@ impl Node {
     /// A figure of `ottla job describe`.
     pub(super) fn status(&self, job: &str, field: &str) -> Result<f64, String> {
         load::after(&self.ottla(&["job", "describe", job, "--output", "json"])?, &format!("\"{field}\":"))
+    }
+
+    /// Fails unless a result equals the first one.
+    pub(super) fn check_digest(
+        &self,
+        topic: &str,
+        encoding: &str,
+        first: &mut Option<String>,
+    ) -> Result<(), String> {
+        let digest = self.load("digest", topic, &[encoding])?;
+        match first.get_or_insert_with(|| digest.clone()) {
+            first if *first == digest => Ok(()),
+            first => Err(format!("the results differ:\n{first}{digest}")),
+        }
+    }
+
+    /// Fails unless a job has written a row per page, without a restart.
+    pub(super) fn check_rows(&self, job: &str, encoding: &str, pages: u32) -> Result<(), String> {
+        let rows = load::after(&self.load("digest", job, &[encoding])?, "rows=")?;
+        let restarts = self.status(job, "restarts")?;
+        if rows != f64::from(pages) || restarts > 0.0 {
+            return Err(format!("the job has {rows} rows for {pages} pages, after {restarts} restarts"));
+        }
+        Ok(())
     }
 
     /// Deletes the only job.

@@ -6,7 +6,7 @@ use super::peer::Peer;
 use crate::bench::broker::cpu_of;
 use crate::bench::rounds::{brief, rounds};
 use crate::bench::series::{Sample, Series};
-use crate::bench::{Bench, empty, load};
+use crate::bench::{Bench, empty};
 use crate::clock::now;
 use crate::shell::say;
 
@@ -25,11 +25,7 @@ pub(in crate::bench) fn large_state(bench: &mut Bench) -> Result<Series, String>
     let mut sample = node.measure(&script(true))?.sample(events);
     sample.insert("state_gib", node.status(JOB, "state_bytes")? / f64::from(1 << 30));
     say(&format!("  ours {}", brief(&sample)));
-    let rows = load::after(&node.load("digest", JOB, &["upsert"])?, "rows=")?;
-    let restarts = node.status(JOB, "restarts")?;
-    if rows != f64::from(pages) || restarts > 0.0 {
-        return Err(format!("the job has {rows} rows for {pages} pages, after {restarts} restarts"));
-    }
+    node.check_rows(JOB, "upsert", pages)?;
     Ok(Series { sides: vec![("ours", vec![sample])], void: 0 })
 }
 

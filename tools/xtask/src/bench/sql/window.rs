@@ -33,11 +33,8 @@ pub(in crate::bench) fn window(bench: &mut Bench) -> Result<Series, String> {
             node.delete(&topic)?;
             (cost, "append")
         };
-        let digest = node.load("digest", &topic, &[encoding])?;
-        match first.get_or_insert_with(|| digest.clone()) {
-            first if *first == digest => Ok(cost.sample(events)),
-            first => Err(format!("the results differ:\n{first}{digest}")),
-        }
+        node.check_digest(&topic, encoding, &mut first)?;
+        Ok(cost.sample(events))
     };
     rounds(bench, bench.sql.sides(), |_| false, measure)
 }
