@@ -27,6 +27,8 @@ pub struct Temporal {
     versions: Space,
     sequence: Space,
     timers: Timers,
+    /// The latest event time of a row that may have been joined. The first input sets it to the restored watermark.
+    joined: Option<i64>,
 }
 
 /// A left row, the version that it gets, and its timestamp.
@@ -46,6 +48,7 @@ impl Temporal {
             versions: space(0),
             sequence: space(1),
             timers: Timers::new(space(2)),
+            joined: None,
         })
     }
 
@@ -129,6 +132,7 @@ impl Temporal {
 
 impl Stateful for Temporal {
     fn push(&mut self, side: usize, changes: &Changes, cx: &mut dyn Context) -> Result<()> {
+        let joined = *self.joined.get_or_insert_with(|| cx.flushed().saturating_sub(1));
         let (encoded, mut found) = (self.pairs.encode(side, changes)?, Vec::new());
         let times =
             self.times.map(|columns| changes.times(self.pairs.key_count + columns[side])).transpose()?;
@@ -154,10 +158,13 @@ impl Stateful for Temporal {
                 (_, Some(key), None) => {
                     cx.state().put(self.versions.key(&[&key, &sortable(START)]), [&[PRESENT], row].concat())
                 }
-                (_, Some(key), Some(time)) if *sign < 0 => {
-                    self.add_version(&key, self.deleted_at(changes, index, time, cx), None, cx.state())?
+                (_, Some(key), Some(time)) => {
+                    let time = if *sign < 0 { self.deleted_at(changes, index, time, cx) } else { time };
+                    if time <= joined {
+                        cx.admit_late(changes.slice(index, 1))?;
+                    }
+                    self.add_version(&key, time, (*sign > 0).then_some(row), cx.state())?;
                 }
-                (_, Some(key), Some(time)) => self.add_version(&key, time, Some(row), cx.state())?,
             }
         }
         self.emit(&found, cx)
@@ -173,6 +180,7 @@ impl Stateful for Temporal {
                     let mut reader = Reader(&timer.value);
                     let version = self.find(reader.bytes()?, timer.time, cx.state())?;
                     found.push((reader.bytes()?, version, Some(timer.time)));
+                    self.joined = self.joined.map(|joined| joined.max(timer.time));
                 }
             }
             self.emit(&found, cx)?;

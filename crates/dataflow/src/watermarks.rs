@@ -1,10 +1,12 @@
 //! The watermark of a dataflow, from those of its partitions.
 
 use crate::{END, START};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The most time that one observation stands for. A process that was frozen has seen nothing meanwhile.
 const OBSERVED_MILLIS_MAX: i64 = 1_000;
+/// When input resumes, the other partitions get this long for their part of the burst.
+const WAKE_MILLIS: i64 = 5_000;
 
 /// The number of a source, and a partition of it.
 pub type Lane = (usize, i32);
@@ -27,11 +29,13 @@ pub struct Idleness {
     pub millis: i64,
     /// For one that has had none.
     pub empty_millis: i64,
+    /// Whether `millis` applies instead while all partitions are empty.
+    pub awaits_first: bool,
 }
 
 impl Idleness {
     /// For record timestamps, which follow the clock.
-    pub const SHORT: Self = Self { millis: 5_000, empty_millis: 5_000 };
+    pub const SHORT: Self = Self { millis: 5_000, empty_millis: 5_000, awaits_first: false };
     /// For a declared watermark. It outlasts the retries of a producer.
     pub const LONG: Self = Self { millis: 300_000, ..Self::SHORT };
 }
@@ -41,6 +45,8 @@ struct Partition {
     watermark: i64,
     /// For how long it has been at its end.
     quiet_millis: i64,
+    /// For how long it stays active although it is quiet.
+    awake_millis: i64,
     is_idle: bool,
 }
 
@@ -53,6 +59,8 @@ pub struct Watermarks {
     limit: i64,
     idleness: BTreeMap<usize, Idleness>,
     lanes: BTreeMap<Lane, Partition>,
+    /// The lowest watermark that the partitions of a source count with.
+    floors: BTreeMap<usize, i64>,
     /// Whether it advances by the time that passes while all partitions are idle.
     advances_when_idle: bool,
 }
@@ -67,6 +75,7 @@ impl Watermarks {
             limit: END,
             idleness: BTreeMap::new(),
             lanes: BTreeMap::new(),
+            floors: BTreeMap::new(),
             advances_when_idle,
         }
     }
@@ -100,6 +109,21 @@ impl Watermarks {
         self.limit = limit;
     }
 
+    /// Advances all partitions of a source without records, because the jobs that write it have advanced.
+    pub fn set_floor(&mut self, source: usize, watermark: i64) {
+        self.floors.insert(source, watermark);
+    }
+
+    /// The partition that is furthest behind among those that are not idle, and its watermark.
+    fn lowest(&self) -> Option<(Lane, i64)> {
+        let active = self.lanes.iter().filter(|(_, partition)| !partition.is_idle);
+        active
+            .map(|(lane, partition)| {
+                (*lane, partition.watermark.max(*self.floors.get(&lane.0).unwrap_or(&START)))
+            })
+            .min_by_key(|(_, watermark)| *watermark)
+    }
+
     /// What the watermark would be without its limit.
     #[must_use]
     pub const fn unlimited(&self) -> i64 {
@@ -109,7 +133,11 @@ impl Watermarks {
     /// The highest watermark of any partition.
     #[must_use]
     pub fn highest(&self) -> i64 {
-        self.lanes.values().map(|partition| partition.watermark).fold(self.unlimited, i64::max)
+        self.lanes
+            .values()
+            .map(|partition| partition.watermark)
+            .chain(self.floors.values().copied())
+            .fold(self.unlimited, i64::max)
     }
 
     /// Whether all partitions are idle.
@@ -121,9 +149,8 @@ impl Watermarks {
     /// The partition without which the watermark would advance.
     #[must_use]
     pub fn holder(&self) -> Option<Lane> {
-        let active = self.lanes.iter().filter(|(_, partition)| !partition.is_idle);
-        let (lane, _) = active.min_by_key(|(_, partition)| partition.watermark)?;
-        (self.advances_when_idle || self.highest() > self.unlimited).then_some(*lane)
+        let (lane, _) = self.lowest()?;
+        (self.advances_when_idle || self.highest() > self.unlimited).then_some(lane)
     }
 
     /// The watermark of each partition.
@@ -133,15 +160,28 @@ impl Watermarks {
 
     /// Adds a partition, or notes that records of it have arrived.
     pub fn advance(&mut self, lane: Lane, watermark: i64) {
+        let is_first = watermark > START
+            && self
+                .lanes
+                .range((lane.0, 0)..=(lane.0, i32::MAX))
+                .all(|(_, partition)| partition.watermark == START);
+        let is_awaited = is_first && self.idleness.get(&lane.0).is_some_and(|idleness| idleness.awaits_first);
+        if is_awaited || self.is_idle() {
+            self.lanes.values_mut().for_each(|partition| partition.awake_millis = WAKE_MILLIS);
+        }
         let before = self.lanes.get(&lane).map_or(START, |partition| partition.watermark);
-        self.lanes
-            .insert(lane, Partition { watermark: watermark.max(before), quiet_millis: 0, is_idle: false });
+        self.lanes.insert(
+            lane,
+            Partition { watermark: watermark.max(before), quiet_millis: 0, awake_millis: 0, is_idle: false },
+        );
     }
 
     /// Advances the dataflow's watermark after some time has passed.
     pub fn observe(&mut self, elapsed_millis: i64, observe: impl Fn(Lane) -> Observed) {
         let (elapsed, was_idle) = (elapsed_millis.clamp(0, OBSERVED_MILLIS_MAX), self.is_idle());
         let mut are_finished = !self.lanes.is_empty();
+        let started: BTreeSet<usize> =
+            self.lanes().filter(|(_, watermark)| *watermark > START).map(|(lane, _)| lane.0).collect();
         for (lane, partition) in &mut self.lanes {
             let (observed, idleness) =
                 (observe(*lane), self.idleness.get(&lane.0).unwrap_or(&Idleness::SHORT));
@@ -151,13 +191,15 @@ impl Watermarks {
                 Observed::AtEnd => partition.quiet_millis.saturating_add(elapsed),
                 Observed::Finished => END,
             };
-            partition.is_idle = partition.quiet_millis
-                >= if partition.watermark == START { idleness.empty_millis } else { idleness.millis };
+            let is_unused =
+                partition.watermark == START && (!idleness.awaits_first || started.contains(&lane.0));
+            let timeout = if is_unused { idleness.empty_millis } else { idleness.millis };
+            partition.awake_millis = (partition.awake_millis.min(timeout) - elapsed).max(0);
+            partition.is_idle = partition.quiet_millis >= timeout && partition.awake_millis == 0;
         }
-        let active = self.lanes.values().filter(|partition| !partition.is_idle);
-        self.unlimited = match active.map(|partition| partition.watermark).min() {
+        self.unlimited = match self.lowest() {
             _ if are_finished => END,
-            Some(lowest) => self.unlimited.max(lowest),
+            Some((_, lowest)) => self.unlimited.max(lowest),
             None if was_idle && self.advances_when_idle && self.unlimited > START => {
                 self.highest().saturating_add(elapsed)
             }

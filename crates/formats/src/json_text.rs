@@ -71,7 +71,7 @@ impl<'a> JsonText<'a> {
 }
 
 /// The strings, numbers, literals and signs of valid JSON.
-pub(crate) fn tokens(mut text: &str) -> impl Iterator<Item = &str> {
+pub fn tokens(mut text: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || take_token(&mut text))
 }
 

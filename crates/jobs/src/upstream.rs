@@ -13,6 +13,8 @@ pub struct Frontier {
     pub complete_ms: Option<i64>,
     /// The same, and no partition's event time is behind what the others had reached then.
     pub aligned_ms: Option<i64>,
+    /// Whether its rows have an event time that their records lack, because an earlier release created it.
+    pub drops_event_time: bool,
 }
 
 /// A job that writes an input.
@@ -42,6 +44,11 @@ impl Frontier {
     /// That of a job that has processed all input up to a time.
     #[must_use]
     pub const fn at(millis: i64) -> Self {
-        Self { watermarks: BTreeMap::new(), complete_ms: Some(millis), aligned_ms: Some(millis) }
+        Self {
+            watermarks: BTreeMap::new(),
+            complete_ms: Some(millis),
+            aligned_ms: Some(millis),
+            drops_event_time: false,
+        }
     }
 }

@@ -36,6 +36,10 @@ pub struct Definition {
     /// The id of the newest Avro schema that each topic had when the job was created.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub readers: BTreeMap<String, i32>,
+    /// Whether it was created or rebuilt at that level. Otherwise JSON that is read as STRING is not minified, because its state has
+    /// such text, and stateful results get the clock as their timestamp, because their readers' watermarks have reached that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub began_in_format_2: bool,
 }
 
 impl Definition {
@@ -52,6 +56,12 @@ impl Definition {
         for (key, value) in job.secrets() {
             *value = secrets.get(&key).cloned().unwrap_or_default();
         }
+        for table in job.query.sources.iter_mut().filter_map(|source| source.table.as_mut()) {
+            table.value.keeps_json = !self.began_in_format_2;
+        }
+        job.stamps_clock = !self.began_in_format_2
+            && job.is_stateful()
+            && job.query.schema.index_of(crate::Hidden::Rowtime.name()).is_err();
         Ok(job)
     }
 

@@ -68,6 +68,8 @@ pub struct Encoding {
     pub format: Format,
     /// The id of the schema against which Avro records are resolved.
     pub reader_id: Option<i32>,
+    /// Whether a JSON object or array that is read as STRING keeps its whitespace and escapes.
+    pub keeps_json: bool,
     /// By their names without the format's.
     pub(crate) options: BTreeMap<String, String>,
 }

@@ -252,6 +252,7 @@ impl Session {
             on_error,
             ttl_millis,
             settings: self.settings.stored(),
+            began_in_format_2: false,
             readers: planner
                 .topics
                 .iter()

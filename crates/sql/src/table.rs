@@ -194,6 +194,8 @@ pub struct Table {
     pub(crate) idle_millis: Option<i64>,
     /// The field that is its event time, or `$rowtime`. `None` if that is computed.
     pub event_time: Option<String>,
+    /// How far its declared watermark is behind the event time, if that is constant.
+    pub delay_millis: Option<i64>,
     /// Where it is read from.
     pub start: Start,
     /// `scan.bounded.mode` is `latest-offset`: a query that follows its input ends all the same.
@@ -221,6 +223,7 @@ impl Table {
             key: Vec::new(),
             options: BTreeMap::new(),
             has_watermark: false,
+            delay_millis: None,
             advances_when_idle: false,
             idle_millis: None,
             event_time: Some(Hidden::Rowtime.name().to_owned()),
@@ -373,8 +376,8 @@ impl Table {
     #[must_use]
     pub const fn idleness(&self) -> Idleness {
         match self.idle_millis {
-            Some(0) => Idleness { millis: END, empty_millis: END },
-            Some(millis) => Idleness { millis, empty_millis: millis },
+            Some(0) => Idleness { millis: END, empty_millis: END, ..Idleness::SHORT },
+            Some(millis) => Idleness { millis, empty_millis: millis, ..Idleness::SHORT },
             None if self.advances_when_idle => Idleness::SHORT,
             None => Idleness::LONG,
         }

@@ -19,6 +19,8 @@ pub(crate) struct Chain {
     /// The lowest times of the writers, in the open round and in the last one.
     promised: Frontier,
     reached: Frontier,
+    /// The watermarks that sources have at the end of the open round.
+    floors: Vec<(usize, i64)>,
     pub(crate) rounds: u64,
     /// Whether a writer has published a watermark for the event time.
     pub(crate) has_watermarks: bool,
@@ -55,6 +57,7 @@ impl Chain {
             .advance(|(source, index)| streams.position(&pipeline.inputs[source].table.topic, index))
         {
             (self.reached, self.rounds) = (self.promised.clone(), self.rounds + 1);
+            self.floors.drain(..).for_each(|(source, floor)| pipeline.watermarks.set_floor(source, floor));
         }
         let is_limited = |input: &crate::inputs::Input| {
             input.has_watermark && upstream.writers.iter().any(|writer| writer.topic == input.table.topic)
@@ -69,6 +72,7 @@ impl Chain {
     fn begin(&mut self, writers: &[Writer], pipeline: &Pipeline<'_>, streams: &Streams<'_>) {
         let (mut promises, mut ends) = (Vec::new(), Vec::<(Lane, i64)>::new());
         self.began_at = Some(clock::now());
+        self.floors.clear();
         for (source, input) in pipeline.inputs.iter().enumerate() {
             let own = || writers.iter().filter(|writer| writer.topic == input.table.topic);
             if own().next().is_none() {
@@ -77,6 +81,12 @@ impl Chain {
             // The next round tries again.
             let Ok(latest) = streams.latest(&input.table.topic) else { return };
             ends.extend(latest.into_iter().map(|(index, end)| ((source, index), end)));
+            // The delay still applies, because the topic may have other producers.
+            let times =
+                own().filter_map(|writer| writer.frontier.watermarks.get(input.table.event_time.as_ref()?));
+            let floor =
+                times.min().filter(|time| **time < END && input.has_watermark).zip(input.table.delay_millis);
+            self.floors.extend(floor.map(|(time, delay)| (source, time.saturating_sub(delay))));
             promises.extend(
                 own()
                     .filter(|_| input.has_watermark)

@@ -16,6 +16,7 @@ mod inputs;
 mod job;
 mod lookup;
 mod manage;
+mod names;
 mod output;
 mod parent;
 mod pipeline;

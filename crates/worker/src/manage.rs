@@ -56,7 +56,7 @@ fn request(name: &str, job: &Job, secrets: &Secrets) -> Result<AlterSqlJobReques
 }
 
 impl Manager<'_> {
-    fn find(&self, name: Option<&str>) -> Result<Vec<jobs::Job>, Stop> {
+    pub(crate) fn find(&self, name: Option<&str>) -> Result<Vec<jobs::Job>, Stop> {
         Ok(self.cluster.ask(async |admin| jobs::describe(admin, name).await)?)
     }
 
@@ -172,7 +172,7 @@ impl Manager<'_> {
     fn choose_format(&self, job: &Job, definition: &mut Definition) -> Result<()> {
         const FINALIZE: &str = "run `ottla cluster upgrade --finalize`";
         if self.cluster.level()? >= jobs::FORMAT_2_LEVEL {
-            definition.format = Some(2);
+            (definition.format, definition.began_in_format_2) = (Some(2), true);
             return Ok(());
         }
         if job.needs_format_2() || !definition.settings.is_empty() {
@@ -204,6 +204,7 @@ impl Manager<'_> {
                 .map(|()| "rebuilt");
         }
         // Stored rows have to be decoded as they were.
+        new.began_in_format_2 = before.began_in_format_2;
         if new.topics == before.topics && job.inputs().any(sql::Table::is_updating) {
             new.readers.clone_from(&before.readers);
         }

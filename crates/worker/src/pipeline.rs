@@ -8,7 +8,7 @@ use crate::source::{Record, Streams};
 use crate::stop::Stop;
 use crate::upsert::{Applied, Retention};
 use arrow::array::Int8Array;
-use dataflow::{Changes, Dataflow, END, Lane, Output, START, Times, Watermarks};
+use dataflow::{Changes, Dataflow, END, Idleness, Lane, Output, START, Times, Watermarks};
 use sql::{Error, Reading, Result, Source, Table};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -101,10 +101,10 @@ impl<'a> Pipeline<'a> {
             watermark,
             inputs.iter().all(|input| !input.has_watermark || input.table.advances_when_idle),
         );
-        inputs
-            .iter()
-            .enumerate()
-            .for_each(|(source, input)| watermarks.set_idleness(source, input.table.idleness()));
+        for (source, input) in inputs.iter().enumerate() {
+            let awaits_first = input.reading == Reading::Versions;
+            watermarks.set_idleness(source, Idleness { awaits_first, ..input.table.idleness() });
+        }
         Ok(Self {
             dataflow,
             inputs,
@@ -138,14 +138,7 @@ impl<'a> Pipeline<'a> {
     ) -> Result<Cow<'r, [Record]>, Stop> {
         let Input { decoder, upserts, table, .. } = &mut self.inputs[index];
         decoder.fetch(records.iter(), self.schemas)?;
-        let Some(upserts) = upserts else {
-            let rows = records.iter().filter(|record| record.value.is_some());
-            return Ok(if rows.clone().count() == records.len() {
-                records.into()
-            } else {
-                rows.cloned().collect()
-            });
-        };
+        let Some(upserts) = upserts else { return Ok(decoder.rows(records)) };
         let Applied { changes, rejected } = upserts.apply(records, self.schemas, &mut self.dataflow.state)?;
         for (at, error) in rejected {
             receiver.reject(Rejected {

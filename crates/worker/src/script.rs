@@ -3,11 +3,11 @@
 use crate::catalog::Tables;
 use crate::cluster::Cluster;
 use crate::manage::Manager;
+use crate::names::Names;
 use crate::parent::Parent;
 use crate::{clock, query};
 use jobs::protocol::{Column, Event, Request};
-use sql::{Error, IfExists, Mode, NewJob, Outcome, Result, Session};
-use std::collections::BTreeSet;
+use sql::{Error, Mode, NewJob, Outcome, Result, Session};
 
 /// Runs the statements until one fails. A syntax error anywhere runs none.
 pub(crate) fn run(request: &Request, cluster: Option<&Cluster>, parent: &Parent) -> Result<()> {
@@ -24,8 +24,12 @@ pub(crate) fn run(request: &Request, cluster: Option<&Cluster>, parent: &Parent)
             .map(|cluster| Manager { cluster, parent, request, waits: waits || request.wait })
             .ok_or_else(|| Error::new("jobs need a cluster"))
     };
-    let (mut started, mut set) = (BTreeSet::new(), None::<Vec<NewJob>>);
-    let mut start = |job: NewJob| start(&manager(job.waits)?, job, &mut started);
+    let (mut names, mut set) = (Names::default(), None::<Vec<NewJob>>);
+    names.statements.extend(statements.iter().map(|statement| statement.text.clone()));
+    let mut start = |jobs: Vec<NewJob>| {
+        names.statements.extend(jobs.iter().map(|job| job.definition.statement.clone()));
+        jobs.into_iter().try_for_each(|job| start(&manager(job.waits)?, job, &mut names))
+    };
     for statement in statements {
         let mode = if request.follow { Mode::Follow } else { Mode::Snapshot { now: clock::now_millis() } };
         let outcome = session.run(statement, &tables, mode);
@@ -39,12 +43,10 @@ pub(crate) fn run(request: &Request, cluster: Option<&Cluster>, parent: &Parent)
                     set.push(job);
                     None
                 }
-                None => start(job).map(|()| None)?,
+                None => start(vec![job]).map(|()| None)?,
             },
             Outcome::InSet(is_open) => std::mem::replace(&mut set, is_open.then(Vec::new))
-                .into_iter()
-                .flatten()
-                .try_for_each(&mut start)
+                .map_or(Ok(()), &mut start)
                 .map(|()| None)?,
             Outcome::DropJob { table, missing } => {
                 let is_dropped = cluster.is_some() && manager(false)?.drop_table(&table)?;
@@ -58,27 +60,20 @@ pub(crate) fn run(request: &Request, cluster: Option<&Cluster>, parent: &Parent)
         parent.flush()?;
     }
     // A shell sends the statements of a set one by one.
-    set.into_iter().flatten().try_for_each(start)?;
-    if (request.wait || request.rebuild) && started.is_empty() {
+    set.map_or(Ok(()), start)?;
+    names.left_over().try_for_each(|warning| parent.warn_once(warning))?;
+    if (request.wait || request.rebuild) && names.started.is_empty() {
         parent.warn_once("--wait and --rebuild apply only to statements that start a job".to_owned())?;
     }
     Ok(())
 }
 
-/// A further `INSERT INTO` with the same name in one script is another job, with a number.
-fn start(manager: &Manager<'_>, mut job: NewJob, started: &mut BTreeSet<String>) -> Result<()> {
+fn start(manager: &Manager<'_>, mut job: NewJob, names: &mut Names) -> Result<()> {
     let planned = job.definition.plan(&job.secrets)?;
     if planned.inputs().next().is_none() {
         return manager.insert(planned);
     }
-    let mut numbered = (2..).map(|number| format!("{}-{number}", job.name));
-    if started.contains(&job.name)
-        && job.if_exists == IfExists::Fail
-        && !(planned.creates_target && job.name == planned.target.name)
-    {
-        job.name = numbered.find(|name| !started.contains(name)).unwrap_or_default();
-    }
-    started.insert(job.name.clone());
+    job.name = names.choose(&job, &planned, &manager.find(None)?);
     manager.start(job)
 }
 

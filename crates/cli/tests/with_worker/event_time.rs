@@ -57,7 +57,12 @@ fn local_times_may_be_ahead_and_losses_are_reported_everywhere() {
     for command in [&["job", "list"][..], &["job", "describe", "counts"], &["doctor"]] {
         let (_, output, error) = run(&mut node.command(command), "");
         let said = output + &error;
-        assert!(said.contains("1 recent record was late") && said.contains("Raise the delay"), "{said}");
+        assert!(
+            ["1 recent record was late", "Raise the delay", "Rebuild into a new target"]
+                .iter()
+                .all(|part| said.contains(part)),
+            "{said}"
+        );
     }
     assert!(
         node.ask("GET /metrics", "", "")
@@ -82,4 +87,32 @@ fn a_job_names_the_partition_that_holds_its_watermark() {
     );
     node.write("t", &["1|100000|k|{}", "1|50000|k|{}", "1|120000|k|{}"]);
     node.shows("SELECT n FROM counts", "3");
+}
+
+#[test]
+fn records_that_a_filter_drops_still_close_the_windows_of_its_reader() {
+    let node = Node::new(&[]);
+    node.topics("t kept", 1);
+    node.say(
+        "produce t",
+        &["00:01", "00:02", "01:10"].map(|time| format!("{{\"ts\":\"2026-01-01 00:{time}\"}}\n")).concat(),
+    );
+    node.start(&format!(
+        "CREATE TABLE t {TIMED}; CREATE TABLE kept {TIMED}; INSERT INTO kept SELECT * FROM t WHERE MINUTE(ts) = 0;
+         CREATE TABLE counts AS SELECT COUNT(*) AS n FROM kept GROUP BY TUMBLE(ts, INTERVAL '1' MINUTE)"));
+    node.shows("SELECT n FROM counts", "2");
+}
+
+#[test]
+fn a_job_of_an_earlier_release_keeps_its_timestamps_and_the_spelling_of_json() {
+    let job = super::driven::Job::new(
+        "(n INT, j STRING, ts AS TO_TIMESTAMP_LTZ(n, 0), WATERMARK FOR ts AS ts)",
+        "SELECT j FROM t GROUP BY j, TUMBLE(ts, INTERVAL '1' MINUTE)",
+        "",
+    );
+    job.node.say("produce t", "{\"n\":1,\"j\":[1, 2]}\n{\"n\":70}\n");
+    job.start("a", None).until(|seen| {
+        seen.has_read(2) && seen.status.frontier.as_ref().is_some_and(|frontier| frontier.drops_event_time)
+    });
+    assert_eq!(job.node.query("SELECT CHAR_LENGTH(j), YEAR($rowtime) > 1970 FROM `out`"), "6,true");
 }

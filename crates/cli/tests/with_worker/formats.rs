@@ -89,3 +89,11 @@ fn a_job_keeps_headers_and_reports_json_that_outgrows_its_sample() {
     node.warns("copied", "dropped-fields", "`country`");
     node.warns("copied", "schema-change", "`coupon` has numbers");
 }
+
+#[test]
+fn a_json_array_is_several_rows_and_nested_json_is_minified() {
+    let node = Node::new(&[]);
+    node.say("produce t", r#"[{"k": 1, "j": {"a b": [1, "\u00e9\n"]}}, {"k": 2, "j": "x"}]"#);
+    node.start("CREATE TABLE t (k INT, j STRING); CREATE TABLE o AS SELECT j FROM t");
+    assert_eq!(node.records("o", "%v"), r#"{"j":"{\"a b\":[1,\"é\\n\"]}"}{"j":"x"}"#);
+}

@@ -15,11 +15,12 @@ const TABLES: &str = "
     CREATE VIEW small (id, n) AS SELECT id, n FROM e WHERE n < 3;";
 
 /// What follows the name of a job, and whether Flink can continue its topic.
-const JOBS: [(&str, bool); 22] = [
+const JOBS: [(&str, bool); 23] = [
     ("AS SELECT * FROM e WHERE n != 1", true),
     ("AS SELECT 0 AS z, s.* FROM small s UNION ALL SELECT 1, id, twice FROM e WHERE n > 90", true),
     ("AS SELECT id, tag, MD5(tag) AS hash, JSON_OBJECT('n' VALUE n) AS j, tag SIMILAR TO 'a+' AS s FROM e LEFT JOIN UNNEST(tags) AS t (tag) ON TRUE", true),
     ("AS SELECT * FROM c", true),
+    ("AS SELECT * FROM c /*+ OPTIONS('csv.ignore-parse-errors' = 'true') */", true),
     ("WITH ('format' = 'avro-confluent') AS SELECT id, user, ts FROM e", true),
     ("WITH ('format' = 'avro', 'key.format' = 'raw', 'key.fields' = 'user') AS SELECT id, user, tags FROM e", true),
     ("AS SELECT * FROM u WHERE level > 3", false),
@@ -41,12 +42,12 @@ const JOBS: [(&str, bool); 22] = [
     ("AS SELECT window_start, SUM(level) AS s FROM TUMBLE(TABLE u, DESCRIPTOR(ts), INTERVAL '10' MINUTE) GROUP BY window_start, window_end", false),
 ];
 
-/// The records of some seconds. Their timestamps have three styles, and two records are malformed.
+/// The records of some seconds. Their timestamps have three styles, and three records are malformed.
 fn feed(node: &Node, rng: &mut Rng, seconds: impl Iterator<Item = u64>) {
     let mut lines = [
         "u0|not JSON\nu1|{\"id\":1.5,\"n\":\"x\",\"ts\":\"never\"}\n".to_owned(),
         String::new(),
-        String::new(),
+        "u0|x\n".to_owned(),
     ];
     for (turn, id) in seconds.enumerate() {
         let (user, n) = (if turn < 6 { turn } else { rng.index(6) }, rng.below(9));

@@ -67,3 +67,30 @@ fn a_table_starts_where_its_options_say() {
     node.say("produce t", "{\"n\":4}\n{\"n\":5}\n");
     node.shows("SELECT odd, c FROM seen WHERE at IS NOT NULL", "0,2");
 }
+
+#[test]
+fn a_result_with_another_key_than_its_groups_may_have_the_clock() {
+    let node = with_input();
+    node.start(&format!("{INPUT} CREATE TABLE o (k BIGINT PRIMARY KEY NOT ENFORCED, c BIGINT, seen TIMESTAMP(3)) WITH ('connector' = 'upsert-kafka');
+         INSERT INTO o SELECT SUM(n) + 1, COUNT(*), CURRENT_TIMESTAMP FROM t GROUP BY n % 2"));
+    node.say("produce t", r#"{"n":4}"#);
+    node.shows("SELECT k, c FROM o WHERE seen IS NOT NULL ORDER BY k", "5,2 7,2");
+}
+
+#[test]
+fn an_unchanged_statement_keeps_its_job_when_the_script_is_edited() {
+    let node = with_input();
+    let run = |numbers: [i32; 2]| {
+        node.start(&format!(
+            "{INPUT} CREATE TABLE o (n INT); {}",
+            numbers.map(|n| format!("INSERT INTO o SELECT n FROM t WHERE n = {n};")).concat()
+        ))
+    };
+    node.start(&format!("{INPUT} CREATE TABLE o (n INT); INSERT INTO o SELECT n FROM t WHERE n = 2"));
+    assert!(run([1, 2]).contains("job o-2 created"));
+    assert!(!run([2, 1]).contains("not in this script"));
+    let said =
+        node.start(&format!("{INPUT} CREATE TABLE o (n INT); INSERT INTO o SELECT n FROM t WHERE n = 1"));
+    assert!(said.contains("the job o is not in this script"), "{said}");
+    assert_eq!(node.query("SELECT n FROM o ORDER BY n"), "1 2");
+}

@@ -97,15 +97,31 @@ fn timestamp(literal: &str) -> Option<ScalarValue> {
     })
 }
 
+/// The length of a literal interval of days to seconds.
+#[must_use]
+pub fn millis(expression: &Expr) -> Option<i64> {
+    let Expr::Interval(literal) = expression else { return None };
+    if let ScalarValue::DurationMillisecond(millis) = interval(literal)? { millis } else { None }
+}
+
 fn interval(Interval { value, leading_field, last_field, .. }: &Interval) -> Option<ScalarValue> {
+    let (value, is_negated) =
+        if let Expr::UnaryOp { op: sign @ (ast::UnaryOperator::Minus | ast::UnaryOperator::Plus), expr } =
+            &**value
+        {
+            (expr, *sign == ast::UnaryOperator::Minus)
+        } else {
+            (value, false)
+        };
     let Expr::Value(ast::ValueWithSpan { value: Value::SingleQuotedString(count), .. }) = &**value else {
         return None;
     };
     let first = leading_field.as_ref()?.to_string();
-    match last_field {
+    let interval = match last_field {
         None => single_interval(count, &first),
         Some(last) => compound_interval(count, &first, &last.to_string()),
-    }
+    }?;
+    if is_negated { single_interval("0", &first)?.sub_checked(interval).ok() } else { Some(interval) }
 }
 
 /// An interval such as `'1 02:30' DAY TO MINUTE`.

@@ -133,6 +133,12 @@ pub(super) fn stored_type(table: &Table, field: &Field) -> String {
     }
 }
 
+/// Whether the job leaves out a record with a bad value in a field.
+fn rejects_invalid(source: &crate::Source, field: &Field) -> bool {
+    source.schema.index_of(field.name()).is_ok()
+        && source.table.as_ref().is_some_and(|table| !table.value.is("ignore-parse-errors"))
+}
+
 impl Source<'_> {
     /// `carried` are further columns of the view: their names, and the columns that they repeat.
     pub(super) fn statements(&self, carried: &[(String, String)]) -> Result<[String; 2]> {
@@ -151,13 +157,9 @@ impl Source<'_> {
                 "{name} {}",
                 if converted.is_some() { "STRING".to_owned() } else { stored_type(table, field) }
             ));
-            let is_read = sources().any(|source| source.schema.index_of(field.name()).is_ok());
-            conditions.extend(
-                converted
-                    .as_ref()
-                    .filter(|_| is_read)
-                    .map(|value| format!("({name} IS NULL OR {value} IS NOT NULL)")),
-            );
+            let is_checked = sources().any(|source| rejects_invalid(source, field));
+            let condition = |value| format!("({} IS NULL OR {value} IS NOT NULL)", self.text(field));
+            conditions.extend(converted.as_ref().filter(|_| is_checked).map(condition));
             rewriting.columns.extend(converted.map(|value| (field.name().clone(), value)));
             names.push(field.name().clone());
         }
@@ -227,10 +229,16 @@ impl Source<'_> {
         Ok(elements)
     }
 
+    /// The text of a field, which is NULL for an empty cell.
+    fn text(&self, field: &Field) -> String {
+        let name = quote(field.name());
+        if self.table.value.format == Format::Csv { format!("NULLIF(TRIM({name}), '')") } else { name }
+    }
+
     /// The value of a field that the table has as text. It is NULL if the text is invalid.
     fn converted(&self, field: &Field) -> Option<String> {
-        let (name, of, table) = (quote(field.name()), field.data_type(), self.table);
-        if table.value.format != Format::Json
+        let (name, of, table) = (self.text(field), field.data_type(), self.table);
+        if ![Format::Json, Format::Csv].contains(&table.value.format)
             || table.key_names().contains(field.name())
             || table.is_updating()
         {

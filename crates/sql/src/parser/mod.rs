@@ -20,7 +20,7 @@ pub(crate) use table::{Column, DEFAULT_CATALOG, DEFAULT_DATABASE, Definition, Or
 use table::{name, span_since};
 use text::Script;
 pub(crate) use text::literal;
-pub(crate) use tokens::is_synthetic;
+pub(crate) use tokens::{SUBQUERY, is_synthetic};
 
 use crate::{Error, Result};
 use datafusion_sql::sqlparser::ast::{
@@ -44,7 +44,7 @@ pub struct Statement {
     /// All of it.
     extent: Span,
     /// As it was written, but without secrets.
-    pub(crate) text: String,
+    pub text: String,
     /// About its hints.
     pub(crate) warnings: Vec<String>,
 }

@@ -1,4 +1,4 @@
-//! Rewrites the syntax that sqlparser lacks into tokens that it parses: hints, and `WITHIN` of a pattern.
+//! Rewrites the syntax that sqlparser lacks into tokens that it parses: hints, and the subquery and `WITHIN` of a pattern.
 //!
 //! The new tokens are names in double quotes, which a statement cannot contain.
 
@@ -12,6 +12,9 @@ pub(crate) fn is_synthetic(name: &Ident) -> bool {
     name.quote_style == Some('"')
 }
 
+/// The table function that stands for a subquery before `MATCH_RECOGNIZE`.
+pub(crate) const SUBQUERY: &str = "\"SUBQUERY\"";
+
 /// The text of a hint.
 pub(super) fn hint(token: &Token) -> Option<&str> {
     let Token::Whitespace(Whitespace::MultiLineComment(comment)) = token else { return None };
@@ -24,6 +27,17 @@ pub(super) fn rewritten(tokens: &[TokenWithSpan]) -> Result<(Vec<TokenWithSpan>,
     let is = |token: &Token, keyword| matches!(token, Token::Word(word) if word.keyword == keyword);
     for one @ TokenWithSpan { token, span } in tokens {
         let here = |token| TokenWithSpan { token, span: *span };
+        if is(token, Keyword::MATCH_RECOGNIZE)
+            && let Some((open, close)) = last_subquery(&all)
+        {
+            let span = all[open].span;
+            all.insert(close, all[close].clone());
+            all.splice(
+                open..open,
+                [Token::make_word("SUBQUERY", Some('"')), Token::LParen]
+                    .map(|token| TokenWithSpan { token, span }),
+            );
+        }
         match hint(token).map(|text| (text, text.to_uppercase())) {
             Some((text, _)) if text.split('\'').any(input::sql_options::is_secret) => {
                 return Err(
@@ -50,4 +64,19 @@ pub(super) fn rewritten(tokens: &[TokenWithSpan]) -> Result<(Vec<TokenWithSpan>,
         }
     }
     Ok((all, warnings))
+}
+
+/// The parentheses of a subquery that only an alias follows.
+fn last_subquery(tokens: &[TokenWithSpan]) -> Option<(usize, usize)> {
+    let keyword =
+        |at: usize| if let Token::Word(word) = &tokens[at].token { Some(word.keyword) } else { None };
+    let close = (0..tokens.len()).rev().take(3).find(|at| keyword(*at).is_none()).filter(|at| {
+        tokens[*at].token == Token::RParen && (at + 3 > tokens.len() || keyword(at + 1) == Some(Keyword::AS))
+    })?;
+    let mut depth = 0;
+    let open = tokens[..=close].iter().rposition(|one| {
+        depth += i32::from(one.token == Token::RParen) - i32::from(one.token == Token::LParen);
+        depth == 0
+    })?;
+    matches!(keyword(open + 1), Some(Keyword::SELECT | Keyword::WITH)).then_some((open, close))
 }

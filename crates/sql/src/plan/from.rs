@@ -10,7 +10,7 @@ use super::step::{Action, Step};
 use super::window::{call_of, is_window};
 use super::{Planner, join};
 use crate::functions::{self, clock::PROCTIME, conjuncts};
-use crate::parser::{call, hint_options};
+use crate::parser::{SUBQUERY, call, hint_options};
 use crate::{Error, Result, types};
 use arrow::datatypes::{DataType, Field};
 use datafusion_expr::{Expr, ExprSchemable as _, JoinType, LogicalPlan, LogicalPlanBuilder};
@@ -64,6 +64,12 @@ impl Planner<'_> {
             let (input, clauses) =
                 (self.factor(*table)?, Clauses { keys, order, measures, skip, pattern, symbols });
             (self.pattern(input, clauses).map_err(|error| error.at(span))?, alias)
+        } else if let Some((_, mut arguments, alias)) =
+            function(&relation).filter(|(name, ..)| name == SUBQUERY)
+            && let Some(FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(ast::Expr::Subquery(subquery)))) =
+                arguments.pop()
+        {
+            (Input::derived(self.query(*subquery)?, None), alias)
         } else if let TableFactor::NestedJoin { table_with_joins, alias: None } = relation {
             (self.from(vec![*table_with_joins])?, None)
         } else if let Some((name, arguments, alias)) =

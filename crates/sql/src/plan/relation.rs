@@ -146,6 +146,7 @@ impl Planner<'_> {
             all.push(named(value));
         }
         table.has_watermark = definition.watermark.is_some();
+        table.delay_millis = definition.watermark.as_ref().and_then(delay_millis);
         table.idle_millis = table.idle_millis.or(self.settings.idle_millis);
         if let Some(Watermark { column, .. }) = &definition.watermark {
             table.event_time = definition.columns.iter().find(|own| own.name.value == column.value).map_or(
@@ -270,6 +271,14 @@ fn metadata(table: &mut Table, key: &str, data_type: &DataType) -> Result<ast::E
     );
     table.schema = Arc::new(Schema::try_merge([Schema::clone(&table.schema), Schema::new(vec![field])])?);
     Ok(super::scope::reference(&name))
+}
+
+fn delay_millis(watermark: &Watermark) -> Option<i64> {
+    let is_time = |part: &ast::Expr| matches!(part, ast::Expr::Identifier(name) if name.value == watermark.column.value);
+    let ast::Expr::BinaryOp { left, op: ast::BinaryOperator::Minus, right } = &*watermark.expression else {
+        return is_time(&watermark.expression).then_some(0);
+    };
+    crate::functions::literal::millis(right).filter(|_| is_time(left))
 }
 
 fn scan(table: Table) -> Result<Input> {

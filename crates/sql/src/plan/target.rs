@@ -13,7 +13,7 @@ use crate::{Error, Hidden, Result, Table, types};
 use arrow::datatypes::{DataType, Field, FieldRef};
 use dataflow::Zone;
 use datafusion_common::ScalarValue;
-use datafusion_common::tree_node::{TreeNode as _, TreeNodeRecursion};
+use datafusion_common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
 use datafusion_expr::{Expr, LogicalPlan, LogicalPlanBuilder, lit};
 use datafusion_sql::sqlparser::ast::Ident;
 use input::sql_options::is_secret;
@@ -49,6 +49,8 @@ pub struct Job {
     pub zone: Zone,
     /// The columns of the target, and `$rowtime`, to which its watermark applies.
     pub event_times: Vec<String>,
+    /// Whether its records get the clock as their timestamp, even if their rows have an event time.
+    pub stamps_clock: bool,
     /// Whether each column of the result can differ between a row and its retraction.
     pub volatile: Vec<bool>,
     /// The columns that `INSERT INTO` gives by default, with metadata under the names of hidden columns.
@@ -156,7 +158,8 @@ impl Planner<'_> {
             && !declared_key.is_empty()
             && !keys.iter().any(|key| key.iter().all(|column| declared_key.contains(column)))
         {
-            plan = one_per_key(plan, &declared_key)?;
+            let key = declared_key.iter().map(|at| Expr::from(plan.schema().qualified_field(*at))).collect();
+            plan = one_per_key(plan, key)?;
         }
         let query = self.build(&plan, target.envelope().is_none())?;
         check(&target, &query, is_updating)?;
@@ -180,6 +183,7 @@ impl Planner<'_> {
             plan: plan.display_indent().to_string(),
             zone: self.settings.zone,
             event_times: event_times(&plan, &query),
+            stamps_clock: false,
             volatile: volatile(&plan),
             window_end: window_end(&plan, &query),
             written,
@@ -448,13 +452,31 @@ fn is_assignable(from: &DataType, to: &DataType) -> bool {
 }
 
 /// Of the existing rows with the same key, the latest is in the result.
-fn one_per_key(plan: LogicalPlan, key: &[usize]) -> Result<LogicalPlan> {
+fn one_per_key(plan: LogicalPlan, keys: Vec<Expr>) -> Result<LogicalPlan> {
+    // A stored row has to equal its deletion, so the clock is read afterwards.
+    if let LogicalPlan::Projection(node) = &plan
+        && ends_with_clock(&plan)
+    {
+        let inline = |part: Expr| {
+            Ok(match part.try_as_col() {
+                Some(column) => {
+                    Transformed::yes(node.expr[node.schema.index_of_column(column)?].clone().unalias())
+                }
+                None => Transformed::no(part),
+            })
+        };
+        let keys = keys.into_iter().map(|key| Ok(key.transform_up(inline)?.data)).collect::<Result<_>>()?;
+        return Ok(LogicalPlanBuilder::from(one_per_key((*node.input).clone(), keys)?)
+            .project(node.expr.clone())?
+            .build()?);
+    }
     let columns: Vec<Expr> = plan.schema().columns().into_iter().map(Expr::Column).collect();
-    let (action, keys) = (
-        Action::Rank { order: Vec::new(), limit: Some(1) },
-        key.iter().map(|at| columns[*at].clone()).collect(),
-    );
+    let action = Action::Rank { order: Vec::new(), limit: Some(1) };
     let ranked =
         Step::plan(action, (plan, keys), vec![Field::new(Hidden::Offset.name(), DataType::Int64, true)])?;
     Ok(LogicalPlanBuilder::from(ranked).project(columns)?.build()?)
+}
+
+fn ends_with_clock(plan: &LogicalPlan) -> bool {
+    matches!(plan, LogicalPlan::Projection(node) if node.expr.iter().any(reads_clock) || ends_with_clock(&node.input))
 }

@@ -112,7 +112,9 @@ fn run(seed: u64) -> bool {
             (42..56, lane) => reader.read("g", lane % 2, &topic[lane % 2], rng.index(15)),
             _ => reader.commit(reader.rig.watermarks.current()),
         }
-        barrier.advance(|(_, index)| i64::try_from(reader.positions[usize::from(index == 1)]).unwrap());
+        if barrier.advance(|(_, index)| i64::try_from(reader.positions[usize::from(index == 1)]).unwrap()) {
+            reader.rig.watermarks.set_floor(0, barrier.limit());
+        }
     }
     let has_progressed = !reader.rig.results.rows.is_empty();
     (0..4).for_each(|lane| writer.read(tables[lane], lane, &inputs[lane], usize::MAX));
@@ -162,4 +164,40 @@ fn a_proposal_holds_once_the_writer_has_processed_the_input_of_its_time() {
         assert!(!barrier.advance(|_| now - 1) && barrier.advance(|_| now));
         assert_eq!(barrier.limit(), limit);
     }
+}
+
+#[test]
+fn a_burst_after_idleness_waits_for_the_other_partitions() {
+    let mut watermarks = dataflow::Watermarks::new(START, false);
+    watermarks.set_idleness(0, dataflow::Idleness::LONG);
+    (0..3).for_each(|index| watermarks.advance((0, index), START));
+    let steps = [
+        (0, START, 9, START),
+        (0, 90, 4, START),
+        (1, 80, 1, 80),
+        (1, 85, 300, 90),
+        (1, 200, 4, 90),
+        (0, 150, 1, 150),
+    ];
+    for (index, time, seconds, expected) in steps {
+        watermarks.advance((0, index), time);
+        (0..seconds).for_each(|_| watermarks.observe(1_000, |_| Observed::AtEnd));
+        assert_eq!(watermarks.current(), expected, "after {time}");
+    }
+}
+
+#[test]
+fn an_empty_versioned_table_gets_the_whole_idle_timeout() {
+    let mut watermarks = dataflow::Watermarks::new(START, false);
+    watermarks.set_idleness(1, dataflow::Idleness { awaits_first: true, ..dataflow::Idleness::LONG });
+    [((0, 0), 100), ((1, 0), START), ((1, 1), START)]
+        .into_iter()
+        .for_each(|(lane, time)| watermarks.advance(lane, time));
+    (0..299).for_each(|_| watermarks.observe(1_000, |_| Observed::AtEnd));
+    assert_eq!(watermarks.current(), START);
+    watermarks.advance((1, 0), 50);
+    watermarks.observe(0, |_| Observed::AtEnd);
+    assert_eq!(watermarks.current(), START);
+    (0..5).for_each(|_| watermarks.observe(1_000, |_| Observed::AtEnd));
+    assert_eq!(watermarks.current(), 50);
 }

@@ -215,3 +215,18 @@ fn the_bytes_of_the_state_are_stable() {
     }
     assert!(all == include_str!("state-format-1.txt"), "{all}");
 }
+
+#[test]
+fn a_version_that_joined_rows_have_missed_is_reported() {
+    for restarts in [false, true] {
+        let mut rig = Rig::new("SELECT e.v, f.v FROM e JOIN f FOR SYSTEM_TIME AS OF e.ts ON e.k = f.k");
+        rig.push("e", 0, &inserts(&[[1, 1, 100]]));
+        rig.commit(200, usize::MAX);
+        if restarts {
+            rig.restart();
+            rig.commit(200, usize::MAX);
+        }
+        rig.push("f", 0, &inserts(&[[1, 10, 100], [1, 20, 200]]));
+        assert_eq!(rig.results.incomplete, 1);
+    }
+}

@@ -15,6 +15,7 @@ use dataflow::Changes;
 use formats::json_text::JsonText;
 use formats::schema_id;
 use sql::{Error, Hidden, Result, Table};
+use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -106,6 +107,30 @@ impl Decoder {
             schemas.fetch(records.filter(has_schema).map(Payload::key))?;
         }
         Ok(())
+    }
+
+    /// One record for each row of a table without updates: none for a tombstone, and several for a JSON array of objects.
+    pub(crate) fn rows<'r>(&self, records: &'r [Record]) -> Cow<'r, [Record]> {
+        let splits =
+            self.parses_values && self.table.is_declared && self.table.value.format == sql::Format::Json;
+        let is_array = |value: &[u8]| splits && value.trim_ascii_start().starts_with(b"[");
+        if records.iter().all(|record| record.value.as_ref().is_some_and(|value| !is_array(value))) {
+            return records.into();
+        }
+        let mut rows = Vec::new();
+        for record in records {
+            let Some(value) = &record.value else { continue };
+            let objects = is_array(value)
+                .then(|| super::json::read::objects(value))
+                .flatten()
+                .unwrap_or_else(|| vec![value]);
+            rows.extend(
+                objects
+                    .into_iter()
+                    .map(|object| Record { value: Some(value.slice_ref(object)), ..record.clone() }),
+            );
+        }
+        rows.into()
     }
 
     pub(crate) fn changes(&self, records: &[Record], schemas: &Schemas<'_>) -> Result<Changes> {
@@ -224,6 +249,7 @@ impl Decoder {
             is_inferred: !self.table.is_declared,
             reads_all: !self.fields.is_empty() && self.fields.len() == self.table.field_count(),
             is_lenient: encoding.is("ignore-parse-errors"),
+            keeps_json: self.table.value.keeps_json,
             requires_fields: encoding.is("fail-on-missing-field"),
         }
     }

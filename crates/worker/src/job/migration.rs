@@ -8,8 +8,8 @@ use crate::output::Output;
 use crate::pipeline::Pipeline;
 use crate::stop::Stop;
 use crate::upsert::{Migrated, has_decoded_keys};
-use jobs::{Warning, WarningKind};
-use sql::{Definition, Format, Job, Reading};
+use jobs::{Warning, WarningKind, Writer};
+use sql::{Definition, Format, Hidden, Job, Reading};
 use std::collections::BTreeSet;
 
 #[derive(Default)]
@@ -88,4 +88,25 @@ pub(super) fn pending(job: &Job, checkpoint: &Checkpoint) -> Option<Warning> {
 /// Storing the definition again accepts the result as it is.
 pub(super) fn warnings(definition: &Definition, checkpoint: &Checkpoint) -> impl Iterator<Item = Warning> {
     checkpoint.extension.doubts.iter().filter(|_| definition.format.is_none()).map(|doubt| Warning { kind: WarningKind::NeedsRebuild, cause: format!("an earlier release {doubt}"), remedy: "Once the upgrade is finalized, run the job's statement with --rebuild, or replace the job without that to accept its result".to_owned() })
+}
+
+/// The reader reports it, because it matters only if `$rowtime` is its event time.
+pub(super) fn lost_event_time(pipeline: &Pipeline<'_>, writers: &[Writer]) -> Option<Warning> {
+    let inputs = || {
+        pipeline.inputs.iter().filter(|input| {
+            input.is_timed && input.table.event_time.as_deref() == Some(Hidden::Rowtime.name())
+        })
+    };
+    let Writer { job, topic, .. } = writers.iter().find(|writer| {
+        writer.frontier.drops_event_time && inputs().any(|input| input.table.topic == writer.topic)
+    })?;
+    Some(Warning {
+        kind: WarningKind::NeedsRebuild,
+        cause: format!(
+            "the $rowtime of {topic} is the time of writing, not the event time, because the job {job} predates ottla.version 9"
+        ),
+        remedy: format!(
+            "Once the upgrade is finalized, create both jobs again with new targets, or replace {job} to accept that"
+        ),
+    })
 }

@@ -23,7 +23,10 @@ pub(super) struct Monitor {
     pub(super) chain: Chain,
     definition: Definition,
     pending: Option<Warning>,
+    /// Whether its result has no key.
+    appends: bool,
     event_times: Vec<String>,
+    drops_event_time: bool,
     /// The zone in which the watermark is local.
     zone: Zone,
     /// When no input last had committed records left.
@@ -36,11 +39,18 @@ pub(super) struct Monitor {
 
 impl Monitor {
     pub(super) fn new(job: &Job, definition: Definition, checkpoint: &Checkpoint) -> Self {
+        let (dropped, event_times): (Vec<_>, _) = job
+            .event_times
+            .iter()
+            .cloned()
+            .partition(|column| job.stamps_clock && column == Hidden::Rowtime.name());
         Self {
             chain: Chain::default(),
+            drops_event_time: !dropped.is_empty() && definition.format.is_none(),
             definition,
             pending: migration::pending(job, checkpoint),
-            event_times: job.event_times.clone(),
+            appends: job.key == sql::Key::None,
+            event_times,
             zone: if job.query.has_local_times { job.zone } else { Zone::UTC },
             current_at: None,
             reachable_at: clock::now(),
@@ -55,6 +65,14 @@ impl Monitor {
             .current(clock::now_millis())
             .chain(migration::warnings(&self.definition, checkpoint))
             .chain(self.pending.clone())
+            .map(|mut warning| {
+                if self.appends && warning.remedy.contains("--rebuild") {
+                    warning.remedy.push_str(
+                        ". Rebuild into a new target: this one has no key, so it would get every row twice",
+                    );
+                }
+                warning
+            })
             .collect()
     }
 
@@ -81,7 +99,7 @@ impl Monitor {
             frontier.watermarks =
                 self.watermarks(dataflow, if is_timed { checkpoint.watermark } else { watermarks.current() });
         }
-        frontier
+        Frontier { drops_event_time: self.drops_event_time, ..frontier }
     }
 
     /// Sends the status, if that is due. A job does not fetch while it delivers rows to its connector.
@@ -117,7 +135,9 @@ impl Monitor {
             |time| holder.clone().filter(|_| self.held.is_some_and(|(_, since)| now - since >= time));
         let (status, writers) = (&mut reporter.status, &reporter.upstream.writers);
         (status.lag, status.warnings) = (streams.lag(), self.warnings(checkpoint));
-        status.warnings.extend(held_for(HELD_MAX));
+        status
+            .warnings
+            .extend(held_for(HELD_MAX).into_iter().chain(migration::lost_event_time(pipeline, writers)));
         status.is_current = checkpoint.extension.is_flushed
             && streams.behind.is_empty()
             && self.current_at.is_some_and(|at| now - at < GRACE);

@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 /// How long a warning stays after its last occurrence.
 const RECENT_MILLIS: i64 = 3_600_000;
 const WARNINGS_MAX: usize = 20;
+const BLOCKED: (&str, &str) = ("has an open transaction", "It advances when that ends or times out");
 
 /// By subject: the time of the last occurrence, their number, and the warning.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,6 +91,17 @@ pub(super) fn holder(pipeline: &Pipeline<'_>, streams: &Streams<'_>, chain: &Cha
     let held = |cause, remedy: &str| {
         Some(Warning { kind: WarningKind::WatermarkHeld, cause, remedy: remedy.to_owned() })
     };
+    let is_blocked = |(topic, index, _): &(&str, i32, i64)| {
+        matches!(streams.backlog(topic, *index), Some((1.., false)))
+            && pipeline.inputs.iter().any(|input| input.is_timed && input.table.topic == *topic)
+    };
+    if let Some((topic, index, _)) = streams
+        .partitions()
+        .find(is_blocked)
+        .filter(|_| pipeline.watermarks.holder().is_none() || !pipeline.dataflow.waits_for_watermark())
+    {
+        return held(format!("its watermark waits for {topic}-{index}, which {}", BLOCKED.0), BLOCKED.1);
+    }
     let waiter = if pipeline.has_loaded {
         pipeline.dataflow.waits_for_watermark().then_some("watermark")?
     } else {
@@ -98,7 +110,7 @@ pub(super) fn holder(pipeline: &Pipeline<'_>, streams: &Streams<'_>, chain: &Cha
     if let Some(topic) = streams.behind.first() {
         return held(
             format!("its {waiter} waits for the job or the mirror that writes {topic}"),
-            "Resume that, or delete it",
+            "It advances when that has caught up: resume it if it is paused, or delete it",
         );
     }
     let watermarks = &pipeline.watermarks;
@@ -115,7 +127,7 @@ pub(super) fn holder(pipeline: &Pipeline<'_>, streams: &Streams<'_>, chain: &Cha
     let table = &pipeline.inputs[source].table;
     let (why, remedy) = match (streams.backlog(&table.topic, index)?, table.idleness().millis) {
         ((_, true), _) => return None,
-        ((1.., _), _) => ("has an open transaction".to_owned(), "It advances when that ends or times out"),
+        ((1.., _), _) => (BLOCKED.0.to_owned(), BLOCKED.1),
         _ if streams.progress[&table.topic].leaders.awaits_producers(index) => (
             "has lost its leader".to_owned(),
             "It advances when producers write to it again, or after five minutes",

@@ -62,6 +62,7 @@ struct Layout {
     /// The columns in which a deletion equals its row, unless those are all.
     stable: Option<Vec<usize>>,
     keeps_headers: bool,
+    stamps_clock: bool,
     /// The zone in which the timestamps of rows are local.
     zone: Zone,
 }
@@ -118,6 +119,7 @@ impl Output {
             },
             stable: (job.volatile.contains(&true) || job.volatile.len() > target.field_count())
                 .then(|| (0..job.volatile.len()).filter(|at| !job.volatile[*at]).collect()),
+            stamps_clock: job.stamps_clock,
             keeps_headers: !job.is_stateful() && target.connector.is_topic(),
             zone: if is_local { job.zone } else { Zone::UTC },
         };
@@ -306,7 +308,10 @@ impl Receiver for Output {
                 Some(times) => times
                     .is_valid(index)
                     .then(|| times.as_primitive::<TimestampMillisecondType>().value(index)),
-                None => changes.timestamp(index).map(|time| layout.zone.to_instants(time)[1]),
+                None => changes
+                    .timestamp(index)
+                    .filter(|_| !layout.stamps_clock)
+                    .map(|time| layout.zone.to_instants(time)[1]),
             };
             let headers = maps.map_or(kept, |maps| written_headers(maps.as_map(), index));
             self.bytes += size_of::<Row>()

@@ -57,3 +57,6 @@ SELECT * FROM events MATCH_RECOGNIZE (ORDER BY ts
 SELECT * FROM events MATCH_RECOGNIZE (ORDER BY ts
   MEASURES A.id AS a
   PATTERN (A B+) DEFINE B AS B.amount > 1);
+SELECT m.a, m.t FROM (SELECT id, amount, ts FROM events WHERE amount > 5) MATCH_RECOGNIZE (ORDER BY ts
+  MEASURES A.id AS a, B.ts + INTERVAL -'5' SECOND AS t
+  PATTERN (A B) DEFINE B AS B.amount > A.amount) AS m;

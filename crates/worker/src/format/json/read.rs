@@ -26,6 +26,22 @@ fn object(text: &str) -> Result<JsonText<'_>> {
     if value.raw().starts_with('{') { Ok(value) } else { Err(misfit(value.raw(), "JSON object")) }
 }
 
+/// The items of an array of objects.
+pub(crate) fn objects(array: &[u8]) -> Option<Vec<&[u8]>> {
+    let items = JsonText::parse(str::from_utf8(array).ok()?).ok()?.items()?;
+    items.map(|item| item.raw().starts_with('{').then(|| item.raw().as_bytes())).collect()
+}
+
+/// Valid JSON without whitespace and needless escapes.
+fn minified(json: &str) -> String {
+    let unescaped = |token: &str| serde_json::to_string(&serde_json::from_str::<String>(token).ok()?).ok();
+    formats::json_text::tokens(json)
+        .map(|token| {
+            token.contains('\\').then(|| unescaped(token)).flatten().map_or(Cow::Borrowed(token), Cow::Owned)
+        })
+        .collect()
+}
+
 fn present(value: JsonText<'_>) -> Option<JsonText<'_>> {
     (!value.is_null()).then_some(value)
 }
@@ -74,8 +90,10 @@ impl<'a> Value<'a> for JsonText<'a> {
                 "TRY_CAST converts them, and CREATE TABLE can declare the type",
             );
         }
-        let text = |value: Self| {
-            if value.raw().starts_with('"') { value.string() } else { Some(value.raw().into()) }
+        let text = |value: Self| match value.raw().as_bytes()[0] {
+            b'"' => value.string(),
+            b'{' | b'[' if !cx.keeps_json => Some(minified(value.raw()).into()),
+            _ => Some(value.raw().into()),
         };
         columns::parse(values.iter().map(|value| value.and_then(text)), data_type, cx)
     }
