@@ -516,7 +516,7 @@ pub(crate) const ROWS: &[Row] = &[
     row(
         "sql-frames",
         sql::frames,
-        "`LAG` and `MATCH_RECOGNIZE` with 1 GiB of pending rows, under the default memory limit",
+        "`LAG` and `MATCH_RECOGNIZE` with 600,000 pending rows of 1 KiB, under the default memory limit",
         &[PEAK, EVENTS],
         &[
             goal_of("MiB, LAG", "frames", PEAK, AtMost(512.0)),

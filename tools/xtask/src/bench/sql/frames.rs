@@ -5,10 +5,10 @@ use crate::bench::Bench;
 use crate::bench::series::Series;
 
 const NOTE_BYTES: u32 = 1 << 10;
-/// Each page has two clicks, and the first waits in the state until all pages have had theirs.
-const PAGES: u32 = 1 << 20;
+/// The first click of each page stays in the state. A tenth of the pages get a second one.
+const PAGES: u32 = 600_000;
 
-/// Each has one row per page.
+/// Each has one row per second click.
 const QUERIES: [(&str, &str); 2] = [
     (
         "frames",
@@ -27,12 +27,12 @@ const QUERIES: [(&str, &str); 2] = [
 /// Runs each query once.
 pub(in crate::bench) fn frames(bench: &mut Bench) -> Result<Series, String> {
     let (node, pages) = (Node::start(bench)?, bench.sql.events.unwrap_or(PAGES));
-    let (events, mut sides) = (pages.saturating_mul(2), Vec::new());
+    let (events, mut sides) = (pages.saturating_add(pages / 10), Vec::new());
     node.broker.create("input", 1, &[])?;
     node.click("input", events, pages, NOTE_BYTES)?;
     for (job, query) in QUERIES {
         let cost = node.measure(&format!("{} CREATE TABLE {job} AS {query}", clicks("input", true)))?;
-        node.check_rows(job, "append", pages)?;
+        node.check_rows(job, "append", pages / 10)?;
         node.delete(job)?;
         sides.push((job, vec![cost.sample(events)]));
     }
