@@ -3,8 +3,8 @@
 //! When an edited script runs again, an unchanged statement keeps its job, whatever its position. Otherwise two jobs
 //! would write its rows.
 
-use crate::manage::definition;
-use sql::{IfExists, Job, NewJob};
+use crate::manage::{Manager, definition};
+use sql::{IfExists, Job, NewJob, Result};
 use std::collections::BTreeSet;
 
 #[derive(Default)]
@@ -17,13 +17,16 @@ pub(crate) struct Names {
 }
 
 impl Names {
-    pub(crate) fn choose(&mut self, job: &NewJob, planned: &Job, existing: &[jobs::Job]) -> String {
+    pub(crate) fn choose(&mut self, job: &NewJob, planned: &Job, manager: &Manager<'_>) -> Result<String> {
         let is_fixed =
             job.if_exists != IfExists::Fail || (planned.creates_target && job.name == planned.target.name);
-        let name =
-            if is_fixed { job.name.clone() } else { self.numbered(job, &planned.target.topic, existing) };
+        let name = if is_fixed {
+            job.name.clone()
+        } else {
+            self.numbered(job, &planned.target.topic, &manager.find(None)?)
+        };
         self.started.insert(name.clone());
-        name
+        Ok(name)
     }
 
     fn numbered(&mut self, job: &NewJob, topic: &str, existing: &[jobs::Job]) -> String {

@@ -73,7 +73,7 @@ fn start(manager: &Manager<'_>, mut job: NewJob, names: &mut Names) -> Result<()
     if planned.inputs().next().is_none() {
         return manager.insert(planned);
     }
-    job.name = names.choose(&job, &planned, &manager.find(None)?);
+    job.name = names.choose(&job, &planned, manager)?;
     manager.start(job)
 }
 
