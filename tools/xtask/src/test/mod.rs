@@ -213,7 +213,10 @@ mod tests {
         assert_eq!(names("").len(), LANES.len());
         assert_eq!(names("--long").len(), LANES.len() + SLICES.len());
         assert_eq!(names("--long --minutes 5").len(), SLICES.len());
-        assert_eq!(names("--long --lane sql"), ["sql", "sql-flink", "sql-postgres"]);
+        assert_eq!(
+            names("--long --lane sql"),
+            ["sql", "sql-flink", "sql-moves", "sql-releases", "sql-postgres"]
+        );
         assert_eq!(names("--soak 3 --lane soak"), ["soak"]);
         for wrong in ["--soak", "--lane none", "--minutes 5", "--long --minutes 0"] {
             assert!(parse(wrong).is_err(), "{wrong}");
