@@ -17,7 +17,7 @@ pub const GROUP_VERSION: &str = "group.version";
 /// client quotas and delegation tokens. Level 2: links to other clusters. Level 3: roles. Level 4: the retention
 /// policy of links, and the history of mirror topics. Earlier builds cannot read their records. Level 5: replication
 /// over the inter-broker listener. Level 6: SQL jobs. Level 7: several log directories, and restored topics. Level 8: the
-/// journal of a log directory.
+/// journal of a log directory. Level 9: format 2 of job state.
 pub const OTTLA_VERSION: &str = "ottla.version";
 
 /// The feature that switches share groups on. Level 2 adds their dead-letter queues.
