@@ -2,6 +2,7 @@
 //! on under its name, and it is started again when it dies, so that people can see what a cluster survives.
 
 use crate::output::{note, say, table};
+use cluster::config::Overrides;
 use rustix::process::{Pid, Signal as Kill, kill_process};
 use std::io;
 use std::net::TcpListener;
@@ -67,9 +68,11 @@ enum News {
 /// Runs a cluster until a signal ends it.
 pub(crate) fn run(common: &Common) -> Result<(), Box<dyn std::error::Error>> {
     let nodes = plan(common)?;
+    let mut settings: Overrides = common.settings.iter().cloned().collect();
+    settings.extend(server::dev::cluster_defaults(&common.data_dir, &settings, is_local(common))?);
     for node in &nodes {
         std::fs::create_dir_all(&node.directory)?;
-        std::fs::write(&node.file, config(node, &nodes, common))?;
+        std::fs::write(&node.file, config(node, &nodes, common, &settings))?;
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(watch_over(common, &nodes))
@@ -120,8 +123,16 @@ fn address(host: &str, port: u16, at: u16, held: &mut Vec<TcpListener>) -> io::R
     Ok(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") })
 }
 
+/// Whether only this machine can connect to the nodes. False if a setting replaces the planned listeners.
+fn is_local(common: &Common) -> bool {
+    let mut addresses =
+        [&common.listen, &common.http, &common.schema_registry].into_iter().chain(&common.advertise);
+    addresses.all(|(host, _)| server::dev::is_loopback(host))
+        && !common.settings.iter().any(|(key, _)| key.ends_with("listeners"))
+}
+
 /// A node's config file.
-fn config(node: &Planned, nodes: &[Planned], common: &Common) -> String {
+fn config(node: &Planned, nodes: &[Planned], common: &Common, settings: &Overrides) -> String {
     let voters: Vec<_> = nodes.iter().map(|node| format!("{}@{}", node.id, node.peers)).collect();
     let mut lines = vec![
         format!(
@@ -142,7 +153,7 @@ fn config(node: &Planned, nodes: &[Planned], common: &Common) -> String {
         let port = port.saturating_add(node.id - 1);
         lines.push(format!("advertised.listeners=PLAINTEXT://{host}:{port}"));
     }
-    lines.extend(common.settings.iter().map(|(key, value)| format!("{key}={}", value.replace('\\', "\\\\"))));
+    lines.extend(settings.iter().map(|(key, value)| format!("{key}={}", value.replace('\\', "\\\\"))));
     lines.push(String::new());
     lines.join("\n")
 }

@@ -165,12 +165,14 @@ impl Dev {
         }
         let (defaults, flags) = given.into_iter().partition(|(key, _)| is_default(key) && !self.secure);
         let announce = if self.secure { announce_secure } else { announce_dev };
-        run(
-            Sources { defaults, flags, ..sources(None, &self.set)? },
+        run(Options {
+            settings: Sources { defaults, flags, ..sources(None, &self.set)? },
+            has_dev_defaults: !self.secure,
             logging,
-            self.shutdown_timeout,
-            announce,
-        )
+            shutdown_timeout: self.shutdown_timeout,
+            announce: Box::new(announce),
+            trim: crate::allocator::trim,
+        })
     }
 }
 
@@ -192,7 +194,14 @@ impl Server {
             host_port(http, "--http")?;
             sources.sets.insert(HTTP.to_owned(), format!("http://{http}"));
         }
-        run(sources, logging, self.shutdown_timeout, announce)
+        run(Options {
+            settings: sources,
+            has_dev_defaults: false,
+            logging,
+            shutdown_timeout: self.shutdown_timeout,
+            announce: Box::new(announce),
+            trim: crate::allocator::trim,
+        })
     }
 }
 
@@ -229,14 +238,13 @@ fn host_port(text: &str, flag: &str) -> Result<(String, u16), Box<dyn Error>> {
     Ok((host.to_owned(), port.parse().map_err(|_| wrong())?))
 }
 
-fn run(settings: Sources, logging: Logging, shutdown_timeout: Duration, announce: fn(&Announced)) -> Done {
+fn run(options: Options) -> Done {
     let advice = match env!("BUILD_PROFILE") {
         "quick" | "debug" => ". This build is not fully optimized: for production, use `cargo xtask install`",
         _ => "",
     };
     server::log_version(&format!("{}{advice}", *crate::VERSION));
-    let announce = Box::new(announce);
-    server::run(Options { settings, logging, shutdown_timeout, announce, trim: crate::allocator::trim })?;
+    server::run(options)?;
     Ok(())
 }
 

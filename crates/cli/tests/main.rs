@@ -12,6 +12,7 @@ mod admin;
 mod backups;
 mod console;
 mod deployments;
+mod dev_defaults;
 mod golden;
 mod lost_quorum;
 mod mirrors;

@@ -10,6 +10,7 @@ mod clock;
 mod connection;
 mod data_dir;
 mod descriptors;
+pub mod dev;
 mod disk_space;
 mod forming;
 mod free_memory;

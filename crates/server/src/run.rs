@@ -49,6 +49,8 @@ const LAST_FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Options {
     /// Where its settings come from.
     pub settings: Sources,
+    /// Whether it gets the defaults of [`crate::dev`].
+    pub has_dev_defaults: bool,
     /// Where it logs, and how much at first.
     pub logging: Logging,
     /// How long a drain may take.
@@ -97,8 +99,8 @@ fn failed(error: impl fmt::Display) -> ServerError {
 /// # Errors
 /// When it cannot start, or must not go on.
 pub fn run(options: Options) -> Result<(), ServerError> {
-    let Options { settings, logging, shutdown_timeout, announce, trim } = options;
-    let Checked { settings, config } = checked(&settings)?;
+    let Options { settings, has_dev_defaults, logging, shutdown_timeout, announce, trim } = options;
+    let Checked { settings, config } = checked(&settings, has_dev_defaults)?;
     let descriptors = Descriptors::of_process();
     let listening = listen::open(&config).map_err(ServerError)?;
     let endpoints = advertised::endpoints(&config, &listening);
@@ -169,13 +171,17 @@ pub fn run(options: Options) -> Result<(), ServerError> {
 }
 
 /// Validates the settings, and logs those that do not take effect.
-fn checked(sources: &Sources) -> Result<Checked, ServerError> {
+fn checked(sources: &Sources, has_dev_defaults: bool) -> Result<Checked, ServerError> {
     let Validation { warnings, outcome } = settings::validate(sources);
     for warning in warnings {
         tracing::warn!(target: NODE, "{warning}");
     }
-    let checked = outcome.map_err(ServerError)?;
+    let mut checked = outcome.map_err(ServerError)?;
     protect_secrets(&checked.config)?;
+    // The default key does not count as a secret above, so that profilers can attach to a development node.
+    if has_dev_defaults {
+        crate::dev::add_defaults(&mut checked);
+    }
     Ok(checked)
 }
 

@@ -1,0 +1,99 @@
+//! The defaults with which `ottla dev` runs connectors without settings: a key for secrets, and access to
+//! loopback addresses. A setting of the user replaces each, also if it is empty.
+
+use crate::ServerError;
+use crate::settings::Checked;
+use broker::loggers::NODE;
+use cluster::config::{NodeConfig, Overrides};
+use std::fs::{File, OpenOptions};
+use std::io::{self, Write as _};
+use std::net::IpAddr;
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use tls::SecretKeys;
+
+const KEY_FILE: &str = "ottla.secrets.key.file";
+const TARGETS: &str = "ottla.sql.allowed.targets";
+/// The allowed target that stands for every port of every loopback address.
+const ANY_LOOPBACK: (&str, u16) = ("localhost", 0);
+
+/// The defaults for the nodes of `ottla dev --brokers`, which share a key in `directory`. `is_local` is true
+/// if only this machine can connect to them.
+///
+/// # Errors
+/// When the key cannot be created.
+pub fn cluster_defaults(
+    directory: &Path,
+    given: &Overrides,
+    is_local: bool,
+) -> Result<Overrides, ServerError> {
+    let mut defaults = Overrides::new();
+    if !given.contains_key(KEY_FILE) {
+        defaults.insert(KEY_FILE.to_owned(), key_file(directory)?);
+    }
+    if is_local && !given.contains_key(TARGETS) {
+        let (host, port) = ANY_LOOPBACK;
+        defaults.insert(TARGETS.to_owned(), format!("{host}:{port}"));
+    }
+    Ok(defaults)
+}
+
+/// True for `localhost` and for loopback addresses. Other names are not resolved.
+#[must_use]
+pub fn is_loopback(host: &str) -> bool {
+    host.eq_ignore_ascii_case("localhost") || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+}
+
+/// Adds the defaults of a single node. They depend on the data directory and the listeners, which any source
+/// of settings can change, so they follow the validation.
+pub(crate) fn add_defaults(Checked { settings, config }: &mut Checked) {
+    if !settings.contains_key(KEY_FILE) {
+        match key_file(config.log.dir.as_ref()) {
+            Ok(file) => {
+                settings.insert(KEY_FILE.to_owned(), file.clone());
+                config.secrets_key_file = Some(file);
+            }
+            // A node with a full disk has to start, so that topics can be deleted.
+            Err(error) => tracing::warn!(target: NODE, "{error}"),
+        }
+    }
+    if is_local(config) && !settings.contains_key(TARGETS) {
+        let (host, port) = ANY_LOOPBACK;
+        settings.insert(TARGETS.to_owned(), format!("{host}:{port}"));
+        config.sql.allowed_targets = vec![(host.to_owned(), port)];
+    }
+}
+
+/// The path of the key in a directory. The key is created if it is missing.
+fn key_file(directory: &Path) -> Result<String, ServerError> {
+    let file = create_key(directory).map_err(|error| {
+        ServerError(format!(
+            "The key for stored secrets cannot be created in {}: {error}. Make the directory writable, or set {KEY_FILE}",
+            directory.display()
+        ))
+    })?;
+    Ok(file.display().to_string())
+}
+
+fn create_key(directory: &Path) -> io::Result<PathBuf> {
+    let file = std::path::absolute(directory.join("secrets.key"))?;
+    // An empty file is left by a start that has crashed or found the disk full.
+    if file.metadata().is_ok_and(|found| found.len() > 0) {
+        return Ok(file);
+    }
+    seglog::disk::RealDisk::create_root(directory).map_err(|error| io::Error::other(error.to_string()))?;
+    let key = SecretKeys::generate().map_err(|error| io::Error::other(error.0))?;
+    // If two nodes start at once, the file gets two keys, and neither replaces one that is in use.
+    let mut opened = OpenOptions::new().append(true).create(true).mode(0o600).open(&file)?;
+    opened.write_all(key.as_bytes())?;
+    opened.sync_all()?;
+    File::open(directory)?.sync_all()?;
+    Ok(file)
+}
+
+/// Advertised addresses count too: one on another host means that a proxy forwards connections.
+fn is_local(config: &NodeConfig) -> bool {
+    let kafka = config.listeners.all.iter().chain(&config.listeners.advertised).map(|one| &*one.host);
+    let http = config.http.listeners.iter().chain(&config.http.schema_registry).map(|one| &*one.host);
+    kafka.chain(http).all(is_loopback)
+}
