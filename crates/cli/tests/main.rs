@@ -14,6 +14,7 @@ mod console;
 mod deployments;
 mod dev_defaults;
 mod golden;
+mod ingest;
 mod lost_quorum;
 mod mirrors;
 mod nodes;

@@ -4,7 +4,7 @@
 //! which is optimised for speed and would take twice as long to build.
 
 use crate::tasks::Boxed;
-use crate::{Access, Cluster, Console, Method, Origin, Request, Response};
+use crate::{Access, Cluster, Console, IngestRequest, Method, Origin, Request, Response};
 use admin::Gateway;
 use base::{BrokerId, Now, Span};
 use broker::health::NodeFinding;
@@ -76,7 +76,7 @@ impl NodeConsole {
 
     /// As [`Console::ingest`].
     #[inline(never)]
-    pub fn ingest<'a>(&'a self, caller: Arc<Caller>, request: Request<'a>) -> Boxed<'a, Response> {
+    pub fn ingest<'a>(&'a self, caller: Arc<Caller>, request: IngestRequest<'a>) -> Boxed<'a, Response> {
         Box::pin(self.0.ingest(caller, request))
     }
 

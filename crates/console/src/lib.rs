@@ -127,6 +127,19 @@ pub struct Request<'a> {
     pub body: &'a [u8],
 }
 
+/// A request to `POST /topics/NAME`.
+#[derive(Clone, Debug)]
+pub struct IngestRequest<'a> {
+    /// The name of the topic.
+    pub topic: &'a str,
+    /// What follows the question mark.
+    pub query: &'a str,
+    /// JSON or JSON lines, not compressed.
+    pub body: &'a [u8],
+    /// The header `Idempotency-Key`.
+    pub idempotency_key: Option<&'a [u8]>,
+}
+
 /// The response.
 #[derive(Debug)]
 pub enum Response {
@@ -197,8 +210,8 @@ impl<C: Cluster> Console<C> {
     }
 
     /// Writes the JSON values of a request to the topic in its path.
-    pub async fn ingest(&self, caller: Arc<Caller>, request: Request<'_>) -> Response {
-        records::ingest(&self.session(caller), &request).await.unwrap_or_else(|problem| refused(&problem))
+    pub async fn ingest(&self, caller: Arc<Caller>, request: IngestRequest<'_>) -> Response {
+        records::ingest(self.session(caller), &request).await.unwrap_or_else(|problem| refused(&problem))
     }
 
     /// Notes what happens to the cluster for the pages that show the last hour, as long as the node runs.

@@ -20,7 +20,7 @@ pub(crate) struct Problem {
 }
 
 impl Problem {
-    fn new(status: u16, name: &'static str, says: impl Into<String>) -> Self {
+    pub(crate) fn new(status: u16, name: &'static str, says: impl Into<String>) -> Self {
         Self { status, name, code: None, says: says.into(), advice: None, more: None }
     }
 

@@ -58,6 +58,17 @@ fn posting_needs_a_login_and_a_permission_unless_it_is_enabled_for_all() {
 }
 
 #[test]
+fn each_user_has_its_own_idempotency_keys() {
+    let node = Node::secure(&[]);
+    node.say("topic create t --command-config admin", "");
+    node.say("acl add --user jana --operation write --topic t --command-config admin", "");
+    for login in [LOGIN, "Authorization: Basic YWRtaW46YWRtaW4=\r\n"].repeat(2) {
+        assert_eq!(node.ask("POST /topics/t", &format!("{login}Idempotency-Key: a\r\n"), "1").0, 200);
+    }
+    assert_eq!(node.say("consume t -e -f %v; --command-config admin", ""), "1;1;");
+}
+
+#[test]
 fn a_posted_script_has_the_permissions_of_its_user() {
     let node = Node::secure(&[]);
     node.say("produce t --command-config admin", r#"{"secret":7}"#);

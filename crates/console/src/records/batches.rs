@@ -26,6 +26,8 @@ pub(super) struct WrongLines {
     pub(super) count: u64,
     /// The highest HTTP status among the failed writes.
     pub(super) status: u16,
+    /// The lines of all failed writes.
+    pub(super) unacknowledged: Vec<u64>,
 }
 
 impl WrongLines {
@@ -77,6 +79,7 @@ pub(super) async fn write<C: Cluster>(
                 Some(leader) => of_leaders.entry(leader).or_default().push((*index, batch)),
                 None => {
                     wrong.status = 503;
+                    wrong.unacknowledged.extend(&batch.lines);
                     batch
                         .lines
                         .iter()
@@ -91,6 +94,7 @@ pub(super) async fn write<C: Cluster>(
         let failed = tasks::all(of_leaders.into_iter().map(send).collect()).await;
         for (line, why, status) in failed.into_iter().flatten() {
             wrong.add(line, why);
+            wrong.unacknowledged.push(line);
             wrong.status = wrong.status.max(status);
         }
     }

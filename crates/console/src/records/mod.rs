@@ -5,6 +5,7 @@ mod decode;
 mod export;
 mod fetch;
 mod filter;
+mod idempotency;
 mod import;
 mod ingest;
 mod produce;
@@ -17,6 +18,7 @@ mod timeline;
 
 pub(crate) use export::export;
 pub(crate) use fetch::one;
+pub(crate) use idempotency::IdempotencyKeys;
 pub(crate) use import::import;
 pub(crate) use ingest::ingest;
 pub(crate) use produce::produce;

@@ -178,7 +178,12 @@ impl ConsoleService {
     }
 
     /// Writes the JSON values of a request to a topic.
-    pub(super) async fn ingest(&self, node: &State, caller: Caller, request: console::Request<'_>) -> Answer {
+    pub(super) async fn ingest(
+        &self,
+        node: &State,
+        caller: Caller,
+        request: console::IngestRequest<'_>,
+    ) -> Answer {
         let new = || {
             let node = ConsoleNode { state: node.clone(), schemas: self.schemas.clone() };
             NodeConsole::new(node, Access { is_read_only: false, needs_login: false, has_schemas: false })

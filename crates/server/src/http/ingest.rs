@@ -1,17 +1,23 @@
-//! `POST /topics/NAME`: who may post records, and from which web pages.
+//! `POST /topics/NAME`: who may post records, from which web pages, and with which headers.
 
 use super::connections::{Answer, HttpClient, Refused, body, plain};
 use super::console::ConsoleService;
 use super::{HttpState, Phase, State};
 use broker::{Operation, Principal, ResourceType};
+use bytes::Bytes;
+use codec::{Codec, CodecError};
 use hyper::body::Incoming;
 use hyper::header::{self, HeaderValue};
-use hyper::{Method, Request, StatusCode};
+use hyper::{HeaderMap, Method, Request, StatusCode};
 use std::sync::PoisonError;
 
 /// The name of a topic follows it.
 pub(super) const PREFIX: &str = "/topics/";
+/// Applies before and after decompression.
 const BODY_BYTES_MAX: usize = 4 << 20;
+const ALLOWED_HEADERS: &str = "authorization, content-type, content-encoding, idempotency-key";
+const REST_PROXY: &str = "This Content-Type is for the Confluent REST Proxy, whose envelope is not supported. Nothing was written. \
+    Post an array of the values as application/json, without \"records\" and \"value\" around them, and name the key with ?key=FIELD\n";
 
 pub(super) async fn answer(
     http: &HttpState,
@@ -38,7 +44,7 @@ pub(super) async fn answer(
     if let Some(origin) = origin {
         answer.headers_mut().extend([
             (header::ACCESS_CONTROL_ALLOW_ORIGIN, origin),
-            (header::ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static("authorization, content-type")),
+            (header::ACCESS_CONTROL_ALLOW_HEADERS, HeaderValue::from_static(ALLOWED_HEADERS)),
             (header::ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static("3600")),
             (header::VARY, HeaderValue::from_static("Origin")),
         ]);
@@ -64,11 +70,7 @@ async fn post(
     let (head, incoming) = request.into_parts();
     match head.method {
         Method::OPTIONS => return Ok(plain(StatusCode::NO_CONTENT, "")),
-        Method::POST
-            if head.headers.get(header::CONTENT_ENCODING).is_none_or(|encoding| encoding == "identity") => {}
-        Method::POST => {
-            return refuse(StatusCode::UNSUPPORTED_MEDIA_TYPE, "Compressed requests are not supported\n");
-        }
+        Method::POST => {}
         _ => return refuse(StatusCode::METHOD_NOT_ALLOWED, "POST JSON or JSON lines here\n"),
     }
     let (caller, topic) = (node.caller(client, &head.headers).await?, &head.uri.path()[PREFIX.len()..]);
@@ -79,12 +81,54 @@ async fn post(
         ));
     }
     node.authorize(&caller, Operation::Write, ResourceType::Topic, topic)?;
-    let (body, query) = (body(incoming, BODY_BYTES_MAX).await?, head.uri.query().unwrap_or_default());
-    Ok(console
-        .ingest(
-            node,
-            caller,
-            console::Request { method: console::Method::Post, path: topic, query, body: &body },
-        )
-        .await)
+    // A client that is still sending its body may miss the response.
+    let body = body(incoming, BODY_BYTES_MAX).await?;
+    if is_for_rest_proxy(&head.headers) {
+        return refuse(StatusCode::UNSUPPORTED_MEDIA_TYPE, REST_PROXY);
+    }
+    let request = console::IngestRequest {
+        topic,
+        query: head.uri.query().unwrap_or_default(),
+        body: &decompress(&head.headers, body)?,
+        // Unrelated requests can have an empty key, for instance from a variable that is not set.
+        idempotency_key: head
+            .headers
+            .get("idempotency-key")
+            .map(HeaderValue::as_bytes)
+            .filter(|key| !key.is_empty()),
+    };
+    Ok(console.ingest(node, caller, request).await)
+}
+
+/// The REST Proxy has the same route. Only the content type distinguishes its envelope from a plain record.
+fn is_for_rest_proxy(headers: &HeaderMap) -> bool {
+    let content_type = headers.get(header::CONTENT_TYPE);
+    content_type
+        .is_some_and(|name| name.as_bytes().to_ascii_lowercase().starts_with(b"application/vnd.kafka"))
+}
+
+fn decompress(headers: &HeaderMap, body: Bytes) -> Result<Bytes, Refused> {
+    let encodings: Vec<_> =
+        headers.get_all(header::CONTENT_ENCODING).iter().map(HeaderValue::as_bytes).collect();
+    match encodings.join(&b',').to_ascii_lowercase().as_slice() {
+        b"" | b"identity" => return Ok(body),
+        b"gzip" | b"x-gzip" => {}
+        _ => {
+            let text = "This Content-Encoding is not supported. Send the body with gzip, or uncompressed\n";
+            let mut answer = plain(StatusCode::UNSUPPORTED_MEDIA_TYPE, text);
+            answer.headers_mut().insert(header::ACCEPT_ENCODING, HeaderValue::from_static("gzip"));
+            return Err(Box::new(answer));
+        }
+    }
+    codec::decompress(Codec::Gzip, &body, BODY_BYTES_MAX as u64).map(Bytes::from).map_err(|error| {
+        Box::new(if let CodecError::TooLarge { ceiling } = error {
+            let text = format!(
+                "The decompressed body has more than {ceiling} bytes. Send fewer records per request\n"
+            );
+            plain(StatusCode::PAYLOAD_TOO_LARGE, text)
+        } else {
+            let text = "The body is not valid gzip. Compress it, or remove the header Content-Encoding\n";
+            plain(StatusCode::BAD_REQUEST, text)
+        })
+    })
 }
