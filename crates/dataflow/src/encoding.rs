@@ -71,7 +71,9 @@ pub(crate) fn split_sortable(bytes: &[u8]) -> Result<(i64, &[u8])> {
     Ok((i64::from_be_bytes(*number) ^ i64::MIN, rest))
 }
 
-pub(crate) fn digest(row: &[u8]) -> [u8; 16] {
+/// A hash that is long enough to stand for its bytes.
+#[must_use]
+pub fn digest(row: &[u8]) -> [u8; 16] {
     XxHash3_128::oneshot(row).to_be_bytes()
 }
 

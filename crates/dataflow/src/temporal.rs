@@ -160,7 +160,7 @@ impl Stateful for Temporal {
                 }
                 (_, Some(key), Some(time)) => {
                     let time = if *sign < 0 { self.deleted_at(changes, index, time, cx) } else { time };
-                    if time <= joined {
+                    if time <= joined && !base::planted!(G15) {
                         cx.admit_late(changes.slice(index, 1))?;
                     }
                     self.add_version(&key, time, (*sign > 0).then_some(row), cx.state())?;

@@ -166,7 +166,7 @@ impl Watermarks {
                 .range((lane.0, 0)..=(lane.0, i32::MAX))
                 .all(|(_, partition)| partition.watermark == START);
         let is_awaited = is_first && self.idleness.get(&lane.0).is_some_and(|idleness| idleness.awaits_first);
-        if is_awaited || self.is_idle() {
+        if (is_awaited || self.is_idle()) && !base::planted!(G16) {
             self.lanes.values_mut().for_each(|partition| partition.awake_millis = WAKE_MILLIS);
         }
         let before = self.lanes.get(&lane).map_or(START, |partition| partition.watermark);

@@ -147,6 +147,7 @@ fn a_chain_equals_one_query() {
 
 #[test]
 fn its_planted_bugs_are_caught() {
+    assert_caught(Bug::G16, a_burst_after_idleness_waits_for_the_other_partitions);
     [Bug::G9, Bug::G10].into_iter().for_each(|bug| {
         assert_caught(bug, || {
             assert!((0..200).map(|seed| run(6 * seed)).filter(|has_progressed| *has_progressed).count() > 0)

@@ -230,3 +230,8 @@ fn a_version_that_joined_rows_have_missed_is_reported() {
         assert_eq!(rig.results.incomplete, 1);
     }
 }
+
+#[test]
+fn its_planted_bug_is_caught() {
+    base::plant::assert_caught(base::plant::Bug::G15, a_version_that_joined_rows_have_missed_is_reported);
+}
