@@ -409,7 +409,7 @@ mod tests {
             [&*last.clients, &*last.peers, &*last.http, &*last.schema_registry],
             ["127.0.0.1:9094", "127.0.0.1:9194", "127.0.0.1:8280", "127.0.0.1:8281"]
         );
-        let text = config(last, &nodes, &common);
+        let text = config(last, &nodes, &common, &common.settings.iter().cloned().collect());
         let has = |line: &str| assert!(text.lines().any(|other| other == line), "{line} in {text}");
         has("node.id=3");
         has("controller.quorum.voters=1@127.0.0.1:9192,2@127.0.0.1:9193,3@127.0.0.1:9194");
