@@ -1,11 +1,13 @@
 //! `ottla job …`: the SQL jobs of a cluster. `ottla sql` creates and replaces them.
 
+pub(crate) mod command;
+
 use crate::connect::{Connect, Done, Failure, block_on};
 use crate::output::{Output, note, say, table, time};
 use crate::sql::{export, visible};
 use clap::{Args, Subcommand};
 use client::Admin;
-use jobs::{Action, AlterSqlJobRequest, State, Status};
+use jobs::{Action, AlterSqlJobRequest, Operation, State, Status};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -26,6 +28,32 @@ pub(crate) enum Job {
     Delete(Named),
     /// Print a script with which Apache Flink runs a job.
     Export(Export),
+    /// Skip the row that blocks a job, which `ottla job describe` shows.
+    Skip(Skip),
+    /// Compare the tables of a replication with its target and its topics, by content.
+    Verify(Named),
+    /// Copy tables of a replication again.
+    Recopy(Recopy),
+}
+
+/// `ottla job skip`
+#[derive(Debug, Args)]
+pub(crate) struct Skip {
+    /// Skip all deferred rows of a jdbc target.
+    #[arg(long)]
+    all: bool,
+    #[command(flatten)]
+    job: Named,
+}
+
+/// `ottla job recopy`
+#[derive(Debug, Args)]
+pub(crate) struct Recopy {
+    #[command(flatten)]
+    job: Named,
+    /// Patterns such as 'public.orders' or 'sales.*', separated by commas.
+    #[arg(help_heading = None::<&str>)]
+    tables: String,
 }
 
 /// `ottla job list`
@@ -73,6 +101,9 @@ impl Job {
                 Self::Pause(job) => job.alter(Action::Pause).await,
                 Self::Resume(job) => job.alter(Action::Resume).await,
                 Self::Delete(job) => job.delete().await,
+                Self::Skip(skip) => skip.run().await,
+                Self::Verify(job) => job.ask_replication(Operation::Verify).await,
+                Self::Recopy(Recopy { job, tables }) => job.ask_replication(Operation::Recopy(tables)).await,
                 Self::Export(Export { job, registry }) => export(&job.name, &job.connect, &registry).await,
             }
         })
@@ -167,14 +198,53 @@ impl Describe {
             ("slot", format!("{}, which retains{bytes} WAL", slot.name))
         });
         let warnings = job.status.warnings.iter().map(|warning| ("warning", warning.to_string()));
-        let mut rows = rows.into_iter().chain(slots).chain(warnings);
+        let behind = job.status.lag_millis().map(|millis| ("lag seconds", (millis / 1_000).to_string()));
+        let blocked = job
+            .status
+            .blocked
+            .as_ref()
+            .map(|it| ("blocked by", format!("{} (ottla job skip {})", it.row, job.name)));
+        let mut rows = rows.into_iter().chain(slots).chain(behind).chain(blocked).chain(warnings);
         rows.try_for_each(|(name, value)| say(&format!("{name:<13} {}", visible(&value))))?;
         say("")?;
         job.sql().lines().try_for_each(|line| say(&visible(&line.replace('\t', "    "))))
     }
 }
 
+impl Skip {
+    async fn run(self) -> Done {
+        let Named { name, connect } = &self.job;
+        let job = jobs::describe_one(&connect.admin()?, name).await?;
+        let Some(blocked) = &job.status.blocked else {
+            return Err(Failure::failed(format!("no row blocks job {name}: see `ottla job describe {name}`")));
+        };
+        if self.all && job.is_replication() {
+            return Err(Failure::usage(
+                "a replication defers no rows: skip one change, or use `ottla job recopy`",
+            ));
+        }
+        say(&visible(&format!("skipping {}", blocked.row)))?;
+        command::run(
+            connect,
+            &job,
+            if self.all { Operation::SkipDeferred } else { Operation::Skip(blocked.id.clone()) },
+        )
+        .await
+    }
+}
+
 impl Named {
+    async fn ask_replication(self, operation: Operation) -> Done {
+        let job = jobs::describe_one(&self.connect.admin()?, &self.name).await?;
+        if !job.is_replication() {
+            return Err(Failure::failed(format!(
+                "job {} runs a query: this command needs one of CREATE REPLICATION",
+                self.name
+            )));
+        }
+        command::run(&self.connect, &job, operation).await
+    }
+
     async fn delete(self) -> Done {
         match jobs::delete(&self.connect.admin()?, &self.name).await? {
             Some(left) => Err(Failure::failed(visible(&left))),

@@ -18,7 +18,7 @@ use std::time::Duration;
 /// Resend records from a dead letter queue to their original topic.
 ///
 /// Reads the topic dlq.TOPIC from where the last redrive ended to its present end. Records that are still not accepted
-/// return there.
+/// return there. For sql.JOB, the job also sends the rows that its target has rejected, unless newer ones have replaced them.
 #[derive(Debug, Args)]
 pub(crate) struct Redrive {
     /// The topic that the records were first sent to.
@@ -48,10 +48,31 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Redrive {
     pub(crate) fn run(self) -> Done {
-        block_on(self.redrive())
+        block_on(async {
+            let (admin, name) = (
+                self.connect.admin()?,
+                self.topic.strip_prefix("sql.").filter(|_| self.group.is_none() && !self.dry_run),
+            );
+            let job = if name.is_some() {
+                jobs::describe(&admin, name).await.unwrap_or_default().pop()
+            } else {
+                None
+            };
+            // Only a status with figures says that the job keeps no rows.
+            let keeps_rows = |job: &&jobs::Job| job.is_connector && job.status.rejected_rows != Some(0);
+            let sent = match job.as_ref().filter(keeps_rows) {
+                Some(job) => crate::job::command::run(&self.connect, job, jobs::Operation::Redrive).await,
+                None => Ok(()),
+            };
+            let resent = self.redrive(job.is_some()).await;
+            if let (Err(first), Err(_)) = (&sent, &resent) {
+                note(&first.to_string());
+            }
+            resent.and(sent)
+        })
     }
 
-    async fn redrive(self) -> Done {
+    async fn redrive(&self, has_job: bool) -> Done {
         let admin = self.connect.admin()?;
         let from = self.find_dead_letters(&admin).await?;
         // A share group's topic may also have the letters of other groups and topics.
@@ -68,6 +89,7 @@ impl Redrive {
         }
         let (consumer, producer) = self.connect.clients()?;
         let (mut open, mut sender) = (progress.ranges(), Sender::new(&admin, producer, &self.topic));
+        sender.has_job = has_job;
         let name = |partition: i32| TopicPartition { topic: from.as_str().into(), partition };
         let starts: Vec<_> =
             open.iter().map(|(index, range)| (name(*index), Seek::Offset(EndOffset(range.start)))).collect();

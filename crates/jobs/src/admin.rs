@@ -18,7 +18,7 @@ const PAUSE: Span = Span::from_millis(100);
 /// How often, with that pause, a node is asked whether it has dropped the slots of a deleted job.
 const RELEASE_POLLS: usize = 300;
 /// The fields of a status that only Ottla's own programs read.
-const INTERNAL_FIELDS: [&str; 3] = ["starts", "frontier", "upstream_rounds"];
+const INTERNAL_FIELDS: [&str; 5] = ["command", "receipt", "starts", "frontier", "upstream_rounds"];
 
 /// A change of a job. The numbers are those of the wire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +35,8 @@ pub enum Action {
     Delete = 4,
     /// Records that the request's revision has committed input. The request has the generation in place of a definition.
     RecordCommit = 5,
+    /// Starts it anew with a [`Command`](crate::Command), which the request has in place of a definition.
+    Command = 6,
 }
 
 /// A job that the caller may see.
@@ -72,6 +74,13 @@ pub struct Output {
 }
 
 impl Job {
+    /// Whether it replicates a database.
+    #[must_use]
+    pub fn is_replication(&self) -> bool {
+        serde_json::from_str::<serde_json::Value>(&self.definition)
+            .is_ok_and(|definition| definition["is_replication"] == true)
+    }
+
     /// The statements that define it, without secrets.
     #[must_use]
     pub fn sql(&self) -> String {
@@ -97,7 +106,7 @@ impl Job {
     pub fn to_json(&self) -> serde_json::Value {
         let mut json = serde_json::json!({
             "name": self.name, "owner": self.owner, "node": self.node, "inputs": self.inputs, "output": self.output,
-            "is_connector": self.is_connector, "sql": self.sql(),
+            "is_connector": self.is_connector, "sql": self.sql(), "lag_ms": self.status.lag_millis(),
         });
         if let (Some(own), Ok(serde_json::Value::Object(status))) =
             (json.as_object_mut(), serde_json::to_value(&self.status))
@@ -147,6 +156,18 @@ pub async fn outputs<T: Transport>(admin: &Admin<T>) -> Result<BTreeMap<String, 
         Err(CallError::UnsupportedVersion { .. }) => Ok(BTreeMap::new()),
         jobs => Ok(jobs?.into_iter().filter_map(output).collect()),
     }
+}
+
+/// The outputs of the visible jobs that capture tables of a database.
+///
+/// # Errors
+/// If no broker responds.
+pub async fn captured_outputs<T: Transport>(admin: &Admin<T>) -> Result<Vec<String>, AdminError> {
+    let all = ask(admin, Target::Any, None).await?.into_iter();
+    Ok(all
+        .filter(|job| job.inputs.iter().any(|input| input.contains("://")))
+        .map(|job| job.output.to_string())
+        .collect())
 }
 
 /// The partitions and offsets of the latest records with some keys, and perhaps of others.
@@ -282,7 +303,7 @@ pub async fn delete<T: Transport>(admin: &Admin<T>, name: &str) -> Result<Option
     let slots: Vec<_> = job.status.slots.iter().map(|slot| slot.name.as_str()).collect();
     Ok(Some(format!(
         "the job {name} is deleted, but PostgreSQL may still retain WAL for it: {cause}. Unless its node succeeds within five minutes, \
-         drop {} with pg_drop_replication_slot, and any publication of that name",
+         drop {} with pg_drop_replication_slot, and the publications whose names begin with that",
         if slots.is_empty() {
             "its inactive slot".to_owned()
         } else {

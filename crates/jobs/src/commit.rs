@@ -142,7 +142,7 @@ impl Protocol {
 
     fn after_delivery(&mut self, since_flush: Duration, facts: &Facts) -> Step {
         match facts.delivery {
-            Delivery::Complete if facts.has_receipts => PREPARE,
+            Delivery::Complete | Delivery::Unavailable if facts.has_receipts => PREPARE,
             Delivery::Complete => Step::Report,
             // A fenced worker fails in this commit, before it overwrites the rows of its successor (G8).
             Delivery::Connected => Step::Prepare { is_forced: !planted!(G8) },

@@ -3,6 +3,7 @@
 #![forbid(unsafe_code)]
 
 mod admin;
+mod command;
 pub mod commit;
 #[cfg(feature = "process")]
 pub mod process;
@@ -12,14 +13,22 @@ mod status;
 mod undeleted;
 mod upstream;
 
-pub use admin::{Action, Job, Output, alter, delete, describe, describe_one, find_keys, outputs};
-pub use status::{Position, Slot, State, Status, Warning, WarningKind};
+pub use admin::{
+    Action, Job, Output, alter, captured_outputs, delete, describe, describe_one, find_keys, outputs,
+};
+pub use command::{Command, Operation, Receipt};
+pub use status::{Blocked, Position, Slot, State, Status, Warning, WarningKind};
 pub use undeleted::restored_end;
 pub use upstream::{Frontier, Upstream, Writer};
 pub use wire::alter_sql_job::AlterSqlJobRequest;
 
 /// The `ottla.version` from which definitions and job state have format 2.
 pub const FORMAT_2_LEVEL: i16 = 9;
+/// The `ottla.version` from which there are replications, and jobs keep the rows that their target has rejected.
+pub const REPLICATION_LEVEL: i16 = 10;
+
+/// How long a job keeps a rejected row for a redrive.
+pub const REJECTED_MILLIS: i64 = 7 * 86_400_000;
 
 /// The name of a job's dead-letter topic.
 #[must_use]

@@ -3,6 +3,7 @@
 //! The first line of standard input is a [`Request`]. Standard output has [`Event`]s, and the rows of results as
 //! `{"insert":[…]}` and `{"delete":[…]}`. The parent responds to some events with another line.
 
+use crate::command::Command;
 use crate::status::Status;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -106,6 +107,9 @@ pub struct Task {
     /// The finalized `ottla.version`.
     #[serde(default)]
     pub level: i16,
+    /// The latest command, which an earlier worker may have carried out.
+    #[serde(default)]
+    pub command: Option<Command>,
 }
 
 /// What a worker tells its parent.

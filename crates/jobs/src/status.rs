@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::command::Receipt;
 use crate::upstream::{Frontier, Upstream, Writer};
 
 /// The state of a job.
@@ -91,6 +92,31 @@ pub struct Status {
     pub frontier: Option<Frontier>,
     /// How often it has caught up with the running jobs that write its inputs, if it waits for their watermarks.
     pub upstream_rounds: Option<u64>,
+    /// A row that its target does not accept at this time.
+    pub blocked: Option<Blocked>,
+    /// The rows that it keeps for a redrive.
+    pub rejected_rows: Option<u64>,
+    /// The id of the command that this revision has.
+    pub command: Option<String>,
+    /// The outcome of the latest command.
+    pub receipt: Option<Receipt>,
+}
+
+/// A row for which a job waits.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Blocked {
+    /// Identifies it for `ottla job skip`.
+    pub id: String,
+    /// The start of its text.
+    pub row: String,
+}
+
+impl Blocked {
+    /// Shortens the row, so that it fits into a status.
+    #[must_use]
+    pub fn new(id: String, row: &str) -> Self {
+        Self { id, row: row[..row.floor_char_boundary(1_000)].to_owned() }
+    }
 }
 
 /// Why the result of a job may be incomplete or wrong.
@@ -122,6 +148,8 @@ pub enum WarningKind {
     NeedsRebuild,
     /// A correction waits for a feature level.
     NeedsUpgrade,
+    /// A table, or some of its changes, are not replicated.
+    NotReplicated,
     /// One of a later release.
     #[serde(other)]
     Other,
@@ -129,7 +157,7 @@ pub enum WarningKind {
 
 impl WarningKind {
     /// Those of this release.
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::DeadLetters,
         Self::LateRecords,
         Self::DroppedFields,
@@ -137,6 +165,7 @@ impl WarningKind {
         Self::WatermarkHeld,
         Self::NeedsRebuild,
         Self::NeedsUpgrade,
+        Self::NotReplicated,
     ];
 
     /// Its name in JSON and in metrics.
@@ -183,7 +212,16 @@ impl Status {
     #[must_use]
     pub fn stopped(self, state: State, detail: Option<String>) -> Self {
         let slots = self.slots.into_iter().map(|slot| Slot { retained_bytes: None, ..slot }).collect();
-        Self { state, detail, lag: None, is_current: false, memory_bytes: None, slots, ..self }
+        Self { state, detail, lag: None, is_current: false, memory_bytes: None, slots, blocked: None, ..self }
+    }
+
+    /// How far its results are behind PostgreSQL, while it is connected to that.
+    #[must_use]
+    pub fn lag_millis(&self) -> Option<u64> {
+        let lag = |slot: &Slot| {
+            slot.retained_bytes.and(Some((slot.checked_ms? - slot.complete_ms?).max(0).cast_unsigned()))
+        };
+        self.slots.iter().map(lag).collect::<Option<Vec<_>>>()?.into_iter().max()
     }
 
     /// As a broker holds it.

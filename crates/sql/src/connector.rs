@@ -5,6 +5,18 @@ use crate::table::{CONNECTORS, Connector};
 use crate::{Error, Result, Table};
 use input::sql_options::{HEADER_PREFIX, is_secret};
 
+impl Connector {
+    /// The options that releases before `ottla.version` 10 reject.
+    #[must_use]
+    pub const fn level_10_options(self) -> &'static [&'static str] {
+        match self {
+            Self::Http => &["sink.concurrency", "sink.concurrency.key", "sink.dead-letter-statuses"],
+            Self::OpenSearch => &["data-stream"],
+            Self::Kafka | Self::UpsertKafka | Self::Jdbc | Self::PostgresCdc => &[],
+        }
+    }
+}
+
 impl Table {
     /// Applies the options of `WITH`, and returns warnings about those without an effect.
     pub(crate) fn configure(&mut self, options: &[Setting]) -> Result<Vec<String>> {
@@ -58,6 +70,7 @@ impl Table {
         } else if key == "format" && self.connector != Connector::Jdbc {
             option.choose(&[("json", ())])?;
         } else if !is_header
+            && !self.connector.level_10_options().contains(&key.as_str())
             && !self.connector.required().iter().chain(&["username", "password"]).any(|known| known == key)
         {
             return Err(Error::unsupported(format!(

@@ -24,6 +24,7 @@ pub use definition::{Definition, Secrets};
 pub use encoding::{Encoding, Envelope, Format};
 pub use export::{Export, Exported, TopicFacts};
 pub use functions::cast::{lenient as try_cast, print};
+pub use functions::pattern::reformatter;
 pub use input::sql_options::HEADER_PREFIX;
 use kernels::functions;
 pub use kernels::{Error, Position, Result, text, types};

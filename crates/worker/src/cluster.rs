@@ -141,6 +141,14 @@ impl Cluster {
         Ok(i16::try_from(highest).ok().filter(|count| *count > 1))
     }
 
+    /// The replication factor of a topic, or the number of running brokers if that is lower and at least two.
+    pub(crate) fn available_replicas(&self, like: &str) -> Result<Option<i16>, Stop> {
+        let brokers = self.ask(async |admin| admin.describe_cluster().await)?.brokers.len();
+        Ok(self
+            .replication_factor([like])?
+            .map(|count| count.min(i16::try_from(brokers).unwrap_or(count).max(2))))
+    }
+
     /// Creates a topic, unless it exists, and waits until the metadata has it.
     pub(crate) fn create(&self, topic: NewTopic) -> Result<(), Stop> {
         const ATTEMPTS: usize = 100;

@@ -6,7 +6,7 @@ use crate::format::Schemas;
 use crate::inputs::{Input, Storage};
 use crate::source::{Record, Streams};
 use crate::stop::Stop;
-use crate::upsert::{Applied, Retention};
+use crate::upsert::{Applied, Retention, stand_in};
 use arrow::array::Int8Array;
 use dataflow::{Changes, Dataflow, END, Idleness, Lane, Output, START, Times, Watermarks};
 use sql::{Error, Reading, Result, Source, Table};
@@ -73,6 +73,8 @@ pub(crate) struct Pipeline<'a> {
     observed_at: Instant,
     /// Whether the tables for lookups have been read to their end.
     pub(crate) has_loaded: bool,
+    /// Whether a rejected update leaves the previous version of its row in the result.
+    pub(crate) keeps_rows: bool,
 }
 
 impl Rejected<'_> {
@@ -113,6 +115,7 @@ impl<'a> Pipeline<'a> {
             schemas,
             observed_at: clock::now(),
             has_loaded: false,
+            keeps_rows: false,
         })
     }
 
@@ -170,11 +173,41 @@ impl<'a> Pipeline<'a> {
         decoded: Option<Changes>,
         receiver: &mut dyn Receiver,
     ) -> Result<()> {
-        let rows = self.dataflow.batch_rows(self.inputs[index].node);
-        changes.chunks(rows).enumerate().try_for_each(|(at, chunk)| {
-            let decoded = decoded.as_ref().map(|all| all.slice(at * rows, chunk.len()));
-            self.process(source, (chunk, name), decoded, receiver)
-        })
+        let (rows, mut start) = (self.dataflow.batch_rows(self.inputs[index].node), 0);
+        while start < changes.len() {
+            let end = self.boundary(changes, start + rows);
+            let decoded = decoded.as_ref().map(|all| all.slice(start, end - start));
+            self.process(source, (&changes[start..end], name), decoded, receiver)?;
+            start = end;
+        }
+        Ok(())
+    }
+
+    /// The first place from `at` on that is not within an update.
+    fn boundary(&self, changes: &[Record], at: usize) -> usize {
+        let is_within = self.keeps_rows
+            && matches!(changes.get(at - 1..=at), Some([old, new]) if old.is_updated && new.is_insert);
+        (at + usize::from(is_within)).min(changes.len())
+    }
+
+    /// Processes an update of which one version fails.
+    fn update(
+        &mut self,
+        source @ (index, _): (usize, Option<i32>),
+        [old, new]: [&Record; 2],
+        name: &str,
+        receiver: &mut dyn Receiver,
+    ) -> Result<()> {
+        let old = stand_in::take(index, old, &mut self.dataflow.state)?.unwrap_or_else(|| old.clone());
+        let Input { decoder, node, .. } = &self.inputs[index];
+        decoder.fetch([&old].into_iter(), self.schemas)?;
+        let decoded = decoder.changes(std::slice::from_ref(new), self.schemas);
+        if decoded.is_ok_and(|changes| self.dataflow.evaluate(*node, changes, Times::default()).is_ok()) {
+            self.process(source, (&[old], name), None, receiver)?;
+        } else {
+            stand_in::keep(index, &old, new, &mut self.dataflow.state);
+        }
+        self.process(source, (std::slice::from_ref(new), name), None, receiver)
     }
 
     /// One bad record fails a whole batch before any state has changed, so the halves are tried until it is found.
@@ -219,15 +252,21 @@ impl<'a> Pipeline<'a> {
                 }
                 Ok(self.dataflow.apply(evaluated, &mut |output| Ok(forward(output, batch, receiver)?))?)
             }
-            // A record that was rejected is not rejected again when it is replaced.
-            (Err(_), [record]) if !record.is_insert && !self.dataflow.reports_deletions => Ok(()),
             (Err(error), [record]) => {
-                let remedy = if !record.is_insert {
-                    UNDELETED
-                } else if misfits {
-                    "; this type is inferred from a sample, and CREATE TABLE can declare another"
-                } else {
-                    ""
+                if !record.is_insert
+                    && let Some(row) = stand_in::take(index, record, &mut self.dataflow.state)?
+                {
+                    input.decoder.fetch([&row].into_iter(), self.schemas)?;
+                    return self.process(source, (&[row], name), None, receiver);
+                }
+                let remedy = match (record.is_insert, misfits) {
+                    // A record that was rejected is not rejected again when it is replaced.
+                    (false, _) if !self.dataflow.reports_deletions => return Ok(()),
+                    (false, _) => UNDELETED,
+                    (true, true) => {
+                        "; this type is inferred from a sample, and CREATE TABLE can declare another"
+                    }
+                    (true, false) => "",
                 };
                 receiver.reject(Rejected {
                     subject: Subject::Record(record, name),
@@ -235,9 +274,12 @@ impl<'a> Pipeline<'a> {
                     reason,
                 })
             }
-            (Err(_), _) => records
-                .chunks(records.len().div_ceil(2))
-                .try_for_each(|half| self.process(source, (half, name), None, receiver)),
+            (Err(_), _) => match records.split_at(self.boundary(records, records.len() / 2)) {
+                ([old, new], []) => self.update(source, [old, new], name, receiver),
+                (first, second) => [first, second]
+                    .into_iter()
+                    .try_for_each(|half| self.process(source, (half, name), None, receiver)),
+            },
         }
     }
 

@@ -5,6 +5,8 @@ use client::Header;
 
 /// The header with the event time of a result, in milliseconds, where its topic would not keep that as the timestamp.
 pub(crate) const ROWTIME_HEADER: &str = "ottla.rowtime";
+/// The header with the reason why a captured row cannot be read.
+pub(crate) const REJECTED_HEADER: &str = "ottla.rejected";
 /// The event time of a tombstone that only removes a superseded copy of a row: the one with its bytes, in its partition.
 pub(crate) const CLEANUP_MILLIS: i64 = 0;
 
@@ -29,6 +31,8 @@ pub(crate) struct Record {
     pub(crate) is_insert: bool,
     /// For a deletion: when the row was deleted, and how long it had existed.
     pub(crate) deleted: Option<(i64, i64)>,
+    /// For a deletion: whether the next change is the row's new version.
+    pub(crate) is_updated: bool,
     /// Whether its timestamp comes from [`ROWTIME_HEADER`].
     pub(crate) is_restamped: bool,
     /// Whether the query's filter drops it, so that it only has to replace its predecessor.

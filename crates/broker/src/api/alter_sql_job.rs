@@ -1,4 +1,5 @@
-//! AlterSqlJob (20012, Ottla's own): creates, replaces, pauses, resumes or deletes a job, or records its first commit.
+//! AlterSqlJob (20012, Ottla's own): creates, replaces, pauses, resumes or deletes a job, records its first commit,
+//! or passes it a command.
 //!
 //! The definition is not read here. A job runs with its owner's permissions, so a wrong list of topics gains nothing; they are
 //! checked so that a job that could not run is not created, and so that only a writer of a topic describes its columns.
@@ -35,6 +36,7 @@ impl OnController for AlterSqlJob {
             5 if let Ok(generation) = request.definition.parse() => {
                 Ok(JobAction::RecordCommit { revision: request.revision, generation })
             }
+            6 => Ok(JobAction::Command(request.definition.to_string())),
             other => {
                 Err(Refusal { code: ErrorCode::InvalidRequest, message: format!("Unknown action {other}.") })
             }
@@ -94,6 +96,7 @@ fn job(cx: &ViewContext<'_>, request: &AlterSqlJobRequest) -> Outcome<Box<SqlJob
         revision: request.revision,
         state_topic_id: String::new(),
         committed_generation: None,
+        command: None,
     }))
 }
 

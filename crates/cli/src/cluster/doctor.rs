@@ -158,7 +158,30 @@ async fn jobs(admin: &Admin) -> Checked {
             Severity::Warning.finding("jobs", crate::sql::visible(&what), crate::sql::visible(remedy))
         })
     });
-    Ok(all.iter().cloned().filter_map(finding).chain(warnings).collect())
+    Ok(all
+        .iter()
+        .cloned()
+        .filter_map(finding)
+        .chain(warnings)
+        .chain(all.iter().filter_map(retained_wal))
+        .collect())
+}
+
+/// A job that is not connected to PostgreSQL cannot measure what its slots retain.
+fn retained_wal(jobs::Job { name, status, .. }: &jobs::Job) -> Option<Finding> {
+    const RETAINED_BYTES_MAX: u64 = 1 << 30;
+    let slot = status.slots.iter().max_by_key(|slot| slot.retained_bytes)?;
+    let is_stopped = matches!(status.state, jobs::State::Paused | jobs::State::Failed | jobs::State::Waiting);
+    let amount =
+        slot.retained_bytes.map_or_else(|| "all new".to_owned(), |bytes| format!("{} MiB of", bytes >> 20));
+    let what = format!(
+        "PostgreSQL retains {amount} WAL for the slot {} of the job {name}, which is {}",
+        slot.name,
+        status.state.name()
+    );
+    let remedy = "Get the job to catch up, or delete it, before the source's disk fills. max_slot_wal_keep_size limits the WAL";
+    (is_stopped || slot.retained_bytes > Some(RETAINED_BYTES_MAX))
+        .then(|| Severity::Warning.finding("jobs", what, remedy))
 }
 
 async fn upgrade(admin: &Admin, cluster: &ClusterDescription) -> Checked {

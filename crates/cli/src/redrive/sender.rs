@@ -8,7 +8,7 @@ use base::Timestamp;
 use client::{Admin, ConfigResource, ConsumerRecord, ErrorCode, ProduceError, Producer, ProducerRecord};
 use cluster::config::SqlJob;
 use std::collections::BTreeMap;
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 /// The bytes that are sent together. They fit into one batch, so that no later batch overtakes a refused one.
 const ROUND_BYTES: usize = 15 << 10;
@@ -26,6 +26,8 @@ pub(super) struct Sender<'a> {
     pub(super) refused: usize,
     pub(super) restamped: usize,
     pub(super) without_origin: usize,
+    /// Whether the job of these letters exists, and sends the rows that it has kept.
+    pub(super) has_job: bool,
 }
 
 enum Unsent {
@@ -45,6 +47,7 @@ impl<'a> Sender<'a> {
             refused: 0,
             restamped: 0,
             without_origin: 0,
+            has_job: false,
         }
     }
 
@@ -109,6 +112,7 @@ impl<'a> Sender<'a> {
         {
             (None, _) => self.topic.to_owned(),
             (Some(_), Some(input)) => input,
+            (Some(_), None) if self.has_job && is_kept(&letter) => return Ok(None),
             (Some(job), None) => {
                 self.without_origin += 1;
                 note(&format!(
@@ -156,6 +160,12 @@ impl<'a> Sender<'a> {
         let oldest = Timestamp(i64::try_from(now).unwrap_or(i64::MAX).saturating_sub_unsigned(limit / 2));
         Ok(*self.oldest.entry(topic.to_owned()).or_insert(oldest))
     }
+}
+
+fn is_kept(letter: &ConsumerRecord) -> bool {
+    let expiry = UNIX_EPOCH
+        + Duration::from_millis(letter.timestamp.0.saturating_add(jobs::REJECTED_MILLIS).cast_unsigned());
+    header(letter, "kept").is_some() && crate::clock::now() < expiry
 }
 
 /// Queues a record, and returns the wait for its outcome.

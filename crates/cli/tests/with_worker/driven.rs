@@ -128,7 +128,8 @@ impl Job {
             is_index: false,
             undeleted: Vec::new(),
             has_committed: false,
-            level: jobs::FORMAT_2_LEVEL,
+            level: jobs::REPLICATION_LEVEL,
+            command: None,
         };
         Self { node, task, bug, earlier: None }
     }

@@ -50,6 +50,8 @@ pub struct SqlJob {
     pub state_topic_id: String,
     /// The last generation that has committed input. If its state topic has no checkpoint, the state is lost.
     pub committed_generation: Option<u64>,
+    /// What an operator has asked its worker to do. Any other change of the job withdraws it.
+    pub command: Option<String>,
 }
 
 impl SqlJob {
@@ -67,11 +69,17 @@ impl SqlJob {
         image.configs_of(ResourceKind::SqlJob).filter_map(|(resource, set)| Self::read(&resource.name, set))
     }
 
-    /// The names of the jobs that write a topic.
+    /// The names of the jobs that write a topic. The output of a replication begins with `PREFIX.*`.
     pub fn writers<'a>(image: &'a Image, topic: &'a str) -> impl Iterator<Item = &'a str> {
         let all = image.configs_of(ResourceKind::SqlJob);
-        all.filter(move |(_, set)| set.get("output.topic").is_some_and(|output| output == topic))
-            .map(|(resource, _)| &*resource.name)
+        let covers = move |output: &String| {
+            output.split_once(".*").is_some_and(|(prefix, _)| topic.rsplitn(3, '.').nth(2) == Some(prefix))
+        };
+        all.filter(move |(_, set)| {
+            set.get("output.topic").is_some_and(|output| output == topic)
+                || set.get("output.connector").is_some_and(covers)
+        })
+        .map(|(resource, _)| &*resource.name)
     }
 
     /// The name of the topic with a job's state. The job runs on the leader of its only partition.
@@ -137,6 +145,7 @@ impl SqlJob {
             revision: text("revision")?.parse().ok()?,
             state_topic_id: text("state.topic.id")?,
             committed_generation: text("committed.generation").and_then(|number| number.parse().ok()),
+            command: text("command"),
         })
     }
 
@@ -156,6 +165,7 @@ impl SqlJob {
             ("revision", Some(self.revision.to_string())),
             ("state.topic.id", Some(self.state_topic_id)),
             ("committed.generation", self.committed_generation.map(|number| number.to_string())),
+            ("command", self.command),
         ];
         all.into_iter().filter_map(|(key, value)| Some((key.into(), value?))).collect()
     }

@@ -151,6 +151,7 @@ fn create_job(image: &Image, resource: &Resource, set: &Overrides) -> Outcome<Ve
         state_topic_id: state.id.0.to_string(),
         revision: next_broker_epoch(image),
         committed_generation: None,
+        command: None,
         ..job
     };
     Ok(difference(resource, &Overrides::new(), &job.into_configs()))

@@ -16,6 +16,8 @@ use wire::limits::STRING_BYTES_MAX;
 
 /// The most jobs. Each node has their definitions in memory.
 pub(super) const JOBS_MAX: usize = 1_000;
+/// The `ottla.version` from which every node passes commands to its workers.
+const COMMANDS_LEVEL: i16 = 10;
 
 /// Only closed segments are compacted, and one entry of the state can be larger than a record of the input.
 const STATE_CONFIGS: [(&str, &str); 5] = [
@@ -37,6 +39,8 @@ pub enum JobAction {
     Pause,
     /// Start its worker anew, also after a failure.
     Resume,
+    /// Start its worker anew with a command.
+    Command(String),
     /// Delete it and its state topic.
     Delete,
     /// Record that it has committed input, if it still has this revision. Its worker keeps running.
@@ -62,12 +66,13 @@ pub struct JobChange {
 /// As the audit log names it.
 impl fmt::Display for JobChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let action = match self.action {
+        let action = match &self.action {
             JobAction::Create(_) => "creation",
             JobAction::Replace(_) => "replacement",
             JobAction::Pause => "pause",
             JobAction::Resume => "resumption",
             JobAction::Delete => "deletion",
+            JobAction::Command(command) => return write!(f, "command {command:?} for job {}", self.name),
             JobAction::RecordCommit { .. } => "first commit",
         };
         write!(f, "{action} of job {}", self.name)
@@ -123,25 +128,34 @@ pub(super) fn alter(
                 old
             })
         }
-        (Some(old), JobAction::Pause) => Some(SqlJob { is_paused: true, ..old }),
-        (Some(old), JobAction::Resume) => Some(SqlJob { is_paused: false, ..old }),
+        (Some(old), JobAction::Pause) => Some(SqlJob { is_paused: true, command: None, ..old }),
+        (Some(old), JobAction::Resume) => Some(SqlJob { is_paused: false, command: None, ..old }),
+        (Some(old), JobAction::Command(command)) => {
+            check_level(image, COMMANDS_LEVEL, "Commands for jobs")?;
+            Some(SqlJob { command: Some(command), ..old })
+        }
         (Some(old), JobAction::Delete) => {
             decided.extend(old.state_topic(image).map(|topic| Record::RemoveTopic { id: topic.id }));
             None
         }
     };
     let after = job.map(|job| SqlJob { revision, ..job }.into_configs()).unwrap_or_default();
-    if let Some((key, _)) = after.iter().find(|(_, value)| value.len() > STRING_BYTES_MAX) {
-        let message = format!(
-            "The {key} of a job has at most {STRING_BYTES_MAX} bytes: declare only the columns that it needs."
-        );
-        return Err(Refusal::new(ErrorCode::InvalidRequest, message));
-    }
+    check_sizes(&after)?;
     let none = Overrides::new();
     let before = image.overrides(ResourceKind::SqlJob, &name).map_or(&none, |set| set);
     records.extend(decided);
     records.extend(difference(&Resource { kind: ResourceKind::SqlJob, name: name.into() }, before, &after));
     Ok(())
+}
+
+fn check_sizes(configs: &Overrides) -> Outcome<()> {
+    let Some((key, _)) = configs.iter().find(|(_, value)| value.len() > STRING_BYTES_MAX) else {
+        return Ok(());
+    };
+    let message = format!(
+        "The {key} of a job has at most {STRING_BYTES_MAX} bytes: declare only the columns that it needs."
+    );
+    Err(Refusal::new(ErrorCode::InvalidRequest, message))
 }
 
 /// Returns its id. A topic that exists is never adopted: anyone may have written it.

@@ -17,7 +17,7 @@ mod json;
 pub mod literal;
 mod nested;
 mod number;
-mod pattern;
+pub mod pattern;
 pub mod random;
 mod regex;
 mod rows;

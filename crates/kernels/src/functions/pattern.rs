@@ -36,6 +36,15 @@ enum Part {
     Offset(char, usize),
 }
 
+/// Formats timestamps that are given as text.
+///
+/// # Errors
+/// If the pattern is invalid.
+pub fn reformatter(pattern: &str) -> Result<impl Fn(&str) -> Option<String> + use<>> {
+    let pattern = Pattern::new(pattern, Syntax::DateTimeFormatter)?;
+    Ok(move |text: &str| pattern.format(crate::text::parse_timestamp(text)?, TimeDelta::zero()))
+}
+
 impl Pattern {
     pub(super) fn new(pattern: &str, syntax: Syntax) -> Result<Self> {
         let (mut parts, mut literal, mut is_quoted) = (Vec::new(), String::new(), false);

@@ -121,7 +121,12 @@ impl Runner {
             let node = self.node.clone();
             tokio::spawn(first_commit::record(node.admin(), move || node.view(), self.job.clone()));
         }
-        self.status = Status { revision: self.job.revision, restarts: self.status.restarts, ..status };
+        self.status = Status {
+            revision: self.job.revision,
+            restarts: self.status.restarts,
+            command: self.command().map(|command| command.id),
+            ..status
+        };
         self.node.shared.sql_jobs.set(&self.job.name, self.status.to_json());
     }
 
@@ -164,7 +169,7 @@ impl Runner {
                     return End::Retry("its owner has lost the permission Alter on the cluster".to_owned());
                 }
                 Some(Event::Status(_))
-                    if self.level < FORMAT_2_LEVEL && self.finalized_level() >= FORMAT_2_LEVEL =>
+                    if self.level < self.finalized_level() && self.finalized_level() >= FORMAT_2_LEVEL =>
                 {
                     return End::Retry("the upgrade is finalized, so it migrates its state".to_owned());
                 }
@@ -233,6 +238,10 @@ impl Runner {
             && SqlJob::all(&view.image).any(|other| other.inputs.contains(&self.job.output))
     }
 
+    fn command(&self) -> Option<jobs::Command> {
+        serde_json::from_str(self.job.command.as_deref()?).ok()
+    }
+
     fn finalized_level(&self) -> i16 {
         self.node.view().image.feature_level(OTTLA_VERSION)
     }
@@ -267,6 +276,7 @@ impl Runner {
             released: Vec::new(),
             is_index: false,
             level: self.level,
+            command: self.command(),
             has_committed: first_commit::is_recorded(&view, job),
             undeleted: job
                 .inputs

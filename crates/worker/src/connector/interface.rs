@@ -1,5 +1,6 @@
 //! What a job needs of a connector.
 
+use crate::format::Finding;
 use crate::stop::Stop;
 use bytes::Bytes;
 use jobs::Slot;
@@ -16,6 +17,11 @@ pub(crate) trait Connector {
     /// Whether its messages have timestamps with a `T`.
     fn has_iso_times(&self) -> bool {
         true
+    }
+
+    /// Whether it gets each version of a row in order. Otherwise the messages of a call have different keys.
+    fn needs_versions(&self) -> bool {
+        false
     }
 
     /// What the ids of a job's messages begin with. By default, those of a rebuilt job replace their predecessors.
@@ -35,7 +41,7 @@ pub(crate) trait Connector {
 }
 
 /// A committed row, or the deletion of a key.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(crate) struct Message {
     /// The same each time that it is sent.
     pub(crate) id: String,
@@ -43,28 +49,48 @@ pub(crate) struct Message {
     pub(crate) key: Bytes,
     /// A JSON object. `None` deletes the key.
     pub(crate) value: Option<Bytes>,
+    /// A later row with its key has a higher one, unless the connector [needs each version](Connector::needs_versions).
+    pub(crate) version: i64,
+    /// Whether the target has deferred or rejected it before.
+    pub(crate) is_retry: bool,
+}
+
+/// What has become of a message.
+#[derive(Clone)]
+pub(crate) enum Outcome {
+    Written,
+    /// It is invalid for the target.
+    Rejected(String),
+    /// It may pass once other rows, or a migration, have reached the target. Later rows go first.
+    Deferred(String),
+    /// It has to be sent again, and so have the later ones with its key.
+    Unsent,
 }
 
 /// The outcome of one attempt.
 pub(crate) enum Sent {
     /// Nothing was sent, and the sink has a new connection.
     Connected,
-    /// The first messages are dealt with.
-    Done {
-        count: usize,
-        /// Those of them that the other system will never accept, and why.
-        rejected: Vec<(usize, String)>,
-    },
+    /// The outcomes of the first messages.
+    Done(Vec<Outcome>),
     /// The same messages have to be sent again later.
     Unavailable(String),
 }
 
 pub(crate) trait Sink {
-    /// Sends some of the first messages. They have different keys, and a later call has no lower version.
-    fn send(&mut self, messages: &[Message], version: i64) -> Result<Sent, Stop>;
+    /// Sends some of the first messages.
+    fn send(&mut self, messages: &[Message]) -> Result<Sent, Stop>;
+
+    /// The values that the target has changed since the last call.
+    fn take_findings(&mut self) -> Vec<Finding> {
+        Vec::new()
+    }
+
+    /// Takes the outputs of all jobs that capture tables, if its own job does.
+    fn set_peers(&mut self, _: Vec<String>) {}
 }
 
 /// The start of a text of the other system, for a status or a dead letter.
-pub(super) fn excerpt(text: &str) -> String {
+pub(crate) fn excerpt(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ").chars().take(300).collect()
 }

@@ -1,13 +1,14 @@
 //! The connectors to other systems. Values and names from records are only ever data in their requests.
 
 mod http;
+mod index_name;
 mod interface;
 mod opensearch;
-mod postgres;
+pub(crate) mod postgres;
 mod targets;
 mod web;
 
-pub(crate) use interface::{Connector, Message, Sent, Sink};
+pub(crate) use interface::{Connector, Message, Outcome, Sent, Sink, excerpt};
 pub(crate) use postgres::{Capture, Captured, Stored};
 
 /// `None` for a topic.

@@ -7,8 +7,8 @@ use crate::stop::Stop;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use sql::{Error, HEADER_PREFIX, Result, Table};
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 use ureq::config::Config;
 use ureq::http::{HeaderMap, HeaderName, HeaderValue, Uri, header};
 use ureq::tls::{Certificate, RootCerts, TlsConfig};
@@ -20,6 +20,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The longest `Retry-After`.
 const POSTPONED_MAX: Duration = Duration::from_secs(300);
 const RESPONSE_BYTES_MAX: u64 = 8 << 20;
+/// The most requests in flight.
+pub(super) const CONCURRENCY_MAX: usize = 64;
 
 /// A URL, and the headers of all requests to it.
 pub(super) struct Address {
@@ -31,7 +33,7 @@ pub(super) struct Client {
     pub(super) address: Address,
     agent: ureq::Agent,
     /// Until when the server wants no request, and its response.
-    postponed: Option<(Instant, String)>,
+    postponed: Mutex<Option<(Instant, String)>>,
 }
 
 pub(super) struct Response {
@@ -113,6 +115,8 @@ impl Address {
             .tls_config(tls.build())
             .proxy(None)
             .max_redirects(0)
+            .max_idle_connections(CONCURRENCY_MAX)
+            .max_idle_connections_per_host(CONCURRENCY_MAX)
             .accept_encoding("identity")
             .user_agent("ottla-sql")
             .timeout_connect(Some(CONNECT_TIMEOUT))
@@ -121,15 +125,16 @@ impl Address {
         Ok(Client {
             agent: ureq::Agent::with_parts(config.build(), DefaultConnector::default(), targets.clone()),
             address: self,
-            postponed: None,
+            postponed: Mutex::default(),
         })
     }
 }
 
 impl Client {
     /// The error says why there is no response.
-    pub(super) fn post(&mut self, body: &[u8], more: Option<(&str, &str)>) -> Result<Response, String> {
-        if let Some((_, cause)) = self.postponed.as_ref().filter(|(until, _)| clock::now() < *until) {
+    pub(super) fn post(&self, body: &[u8], more: Option<(&str, &str)>) -> Result<Response, String> {
+        let postponed = || self.postponed.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, cause)) = postponed().as_ref().filter(|(until, _)| clock::now() < *until) {
             return Err(cause.clone());
         }
         let request =
@@ -146,13 +151,11 @@ impl Client {
             .lossy_utf8(true)
             .read_to_string()
             .unwrap_or_default();
-        let seconds =
-            response.headers().get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
+        let delay = retry_after(response.headers());
         let response = Response { status: response.status().as_u16(), body };
-        let until = seconds.map(|seconds| clock::now() + Duration::from_secs(seconds).min(POSTPONED_MAX));
-        self.postponed = until
-            .filter(|_| [429, 503].contains(&response.status))
-            .map(|until| (until, self.explain(&response)));
+        if let Some(delay) = delay.filter(|_| [429, 503].contains(&response.status)) {
+            *postponed() = Some((clock::now() + delay.min(POSTPONED_MAX), self.explain(&response)));
+        }
         Ok(response)
     }
 
@@ -168,7 +171,15 @@ impl Client {
     }
 }
 
-/// Whether a status says that the request itself is wrong, and not the moment or the credentials.
-pub(super) const fn is_rejection(status: u16) -> bool {
-    matches!(status, 400..500) && !matches!(status, 401 | 403 | 407 | 408 | 425 | 429)
+/// Seconds, or a date (RFC 9110). That counts from the server's `Date`, because its clock may differ.
+fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+    let text = |name| headers.get(name)?.to_str().ok();
+    let date = |name| httpdate::parse_http_date(text(name)?).ok();
+    let now = date(header::DATE)
+        .unwrap_or_else(|| UNIX_EPOCH + Duration::from_millis(clock::now_millis().cast_unsigned()));
+    text(header::RETRY_AFTER)?
+        .parse()
+        .ok()
+        .map(Duration::from_secs)
+        .or_else(|| date(header::RETRY_AFTER)?.duration_since(now).ok())
 }

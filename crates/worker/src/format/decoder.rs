@@ -134,6 +134,13 @@ impl Decoder {
     }
 
     pub(crate) fn changes(&self, records: &[Record], schemas: &Schemas<'_>) -> Result<Changes> {
+        let mut headers = records
+            .iter()
+            .take_while(|_| !self.table.connector.is_topic())
+            .flat_map(|record| &record.headers);
+        if let Some(header) = headers.find(|header| header.key == crate::record::REJECTED_HEADER) {
+            return Err(Error::new(String::from_utf8_lossy(header.value.as_deref().unwrap_or_default())));
+        }
         let payloads: Vec<_> = records.iter().filter(|_| self.parses_values).map(Payload::value).collect();
         let (cx, mut keys) = (self.context(schemas, &self.table.value), None);
         let mut values = self.value.read(&payloads, &self.fields, &cx)?.into_iter();

@@ -13,10 +13,13 @@ use std::collections::BTreeMap;
 /// That of the checkpoint and of all other entries. A release reads its own and all earlier ones.
 pub(super) const FORMAT: u32 = 2;
 
-/// The collections of a job beside those of its sources and operators. The collection 3 is [`jobs::state_gap::KEY`].
+/// The collections of a job beside those of its sources and operators. The collection 3 is [`jobs::state_gap::KEY`],
+/// and 6 has [stand-ins](crate::upsert::stand_in).
 const CHECKPOINT: Space = Space::of_caller(0, 0);
 pub(super) const OUTBOX: Space = Space::of_caller(0, 1);
 pub(super) const STALE: Space = Space::of_caller(0, 2);
+pub(super) const DEFERRED: Space = Space::of_caller(0, 4);
+pub(super) const REJECTED: Space = Space::of_caller(0, 5);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Checkpoint {
@@ -62,6 +65,12 @@ pub(super) struct Extension {
     pub(super) warnings: Recent,
     /// Why the results from the time in format 1 may be wrong.
     pub(super) doubts: std::collections::BTreeSet<String>,
+    /// The numbers of deferred and of rejected rows, from `ottla.version` 10 on.
+    #[serde(default)]
+    pub(super) held: [u64; 2],
+    /// The outcome of the last command.
+    #[serde(default)]
+    pub(super) receipt: Option<jobs::Receipt>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -28,18 +28,18 @@ use jobs::protocol::Task;
 const STALE_AFTER_MILLIS: i64 = 12 * 3_600_000;
 const WAITS: &str = "its transaction: a leader or the transaction coordinator is unavailable, or too few replicas are in sync";
 
-pub(super) struct Log<'a> {
+pub(crate) struct Log<'a> {
     cluster: &'a Cluster,
     topic: client::Str,
     producer: TransactionalProducer,
-    pub(super) store: Store,
+    pub(crate) store: Store,
     /// The log start offset of the state topic.
-    pub(super) start: i64,
-    pub(super) protocol: Protocol,
+    pub(crate) start: i64,
+    pub(crate) protocol: Protocol,
 }
 
 /// What one transaction writes.
-pub(super) struct Commit {
+pub(crate) struct Commit {
     records: Vec<ProducerRecord>,
     changes: Vec<(Bytes, Option<Bytes>)>,
     /// Once it has committed.
@@ -48,7 +48,7 @@ pub(super) struct Commit {
 
 impl Commit {
     /// Takes the changes of a state, which has some.
-    pub(super) fn new(records: Vec<ProducerRecord>, state: &mut dataflow::State) -> Self {
+    pub(crate) fn new(records: Vec<ProducerRecord>, state: &mut dataflow::State) -> Self {
         let changes =
             state.take_changes().into_iter().map(|(key, value)| (key.into(), value.map(Bytes::from)));
         Self { records, changes: changes.collect(), mark: None }
@@ -57,7 +57,7 @@ impl Commit {
 
 impl<'a> Log<'a> {
     /// Batches have at most `batch_bytes`, unless they have one record.
-    pub(super) fn open(
+    pub(crate) fn open(
         task: &Task,
         place: &Place,
         cluster: &'a Cluster,
@@ -84,7 +84,7 @@ impl<'a> Log<'a> {
         Ok(Self { cluster, topic: task.state_topic.as_str().into(), producer, store, start, protocol })
     }
 
-    pub(super) fn transact(&mut self, commit: &mut Commit, reporter: &mut Reporter<'_>) -> Result<(), Stop> {
+    pub(crate) fn transact(&mut self, commit: &mut Commit, reporter: &mut Reporter<'_>) -> Result<(), Stop> {
         let (millis, records) = (clock::now_millis(), std::mem::take(&mut commit.records));
         let mut of_state = commit.changes.iter().map(|(key, value)| ProducerRecord {
             topic: self.topic.clone(),
@@ -111,7 +111,7 @@ impl<'a> Log<'a> {
     }
 
     /// Without a mark of its own, the commit leaves that of the store.
-    pub(super) fn store(&self, Commit { changes, mark, .. }: &Commit) -> Result<(), Stop> {
+    pub(crate) fn store(&self, Commit { changes, mark, .. }: &Commit) -> Result<(), Stop> {
         let mark = mark.map_or_else(|| self.store.mark(), |mark| Ok(Some(mark)))?;
         Ok(self.store.write(
             changes.iter().map(|(key, value)| (key, value.as_ref())),

@@ -2,6 +2,7 @@
 
 mod checkpoint;
 mod group;
+mod held;
 mod index;
 mod load;
 mod log;
@@ -10,6 +11,7 @@ mod outbox;
 mod report;
 mod room;
 mod running;
+mod sender;
 mod stale;
 mod status;
 mod store;
@@ -30,14 +32,15 @@ use dataflow::State;
 use group::Group;
 use jobs::protocol::Task;
 use jobs::{Frontier, state_gap};
-use log::{Commit, Log};
+pub(crate) use log::{Commit, Log};
 use outbox::Outbox;
-use report::Reporter;
+pub(crate) use report::Reporter;
 use running::{COMMIT_BYTES, Cycle, Running, Target};
+use sender::Sender;
 use sql::{Definition, Job, Key};
 use status::Monitor;
 use std::collections::{BTreeMap, BTreeSet};
-use store::Place;
+pub(crate) use store::{Mark, Place, Store};
 
 /// The most bytes in a batch of several records.
 const BATCH_BYTES: usize = 512 << 10;
@@ -99,7 +102,7 @@ impl<'a> Start<'a> {
         let mut state = self.complete_state()?;
         self.reporter.status.state_bytes = Some(self.log.store.bytes());
         let (mut checkpoint, is_new) = self.checkpoint(&job, &mut state)?;
-        let monitor = Monitor::new(&job, self.definition.clone(), &checkpoint);
+        let monitor = Monitor::new(&self.task.name, &job, self.definition.clone(), &checkpoint);
         if self.task.is_paused {
             return self.report_paused(&job, &checkpoint, &monitor, &state);
         }
@@ -114,12 +117,18 @@ impl<'a> Start<'a> {
         let plan = dataflow::encoding::hash(&job.plan);
         checkpoint.is_replaced |= *checkpoint.first_plan.get_or_insert(plan) != plan;
         let mut output = Output::new(&job, self.definition.on_error, self.inputs.clone(), self.parent)?;
+        let connector = connector::of(&job.target).filter(|_| self.task.level >= jobs::REPLICATION_LEVEL);
+        let is_copy = job.query.is_updating && !job.is_stateful() && job.query.sources.len() == 1;
+        output.versions = connector.filter(|own| own.needs_versions() && is_copy).map(|_| Vec::new());
+        let captures = self.task.level >= jobs::REPLICATION_LEVEL
+            && job.inputs().any(|table| !table.connector.is_topic());
         let Job { mut query, target: table, .. } = job;
         (query.dataflow.state, query.dataflow.tolerates_errors) = (state, true);
         query.dataflow.reports_deletions = checkpoint.is_replaced;
         let storage = if checkpoint.format == 1 { Storage::Format1 } else { Storage::Topics };
         let mut pipeline =
             Pipeline::new(query.dataflow, query.sources, schemas, storage, checkpoint.watermark)?;
+        pipeline.keeps_rows = connector.is_some() || captures;
         for &(source, partition, watermark) in checkpoint
             .lanes
             .iter()
@@ -135,17 +144,7 @@ impl<'a> Start<'a> {
         if checkpoint.is_finished && !streams.is_finished() && pipeline.dataflow.waits_for_watermark() {
             return Err(Stop::fail(format!("it has finished, and closed all its windows. {REBUILD}")));
         }
-        let target = match connector::of(&table) {
-            None => Target::Topic(topic.expect("a job that is not paused has opened its topic")),
-            Some(connector) => {
-                let prefix = connector.id_prefix(self.task);
-                let ids = self.inputs.iter().map(|topic| format!("{prefix}-{}", streams.progress[topic].id));
-                Target::Connector(Outbox::new(
-                    connector.open_sink(&table, self.task)?,
-                    ids.chain([self.task.state_topic_id.clone()]).collect(),
-                ))
-            }
-        };
+        let target = self.target(&table, topic, &streams, &checkpoint)?;
         let (Self { task, cluster, log, reporter, .. }, cycle) = (self, Cycle::new());
         Running {
             task,
@@ -162,6 +161,24 @@ impl<'a> Start<'a> {
             cycle,
         }
         .run()
+    }
+
+    fn target(
+        &self,
+        table: &sql::Table,
+        topic: Option<TopicTarget>,
+        streams: &Streams<'_>,
+        checkpoint: &Checkpoint,
+    ) -> Result<Target, Stop> {
+        let Some(connector) = connector::of(table) else {
+            return Ok(Target::Topic(topic.expect("a job that is not paused has opened its topic")));
+        };
+        let (prefix, sink) = (connector.id_prefix(self.task), connector.open_sink(table, self.task)?);
+        let ids = self.inputs.iter().map(|topic| format!("{prefix}-{}", streams.progress[topic].id));
+        let outbox = Outbox::new(ids.chain([self.task.state_topic_id.clone()]).collect());
+        Ok(Target::Connector(
+            Sender::new(sink, outbox, !table.key.is_empty(), self.task, &checkpoint.extension).into(),
+        ))
     }
 
     /// That of this generation, and whether it is new.
@@ -197,8 +214,11 @@ impl<'a> Start<'a> {
             .filter_map(|table| connector::of(table)?.slot(table, self.task))
             .map(|slot| (slot.name.clone(), slot))
             .collect();
-        let (status, is_written) =
-            (&mut self.reporter.status, state.prefixed(&checkpoint::OUTBOX.key(&[])).next().is_none());
+        let (status, is_written) = (
+            &mut self.reporter.status,
+            state.prefixed(&checkpoint::OUTBOX.key(&[])).next().is_none()
+                && checkpoint.extension.held[0] == 0,
+        );
         (status.slots, status.warnings) = (slots.into_values().collect(), monitor.warnings(checkpoint));
         let watermarks = monitor.watermarks(&job.query.dataflow, checkpoint.watermark);
         status.frontier = (checkpoint.extension.is_flushed && is_written)

@@ -2,12 +2,13 @@
 //! committed rows, at least once, and with the same ids each time.
 
 use super::checkpoint::OUTBOX;
+use super::held::{put_message, read_message};
 use crate::clock;
-use crate::connector::{Message, Sink};
+use crate::connector::Message;
 use crate::output::{Origin, Row};
 use crate::stop::Stop;
 use bytes::Bytes;
-use dataflow::encoding::{Reader, put_bytes, put_int};
+use dataflow::encoding::Reader;
 use dataflow::{END, State, Timer, Timers};
 use std::collections::{HashMap, VecDeque};
 
@@ -15,22 +16,20 @@ use std::collections::{HashMap, VecDeque};
 const ENTRY_ROWS: usize = 1_000;
 const ENTRY_BYTES: usize = 1 << 20;
 
-/// Rows, and their version.
-pub(super) type Entry = (i64, VecDeque<Message>);
-
 pub(super) struct Outbox {
-    sink: Box<dyn Sink>,
     /// By the version of their rows.
     entries: Timers,
-    /// What is left of the entry that is being sent.
-    sending: Option<Entry>,
+    /// The version of the entry that is being sent, and the number of its stored rows.
+    sending: Option<(i64, usize)>,
+    /// What is left of it.
+    pub(super) rest: VecDeque<Message>,
     /// What the ids of rows begin with: for each input topic, and then for rows that come from state.
     topic_ids: Vec<String>,
 }
 
 impl Outbox {
-    pub(super) fn new(sink: Box<dyn Sink>, topic_ids: Vec<String>) -> Self {
-        Self { sink, entries: Timers::new(OUTBOX), sending: None, topic_ids }
+    pub(super) fn new(topic_ids: Vec<String>) -> Self {
+        Self { rest: VecDeque::new(), entries: Timers::new(OUTBOX), sending: None, topic_ids }
     }
 
     /// Versions follow the clock, so that those of a job that is created again are higher too.
@@ -39,9 +38,10 @@ impl Outbox {
         while rows.peek().is_some() {
             *version = (*version + 1).max(clock::now_millis() * 1_000);
             let (mut entry, mut numbers) = (Vec::new(), 0..ENTRY_ROWS);
-            while entry.len() < ENTRY_BYTES
-                && let Some(number) = numbers.next()
-                && let Some(Row { key, value, origin, .. }) = rows.next()
+            while let Some(number) = numbers.next()
+                && let Some(Row { key, value, origin, .. }) = rows.next_if(|row| {
+                    number == 0 || entry.len() + row.value.as_ref().map_or(0, Bytes::len) < ENTRY_BYTES
+                })
             {
                 let id = match origin {
                     Some(Origin { topic, partition, offset, .. }) => {
@@ -53,38 +53,43 @@ impl Outbox {
                     }
                     None => format!("{}-{version}-{number}", self.topic_ids[self.topic_ids.len() - 1]),
                 };
-                put_int(&mut entry, value.is_some());
-                [id.as_bytes(), &key.unwrap_or_default(), &value.unwrap_or_default()]
-                    .into_iter()
-                    .for_each(|part| put_bytes(&mut entry, part));
+                put_message(
+                    &mut entry,
+                    &Message { id, key: key.unwrap_or_default(), value, ..Message::default() },
+                );
             }
             self.entries.set(state, self.entries.key(*version, &[]), entry, false);
         }
     }
 
-    /// The next rows to send. The state has no uncommitted rows.
-    pub(super) fn next(&mut self, state: &mut State) -> Result<Option<(&mut Entry, &mut dyn Sink)>, Stop> {
-        if let Some((version, _)) = self.sending.take_if(|(_, rest)| rest.is_empty()) {
+    /// Loads the next rows once the last ones are sent. The state has no uncommitted rows.
+    pub(super) fn advance(&mut self, state: &mut State) -> Result<(), Stop> {
+        if let Some((version, _)) = self.sending.take_if(|_| self.rest.is_empty()) {
             state.delete(self.entries.key(version, &[]));
         }
-        if self.sending.is_none() {
-            self.sending = self.entries.due(state, END, 1)?.pop().map(decode).transpose()?;
+        if self.sending.is_none()
+            && let Some(Timer { time, value, .. }) = self.entries.due(state, END, 1)?.pop()
+        {
+            let mut reader = Reader(&value);
+            while !reader.0.is_empty() {
+                self.rest.push_back(read_message(&mut reader, time)?);
+            }
+            self.sending = Some((time, self.rest.len()));
         }
-        Ok(self.sending.as_mut().map(|entry| (entry, &mut *self.sink as &mut dyn Sink)))
+        Ok(())
     }
-}
 
-fn decode(Timer { time, value, .. }: Timer) -> Result<Entry, Stop> {
-    let (mut reader, mut messages) = (Reader(&value), VecDeque::new());
-    while !reader.0.is_empty() {
-        let has_value = reader.int::<u8>()? == 1;
-        let (id, key, value) =
-            (String::from_utf8_lossy(reader.bytes()?).into_owned(), reader.bytes()?, reader.bytes()?);
-        messages.push_back(Message {
-            id,
-            key: Bytes::copy_from_slice(key),
-            value: has_value.then(|| Bytes::copy_from_slice(value)),
-        });
+    /// Removes the rows that are sent from their entry, so that a restart does not repeat them.
+    pub(super) fn save(&mut self, state: &mut State) {
+        match self.sending.take_if(|(_, stored)| *stored > self.rest.len()) {
+            Some((version, _)) if self.rest.is_empty() => state.delete(self.entries.key(version, &[])),
+            Some((version, _)) => {
+                let mut entry = Vec::new();
+                self.rest.iter().for_each(|message| put_message(&mut entry, message));
+                state.put(self.entries.key(version, &[]), entry);
+                self.sending = Some((version, self.rest.len()));
+            }
+            None => {}
+        }
     }
-    Ok((time, messages))
 }

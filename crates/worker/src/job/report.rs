@@ -15,25 +15,25 @@ const EVERY: Duration = Duration::from_millis(250);
 /// A job is reported as waiting when something takes longer.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-pub(super) struct Reporter<'a> {
+pub(crate) struct Reporter<'a> {
     parent: &'a Parent,
     /// As of the last commit.
-    pub(super) status: Status,
+    pub(crate) status: Status,
     sent_at: Option<Instant>,
     /// As the node has last reported it.
-    pub(super) upstream: Upstream,
+    pub(crate) upstream: Upstream,
 }
 
 impl<'a> Reporter<'a> {
-    pub(super) fn new(parent: &'a Parent) -> Self {
+    pub(crate) fn new(parent: &'a Parent) -> Self {
         Self { parent, status: Status::default(), sent_at: None, upstream: Upstream::default() }
     }
 
-    pub(super) fn is_due(&self) -> bool {
+    pub(crate) fn is_due(&self) -> bool {
         self.sent_at.is_none_or(|at| clock::now() - at >= EVERY)
     }
 
-    pub(super) fn send(&mut self, state: State, detail: Option<String>) -> Result<(), Stop> {
+    pub(crate) fn send(&mut self, state: State, detail: Option<String>) -> Result<(), Stop> {
         let status = Status { state, detail, memory_bytes: private_bytes(), ..self.status.clone() };
         let status = if matches!(state, State::Running | State::Finished) {
             status
@@ -50,6 +50,8 @@ impl<'a> Reporter<'a> {
 
     /// Takes the figures of a committed checkpoint. Its positions count once all results before them are written.
     pub(super) fn note(&mut self, checkpoint: &Checkpoint, is_written: bool) {
+        self.status.receipt.clone_from(&checkpoint.extension.receipt);
+        self.status.rejected_rows = Some(checkpoint.extension.held[1]);
         let Status { watermark_ms, records_in, rows_out, dead_letters, positions, starts, .. } =
             &mut self.status;
         *watermark_ms = Some(checkpoint.watermark).filter(|watermark| ![START, END].contains(watermark));
@@ -74,7 +76,7 @@ impl<'a> Reporter<'a> {
     }
 
     /// How far a slot is read also counts only once the results are written.
-    pub(super) fn note_slots(&mut self, mut slots: Vec<Slot>, is_written: bool) {
+    pub(crate) fn note_slots(&mut self, mut slots: Vec<Slot>, is_written: bool) {
         for (at, slot) in slots.iter_mut().enumerate().filter(|_| !is_written) {
             slot.complete_ms = self.status.slots.get(at).and_then(|known| known.complete_ms);
         }
@@ -82,7 +84,7 @@ impl<'a> Reporter<'a> {
     }
 
     /// Waits for something, and reports that if it takes long.
-    pub(super) fn during<T>(
+    pub(crate) fn during<T>(
         &mut self,
         cluster: &Cluster,
         what: &str,

@@ -2,16 +2,17 @@
 
 use super::checkpoint::Checkpoint;
 use super::group::Group;
+use super::held::Class;
 use super::log::{Commit, Log};
 use super::migration::Migration;
-use super::outbox::Outbox;
 use super::report::Reporter;
 use super::room;
+use super::sender::Sender;
 use super::stale::{mark_fresh, take_stale};
 use super::status::Monitor;
 use crate::clock;
 use crate::cluster::Cluster;
-use crate::connector::{Message, Sent};
+
 use crate::inputs::Input;
 use crate::output::{DeadLetter, Output, RECORD_BYTES_MAX, Row, TopicTarget};
 use crate::pipeline::Pipeline;
@@ -37,7 +38,7 @@ const STALE_MAX: usize = 20_000;
 
 pub(super) enum Target {
     Topic(TopicTarget),
-    Connector(Outbox),
+    Connector(Box<Sender>),
 }
 
 /// What a worker keeps between steps.
@@ -45,6 +46,8 @@ pub(super) struct Cycle {
     committed_at: Instant,
     upkeep_at: Instant,
     refreshed_at: Instant,
+    /// When the sink was told of the other jobs.
+    peers_at: Option<Instant>,
     /// The records since the last commit.
     read: u64,
     /// Whether all results for the positions are committed.
@@ -64,6 +67,7 @@ impl Cycle {
             committed_at: now,
             upkeep_at: now,
             refreshed_at: now,
+            peers_at: None,
             read: 0,
             is_complete: false,
             was_idle: false,
@@ -131,7 +135,9 @@ impl Running<'_> {
             is_prepared: self.cycle.prepared.is_some(),
             delivery: self.cycle.delivery,
             has_receipts: self.output.rejected > 0
-                || (is_finished && self.pipeline.dataflow.state.changed_bytes() > 0),
+                || matches!(&self.target, Target::Connector(sender) if sender.receipt != self.checkpoint.extension.receipt || sender.held.counts != self.checkpoint.extension.held)
+                || ((is_finished || self.cycle.delivery == Delivery::Unavailable)
+                    && self.pipeline.dataflow.state.changed_bytes() > 0),
             is_finished,
         }
     }
@@ -168,7 +174,10 @@ impl Running<'_> {
         records.extend(self.dead_letters()?);
         let (Pipeline { dataflow, watermarks, inputs, .. }, warnings) =
             (&mut self.pipeline, &mut next.extension.warnings);
-        warnings.note_findings(inputs.iter_mut().flat_map(Input::take_findings), clock::now_millis());
+        warnings.note_findings(
+            inputs.iter_mut().flat_map(Input::take_findings).chain(self.streams.take_findings()),
+            clock::now_millis(),
+        );
         warnings.note_losses(&mut self.output, &self.task.name, clock::now_millis());
         let follows_clock = watermarks.is_idle()
             && (self.cycle.was_idle || !dataflow.waits_for_watermark())
@@ -202,9 +211,17 @@ impl Running<'_> {
         let (rows, state) = (self.output.take_rows(), &mut self.pipeline.dataflow.state);
         let topic = match &mut self.target {
             Target::Topic(topic) => topic,
-            Target::Connector(outbox) => {
+            Target::Connector(sender) => {
                 next.counts.rows_out += rows.len() as u64;
-                outbox.add(rows, &mut next.version, state);
+                sender.outbox.add(rows, &mut next.version, state);
+                // Otherwise a restart would reject rows again that are committed as dead letters.
+                if self.output.rejected > 0 {
+                    sender.outbox.save(state);
+                }
+                (next.extension.held, next.extension.receipt) = (sender.held.counts, sender.receipt.clone());
+                next.extension
+                    .warnings
+                    .note_findings(sender.sink.take_findings().into_iter(), clock::now_millis());
                 return Ok(Vec::new());
             }
         };
@@ -216,7 +233,8 @@ impl Running<'_> {
                 None => topic.record(row, now),
                 Some(cause) => {
                     // The previous row of its key no longer holds.
-                    let deletion = self.output.is_keyed().then(|| Row { value: None, ..row.clone() });
+                    let deletion = (self.output.is_keyed() && !self.pipeline.keeps_rows)
+                        .then(|| Row { value: None, ..row.clone() });
                     self.output.reject_row(row, cause)?;
                     let Some(deletion) = deletion.filter(|row| topic.refusal(row).is_none()) else {
                         continue;
@@ -262,7 +280,7 @@ impl Running<'_> {
             ];
             let new = NewTopic {
                 partitions: Some(1),
-                replication_factor: self.cluster.replication_factor([self.task.state_topic.as_str()])?,
+                replication_factor: self.cluster.available_replicas(&self.task.state_topic)?,
                 configs: configs.map(|(key, value)| (key.to_owned(), value)).into(),
                 ..NewTopic::named(&name)
             };
@@ -272,7 +290,7 @@ impl Running<'_> {
                 .and_then(|found| found.map_or_else(|| self.cluster.create(new), |_| Ok(())));
             created.map_err(|stop| {
                 Stop::Retry(format!(
-                    "it has a dead letter, and needs the permissions Create and Write for it: {}",
+                    "it has a dead letter: {}. That needs enough brokers, and the permissions Create and Write",
                     sql::Error::from(stop)
                 ))
             })?;
@@ -293,31 +311,43 @@ impl Running<'_> {
 
     /// Makes one attempt to send committed rows to the connector.
     fn deliver(&mut self) -> Result<Delivery, Stop> {
-        let Target::Connector(outbox) = &mut self.target else { return Ok(Delivery::Complete) };
-        let Some(((version, rest), sink)) = outbox.next(&mut self.pipeline.dataflow.state)? else {
-            return Ok(Delivery::Complete);
-        };
-        match sink.send(rest.make_contiguous(), *version)? {
-            Sent::Connected => Ok(Delivery::Connected),
-            Sent::Done { count, rejected } => {
-                let done: Vec<Message> = rest.drain(..count).collect();
-                for (index, cause) in rejected {
-                    let Message { key, value, .. } = done[index].clone();
-                    self.output.reject_row(
-                        Row { key: Some(key).filter(|key| !key.is_empty()), value, ..Row::default() },
-                        cause,
-                    )?;
-                }
-                self.reporter.note(&self.checkpoint, false);
-                self.monitor
-                    .report(&self.pipeline, &self.streams, &self.checkpoint, false, &mut self.reporter)
-                    .map(|()| Delivery::Sent)
+        let Target::Connector(sender) = &mut self.target else { return Ok(Delivery::Complete) };
+        let (state, slots) = (&mut self.pipeline.dataflow.state, self.streams.slots());
+        sender.outbox.advance(state)?;
+        let has_rows = !sender.outbox.rest.is_empty() || sender.held.count(Class::Deferred) > 0;
+        if has_rows
+            && !slots.is_empty()
+            && self.cycle.peers_at.is_none_or(|at| clock::now() - at >= UPKEEP_EVERY)
+        {
+            sender.sink.set_peers(self.cluster.ask(jobs::captured_outputs)?);
+            self.cycle.peers_at = Some(clock::now());
+        }
+        let delivery = match sender.deliver(state, &mut self.output)? {
+            Delivery::Complete if self.checkpoint.is_finished && sender.held.count(Class::Deferred) > 0 => {
+                Delivery::Unavailable
             }
-            Sent::Unavailable(cause) => {
-                self.reporter.note_slots(self.streams.slots(), false);
-                self.reporter.send(State::Waiting, Some(cause)).map(|()| Delivery::Unavailable)
+            other @ (Delivery::Complete | Delivery::Connected | Delivery::Sent | Delivery::Unavailable) => {
+                other
+            }
+        };
+        (self.monitor.obstacle, self.reporter.status.blocked) = sender.obstacle(state)?.unzip();
+        self.reporter.note(&self.checkpoint, false);
+        self.reporter.note_slots(slots, false);
+        match delivery {
+            Delivery::Complete | Delivery::Connected => {}
+            Delivery::Sent => self.monitor.report(
+                &self.pipeline,
+                &self.streams,
+                &self.checkpoint,
+                false,
+                &mut self.reporter,
+            )?,
+            Delivery::Unavailable => {
+                self.reporter.status.warnings = self.monitor.warnings(&self.checkpoint);
+                self.reporter.send(State::Waiting, self.monitor.obstacle.clone())?;
             }
         }
+        Ok(delivery)
     }
 
     fn upkeep(&mut self) -> Result<(), Stop> {
@@ -326,6 +356,9 @@ impl Running<'_> {
         }
         self.cycle.upkeep_at = clock::now();
         self.pipeline.dataflow.state.sweep(SWEPT_MAX)?;
+        if let Target::Connector(sender) = &mut self.target {
+            sender.expire(&mut self.pipeline.dataflow.state)?;
+        }
         self.reporter
             .status
             .frontier
@@ -346,7 +379,9 @@ impl Running<'_> {
     }
 
     fn report(&mut self) -> Result<(), Stop> {
-        let is_written = self.cycle.is_complete && self.checkpoint.rebuilds_until.is_none();
+        let is_written = self.cycle.is_complete
+            && self.checkpoint.rebuilds_until.is_none()
+            && self.checkpoint.extension.held[0] == 0;
         self.reporter.note(&self.checkpoint, is_written);
         self.reporter.note_slots(self.streams.slots(), is_written);
         if self.cycle.is_complete {

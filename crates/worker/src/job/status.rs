@@ -21,6 +21,9 @@ const HELD_MAX: Duration = Duration::from_secs(30);
 
 pub(super) struct Monitor {
     pub(super) chain: Chain,
+    name: String,
+    /// Why its connector waits.
+    pub(super) obstacle: Option<String>,
     definition: Definition,
     pending: Option<Warning>,
     /// Whether its result has no key.
@@ -38,7 +41,7 @@ pub(super) struct Monitor {
 }
 
 impl Monitor {
-    pub(super) fn new(job: &Job, definition: Definition, checkpoint: &Checkpoint) -> Self {
+    pub(super) fn new(name: &str, job: &Job, definition: Definition, checkpoint: &Checkpoint) -> Self {
         let (dropped, event_times): (Vec<_>, _) = job
             .event_times
             .iter()
@@ -46,6 +49,8 @@ impl Monitor {
             .partition(|column| job.stamps_clock && column == Hidden::Rowtime.name());
         Self {
             chain: Chain::default(),
+            name: name.to_owned(),
+            obstacle: None,
             drops_event_time: !dropped.is_empty() && definition.format.is_none(),
             definition,
             pending: migration::pending(job, checkpoint),
@@ -65,6 +70,7 @@ impl Monitor {
             .current(clock::now_millis())
             .chain(migration::warnings(&self.definition, checkpoint))
             .chain(self.pending.clone())
+            .chain(warnings::rejected(&self.name, checkpoint.extension.held[1]))
             .map(|mut warning| {
                 if self.appends && warning.remedy.contains("--rebuild") {
                     warning.remedy.push_str(
@@ -134,7 +140,10 @@ impl Monitor {
         let held_for =
             |time| holder.clone().filter(|_| self.held.is_some_and(|(_, since)| now - since >= time));
         let (status, writers) = (&mut reporter.status, &reporter.upstream.writers);
-        (status.lag, status.warnings) = (streams.lag(), self.warnings(checkpoint));
+        (status.lag, status.warnings) = (
+            streams.lag().map(|lag| lag.saturating_add_unsigned(checkpoint.extension.held[0])),
+            self.warnings(checkpoint),
+        );
         status
             .warnings
             .extend(held_for(HELD_MAX).into_iter().chain(migration::lost_event_time(pipeline, writers)));
@@ -145,7 +154,10 @@ impl Monitor {
             && writers.iter().all(|writer| writer.is_up)
             && pipeline.dataflow.waits_for_watermark();
         status.upstream_rounds = waits.then_some(self.chain.rounds);
-        match (outage.filter(|_| now - self.reachable_at >= GRACE), streams.activity()) {
+        match (
+            outage.filter(|_| now - self.reachable_at >= GRACE).or(self.obstacle.clone()),
+            streams.activity(),
+        ) {
             (Some(outage), _) => reporter.send(State::Waiting, Some(outage)),
             (None, Some((activity, false))) => reporter.send(State::Starting, Some(activity)),
             (None, activity) => reporter.send(

@@ -23,11 +23,11 @@ const PAUSE: Duration = Duration::from_millis(20);
 
 /// How much of the state topic a store has.
 #[derive(Clone, Copy)]
-pub(super) struct Mark {
+pub(crate) struct Mark {
     /// The next offset to replay.
-    pub(super) offset: i64,
+    pub(crate) offset: i64,
     /// No record from that offset on was written before this time.
-    pub(super) millis: i64,
+    pub(crate) millis: i64,
 }
 
 impl Mark {
@@ -39,25 +39,25 @@ impl Mark {
 }
 
 #[derive(Clone)]
-pub(super) struct Store {
+pub(crate) struct Store {
     database: Database,
     entries: Keyspace,
     /// Whether it has failed, and should be discarded.
-    pub(super) is_damaged: Rc<Cell<bool>>,
+    pub(crate) is_damaged: Rc<Cell<bool>>,
 }
 
 /// Tables that a thread is writing.
-pub(super) struct Ingestion(std::thread::JoinHandle<fjall::Result<()>>);
+pub(crate) struct Ingestion(std::thread::JoinHandle<fjall::Result<()>>);
 
 /// Where a store is, and how much memory it may use.
-pub(super) struct Place {
-    pub(super) directory: PathBuf,
-    pub(super) memory_bytes: u64,
+pub(crate) struct Place {
+    pub(crate) directory: PathBuf,
+    pub(crate) memory_bytes: u64,
 }
 
 impl Place {
     /// Opens the store, or a new one in place of one that cannot be opened.
-    pub(super) fn open(&self) -> Result<Store, Stop> {
+    pub(crate) fn open(&self) -> Result<Store, Stop> {
         for _ in 0..ATTEMPTS {
             match self.try_open() {
                 Ok(store) => return Ok(store),
@@ -68,7 +68,7 @@ impl Place {
         Err(Stop::Retry(format!("another process uses {}", self.directory.display())))
     }
 
-    pub(super) fn replace(&self, old: Option<Store>) -> Result<Store, Stop> {
+    pub(crate) fn replace(&self, old: Option<Store>) -> Result<Store, Stop> {
         drop(old);
         self.discard();
         self.try_open().map_err(|error| {
@@ -76,7 +76,7 @@ impl Place {
         })
     }
 
-    pub(super) fn discard(&self) {
+    pub(crate) fn discard(&self) {
         let _missing = std::fs::remove_dir_all(&self.directory);
     }
 
@@ -108,7 +108,7 @@ impl Store {
     }
 
     /// `None` if it is empty.
-    pub(super) fn mark(&self) -> Result<Option<Mark>> {
+    pub(crate) fn mark(&self) -> Result<Option<Mark>> {
         let read = |value: Vec<u8>| {
             let mut reader = Reader(&value);
             Ok(Mark { offset: reader.int()?, millis: reader.int()? })
@@ -117,7 +117,7 @@ impl Store {
     }
 
     /// Applies changes that are committed, all or none. Each key occurs once.
-    pub(super) fn write<B: AsRef<[u8]>>(
+    pub(crate) fn write<B: AsRef<[u8]>>(
         &self,
         changes: impl IntoIterator<Item = (B, Option<B>)>,
         mark: Mark,
@@ -139,7 +139,7 @@ impl Store {
     }
 
     /// Begins to add changes in the order of their keys as tables, all or none.
-    pub(super) fn ingest(&self, changes: Vec<(Slice, Option<Slice>)>, mark: Mark) -> Result<Ingestion> {
+    pub(crate) fn ingest(&self, changes: Vec<(Slice, Option<Slice>)>, mark: Mark) -> Result<Ingestion> {
         let entries = self.entries.clone();
         let ingest = move || {
             let mut tables = entries.start_ingestion()?;
@@ -155,11 +155,11 @@ impl Store {
         Ok(Ingestion(std::thread::Builder::new().name("ingest".to_owned()).spawn(ingest)?))
     }
 
-    pub(super) fn finish(&self, Ingestion(thread): Ingestion) -> Result<()> {
+    pub(crate) fn finish(&self, Ingestion(thread): Ingestion) -> Result<()> {
         thread.join().unwrap_or(Err(fjall::Error::Poisoned)).map_err(|error| self.failed(&error))
     }
 
-    pub(super) fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         self.entries.disk_space() + self.database.write_buffer_size()
     }
 }

@@ -75,6 +75,13 @@ impl Recent {
     }
 }
 
+/// It stays for as long as the job keeps such rows.
+pub(super) fn rejected(job: &str, count: u64) -> Option<Warning> {
+    (count > 0).then(|| Warning { kind: WarningKind::DeadLetters,
+cause: format!("its target lacks {count} rejected or skipped {}", if count == 1 { "row" } else { "rows" }),
+remedy: format!("`ottla redrive sql.{job} --dry-run` shows why. Correct the target, and run that without --dry-run") })
+}
+
 /// Users who may see a job's status may not be allowed to read its input.
 fn without_value(cause: &str) -> String {
     const INVALID: &str = " is not a valid ";

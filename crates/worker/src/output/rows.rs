@@ -43,6 +43,8 @@ pub(crate) struct DeadLetter {
     pub(crate) topic: Option<String>,
     pub(crate) record: Record,
     pub(crate) cause: String,
+    /// Whether the job keeps the row for a redrive.
+    is_kept: bool,
 }
 
 /// The changes of one key since the last commit: how much more often each row was inserted than deleted, by what its
@@ -85,6 +87,8 @@ pub(crate) struct Output {
     keyed: Vec<Pending>,
     /// By key, by partition for the keys of records, and by primary key.
     positions: HashMap<(Option<Bytes>, i32, Vec<u8>), usize, RandomState>,
+    /// If the target needs each version: the changes in their order, each with its position in `keyed`.
+    pub(crate) versions: Option<Vec<(usize, Row)>>,
     pub(crate) dead_letters: Vec<DeadLetter>,
     /// How many were rejected since the last commit, also without a dead letter.
     pub(crate) rejected: u64,
@@ -131,6 +135,7 @@ impl Output {
             is_updating,
             merges,
             invalid: None,
+            versions: None,
             late: None,
             on_error,
             topics,
@@ -146,6 +151,11 @@ impl Output {
     /// Deletions come first, because a reader may take two record keys for one primary key.
     pub(crate) fn take_rows(&mut self) -> Vec<Row> {
         (self.bytes, self.positions) = (0, HashMap::default());
+        if self.merges
+            && let Some(versions) = self.versions.as_mut().map(std::mem::take)
+        {
+            return self.take_versions(versions);
+        }
         let (mut rows, mut inserted) = (std::mem::take(&mut self.rows), Vec::new());
         for mut pending in std::mem::take(&mut self.keyed) {
             let new = pending.iter().rposition(|(_, count, _)| *count > 0).map(|at| pending.remove(at).2);
@@ -155,6 +165,39 @@ impl Output {
         }
         rows.extend(inserted);
         rows
+    }
+
+    /// The last version of each key is its merged change. A key without one is left out, unless it has returned to its row.
+    fn take_versions(&mut self, versions: Vec<(usize, Row)>) -> Vec<Row> {
+        let (mut keyed, mut counts) = (std::mem::take(&mut self.keyed), HashMap::<_, usize>::new());
+        versions.iter().for_each(|(position, _)| *counts.entry(*position).or_default() += 1);
+        let (mut is_sent, mut rows) = (vec![None; keyed.len()], Vec::with_capacity(versions.len()));
+        for (position, mut row) in versions.into_iter().rev() {
+            let is_sent = *is_sent[position].get_or_insert_with(|| {
+                match std::mem::take(&mut keyed[position]).into_iter().max_by_key(|(_, count, _)| *count > 0)
+                {
+                    Some((_, count, merged)) => {
+                        row = self.layout.change(merged, count > 0);
+                        true
+                    }
+                    None => row.value.is_some() && counts[&position] > 1,
+                }
+            });
+            rows.extend(is_sent.then_some(row));
+        }
+        rows.reverse();
+        rows
+    }
+
+    /// Adds the dead letter of a row that the job keeps for a redrive. Such rows have a warning of their own.
+    pub(crate) fn note_kept(&mut self, Row { key, value, .. }: Row, cause: String) {
+        self.rejected += 1;
+        self.dead_letters.push(DeadLetter {
+            topic: None,
+            record: Record { key, value, ..Record::default() },
+            cause,
+            is_kept: true,
+        });
     }
 
     pub(crate) fn is_keyed(&self) -> bool {
@@ -172,7 +215,9 @@ impl Output {
                 .collect::<String>()
         );
         note(&mut self.invalid, format!("a row of the result: {cause}"));
-        self.add_dead_letter(DeadLetter { topic: None, record, cause }, self.on_error, || described)
+        self.add_dead_letter(DeadLetter { topic: None, record, cause, is_kept: false }, self.on_error, || {
+            described
+        })
     }
 
     fn add_dead_letter(
@@ -200,6 +245,10 @@ impl Output {
         let position =
             *self.positions.entry((row.key.clone(), partition, primary_key)).or_insert(self.keyed.len());
         self.keyed.extend((position == self.keyed.len()).then(|| Vec::with_capacity(2)));
+        if let Some(versions) = &mut self.versions {
+            versions.pop_if(|(own, last)| *own == position && last.value.is_none());
+            versions.push((position, self.layout.change(row.clone(), sign > 0)));
+        }
         let pending = &mut self.keyed[position];
         if !self.is_updating {
             pending.clear();
@@ -358,9 +407,11 @@ impl Receiver for Output {
                 (None, Record { value: Some(value.into()), ..Record::default() })
             }
         };
-        self.add_dead_letter(DeadLetter { topic, record, cause: rejected.cause.clone() }, on_error, || {
-            rejected.describe()
-        })
+        self.add_dead_letter(
+            DeadLetter { topic, record, cause: rejected.cause.clone(), is_kept: false },
+            on_error,
+            || rejected.describe(),
+        )
     }
 }
 
@@ -375,9 +426,8 @@ impl DeadLetter {
             ]
         });
         let added = place.chain([("job", job.to_owned()), ("message", self.cause.clone())]);
-        let added = added.map(|(name, value)| Header {
-            key: format!("__dlq.errors.{name}").into(),
-            value: Some(value.into()),
+        let added = added.chain(self.is_kept.then(|| ("kept", "true".to_owned()))).map(|(name, value)| {
+            Header { key: format!("__dlq.errors.{name}").into(), value: Some(value.into()) }
         });
         self.record.headers.iter().cloned().chain(added).collect()
     }

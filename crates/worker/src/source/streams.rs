@@ -143,6 +143,10 @@ impl<'a> Streams<'a> {
         }
     }
 
+    pub(crate) fn take_findings(&mut self) -> impl Iterator<Item = crate::format::Finding> {
+        self.captures.iter_mut().flat_map(|(name, capture)| capture.take_findings(name))
+    }
+
     pub(crate) fn slots(&self) -> Vec<Slot> {
         self.captures.values().map(Capture::slot).collect()
     }
@@ -343,6 +347,11 @@ impl<'a> Streams<'a> {
 
     /// A partition that cannot be read at the moment, and why.
     pub(crate) fn outage(&self) -> Option<String> {
+        if let Some(outage) =
+            self.captures.iter().find_map(|(name, capture)| Some(format!("{name}: {}", capture.outage()?)))
+        {
+            return Some(outage);
+        }
         let is_read = |topic: &str, index| {
             self.paused.contains(&(topic.to_owned(), index)) || self.backlog(topic, index).is_some()
         };

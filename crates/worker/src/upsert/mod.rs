@@ -3,6 +3,7 @@
 mod by_key;
 mod by_record;
 mod identity;
+pub(crate) mod stand_in;
 mod stored;
 mod versions;
 

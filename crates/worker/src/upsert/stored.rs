@@ -54,7 +54,7 @@ pub(super) fn deletion(old: Record, by: &Record, reading: Reading) -> Record {
     let lifetime = by.timestamp.zip(old.timestamp).map_or(0, |(end, start)| end.saturating_sub(start).max(0));
     let old = Record { is_insert: false, deleted: by.timestamp.map(|at| (at, lifetime)), ..old };
     match reading {
-        Reading::Changes => old,
+        Reading::Changes => Record { is_updated: by.value.is_some(), ..old },
         Reading::Versions | Reading::Lookup => {
             Record { timestamp: by.timestamp, offset: by.offset, deleted: by.deleted.or(old.deleted), ..old }
         }

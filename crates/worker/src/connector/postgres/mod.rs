@@ -1,34 +1,41 @@
 //! PostgreSQL: the connector `jdbc` writes its tables, and `postgres-cdc` reads them.
 
 mod capture;
-mod quoting;
+pub(crate) mod quoting;
+pub(crate) mod server;
 mod sink;
+mod statements;
+pub(crate) mod values;
+pub(crate) mod wal;
 
 pub(crate) use capture::{Capture, Captured, Stored};
 
 use super::interface::{Connector, Sink};
-use super::targets::Targets;
+
 use crate::stop::Stop;
-use arrow::datatypes::Schema;
+
 use jobs::Slot;
 use jobs::protocol::Task;
-use sink::Destination;
+use sink::PostgresSink;
 use sql::{Result, Table};
 
 pub(super) struct Postgres;
 
 impl Connector for Postgres {
     fn describe(&self, table: &Table) -> Result<String> {
-        Ok(Destination::new(table)?.describe())
+        Ok(format!("{} {}", sink::server(table)?, statements::table_name(table)))
     }
 
     fn open_sink(&self, table: &Table, task: &Task) -> Result<Box<dyn Sink>, Stop> {
-        let (columns, targets) = (Schema::new(table.fields()), Targets::of(task)?);
-        Ok(Box::new(Destination::new(table)?.open((table, &columns), &task.state_topic_id, targets)?))
+        Ok(Box::new(PostgresSink::open(table, task)?))
     }
 
     fn has_iso_times(&self) -> bool {
         false
+    }
+
+    fn needs_versions(&self) -> bool {
+        true
     }
 
     fn slot(&self, table: &Table, task: &Task) -> Option<Slot> {

@@ -1,7 +1,40 @@
-//! What the connectors `jdbc` and `postgres-cdc` share.
+//! The parts of statements for PostgreSQL.
 
 /// The server notices within a minute that a worker's machine is gone, and frees its lock.
 pub(crate) const SESSION: &str = "SET TIME ZONE 'UTC'; SET tcp_keepalives_idle = 30; SET tcp_keepalives_interval = 10; SET tcp_keepalives_count = 3";
+
+/// Values have the same text whatever the server's defaults are, and row security fails a query that it would filter.
+pub(crate) const SETTINGS: &str = "SET DateStyle = ISO; SET IntervalStyle = postgres; SET extra_float_digits = 3; SET bytea_output = hex; \
+    SET row_security = off; SET search_path = pg_catalog; SET statement_timeout = 0; SET lock_timeout = 0; \
+    SET idle_in_transaction_session_timeout = 0";
+
+/// Whether PostgreSQL accepts updates of the table `c` while they are published.
+pub(crate) const HAS_IDENTITY: &str = "(c.relreplident = 'f' OR EXISTS (
+    SELECT FROM pg_index WHERE indrelid = c.oid AND indisvalid AND indimmediate
+      AND CASE c.relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END))";
+
+/// The items, with a separator between them.
+pub(crate) fn joined(items: impl IntoIterator<Item = String>, separator: &str) -> String {
+    Vec::from_iter(items).join(separator)
+}
+
+/// Names as a list of identifiers.
+pub(crate) fn quote_all<'a>(names: impl IntoIterator<Item = &'a String>) -> String {
+    joined(names.into_iter().map(|name| quote(name)), ", ")
+}
+
+/// The key of the advisory lock with a name.
+pub(crate) fn lock_key(name: &str) -> String {
+    format!("hashtextextended({}, 0)", literal(name))
+}
+
+/// A query that ends the session of an earlier worker, which may be frozen while it holds the lock with a name.
+pub(crate) fn evict(lock: &str, condition: &str) -> String {
+    format!(
+        "SELECT pg_terminate_backend(pid) FROM pg_locks JOIN pg_stat_activity USING (pid)
+         WHERE locktype = 'advisory' AND (classid::int8 << 32 | objid::int8) = {} AND datname = current_database()
+           AND usename = session_user AND pid <> pg_backend_pid() AND {condition}", lock_key(lock))
+}
 
 /// A name as an identifier.
 pub(crate) fn quote(name: &str) -> String {

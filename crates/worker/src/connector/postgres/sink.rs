@@ -1,312 +1,311 @@
-//! The connector `jdbc`, for PostgreSQL: upserts and deletions by key. The rows of a statement are one JSON parameter.
+//! The connector `jdbc`, for PostgreSQL: upserts and deletions by key.
+//!
+//! A batch is one transaction. If a row fails it, the rows are written one by one, and each gets its own outcome.
+//! The session holds an advisory lock, which keeps two workers of a job from writing at once.
 
-use crate::connector::interface::{Message, Sent, Sink, excerpt};
-use crate::connector::postgres::quoting::{SESSION, quote};
-use crate::connector::targets::Targets;
+use super::quoting::{SESSION, evict, lock_key};
+use super::server::{Allowed, Connection, Server, explain};
+use super::statements::{Shape, Statements, table_name};
+use super::values::is_rounded_by;
+use crate::clock;
+use crate::connector::interface::{Message, Outcome, Sent, Sink};
+use crate::format::Finding;
 use crate::stop::Stop;
-use arrow::datatypes::{DataType, Schema};
 use formats::json_text::JsonText;
-use sql::{Error, Result, Table};
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use jobs::protocol::Task;
+use jobs::{Warning, WarningKind};
+use sql::{Result, Table};
+use std::collections::{BTreeSet, HashSet};
 use std::time::Duration;
 use tokio::runtime::Runtime;
-use tokio_postgres::config::SslMode;
-use tokio_postgres::{Client, Config, Statement};
-use tokio_postgres_rustls::MakeRustlsConnect;
-use ureq::http::Uri;
+use tokio_postgres::Statement;
+use tokio_postgres::types::Type;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Without a length or a precision, so that a cast cuts nothing off, and the column rejects what does not fit.
-const TYPES: &str = "SELECT attname::text, format_type(atttypid, -1) FROM pg_attribute WHERE attrelid = $1::text::regclass AND attnum > 0 AND NOT attisdropped";
-
-/// A table of a database.
-pub(super) struct Destination {
-    host: String,
-    port: u16,
-    config: Config,
-    /// With its quotes, and after its schema if it has one.
-    table: String,
-}
+/// Batches grow or shrink so that they take about this long.
+const BATCH_TIME: Duration = Duration::from_secs(2);
+const FIRST_BATCH_ROWS: usize = 100;
+/// In each statement. Behind a pooler, the session that holds the lock may be serving another client.
+const MARK: &str = "/* ottla */";
+const POOLER: &str =
+    "a pooler in transaction mode, such as PgBouncer, is not supported: connect directly, or in session mode";
 
 pub(super) struct PostgresSink {
-    destination: Destination,
-    targets: Targets,
-    columns: Vec<(String, DataType)>,
-    key: Vec<String>,
-    /// The name of the lock that keeps two workers of a job from writing at once.
-    lock: String,
     runtime: Runtime,
-    connection: Option<Connection>,
+    target: Target,
+    session: Option<Session>,
+    batch_rows: usize,
+    /// The columns whose values were rounded, with their types.
+    rounded: BTreeSet<(String, String)>,
 }
 
-struct Connection {
-    client: Client,
-    upsert: Statement,
-    delete: Option<Statement>,
+struct Target {
+    allowed: Allowed,
+    table: Table,
+    lock: String,
+    /// The tables of this database into which jobs copy captured tables.
+    peers: Vec<String>,
 }
 
-fn has_null(object: &[u8]) -> bool {
-    let members = std::str::from_utf8(object).ok().and_then(|text| JsonText::parse(text).ok()?.members());
-    members.into_iter().flatten().any(|(_, value)| value.is_null())
+struct Session {
+    connection: Connection,
+    process: i32,
+    shape: Shape,
+    statements: Statements,
+    /// The upsert, and with a key the deletion.
+    prepared: Vec<Statement>,
 }
 
-/// The server's own message, or else that of the connection.
-fn explain(error: &tokio_postgres::Error) -> String {
-    let cause = std::error::Error::source(error).map_or_else(String::new, |cause| format!(": {cause}"));
-    excerpt(&error.as_db_error().map_or_else(|| format!("{error}{cause}"), ToString::to_string))
+enum Failure {
+    OfRow(Outcome),
+    OfTarget(String),
 }
 
-impl Destination {
-    pub(super) fn new(table: &Table) -> Result<Self> {
-        let url = table.option("url").strip_prefix("jdbc:").and_then(|url| url.parse::<Uri>().ok());
-        let url = url.filter(|url| {
-            url.scheme_str() == Some("postgresql") && url.host().is_some() && url.path().len() > 1
-        });
-        let url = url.ok_or_else(|| Error::new("expected a 'url' such as jdbc:postgresql://HOST:5432/DATABASE; other databases are not supported"))?;
-        let mode = match url.query() {
-            None | Some("sslmode=disable") => SslMode::Disable,
-            Some("sslmode=require" | "sslmode=verify-ca" | "sslmode=verify-full" | "ssl=true") => {
-                SslMode::Require
+impl From<tokio_postgres::Error> for Failure {
+    fn from(error: tokio_postgres::Error) -> Self {
+        let cause = explain(&error);
+        match error.as_db_error().map(|error| (error.code().code(), error.routine().unwrap_or_default())) {
+            // Foreign keys, unique and exclusion constraints and triggers depend on other rows.
+            Some(
+                ("23001" | "23503" | "23505" | "23P01" | "P0001", _) | (_, "ExecFindPartition" | "enum_in"),
+            ) => Self::OfRow(Outcome::Deferred(cause)),
+            // Cardinality violations, invalid data, other constraints and exceeded limits.
+            Some((code, _)) if matches!(code.get(..2), Some("21" | "22" | "23" | "54")) => {
+                Self::OfRow(Outcome::Rejected(cause))
             }
-            Some(other) => {
-                return Err(Error::new(format!(
-                    "'{other}' in the 'url' is not supported: expected sslmode=disable or sslmode=verify-full"
-                )));
-            }
-        };
-        let (host, port) = (
-            url.host().unwrap_or_default().trim_matches(['[', ']']).to_owned(),
-            url.port_u16().unwrap_or(5_432),
-        );
-        let mut config = Config::new();
-        config
-            .dbname(&url.path()[1..])
-            .user(table.option("username"))
-            .application_name("ottla-sql")
-            .ssl_mode(mode)
-            .port(port);
-        if let Some(password) = table.options.get("password") {
-            config.password(password);
+            Some(_) | None => Self::OfTarget(cause),
         }
-        Ok(Self {
-            host,
-            port,
-            config,
-            table: table.option("table-name").splitn(2, '.').map(quote).collect::<Vec<_>>().join("."),
-        })
     }
+}
 
-    pub(super) fn describe(&self) -> String {
-        format!(
-            "postgresql://{}:{}/{} {}",
-            self.host,
-            self.port,
-            self.config.get_dbname().unwrap_or_default(),
-            self.table
-        )
-    }
+pub(super) fn server(table: &Table) -> Result<Server> {
+    Server::of_url("url", table.option("url"), table.option("username"), table.option("password"))
+}
 
-    pub(super) fn open(
-        self,
-        (table, columns): (&Table, &Schema),
-        job_id: &str,
-        targets: Targets,
-    ) -> Result<PostgresSink, Stop> {
-        targets.check(&self.host, self.port)?;
+fn members(object: &[u8]) -> impl Iterator<Item = (JsonText<'_>, JsonText<'_>)> {
+    std::str::from_utf8(object)
+        .ok()
+        .and_then(|text| JsonText::parse(text).ok()?.members())
+        .into_iter()
+        .flatten()
+}
+
+impl PostgresSink {
+    pub(super) fn open(table: &Table, task: &Task) -> Result<Self, Stop> {
+        let (allowed, lock) = (server(table)?.allowed_for(task)?, format!("ottla {}", task.state_topic_id));
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()
             .map_err(|error| Stop::Retry(error.to_string()))?;
-        let columns =
-            columns.fields().iter().map(|field| (field.name().clone(), field.data_type().clone())).collect();
-        Ok(PostgresSink {
-            destination: self,
-            targets,
-            columns,
-            key: table.key.clone(),
-            lock: format!("ottla {job_id}"),
-            runtime,
-            connection: None,
-        })
-    }
-}
-
-impl PostgresSink {
-    async fn connect(&self, addresses: Vec<std::net::SocketAddr>) -> Result<Connection, String> {
-        let Destination { host, config, table, .. } = &self.destination;
-        let mut config = config.clone();
-        addresses.iter().for_each(|address| _ = config.host(host).hostaddr(address.ip()));
-        let mut roots = rustls::RootCertStore::empty();
-        if config.get_ssl_mode() != SslMode::Disable {
-            roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        }
-        let tls = rustls::ClientConfig::builder_with_provider(Arc::new(
-            rustls::crypto::aws_lc_rs::default_provider(),
-        ));
-        let tls = tls
-            .with_safe_default_protocol_versions()
-            .map_err(|error| error.to_string())?
-            .with_root_certificates(roots)
-            .with_no_client_auth();
-        let failed = |error| explain(&error);
-        let (client, connection) = config.connect(MakeRustlsConnect::new(tls)).await.map_err(failed)?;
-        tokio::spawn(connection);
-        client.batch_execute(SESSION).await.map_err(failed)?;
-        if !client
-            .query_one("SELECT pg_try_advisory_lock(hashtextextended($1, 0))", &[&self.lock])
-            .await
-            .map_err(failed)?
-            .get::<_, bool>(0)
-        {
-            return Err("the previous worker of the job is still connected".to_owned());
-        }
-        let types = client
-            .query(TYPES, &[table])
-            .await
-            .map_err(failed)?
-            .iter()
-            .map(|row| (row.get(0), row.get(1)))
-            .collect();
-        let (upsert, delete) = self.statements(&types)?;
-        let delete =
-            if self.key.is_empty() { None } else { Some(client.prepare(&delete).await.map_err(failed)?) };
-        let upsert = client.prepare(&upsert).await.map_err(failed)?;
-        // Only planning finds out that the key has no unique index.
-        client.execute(&upsert, &[&"[]"]).await.map_err(failed)?;
-        Ok(Connection { client, upsert, delete })
+        let target = Target { allowed, table: table.clone(), lock, peers: Vec::new() };
+        Ok(Self { runtime, target, session: None, batch_rows: FIRST_BATCH_ROWS, rounded: BTreeSet::new() })
     }
 
-    /// A name matches the column with that name, or else the one in lower case, as if it had no quotes.
-    fn statements(&self, types: &BTreeMap<String, String>) -> Result<(String, String), String> {
-        let (mut fields, mut values) = (Vec::new(), BTreeMap::new());
-        for (name, data_type) in &self.columns {
-            let found = types.get_key_value(name).or_else(|| types.get_key_value(&name.to_lowercase()));
-            let (column, target) =
-                found.ok_or_else(|| format!("the table {} has no column {name}", self.destination.table))?;
-            let field = format!("new.{}", quote(name));
-            let is_bytes_array = *data_type == sql::types::array(DataType::Binary) && target == "bytea[]";
-            if target == "bytea[]" && data_type.is_nested() && !is_bytes_array {
-                return Err(format!("the column {name} has to be ARRAY<BYTES>"));
-            }
-            fields.push(format!(
-                "{} {}",
-                quote(name),
-                if [DataType::Utf8, DataType::Binary].contains(data_type) {
-                    "text"
-                } else if is_bytes_array {
-                    "text[]"
-                } else {
-                    target
-                }
-            ));
-            let value = if *data_type == DataType::Binary {
-                format!("decode({field}, 'base64')")
-            } else if is_bytes_array {
-                format!(
-                    "CASE WHEN {field} IS NOT NULL THEN ARRAY(SELECT decode(one, 'base64') FROM unnest({field}) one) END"
-                )
-            } else {
-                format!("CAST({field} AS {target})")
-            };
-            values.insert(name, (quote(column), value));
-        }
-        let rows = format!("json_to_recordset($1::text::json) AS new({})", fields.join(", "));
-        let list = |is_key: Option<bool>, item: &dyn Fn(&str, &str) -> String, separator: &str| {
-            let chosen = values
-                .iter()
-                .filter(|(name, _)| is_key.is_none_or(|is_key| self.key.contains(name) == is_key));
-            chosen.map(|(_, (column, value))| item(column, value)).collect::<Vec<_>>().join(separator)
-        };
-        let (table, columns) =
-            (&self.destination.table, |is_key| list(is_key, &|column, _| column.to_owned(), ", "));
-        let updates = list(Some(false), &|column, _| format!("{column} = excluded.{column}"), ", ");
-        let conflict = match (self.key.is_empty(), updates.is_empty()) {
-            (true, _) => String::new(),
-            (false, true) => format!("ON CONFLICT ({}) DO NOTHING", columns(Some(true))),
-            (false, false) => format!("ON CONFLICT ({}) DO UPDATE SET {updates}", columns(Some(true))),
-        };
-        let upsert = format!(
-            "INSERT INTO {table} ({}) SELECT {} FROM {rows} {conflict}",
-            columns(None),
-            list(None, &|_, value| value.to_owned(), ", ")
-        );
-        Ok((
-            upsert,
-            format!(
-                "DELETE FROM {table} AS old USING {rows} WHERE {}",
-                list(Some(true), &|column, value| format!("old.{column} = {value}"), " AND ")
-            ),
-        ))
-    }
-}
-
-impl Connection {
-    /// Deletions come first, because they may free a unique value.
-    async fn write(&mut self, messages: &[Message]) -> Result<(), tokio_postgres::Error> {
-        let array = |rows: Vec<&[u8]>| {
-            (!rows.is_empty()).then(|| format!("[{}]", String::from_utf8_lossy(&rows.join(&b','))))
-        };
-        let deleted = array(
-            messages.iter().filter(|message| message.value.is_none()).map(|message| &*message.key).collect(),
-        );
-        let upserted = array(messages.iter().filter_map(|message| message.value.as_deref()).collect());
-        let transaction = self.client.transaction().await?;
-        for (statement, rows) in
-            self.delete.as_ref().zip(deleted).into_iter().chain(upserted.map(|rows| (&self.upsert, rows)))
-        {
-            transaction.execute(statement, &[&rows]).await?;
-        }
-        transaction.commit().await
-    }
-
-    /// Writes the longest start of the messages that halving finds, or rejects the first.
-    async fn write_some(&mut self, mut messages: &[Message]) -> Result<Sent, String> {
-        // The classes of cardinality violations, invalid data, violated constraints and exceeded limits.
-        const OF_ROWS: [&str; 4] = ["21", "22", "23", "54"];
-        loop {
-            match self.write(messages).await {
-                Ok(()) => return Ok(Sent::Done { count: messages.len(), rejected: Vec::new() }),
-                Err(error) if error.code().is_none_or(|code| !OF_ROWS.contains(&&code.code()[..2])) => {
-                    return Err(explain(&error));
-                }
-                Err(error) if messages.len() == 1 => {
-                    return Ok(Sent::Done { count: 1, rejected: vec![(0, explain(&error))] });
-                }
-                Err(_) => messages = &messages[..messages.len() / 2],
-            }
+    fn note_rounded(&mut self, messages: &[Message]) {
+        let narrowed =
+            self.session.as_ref().map(|open| open.shape.narrowed(&self.target.table)).unwrap_or_default();
+        let rows =
+            messages.iter().filter(|_| !narrowed.is_empty()).filter_map(|message| message.value.as_deref());
+        for (name, value) in rows.flat_map(members) {
+            let column = narrowed.iter().find(|(own, _)| name.string().is_some_and(|name| name == *own));
+            self.rounded.extend(column.filter(|(_, target)| is_rounded_by(value, target)).cloned());
         }
     }
 }
 
 impl Sink for PostgresSink {
-    fn send(&mut self, mut messages: &[Message], _: i64) -> Result<Sent, Stop> {
+    fn send(&mut self, messages: &[Message]) -> Result<Sent, Stop> {
         // NULL conflicts with nothing, so each update would add a row.
-        match messages.iter().position(|message| !self.key.is_empty() && has_null(&message.key)) {
-            Some(0) => return Ok(Sent::Done { count: 1, rejected: vec![(0, "its key is NULL".to_owned())] }),
-            Some(first) => messages = &messages[..first],
-            None => {}
+        let has_key = |message: &&Message| {
+            self.target.table.key.is_empty() || !members(&message.key).any(|(_, value)| value.is_null())
+        };
+        let messages = &messages[..messages.iter().take(self.batch_rows).take_while(has_key).count()];
+        if messages.is_empty() {
+            return Ok(Sent::Done(vec![Outcome::Rejected("its key is NULL".to_owned())]));
         }
-        let (Destination { host, port, .. }, mut connection) = (&self.destination, self.connection.take());
-        let addresses = connection.is_none().then(|| self.targets.addresses(host, *port)).transpose()?;
+        let (start, was_connected) = (clock::now(), self.session.is_some());
         let attempt = async {
-            match &mut connection {
-                Some(open) => open.write_some(messages).await,
-                None => self
-                    .connect(addresses.unwrap_or_default())
+            match &mut self.session {
+                Some(open) => open.write(&self.target, messages).await.map(Sent::Done),
+                None => Session::open(&self.target)
                     .await
-                    .map(|new| connection = Some(new))
+                    .map(|new| self.session = Some(new))
                     .map(|()| Sent::Connected),
             }
         };
-        let sent = self
-            .runtime
-            .block_on(async { tokio::time::timeout(TIMEOUT, attempt).await })
-            .unwrap_or_else(|_| Err("it does not respond".to_owned()));
-        let sent = sent.inspect(|_| self.connection = connection.take());
+        let sent = self.runtime.block_on(async { tokio::time::timeout(TIMEOUT, attempt).await });
+        let sent = sent.unwrap_or_else(|_| Err("it does not respond".to_owned()));
+        self.batch_rows = match clock::now() - start {
+            _ if !was_connected => self.batch_rows,
+            // The next attempt shows whether the first row is the cause.
+            _ if sent.is_err() => 1,
+            time if time > 2 * BATCH_TIME => messages.len().div_ceil(2),
+            time if time < BATCH_TIME / 2 => self.batch_rows.max(4 * messages.len()),
+            _ => self.batch_rows,
+        };
+        if let Ok(Sent::Done(outcomes)) = &sent {
+            self.note_rounded(&messages[..outcomes.len()]);
+        }
+        self.session.take_if(|_| sent.is_err());
         // The task of a dropped connection has to run to close it, and to free the lock.
-        drop(connection);
         self.runtime.block_on(tokio::task::yield_now());
+        let Server { host, port, .. } = &self.target.allowed.server;
         Ok(sent.unwrap_or_else(|cause| Sent::Unavailable(format!("PostgreSQL at {host}:{port}: {cause}"))))
+    }
+
+    fn take_findings(&mut self) -> Vec<Finding> {
+        let finding = |(column, target): (String, String)| {
+            let cause = format!(
+                "values of `{column}` are rounded, because it is {target} in {}",
+                table_name(&self.target.table)
+            );
+            let remedy =
+                "Widen that column and run the job's statement with --rebuild, or round in the query"
+                    .to_owned();
+            (format!("target {column}"), Some(Warning { kind: WarningKind::DroppedFields, cause, remedy }))
+        };
+        std::mem::take(&mut self.rounded).into_iter().map(finding).collect()
+    }
+
+    fn set_peers(&mut self, outputs: Vec<String>) {
+        let database = format!("{} ", self.target.allowed.server);
+        self.target.peers =
+            outputs.iter().filter_map(|output| Some(output.strip_prefix(&database)?.to_owned())).collect();
+    }
+}
+
+impl Session {
+    async fn open(target: &Target) -> Result<Self, String> {
+        let (connection, failed) = (target.allowed.connect().await?, |error| explain(&error));
+        connection.client.batch_execute(SESSION).await.map_err(failed)?;
+        let lock =
+            format!("{MARK} SELECT pg_try_advisory_lock({}), pg_backend_pid()", lock_key(&target.lock));
+        let row = connection.client.query_typed_one(&lock, &[]).await.map_err(failed)?;
+        if !row.get::<_, bool>(0) {
+            connection
+                .client
+                .batch_execute(&evict(&target.lock, &format!("query LIKE '{MARK}%'")))
+                .await
+                .map_err(failed)?;
+            return Err(format!(
+                "the previous worker of the job is still connected. If this stays, note that {POOLER}"
+            ));
+        }
+        let (shape, statements, prepared) = Default::default();
+        Ok(Self { connection, process: row.get(1), shape, statements, prepared })
+    }
+
+    async fn run(&self, sql: &str) -> Result<(), tokio_postgres::Error> {
+        self.connection.client.batch_execute(&format!("{MARK} {sql}")).await
+    }
+
+    /// Begins a transaction, and follows changes of the table.
+    async fn begin(&mut self, table: &Table) -> Result<(), String> {
+        let (client, failed) = (&self.connection.client, |error| explain(&error));
+        self.run("BEGIN").await.map_err(failed)?;
+        let row = client
+            .query_typed_one(&format!("{MARK} SELECT pg_backend_pid(), ({})", Shape::query(table)), &[])
+            .await
+            .map_err(failed)?;
+        if row.get::<_, i32>(0) != self.process {
+            return Err(POOLER.to_owned());
+        }
+        let shape = serde_json::from_str(row.get(1)).map_err(|error| error.to_string())?;
+        if self.shape != shape {
+            (self.statements, self.shape, self.prepared) =
+                (Statements::new(table, &shape)?, shape, Vec::new());
+            for sql in [self.statements.upsert()]
+                .into_iter()
+                .chain((!table.key.is_empty()).then(|| self.statements.delete()))
+            {
+                self.prepared.push(client.prepare(&format!("{MARK} {sql}")).await.map_err(failed)?);
+            }
+        }
+        Ok(())
+    }
+
+    async fn write(&mut self, target: &Target, messages: &[Message]) -> Result<Vec<Outcome>, String> {
+        self.begin(&target.table).await?;
+        let together = async {
+            for rows in self.runs(target, messages) {
+                self.execute(target, &rows).await?;
+            }
+            Ok(self.run("COMMIT").await?)
+        };
+        match together.await {
+            Ok(()) => return Ok(vec![Outcome::Written; messages.len()]),
+            Err(Failure::OfTarget(cause)) => return Err(cause),
+            Err(Failure::OfRow(_)) => {}
+        }
+        let (mut outcomes, deadline, failed) =
+            (Vec::new(), clock::now() + BATCH_TIME / 4, |error| explain(&error));
+        self.run("ROLLBACK").await.map_err(failed)?;
+        self.begin(&target.table).await?;
+        self.run("SET CONSTRAINTS ALL IMMEDIATE; SAVEPOINT one").await.map_err(failed)?;
+        while let Some(message) =
+            messages.get(outcomes.len()).filter(|_| outcomes.is_empty() || clock::now() < deadline)
+        {
+            let (outcome, next) = match self.execute(target, &[message]).await {
+                Ok(()) => (Outcome::Written, "RELEASE one; SAVEPOINT one"),
+                Err(Failure::OfRow(outcome)) => (outcome, "ROLLBACK TO one"),
+                Err(Failure::OfTarget(cause)) => return Err(cause),
+            };
+            outcomes.push(outcome);
+            self.run(next).await.map_err(failed)?;
+        }
+        self.run("COMMIT").await.map(|()| outcomes).map_err(failed)
+    }
+
+    /// The rows of each statement. Earlier versions matter only if they can free a unique value.
+    fn runs<'a>(&self, target: &Target, messages: &'a [Message]) -> Vec<Vec<&'a Message>> {
+        let (mut rows, mut keys, mut runs) =
+            (Vec::from_iter(messages), HashSet::new(), Vec::<Vec<&Message>>::new());
+        if target.table.key.is_empty() {
+            return vec![rows];
+        }
+        if !self.shape.has_other_keys {
+            rows = messages.iter().rev().filter(|message| keys.insert(&message.key)).collect();
+            rows.reverse();
+            // The target may take two spellings for one key.
+            rows.sort_by_key(|message| message.value.is_some());
+        }
+        for row in rows {
+            match runs
+                .last_mut()
+                .filter(|run| run[0].value.is_some() == row.value.is_some() && keys.insert(&row.key))
+            {
+                Some(run) => run.push(row),
+                None => {
+                    keys = HashSet::from([&row.key]);
+                    runs.push(vec![row]);
+                }
+            }
+        }
+        runs
+    }
+
+    /// The rows are all upserts, or all deletions.
+    async fn execute(&self, target: &Target, rows: &[&Message]) -> Result<(), Failure> {
+        let (client, is_deletion) = (&self.connection.client, rows[0].value.is_none());
+        let objects: Vec<&[u8]> = rows.iter().map(|row| &**row.value.as_ref().unwrap_or(&row.key)).collect();
+        let array = format!("[{}]", String::from_utf8_lossy(&objects.join(&b',')));
+        let count =
+            async |sql: &str| client.execute_typed(&format!("{MARK} {sql}"), &[(&array, Type::TEXT)]).await;
+        let guards = if is_deletion {
+            self.statements.guards(&self.shape, &target.peers, !rows[0].is_retry)
+        } else {
+            Vec::new()
+        };
+        if !guards.is_empty() {
+            count(&self.statements.lock()).await?;
+        }
+        for (table, query) in guards {
+            if count(&query).await? > 0 {
+                return Err(Failure::OfRow(Outcome::Deferred(format!(
+                    "its deletion would cascade to rows of {table}, which a job writes"
+                ))));
+            }
+        }
+        Ok(client.execute(&self.prepared[usize::from(is_deletion)], &[&array]).await.map(drop)?)
     }
 }

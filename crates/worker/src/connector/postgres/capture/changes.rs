@@ -2,16 +2,14 @@
 
 use super::Position;
 use super::row::{Change, Layout, Value};
+use crate::connector::postgres::wal::{self, Replay};
 use bytes::Bytes;
 use pg_walstream::{ColumnData, LogicalReplicationMessage as Decoded, LogicalReplicationParser, TupleData};
 use std::collections::BTreeSet;
 
-/// PostgreSQL counts microseconds from 2000.
-const EPOCH_MILLIS: i64 = 946_684_800_000;
 /// `REPLICA IDENTITY FULL`.
 const FULL: u8 = b'f';
-pub(super) const RESTORED: &str =
-    "PostgreSQL lacks changes that the job has read, as after a restore from a backup";
+
 const OTHER_KEY: &str = "its replica identity is no longer the declared PRIMARY KEY";
 
 /// What a message means for the table.
@@ -29,13 +27,6 @@ struct Transaction {
     skipped: u64,
 }
 
-/// The transactions between the slot's position and the job's are sent again. They have to end with the one that the job has
-/// read last: a server that was restored from a backup has others at the same LSNs.
-struct Replay {
-    expected: Option<(u64, i64)>,
-    last: Option<(u64, i64)>,
-}
-
 pub(super) struct Changes {
     pub(super) position: Position,
     parser: LogicalReplicationParser,
@@ -51,8 +42,7 @@ impl Changes {
     pub(super) fn new(position: Position, confirmed: u64, layout: Layout, columns: Vec<String>) -> Self {
         let columns = columns.into_iter().map(|name| (name, usize::MAX)).collect();
         let parser = LogicalReplicationParser::with_protocol_version(1);
-        let expected = position.last.filter(|(lsn, _)| *lsn >= confirmed);
-        let replay = (confirmed < position.lsn).then_some(Replay { expected, last: None });
+        let replay = Replay::new(confirmed, position.lsn, position.last);
         Self { position, parser, layout, columns, transaction: None, replay }
     }
 
@@ -71,8 +61,7 @@ impl Changes {
     }
 
     fn end_replay(&mut self) -> Result<(), String> {
-        let differs = self.replay.take().is_some_and(|replay| replay.last != replay.expected);
-        if differs { Err(RESTORED.to_owned()) } else { Ok(()) }
+        self.replay.take().map_or(Ok(()), Replay::finish)
     }
 
     /// An error means that the changes no longer fit the declaration.
@@ -90,7 +79,7 @@ impl Changes {
                 }
                 self.transaction = Some(Transaction {
                     commit_lsn: final_lsn,
-                    millis: timestamp / 1_000 + EPOCH_MILLIS,
+                    millis: wal::millis(timestamp),
                     seen: 0,
                     skipped: if self.is_replaying() {
                         u64::MAX
@@ -151,7 +140,7 @@ impl Changes {
             return Err(OTHER_KEY.to_owned());
         }
         let Some(mut new) = new else {
-            let deletion = |key| Change { key, old_key: None, row: None, unchanged: Vec::new(), millis };
+            let deletion = |key| Change { key, millis, ..Change::default() };
             return Ok(old_key.map(deletion).map_or(Step::Truncate, Step::Change));
         };
         // The old tuple has the key, and with REPLICA IDENTITY FULL all values.

@@ -1,26 +1,26 @@
 //! The threads that read a snapshot of a table and then its changes. They keep their connections alive while the job is busy.
 
 use super::Position;
-use super::changes::{Changes, RESTORED};
-use super::database::{Database, Session};
+use super::changes::Changes;
+use super::database::Database;
 use super::pending::Pending;
 use super::row::{Change, Layout, Value};
+use super::storage::{Storage, leaves};
 use super::table::Checked;
 use crate::clock;
-use crate::connector::postgres::quoting::{literal, quote};
+use crate::connector::postgres::quoting::{HAS_IDENTITY, literal, quote};
+use crate::connector::postgres::wal::{Collector, Frame, Link, PROBE_EVERY, SILENT_MILLIS, Session, ended};
 use crate::record::BATCH_BYTES;
 use crate::stop::Stop;
 use dataflow::encoding::hash;
-use pg_walstream::{CancellationToken, INVALID_XLOG_REC_PTR, parse_lsn};
+use pg_walstream::parse_lsn;
+use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+
 use tokio::sync::mpsc::error::TryRecvError;
 use tokio::sync::{Notify, mpsc};
-use tokio::time::{MissedTickBehavior, interval};
 
-/// How often the server is asked for the end of its WAL, and told what is committed.
-const PROBE_EVERY: Duration = Duration::from_secs(1);
 /// After this time without a response, the job connects again.
 const SILENCE_MILLIS: i64 = 30_000;
 /// A change with invalid UTF-8 would fail each time.
@@ -31,7 +31,8 @@ const SNAPSHOT: &str = "To take a new snapshot and keep the state, replace the j
 /// Changes, and what holds after them.
 #[derive(Default)]
 pub(super) struct Message {
-    pub(super) changes: Vec<Change>,
+    /// Each with the position after it.
+    pub(super) changes: VecDeque<(Change, Option<Position>)>,
     /// `None` within a snapshot.
     pub(super) position: Option<Position>,
     pub(super) obsolete: Option<Obsolete>,
@@ -68,11 +69,15 @@ pub(super) struct Facts {
     pub(super) phase: Phase,
     pub(super) retained_bytes: Option<u64>,
     pub(super) end: Option<End>,
-    committed_lsn: u64,
+    /// That of the table at the last probe, or at the start of a snapshot.
+    pub(super) storage: Option<Storage>,
 }
 
-#[derive(Default)]
-struct Shared(Mutex<Facts>);
+struct Shared {
+    facts: Mutex<Facts>,
+    link: Link,
+    started_ms: i64,
+}
 
 pub(super) struct Feed {
     receiver: mpsc::Receiver<Result<Message, Stop>>,
@@ -84,12 +89,13 @@ struct Reader {
     database: Arc<Database>,
     sender: mpsc::Sender<Result<Message, Stop>>,
     shared: Arc<Shared>,
-    wake: Arc<Notify>,
 }
+
+struct Stream<'a>(&'a Reader, Pending);
 
 impl Shared {
     fn facts(&self) -> MutexGuard<'_, Facts> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.facts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -98,24 +104,36 @@ impl Feed {
     pub(super) fn start(
         database: Database,
         position: Option<Position>,
+        storage: Option<Storage>,
         wake: Arc<Notify>,
     ) -> Result<Self, Stop> {
-        let ((sender, receiver), shared) = (mpsc::channel(2), Arc::<Shared>::default());
-        let reader = Reader { database: Arc::new(database), sender, shared: shared.clone(), wake };
-        reader.spawn(move |reader| reader.run(position)).map(|()| Self { receiver, shared })
+        let ((sender, receiver), mut link) = (mpsc::channel(2), Link::default());
+        link.wake = wake;
+        let shared = Arc::new(Shared { facts: Mutex::default(), link, started_ms: clock::now_millis() });
+        let reader = Reader { database: Arc::new(database), sender, shared: shared.clone() };
+        reader.spawn(move |reader| reader.run(position, storage)).map(|()| Self { receiver, shared })
     }
 
     pub(super) fn next(&mut self) -> Result<Option<Message>, Stop> {
         match self.receiver.try_recv() {
             Ok(message) => message.map(Some),
-            Err(TryRecvError::Empty) => match self.facts().end {
-                Some(end) if clock::now_millis() - end.millis > SILENCE_MILLIS => {
-                    Err(Stop::Retry("PostgreSQL does not respond".to_owned()))
-                }
-                Some(_) | None => Ok(None),
-            },
+            Err(TryRecvError::Empty) if self.silent_millis() > SILENCE_MILLIS => {
+                Err(Stop::Retry("PostgreSQL does not respond".to_owned()))
+            }
+            Err(TryRecvError::Empty) => Ok(None),
             Err(TryRecvError::Disconnected) => Err(ended()),
         }
+    }
+
+    fn silent_millis(&self) -> i64 {
+        clock::now_millis() - self.facts().end.map_or(self.shared.started_ms, |end| end.millis)
+    }
+
+    pub(super) fn outage(&self) -> Option<String> {
+        let limit = if self.facts().end.is_some() { SILENT_MILLIS } else { SILENT_MILLIS / 4 };
+        (self.silent_millis() > limit)
+            .then(|| "PostgreSQL does not respond".to_owned())
+            .or_else(|| self.shared.link.outage())
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -127,12 +145,8 @@ impl Feed {
     }
 
     pub(super) fn confirm(&self, lsn: u64) {
-        self.facts().committed_lsn = lsn;
+        self.shared.link.confirm(lsn);
     }
-}
-
-fn ended() -> Stop {
-    Stop::Retry("the reader of PostgreSQL has ended".to_owned())
 }
 
 impl Reader {
@@ -144,8 +158,10 @@ impl Reader {
         let reader = self.clone();
         let thread = std::thread::Builder::new().name("capture".to_owned()).spawn(move || {
             let Err(stop) = work(&reader);
+            reader.shared.link.closed.cancel();
+            reader.shared.facts().retained_bytes = None;
             let _gone = reader.sender.blocking_send(Err(stop));
-            reader.wake.notify_one();
+            reader.shared.link.wake.notify_one();
         });
         thread.map(drop).map_err(|error| Stop::Retry(error.to_string()))
     }
@@ -155,65 +171,81 @@ impl Reader {
         Stop::fail(format!("{}: {cause}. {SNAPSHOT}", self.database.table.topic))
     }
 
-    fn run(&self, position: Option<Position>) -> Result<Infallible, Stop> {
+    fn run(&self, mut position: Option<Position>, storage: Option<Storage>) -> Result<Infallible, Stop> {
         let database = &self.database;
         let (mut session, mut probe) = (database.connect_exclusively()?, database.connect()?);
-        let table = database.check(&mut session)?;
+        position.iter().try_for_each(|position| self.protect_updates(&mut probe, position.table_oid))?;
+        let (table, publication) =
+            (database.check(&mut session)?, std::slice::from_ref(&database.publication));
+        if position.is_some_and(|position| position.table_oid != table.oid) {
+            return Err(self.broken("the table was dropped and created again"));
+        }
+        let now = Storage::read(&mut session, &table)?;
+        if let Some(before) = storage
+            && now.needs_snapshot(&before, &table, &mut session)?
+        {
+            position = None;
+        }
+        self.shared.facts().storage = Some(now);
         let confirmed = match position {
-            Some(position) => self.check_slot(&mut session, &table, position)?,
+            Some(position) => {
+                session.check_slot(&database.slot, position.lsn)?.map_err(|cause| self.broken(&cause))?
+            }
             None => {
-                database.drop_slots(&mut session, Some(&database.publication))?;
+                session.drop_slots(&database.suffix, publication)?;
                 database.publish(&mut session, &table)?;
                 database.check_published(&mut session, &table)?;
                 u64::MAX
             }
         };
-        let facts = format!(
-            "SELECT pg_current_wal_flush_lsn(), (SELECT pg_current_wal_lsn() - restart_lsn FROM pg_replication_slots WHERE slot_name = {}), {}, {}",
-            literal(&database.slot),
-            database.is_published(&table),
-            database.shape(&table)
-        );
-        let shape = self.probe(&mut probe, &facts, position.map(|position| position.shape))?;
+        let (shape, probed) =
+            (self.probe(&mut probe, &table, position.map(|position| position.shape))?, table.clone());
         self.spawn(move |reader| {
             loop {
                 clock::sleep(PROBE_EVERY);
-                reader.probe(&mut probe, &facts, Some(shape))?;
+                reader.probe(&mut probe, &probed, Some(shape))?;
             }
         })?;
         let start = |lsn| Position { table_oid: table.oid, shape, lsn, partial: None, last: None };
         let position = position.map_or_else(|| self.snapshot(&mut session, &table, start), Ok)?;
-        let changes = Changes::new(position, confirmed, Layout::new(&database.table), table.columns);
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        runtime.map_err(|error| Stop::Retry(error.to_string()))?.block_on(self.stream(&mut session, changes))
+        let stream = Stream(
+            self,
+            Pending::new(Changes::new(position, confirmed, Layout::new(&database.table), table.columns)),
+        );
+        self.shared.facts().phase = Phase::Streaming;
+        match session.stream(&database.slot, publication, &self.shared.link, stream, &self.sender) {
+            Err(Stop::Retry(cause)) if cause.contains(INVALID_TEXT) => {
+                Err(Stop::fail(format!("{cause}. {SNAPSHOT}")))
+            }
+            other => other,
+        }
     }
 
-    /// Checks that the slot has all changes from the position on, and returns where its own begin.
-    fn check_slot(&self, session: &mut Session, table: &Checked, position: Position) -> Result<u64, Stop> {
-        let slot = &self.database.slot;
-        let sql = format!(
-            "SELECT confirmed_flush_lsn, wal_status, pg_current_wal_flush_lsn() FROM pg_replication_slots WHERE slot_name = {}",
-            literal(slot)
-        );
-        let cause = match session.row(&sql)? {
-            _ if table.oid != position.table_oid => "the table was dropped and created again".to_owned(),
-            None => format!("its replication slot {slot} is gone, so changes are lost"),
-            Some([_, status, _]) if status == "lost" => {
-                format!("PostgreSQL has removed WAL that the slot {slot} needs (max_slot_wal_keep_size)")
-            }
-            Some([_, _, end]) if parse_lsn(&end).is_ok_and(|end| end < position.lsn) => RESTORED.to_owned(),
-            Some([confirmed, ..]) => match parse_lsn(&confirmed) {
-                Ok(lsn) if lsn <= position.lsn => return Ok(lsn),
-                Ok(_) | Err(_) => format!("another client has consumed changes from the slot {slot}"),
-            },
+    /// PostgreSQL rejects the application's updates of a published table without a replica identity.
+    fn protect_updates(&self, session: &mut Session, oid: u32) -> Result<(), Stop> {
+        let Database { slot, publication, .. } = &*self.database;
+        let Some([name]) =
+            session.row(&format!("SELECT c.oid::regclass FROM {} AND NOT {HAS_IDENTITY}", leaves(oid)))?
+        else {
+            return Ok(());
         };
-        Err(self.broken(&cause))
+        if publication == slot {
+            session.run(&format!("DROP PUBLICATION IF EXISTS {}", quote(publication)))?;
+        }
+        Err(self.broken(&format!("{name} has lost its replica identity, so its changes cannot be published: give it a primary key again")))
     }
 
     /// Asks for the end of the WAL, and checks that the table is as before. Returns its shape.
-    fn probe(&self, session: &mut Session, query: &str, before: Option<u64>) -> Result<u64, Stop> {
+    fn probe(&self, session: &mut Session, table: &Checked, before: Option<u64>) -> Result<u64, Stop> {
+        self.protect_updates(session, table.oid)?;
+        let query = format!(
+            "SELECT pg_current_wal_flush_lsn(), (SELECT pg_current_wal_lsn() - restart_lsn FROM pg_replication_slots WHERE slot_name = {}), {}, {}",
+            literal(&self.database.slot),
+            self.database.is_published(table),
+            self.database.shape(table)
+        );
         let millis = clock::now_millis();
-        let [end, retained, is_published, shape] = session.row(query)?.unwrap_or_default();
+        let [end, retained, is_published, shape] = session.row(&query)?.unwrap_or_default();
         if is_published != "t" {
             let name = &self.database.publication;
             return Err(self.broken(&format!(
@@ -225,10 +257,22 @@ impl Reader {
                 "the table or a declared column was renamed or replaced, a table inherits from it, or its publication was altered",
             ));
         }
+        let (storage, known) = (Storage::read(session, table)?, self.shared.facts().storage.clone());
+        if storage.needs_snapshot(&known.unwrap_or_default(), table, session)? {
+            return Err(self.rewritten());
+        }
         let mut facts = self.shared.facts();
+        facts.storage = Some(storage);
         facts.retained_bytes = retained.parse().ok();
         facts.end = parse_lsn(&end).ok().map(|lsn| End { millis, lsn });
         Ok(hash(&shape))
+    }
+
+    fn rewritten(&self) -> Stop {
+        Stop::Retry(format!(
+            "{}: DDL has changed its rows or partitions, so the job takes a new snapshot",
+            self.database.table.topic
+        ))
     }
 
     /// Creates the slot, and reads the rows as they are where its changes begin.
@@ -244,12 +288,17 @@ impl Reader {
         session.run(&format!("{select} LIMIT 0"))?;
         self.shared.facts().phase = Phase::CreatingSlot;
         session.run("BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ")?;
-        let create =
-            format!("CREATE_REPLICATION_SLOT {} LOGICAL pgoutput USE_SNAPSHOT", quote(&self.database.slot));
-        let [_, start] = session.row(&create)?.unwrap_or_default();
-        let lsn = parse_lsn(&start).map_err(|error| session.failed(&error))?;
+        let lsn = session.create_slot(&self.database.slot, true)?;
         self.shared.facts().phase = Phase::Snapshot;
         session.run(&format!("DECLARE snapshot NO SCROLL CURSOR FOR {select}"))?;
+        // A table that was rewritten before this lock looks empty to the snapshot.
+        let rewritten = format!(
+            "SELECT FROM {} AND relfilenode IS DISTINCT FROM pg_relation_filenode(c.oid)",
+            leaves(table.oid)
+        );
+        if session.row::<0>(&rewritten)?.is_some() {
+            return Err(self.rewritten());
+        }
         let (layout, millis, mut count) = (Layout::new(&self.database.table), clock::now_millis(), 1);
         loop {
             let rows = session.run(&format!("FETCH {count} FROM snapshot"))?;
@@ -264,7 +313,10 @@ impl Reader {
             }
             let fitting = BATCH_BYTES * changes.len() / changes.iter().map(Change::size).sum::<usize>();
             count = fitting.clamp(1, (count * 4).min(FETCH_ROWS_MAX));
-            self.send(Message { changes, ..Message::default() })?;
+            self.send(Message {
+                changes: changes.into_iter().map(|change| (change, None)).collect(),
+                ..Message::default()
+            })?;
         }
         session.run("COMMIT")?;
         let position = at(lsn);
@@ -273,41 +325,34 @@ impl Reader {
     }
 
     fn send(&self, message: Message) -> Result<(), Stop> {
-        self.sender.blocking_send(Ok(message)).map(|()| self.wake.notify_one()).map_err(|_| ended())
+        self.sender
+            .blocking_send(Ok(message))
+            .map(|()| self.shared.link.wake.notify_one())
+            .map_err(|_| ended())
+    }
+}
+
+impl Collector for Stream<'_> {
+    type Message = Message;
+
+    fn add(&mut self, frame: Frame) -> Result<(), Stop> {
+        self.1.add(frame).map_err(|cause| self.0.broken(&cause))
     }
 
-    async fn stream(&self, session: &mut Session, changes: Changes) -> Result<Infallible, Stop> {
-        let publication = quote(&self.database.publication);
-        let options = [("proto_version", "1"), ("publication_names", &publication)];
-        let started =
-            session.connection.start_replication(&self.database.slot, INVALID_XLOG_REC_PTR, &options);
-        started.map_err(|error| session.failed(&error))?;
-        self.shared.facts().phase = Phase::Streaming;
-        let (mut next, never, mut ticks) =
-            (Pending::new(changes), CancellationToken::new(), interval(PROBE_EVERY));
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            next.check(self.shared.facts().end);
-            tokio::select! {
-                biased;
-                _ = ticks.tick() => {
-                    // What is only received is not reported, because the server may take that for flushed.
-                    let lsn = if next.is_replaying() { INVALID_XLOG_REC_PTR } else { self.shared.facts().committed_lsn };
-                    let sent = session.connection.send_standby_status_update(lsn, lsn, lsn, true).await;
-                    sent.map_err(|error| session.failed(&error))?;
-                }
-                frame = session.connection.get_copy_data_async(&never), if !next.is_full() => {
-                    let frame = frame.map_err(|error| match session.failed(&error) {
-                        Stop::Retry(cause) if cause.contains(INVALID_TEXT) => Stop::fail(format!("{cause}. {SNAPSHOT}")),
-                        stop @ (Stop::Retry(_) | Stop::Fail(_)) => stop,
-                    })?;
-                    next.add(&frame).map_err(|cause| self.broken(&cause))?;
-                }
-                permit = self.sender.reserve(), if next.is_due() => {
-                    permit.map_err(|_| ended())?.send(Ok(next.take()));
-                    self.wake.notify_one();
-                }
-            }
-        }
+    fn is_full(&self) -> bool {
+        self.1.is_full()
+    }
+
+    fn is_due(&mut self) -> bool {
+        self.1.check(self.0.shared.facts().end);
+        self.1.is_due()
+    }
+
+    fn take(&mut self) -> Message {
+        self.1.take()
+    }
+
+    fn may_confirm(&self) -> bool {
+        !self.1.is_replaying()
     }
 }

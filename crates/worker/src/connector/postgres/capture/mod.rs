@@ -8,23 +8,27 @@ mod database;
 mod feed;
 mod pending;
 mod row;
+mod storage;
 mod table;
 
 use crate::clock;
-use crate::record::Record;
+use crate::format::Finding;
+use crate::record::{BATCH_BYTES, REJECTED_HEADER, Record};
 use crate::stop::Stop;
 use crate::upsert::ByRecord;
 use bytes::Bytes;
+use client::Header;
 use database::Database;
 use dataflow::State;
 use feed::{Feed, Message, Obsolete, Phase};
-use jobs::Slot;
 use jobs::protocol::Task;
+use jobs::{Slot, Warning, WarningKind};
 use row::Change;
 use serde::{Deserialize, Serialize};
 use sql::Table;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
+use storage::Storage;
 use tokio::sync::Notify;
 
 /// A table is current if all changes up to so long ago are read.
@@ -39,6 +43,9 @@ pub(crate) struct Captured {
     position: Option<Position>,
     /// The stored rows below this offset are still to be deleted.
     obsolete_below: Option<i64>,
+    /// That of the table when the position was read. Earlier releases ignore it.
+    #[serde(default)]
+    storage: Option<Storage>,
 }
 
 /// A place in the changes of a table.
@@ -68,6 +75,11 @@ pub(crate) struct Capture {
     swept: Vec<u8>,
     /// All changes before this time are read.
     complete_ms: Option<i64>,
+    /// What is left of a message whose whole rows exceed a batch.
+    rest: Option<Message>,
+    /// The columns that were rounded or added since the last findings.
+    rounded: BTreeSet<String>,
+    added: BTreeSet<String>,
 }
 
 impl Captured {
@@ -87,17 +99,28 @@ impl Capture {
         let database = Database::new(table, task)?;
         let layout = format!("{} {} {}", table.declaration(), database.slot, database.publication);
         captured.take_if(|captured| captured.layout != layout);
-        let captured = captured.get_or_insert(Captured { layout, position: None, obsolete_below: None });
+        let captured =
+            captured.get_or_insert(Captured { layout, position: None, obsolete_below: None, storage: None });
         let slot = database.slot.clone();
-        let feed = Feed::start(database, captured.position, wake)?;
-        Ok(Self { feed, slot, first_offset: offset, swept: Vec::new(), complete_ms: None })
+        let feed = Feed::start(database, captured.position, captured.storage.clone(), wake)?;
+        let (rounded, added) = Default::default();
+        Ok(Self {
+            feed,
+            slot,
+            first_offset: offset,
+            swept: Vec::new(),
+            complete_ms: None,
+            rest: None,
+            rounded,
+            added,
+        })
     }
 
     /// Drops the slot of a table that a job no longer reads.
     pub(crate) fn release(table: &Table, task: &Task) -> Result<(), Stop> {
         let database = Database::new(table, task)?;
         let released =
-            database.connect_exclusively().and_then(|mut session| database.drop_slots(&mut session, None));
+            database.connect_exclusively().and_then(|mut session| session.drop_slots(&database.suffix, &[]));
         released.map_err(|stop| Stop::Retry(format!("{}: {}", database.slot, sql::Error::from(stop))))
     }
 
@@ -116,22 +139,66 @@ impl Capture {
             let obsolete = latest.into_iter().filter(|(_, record)| record.offset < below);
             records.extend(obsolete.map(|(_, old)| Record { key: old.key, timestamp, ..Record::default() }));
         } else {
-            let Some(Message { changes, position, obsolete, complete_ms }) = self.feed.next()? else {
+            let Some(mut message) =
+                self.rest.take().map_or_else(|| self.feed.next(), |rest| Ok(Some(rest)))?
+            else {
                 return Ok(None);
             };
-            records = resolve(changes, stored)?;
-            let below = obsolete.map(|obsolete| match obsolete {
-                Obsolete::BeforeSnapshot => self.first_offset,
-                Obsolete::All => offset.saturating_add_unsigned(records.len() as u64),
-            });
-            (captured.position, captured.obsolete_below) = (position, below.filter(|below| *below > 0));
-            self.complete_ms = complete_ms.or(self.complete_ms);
+            self.rounded.extend(message.changes.iter_mut().filter_map(|(change, _)| change.rounded.take()));
+            self.note_storage(captured);
+            records = resolve(&mut message.changes, &mut captured.position, stored)?;
+            if message.changes.is_empty() {
+                let below = message.obsolete.map(|obsolete| match obsolete {
+                    Obsolete::BeforeSnapshot => self.first_offset,
+                    Obsolete::All => offset.saturating_add_unsigned(records.len() as u64),
+                });
+                (captured.position, captured.obsolete_below) =
+                    (message.position, below.filter(|below| *below > 0));
+                self.complete_ms = message.complete_ms.or(self.complete_ms);
+            } else {
+                self.rest = Some(message);
+            }
         }
         for record in &mut records {
             (record.offset, record.is_insert) = (*offset, true);
             *offset += 1;
         }
         Ok(Some(records))
+    }
+
+    fn note_storage(&mut self, captured: &mut Captured) {
+        let before = std::mem::replace(&mut captured.storage, self.feed.facts().storage.clone());
+        if let Some((before, now)) = before.zip(captured.storage.as_ref()) {
+            self.added
+                .extend(now.undeclared.iter().filter(|name| !before.undeclared.contains(name)).cloned());
+        }
+    }
+
+    /// The values that the declaration has lost since the last call.
+    pub(crate) fn take_findings(&mut self, table: &str) -> Vec<Finding> {
+        let rounded = std::mem::take(&mut self.rounded).into_iter().map(|column| {
+            (
+                format!("values of {column} in {table} are rounded to their declared type"),
+                "Declare a wider type, and run the job's statement with --rebuild",
+            )
+        });
+        let added = std::mem::take(&mut self.added).into_iter().map(|column| {
+            (
+                format!("{table} has the new column {column}, which the job leaves out"),
+                "To include it, declare it and replace the job",
+            )
+        });
+        let finding = |(cause, remedy): (String, &str)| {
+            (
+                cause.clone(),
+                Some(Warning { kind: WarningKind::DroppedFields, cause, remedy: remedy.to_owned() }),
+            )
+        };
+        rounded.chain(added).map(finding).collect()
+    }
+
+    pub(crate) fn outage(&self) -> Option<String> {
+        self.feed.outage()
     }
 
     /// Lets PostgreSQL remove the WAL before what is committed.
@@ -142,6 +209,7 @@ impl Capture {
     pub(crate) fn is_current(&self, captured: &Captured) -> bool {
         captured.is_loaded()
             && self.feed.is_empty()
+            && self.rest.is_none()
             && self.complete_ms.is_some_and(|at| clock::now_millis() - at < CURRENT_MILLIS)
     }
 
@@ -171,27 +239,46 @@ impl Capture {
     }
 }
 
-/// Whole rows and tombstones. The state has the changes before these.
-fn resolve(changes: Vec<Change>, Stored(upserts, state): Stored<'_>) -> Result<Vec<Record>, Stop> {
-    let mut records = Vec::with_capacity(changes.len());
+/// A batch of whole rows and tombstones. The state has the changes before these.
+fn resolve(
+    changes: &mut VecDeque<(Change, Option<Position>)>,
+    position: &mut Option<Position>,
+    Stored(upserts, state): Stored<'_>,
+) -> Result<Vec<Record>, Stop> {
+    let (mut records, mut bytes) = (Vec::with_capacity(changes.len()), 0);
     let mut written: HashMap<Bytes, Bytes> = HashMap::new();
-    let has_partial = changes.iter().any(|change| !change.unchanged.is_empty());
-    for Change { key, old_key, mut row, unchanged, millis } in changes {
+    let has_partial = changes.iter().any(|(change, _)| !change.unchanged.is_empty());
+    while bytes < 2 * BATCH_BYTES
+        && let Some((Change { key, old_key, mut row, unchanged, millis, .. }, after)) = changes.pop_front()
+    {
+        *position = after;
+        // The dataflow also gets the row that it replaces.
+        let stored = after
+            .and_then(|_| upserts.latest(old_key.as_ref().unwrap_or(&key), state).transpose())
+            .transpose()?
+            .and_then(|record| record.value);
         if let Some(partial) = row.as_mut().filter(|_| !unchanged.is_empty()) {
-            let old_key = old_key.as_ref().unwrap_or(&key);
-            let previous = match written.get(old_key) {
-                Some(row) => Some(row.clone()),
-                None => upserts.latest(old_key, state)?.and_then(|record| record.value),
-            };
+            let previous = written.get(old_key.as_ref().unwrap_or(&key)).or(stored.as_ref()).cloned();
             *partial = row::completed(partial, &unchanged, previous.as_deref()).ok_or_else(|| {
                 Stop::fail("an update leaves out a value of a row that the job lacks: run it with --rebuild")
             })?;
         }
+        let lacked = row.as_mut().and_then(|row| row::shrink(row, !unchanged.is_empty()));
+        let rejection = lacked.map(|column| {
+            format!(
+                "with {column}, the row {} is larger than 16 MiB: leave that column out",
+                String::from_utf8_lossy(&key)
+            )
+        });
+        let headers = Vec::from_iter(
+            rejection.map(|cause| Header { key: REJECTED_HEADER.into(), value: Some(cause.into()) }),
+        );
+        bytes += row.iter().chain(&stored).map(Bytes::len).sum::<usize>();
         written.extend(row.as_ref().filter(|_| has_partial).map(|row| (key.clone(), row.clone())));
         let record =
             |key, value| Record { key: Some(key), value, timestamp: Some(millis), ..Record::default() };
         records.extend(old_key.map(|old| record(old, None)));
-        records.push(record(key, row));
+        records.push(Record { headers, ..record(key, row) });
     }
     Ok(records)
 }

@@ -4,14 +4,9 @@ use super::Position;
 use super::changes::{Changes, Step};
 use super::feed::{End, Message, Obsolete};
 use crate::clock;
+use crate::connector::postgres::wal::{Frame, IDLE_EVERY};
 use crate::record::{BATCH_BYTES, BATCH_RECORDS};
-use pg_walstream::parse_keepalive_message;
-use std::time::{Duration, Instant};
-
-/// How often a position is committed that only the changes of other tables have moved.
-const IDLE_EVERY: Duration = Duration::from_secs(10);
-/// The bytes before the message in a frame of WAL data: its type, two LSNs and a time.
-const WAL_HEADER_BYTES: usize = 25;
+use std::time::Instant;
 
 pub(super) struct Pending {
     changes: Changes,
@@ -32,19 +27,20 @@ impl Pending {
         Self { changes, message, bytes: 0, sent, is_awaited: false, goal: None, reached_ms: 0 }
     }
 
-    pub(super) fn add(&mut self, frame: &bytes::Bytes) -> Result<(), String> {
-        if frame.first() == Some(&b'k') {
-            let keepalive = parse_keepalive_message(frame).map_err(|error| error.to_string())?;
-            self.changes.reach(keepalive.wal_end)?;
-            self.is_awaited |= keepalive.reply_requested;
-            return Ok(());
-        }
-        match self.changes.next(frame.slice(WAL_HEADER_BYTES.min(frame.len())..))? {
+    pub(super) fn add(&mut self, frame: Frame) -> Result<(), String> {
+        let message = match frame {
+            Frame::Message(message) => message,
+            Frame::Keepalive { lsn, is_awaited } => {
+                self.is_awaited |= is_awaited;
+                return self.changes.reach(lsn);
+            }
+        };
+        match self.changes.next(message)? {
             Step::Nothing => {}
             Step::Truncate => self.message.obsolete = Some(Obsolete::All),
             Step::Change(change) => {
                 self.bytes += change.size();
-                self.message.changes.push(change);
+                self.message.changes.push_back((change, Some(self.changes.position)));
             }
         }
         Ok(())

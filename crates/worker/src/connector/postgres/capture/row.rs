@@ -1,14 +1,19 @@
 //! Rows of PostgreSQL, whose values are text, as JSON objects with the declared columns.
 
-use crate::format::scale_of;
+use crate::connector::postgres::values::{is_rounded, write, write_misfit};
 use arrow::datatypes::DataType;
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
+
 use bytes::Bytes;
 use formats::json_text::JsonText;
-use sql::{Table, types};
+use sql::Table;
+
+/// The largest row that fits into an entry of the state.
+const ROW_BYTES_MAX: usize = (16 << 20) - (64 << 10);
+/// Stands for a value that is left out. PostgreSQL's text has no NUL.
+const TOO_LARGE: &str = r#""\u0000too large""#;
 
 /// The new version of a row.
+#[derive(Default)]
 pub(super) struct Change {
     pub(super) key: Bytes,
     /// If an update has changed the key.
@@ -19,6 +24,8 @@ pub(super) struct Change {
     pub(super) unchanged: Vec<String>,
     /// When it was committed.
     pub(super) millis: i64,
+    /// The name, in quotes, of a column whose declared type rounds its value.
+    pub(super) rounded: Option<String>,
 }
 
 #[derive(Clone, Copy)]
@@ -71,8 +78,10 @@ impl Layout {
 
     pub(super) fn row(&self, values: &[Value<'_>], millis: i64) -> Change {
         let unchanged = self.0.iter().zip(values).filter(|(_, value)| matches!(value, Value::Unchanged));
+        let rounded = self.0.iter().zip(values).find(|(column, value)| column.data_type != DataType::Utf8 && matches!(value, Value::Text(text) if is_rounded(&String::from_utf8_lossy(text), &column.data_type)));
         Change {
             key: self.key(values),
+            rounded: rounded.map(|(column, _)| column.name.clone()),
             old_key: None,
             row: Some(object(self.0.iter().zip(values))),
             unchanged: unchanged.map(|(column, _)| column.name.clone()).collect(),
@@ -89,7 +98,10 @@ fn object<'a>(members: impl Iterator<Item = (&'a Column, &'a Value<'a>)>) -> Byt
         out.push(b':');
         match value {
             Value::Text(text) => match String::from_utf8_lossy(text) {
-                text if column.is_key && is_rounded(&text, &column.data_type) => {
+                text if column.is_key
+                    && !column.data_type.is_floating()
+                    && is_rounded(&text, &column.data_type) =>
+                {
                     write_misfit("a key with more digits", &text, &mut out);
                 }
                 text => write(&text, &column.data_type, &mut out),
@@ -113,120 +125,17 @@ pub(super) fn completed(partial: &[u8], unchanged: &[String], previous: Option<&
     Some(row.into())
 }
 
-/// Whether other values would be equal to this one as a type.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the other types reject what they cannot hold")]
-fn is_rounded(text: &str, data_type: &DataType) -> bool {
-    let digits = scale_of(text.trim_end_matches("+00"));
-    match data_type {
-        DataType::Decimal128(_, scale) => digits > i64::from(*scale),
-        DataType::Timestamp(unit, _) => digits > i64::from(types::fraction_digits(*unit)),
-        DataType::Date32 => text.contains(':'),
-        _ => false,
+/// Leaves the largest values out of a row that is too large. Returns a column that it lacks, now or since an earlier version.
+pub(super) fn shrink(row: &mut Bytes, is_completed: bool) -> Option<String> {
+    let text =
+        std::str::from_utf8(Some(&**row).filter(|row| is_completed || row.len() > ROW_BYTES_MAX)?).ok()?;
+    let text = Some(text).filter(|text| text.len() > ROW_BYTES_MAX || text.contains(TOO_LARGE))?;
+    let mut members: Vec<_> =
+        JsonText::parse(text).ok()?.members()?.map(|(name, value)| [name.raw(), value.raw()]).collect();
+    while members.iter().flatten().map(|part| part.len() + 1).sum::<usize>() >= ROW_BYTES_MAX {
+        members.iter_mut().max_by_key(|[_, value]| value.len())?[1] = TOO_LARGE;
     }
-}
-
-/// Writes text that the decoder rejects, and shows in the cause of the dead letter.
-fn write_misfit(why: &str, text: &str, out: &mut Vec<u8>) {
-    out.extend(serde_json::json!(format!("{why}: {text}")).to_string().bytes());
-}
-
-/// A value that does not fit its type stays text, and the decoder rejects its row.
-fn write(text: &str, data_type: &DataType, out: &mut Vec<u8>) {
-    if data_type.is_temporal() && text.ends_with(" BC") {
-        return write_misfit("before the year 1", text, out);
-    }
-    let converted = if *data_type == DataType::Binary {
-        let Some(bytes) = text.strip_prefix("\\x").and_then(|digits| hex::decode(digits).ok()) else {
-            return write_misfit("not bytea", text, out);
-        };
-        Some(format!("\"{}\"", BASE64_STANDARD.encode(bytes)).into_bytes())
-    } else if data_type.is_nested() {
-        let is_json = || JsonText::parse(text).is_ok();
-        array(text, data_type).or_else(|| is_json().then(|| text.as_bytes().to_vec()))
-    } else {
-        None
-    };
-    let plain = text.strip_suffix("+00").filter(|_| data_type.is_temporal()).unwrap_or(text);
-    match converted {
-        Some(json) => out.extend(json),
-        None => drop(serde_json::to_writer(out, plain)),
-    }
-}
-
-/// The JSON of an array such as `{1,NULL,"a b"}`, which may follow its bounds.
-fn array(text: &str, data_type: &DataType) -> Option<Vec<u8>> {
-    // The elements of box[] have commas without quotes.
-    if text.contains("),(") && text.chars().all(|c| c.is_ascii_digit() || "{}(),;.+-eNUL".contains(c)) {
-        return None;
-    }
-    let is_bounds = |bounds: &str| bounds.chars().all(|c| c.is_ascii_digit() || "[]:-".contains(c));
-    let mut rest =
-        text.split_once('=').filter(|(bounds, _)| is_bounds(bounds)).map_or(text, |(_, rest)| rest);
-    let mut out = Vec::new();
-    items(&mut rest, data_type, &mut out).filter(|()| rest.is_empty()).map(|()| out)
-}
-
-fn items(rest: &mut &str, data_type: &DataType, out: &mut Vec<u8>) -> Option<()> {
-    let DataType::List(element) = data_type else { return None };
-    *rest = rest.strip_prefix('{')?;
-    out.push(b'[');
-    while !rest.starts_with('}') {
-        if rest.starts_with('{') {
-            items(rest, element.data_type(), out)?;
-        } else if let Some(quoted) = rest.strip_prefix('"') {
-            let (mut text, mut characters) = (String::new(), quoted.chars());
-            while let Some(character) = Some(characters.next()?).filter(|c| *c != '"') {
-                text.push(if character == '\\' { characters.next()? } else { character });
-            }
-            write(&text, element.data_type(), out);
-            *rest = characters.as_str();
-        } else {
-            let text;
-            (text, *rest) = rest.split_at(rest.find([',', '}'])?);
-            if text == "NULL" {
-                out.extend_from_slice(b"null")
-            } else {
-                write(text, element.data_type(), out)
-            }
-        }
-        if !rest.starts_with('}') {
-            *rest = rest.strip_prefix(',')?;
-            out.push(b',');
-        }
-    }
-    *rest = &rest[1..];
-    out.push(b']');
-    Some(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use arrow::datatypes::TimeUnit;
-
-    #[test]
-    fn values_become_what_the_decoder_reads() {
-        let list = |element| DataType::new_list(element, true);
-        let time = DataType::Timestamp(TimeUnit::Microsecond, None);
-        let cases = [
-            ("a\"b+00", DataType::Utf8, r#""a\"b+00""#),
-            ("2026-01-02 03:04:05.6+00", time.clone(), r#""2026-01-02 03:04:05.6""#),
-            ("\\xc3a9", DataType::Binary, r#""w6k=""#),
-            ("0101", DataType::Binary, r#""not bytea: 0101""#),
-            ("0001-01-01 BC", DataType::Date32, r#""before the year 1: 0001-01-01 BC""#),
-            ("{(1,1),(0,0)}", list(DataType::Utf8), r#""{(1,1),(0,0)}""#),
-            ("{}", list(DataType::Int64), "[]"),
-            (r#"{a,NULL,"NULL","x,\"y\\",""}"#, list(DataType::Utf8), r#"["a",null,"NULL","x,\"y\\",""]"#),
-            ("[0:1][1:1]={{1},{2}}", list(list(DataType::Int64)), r#"[["1"],["2"]]"#),
-            (r#"{"2026-01-02 03:04:05+00"}"#, list(time), r#"["2026-01-02 03:04:05"]"#),
-            (r#"[1, "a=b"]"#, list(DataType::Utf8), r#"[1, "a=b"]"#),
-            ("{{1},{2}}", list(DataType::Int64), r#""{{1},{2}}""#),
-            (r#"{"a"#, list(DataType::Utf8), r#""{\"a""#),
-        ];
-        for (text, data_type, json) in cases {
-            let mut out = Vec::new();
-            write(text, &data_type, &mut out);
-            assert_eq!(String::from_utf8(out).unwrap(), json);
-        }
-    }
+    let column = members.iter().find(|[_, value]| *value == TOO_LARGE)?[0].to_owned();
+    *row = format!("{{{}}}", Vec::from_iter(members.iter().map(|member| member.join(":"))).join(",")).into();
+    Some(column)
 }

@@ -1,13 +1,15 @@
 //! Checks that PostgreSQL publishes all changes of a table, and that its declaration identifies its rows.
 
-use super::database::{Database, Session};
+use super::database::Database;
 use crate::connector::postgres::quoting::{literal, quote};
+use crate::connector::postgres::wal::Session;
 use crate::stop::Stop;
 
 /// Whether tables inherit from `c` that are not its partitions.
 const HAS_HEIRS: &str = "(relkind = 'r' AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = c.oid))";
 
 /// A table that can be captured.
+#[derive(Clone)]
 pub(super) struct Checked {
     pub(super) oid: u32,
     /// What `FROM` needs to read the rows whose changes are published.

@@ -1,0 +1,54 @@
+//! The commands that a job's worker carries out.
+
+use crate::connect::{Connect, Done, Failure};
+use crate::output::{note, say};
+use crate::sql::visible;
+use jobs::{Action, AlterSqlJobRequest, Command, Job, Operation, State};
+use std::time::{Duration, UNIX_EPOCH};
+use tokio::time::{Instant, sleep};
+
+const POLL: Duration = Duration::from_millis(100);
+/// A job may need this long to restart and to reconnect.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// Waits for as long as the job makes progress, and fails unless all of the command was done.
+pub(crate) async fn run(connect: &Connect, job: &Job, operation: Operation) -> Done {
+    let (admin, name) = (connect.admin()?, &job.name);
+    if job.status.state == State::Paused {
+        return Err(Failure::failed(format!("job {name} is paused: ottla job resume {name}")));
+    }
+    let id = crate::clock::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos().to_string();
+    let definition = serde_json::json!(Command { id: id.clone(), operation }).to_string().into();
+    jobs::alter(
+        &admin,
+        Action::Command,
+        AlterSqlJobRequest { name: name.as_str().into(), definition, ..AlterSqlJobRequest::default() },
+    )
+    .await?;
+    let mut active_at = Instant::now();
+    loop {
+        sleep(POLL).await;
+        let Job { status, revision, .. } = jobs::describe_one(&admin, name).await?;
+        if let Some(receipt) = status.receipt.filter(|receipt| receipt.id == id) {
+            say(&visible(&receipt.summary))?;
+            let Some((last, others)) = receipt.problems.split_last() else { return Ok(()) };
+            others.iter().for_each(|problem| note(&format!("error: {}", visible(problem))));
+            return Err(Failure::failed(visible(last)));
+        }
+        if status.revision > job.revision && status.command.as_ref() != Some(&id) {
+            return Err(Failure::failed(format!(
+                "job {name} has changed meanwhile, which withdraws the command"
+            )));
+        }
+        let has_failed = status.state == State::Failed && revision > job.revision;
+        if matches!(status.state, State::Running | State::Starting) {
+            active_at = Instant::now();
+        } else if has_failed || active_at.elapsed() > connect.patience().max(PATIENCE) {
+            let detail = visible(&status.detail.unwrap_or_default());
+            return Err(Failure::failed(format!(
+                "the command is stored but not done, because job {name} is {}: {detail}",
+                status.state.name()
+            )));
+        }
+    }
+}

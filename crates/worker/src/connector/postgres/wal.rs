@@ -1,0 +1,328 @@
+//! Blocking connections, replication slots, and the stream of a slot's changes.
+
+use super::quoting::{SESSION, SETTINGS, evict, literal, lock_key, quote};
+use super::server::{Allowed, Server};
+use crate::clock;
+use crate::stop::Stop;
+use bytes::Bytes;
+use pg_walstream::{
+    CancellationToken, INVALID_XLOG_REC_PTR, PgReplicationConnection, PgResult, ReplicationError,
+    parse_keepalive_message, parse_lsn,
+};
+use std::convert::Infallible;
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+use tokio::runtime::Runtime;
+use tokio::sync::mpsc;
+use tokio::time::{MissedTickBehavior, interval};
+
+pub(crate) const RESTORED: &str =
+    "PostgreSQL lacks changes that the job has read, as after a restore from a backup";
+/// How often the server is asked for the end of its WAL, and told what is committed.
+pub(crate) const PROBE_EVERY: Duration = Duration::from_secs(1);
+/// How often a position is committed that only the changes of other tables have moved.
+pub(crate) const IDLE_EVERY: Duration = Duration::from_secs(10);
+/// After this time without a response a job is waiting, and after the second it connects again.
+pub(crate) const SILENT_MILLIS: i64 = 10_000;
+const DEAD_MILLIS: i64 = 180_000;
+/// PostgreSQL takes a moment to notice that a worker has ended.
+const LOCK_ATTEMPTS: usize = 100;
+const LOCK_PAUSE: Duration = Duration::from_millis(50);
+/// The server sends each change by itself. After this pause, one read gets many.
+const LINGER: Duration = Duration::from_millis(2);
+/// The bytes before the message in a frame of WAL data: its type, two LSNs and a time.
+const WAL_HEADER_BYTES: usize = 25;
+
+/// One connection.
+pub(crate) struct Session {
+    connection: PgReplicationConnection,
+    /// With a runtime of this kind the library reads on demand. Otherwise it buffers 16 messages of any size.
+    runtime: Runtime,
+    /// What errors begin with.
+    subject: String,
+}
+
+pub(crate) enum Frame {
+    /// A message of pgoutput.
+    Message(Bytes),
+    /// The server has decoded up to an LSN. It awaits a confirmation before it shuts down.
+    Keepalive { lsn: u64, is_awaited: bool },
+}
+
+/// Collects frames into the messages for a job.
+pub(crate) trait Collector {
+    type Message;
+
+    fn add(&mut self, frame: Frame) -> Result<(), Stop>;
+    fn is_full(&self) -> bool;
+    fn is_due(&mut self) -> bool;
+    fn take(&mut self) -> Self::Message;
+
+    fn may_confirm(&self) -> bool {
+        true
+    }
+}
+
+/// What a stream shares with other threads.
+#[derive(Default)]
+pub(crate) struct Link {
+    confirmed: AtomicU64,
+    /// When the stream last had a frame, or no room for one. 0 before it has begun.
+    active_ms: AtomicI64,
+    /// Ends the stream. A server does not shut down while it has sent changes that are not confirmed.
+    pub(crate) closed: CancellationToken,
+    /// Notified after each message.
+    pub(crate) wake: std::sync::Arc<tokio::sync::Notify>,
+}
+
+/// The transactions between the slot's position and the job's are sent again. They have to end with the one that the job has
+/// read last: a server that was restored from a backup has others at the same LSNs. Each is its commit LSN and time.
+pub(crate) struct Replay {
+    expected: Option<(u64, i64)>,
+    pub(crate) last: Option<(u64, i64)>,
+}
+
+impl Replay {
+    /// `None` if the slot has confirmed the position.
+    pub(crate) fn new(confirmed: u64, position: u64, last: Option<(u64, i64)>) -> Option<Self> {
+        (confirmed < position)
+            .then_some(Self { expected: last.filter(|(lsn, _)| *lsn >= confirmed), last: None })
+    }
+
+    pub(crate) fn finish(self) -> Result<(), String> {
+        if self.last == self.expected { Ok(()) } else { Err(RESTORED.to_owned()) }
+    }
+}
+
+/// PostgreSQL counts microseconds from 2000.
+pub(crate) const fn millis(timestamp: i64) -> i64 {
+    timestamp / 1_000 + 946_684_800_000
+}
+
+pub(crate) fn ended() -> Stop {
+    Stop::Retry("the reader of PostgreSQL has ended".to_owned())
+}
+
+/// Anything that PostgreSQL rejects can be repaired there, so the job waits.
+fn failed(subject: &str, error: &ReplicationError) -> Stop {
+    let text = error.to_string();
+    // The library's prefixes say nothing about the cause.
+    let cause = ["Query execution failed: ", "COPY mode: ", "] ", ": "]
+        .iter()
+        .find_map(|prefix| Some(text.split_once(prefix)?.1))
+        .unwrap_or(&text);
+    let lines: Vec<_> = cause
+        .trim_start_matches("Authentication failed: ")
+        .lines()
+        .filter(|line| !line.starts_with("ROUTINE:"))
+        .collect();
+    Stop::Retry(format!("{subject}: {}", lines.join(" ")))
+}
+
+impl Link {
+    /// Lets the server remove the WAL before an LSN.
+    pub(crate) fn confirm(&self, lsn: u64) {
+        self.confirmed.store(lsn, Relaxed);
+    }
+
+    pub(crate) fn outage(&self) -> Option<String> {
+        let millis =
+            Some(self.active_ms.load(Relaxed)).filter(|at| *at > 0).map(|at| clock::now_millis() - at)?;
+        (millis > SILENT_MILLIS).then(|| format!("its WAL sender has not responded for {} s", millis / 1_000))
+    }
+}
+
+impl Session {
+    /// The library resolves names itself, so it gets an address unless the name is allowed.
+    pub(crate) fn open(
+        Allowed { server, targets }: &Allowed,
+        subject: &str,
+        is_replication: bool,
+    ) -> Result<Self, Stop> {
+        let Server { host, port, database, user, password, has_tls } = server.clone();
+        let addresses = targets.addresses(&host, port)?;
+        let address = addresses.first().filter(|_| !targets.names(&host, port));
+        let roots = openssl_probe::probe().cert_file.filter(|_| has_tls);
+        let settings = [
+            ("host", Some(address.map_or(host, |address| address.ip().to_string()))),
+            ("user", Some(user)),
+            ("password", Some(password)),
+            ("dbname", Some(database)),
+            ("sslmode", Some(if has_tls { "verify-full" } else { "disable" }.to_owned())),
+            ("sslrootcert", roots.map(|file| file.display().to_string())),
+            ("replication", is_replication.then(|| "database".to_owned())),
+        ];
+        let setting =
+            |(key, value): (&str, Option<String>)| Some(format!("{key}='{}' ", value?.replace('\'', "''")));
+        let text = format!(
+            "{}port={port} connect_timeout=10 keepalives_idle=30 tcp_user_timeout=60000",
+            settings.into_iter().filter_map(setting).collect::<String>()
+        );
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build();
+        let runtime = runtime.map_err(|error| Stop::Retry(error.to_string()))?;
+        let connection = runtime
+            .block_on(async { PgReplicationConnection::connect(&text) })
+            .map_err(|error| failed(subject, &error))?;
+        let mut session = Self { connection, runtime, subject: subject.to_owned() };
+        session.run(&format!("{SESSION}; {SETTINGS}; SET application_name = 'ottla-sql'"))?;
+        Ok(session)
+    }
+
+    /// A replication connection that has taken the place of any other with this lock.
+    pub(crate) fn exclusive(allowed: &Allowed, subject: &str, lock: &str) -> Result<Self, Stop> {
+        let mut session = Self::open(allowed, subject, true)?;
+        for attempt in 0..LOCK_ATTEMPTS {
+            if session
+                .row(&format!("SELECT pg_try_advisory_lock({})", lock_key(lock)))?
+                .is_some_and(|[is]| is == "t")
+            {
+                return Ok(session);
+            }
+            if attempt == LOCK_ATTEMPTS / 10 {
+                session.run(&evict(lock, "true"))?;
+            }
+            clock::sleep(LOCK_PAUSE);
+        }
+        Err(Stop::Retry(format!(
+            "{subject}: the previous worker of the job is still connected, or its WAL sender does not respond"
+        )))
+    }
+
+    pub(crate) fn run(&mut self, sql: &str) -> Result<PgResult, Stop> {
+        self.connection.exec(sql).map_err(|error| failed(&self.subject, &error))
+    }
+
+    /// NULL is empty.
+    pub(crate) fn rows<const N: usize>(&mut self, sql: &str) -> Result<Vec<[String; N]>, Stop> {
+        let result = self.run(sql)?;
+        let row = |row| {
+            let mut values = (0..).map(|column| result.get_value(row, column).unwrap_or_default());
+            [(); N].map(|()| values.next().unwrap_or_default())
+        };
+        Ok((0..result.ntuples()).map(row).collect())
+    }
+
+    pub(crate) fn row<const N: usize>(&mut self, sql: &str) -> Result<Option<[String; N]>, Stop> {
+        Ok(self.rows(sql)?.pop())
+    }
+
+    /// Returns the LSN at which its changes begin. From PostgreSQL 17 on, standbys can synchronize it.
+    pub(crate) fn create_slot(&mut self, slot: &str, uses_snapshot: bool) -> Result<u64, Stop> {
+        let options = match (self.connection.server_version() >= 170_000, uses_snapshot) {
+            (true, true) => "(SNAPSHOT 'use', FAILOVER)",
+            (true, false) => "(SNAPSHOT 'nothing', FAILOVER)",
+            (false, true) => "USE_SNAPSHOT",
+            (false, false) => "NOEXPORT_SNAPSHOT",
+        };
+        self.create(&format!("{} LOGICAL pgoutput {options}", quote(slot))).map(|(lsn, _)| lsn)
+    }
+
+    /// The LSN and the name of a snapshot, which other sessions can import until this one ends.
+    pub(crate) fn export_snapshot(&mut self, slot: &str) -> Result<(u64, String), Stop> {
+        self.create(&format!("{} TEMPORARY LOGICAL pgoutput EXPORT_SNAPSHOT", quote(slot)))
+    }
+
+    fn create(&mut self, arguments: &str) -> Result<(u64, String), Stop> {
+        let [_, start, snapshot] =
+            self.row(&format!("CREATE_REPLICATION_SLOT {arguments}"))?.unwrap_or_default();
+        Ok((parse_lsn(&start).map_err(|error| failed(&self.subject, &error))?, snapshot))
+    }
+
+    /// Where the changes of a slot begin, or why it lacks some from a position on.
+    pub(crate) fn check_slot(&mut self, slot: &str, position: u64) -> Result<Result<u64, String>, Stop> {
+        let sql = format!(
+            "SELECT confirmed_flush_lsn, wal_status, pg_current_wal_flush_lsn() FROM pg_replication_slots WHERE slot_name = {}",
+            literal(slot)
+        );
+        Ok(match self.row(&sql)? {
+            None => Err(format!("its replication slot {slot} is gone, so changes are lost")),
+            Some([_, status, _]) if status == "lost" => Err(format!("PostgreSQL has removed WAL that the slot {slot} needs (max_slot_wal_keep_size)")),
+            Some([_, _, end]) if parse_lsn(&end).is_ok_and(|end| end < position) => Err(RESTORED.to_owned()),
+            Some([confirmed, ..]) => parse_lsn(&confirmed).ok().filter(|lsn| *lsn <= position)
+                .ok_or_else(|| format!("another client has consumed changes from the slot {slot}, or the job's position was restored from a backup")),
+        })
+    }
+
+    /// Drops the lasting slots whose names have an id, and such publications except some.
+    pub(crate) fn drop_slots(&mut self, id: &str, kept: &[String]) -> Result<(), Stop> {
+        let id = literal(id);
+        for [slot] in self.rows(&format!(
+            "SELECT slot_name FROM pg_replication_slots WHERE strpos(slot_name, {id}) > 0 AND NOT temporary"
+        ))? {
+            self.run(&format!("DROP_REPLICATION_SLOT {} WAIT", quote(&slot)))?;
+        }
+        for [publication] in
+            self.rows(&format!("SELECT pubname FROM pg_publication WHERE strpos(pubname, {id}) > 0"))?
+        {
+            if !kept.contains(&publication) {
+                self.run(&format!("DROP PUBLICATION {}", quote(&publication)))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Passes on the changes of a slot, and keeps the connection alive while the job is busy.
+    pub(crate) fn stream<C: Collector>(
+        &mut self,
+        slot: &str,
+        publications: &[String],
+        link: &Link,
+        mut next: C,
+        sender: &mpsc::Sender<Result<C::Message, Stop>>,
+    ) -> Result<Infallible, Stop> {
+        let (Self { connection, runtime, subject }, names) = (self, super::quoting::quote_all(publications));
+        let (failed, note_activity) =
+            (|error| failed(subject, &error), || link.active_ms.store(clock::now_millis(), Relaxed));
+        note_activity();
+        connection
+            .start_replication(
+                slot,
+                INVALID_XLOG_REC_PTR,
+                &[("proto_version", "1"), ("publication_names", &names)],
+            )
+            .map_err(failed)?;
+        runtime.block_on(async {
+            let (mut ticks, never, mut has_frames) = (interval(PROBE_EVERY), CancellationToken::new(), false);
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            loop {
+                let (is_due, is_full) = (next.is_due(), next.is_full());
+                tokio::select! {
+                    biased;
+                    _ = ticks.tick() => {
+                        if std::mem::take(&mut has_frames) || is_full {
+                            note_activity();
+                        }
+                        if link.closed.is_cancelled() || clock::now_millis() - link.active_ms.load(Relaxed) > DEAD_MILLIS {
+                            return Err(Stop::Retry(format!("{subject}: PostgreSQL is shutting down, or does not respond")));
+                        }
+                        // What is only received is not reported, because the server may take that for flushed.
+                        let lsn = if next.may_confirm() { link.confirmed.load(Relaxed) } else { INVALID_XLOG_REC_PTR };
+                        connection.send_standby_status_update(lsn, lsn, lsn, true).await.map_err(failed)?;
+                    }
+                    frame = connection.get_copy_data_async(&never), if !is_full => {
+                        has_frames = true;
+                        next.add(frame.and_then(Frame::parse).map_err(failed)?)?;
+                    }
+                    permit = sender.reserve(), if is_due => {
+                        permit.map_err(|_| ended())?.send(Ok(next.take()));
+                        link.wake.notify_one();
+                        if !is_full {
+                            clock::sleep(LINGER);
+                        }
+                    }
+                    () = sender.closed() => return Err(ended()),
+                }
+            }
+        })
+    }
+}
+
+impl Frame {
+    fn parse(mut frame: Bytes) -> Result<Self, ReplicationError> {
+        if frame.first() == Some(&b'k') {
+            return parse_keepalive_message(&frame)
+                .map(|it| Self::Keepalive { lsn: it.wal_end, is_awaited: it.reply_requested });
+        }
+        Ok(Self::Message(frame.split_off(WAL_HEADER_BYTES.min(frame.len()))))
+    }
+}
