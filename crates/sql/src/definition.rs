@@ -12,10 +12,10 @@ use std::collections::BTreeMap;
 pub type Secrets = BTreeMap<String, String>;
 
 /// It has no secrets. Fields are only added, with a default.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Definition {
-    /// `CREATE TABLE … AS` or `INSERT INTO`.
+    /// `CREATE TABLE … AS`, `INSERT INTO` or `CREATE REPLICATION`.
     pub statement: String,
     /// The statements that define the tables and views that it uses.
     pub relations: Vec<String>,
@@ -40,6 +40,9 @@ pub struct Definition {
     /// such text, and stateful results get the clock as their timestamp, because their readers' watermarks have reached that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub began_in_format_2: bool,
+    /// Whether it is a [`Replication`](crate::Replication), which has no plan. From `ottla.version` 10 on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_replication: bool,
 }
 
 impl Definition {
@@ -66,6 +69,9 @@ impl Definition {
     }
 
     pub(crate) fn parse(&self) -> Result<(Relations, Write)> {
+        if self.is_replication {
+            return Err(Error::new("the job is a replication, which has no query"));
+        }
         let (mut relations, invalid) =
             (Relations::new(), || Error::new("the definition of the job is invalid"));
         for text in &self.relations {

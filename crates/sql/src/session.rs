@@ -3,12 +3,13 @@
 use crate::catalog::{Catalog, Mode};
 use crate::definition::{Definition, Secrets};
 use crate::parser::{
-    self, DEFAULT_CATALOG, DEFAULT_DATABASE, IfExists, Kind, Listing, Relation, Statement, Write,
+    self, DEFAULT_CATALOG, DEFAULT_DATABASE, IfExists, Kind, Listing, Relation, Setting, Statement, Write,
 };
 use crate::plan::{Planner, Query, Relations};
 use crate::settings::{OnError, Settings};
-use crate::{Error, Result, functions, types};
+use crate::{Error, Replication, Result, functions, types};
 use datafusion_sql::sqlparser::ast::{self, Ident};
+use input::sql_options::is_secret;
 use std::collections::BTreeSet;
 
 /// What a statement asks of its caller.
@@ -161,6 +162,9 @@ impl Session {
             }
             Kind::Explain(query) => return self.plan(context, |_, planner| explain(planner, *query)),
             Kind::Describe(name) => return self.plan(context, |_, planner| describe(planner, &name)),
+            Kind::Replicate { name, if_exists, options } => {
+                return self.replication((&name, statement.text), if_exists, &options).map(Outcome::Job);
+            }
             Kind::Write(write, if_exists) => {
                 let context = context.map(|(catalog, _)| (catalog, Mode::Follow));
                 return self.plan(context, |session, planner| {
@@ -260,6 +264,7 @@ impl Session {
                 .collect(),
             format: None,
             generation: 0,
+            is_replication: false,
         };
         let secrets = job.secrets().map(|(key, value)| (key, value.clone())).collect();
         Ok(NewJob {
@@ -268,6 +273,23 @@ impl Session {
             definition,
             secrets,
             if_exists,
+        })
+    }
+
+    fn replication(
+        &self,
+        (name, statement): (&Ident, String),
+        if_exists: IfExists,
+        options: &[Setting],
+    ) -> Result<NewJob> {
+        Replication::new(options)?;
+        let secrets = options.iter().filter(|option| is_secret(&option.key));
+        Ok(NewJob {
+            name: plain_name(&name.value),
+            definition: Definition { statement, is_replication: true, ..Definition::default() },
+            secrets: secrets.map(|option| (option.key.clone(), option.value.clone())).collect(),
+            if_exists,
+            waits: self.settings.waits,
         })
     }
 

@@ -4,6 +4,7 @@ use crate::cluster::Cluster;
 use crate::format::Schemas;
 use crate::format::{Payload, infer};
 use crate::parent::Parent;
+use crate::replication;
 use crate::source::{Extent, File, Reader, Record, Topic, start_offsets};
 use crate::stop::Stop;
 use jobs::protocol::Request;
@@ -81,6 +82,11 @@ impl Catalog for Tables<'_> {
             self.cluster.map(|cluster| cluster.ask(jobs::outputs)).transpose().map_err(Stop::from)?;
         if let Some(output) = declared.and_then(|mut all| all.remove(name)) {
             return Ok(Some(sql::Topic::Declared(output.declaration)));
+        }
+        if let Some(declaration) =
+            self.cluster.map_or(Ok(None), |cluster| replication::declaration(cluster, name))?
+        {
+            return Ok(Some(sql::Topic::Declared(declaration)));
         }
         let Some(mut sample) = self.sample(name)? else { return Ok(None) };
         sample.retain(|record| record.value.is_some());

@@ -6,17 +6,18 @@ use crate::goal::Goal;
 use crate::parent::Parent;
 use crate::source::{Extent, Reader as _, Topic};
 use crate::stop::Stop;
-use crate::{clock, connector, output};
+use crate::{clock, connector, output, replication};
 use client::{NewTopic, OffsetSpec};
 use jobs::protocol::{Event, Request};
 use jobs::{Action, AlterSqlJobRequest, State, Status};
-use sql::{Connector, Definition, Error, IfExists, Job, Key, NewJob, Result, Secrets};
+use sql::{Connector, Definition, Error, IfExists, Job, Key, NewJob, Replication, Result, Secrets};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 const POLL: Duration = Duration::from_millis(50);
 /// How long a statement waits for its job to run, unless it waits for the input too.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
+const FINALIZE: &str = "run `ottla cluster upgrade --finalize`";
 
 pub(crate) struct Manager<'a> {
     pub(crate) cluster: &'a Cluster,
@@ -112,12 +113,12 @@ impl Manager<'_> {
         let done = match &old {
             None => "created",
             Some(old) if if_exists == IfExists::Keep => {
-                self.notice(format!("job {name} exists, and stays as it is"))?;
-                return if self.waits {
-                    self.wait(&name, &self::definition(&old.definition)?.plan(&Secrets::new())?, -1)
-                } else {
-                    Ok(())
-                };
+                return self.keep(old);
+            }
+            Some(old) if old.is_replication() => {
+                return Err(Error::new(format!(
+                    "the job {name} is a replication: SET 'pipeline.name' to another name"
+                )));
             }
             // INSERT INTO has no OR REPLACE, so it replaces the job that writes the same target.
             Some(old)
@@ -156,7 +157,80 @@ impl Manager<'_> {
             )));
         }
         self.notice(format!("job {name} {done}"))?;
-        self.wait(&name, &job, revision)
+        self.wait(&name, &inputs(&job), revision)
+    }
+
+    /// For `IF NOT EXISTS`.
+    fn keep(&self, jobs::Job { name, inputs, .. }: &jobs::Job) -> Result<()> {
+        self.notice(format!("job {name} exists, and stays as it is"))?;
+        let topics = inputs.iter().map(String::as_str).filter(|input| !input.contains("://"));
+        if self.waits { self.wait(name, &topics.collect(), -1) } else { Ok(()) }
+    }
+
+    /// Creates or replaces a replication. Its worker checks the databases, because only its node may reach them.
+    pub(crate) fn replicate(
+        &self,
+        NewJob { name, mut definition, secrets, if_exists, .. }: NewJob,
+        options: &Replication,
+    ) -> Result<()> {
+        self.require_changes()?;
+        self.require_level_10("a replication")?;
+        let (old, others): (Vec<_>, Vec<_>) = self.find(None)?.into_iter().partition(|job| job.name == name);
+        let done = match old.first() {
+            None => "created",
+            Some(old) if if_exists == IfExists::Keep && !self.request.rebuild => return self.keep(old),
+            Some(old) if !old.is_replication() => {
+                return Err(Error::new(format!(
+                    "the job {name} runs a query: choose another name, or delete it"
+                )));
+            }
+            Some(_) if self.request.rebuild => "rebuilt",
+            Some(_) if if_exists == IfExists::Replace => "replaced; it keeps its position",
+            Some(_) => {
+                return Err(Error::new(format!("the job {name} exists: use CREATE OR REPLACE REPLICATION")));
+            }
+        };
+        if let Some(old) = old.first() {
+            definition.generation =
+                self::definition(&old.definition)?.generation + u32::from(self.request.rebuild);
+        }
+        let topics = options.topic_prefix.as_ref().map(|prefix| format!("{prefix}.*"));
+        if let Some(other) = others
+            .iter()
+            .find(|job| job.is_replication() && job.output.split(", ").next() == topics.as_deref())
+        {
+            return Err(Error::new(format!(
+                "the job {} writes the topics with this 'topic.prefix': choose another",
+                other.name
+            )));
+        }
+        let target = options.target.as_ref().map(replication::server).transpose()?;
+        let revision = old.first().map_or(-1, |old| old.revision);
+        let request = AlterSqlJobRequest {
+            name: name.as_str().into(),
+            definition: serde_json::json!(definition).to_string().into(),
+            secrets: (!secrets.is_empty()).then(|| serde_json::json!(secrets).to_string().into()),
+            inputs: vec![replication::server(&options.source)?.to_string().into()],
+            output: Vec::from_iter(topics.into_iter().chain(target.as_ref().map(ToString::to_string)))
+                .join(", ")
+                .into(),
+            is_connector: true,
+            revision,
+            ..AlterSqlJobRequest::default()
+        };
+        self.alter(if old.is_empty() { Action::Create } else { Action::Replace }, request)?;
+        self.notice(format!("job {name} {done}"))?;
+        self.wait(&name, &BTreeSet::new(), revision)
+    }
+
+    fn require_level_10(&self, what: &str) -> Result<()> {
+        if self.cluster.level()? < jobs::REPLICATION_LEVEL {
+            return Err(Error::new(format!(
+                "{what} needs ottla.version {}: {FINALIZE}",
+                jobs::REPLICATION_LEVEL
+            )));
+        }
+        Ok(())
     }
 
     /// Writes the rows of a query without a table.
@@ -170,7 +244,12 @@ impl Manager<'_> {
 
     /// Until the level is finalized, a job can fail over to an earlier release, which has to read its definition and its state.
     fn choose_format(&self, job: &Job, definition: &mut Definition) -> Result<()> {
-        const FINALIZE: &str = "run `ottla cluster upgrade --finalize`";
+        let target = &job.target;
+        if let Some(key) =
+            target.connector.level_10_options().iter().find(|key| target.options.contains_key(**key))
+        {
+            self.require_level_10(&format!("the option '{key}'"))?;
+        }
         if self.cluster.level()? >= jobs::FORMAT_2_LEVEL {
             (definition.format, definition.began_in_format_2) = (Some(2), true);
             return Ok(());
@@ -306,7 +385,7 @@ impl Manager<'_> {
     }
 
     /// Waits until a revision after `before` runs, and on request until it has committed the present input.
-    fn wait(&self, name: &str, plan: &Job, before: i64) -> Result<()> {
+    fn wait(&self, name: &str, inputs: &BTreeSet<&str>, before: i64) -> Result<()> {
         let (deadline, mut goal) = (clock::now() + START_TIMEOUT, None);
         loop {
             let job = self.find(Some(name))?.pop().filter(|job| job.revision > before);
@@ -327,7 +406,7 @@ impl Manager<'_> {
                 State::Running if !self.waits => return Ok(()),
                 State::Running => {
                     if goal.is_none() {
-                        goal = Goal::now(self.cluster, inputs(plan), &status)?;
+                        goal = Goal::now(self.cluster, inputs.clone(), &status)?;
                     }
                     if goal.as_mut().is_some_and(|goal| goal.is_reached(&status)) {
                         return self.report_rejected(name, &status);

@@ -7,7 +7,7 @@ use crate::names::Names;
 use crate::parent::Parent;
 use crate::{clock, query};
 use jobs::protocol::{Column, Event, Request};
-use sql::{Error, Mode, NewJob, Outcome, Result, Session};
+use sql::{Error, Mode, NewJob, Outcome, Replication, Result, Session};
 
 /// Runs the statements until one fails. A syntax error anywhere runs none.
 pub(crate) fn run(request: &Request, cluster: Option<&Cluster>, parent: &Parent) -> Result<()> {
@@ -69,6 +69,10 @@ pub(crate) fn run(request: &Request, cluster: Option<&Cluster>, parent: &Parent)
 }
 
 fn start(manager: &Manager<'_>, mut job: NewJob, names: &mut Names) -> Result<()> {
+    if let Some(options) = Replication::of(&job.definition, &job.secrets)? {
+        names.started.insert(job.name.clone());
+        return manager.replicate(job, &options);
+    }
     let planned = job.definition.plan(&job.secrets)?;
     if planned.inputs().next().is_none() {
         return manager.insert(planned);

@@ -85,7 +85,8 @@ impl Kind {
             | Self::Drop { name, .. }
             | Self::Describe(name)
             | Self::ShowCreate(name) => (None, Some(name), None),
-            Self::Show(_)
+            Self::Replicate { .. }
+            | Self::Show(_)
             | Self::Set(_)
             | Self::Reset(_)
             | Self::Use(_)
@@ -145,6 +146,11 @@ pub(crate) enum Kind {
         alteration: Alteration,
     },
     Write(Write, IfExists),
+    Replicate {
+        name: Ident,
+        if_exists: IfExists,
+        options: Vec<Setting>,
+    },
     Drop {
         name: Ident,
         if_exists: bool,
@@ -336,6 +342,11 @@ fn session_statement(parser: &mut Parser<'_>, script: &Script<'_>) -> Result<Kin
         Kind::Show(listing)
     } else if ["TABLE", "VIEW"].iter().any(|object| words(parser, &["SHOW", "CREATE", object])) {
         Kind::ShowCreate(name(parser)?)
+    } else if words(parser, &["CREATE", "OR", "REPLACE", "REPLICATION"]) {
+        replication(parser, IfExists::Replace)?
+    } else if words(parser, &["CREATE", "REPLICATION"]) {
+        let if_exists = if_exists(parser);
+        replication(parser, if_exists)?
     } else if words(parser, &["SET"]) {
         Kind::Set(table::assignment(parser, script, true)?)
     } else if words(parser, &["RESET"]) {
@@ -368,11 +379,17 @@ fn session_statement(parser: &mut Parser<'_>, script: &Script<'_>) -> Result<Kin
         Kind::Ignored(Some("ADD JAR has no effect: connectors, formats and functions are built in"))
     } else {
         let [a, b] = parser.peek_tokens();
-        let known = "SELECT, CREATE TABLE, CREATE VIEW, INSERT INTO, EXECUTE STATEMENT SET, ALTER TABLE, DROP, DESCRIBE, EXPLAIN, SHOW, USE or SET";
+        let known = "SELECT, CREATE TABLE, CREATE VIEW, CREATE REPLICATION, INSERT INTO, EXECUTE STATEMENT SET, ALTER TABLE, DROP, DESCRIBE, EXPLAIN, SHOW, USE or SET";
         let start = if b == Token::EOF { a.to_string() } else { format!("{a} {b}") };
         return Err(Error::new(format!("{start} is not supported: expected {known}"))
             .at(parser.peek_token_ref().span));
     })
+}
+
+fn replication(parser: &mut Parser<'_>, if_exists: IfExists) -> Result<Kind> {
+    let name = name(parser)?;
+    parser.expect_keyword(Keyword::WITH)?;
+    Ok(Kind::Replicate { name, if_exists, options: table::list(parser, table::setting)? })
 }
 
 fn if_exists(parser: &mut Parser<'_>) -> IfExists {

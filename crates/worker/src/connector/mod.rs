@@ -8,7 +8,7 @@ pub(crate) mod postgres;
 mod targets;
 mod web;
 
-pub(crate) use interface::{Connector, Message, Outcome, Sent, Sink, excerpt};
+pub(crate) use interface::{Connector, Message, Outcome, Sent, Sink};
 pub(crate) use postgres::{Capture, Captured, Stored};
 
 /// `None` for a topic.

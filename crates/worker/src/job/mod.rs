@@ -25,7 +25,7 @@ use crate::parent::Parent;
 use crate::pipeline::Pipeline;
 use crate::source::{Extent, Progress, Reader as _, Streams, Topic, stable_ends};
 use crate::stop::Stop;
-use crate::{clock, connector, manage};
+use crate::{clock, connector, manage, replication};
 use base::planted;
 use checkpoint::Checkpoint;
 use dataflow::State;
@@ -37,7 +37,7 @@ use outbox::Outbox;
 pub(crate) use report::Reporter;
 use running::{COMMIT_BYTES, Cycle, Running, Target};
 use sender::Sender;
-use sql::{Definition, Job, Key};
+use sql::{Definition, Job, Key, Replication};
 use status::Monitor;
 use std::collections::{BTreeMap, BTreeSet};
 pub(crate) use store::{Mark, Place, Store};
@@ -52,13 +52,20 @@ pub(crate) fn run(task: &Task, cluster: &Cluster, parent: &Parent, memory_bytes:
     let secrets =
         task.secrets.as_deref().and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default();
     let definition = manage::definition(&task.definition)?;
+    let place = Place { directory: task.directory.clone().into(), memory_bytes };
+    if let Some(options) = Replication::of(&definition, &secrets)? {
+        return replication::run(
+            replication::Job { task, options, generation: definition.generation, place },
+            cluster,
+            parent,
+        );
+    }
     let job = definition.plan(&secrets)?;
     if !task.released.is_empty() {
         let mut released = job.inputs().filter(|table| task.released.contains(&table.topic));
         return released
             .try_for_each(|table| connector::of(table).map_or(Ok(()), |own| own.release(table, task)));
     }
-    let place = Place { directory: task.directory.clone().into(), memory_bytes };
     if task.is_index {
         return index::run(&job, (task, &place), cluster, parent);
     }

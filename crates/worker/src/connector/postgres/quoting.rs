@@ -8,10 +8,14 @@ pub(crate) const SETTINGS: &str = "SET DateStyle = ISO; SET IntervalStyle = post
     SET row_security = off; SET search_path = pg_catalog; SET statement_timeout = 0; SET lock_timeout = 0; \
     SET idle_in_transaction_session_timeout = 0";
 
-/// Whether PostgreSQL accepts updates of the table `c` while they are published.
-pub(crate) const HAS_IDENTITY: &str = "(c.relreplident = 'f' OR EXISTS (
-    SELECT FROM pg_index WHERE indrelid = c.oid AND indisvalid AND indimmediate
-      AND CASE c.relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END))";
+/// Whether PostgreSQL accepts updates of the table `c` while they are published, and they identify their rows.
+/// Virtual columns are never published, and other generated ones only from version 18 on.
+pub(crate) const HAS_IDENTITY: &str = "CASE c.relreplident
+    WHEN 'f' THEN NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attgenerated = 'v' AND NOT attisdropped)
+    ELSE EXISTS (SELECT FROM pg_index WHERE indrelid = c.oid AND indisvalid AND indimmediate
+      AND CASE c.relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END
+      AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attgenerated <> ''
+        AND attnum = ANY ((indkey::int2[])[0:indnkeyatts - 1]))) END";
 
 /// The items, with a separator between them.
 pub(crate) fn joined(items: impl IntoIterator<Item = String>, separator: &str) -> String {

@@ -99,6 +99,12 @@ pub(crate) const fn millis(timestamp: i64) -> i64 {
     timestamp / 1_000 + 946_684_800_000
 }
 
+/// An option of a publication, after a comma. From version 18 on, PostgreSQL rejects updates of a table with
+/// `REPLICA IDENTITY FULL` unless its generated columns are published.
+pub(crate) fn generated_columns(session: &Session) -> &'static str {
+    if session.connection.server_version() >= 180_000 { ", publish_generated_columns = stored" } else { "" }
+}
+
 pub(crate) fn ended() -> Stop {
     Stop::Retry("the reader of PostgreSQL has ended".to_owned())
 }

@@ -1,0 +1,391 @@
+//! Follows the slot until something fails.
+//!
+//! The WAL has no DDL, so no transaction is applied before a probe has shown that the catalog is as it was after that
+//! transaction. If it is not, the destinations are prepared for the new catalog, and a *barrier* is set at its LSN:
+//! there they have the rows of exactly that catalog, and store its shapes.
+
+use super::changes::{Change, Decoder, Step};
+use super::context::Context;
+use super::feed::Feed;
+use super::halt::Halt;
+use super::ledger::Ledger;
+use super::shape::{Catalog, Name};
+use super::source::{Omissions, Probe, Snapshot, Source, Survey};
+use super::target::{self, Target};
+use super::topics::Topics;
+use super::{catalog, monitor, preflight};
+use crate::clock;
+use crate::connector::postgres::wal::{Frame, IDLE_EVERY, PROBE_EVERY};
+use jobs::Operation;
+use sql::TablePattern;
+use std::collections::{BTreeSet, HashSet};
+use std::convert::Infallible;
+use std::time::{Duration, Instant};
+
+/// The shortest time between two commits, and between two probes.
+const INTERVAL: Duration = Duration::from_millis(100);
+/// The longest time between two commits during a backlog.
+const CATCH_UP_INTERVAL: Duration = jobs::commit::CATCH_UP_INTERVAL;
+/// A probe of a large catalog takes at most a fifth of the time.
+const PROBE_SHARE: u32 = 5;
+
+/// What an attempt leaves to the next one.
+#[derive(Default)]
+pub(super) struct Memory {
+    /// The tables that have to be copied, whatever their shapes are. A partition follows its ancestors.
+    pub(super) copied: BTreeSet<Name>,
+    /// The commit LSN of the transaction that has blocked the job last.
+    pub(super) blocked_lsn: u64,
+}
+
+pub(super) struct Attempt<'a, 'm> {
+    cx: &'a Context<'a>,
+    memory: &'m mut Memory,
+    source: Source<'a>,
+    feed: Feed,
+    decoder: Decoder,
+    target: Option<Target<'a>>,
+    topics: Option<Topics<'a>>,
+    /// The transactions before its LSN may be applied.
+    probe: Probe,
+    barrier: Option<Barrier<'a>>,
+    omissions: Omissions,
+    /// All transactions that have committed before this are read.
+    reached: u64,
+    is_in_transaction: bool,
+    /// The changes since the last commit.
+    read: u64,
+    times: Times,
+}
+
+struct Barrier<'a> {
+    lsn: u64,
+    catalog: Catalog,
+    has_copies: bool,
+    snapshot: Option<Snapshot<'a>>,
+}
+
+struct Times {
+    committed: Instant,
+    /// When the positions are committed even without changes.
+    idle: Instant,
+    probed: Instant,
+    probe_pause: Duration,
+}
+
+impl<'a, 'm> Attempt<'a, 'm> {
+    pub(super) fn start(cx: &'a Context<'a>, memory: &'m mut Memory) -> Result<Self, Halt> {
+        if cx.books.borrow().head.checked != Some(cx.generation) {
+            preflight::check(cx)?;
+            cx.books.borrow_mut().head.checked = Some(cx.generation);
+        }
+        // A fenced worker fails in this commit, before it takes the slot and the target from its successor.
+        cx.books.borrow_mut().commit(cx, Vec::new(), Vec::new())?;
+        let (source, target) = (
+            Source::connect(cx)?,
+            cx.target.as_ref().map(|allowed| target::Stored::open(cx, allowed)).transpose()?,
+        );
+        let positions = [target.as_ref().and_then(|own| own.progress.clone()), Topics::progress(cx)];
+        let (feed, confirmed) =
+            Feed::start(cx, positions.into_iter().flatten().map(|own| own.position.lsn).collect())?;
+        let (target, topics, now) =
+            (target.map(|stored| Target::new(stored, confirmed)), Topics::open(cx, confirmed)?, clock::now());
+        cx.monitor.borrow_mut().is_started = true;
+        Ok(Self {
+            cx,
+            memory,
+            source,
+            feed,
+            decoder: Decoder::new(),
+            target,
+            topics,
+            probe: Probe::default(),
+            barrier: None,
+            omissions: Omissions::default(),
+            reached: 0,
+            is_in_transaction: false,
+            read: 0,
+            times: Times { committed: now, idle: now + IDLE_EVERY, probed: now, probe_pause: INTERVAL },
+        })
+    }
+
+    pub(super) fn run(mut self) -> Result<Infallible, Halt> {
+        self.reconcile()?;
+        loop {
+            for frame in self.feed.next(self.cx, INTERVAL)? {
+                self.handle(frame)?;
+            }
+            let now = clock::now();
+            if !self.is_in_transaction && self.feed.is_empty() && now - self.times.committed >= INTERVAL {
+                self.commit()?;
+                if self.barrier.is_none()
+                    && self.reached >= self.probe.lsn
+                    && now - self.times.probed >= PROBE_EVERY
+                {
+                    self.check_catalogs()?;
+                }
+            }
+            self.cx.report()?;
+        }
+    }
+
+    fn ledgers(&mut self) -> impl Iterator<Item = &mut Ledger> {
+        self.target
+            .iter_mut()
+            .map(|own| &mut own.ledger)
+            .chain(self.topics.iter_mut().map(|own| &mut own.ledger))
+    }
+
+    fn handle(&mut self, frame: Frame) -> Result<(), Halt> {
+        let message = match frame {
+            Frame::Message(message) => message,
+            Frame::Keepalive { lsn, is_awaited } => {
+                self.times.idle = if is_awaited { clock::now() } else { self.times.idle };
+                return if self.is_in_transaction { Ok(()) } else { self.reach(lsn) };
+            }
+        };
+        match self.decoder.next(message).map_err(|cause| Halt::lost(&cause))? {
+            Step::Nothing => Ok(()),
+            Step::Begin { commit_lsn } => self.begin(commit_lsn),
+            Step::Change(change) => self.apply(change),
+            Step::Truncate(changes) => changes.into_iter().try_for_each(|change| self.apply(change)),
+            Step::End { commit, end_lsn } => {
+                self.ledgers()
+                    .try_for_each(|ledger| ledger.end(commit, end_lsn))
+                    .map_err(|cause| Halt::lost(&cause))?;
+                self.is_in_transaction = false;
+                self.reach(end_lsn)?;
+                if clock::now() - self.times.committed >= CATCH_UP_INTERVAL { self.commit() } else { Ok(()) }
+            }
+        }
+    }
+
+    fn begin(&mut self, commit_lsn: u64) -> Result<(), Halt> {
+        self.reach(commit_lsn)?;
+        while commit_lsn >= self.probe.lsn {
+            self.commit()?;
+            self.cx.sleep(self.times.probe_pause.saturating_sub(clock::now() - self.times.probed))?;
+            self.check_catalogs()?;
+            self.reach(commit_lsn)?;
+        }
+        if commit_lsn == self.memory.blocked_lsn {
+            self.commit()?;
+        }
+        self.ledgers().for_each(Ledger::begin);
+        self.is_in_transaction = true;
+        Ok(())
+    }
+
+    fn apply(&mut self, change: Change) -> Result<(), Halt> {
+        self.read += 1;
+        self.topics.iter_mut().try_for_each(|topics| topics.apply(&change, &self.source))?;
+        self.target.as_mut().map_or(Ok(()), |target| target.apply(change))
+    }
+
+    fn reach(&mut self, lsn: u64) -> Result<(), Halt> {
+        self.ledgers().try_for_each(|ledger| ledger.reach(lsn)).map_err(|cause| Halt::lost(&cause))?;
+        self.reached = self.reached.max(lsn);
+        self.barrier.take_if(|barrier| lsn >= barrier.lsn).map_or(Ok(()), |barrier| self.pass(&barrier))
+    }
+
+    /// Commits what may be committed, between two transactions of the source.
+    fn commit(&mut self) -> Result<(), Halt> {
+        let (cx, now) = (self.cx, clock::now());
+        let (is_idle, before) =
+            (now >= self.times.idle, self.ledgers().map(|ledger| ledger.committed.lsn).min());
+        let is_held = self.target.as_ref().is_some_and(|target| !target.ledger.may_commit());
+        let has_target_moved =
+            self.target.as_mut().filter(|_| !is_held).map_or(Ok(false), |target| target.commit(is_idle))?;
+        let read = std::mem::take(&mut self.read);
+        cx.books.borrow_mut().head.records_in += read;
+        let has_warnings = self.note_warnings();
+        let is_forced = has_warnings || (is_idle && has_target_moved);
+        match &mut self.topics {
+            Some(topics) => topics.commit(is_forced, is_idle)?,
+            None if is_forced => cx.books.borrow_mut().commit(cx, Vec::new(), Vec::new())?,
+            None => cx.monitor.borrow_mut().note(&cx.books.borrow().head),
+        }
+        if let Some(lsn) = Ledger::confirmable(self.ledgers().map(|ledger| &*ledger)) {
+            self.feed.link.confirm(lsn);
+        }
+        (self.times.committed, self.times.idle) =
+            (now, if is_idle { now + IDLE_EVERY } else { self.times.idle });
+        let (is_complete, mut monitor) =
+            (self.barrier.is_none() && self.reached >= self.probe.lsn, cx.monitor.borrow_mut());
+        if is_complete {
+            monitor.complete_ms = Some(self.probe.millis);
+        }
+        let has_moved = self.ledgers().map(|ledger| ledger.committed.lsn).min() > before;
+        if (is_complete || (has_moved && self.barrier.as_ref().is_none_or(|own| !own.has_copies)))
+            && self.reached > self.memory.blocked_lsn
+        {
+            monitor.clear_obstacle();
+        }
+        Ok(())
+    }
+
+    /// Returns whether they have changed.
+    fn note_warnings(&self) -> bool {
+        let (name, head) = (&self.cx.task.name, &mut self.cx.books.borrow_mut().head);
+        let of_target = self.target.iter().flat_map(Target::warnings);
+        let of_topics = self.topics.iter().flat_map(|topics| topics.register.warnings(name));
+        let warnings = monitor::shortened(
+            of_target.chain(of_topics).chain(self.omissions.warnings.iter().cloned()).collect(),
+        );
+        std::mem::replace(&mut head.warnings, warnings) != head.warnings
+    }
+
+    /// All changes so far are committed.
+    fn check_catalogs(&mut self) -> Result<(), Halt> {
+        let (start, probe) = (clock::now(), self.source.probe()?);
+        let is_target_altered = self.target.as_ref().map_or(Ok(false), Target::is_altered)?;
+        self.topics.iter_mut().try_for_each(Topics::check)?;
+        (self.times.probed, self.times.probe_pause) =
+            (start, INTERVAL.max((clock::now() - start) * PROBE_SHARE));
+        if is_target_altered || probe.fingerprint != self.probe.fingerprint {
+            return self.reconcile();
+        }
+        self.probe = probe;
+        Ok(())
+    }
+
+    /// Prepares the destinations for the present catalog, and sets the barrier.
+    fn reconcile(&mut self) -> Result<(), Halt> {
+        let (mut survey, mut snapshot) = (self.source.survey()?, None::<Snapshot<'a>>);
+        loop {
+            let statements = snapshot
+                .as_ref()
+                .map_or(&self.source, |own| &own.source)
+                .publication_changes(&survey.catalog)?;
+            if !statements.is_empty() {
+                // Those of a snapshot may be outdated, and only show that a table is too new for it.
+                if snapshot.take().is_none() {
+                    self.source.publish(&statements)?;
+                }
+                survey = self.source.survey()?;
+            } else if self.plan(&survey.catalog)? && snapshot.is_none() {
+                let (taken, own) = Snapshot::take(self.cx)?;
+                (survey, snapshot) = (own, Some(taken));
+            } else {
+                break;
+            }
+        }
+        let Survey { catalog, omissions, probe, end_lsn } = survey;
+        self.omissions = omissions;
+        self.target
+            .iter_mut()
+            .try_for_each(|target| target.prepare(&catalog, snapshot.as_ref(), &self.source))?;
+        let is_needed = self.topics.as_ref().is_some_and(Topics::has_work)
+            || self.operation() == Some(&Operation::Verify);
+        // An open snapshot holds back the source's vacuum.
+        let (has_copies, snapshot) = (snapshot.is_some(), snapshot.filter(|_| is_needed));
+        self.cx.monitor.borrow_mut().begin(None);
+        (self.probe, self.barrier) = (probe, Some(Barrier { lsn: end_lsn, catalog, has_copies, snapshot }));
+        self.reach(self.reached)
+    }
+
+    fn operation(&self) -> Option<&'a Operation> {
+        self.cx.books.borrow().command(self.cx.task).map(|command| &command.operation)
+    }
+
+    /// Lets each destination choose the tables that it has to copy. Returns whether that needs a snapshot.
+    fn plan(&mut self, catalog: &Catalog) -> Result<bool, Halt> {
+        let (operation, mut named) = (self.operation(), HashSet::<u32>::new());
+        if let Some(Operation::Recopy(patterns)) = operation {
+            let query = catalog::matching(&TablePattern::parse_list(patterns).unwrap_or_default());
+            named.extend(self.source.0.json::<u32>(&query)?);
+        }
+        self.memory.copied.extend(
+            catalog.values().filter(|shape| named.contains(&shape.oid)).map(|shape| shape.name.clone()),
+        );
+        let is_forced = |name: &Name| self.memory.copied.contains(name);
+        let forced = catalog.values().filter(|shape| {
+            shape.is_leaf() && (is_forced(&shape.name) || shape.ancestors.iter().any(is_forced))
+        });
+        let forced = BTreeSet::from_iter(forced.map(|shape| &shape.name));
+        let of_target = self
+            .target
+            .as_mut()
+            .map_or(Ok(false), |target| target.plan(catalog, &forced, &self.memory.copied))?;
+        let of_topics = self
+            .topics
+            .as_mut()
+            .map_or(Ok(false), |topics| topics.plan(catalog, &forced, &self.memory.copied))?;
+        Ok(of_target || of_topics || operation == Some(&Operation::Verify))
+    }
+
+    /// Exactly the transactions before the barrier are applied.
+    fn pass(&mut self, Barrier { catalog, snapshot, .. }: &Barrier<'a>) -> Result<(), Halt> {
+        self.target.iter_mut().try_for_each(|target| target.finish(catalog))?;
+        self.topics.iter_mut().try_for_each(|topics| topics.finish(catalog, snapshot.as_ref()))?;
+        let copied = std::mem::take(&mut self.memory.copied);
+        let outcome = match (self.operation(), snapshot) {
+            (None, _) => None,
+            (Some(Operation::Verify), Some(snapshot)) => Some(self.verify(catalog, snapshot)?),
+            (Some(Operation::Recopy(patterns)), _) => {
+                let problem = copied
+                    .is_empty()
+                    .then(|| format!("no replicated table matches {patterns}: expected SCHEMA.TABLE"));
+                Some((format!("{} tables copied again", copied.len()), Vec::from_iter(problem)))
+            }
+            (
+                Some(Operation::Verify | Operation::Skip(_) | Operation::SkipDeferred | Operation::Redrive),
+                _,
+            ) => Some((String::new(), vec!["a replication has no rejected or deferred rows".to_owned()])),
+        };
+        self.cx.monitor.borrow_mut().begin(None);
+        self.commit()?;
+        if let Some((command, (summary, problems))) = self.cx.task.command.as_ref().zip(outcome) {
+            let mut books = self.cx.books.borrow_mut();
+            books.head.receipt = Some(command.receipt(summary, &problems));
+            books.commit(self.cx, Vec::new(), Vec::new())?;
+        }
+        Ok(())
+    }
+
+    /// A summary, and the tables that differ or could not be checked.
+    fn verify(&self, catalog: &Catalog, snapshot: &Snapshot<'_>) -> Result<(String, Vec<String>), Halt> {
+        let tables = Vec::from_iter(catalog.values().filter(|shape| shape.is_leaf()));
+        let mut problems = Vec::new();
+        let mut note = |what: &str, outcome| match outcome {
+            Ok(difference) => Ok(problems.extend::<Option<String>>(difference)),
+            Err(Halt::Wait(cause) | Halt::Blocked { cause, .. }) => {
+                Ok(problems.push(format!("{what} is unchecked: {cause}")))
+            }
+            Err(halt @ (Halt::Stop(_) | Halt::Mismatch(_))) => Err(halt),
+        };
+        for (target, shape) in
+            self.target.iter().flat_map(|target| tables.iter().map(move |shape| (target, shape)))
+        {
+            self.cx.begin(&format!("verifying {}", shape.name));
+            note(&format!("{} in the target", shape.name), target.verify(shape, snapshot))?;
+        }
+        for (topics, (topic, shapes)) in self
+            .topics
+            .iter()
+            .flat_map(|topics| topics.by_topic(catalog, &tables).into_iter().map(move |one| (topics, one)))
+        {
+            self.cx.begin(&format!("verifying the topic {topic}"));
+            note(&format!("the topic {topic}"), topics.verify(&topic, &shapes, snapshot))?;
+        }
+        problems.extend(
+            self.omissions
+                .left_out
+                .iter()
+                .map(|name| format!("{name} is unchecked, because it is not replicated")),
+        );
+        let verdict = if problems.is_empty() {
+            "all are equal".to_owned()
+        } else {
+            format!("{} differences or unchecked tables", problems.len())
+        };
+        Ok((
+            format!(
+                "{} tables compared at LSN {}: {verdict}",
+                tables.len(),
+                pg_walstream::format_lsn(snapshot.lsn)
+            ),
+            problems,
+        ))
+    }
+}

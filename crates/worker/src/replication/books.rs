@@ -1,0 +1,129 @@
+//! The state topic of a replication: its counters and commands, and the position and the register of its topics.
+
+use super::Job;
+use super::context::Context;
+use super::register::{Entry, Progress};
+use crate::cluster::Cluster;
+use crate::job::{Commit, Log, Reporter};
+use crate::stop::Stop;
+use client::ProducerRecord;
+use dataflow::{Space, State};
+use jobs::{Command, Operation, Receipt, Warning, state_gap};
+use serde::{Deserialize, Serialize};
+
+/// The most bytes in a batch of several records.
+pub(super) const BATCH_BYTES: usize = 256 << 10;
+const SKIPS_MAX: usize = 1_000;
+/// The collections of a job with a query have lower numbers.
+const HEAD: Space = Space::of_caller(0, 16);
+const ENTRIES: Space = Space::of_caller(0, 17);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Head {
+    /// The last generation that has passed the checks before its start.
+    pub(super) checked: Option<u32>,
+    /// The prefix of the topics, and how far they are written.
+    pub(super) topics: Option<(String, Progress)>,
+    /// The ids of the changes that an operator has skipped.
+    pub(super) skips: Vec<String>,
+    pub(super) receipt: Option<Receipt>,
+    pub(super) warnings: Vec<Warning>,
+    pub(super) complete_ms: Option<i64>,
+    pub(super) records_in: u64,
+    pub(super) rows_out: u64,
+}
+
+pub(super) struct Books<'a> {
+    log: Log<'a>,
+    /// The next commit stores it.
+    pub(super) head: Head,
+}
+
+fn invalid(error: &serde_json::Error) -> Stop {
+    Stop::fail(format!("its state is corrupt, or of a later release: {error}"))
+}
+
+impl<'a> Books<'a> {
+    pub(super) fn open(
+        job: &Job<'_>,
+        cluster: &'a Cluster,
+        reporter: &mut Reporter<'_>,
+    ) -> Result<Self, Stop> {
+        let mut books = Self {
+            log: Log::open(job.task, &job.place, cluster, BATCH_BYTES, reporter)?,
+            head: Head::default(),
+        };
+        let state = books.state();
+        let stored = state.get(&HEAD.key(&[]))?.map(|json| serde_json::from_slice(&json));
+        if state.get(&state_gap::KEY)? == Some(state_gap::value(&job.task.definition))
+            || (stored.is_none() && job.task.has_committed)
+        {
+            let topic = &job.task.state_topic;
+            return Err(Stop::fail(format!(
+                "its state topic {topic} has lost records: run its statement with --rebuild"
+            )));
+        }
+        books.head = stored.transpose().map_err(|error| invalid(&error))?.unwrap_or_default();
+        if let Some(command @ Command { operation: Operation::Skip(id), .. }) = books.command(job.task) {
+            let Head { skips, receipt, .. } = &mut books.head;
+            skips.drain(..skips.len().saturating_sub(SKIPS_MAX));
+            skips.push(id.clone());
+            *receipt = Some(
+                command
+                    .receipt("1 change skipped; its table differs until `ottla job recopy`".to_owned(), &[]),
+            );
+        }
+        // A skip has its receipt only once it is stored.
+        books.write(Vec::new(), Vec::new(), reporter).map(|()| books)
+    }
+
+    fn state(&self) -> State {
+        State::new(Box::new(self.log.store.clone()), None)
+    }
+
+    /// The job's command, unless it is done.
+    pub(super) fn command<'t>(&self, task: &'t jobs::protocol::Task) -> Option<&'t Command> {
+        task.command
+            .as_ref()
+            .filter(|command| self.head.receipt.as_ref().is_none_or(|last| last.id != command.id))
+    }
+
+    pub(super) fn entries(&self) -> Result<Vec<Entry>, Stop> {
+        self.state()
+            .prefixed(&ENTRIES.key(&[]))
+            .map(|entry| serde_json::from_slice(&entry?.1).map_err(|error| invalid(&error)))
+            .collect()
+    }
+
+    /// Commits the head with records and changed entries. A fenced worker fails here.
+    pub(super) fn commit(
+        &mut self,
+        cx: &Context<'_>,
+        records: Vec<ProducerRecord>,
+        entries: Vec<[String; 2]>,
+    ) -> Result<(), Stop> {
+        let mut monitor = cx.monitor.borrow_mut();
+        self.head.complete_ms = monitor.complete_ms;
+        self.write(records, entries, &mut monitor.reporter)?;
+        monitor.note(&self.head);
+        Ok(())
+    }
+
+    fn write(
+        &mut self,
+        records: Vec<ProducerRecord>,
+        entries: Vec<[String; 2]>,
+        reporter: &mut Reporter<'_>,
+    ) -> Result<(), Stop> {
+        let mut state = self.state();
+        for [name, entry] in entries {
+            state.put(ENTRIES.key(&[name.as_bytes()]), entry.into_bytes());
+        }
+        state.put(HEAD.key(&[]), serde_json::json!(self.head).to_string().into_bytes());
+        let mut commit = Commit::new(records, &mut state);
+        self.log.transact(&mut commit, reporter)?;
+        reporter.status.state_bytes = Some(self.log.store.bytes());
+        self.log.store(&commit).map_err(|stop| Stop::Retry(sql::Error::from(stop).message))
+    }
+}

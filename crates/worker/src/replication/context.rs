@@ -1,0 +1,110 @@
+//! What lasts for as long as the worker of a replication, and the waits during which it reports its status.
+
+use super::books::Books;
+use super::feed::{self, Watch};
+use super::halt::Halt;
+use super::monitor::Monitor;
+use super::{Job, server, slot_name};
+use crate::clock;
+use crate::cluster::Cluster;
+use crate::connector::postgres::server::Allowed;
+use crate::connector::postgres::wal::ended;
+use crate::job::Place;
+use crate::stop::Stop;
+use jobs::protocol::Task;
+use sql::Replication;
+use std::cell::RefCell;
+use std::time::Duration;
+
+const TICK: Duration = Duration::from_millis(250);
+
+pub(super) struct Context<'a> {
+    pub(super) task: &'a Task,
+    pub(super) cluster: &'a Cluster,
+    pub(super) options: Replication,
+    pub(super) generation: u32,
+    pub(super) place: Place,
+    pub(super) source: Allowed,
+    pub(super) target: Option<Allowed>,
+    pub(super) slot: String,
+    /// Those of [`feed::PUBLISHED`].
+    pub(super) publications: [String; 2],
+    pub(super) watch: Watch,
+    pub(super) books: RefCell<Books<'a>>,
+    pub(super) monitor: RefCell<Monitor<'a>>,
+}
+
+impl<'a> Context<'a> {
+    pub(super) fn new(
+        job: Job<'a>,
+        cluster: &'a Cluster,
+        books: Books<'a>,
+        monitor: Monitor<'a>,
+    ) -> Result<Self, Stop> {
+        let Job { task, options, generation, place } = job;
+        let allowed = |login| server(login)?.allowed_for(task);
+        let (source, target) = (allowed(&options.source)?, options.target.as_ref().map(allowed).transpose()?);
+        let (slot, watch) = (slot_name(task), monitor.watch.clone());
+        let publications = ["inserts", "updates"].map(|name| format!("{slot}_{name}"));
+        watch.start(source.clone(), slot.clone(), publications[1].clone())?;
+        let (books, monitor) = (books.into(), monitor.into());
+        Ok(Self {
+            task,
+            cluster,
+            options,
+            generation,
+            place,
+            source,
+            target,
+            slot,
+            publications,
+            watch,
+            books,
+            monitor,
+        })
+    }
+
+    /// Shows what the job does in place of applying changes.
+    pub(super) fn begin(&self, activity: &str) {
+        self.monitor.borrow_mut().begin(Some(activity.to_owned()));
+    }
+
+    /// Notes the progress of that.
+    pub(super) fn count_rows(&self, count: usize) {
+        self.monitor.borrow_mut().count_rows(count);
+    }
+
+    pub(super) fn report(&self) -> Result<(), Stop> {
+        self.monitor.borrow_mut().report(None)
+    }
+
+    /// Waits for the response of a database.
+    pub(super) fn wait<T>(&self, subject: &str, work: impl Future<Output = T>) -> Result<T, Stop> {
+        let start = clock::now();
+        self.cluster.runtime.block_on(async {
+            let mut work = std::pin::pin!(work);
+            loop {
+                self.monitor.borrow_mut().report(Some((subject, clock::now() - start)))?;
+                if let Ok(done) = tokio::time::timeout(TICK, &mut work).await {
+                    return Ok(done);
+                }
+            }
+        })
+    }
+
+    pub(super) fn sleep(&self, time: Duration) -> Result<(), Stop> {
+        self.wait("", async { tokio::time::sleep(time).await })
+    }
+
+    /// Waits for work on a replication connection, which blocks.
+    pub(super) fn in_thread<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, Stop> + Send + 'static,
+    ) -> Result<T, Halt> {
+        let (sender, receiver) = tokio::sync::oneshot::channel();
+        feed::spawn(move || drop(sender.send(work())))?;
+        self.wait(&format!("the source {}", self.source.server), receiver)?
+            .map_err(|_| ended())?
+            .map_err(Halt::waiting)
+    }
+}

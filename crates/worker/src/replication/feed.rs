@@ -1,0 +1,200 @@
+//! The threads that read the slot and watch the source. They keep running while the job waits for a destination.
+
+use super::context::Context;
+use super::halt::Halt;
+use crate::clock;
+use crate::connector::postgres::quoting::{HAS_IDENTITY, literal, quote};
+use crate::connector::postgres::server::Allowed;
+use crate::connector::postgres::wal::{
+    Collector, Frame, Link, PROBE_EVERY, Session, ended, generated_columns,
+};
+use crate::record::BATCH_BYTES;
+use crate::stop::Stop;
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::mpsc;
+
+/// What each publication has. A table without a replica identity is only in the first.
+pub(super) const PUBLISHED: [&str; 2] = ["insert, truncate", "update, delete"];
+
+/// The changes of the slot.
+pub(super) struct Feed {
+    receiver: mpsc::Receiver<Result<Vec<Frame>, Stop>>,
+    pub(super) link: Arc<Link>,
+}
+
+#[derive(Default)]
+struct Frames {
+    all: Vec<Frame>,
+    bytes: usize,
+}
+
+#[derive(Clone, Default)]
+pub(super) struct Watch(Arc<Mutex<Facts>>);
+
+#[derive(Default)]
+pub(super) struct Facts {
+    /// `None` while the source does not respond.
+    pub(super) retained_bytes: Option<u64>,
+    /// When it last responded.
+    pub(super) checked_ms: Option<i64>,
+    /// That of the latest feed.
+    pub(super) link: Arc<Link>,
+}
+
+pub(super) fn spawn(work: impl FnOnce() + Send + 'static) -> Result<(), Stop> {
+    let thread = std::thread::Builder::new().name("replication".to_owned()).spawn(work);
+    thread.map(drop).map_err(|error| Stop::Retry(error.to_string()))
+}
+
+impl Feed {
+    /// Without the position of any destination, it creates the slot anew. Also returns where the changes begin.
+    pub(super) fn start(cx: &Context<'_>, positions: Vec<u64>) -> Result<(Self, u64), Halt> {
+        cx.begin(if positions.is_empty() {
+            "creating its slot, which waits for the source's open transactions"
+        } else {
+            "connecting"
+        });
+        let (allowed, slot, publications) = (cx.source.clone(), cx.slot.clone(), cx.publications.clone());
+        let (mut session, confirmed) = cx.in_thread(move || {
+            let mut session = Session::exclusive(&allowed, &format!("the source {}", allowed.server), &slot)?;
+            let confirmed = if positions.is_empty() {
+                Ok(create(&mut session, &slot, &publications)?)
+            } else {
+                check(&mut session, &slot, &publications, &positions)?
+            };
+            Ok((session, confirmed))
+        })?;
+        let confirmed = confirmed.map_err(|cause| Halt::lost(&cause))?;
+        let ((sender, receiver), link) = (mpsc::channel(2), Arc::<Link>::default());
+        let (own, slot, publications) = (link.clone(), cx.slot.clone(), cx.publications.clone());
+        spawn(move || {
+            let Err(stop) = session.stream(&slot, &publications, &own, Frames::default(), &sender);
+            // The source does not shut down while the connection is open.
+            drop(session);
+            let _gone = sender.blocking_send(Err(stop));
+        })?;
+        cx.watch.facts().link = link.clone();
+        Ok((Self { receiver, link }, confirmed))
+    }
+
+    /// Empty if nothing arrives within a time.
+    pub(super) fn next(&mut self, cx: &Context<'_>, wait: Duration) -> Result<Vec<Frame>, Halt> {
+        let next =
+            cx.cluster.runtime.block_on(async { tokio::time::timeout(wait, self.receiver.recv()).await });
+        next.map_or(Ok(Vec::new()), |frames| frames.unwrap_or_else(|| Err(ended()))).map_err(Halt::waiting)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.receiver.is_empty()
+    }
+}
+
+/// The publications come first, because the slot reads them as they were at each change.
+fn create(session: &mut Session, slot: &str, publications: &[String; 2]) -> Result<u64, Stop> {
+    session.drop_slots(slot, &[])?;
+    for (name, actions) in publications.iter().zip(PUBLISHED) {
+        let generated = generated_columns(session);
+        session
+            .run(&format!("CREATE PUBLICATION {} WITH (publish = '{actions}'{generated})", quote(name)))?;
+    }
+    session.create_slot(slot, false)
+}
+
+/// Where the changes of the slot begin, or why some are lost.
+fn check(
+    session: &mut Session,
+    slot: &str,
+    publications: &[String; 2],
+    positions: &[u64],
+) -> Result<Result<u64, String>, Stop> {
+    for (name, condition) in publications.iter().zip(["pubinsert AND pubtruncate", "pubupdate AND pubdelete"])
+    {
+        if session
+            .row::<0>(&format!(
+                "SELECT FROM pg_publication WHERE pubname = {} AND {condition}",
+                literal(name)
+            ))?
+            .is_none()
+        {
+            return Ok(Err(format!("its publication {name} was dropped or altered, so changes are lost")));
+        }
+    }
+    let mut confirmed = Ok(0);
+    for position in positions {
+        confirmed = confirmed.and(session.check_slot(slot, *position)?);
+    }
+    Ok(confirmed)
+}
+
+impl Collector for Frames {
+    type Message = Vec<Frame>;
+
+    fn add(&mut self, frame: Frame) -> Result<(), Stop> {
+        self.bytes +=
+            size_of::<Frame>() + if let Frame::Message(message) = &frame { message.len() } else { 0 };
+        self.all.push(frame);
+        Ok(())
+    }
+
+    fn is_full(&self) -> bool {
+        self.bytes >= BATCH_BYTES
+    }
+
+    fn is_due(&mut self) -> bool {
+        self.bytes > 0
+    }
+
+    fn take(&mut self) -> Vec<Frame> {
+        std::mem::take(self).all
+    }
+}
+
+impl Watch {
+    pub(super) fn facts(&self) -> MutexGuard<'_, Facts> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Runs for as long as the worker.
+    pub(super) fn start(&self, allowed: Allowed, slot: String, updates: String) -> Result<(), Stop> {
+        let watch = self.clone();
+        spawn(move || {
+            loop {
+                if let Ok(mut session) = Session::open(&allowed, "", false) {
+                    let Err(_) = watch.follow(&mut session, &slot, &updates);
+                    // A server that shuts down ends this session, and then waits for the WAL sender.
+                    watch.facts().link.closed.cancel();
+                }
+                watch.facts().retained_bytes = None;
+                clock::sleep(PROBE_EVERY);
+            }
+        })
+    }
+
+    fn follow(&self, session: &mut Session, slot: &str, updates: &str) -> Result<Infallible, Stop> {
+        let progress = format!(
+            "SELECT pg_current_wal_lsn() - restart_lsn FROM pg_replication_slots WHERE slot_name = {}",
+            literal(slot)
+        );
+        // PostgreSQL rejects the application's updates of a published table that has lost its replica identity.
+        let endangered = format!(
+            "SELECT c.oid::regclass FROM pg_publication p JOIN pg_publication_rel ON prpubid = p.oid
+             JOIN pg_class c ON c.oid = prrelid WHERE pubname = {} AND NOT {HAS_IDENTITY}",
+            literal(updates)
+        );
+        session.run("SET lock_timeout = '1s'; SET jit = off")?;
+        loop {
+            let millis = clock::now_millis();
+            let [retained] = session.row(&progress)?.unwrap_or_default();
+            let mut facts = self.facts();
+            (facts.retained_bytes, facts.checked_ms) = (retained.parse().ok(), Some(millis));
+            drop(facts);
+            for [table] in session.rows(&endangered)? {
+                let _repeated =
+                    session.run(&format!("ALTER PUBLICATION {} DROP TABLE ONLY {table}", quote(updates)));
+            }
+            clock::sleep(PROBE_EVERY);
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! Why an attempt of a replication ends, by what happens next.
+
+use super::shape::Name;
+use crate::stop::Stop;
+use jobs::Blocked;
+
+pub(super) enum Halt {
+    /// The worker ends.
+    Stop(Stop),
+    /// A database is unavailable, or an operator has to change something. The next attempt follows after a pause.
+    Wait(String),
+    /// The same, but an operator can skip the change that is the cause.
+    Blocked {
+        cause: String,
+        change: Blocked,
+        /// That of its transaction. The next attempt commits the earlier ones.
+        commit_lsn: u64,
+    },
+    /// The changes of a table have a shape that no catalog has shown, so the next attempt copies it.
+    Mismatch(Name),
+}
+
+impl Halt {
+    /// Changes are lost.
+    pub(super) fn lost(cause: &str) -> Self {
+        Self::Stop(Stop::fail(format!("{cause}. To copy all tables again, run its statement with --rebuild")))
+    }
+
+    /// A failure for which the worker need not end.
+    pub(super) fn waiting(stop: Stop) -> Self {
+        if let Stop::Retry(cause) = stop { Self::Wait(cause) } else { Self::Stop(stop) }
+    }
+
+    /// Says what a failed statement was for.
+    pub(super) fn during(self, what: &str) -> Self {
+        if let Self::Wait(cause) = self { Self::Wait(format!("{what}: {cause}")) } else { self }
+    }
+}
+
+impl<T: Into<Stop>> From<T> for Halt {
+    fn from(stop: T) -> Self {
+        Self::Stop(stop.into())
+    }
+}

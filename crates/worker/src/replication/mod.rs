@@ -1,0 +1,93 @@
+//! `CREATE REPLICATION`: copies the tables of a PostgreSQL database to a second one and to topics, and follows their
+//! changes through one slot.
+//!
+//! Each destination stores its own position and the shapes of its tables, in the transaction that writes its rows. So a
+//! worker can end at any point, and an [attempt](attempt) that fails is simply made again. [`ledger`] and [`plan`] have
+//! the rules that keep a destination equal to the source.
+
+mod attempt;
+mod books;
+mod catalog;
+mod changes;
+mod context;
+mod database;
+mod feed;
+mod halt;
+mod ledger;
+mod monitor;
+mod plan;
+mod preflight;
+mod register;
+mod shape;
+mod source;
+mod target;
+mod topics;
+
+use crate::cluster::Cluster;
+use crate::connector::postgres::server::Server;
+use crate::connector::postgres::wal::Session;
+use crate::job::{Place, Reporter};
+use crate::parent::Parent;
+use crate::stop::Stop;
+use attempt::{Attempt, Memory};
+use context::Context;
+use halt::Halt;
+use jobs::protocol::Task;
+use sql::{Login, Replication};
+use std::time::Duration;
+pub(crate) use topics::declaration;
+
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(3);
+
+/// A job that is a replication.
+pub(crate) struct Job<'a> {
+    pub(crate) task: &'a Task,
+    pub(crate) options: Replication,
+    pub(crate) generation: u32,
+    pub(crate) place: Place,
+}
+
+pub(crate) fn server(Login { side, url, user, password }: &Login) -> sql::Result<Server> {
+    Server::of_url(&format!("{side}.url"), url, user, password)
+}
+
+/// The names of its publications and its temporary slots begin with it too.
+fn slot_name(task: &Task) -> String {
+    format!("ottla_{:016x}", dataflow::encoding::hash(&task.state_topic_id))
+}
+
+pub(crate) fn run(job: Job<'_>, cluster: &Cluster, parent: &Parent) -> Result<(), Stop> {
+    let task = job.task;
+    if !task.released.is_empty() {
+        let (source, slot) = (server(&job.options.source)?.allowed_for(task)?, slot_name(task));
+        return Session::exclusive(&source, &slot, &slot)?.drop_slots(&slot, &[]);
+    }
+    let mut reporter = Reporter::new(parent);
+    let books = books::Books::open(&job, cluster, &mut reporter)?;
+    let mut monitor = monitor::Monitor::new(reporter, slot_name(task), &books.head);
+    if task.is_paused {
+        return monitor.report_paused();
+    }
+    let (cx, mut memory) = (Context::new(job, cluster, books, monitor)?, Memory::default());
+    let mut pause = PAUSE_MIN;
+    loop {
+        let Err(halt) = Attempt::start(&cx, &mut memory).and_then(Attempt::run);
+        let obstacle = match halt {
+            Halt::Stop(stop) => return Err(stop),
+            Halt::Wait(cause) => (cause, None),
+            Halt::Blocked { cause, change, commit_lsn } => {
+                memory.blocked_lsn = commit_lsn;
+                (cause, Some(change))
+            }
+            Halt::Mismatch(table) => {
+                let cause = format!("DDL has changed {table}, which is copied again");
+                memory.copied.insert(table);
+                (cause, None)
+            }
+        };
+        let has_progressed = cx.monitor.borrow_mut().wait_for(obstacle);
+        pause = if has_progressed { PAUSE_MIN } else { (pause * 2).min(PAUSE_MAX) };
+        cx.sleep(pause)?;
+    }
+}

@@ -1,0 +1,134 @@
+//! Derives the status of a replication.
+
+use super::books::Head;
+use super::feed::Watch;
+use crate::clock;
+use crate::connector::postgres::wal::SILENT_MILLIS;
+use crate::job::Reporter;
+use crate::stop::Stop;
+use jobs::{Blocked, Frontier, Slot, State, Warning, WarningKind};
+use std::time::{Duration, Instant};
+
+/// A job is waiting once a database, or an activity, has made no progress for this long.
+const PATIENCE: Duration = Duration::from_millis(SILENT_MILLIS.unsigned_abs());
+/// It is current if all changes up to so long ago are written.
+const CURRENT_MILLIS: i64 = 3_000;
+const WARNINGS_MAX: usize = 20;
+
+pub(super) struct Monitor<'a> {
+    pub(super) reporter: Reporter<'a>,
+    pub(super) watch: Watch,
+    slot: String,
+    activity: Option<Activity>,
+    /// Why the last attempt has failed. It stays until the job has got past that.
+    obstacle: Option<(String, Option<Blocked>)>,
+    /// Whether it has its slot, and is connected to its destinations.
+    pub(super) is_started: bool,
+    /// All changes before this time are written.
+    pub(super) complete_ms: Option<i64>,
+}
+
+struct Activity {
+    text: String,
+    rows: usize,
+    started_at: Instant,
+    advanced_at: Instant,
+}
+
+impl<'a> Monitor<'a> {
+    pub(super) fn new(reporter: Reporter<'a>, slot: String, head: &Head) -> Self {
+        let (watch, complete_ms) = (Watch::default(), head.complete_ms);
+        let mut monitor =
+            Self { reporter, watch, slot, activity: None, obstacle: None, is_started: false, complete_ms };
+        monitor.note(head);
+        monitor
+    }
+
+    pub(super) fn note(&mut self, head: &Head) {
+        let status = &mut self.reporter.status;
+        (status.records_in, status.rows_out, status.dead_letters) =
+            (Some(head.records_in), Some(head.rows_out), Some(0));
+        (status.rejected_rows, status.receipt, status.warnings) =
+            (Some(0), head.receipt.clone(), head.warnings.clone());
+    }
+
+    pub(super) fn begin(&mut self, activity: Option<String>) {
+        let now = clock::now();
+        self.activity = activity.map(|text| Activity { text, rows: 0, started_at: now, advanced_at: now });
+    }
+
+    pub(super) fn count_rows(&mut self, count: usize) {
+        if let Some(activity) = &mut self.activity {
+            (activity.rows, activity.advanced_at) = (activity.rows + count, clock::now());
+            self.obstacle.take_if(|_| activity.advanced_at - activity.started_at > PATIENCE);
+        }
+    }
+
+    /// Returns whether the job had got past its previous obstacle.
+    pub(super) fn wait_for(&mut self, obstacle: (String, Option<Blocked>)) -> bool {
+        self.activity = None;
+        self.obstacle.replace(obstacle).is_none()
+    }
+
+    pub(super) fn clear_obstacle(&mut self) {
+        self.obstacle = None;
+    }
+
+    pub(super) fn report_paused(&mut self) -> Result<(), Stop> {
+        self.reporter.status.slots = vec![Slot { name: self.slot.clone(), ..Slot::default() }];
+        self.reporter.send(State::Paused, None)
+    }
+
+    /// Sends the status, if that is due. `delay` is a database, and the time for which the job has been waiting for it.
+    pub(super) fn report(&mut self, delay: Option<(&str, Duration)>) -> Result<(), Stop> {
+        if !self.reporter.is_due() {
+            return Ok(());
+        }
+        let (facts, complete_ms) = (self.watch.facts(), self.complete_ms);
+        let slot = Slot {
+            name: self.slot.clone(),
+            retained_bytes: facts.retained_bytes,
+            checked_ms: facts.checked_ms,
+            complete_ms,
+        };
+        let outage = facts.link.outage().map(|cause| format!("the source: {cause}"));
+        drop(facts);
+        let activity = self.activity.as_ref().map(|Activity { text, rows, advanced_at, .. }| {
+            (
+                if *rows > 0 { format!("{text}: {rows} rows") } else { text.clone() },
+                clock::now() - *advanced_at > PATIENCE,
+            )
+        });
+        let delay = delay.filter(|(_, time)| *time > PATIENCE);
+        let delay =
+            delay.map(|(subject, time)| format!("{subject} has not responded for {} s", time.as_secs()));
+        let (state, detail) = match (activity, delay, self.obstacle.clone()) {
+            (Some((text, true)), Some(delay), _) => (State::Waiting, Some(format!("{text}: {delay}"))),
+            (_, Some(cause), _) | (Some((cause, true)), ..) | (_, _, Some((cause, _))) => {
+                (State::Waiting, Some(cause))
+            }
+            (None, ..) if outage.is_some() => (State::Waiting, outage),
+            (activity, ..) if self.is_started => (State::Running, activity.map(|(text, _)| text)),
+            (activity, ..) => {
+                (State::Starting, Some(activity.map_or_else(|| "connecting".to_owned(), |(text, _)| text)))
+            }
+        };
+        let status = &mut self.reporter.status;
+        status.is_current = complete_ms.is_some_and(|at| clock::now_millis() - at < CURRENT_MILLIS);
+        (status.slots, status.lag) = (vec![slot], status.is_current.then_some(0));
+        status.blocked = self.obstacle.as_ref().and_then(|(_, blocked)| blocked.clone());
+        status.frontier = Some(Frontier { complete_ms, aligned_ms: complete_ms, ..Frontier::default() });
+        self.reporter.send(state, detail)
+    }
+}
+
+/// The first ones, so that they fit into a status.
+pub(super) fn shortened(mut warnings: Vec<Warning>) -> Vec<Warning> {
+    if warnings.len() > WARNINGS_MAX {
+        let cause = format!("{} more tables have warnings", warnings.len() - WARNINGS_MAX);
+        let remedy = "They appear when the others are resolved".to_owned();
+        warnings.truncate(WARNINGS_MAX);
+        warnings.push(Warning { kind: WarningKind::NotReplicated, cause, remedy });
+    }
+    warnings
+}

@@ -1,0 +1,153 @@
+//! Checks the settings and privileges of both databases before a replication changes anything.
+
+use super::catalog;
+use super::context::Context;
+use super::database::{Database, settings};
+use super::halt::Halt;
+use super::shape::{Catalog, Shape};
+use super::source::Source;
+use super::{target, topics};
+use crate::connector::postgres::quoting::{joined, literal, quote};
+use crate::connector::postgres::server::Server;
+use crate::stop::Stop;
+use std::collections::BTreeSet;
+
+/// Differs between any two databases.
+const IDENTITY: &str = "SELECT extract(epoch FROM pg_postmaster_start_time()) || current_database()";
+const VERSION: (&str, &str) =
+    ("current_setting('server_version_num')::int >= 140000", "needs PostgreSQL 14 or later");
+const PRIMARY: (&str, &str) = ("NOT pg_is_in_recovery()", "is a standby: connect to its primary");
+const CREATE: (&str, &str) = (
+    "has_database_privilege(current_database(), 'CREATE')",
+    "needs GRANT CREATE ON DATABASE {database} TO {user}",
+);
+/// A condition, and what is missing without it.
+const OF_SOURCE: [(&str, &str); 7] = [
+    VERSION,
+    PRIMARY,
+    ("current_setting('wal_level') = 'logical'", "needs ALTER SYSTEM SET wal_level = logical, and a restart"),
+    (
+        "current_setting('max_replication_slots')::int - count(*) >= 2 FROM pg_replication_slots WHERE slot_name <> {slot}",
+        "needs two free replication slots: raise max_replication_slots, and restart it",
+    ),
+    (
+        "current_setting('max_wal_senders')::int - count(*) >= 2 FROM pg_stat_replication",
+        "needs two free WAL senders: raise max_wal_senders, and restart it",
+    ),
+    (
+        "rolsuper OR rolreplication OR EXISTS (SELECT FROM pg_roles WHERE rolname = 'rds_replication' AND pg_has_role(oid, 'USAGE'))
+         FROM pg_roles WHERE rolname = current_user",
+        "needs ALTER USER {user} REPLICATION",
+    ),
+    CREATE,
+];
+const OF_TARGET: [(&str, &str); 3] = [VERSION, PRIMARY, CREATE];
+const TABLES_SHOWN: usize = 10;
+
+/// Fails with a list of all that is missing.
+pub(super) fn check<'a>(cx: &'a Context<'a>) -> Result<(), Halt> {
+    let (mut missing, mut tables, mut identity) = (Vec::new(), Catalog::new(), String::new());
+    let source = Source::connect(cx).and_then(|Source(source)| {
+        missing.extend(unmet(&source, &cx.source.server, &OF_SOURCE)?);
+        let all = catalog::read(&source, &catalog::selection(&cx.options.tables, &cx.options.excluded))?;
+        if all.is_empty() {
+            missing.push("no table of the source matches 'tables'; names are case-sensitive".to_owned());
+        }
+        tables = all.into_iter().filter(|(_, shape)| shape.unsupported.is_none()).collect();
+        missing.extend(denied(
+            &source,
+            &cx.source.server.user,
+            tables.values().filter(|shape| shape.is_leaf()),
+        ));
+        missing.extend(
+            cx.options.topic_prefix.as_ref().and_then(|prefix| topics::check_names(prefix, &tables).err()),
+        );
+        source.text(IDENTITY).map(|text| identity = text)
+    });
+    let target = cx.target.as_ref().map_or(Ok(()), |allowed| {
+        let target = Database::connect(cx, "target", allowed)?;
+        missing.extend(unmet(&target, &allowed.server, &OF_TARGET)?);
+        if target.text(IDENTITY)? == identity {
+            missing.push("the target is the source: name another database".to_owned());
+        }
+        check_target(&target, &allowed.server.user, &tables).map(|own| missing.extend(own))
+    });
+    for halt in [source, target].into_iter().filter_map(Result::err) {
+        let Halt::Wait(cause) = halt else { return Err(halt) };
+        missing.push(cause);
+    }
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let list = joined((1..).zip(missing).map(|(number, text)| format!("({number}) {text}")), "; ");
+    Err(Stop::fail(format!(
+        "it cannot start: {list}. Then run `ottla job resume {}`, or CREATE OR REPLACE REPLICATION",
+        cx.task.name
+    ))
+    .into())
+}
+
+fn unmet(database: &Database<'_>, server: &Server, all: &[(&str, &str)]) -> Result<Vec<String>, Halt> {
+    let mut missing = Vec::new();
+    for (condition, remedy) in all {
+        if !database.holds(&condition.replace("{slot}", &literal(&database.cx.slot)))? {
+            let remedy = remedy
+                .replace("{user}", &quote(&server.user))
+                .replace("{database}", &quote(&server.database));
+            missing.push(format!("{} {remedy}", database.subject));
+        }
+    }
+    Ok(missing)
+}
+
+/// What a user lacks for some tables.
+fn denied<'a>(
+    database: &Database<'_>,
+    user: &str,
+    tables: impl Iterator<Item = &'a Shape> + Clone,
+) -> Vec<String> {
+    let list = |has: fn(&Shape) -> bool| {
+        let names =
+            Vec::from_iter(tables.clone().filter(|shape| !has(shape)).map(|shape| shape.name.to_string()));
+        let rest = if names.len() > TABLES_SHOWN {
+            format!(" and {} more", names.len() - TABLES_SHOWN)
+        } else {
+            String::new()
+        };
+        (!names.is_empty()).then(|| joined(names.into_iter().take(TABLES_SHOWN), ", ") + &rest)
+    };
+    let (subject, role) = (&database.subject, quote(user));
+    let foreign = list(|shape| shape.is_owned).map(|names| {
+        format!("in {subject}, {user} does not own {names}: run GRANT OWNER_ROLE TO {role}, or ALTER TABLE … OWNER TO {role}")
+    });
+    let hidden = list(|shape| shape.is_readable || !shape.is_owned).map(|names| {
+        format!("in {subject}, {user} cannot read all rows of {names}: it needs USAGE on the schema, SELECT, and BYPASSRLS if row security is forced")
+    });
+    foreign.into_iter().chain(hidden).collect()
+}
+
+fn check_target(target: &Database<'_>, user: &str, tables: &Catalog) -> Result<Vec<String>, Halt> {
+    let (mut missing, role) = (Vec::new(), quote(user));
+    if target.run(&format!("BEGIN; {}", target::AS_REPLICA)).is_err() {
+        missing.push(format!("{} needs GRANT SET ON PARAMETER session_replication_role TO {role}, or before version 15 a superuser", target.subject));
+    }
+    target.run(&format!("ROLLBACK; BEGIN; {}", settings("SET LOCAL")))?;
+    let existing = catalog::read(target, &catalog::named(tables.keys()))?;
+    missing.extend(denied(target, user, existing.values()));
+    let schemas =
+        BTreeSet::from_iter(tables.keys().filter(|name| !existing.contains_key(name)).map(|name| &name.0));
+    for schema in schemas {
+        let is_denied = format!(
+            "NOT has_schema_privilege(oid, 'CREATE') FROM pg_namespace WHERE nspname = {}",
+            literal(schema)
+        );
+        if target.holds(&is_denied)? {
+            missing.push(format!(
+                "{} needs GRANT USAGE, CREATE ON SCHEMA {} TO {role}",
+                target.subject,
+                quote(schema)
+            ));
+        }
+    }
+    target.run("ROLLBACK").map(|()| missing)
+}

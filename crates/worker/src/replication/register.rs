@@ -1,0 +1,171 @@
+//! What a destination stores about its tables. It does not grow with their rows.
+
+use super::changes::Relation;
+use super::halt::Halt;
+use super::ledger::Position;
+use super::plan;
+use super::shape::{Catalog, Name, Shape};
+use jobs::{Warning, WarningKind};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+/// How far a destination is written.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Progress {
+    /// That of the job's definition. A rebuild starts over.
+    pub(super) generation: u32,
+    pub(super) position: Position,
+    /// Whether all tables have been copied once.
+    pub(super) is_loaded: bool,
+}
+
+/// A table whose rows in the destination the job has written.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Entry {
+    pub(super) shape: Shape,
+    /// `None` while it is being copied, and after the source has dropped it.
+    pub(super) snapshot_lsn: Option<u64>,
+    /// The oid of its target table, or the id of its topic.
+    pub(super) destination_id: String,
+    pub(super) topic: String,
+    /// The partitions of that topic which its keys are spread over.
+    pub(super) partitions: i32,
+    /// Why its rows may differ from those of the source.
+    pub(super) doubt: Option<String>,
+}
+
+#[derive(Default)]
+pub(super) struct Register {
+    entries: BTreeMap<Name, Entry>,
+    /// The entries that get the changes of each table.
+    by_oid: HashMap<u32, Name>,
+    /// Those that the next commit has to store.
+    changed: BTreeSet<Name>,
+    /// The names and types of the columns that each table is known to have had, with their base types.
+    columns: HashMap<u32, BTreeMap<(String, u32), String>>,
+}
+
+impl Register {
+    /// After a rebuild, the entries only say which rows are the job's.
+    pub(super) fn new(entries: Vec<Entry>, is_current: bool) -> Self {
+        let mut register = Self::default();
+        for entry in entries {
+            register.put(Entry { snapshot_lsn: entry.snapshot_lsn.filter(|_| is_current), ..entry });
+        }
+        register.changed.retain(|_| !is_current);
+        register
+    }
+
+    pub(super) fn get(&self, name: &Name) -> Option<&Entry> {
+        self.entries.get(name)
+    }
+
+    pub(super) fn entries(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.values()
+    }
+
+    /// The entry that gets the changes of a table, and the LSN of its snapshot.
+    pub(super) fn live(&self, oid: u32) -> Option<(&Entry, u64)> {
+        let entry = self.entries.get(self.by_oid.get(&oid)?).filter(|entry| entry.shape.oid == oid)?;
+        Some((entry, entry.snapshot_lsn?))
+    }
+
+    pub(super) fn put(&mut self, entry: Entry) {
+        let name = entry.shape.name.clone();
+        self.learn(&entry.shape);
+        self.by_oid.extend(entry.snapshot_lsn.map(|_| (entry.shape.oid, name.clone())));
+        if self.entries.get(&name) != Some(&entry) {
+            self.changed.insert(name.clone());
+            self.entries.insert(name, entry);
+        }
+    }
+
+    pub(super) fn update(&mut self, name: &Name, change: impl FnOnce(&mut Entry)) {
+        if let Some(mut entry) = self.entries.get(name).cloned() {
+            change(&mut entry);
+            self.put(entry);
+        }
+    }
+
+    pub(super) fn has_changes(&self) -> bool {
+        !self.changed.is_empty()
+    }
+
+    /// The name and the content of each entry that has changed since the last call, as JSON.
+    pub(super) fn take_changes(&mut self) -> Vec<[String; 2]> {
+        let json = |name: Name| {
+            [serde_json::json!(name), serde_json::json!(self.entries[&name])].map(|json| json.to_string())
+        };
+        std::mem::take(&mut self.changed).into_iter().map(json).collect()
+    }
+
+    /// Notes the columns that changes of a table can have.
+    pub(super) fn learn(&mut self, shape: &Shape) {
+        let columns = shape
+            .columns
+            .iter()
+            .map(|own| ((own.name.clone(), own.type_oid), shape.base_type(own).0.to_owned()));
+        self.columns.entry(shape.oid).or_default().extend(columns);
+    }
+
+    /// The base type of each column. `None` for one that DDL has added and removed between two looks at the catalog.
+    pub(super) fn types(&self, relation: &Relation) -> Vec<Option<&String>> {
+        let known = self.columns.get(&relation.oid);
+        relation.columns.iter().map(|own| known?.get(&(own.name.to_string(), own.type_id))).collect()
+    }
+
+    /// Whether the rows of a table have to be copied, if its destination has this id.
+    pub(super) fn needs_copy(&self, shape: &Shape, destination_id: Option<&str>) -> bool {
+        self.entries.get(&shape.name).is_none_or(|entry| {
+            entry.snapshot_lsn.is_none()
+                || Some(&*entry.destination_id) != destination_id
+                || plan::needs_copy(&entry.shape, shape)
+        })
+    }
+
+    /// The entries of tables that the source no longer has, and that are not yet [retired](Self::retire).
+    pub(super) fn dropped(&self, catalog: &Catalog) -> Vec<Entry> {
+        let is_dropped = |entry: &&Entry| {
+            entry.shape.oid != 0 && !catalog.get(&entry.shape.name).is_some_and(Shape::is_leaf)
+        };
+        self.entries.values().filter(is_dropped).cloned().collect()
+    }
+
+    /// Keeps only the fact that the job has written the rows of a table.
+    pub(super) fn retire(&mut self, Entry { shape, destination_id, topic, partitions, .. }: Entry) {
+        let shape = Shape { name: shape.name, ..Shape::default() };
+        self.put(Entry { shape, destination_id, topic, partitions, ..Entry::default() });
+    }
+
+    /// Takes the shapes of the tables whose rows DDL has left as they were.
+    pub(super) fn adopt(&mut self, catalog: &Catalog) {
+        for shape in catalog.values() {
+            if self
+                .entries
+                .get(&shape.name)
+                .is_some_and(|own| own.shape != *shape && !plan::needs_copy(&own.shape, shape))
+            {
+                self.update(&shape.name, |entry| entry.shape = shape.clone());
+            }
+        }
+    }
+
+    pub(super) fn warnings(&self, job: &str) -> impl Iterator<Item = Warning> {
+        self.entries.values().filter_map(move |Entry { shape, doubt, .. }| {
+            let remedy = format!("Copy it again: ottla job recopy {job} {}", shape.name.as_argument());
+            Some(Warning {
+                kind: WarningKind::NotReplicated,
+                cause: format!("{}: {}", shape.name, doubt.as_ref()?),
+                remedy,
+            })
+        })
+    }
+}
+
+/// The error for rows in a destination that the job has not written.
+pub(super) fn foreign_rows(what: &str) -> Halt {
+    Halt::Wait(format!(
+        "{what} has rows that this job has not written: empty it, or replace the job with 'existing-rows' = 'replace'"
+    ))
+}

@@ -1,0 +1,288 @@
+//! Queries of the source: its catalog, its publications, and snapshots of its tables.
+
+use super::catalog::{self, FINGERPRINT};
+use super::context::Context;
+use super::database::{Database, settings};
+use super::halt::Halt;
+use super::shape::{Catalog, Name, Shape};
+use crate::clock;
+use crate::connector::postgres::quoting::{literal, quote};
+use crate::connector::postgres::wal::Session;
+use bytes::Bytes;
+use futures_util::{Stream, StreamExt as _};
+use jobs::{Warning, WarningKind};
+use std::time::Duration;
+
+/// About the most bytes that one read of a table returns.
+const CHUNK_BYTES: usize = 256 << 10;
+const POLL: Duration = Duration::from_millis(20);
+
+pub(super) struct Source<'a>(pub(super) Database<'a>);
+
+/// No DDL that the fingerprint lacks has committed before the LSN.
+#[derive(Clone, Default)]
+pub(super) struct Probe {
+    pub(super) lsn: u64,
+    pub(super) fingerprint: String,
+    /// Since 1970, before the probe.
+    pub(super) millis: i64,
+}
+
+/// The selected tables at a moment.
+pub(super) struct Survey {
+    pub(super) catalog: Catalog,
+    pub(super) omissions: Omissions,
+    pub(super) probe: Probe,
+    /// All DDL that the catalog shows has committed before this.
+    pub(super) end_lsn: u64,
+}
+
+/// What is not replicated of the selected tables.
+#[derive(Default)]
+pub(super) struct Omissions {
+    pub(super) warnings: Vec<Warning>,
+    /// The tables that the catalog lacks.
+    pub(super) left_out: Vec<Name>,
+}
+
+/// A transaction that sees exactly the transactions that have committed before an LSN.
+pub(super) struct Snapshot<'a> {
+    pub(super) source: Source<'a>,
+    pub(super) lsn: u64,
+}
+
+impl<'a> Source<'a> {
+    pub(super) fn connect(cx: &'a Context<'a>) -> Result<Self, Halt> {
+        let database = Database::connect(cx, "source", &cx.source)?;
+        database.run(&settings("SET")).map(|()| Self(database))
+    }
+
+    fn end_of_wal(&self) -> Result<u64, Halt> {
+        let lsn = self.0.text("SELECT pg_current_wal_flush_lsn()")?;
+        pg_walstream::parse_lsn(&lsn).map_err(|error| Halt::Wait(error.to_string()))
+    }
+
+    pub(super) fn probe(&self) -> Result<Probe, Halt> {
+        let (millis, lsn) = (clock::now_millis(), self.end_of_wal()?);
+        Ok(Probe { lsn, fingerprint: self.0.text(FINGERPRINT)?, millis })
+    }
+
+    pub(super) fn survey(&self) -> Result<Survey, Halt> {
+        let (millis, lsn) = (clock::now_millis(), self.end_of_wal()?);
+        self.0.run("BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ")?;
+        let survey = self.read_survey(lsn, millis)?;
+        self.0.run("COMMIT")?;
+        Ok(Survey { end_lsn: self.end_of_wal()?, ..survey })
+    }
+
+    fn read_survey(&self, lsn: u64, millis: i64) -> Result<Survey, Halt> {
+        let (options, fingerprint) = (&self.0.cx.options, self.0.text(FINGERPRINT)?);
+        let mut catalog = catalog::read(&self.0, &catalog::selection(&options.tables, &options.excluded))?;
+        let mut warnings =
+            Vec::from_iter(catalog.values().filter_map(|shape| omission(shape, &options.source.user)));
+        let is_usable = |shape: &Shape| {
+            shape.unsupported.is_none()
+                && (shape.is_owned || !shape.is_leaf() || shape.published[0].is_some())
+        };
+        let left_out = catalog.extract_if(.., |_, shape| !is_usable(shape)).map(|(name, _)| name).collect();
+        if catalog.is_empty() && warnings.is_empty() {
+            let (cause, remedy) =
+                ("no table matches 'tables'".to_owned(), "Names are case-sensitive".to_owned());
+            warnings.push(Warning { kind: WarningKind::NotReplicated, cause, remedy });
+        }
+        Ok(Survey {
+            catalog,
+            omissions: Omissions { warnings, left_out },
+            probe: Probe { lsn, fingerprint, millis },
+            end_lsn: lsn,
+        })
+    }
+
+    /// The statements that make the publications fit a catalog. Each locks one table, and so cannot deadlock with DDL.
+    pub(super) fn publication_changes(&self, catalog: &Catalog) -> Result<Vec<String>, Halt> {
+        let mut statements = Vec::new();
+        for (at, publication) in self.0.cx.publications.iter().enumerate() {
+            let members: Vec<(u32, Name)> = self.0.json(&format!(
+                "SELECT json_build_array(c.oid::int8, ARRAY[nspname, relname]) FROM pg_publication p
+                 JOIN pg_publication_rel ON prpubid = p.oid JOIN pg_class c ON c.oid = prrelid
+                 JOIN pg_namespace n ON n.oid = relnamespace WHERE pubname = {}",
+                literal(publication)
+            ))?;
+            let belongs = |shape: &Shape| shape.is_leaf() && (at == 0 || shape.has_identity);
+            let alter = |verb, name: &Name| {
+                format!("ALTER PUBLICATION {} {verb} TABLE ONLY {}", quote(publication), name.quoted())
+            };
+            let removed = members
+                .iter()
+                .filter(|(oid, name)| !catalog.get(name).is_some_and(|own| own.oid == *oid && belongs(own)));
+            statements.extend(removed.map(|(_, name)| alter("DROP", name)));
+            let added = catalog
+                .values()
+                .filter(|shape| belongs(shape) && shape.is_owned && shape.published[at].is_none());
+            statements.extend(added.map(|shape| alter("ADD", &shape.name)));
+        }
+        Ok(statements)
+    }
+
+    /// Before 15.14, 16.10 and 17.6, a transaction that overlaps `ADD TABLE` can make the WAL sender cache that the table
+    /// is not published. So once those have ended, a publication is created, which clears that cache.
+    pub(super) fn publish(&self, statements: &[String]) -> Result<(), Halt> {
+        let cx = self.0.cx;
+        cx.begin("publishing tables");
+        statements.iter().try_for_each(|sql| self.0.run(sql))?;
+        cx.begin("waiting for the source's open transactions");
+        let next = literal(&self.0.text("SELECT pg_current_xact_id()")?);
+        while !self.0.holds(&format!("pg_snapshot_xmin(pg_current_snapshot()) > {next}"))? {
+            cx.sleep(POLL)?;
+        }
+        self.0.run(&format!("CREATE PUBLICATION {0}; DROP PUBLICATION {0}", quote(&cx.slot)))
+    }
+
+    pub(super) fn is_empty(&self, shape: &Shape) -> Result<bool, Halt> {
+        self.0.holds(&format!("NOT EXISTS (SELECT FROM {})", shape.relation()))
+    }
+
+    /// The value that a column of a row has now. `None` if there is no such row or column.
+    pub(super) fn reselect(
+        &self,
+        table: &Name,
+        column: &str,
+        condition: &str,
+        xid: u32,
+    ) -> Result<Option<String>, Halt> {
+        // `format` prints a value as the WAL sender does, and a cast may not.
+        let query = format!(
+            "SELECT format('%s', {0}) FROM ONLY {1} WHERE {condition} AND NOT {0} IS NULL",
+            quote(column),
+            table.quoted()
+        );
+        let is_running = format!("EXISTS (SELECT FROM pg_locks WHERE transactionid = '{xid}')");
+        let read = || match self.0.cx.wait(&self.0.subject, self.0.client().query_typed(&query, &[]))? {
+            Ok(rows) => Ok(rows.first().map(|row| row.get(0))),
+            // DDL has changed the table, which is then copied again.
+            Err(error) if error.code().is_some_and(|code| is_about_shape(code.code())) => Ok(None),
+            Err(error) => Err(self.0.failed(&error)),
+        };
+        if let Some(value) = read()? {
+            return Ok(Some(value));
+        }
+        // A transaction is decoded before it is visible, by as long as a synchronous standby takes.
+        while self.0.holds(&is_running)? {
+            self.0.cx.sleep(POLL)?;
+        }
+        read()
+    }
+}
+
+/// Whether an error says that a schema, a table, a column or a type is not as a query expects.
+fn is_about_shape(code: &str) -> bool {
+    ["3F000", "42P01", "42703", "42704", "42883", "42804", "22P02"].contains(&code)
+}
+
+/// What a replication leaves out of a table.
+fn omission(shape: &Shape, user: &str) -> Option<Warning> {
+    let (name, quoted) = (&shape.name, shape.name.quoted());
+    let (cause, remedy) = if let Some(why) = &shape.unsupported {
+        (format!("{name} {why}, so it is not replicated"), "Add it to 'tables.exclude'".to_owned())
+    } else if !shape.is_leaf() {
+        return None;
+    } else if !shape.is_owned && shape.published[usize::from(shape.has_identity)].is_none() {
+        let remedy =
+            format!("Run ALTER TABLE {quoted} OWNER TO {}, or add it to 'tables.exclude'", quote(user));
+        (format!("{name} cannot be published, because {user} does not own it"), remedy)
+    } else if !shape.has_identity {
+        let remedy = format!("Add a primary key, or run ALTER TABLE {quoted} REPLICA IDENTITY FULL");
+        (
+            format!("{name} has no usable replica identity, so its updates and deletions are not replicated"),
+            remedy,
+        )
+    } else {
+        return None;
+    };
+    Some(Warning { kind: WarningKind::NotReplicated, cause, remedy })
+}
+
+impl<'a> Snapshot<'a> {
+    /// It comes from a temporary slot, which is dropped at once.
+    pub(super) fn take(cx: &'a Context<'a>) -> Result<(Self, Survey), Halt> {
+        cx.begin("taking a snapshot, which waits for the source's open transactions");
+        let (source, allowed, millis) = (Source::connect(cx)?, cx.source.clone(), clock::now_millis());
+        let (subject, slot) = (source.0.subject.clone(), format!("{}_{millis}", cx.slot));
+        let (_exporter, (lsn, name)) = cx.in_thread(move || {
+            let mut session = Session::open(&allowed, &subject, true)?;
+            session.export_snapshot(&slot).map(|exported| (session, exported))
+        })?;
+        source.0.run(&format!(
+            "BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT {}",
+            literal(&name)
+        ))?;
+        let survey = source.read_survey(lsn, millis)?;
+        Ok((Self { source, lsn }, survey))
+    }
+
+    /// Runs something while a table is locked. The lock ends with it, so that DDL on the other tables does not wait.
+    fn with_table<T>(&self, shape: &Shape, work: impl FnOnce() -> Result<T, Halt>) -> Result<T, Halt> {
+        let (database, name) = (&self.source.0, shape.name.quoted());
+        database.run("SAVEPOINT one")?;
+        // A table that was rewritten or truncated since the snapshot looks empty to it.
+        let is_same = format!(
+            "to_regclass({}) = {} AND pg_relation_filenode({1}) = {}",
+            literal(&name),
+            shape.oid,
+            shape.file
+        );
+        let outcome = match database
+            .text(&format!("LOCK TABLE ONLY {name} IN ACCESS SHARE MODE; SELECT {is_same}"))
+        {
+            Ok(answer) if answer == "t" => work(),
+            Ok(_) => Err(Halt::Wait(format!("{} was altered or truncated during the snapshot", shape.name))),
+            Err(halt) => Err(halt),
+        };
+        let released = database.run("ROLLBACK TO one; RELEASE one");
+        outcome.and_then(|value| released.map(|()| value))
+    }
+
+    pub(super) fn is_empty(&self, shape: &Shape) -> Result<bool, Halt> {
+        self.with_table(shape, || self.source.is_empty(shape))
+    }
+
+    /// Passes on the rows of a table, as [`read_rows`] does.
+    pub(super) fn read(
+        &self,
+        shape: &Shape,
+        list: &str,
+        take: impl FnMut(Vec<Bytes>) -> Result<(), Halt>,
+    ) -> Result<(), Halt> {
+        self.with_table(shape, || read_rows(&self.source.0, shape, list, take))
+    }
+}
+
+/// Passes on a select list of each row of a table, as a line of `COPY`.
+pub(super) fn read_rows(
+    database: &Database<'_>,
+    table: &Shape,
+    list: &str,
+    mut take: impl FnMut(Vec<Bytes>) -> Result<(), Halt>,
+) -> Result<(), Halt> {
+    let copy = format!("COPY (SELECT {list} FROM {}) TO STDOUT", table.relation());
+    let mut lines = std::pin::pin!(database.wait(database.client().copy_out(&copy))?.fuse());
+    loop {
+        let chunk = database.wait(next_chunk(&mut lines))?;
+        if chunk.is_empty() {
+            return Ok(());
+        }
+        database.cx.count_rows(chunk.len());
+        take(chunk)?;
+    }
+}
+
+async fn next_chunk<E>(lines: &mut (impl Stream<Item = Result<Bytes, E>> + Unpin)) -> Result<Vec<Bytes>, E> {
+    let (mut chunk, mut bytes) = (Vec::new(), 0);
+    while bytes < CHUNK_BYTES
+        && let Some(line) = lines.next().await.transpose()?
+    {
+        bytes += line.len() + size_of::<Bytes>();
+        chunk.push(line);
+    }
+    Ok(chunk)
+}

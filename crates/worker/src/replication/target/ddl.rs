@@ -1,0 +1,265 @@
+//! The statements that make a target's types and tables fit those of the source. It has no clock and no I/O.
+//!
+//! They follow from what the target has now, so they can be made again after a crash, or after an operator's own DDL.
+//! None drops a column or a table.
+
+use crate::connector::postgres::quoting::{joined, literal, quote, quote_all};
+use crate::replication::plan::holds;
+use crate::replication::shape::{Catalog, Column, Name, Shape, UserType};
+
+/// The shape that the rows of a target table were written for.
+pub(super) type Old<'a> = dyn Fn(&Name) -> Option<&'a Shape> + 'a;
+
+fn create_schema(name: &str) -> String {
+    format!("CREATE SCHEMA IF NOT EXISTS {}", quote(name))
+}
+
+/// `labels` is `None` if the target lacks the type.
+pub(super) fn of_type(own: &UserType, old: Option<&UserType>, labels: Option<Vec<String>>) -> Vec<String> {
+    let Some(mut labels) = labels else {
+        return own
+            .definition
+            .iter()
+            .flat_map(|definition| [create_schema(&own.schema), definition.clone()])
+            .collect();
+    };
+    let (mut statements, mut next) = (Vec::new(), None);
+    for (oid, label) in own.labels.iter().rev() {
+        let former = old.and_then(|old| old.labels.iter().find(|(old, _)| old == oid)).map(|(_, text)| text);
+        let former =
+            former.filter(|text| labels.contains(text) && own.labels.iter().all(|(_, now)| now != *text));
+        if !labels.contains(label) {
+            let place = next.map(|next: &String| format!(" BEFORE {}", literal(next))).unwrap_or_default();
+            let action = former.map_or_else(
+                || format!("ADD VALUE {}{place}", literal(label)),
+                |former| format!("RENAME VALUE {} TO {}", literal(former), literal(label)),
+            );
+            statements.push(format!("ALTER TYPE {} {action}", own.name));
+            labels.push(label.clone());
+        }
+        next = Some(label);
+    }
+    statements
+}
+
+/// Detaches a partition that the source has dropped, or its highest dropped ancestor.
+pub(super) fn detachment(dropped: &Shape, catalog: &Catalog, actual: &Catalog) -> Option<String> {
+    let children = [&dropped.name].into_iter().chain(&dropped.ancestors);
+    let (child, parent) =
+        children.zip(&dropped.ancestors).find(|(_, parent)| catalog.contains_key(parent))?;
+    let is_attached =
+        |catalog: &Catalog| catalog.get(child).is_some_and(|own| own.ancestors.first() == Some(parent));
+    (is_attached(actual) && !is_attached(catalog)).then(|| detach(parent, child))
+}
+
+fn detach(parent: &Name, child: &Name) -> String {
+    format!("ALTER TABLE {} DETACH PARTITION {}", parent.quoted(), child.quoted())
+}
+
+/// For a table and its partitions, each after its parent. An error says why the target cannot follow.
+pub(super) fn of_family<'a>(
+    family: &[&'a Shape],
+    old: &Old<'a>,
+    actual: &Catalog,
+) -> Result<Vec<String>, String> {
+    let history =
+        |shape: &'a Shape| old(&shape.name).filter(|old| old.oid != 0).map(|old| History { old, new: shape });
+    // The partitions of a table have its columns.
+    let common = family.iter().copied().find_map(history);
+    let mut statements = Vec::new();
+    for &shape in family {
+        let parent = shape.ancestors.first();
+        let inherits_key = family.iter().any(|other| Some(&other.name) == parent && !other.key.is_empty());
+        let Some(own) = actual.get(&shape.name) else {
+            statements.extend([create_schema(&shape.name.0), create_table(shape)]);
+            statements.extend((!inherits_key && !shape.key.is_empty()).then(|| add_key(shape)));
+            continue;
+        };
+        let former = history(shape);
+        let is_moved = former
+            .is_some_and(|History { old, new }| (old.ancestors.first(), &old.bound) != (parent, &new.bound));
+        let present = own.ancestors.first();
+        let leaves = present.filter(|present| {
+            is_moved && former.is_some_and(|own| own.old.ancestors.first() == Some(present))
+        });
+        statements.extend(leaves.map(|present| detach(present, &shape.name)));
+        let is_loose = present.is_none() || leaves.is_some();
+        let known = former.or(common.filter(|_| !shape.is_leaf()));
+        let is_rekeyed = known.is_some_and(History::is_rekeyed) && !inherits_key && own.key != shape.key;
+        let old_key = own
+            .key_constraint
+            .as_ref()
+            .filter(|_| is_rekeyed && known.is_some_and(|known| known.old.key == own.key));
+        statements.extend(
+            old_key
+                .map(|name| format!("ALTER TABLE {} DROP CONSTRAINT {}", shape.name.quoted(), quote(name))),
+        );
+        if is_loose || parent.is_none() {
+            let actions = columns(shape, known, own)?.into_iter();
+            statements.extend(actions.map(|action| format!("ALTER TABLE {} {action}", shape.name.quoted())));
+        }
+        statements.extend(
+            (is_rekeyed && !shape.key.is_empty() && (old_key.is_some() || own.key.is_empty()))
+                .then(|| add_key(shape)),
+        );
+        if let Some((parent, bound)) = parent.zip(shape.bound.as_ref()).filter(|_| is_loose) {
+            statements.push(format!(
+                "ALTER TABLE {} ATTACH PARTITION {} {bound}",
+                parent.quoted(),
+                shape.name.quoted()
+            ));
+        }
+    }
+    Ok(statements)
+}
+
+/// Two shapes of a table with one name.
+#[derive(Clone, Copy)]
+struct History<'a> {
+    old: &'a Shape,
+    new: &'a Shape,
+}
+
+impl<'a> History<'a> {
+    /// The column that has this name now.
+    fn former(self, name: &str) -> Option<&'a Column> {
+        if self.old.oid != self.new.oid {
+            return self.old.column(name);
+        }
+        self.old.columns.iter().find(|old| self.new.column(name).is_some_and(|new| new.number == old.number))
+    }
+
+    fn is_rekeyed(self) -> bool {
+        !self.new.key.iter().map(|name| self.former(name).map(|old| &old.name)).eq(self
+            .old
+            .key
+            .iter()
+            .map(Some))
+    }
+}
+
+fn definition(Column { name, type_name, generated, .. }: &Column) -> String {
+    format!("{} {type_name} {}", quote(name), generated.as_deref().unwrap_or_default())
+}
+
+fn create_table(shape: &Shape) -> String {
+    let body = match shape.ancestors.first().zip(shape.bound.as_ref()) {
+        Some((parent, bound)) => format!("PARTITION OF {} {bound}", parent.quoted()),
+        None => format!("({})", joined(shape.columns.iter().map(definition), ", ")),
+    };
+    let partitioning = shape.partition_key.as_ref().map(|key| format!(" PARTITION BY {key}"));
+    format!("CREATE TABLE {} {body}{}", shape.name.quoted(), partitioning.unwrap_or_default())
+}
+
+fn add_key(shape: &Shape) -> String {
+    format!("ALTER TABLE {} ADD PRIMARY KEY ({})", shape.name.quoted(), quote_all(&shape.key))
+}
+
+/// The actions of `ALTER TABLE`.
+fn columns(shape: &Shape, history: Option<History<'_>>, actual: &Shape) -> Result<Vec<String>, String> {
+    let (mut actions, mut present) = (Vec::new(), actual.columns.clone());
+    for column in &shape.columns {
+        let former =
+            history.and_then(|own| own.former(&column.name)).filter(|old| shape.column(&old.name).is_none());
+        let renamed = former
+            .filter(|_| actual.column(&column.name).is_none())
+            .and_then(|old| present.iter_mut().find(|own| own.name == old.name));
+        if let Some(own) = renamed {
+            actions.push(format!("RENAME {} TO {}", quote(&own.name), quote(&column.name)));
+            own.name.clone_from(&column.name);
+        }
+    }
+    let has_renames = !actions.is_empty();
+    for column in &shape.columns {
+        match present.iter().find(|own| own.name == column.name) {
+            None => actions.push(format!("ADD IF NOT EXISTS {}", definition(column))),
+            Some(own) => actions.extend(alter_column(column, history, own, has_renames)?),
+        }
+    }
+    let is_relaxed = |own: &&Column| {
+        let was_required =
+            history.and_then(|known| known.old.column(&own.name)).is_some_and(|old| old.is_required);
+        own.is_required && was_required && !shape.column(&own.name).is_some_and(|new| new.is_required)
+    };
+    actions.extend(
+        present.iter().filter(is_relaxed).map(|own| format!("ALTER {} DROP NOT NULL", quote(&own.name))),
+    );
+    Ok(actions)
+}
+
+fn alter_column(
+    column: &Column,
+    history: Option<History<'_>>,
+    own: &Column,
+    has_renames: bool,
+) -> Result<Vec<String>, String> {
+    let (Column { name, type_name, generated, .. }, quoted, mut actions) =
+        (column, quote(&column.name), Vec::new());
+    let old = history.and_then(|known| known.old.column(name));
+    let is_redefined =
+        old.is_some_and(|old| old.generated != *generated && old.generated == own.generated) && !has_renames;
+    if is_redefined && generated.is_none() {
+        actions.push(format!("ALTER {quoted} DROP EXPRESSION"));
+    } else if is_redefined || generated.is_some() != own.generated.is_some() {
+        return Err(format!("its column {name} has to be {}", definition(column).trim_end()));
+    }
+    if holds(&own.type_name, type_name) {
+        return Ok(actions);
+    } else if holds(type_name, &own.type_name) {
+        actions.push(format!("ALTER {quoted} TYPE {type_name}"));
+    } else if history.is_some() && old.is_none_or(|old| old.type_name != *type_name) {
+        let using =
+            if generated.is_none() { format!(" USING {quoted}::text::{type_name}") } else { String::new() };
+        actions.push(format!("ALTER {quoted} TYPE {type_name}{using}"));
+    } else {
+        return Err(format!(
+            "its column {name} is {}, which does not hold every {type_name}: give it that type",
+            own.type_name
+        ));
+    }
+    Ok(actions)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn table(columns: &[(i16, &str, &str)]) -> Shape {
+        let column = |&(number, name, type_name): &(i16, &str, &str)| Column {
+            number,
+            name: name.into(),
+            type_name: type_name.into(),
+            ..Column::default()
+        };
+        Shape {
+            oid: 1,
+            name: Name("s".into(), "t".into()),
+            columns: columns.iter().map(column).collect(),
+            ..Shape::default()
+        }
+    }
+
+    fn statements(old: Option<&Shape>, new: &Shape, actual: &Shape) -> Result<String, String> {
+        let all = of_family(&[new], &|_| old, &[(actual.name.clone(), actual.clone())].into())?;
+        Ok(all.join("; ").replace(r#"ALTER TABLE "s"."t" "#, ""))
+    }
+
+    #[test]
+    fn a_target_follows_columns_and_drops_none() {
+        let old = table(&[(1, "a", "integer"), (2, "b", "text"), (3, "c", "date"), (4, "gone", "text")]);
+        let new = table(&[(1, "a", "bigint"), (2, "d", "text"), (3, "c", "uuid"), (5, "e", "text")]);
+        let expected = r#"RENAME "b" TO "d"; ALTER "a" TYPE bigint; ALTER "c" TYPE uuid USING "c"::text::uuid; ADD IF NOT EXISTS "e" text "#;
+        assert_eq!(statements(Some(&old), &new, &old).as_deref(), Ok(expected));
+        assert_eq!(statements(Some(&old), &new, &new).as_deref(), Ok(""));
+    }
+
+    #[test]
+    fn a_type_of_the_target_that_would_round_values_is_refused() {
+        let (source, target) = (table(&[(1, "a", "numeric(12,4)")]), table(&[(1, "a", "numeric(12,2)")]));
+        for old in [None, Some(&source)] {
+            assert!(
+                statements(old, &source, &target).unwrap_err().contains("does not hold every numeric(12,4)")
+            );
+        }
+    }
+}

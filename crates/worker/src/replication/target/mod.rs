@@ -1,0 +1,185 @@
+//! A PostgreSQL database as the destination of a replication.
+//!
+//! Each transaction also stores the position and the register, in the schema `_ottla`. It begins by raising the version of
+//! that row, so a worker that has been replaced commits nothing. No state of the session is used, so a pooler may be between.
+
+mod apply;
+mod batch;
+mod ddl;
+mod tables;
+
+use super::catalog::FINGERPRINT;
+use super::context::Context;
+use super::database::{Database, settings};
+use super::halt::Halt;
+use super::ledger::{Ledger, Position};
+use super::register::{Entry, Progress, Register};
+use super::shape::{Catalog, Name};
+use crate::connector::postgres::quoting::{evict, joined, literal, lock_key};
+use crate::connector::postgres::server::Allowed;
+use jobs::{Warning, WarningKind};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+/// Foreign keys and ordinary triggers have had their effects in the source.
+pub(super) const AS_REPLICA: &str = "SET LOCAL session_replication_role = replica";
+/// The slot discards what the target has committed.
+const DURABLY: &str = "SELECT set_config('synchronous_commit', 'local', true) WHERE current_setting('synchronous_commit') = 'off'";
+const SCHEMA: &str = "
+    CREATE SCHEMA IF NOT EXISTS _ottla;
+    CREATE TABLE IF NOT EXISTS _ottla.replications (id text PRIMARY KEY, job text, version bigint NOT NULL, lsn pg_lsn, progress text);
+    CREATE TABLE IF NOT EXISTS _ottla.tables (
+      replication text, name text, entry text NOT NULL, PRIMARY KEY (replication, name))";
+const EVICTION_PAUSE: Duration = Duration::from_millis(50);
+const EVICTIONS_MAX: usize = 100;
+
+/// What a target has stored for a job.
+pub(super) struct Stored<'a> {
+    database: Database<'a>,
+    version: i64,
+    pub(super) progress: Option<Progress>,
+    entries: Vec<Entry>,
+}
+
+pub(super) struct Target<'a> {
+    database: Database<'a>,
+    pub(super) ledger: Ledger,
+    register: Register,
+    version: i64,
+    is_loaded: bool,
+    is_in_transaction: bool,
+    /// Its own tables, and the fingerprint of its catalog before they were read.
+    actual: Catalog,
+    fingerprint: String,
+    /// The tables that the next snapshot is for.
+    copies: BTreeSet<Name>,
+    /// The empty tables whose DDL has failed, with their oids, the LSNs at which they were empty, and the causes.
+    stalled: BTreeMap<Name, (u32, u64, String)>,
+    buffer: apply::Buffer,
+}
+
+fn begin_sql() -> String {
+    format!("BEGIN ISOLATION LEVEL READ COMMITTED; {}; {AS_REPLICA}; {DURABLY}", settings("SET LOCAL"))
+}
+
+impl<'a> Stored<'a> {
+    /// Takes the target from any other worker of the job, which may be frozen in a transaction.
+    pub(super) fn open(cx: &'a Context<'a>, allowed: &Allowed) -> Result<Self, Halt> {
+        let (database, id) = (Database::connect(cx, "target", allowed)?, literal(&cx.task.state_topic_id));
+        database.run(&begin_sql())?;
+        let mut evictions = 0..EVICTIONS_MAX;
+        while !database.holds(&format!("pg_try_advisory_xact_lock({})", lock_key(&cx.slot)))? {
+            evictions.next().ok_or_else(|| {
+                Halt::Wait(format!("{}: the previous worker of the job is still connected", database.subject))
+            })?;
+            database.run(&format!("SELECT pg_stat_clear_snapshot(); {}", evict(&cx.slot, "true")))?;
+            cx.sleep(EVICTION_PAUSE)?;
+        }
+        if database.holds("to_regclass('_ottla.tables') IS NULL")? {
+            database.run(SCHEMA)?;
+        }
+        let claim = format!(
+            "INSERT INTO _ottla.replications AS old (id, job, version) VALUES ({id}, {}, 0)
+             ON CONFLICT (id) DO UPDATE SET version = old.version + 1 RETURNING json_build_array(version, progress::json)",
+            literal(&cx.task.name)
+        );
+        let (version, progress): (i64, Option<Progress>) = database.json(&claim)?.pop().unwrap_or_default();
+        let entries = database.json(&format!("SELECT entry FROM _ottla.tables WHERE replication = {id}"))?;
+        database.run("COMMIT")?;
+        Ok(Self {
+            database,
+            version,
+            progress: progress.filter(|own| own.generation == cx.generation),
+            entries,
+        })
+    }
+}
+
+impl<'a> Target<'a> {
+    pub(super) fn new(Stored { database, version, progress, entries }: Stored<'a>, confirmed: u64) -> Self {
+        Self {
+            database,
+            ledger: Ledger::new(
+                progress.as_ref().map_or(Position::at(confirmed), |own| own.position),
+                confirmed,
+                true,
+            ),
+            register: Register::new(entries, progress.is_some()),
+            version,
+            is_loaded: progress.is_some_and(|own| own.is_loaded),
+            is_in_transaction: false,
+            actual: Catalog::new(),
+            fingerprint: String::new(),
+            copies: BTreeSet::new(),
+            stalled: BTreeMap::new(),
+            buffer: apply::Buffer::default(),
+        }
+    }
+
+    pub(super) fn is_altered(&self) -> Result<bool, Halt> {
+        Ok(self.database.text(FINGERPRINT)? != self.fingerprint)
+    }
+
+    pub(super) fn warnings(&self) -> impl Iterator<Item = Warning> {
+        let stalled = self.stalled.values().map(|(_, _, cause)| Warning {
+            kind: WarningKind::NotReplicated,
+            cause: format!("{cause}. It has no rows, and its first one will make the job wait"),
+            remedy: "Create or alter it in the target, or add it to 'tables.exclude'".to_owned(),
+        });
+        self.register.warnings(&self.database.cx.task.name).chain(stalled)
+    }
+
+    fn begin(&mut self) -> Result<(), Halt> {
+        if std::mem::replace(&mut self.is_in_transaction, true) {
+            return Ok(());
+        }
+        let (cx, version) = (self.database.cx, self.version);
+        let claimed = self.database.text(&format!(
+            "{}; SELECT pg_advisory_xact_lock({});
+             UPDATE _ottla.replications SET version = version + 1 WHERE id = {} AND version = {version} RETURNING 'claimed'",
+            begin_sql(),
+            lock_key(&cx.slot),
+            literal(&cx.task.state_topic_id)
+        ))?;
+        self.version += 1;
+        let changed = || {
+            Halt::Wait(format!(
+                "{}: another worker, or a restore, has changed the job's position",
+                self.database.subject
+            ))
+        };
+        (claimed == "claimed").then_some(()).ok_or_else(changed)
+    }
+
+    /// Commits if anything has changed, or with `saves_position` if that has moved. Returns whether it has.
+    pub(super) fn commit(&mut self, saves_position: bool) -> Result<bool, Halt> {
+        self.flush()?;
+        let position = self.ledger.position;
+        if !(self.is_in_transaction
+            || self.register.has_changes()
+            || (saves_position && position != self.ledger.committed))
+        {
+            return Ok(false);
+        }
+        self.begin()?;
+        let (cx, is_loaded) = (self.database.cx, self.is_loaded);
+        let (id, progress) =
+            (literal(&cx.task.state_topic_id), Progress { generation: cx.generation, position, is_loaded });
+        let entry = |[name, entry]: [String; 2]| {
+            format!(
+                "INSERT INTO _ottla.tables VALUES ({id}, {}, {}) ON CONFLICT (replication, name) DO UPDATE SET entry = excluded.entry;",
+                literal(&name),
+                literal(&entry)
+            )
+        };
+        self.database.run(&format!(
+            "{} UPDATE _ottla.replications SET lsn = '{}', progress = {} WHERE id = {id}; COMMIT",
+            joined(self.register.take_changes().into_iter().map(entry), ""),
+            pg_walstream::format_lsn(position.lsn),
+            literal(&serde_json::json!(progress).to_string())
+        ))?;
+        (self.is_in_transaction, self.ledger.committed) = (false, position);
+        cx.books.borrow_mut().head.rows_out += std::mem::take(&mut self.buffer.written);
+        Ok(true)
+    }
+}

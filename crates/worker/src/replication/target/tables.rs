@@ -1,0 +1,318 @@
+//! Creates, alters, copies and verifies the tables of a target.
+
+use super::{Target, begin_sql, ddl};
+use crate::connector::postgres::quoting::{joined, literal, quote, quote_all};
+use crate::replication::catalog::{self, FINGERPRINT};
+use crate::replication::halt::Halt;
+use crate::replication::register::{Entry, foreign_rows};
+use crate::replication::shape::{Catalog, Column, Name, Shape, UserType};
+use crate::replication::source::{Snapshot, Source, read_rows};
+use bytes::Bytes;
+use futures_util::SinkExt as _;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+impl Target<'_> {
+    /// Chooses the tables to copy, and returns whether it needs a snapshot. No transaction is open.
+    /// `mismatched` may have tables that the source has dropped.
+    pub(in crate::replication) fn plan(
+        &mut self,
+        catalog: &Catalog,
+        forced: &BTreeSet<&Name>,
+        mismatched: &BTreeSet<Name>,
+    ) -> Result<bool, Halt> {
+        self.fingerprint = self.database.text(&format!("{}; {FINGERPRINT}", begin_sql()))?;
+        self.read_tables(catalog)?;
+        self.database.run("COMMIT")?;
+        let needs_copy = |shape: &&Shape| {
+            let (actual, old) = (self.actual.get(&shape.name), self.register.get(&shape.name));
+            let is_lost = |Column { name, .. }: &Column| {
+                old.is_some_and(|old| old.shape.column(name).is_some())
+                    && actual.is_none_or(|own| own.column(name).is_none())
+            };
+            let id = actual.map(|own| own.oid.to_string());
+            forced.contains(&shape.name)
+                || self.register.needs_copy(shape, id.as_deref())
+                || shape.columns.iter().any(is_lost)
+        };
+        self.copies = catalog
+            .values()
+            .filter(|shape| shape.is_leaf())
+            .filter(needs_copy)
+            .map(|shape| shape.name.clone())
+            .collect();
+        for name in mismatched.iter().filter(|name| !catalog.contains_key(name)) {
+            self.register.update(name, |entry| entry.snapshot_lsn = None);
+        }
+        Ok(!self.copies.is_empty() || !self.detachments(catalog).is_empty())
+    }
+
+    fn read_tables(&mut self, catalog: &Catalog) -> Result<(), Halt> {
+        let stored = self.register.entries().filter(|entry| entry.shape.oid != 0);
+        let stored = stored.flat_map(|Entry { shape, .. }| shape.ancestors.iter().chain([&shape.name]));
+        self.actual = catalog::read(
+            &self.database,
+            &catalog::named(BTreeSet::from_iter(catalog.keys().chain(stored))),
+        )?;
+        self.buffer.forget_routes();
+        Ok(())
+    }
+
+    fn detachments(&self, catalog: &Catalog) -> BTreeSet<String> {
+        self.register
+            .dropped(catalog)
+            .iter()
+            .filter_map(|entry| ddl::detachment(&entry.shape, catalog, &self.actual))
+            .collect()
+    }
+
+    /// Alters the tables, and copies those that need it. The first copies are committed one by one. Later ones wait for
+    /// the changes up to their snapshot, so that readers never see tables from different moments.
+    pub(in crate::replication) fn prepare(
+        &mut self,
+        catalog: &Catalog,
+        snapshot: Option<&Snapshot<'_>>,
+        source: &Source<'_>,
+    ) -> Result<(), Halt> {
+        let cx = self.database.cx;
+        cx.begin("altering the target");
+        let failed_types = self.create_types(catalog)?;
+        let (mut families, mut is_altered) = (BTreeMap::<&Name, Vec<&Shape>>::new(), false);
+        for shape in catalog.values() {
+            families.entry(shape.root()).or_default().push(shape);
+            self.register.learn(shape);
+        }
+        self.stalled.clear();
+        for statement in self.detachments(catalog) {
+            self.begin()?;
+            self.database.run(&statement)?;
+            is_altered = true;
+        }
+        for mut family in families.into_values() {
+            family.sort_by_key(|shape| shape.ancestors.len());
+            is_altered |= self.prepare_family(&family, &failed_types, snapshot, source)?;
+            self.commit_while_loading()?;
+        }
+        if is_altered {
+            self.begin()?;
+            self.read_tables(catalog)?;
+        }
+        let Some(snapshot) = snapshot else { return self.commit(false).map(drop) };
+        let copies = Vec::from_iter(
+            std::mem::take(&mut self.copies).into_iter().filter(|name| !self.stalled.contains_key(name)),
+        );
+        let leaves = catalog.values().filter(|shape| shape.is_leaf()).count();
+        for (at, name) in copies.iter().enumerate() {
+            let (number, count) = if self.is_loaded {
+                (at + 1, copies.len())
+            } else {
+                (leaves - copies.len() + at + 1, leaves)
+            };
+            cx.begin(&format!("copying table {number} of {count} to the target, {name}"));
+            self.copy(&catalog[name], snapshot)
+                .map_err(|halt| halt.during(&format!("{name} cannot be copied")))?;
+            self.commit_while_loading()?;
+        }
+        if self.is_loaded && self.is_in_transaction {
+            self.ledger.hold_until(snapshot.lsn);
+        }
+        Ok(())
+    }
+
+    fn commit_while_loading(&mut self) -> Result<(), Halt> {
+        if self.is_loaded { Ok(()) } else { self.commit(false).map(drop) }
+    }
+
+    /// Runs statements, or returns why PostgreSQL rejects them and keeps the transaction.
+    fn try_run(&mut self, statements: &[String]) -> Result<Result<(), String>, Halt> {
+        self.begin()?;
+        match self.database.run(&format!("SAVEPOINT ddl; {}; RELEASE ddl", statements.join("; "))) {
+            Err(Halt::Wait(cause)) => self.database.run("ROLLBACK TO ddl; RELEASE ddl").map(|()| Err(cause)),
+            outcome => outcome.map(Ok),
+        }
+    }
+
+    /// In a transaction of their own, because PostgreSQL accepts a new label only after its commit. Returns the causes of failures.
+    fn create_types(&mut self, catalog: &Catalog) -> Result<HashMap<u32, String>, Halt> {
+        let mut seen = BTreeSet::new();
+        let types: Vec<&UserType> =
+            catalog.values().flat_map(|shape| &shape.types).filter(|own| seen.insert(own.oid)).collect();
+        let mut failed = HashMap::new();
+        if types.is_empty() {
+            return Ok(failed);
+        }
+        self.begin()?;
+        let existing: Vec<Option<Vec<String>>> = self.database.json(&format!(
+            "SELECT CASE WHEN id IS NULL THEN 'null'
+                    ELSE to_json(ARRAY(SELECT enumlabel FROM pg_enum WHERE enumtypid = id)) END
+             FROM unnest(ARRAY[{}]) WITH ORDINALITY given(name, place), to_regtype(name) id ORDER BY place",
+            joined(types.iter().map(|own| literal(&own.name)), ", ")
+        ))?;
+        for (own, labels) in types.into_iter().zip(existing) {
+            let old =
+                self.register.entries().flat_map(|entry| &entry.shape.types).find(|old| old.oid == own.oid);
+            let statements = ddl::of_type(own, old, labels);
+            if !statements.is_empty()
+                && let Err(cause) = self.try_run(&statements)?
+            {
+                failed.insert(own.oid, cause);
+            }
+        }
+        self.commit(false).map(|_| failed)
+    }
+
+    /// Prepares a table with its partitions, each after its parent. Returns whether it has altered any.
+    fn prepare_family(
+        &mut self,
+        family: &[&Shape],
+        failed_types: &HashMap<u32, String>,
+        snapshot: Option<&Snapshot<'_>>,
+        source: &Source<'_>,
+    ) -> Result<bool, Halt> {
+        let (root, leaves) =
+            (family[0], Vec::from_iter(family.iter().copied().filter(|shape| shape.is_leaf())));
+        let failed = root.types.iter().find_map(|own| failed_types.get(&own.oid).cloned());
+        let old = |name: &Name| self.register.get(name).map(|entry| &entry.shape);
+        let statements = failed.map_or_else(|| ddl::of_family(family, &old, &self.actual), Err);
+        for leaf in &leaves {
+            if self.copies.contains(&leaf.name) {
+                self.empty(leaf)?;
+            }
+        }
+        let cause = match statements {
+            Ok(statements) if statements.is_empty() => return Ok(false),
+            Ok(statements) => self.try_run(&statements)?.err(),
+            Err(cause) => Some(cause),
+        };
+        let Some(cause) =
+            cause.map(|cause| format!("{} cannot be created or altered in the target: {cause}", root.name))
+        else {
+            return Ok(true);
+        };
+        for leaf in leaves {
+            match snapshot.filter(|_| self.copies.contains(&leaf.name)) {
+                Some(snapshot) if snapshot.is_empty(leaf)? => {
+                    self.stalled.insert(leaf.name.clone(), (leaf.oid, snapshot.lsn, cause.clone()))
+                }
+                None if source.is_empty(leaf)? => return Err(Halt::Mismatch(root.name.clone())),
+                Some(_) | None => return Err(Halt::Wait(cause)),
+            };
+        }
+        Ok(false)
+    }
+
+    /// Deletes the rows of a table that will be copied. Unlike `TRUNCATE`, that leaves readers their snapshots.
+    fn empty(&mut self, shape: &Shape) -> Result<(), Halt> {
+        self.register.update(&shape.name, |entry| entry.snapshot_lsn = None);
+        let Some(actual) = self.actual.get(&shape.name) else { return Ok(()) };
+        let is_own = self
+            .register
+            .get(&shape.name)
+            .is_some_and(|entry| entry.destination_id == actual.oid.to_string());
+        let (table, may_replace) = (actual.relation(), is_own || self.database.cx.options.replaces_rows);
+        self.begin()?;
+        if !may_replace && self.database.holds(&format!("EXISTS (SELECT FROM {table})"))? {
+            return Err(foreign_rows(&format!("{} in {}", shape.name, self.database.subject)));
+        }
+        if may_replace { self.database.run(&format!("DELETE FROM {table}")) } else { Ok(()) }
+    }
+
+    fn copy(&mut self, shape: &Shape, snapshot: &Snapshot<'_>) -> Result<(), Halt> {
+        self.begin()?;
+        let (database, columns) = (&self.database, quote_all(shape.stored().map(|column| &column.name)));
+        let statement = format!("COPY {} ({columns}) FROM STDIN", shape.name.quoted());
+        let mut sink = std::pin::pin!(database.wait(database.client().copy_in::<_, Bytes>(&statement))?);
+        snapshot.read(shape, &columns, |lines| {
+            let chunk = if let [only] = &lines[..] { only.clone() } else { lines.concat().into() };
+            database.wait(sink.send(chunk))
+        })?;
+        let rows = database.wait(sink.finish())?;
+        self.buffer.written += rows;
+        database.cx.books.borrow_mut().head.records_in += rows;
+        let destination_id = self.actual.get(&shape.name).map(|own| own.oid.to_string()).unwrap_or_default();
+        self.register.put(Entry {
+            shape: shape.clone(),
+            snapshot_lsn: Some(snapshot.lsn),
+            destination_id,
+            ..Entry::default()
+        });
+        Ok(())
+    }
+
+    /// Commits at a barrier.
+    pub(in crate::replication) fn finish(&mut self, catalog: &Catalog) -> Result<(), Halt> {
+        self.flush()?;
+        self.register.dropped(catalog).into_iter().for_each(|entry| self.register.retire(entry));
+        self.register.adopt(catalog);
+        if !std::mem::replace(&mut self.is_loaded, true) {
+            self.begin()?;
+        }
+        self.commit(false).map(drop)
+    }
+
+    /// How a table differs from that of a snapshot, if it does.
+    pub(in crate::replication) fn verify(
+        &self,
+        shape: &Shape,
+        snapshot: &Snapshot<'_>,
+    ) -> Result<Option<String>, Halt> {
+        let (name, missing) =
+            (&shape.name, || Halt::Wait("the target lacks it, or one of its columns".to_owned()));
+        let actual = self.actual.get(name).ok_or_else(missing)?;
+        // The target has parsed the text of each value.
+        let as_in_target = |column: &Column| {
+            let (own, target) = (quote(&column.name), &actual.column(&column.name)?.type_name);
+            Some(if *target == column.type_name {
+                own
+            } else {
+                format!("CAST(CASE WHEN num_nulls({own}) = 0 THEN format('%s', {own}) END AS {target})")
+            })
+        };
+        let list = shape
+            .columns
+            .iter()
+            .map(as_in_target)
+            .collect::<Option<Vec<_>>>()
+            .ok_or_else(missing)?
+            .join(", ");
+        let (mut expected, mut found) = (Digest::default(), Digest::default());
+        snapshot.read(shape, &list, |lines| expected.add(&lines))?;
+        self.database.run(&begin_sql())?;
+        let read = read_rows(
+            &self.database,
+            actual,
+            &quote_all(shape.columns.iter().map(|column| &column.name)),
+            |lines| found.add(&lines),
+        );
+        self.database.run("ROLLBACK").and(read)?;
+        Ok((found != expected).then(|| {
+            let (job, rows) = (
+                &self.database.cx.task.name,
+                if found.rows == expected.rows { " with other values" } else { "" },
+            );
+            format!(
+                "{name} has {} rows in the source, and {}{rows} in the target: ottla job recopy {job} {}",
+                expected.rows,
+                found.rows,
+                name.as_argument()
+            )
+        }))
+    }
+}
+
+/// It does not depend on the order of the rows.
+#[derive(Default, PartialEq, Eq)]
+struct Digest {
+    rows: usize,
+    sum: u128,
+}
+
+impl Digest {
+    fn add(&mut self, lines: &[Bytes]) -> Result<(), Halt> {
+        self.rows += lines.len();
+        self.sum = lines
+            .iter()
+            .map(|line| u128::from_le_bytes(dataflow::encoding::digest(line)))
+            .fold(self.sum, u128::wrapping_add);
+        Ok(())
+    }
+}
