@@ -137,12 +137,12 @@ class Stack(contextlib.ExitStack):
 class Node:
     """One `ottla dev`. The variable OTTLA names the program, if it is not in the path."""
 
-    def __init__(self, stack: Stack, settings: Mapping[str, object] | None = None) -> None:
+    def __init__(self, stack: Stack, settings: Mapping[str, object] | None = None, brokers: int = 1) -> None:
         self.program = need(os.environ.get("OTTLA", "ottla"), "cargo xtask install")
         self.kafka, http = free_address(), free_address()
         self.url = f"http://{http}"
         command = [self.program, "dev", "--data-dir=ottla", f"--listen={self.kafka}", f"--http={http}"]
-        command += [f"--schema-registry={free_address()}"]
+        command += [f"--schema-registry={free_address()}", f"--brokers={brokers}"]
         command += [f"--set={key}={value}" for key, value in (settings or {}).items()]
         self.process = stack.start("ottla", command, self.kafka)
 

@@ -1,5 +1,6 @@
 """Captures the changes of a database with Debezium on Kafka Connect."""
 
+from collections.abc import Sequence
 from pathlib import Path
 
 from examples.cdc.postgres import Postgres
@@ -9,14 +10,12 @@ HERE = Path(__file__).parent
 
 
 class Debezium:
-    def __init__(self, stack: Stack, node: Node, source: Postgres) -> None:
-        for table in ("customers", "orders"):
-            node.cli("topic", "create", f"shop.public.{table}", "--partitions=3")
+    """Writes the topics `shop.SCHEMA.TABLE`. `settings` are further properties of Kafka Connect."""
+
+    def __init__(self, stack: Stack, node: Node, source: Postgres, settings: str = "", jvm: Sequence[str] = ()) -> None:
         rest = free_address()
-        worker = render(HERE / "connect.properties", kafka=node.kafka, rest=rest)
+        worker = render(HERE / "connect.properties", kafka=node.kafka, rest=rest) + settings
         connector = render(HERE / "debezium.properties", host=source.address.host, port=source.address.port)
         files = stack.write("connect.properties", worker), stack.write("debezium.properties", connector)
-        command = [*stack.java(HERE / "pom.xml"), "org.apache.kafka.connect.cli.ConnectStandalone", *files]
+        command = [*stack.java(HERE / "pom.xml"), *jvm, "org.apache.kafka.connect.cli.ConnectStandalone", *files]
         self.process = stack.start("debezium", command, rest)
-        # Declares the tables `customers` and `orders`.
-        self.tables = (HERE / "debezium.sql").read_text()

@@ -58,6 +58,17 @@ def restart(process):
     process.wait_until_ready()
 
 
+def recover(database):
+    """PostgreSQL refuses to start until the children of the killed server have exited."""
+
+    def is_ready():
+        if database.process.child.poll() is not None:
+            database.process.start()
+        return database.is_ready()
+
+    wait_for("the database to recover", is_ready)
+
+
 def freeze(process):
     process.child.send_signal(signal.SIGSTOP)
 

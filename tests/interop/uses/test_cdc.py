@@ -1,8 +1,8 @@
 import contextlib
 
-from faults import UseTest, await_job, await_progress, kill, repeating, restart
+from faults import UseTest, await_job, await_progress, kill, recover, repeating, restart
 
-from examples.cdc.run import Replication, contents
+from examples.cdc.run import REVENUE, Replication
 from examples.stack import Failure, wait_for
 
 # The notes are too large for their row, so the event of a later update lacks them.
@@ -35,7 +35,7 @@ class CdcTest(UseTest):
         self.run_in_stack(lambda stack: self.scenario(Replication(stack, with_debezium=True)))
 
     def scenario(self, use):
-        node, source, replica = use.node, use.source, use.replica
+        node, source, replica, contents = use.node, use.source, use.replica, use.contents
         self.assert_becomes("rows of the snapshot", lambda: contents(replica), contents(source))
         source.sql(EXTREMES)
 
@@ -59,7 +59,7 @@ class CdcTest(UseTest):
                 restart(process)
             await_new_orders()
             kill(replica.process)
-            await_job(node, "replica_orders", "waiting")
+            await_job(node, "replica_orders" if use.debezium else "shop", "waiting")
             recover(replica)
             await_new_orders()
             kill(source.process)
@@ -69,15 +69,8 @@ class CdcTest(UseTest):
 
         self.assert_becomes("rows", lambda: contents(replica), contents(source))
         self.assert_no_dead_letters(node)
+        if not use.debezium:
+            node.cli("job", "verify", "shop")
+            revenue = source.sql("SELECT paid::text, sum(total) FROM orders GROUP BY paid")
+            self.assertCountEqual(node.cli("sql", "--format=csv", REVENUE).splitlines()[1:], revenue)
         print(f"cdc: {newest(source)} orders inserted, {len(contents(replica))} equal lines of CSV")
-
-
-def recover(database):
-    """PostgreSQL refuses to start until the children of the killed server have exited."""
-
-    def is_ready():
-        if database.process.child.poll() is not None:
-            database.process.start()
-        return database.is_ready()
-
-    wait_for("the database to recover", is_ready)
