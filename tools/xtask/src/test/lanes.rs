@@ -146,7 +146,7 @@ pub(super) const LANES: &[Lane] = &[
     Lane {
         name: "sql",
         what: "queries, jobs and connectors on real nodes and PostgreSQL",
-        needs: "procps python postgres",
+        needs: "procps python postgres pgbouncer",
         minutes: 4,
         stage: Some(Stage::Worker),
         queue: Queue::Waiting,

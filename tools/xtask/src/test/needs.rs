@@ -18,6 +18,8 @@ enum Source {
     Apt(&'static str),
     /// A package of conda-forge.
     Conda(&'static str),
+    /// The same, outside of the path, where its programs would hide those of the system.
+    CondaAside(&'static str),
     /// The path and the version of a Go program.
     Go(&'static str),
     /// A program from crates.io.
@@ -26,7 +28,7 @@ enum Source {
     Manual(&'static str),
 }
 
-use Source::{Apt, Conda, Crate, Go, Manual};
+use Source::{Apt, Conda, CondaAside, Crate, Go, Manual};
 
 const fn program(name: &'static str, sources: &'static [Source]) -> Need {
     Need { name, probe: None, sources }
@@ -81,6 +83,7 @@ const NEEDS: &[Need] = &[
         &[Conda("go-nocgo=1.26"), Apt("golang-go"), Manual("install Go 1.21 or later, or micromamba")],
     ),
     probed("postgres", "command -v initdb || ls /usr/lib/postgresql/*/bin/initdb", &[Apt("postgresql")]),
+    probed("postgres-18", "target/tools/postgres-18/aside/bin/postgres -V", &[CondaAside("postgresql=18")]),
     probed(
         "kerberos",
         "which krb5kdc kadmin.local kinit && find /usr/lib* -maxdepth 3 -name 'libgssapiv2.so*' | grep .",
@@ -110,6 +113,7 @@ const NEEDS: &[Need] = &[
     program("mkfs.ext4", &[Apt("e2fsprogs")]),
     program("nft", &[Apt("nftables")]),
     program("openssl", &[Apt("openssl")]),
+    program("pgbouncer", &[Apt("pgbouncer")]),
     program("strace", &[Apt("strace")]),
     program(
         "actionlint",
@@ -149,7 +153,7 @@ impl Need {
     fn usable_sources(&self) -> impl Iterator<Item = Source> {
         self.sources.iter().copied().filter(|source| match source {
             Apt(_) => succeeds("test $(id -u) = 0 && command -v apt-get"),
-            Conda(_) => has("micromamba"),
+            Conda(_) | CondaAside(_) => has("micromamba"),
             Go(_) => has("go"),
             Crate(_) => true,
             Manual(_) => false,
@@ -161,9 +165,8 @@ impl Need {
         let prefix = root().join("target/tools").join(self.name).display().to_string();
         report(match source {
             Apt(packages) => apt(packages),
-            Conda(package) => {
-                run("micromamba", &["create", "-y", "-q", "-p", &prefix, "-c", "conda-forge", package])
-            }
+            Conda(package) => conda(&prefix, package),
+            CondaAside(package) => conda(&format!("{prefix}/aside"), package),
             Go(path) => run(
                 "env",
                 &["GOTOOLCHAIN=auto", "CGO_ENABLED=0", &format!("GOBIN={prefix}/bin"), "go", "install", path],
@@ -181,10 +184,18 @@ impl Need {
             Some(Apt(packages)) => format!("as root, run `apt-get install {packages}` or use --install"),
             Some(Manual(remedy)) => (*remedy).to_owned(),
             Some(Go(_)) => "use --install, with Go or micromamba".to_owned(),
+            Some(CondaAside(_)) => "use --install, with micromamba".to_owned(),
             Some(Conda(_) | Crate(_)) | None => "use --install".to_owned(),
         };
         format!("{} is missing: {remedy}", self.name)
     }
+}
+
+fn conda(prefix: &str, package: &str) -> Result<(), String> {
+    run(
+        "micromamba",
+        &["create", "-y", "-q", "-p", prefix, "--override-channels", "-c", "conda-forge", package],
+    )
 }
 
 fn apt(packages: &str) -> Result<(), String> {

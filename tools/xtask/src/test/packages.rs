@@ -21,6 +21,7 @@ pub(super) fn fetch_all() -> Result<(), String> {
         environment("aiokafka").map(drop),
         environment("faust").map(drop),
         environment("differential").map(drop),
+        environment("postgres").map(drop),
         environment("lint-python").map(drop),
         node_project("lint").map(drop),
         go_programs().map(drop),

@@ -6,7 +6,18 @@ use crate::shell::{root, run};
 
 pub(super) fn lane() -> Result<(), String> {
     unit::with_worker()?;
-    with_postgres("cli")
+    with_postgres("cli")?;
+    python(&["differential", "--rounds=3"])
+}
+
+/// Compares replications with native subscriptions, and runs the scenarios that need servers of their own.
+pub(super) fn replicate() -> Result<(), String> {
+    let outcomes = [
+        python(&["differential", "--seeds=4"]),
+        python(&["differential", "--seeds=4", "--on-18"]),
+        python(&["unittest", "--verbose", "test_scenarios"]),
+    ];
+    outcomes.into_iter().collect()
 }
 
 /// Checks that the recorded answers are still Flink's.
@@ -38,4 +49,15 @@ pub(super) fn fail_over_between_releases() -> Result<(), String> {
     let worker =
         format!("EARLIER_WORKER={}", root().join("target/36dcbf19/target/debug/ottla-sql").display());
     TestBinary::named("cli")?.run(&[&worker], &["--ignored", "with_worker::releases"])
+}
+
+/// Runs a module with the tests of `tests/interop/postgres` in its path.
+fn python(arguments: &[&str]) -> Result<(), String> {
+    let python = packages::environment("postgres")?;
+    let environment = [
+        "OTTLA=target/debug/ottla",
+        "POSTGRES_18=target/tools/postgres-18/aside/bin",
+        "PYTHONPATH=tests/interop/postgres:tests/interop/uses",
+    ];
+    run("env", &[&environment[..], &[&python.to_string_lossy(), "-B", "-m"], arguments].concat())
 }
