@@ -216,7 +216,9 @@ impl Skip {
         let Named { name, connect } = &self.job;
         let job = jobs::describe_one(&connect.admin()?, name).await?;
         let Some(blocked) = &job.status.blocked else {
-            return Err(Failure::failed(format!("no row blocks job {name}: see `ottla job describe {name}`")));
+            return Err(Failure::failed(format!(
+                "no row blocks job {name}: see `ottla job describe {name}`"
+            )));
         };
         if self.all && job.is_replication() {
             return Err(Failure::usage(

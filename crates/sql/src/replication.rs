@@ -100,6 +100,12 @@ impl TablePattern {
     }
 }
 
+impl std::fmt::Display for TablePattern {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}.{}", self.0[0].join("*"), self.0[1].join("*"))
+    }
+}
+
 impl Replication {
     pub(crate) fn new(settings: &[Setting]) -> Result<Self> {
         let mut options = BTreeMap::new();

@@ -28,6 +28,8 @@ const INTERVAL: Duration = Duration::from_millis(100);
 const CATCH_UP_INTERVAL: Duration = jobs::commit::CATCH_UP_INTERVAL;
 /// A probe of a large catalog takes at most a fifth of the time.
 const PROBE_SHARE: u32 = 5;
+/// How often a snapshot is taken again for tables that were created meanwhile. After that they follow later.
+const SNAPSHOTS_MAX: usize = 3;
 
 /// What an attempt leaves to the next one.
 #[derive(Default)]
@@ -210,8 +212,10 @@ impl<'a, 'm> Attempt<'a, 'm> {
         }
         (self.times.committed, self.times.idle) =
             (now, if is_idle { now + IDLE_EVERY } else { self.times.idle });
-        let (is_complete, mut monitor) =
-            (self.barrier.is_none() && self.reached >= self.probe.lsn, cx.monitor.borrow_mut());
+        let (is_complete, mut monitor) = (
+            self.barrier.is_none() && self.reached >= self.probe.lsn && !self.probe.fingerprint.is_empty(),
+            cx.monitor.borrow_mut(),
+        );
         if is_complete {
             monitor.complete_ms = Some(self.probe.millis);
         }
@@ -251,25 +255,7 @@ impl<'a, 'm> Attempt<'a, 'm> {
 
     /// Prepares the destinations for the present catalog, and sets the barrier.
     fn reconcile(&mut self) -> Result<(), Halt> {
-        let (mut survey, mut snapshot) = (self.source.survey()?, None::<Snapshot<'a>>);
-        loop {
-            let statements = snapshot
-                .as_ref()
-                .map_or(&self.source, |own| &own.source)
-                .publication_changes(&survey.catalog)?;
-            if !statements.is_empty() {
-                // Those of a snapshot may be outdated, and only show that a table is too new for it.
-                if snapshot.take().is_none() {
-                    self.source.publish(&statements)?;
-                }
-                survey = self.source.survey()?;
-            } else if self.plan(&survey.catalog)? && snapshot.is_none() {
-                let (taken, own) = Snapshot::take(self.cx)?;
-                (survey, snapshot) = (own, Some(taken));
-            } else {
-                break;
-            }
-        }
+        let (survey, snapshot) = self.survey()?;
         let Survey { catalog, omissions, probe, end_lsn } = survey;
         self.omissions = omissions;
         self.target
@@ -282,6 +268,27 @@ impl<'a, 'm> Attempt<'a, 'm> {
         self.cx.monitor.borrow_mut().begin(None);
         (self.probe, self.barrier) = (probe, Some(Barrier { lsn: end_lsn, catalog, has_copies, snapshot }));
         self.reach(self.reached)
+    }
+
+    /// A catalog whose tables are published, with its snapshot if the destinations need one.
+    fn survey(&mut self) -> Result<(Survey, Option<Snapshot<'a>>), Halt> {
+        let mut snapshots = 0..SNAPSHOTS_MAX;
+        loop {
+            let mut survey = self.source.survey()?;
+            let statements = self.source.publication_changes(&survey.catalog)?;
+            if !statements.is_empty() {
+                self.source.publish(&statements)?;
+                survey = self.source.survey()?;
+            }
+            survey.postpone_unpublished();
+            if !self.plan(&survey.catalog)? {
+                return Ok((survey, None));
+            }
+            let (snapshot, mut survey) = Snapshot::take(self.cx)?;
+            if !survey.postpone_unpublished() || snapshots.next().is_none() {
+                return self.plan(&survey.catalog).map(|_| (survey, Some(snapshot)));
+            }
+        }
     }
 
     fn operation(&self) -> Option<&'a Operation> {

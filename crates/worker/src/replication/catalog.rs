@@ -26,6 +26,13 @@ pub(super) const FINGERPRINT: &str = "
       UNION ALL SELECT xmin FROM pg_catalog.pg_publication
       UNION ALL SELECT xmin FROM pg_catalog.pg_publication_rel) versions";
 
+const CLASSES: &str = "pg_class c JOIN pg_namespace n ON n.oid = relnamespace";
+/// Whether `c` is a user's table, and no partition.
+const IS_ROOT: &str =
+    "c.oid >= 16384 AND relkind IN ('r', 'p', 'f') AND relpersistence <> 't' AND NOT relispartition
+    AND nspname NOT IN ('_ottla', 'information_schema')
+    AND NOT EXISTS (SELECT FROM pg_depend WHERE (classid, objid, deptype) = (c.tableoid, c.oid, 'e'))";
+
 const TYPES: &str = "
     parts(id, part) AS (
       SELECT t.oid, part FROM pg_type t, LATERAL (
@@ -90,23 +97,25 @@ fn matches(patterns: &[TablePattern]) -> String {
 
 /// A query for the oids of the tables that match, and of their partitions.
 pub(super) fn selection(tables: &[TablePattern], excluded: &[TablePattern]) -> String {
-    const TABLES: &str = "SELECT c.oid FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace";
+    let (tables, excluded) = (matches(tables), matches(excluded));
     format!(
-        "{TABLES} WHERE c.oid >= {FIRST_OID} AND relkind IN ('r', 'p', 'f') AND relpersistence <> 't' AND NOT relispartition
-           AND nspname NOT IN ('_ottla', 'information_schema') AND {} AND NOT {}
-           AND NOT EXISTS (SELECT FROM pg_depend WHERE (classid, objid, deptype) = (c.tableoid, c.oid, 'e'))
-         UNION {TABLES} JOIN pg_inherits ON inhrelid = c.oid JOIN chosen ON id = inhparent WHERE relispartition",
-        matches(tables),
-        matches(excluded)
+        "SELECT c.oid FROM {CLASSES} WHERE {IS_ROOT} AND {tables} AND NOT {excluded}
+         UNION SELECT c.oid FROM {CLASSES} JOIN pg_inherits ON inhrelid = c.oid JOIN chosen ON id = inhparent
+         WHERE relispartition AND NOT {excluded}"
     )
+}
+
+/// A query for the places of the patterns that select nothing.
+pub(super) fn unmatched(patterns: &[TablePattern]) -> String {
+    let one = |(at, own)| {
+        format!("SELECT {at} WHERE NOT EXISTS (SELECT FROM {CLASSES} WHERE {IS_ROOT} AND {})", matches(own))
+    };
+    joined(patterns.chunks(1).enumerate().map(one), " UNION ALL ")
 }
 
 /// A query for the oids of the tables and partitions that match, whatever their roots are.
 pub(super) fn matching(patterns: &[TablePattern]) -> String {
-    format!(
-        "SELECT c.oid::int8 FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE {}",
-        matches(patterns)
-    )
+    format!("SELECT c.oid::int8 FROM {CLASSES} WHERE {}", matches(patterns))
 }
 
 /// A query for the oids of some tables.

@@ -1,7 +1,7 @@
 //! Decodes the messages of pgoutput. It has no clock and no I/O.
 
 use super::ledger::ChangeId;
-use super::shape::Shape;
+use super::shape::{Name, Shape};
 use crate::connector::postgres::wal;
 use bytes::Bytes;
 use pg_walstream::{ColumnInfo, LogicalReplicationMessage as Decoded, LogicalReplicationParser, TupleData};
@@ -101,6 +101,11 @@ impl Change {
             + size_of::<Self>()
     }
 
+    /// The size of its new row as text.
+    pub(super) fn new_bytes(&self) -> usize {
+        self.new.iter().flatten().map(|value| value.as_bytes().len()).sum()
+    }
+
     /// The row that has the key before the change.
     pub(super) fn before(&self) -> Option<&[Value]> {
         self.old.as_deref().or(self.new.as_deref().filter(|_| self.is_update))
@@ -114,7 +119,7 @@ impl Change {
     }
 
     /// For a status.
-    pub(super) fn describe(&self, table: &super::shape::Name, key: &[usize]) -> String {
+    pub(super) fn describe(&self, table: &Name, key: &[usize]) -> String {
         match (self.before(), self.new.as_deref()) {
             (None, None) => format!("TRUNCATE {table}"),
             (None, Some(row)) => format!("INSERT INTO {table}: {}", self.relation.describe(key, row)),

@@ -18,6 +18,9 @@ use tokio::sync::mpsc;
 /// What each publication has. A table without a replica identity is only in the first.
 pub(super) const PUBLISHED: [&str; 2] = ["insert, truncate", "update, delete"];
 
+/// In the error of pg_walstream for a message above its limit.
+const OVERSIZED: &str = "exceeds maximum";
+
 /// The changes of the slot.
 pub(super) struct Feed {
     receiver: mpsc::Receiver<Result<Vec<Frame>, Stop>>,
@@ -83,7 +86,14 @@ impl Feed {
     pub(super) fn next(&mut self, cx: &Context<'_>, wait: Duration) -> Result<Vec<Frame>, Halt> {
         let next =
             cx.cluster.runtime.block_on(async { tokio::time::timeout(wait, self.receiver.recv()).await });
-        next.map_or(Ok(Vec::new()), |frames| frames.unwrap_or_else(|| Err(ended()))).map_err(Halt::waiting)
+        next.map_or(Ok(Vec::new()), |frames| frames.unwrap_or_else(|| Err(ended()))).map_err(
+            |stop| match stop {
+                Stop::Retry(cause) if cause.contains(OVERSIZED) => {
+                    Halt::lost("a change has more than 128 MiB, and cannot be read")
+                }
+                Stop::Retry(_) | Stop::Fail(_) => Halt::waiting(stop),
+            },
+        )
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -26,6 +26,8 @@ pub(super) struct Entry {
     pub(super) shape: Shape,
     /// `None` while it is being copied, and after the source has dropped it.
     pub(super) snapshot_lsn: Option<u64>,
+    /// Whether it has to be copied, although it still gets changes.
+    pub(super) is_stale: bool,
     /// The oid of its target table, or the id of its topic.
     pub(super) destination_id: String,
     pub(super) topic: String,
@@ -119,6 +121,7 @@ impl Register {
     pub(super) fn needs_copy(&self, shape: &Shape, destination_id: Option<&str>) -> bool {
         self.entries.get(&shape.name).is_none_or(|entry| {
             entry.snapshot_lsn.is_none()
+                || entry.is_stale
                 || Some(&*entry.destination_id) != destination_id
                 || plan::needs_copy(&entry.shape, shape)
         })

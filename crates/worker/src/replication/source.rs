@@ -4,9 +4,10 @@ use super::catalog::{self, FINGERPRINT};
 use super::context::Context;
 use super::database::{Database, settings};
 use super::halt::Halt;
-use super::shape::{Catalog, Name, Shape};
+use super::shape::{Catalog, Column, Name, Shape};
 use crate::clock;
-use crate::connector::postgres::quoting::{literal, quote};
+use crate::connector::postgres::quoting::{joined, literal, quote, quote_all};
+use crate::connector::postgres::values::sql_type;
 use crate::connector::postgres::wal::Session;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _};
@@ -15,6 +16,9 @@ use std::time::Duration;
 
 /// About the most bytes that one read of a table returns.
 const CHUNK_BYTES: usize = 256 << 10;
+pub(super) const ROW_BYTES_MAX: usize = 64 << 20;
+/// Marks the key of a larger row in an error.
+const TOO_LARGE: &str = "<too large>";
 const POLL: Duration = Duration::from_millis(20);
 
 pub(super) struct Source<'a>(pub(super) Database<'a>);
@@ -23,6 +27,7 @@ pub(super) struct Source<'a>(pub(super) Database<'a>);
 #[derive(Clone, Default)]
 pub(super) struct Probe {
     pub(super) lsn: u64,
+    /// Empty while tables are postponed.
     pub(super) fingerprint: String,
     /// Since 1970, before the probe.
     pub(super) millis: i64,
@@ -47,8 +52,30 @@ pub(super) struct Omissions {
 
 /// A transaction that sees exactly the transactions that have committed before an LSN.
 pub(super) struct Snapshot<'a> {
-    pub(super) source: Source<'a>,
+    source: Source<'a>,
     pub(super) lsn: u64,
+}
+
+impl Survey {
+    /// Leaves the tables that are not published yet to the next survey, and returns whether there are any.
+    pub(super) fn postpone_unpublished(&mut self) -> bool {
+        let is_new = |shape: &Shape| (0..2).any(|at| lacks_publication(shape, at));
+        let has_new = self.catalog.values().any(is_new);
+        if has_new {
+            self.catalog.retain(|_, shape| !lacks_publication(shape, 0));
+            self.probe.fingerprint.clear();
+        }
+        has_new
+    }
+}
+
+/// Whether a table belongs to the publication at a place of [`Shape::published`].
+const fn belongs(shape: &Shape, at: usize) -> bool {
+    shape.is_leaf() && (at == 0 || shape.has_identity)
+}
+
+const fn lacks_publication(shape: &Shape, at: usize) -> bool {
+    belongs(shape, at) && shape.is_owned && shape.published[at].is_none()
 }
 
 impl<'a> Source<'a> {
@@ -85,9 +112,9 @@ impl<'a> Source<'a> {
                 && (shape.is_owned || !shape.is_leaf() || shape.published[0].is_some())
         };
         let left_out = catalog.extract_if(.., |_, shape| !is_usable(shape)).map(|(name, _)| name).collect();
-        if catalog.is_empty() && warnings.is_empty() {
-            let (cause, remedy) =
-                ("no table matches 'tables'".to_owned(), "Names are case-sensitive".to_owned());
+        for at in self.0.json::<usize>(&catalog::unmatched(&options.tables))? {
+            let cause = format!("no table matches {} of 'tables'", options.tables[at]);
+            let remedy = "Names are case-sensitive, and a partition is selected by its root".to_owned();
             warnings.push(Warning { kind: WarningKind::NotReplicated, cause, remedy });
         }
         Ok(Survey {
@@ -108,17 +135,15 @@ impl<'a> Source<'a> {
                  JOIN pg_namespace n ON n.oid = relnamespace WHERE pubname = {}",
                 literal(publication)
             ))?;
-            let belongs = |shape: &Shape| shape.is_leaf() && (at == 0 || shape.has_identity);
+
             let alter = |verb, name: &Name| {
                 format!("ALTER PUBLICATION {} {verb} TABLE ONLY {}", quote(publication), name.quoted())
             };
-            let removed = members
-                .iter()
-                .filter(|(oid, name)| !catalog.get(name).is_some_and(|own| own.oid == *oid && belongs(own)));
+            let removed = members.iter().filter(|(oid, name)| {
+                !catalog.get(name).is_some_and(|own| own.oid == *oid && belongs(own, at))
+            });
             statements.extend(removed.map(|(_, name)| alter("DROP", name)));
-            let added = catalog
-                .values()
-                .filter(|shape| belongs(shape) && shape.is_owned && shape.published[at].is_none());
+            let added = catalog.values().filter(|shape| lacks_publication(shape, at));
             statements.extend(added.map(|shape| alter("ADD", &shape.name)));
         }
         Ok(statements)
@@ -213,17 +238,16 @@ impl<'a> Snapshot<'a> {
             session.export_snapshot(&slot).map(|exported| (session, exported))
         })?;
         source.0.run(&format!(
-            "BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT {}",
+            "BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ; SET TRANSACTION SNAPSHOT {}; SAVEPOINT unlocked",
             literal(&name)
         ))?;
         let survey = source.read_survey(lsn, millis)?;
-        Ok((Self { source, lsn }, survey))
+        source.0.run("ROLLBACK TO unlocked").map(|()| (Self { source, lsn }, survey))
     }
 
     /// Runs something while a table is locked. The lock ends with it, so that DDL on the other tables does not wait.
     fn with_table<T>(&self, shape: &Shape, work: impl FnOnce() -> Result<T, Halt>) -> Result<T, Halt> {
         let (database, name) = (&self.source.0, shape.name.quoted());
-        database.run("SAVEPOINT one")?;
         // A table that was rewritten or truncated since the snapshot looks empty to it.
         let is_same = format!(
             "to_regclass({}) = {} AND pg_relation_filenode({1}) = {}",
@@ -231,15 +255,14 @@ impl<'a> Snapshot<'a> {
             shape.oid,
             shape.file
         );
-        let outcome = match database
-            .text(&format!("LOCK TABLE ONLY {name} IN ACCESS SHARE MODE; SELECT {is_same}"))
+        if database.text(&format!(
+            "ROLLBACK TO unlocked; LOCK TABLE ONLY {name} IN ACCESS SHARE MODE; SELECT {is_same}"
+        ))? != "t"
         {
-            Ok(answer) if answer == "t" => work(),
-            Ok(_) => Err(Halt::Wait(format!("{} was altered or truncated during the snapshot", shape.name))),
-            Err(halt) => Err(halt),
-        };
-        let released = database.run("ROLLBACK TO one; RELEASE one");
-        outcome.and_then(|value| released.map(|()| value))
+            return Err(Halt::Wait(format!("{} was altered or truncated during the snapshot", shape.name)));
+        }
+        let value = work()?;
+        database.run("ROLLBACK TO unlocked").map(|()| value)
     }
 
     pub(super) fn is_empty(&self, shape: &Shape) -> Result<bool, Halt> {
@@ -264,16 +287,47 @@ pub(super) fn read_rows(
     list: &str,
     mut take: impl FnMut(Vec<Bytes>) -> Result<(), Halt>,
 ) -> Result<(), Halt> {
-    let copy = format!("COPY (SELECT {list} FROM {}) TO STDOUT", table.relation());
+    let copy =
+        format!("COPY (SELECT {list} FROM {} WHERE {}) TO STDOUT", table.relation(), size_guard(table));
     let mut lines = std::pin::pin!(database.wait(database.client().copy_out(&copy))?.fuse());
     loop {
-        let chunk = database.wait(next_chunk(&mut lines))?;
+        let chunk = database.cx.wait(&database.subject, next_chunk(&mut lines))?.map_err(|error| {
+            let row = error.as_db_error().and_then(|error| error.message().split(TOO_LARGE).nth(1));
+            row.map_or_else(
+                || database.failed(&error),
+                |key| Halt::Wait(too_large(&format!("the row ({key}) of {}", table.name))),
+            )
+        })?;
         if chunk.is_empty() {
             return Ok(());
         }
         database.cx.count_rows(chunk.len());
         take(chunk)?;
     }
+}
+
+/// A condition that fails for a row above the limit, with its key in the error. Such a row would exhaust the worker's memory.
+fn size_guard(table: &Shape) -> String {
+    let may_be_large = |column: &&Column| !sql_type(table.base_type(column).0).is_primitive();
+    // Compression shrinks a value to no less than a 256th.
+    let size = |column: &Column| {
+        format!(
+            " + CASE WHEN pg_column_size({0}) > 65536 THEN octet_length(format('%s', {0}))::int8 ELSE 0 END",
+            quote(&column.name)
+        )
+    };
+    let key = if table.key.is_empty() { "ctid".to_owned() } else { quote_all(&table.key) };
+    format!(
+        "CASE WHEN 0{} > {ROW_BYTES_MAX} THEN ('{TOO_LARGE}' || left(concat_ws(', ', {key}), 200) || '{TOO_LARGE}')::bool ELSE true END",
+        joined(table.columns.iter().filter(may_be_large).map(size), "")
+    )
+}
+
+pub(super) fn too_large(what: &str) -> String {
+    format!(
+        "{what} has more than {} MiB as text: shrink it, or add its table to 'tables.exclude'",
+        ROW_BYTES_MAX >> 20
+    )
 }
 
 async fn next_chunk<E>(lines: &mut (impl Stream<Item = Result<Bytes, E>> + Unpin)) -> Result<Vec<Bytes>, E> {

@@ -7,6 +7,7 @@ use crate::connector::postgres::server::explain;
 use crate::replication::changes::{Change, Value};
 use crate::replication::halt::Halt;
 use crate::replication::shape::Name;
+use crate::replication::source::ROW_BYTES_MAX;
 use bytes::BytesMut;
 use futures_util::{StreamExt as _, stream};
 use jobs::Blocked;
@@ -43,6 +44,14 @@ fn skip_id(change: &Change) -> String {
     format!("target-{:x}-{}", change.id.commit_lsn, change.id.number)
 }
 
+fn blocked(Route { name, key, .. }: &Route, change: &Change, cause: String) -> Halt {
+    Halt::Blocked {
+        cause,
+        change: Blocked::new(skip_id(change), &change.describe(name, key)),
+        commit_lsn: change.id.commit_lsn,
+    }
+}
+
 impl Target<'_> {
     pub(in crate::replication) fn apply(&mut self, change: Change) -> Result<(), Halt> {
         let (id, oid) = (change.id, change.relation.oid);
@@ -57,6 +66,9 @@ impl Target<'_> {
             let is_skipped = |skips: &[String]| !skips.is_empty() && skips.contains(&skip_id(&change));
             if is_skipped(&self.database.cx.books.borrow().head.skips) {
                 self.doubt(&route.name, "an operator has skipped a change for the target");
+            } else if change.new_bytes() > ROW_BYTES_MAX {
+                let cause = format!("a change of {} has more than {} MiB", route.name, ROW_BYTES_MAX >> 20);
+                return Err(blocked(&route, &change, cause));
             } else {
                 self.buffer.bytes += change.bytes();
                 self.buffer.changes.push((route, change));
@@ -126,16 +138,13 @@ impl Target<'_> {
                 }
                 Err((at, error)) => {
                     let (route, change) = owners[at];
-                    return Err(Halt::Blocked {
-                        cause: format!(
-                            "{} rejects a change of {}: {}",
-                            self.database.subject,
-                            route.name,
-                            explain(&error)
-                        ),
-                        change: Blocked::new(skip_id(change), &change.describe(&route.name, &route.key)),
-                        commit_lsn: change.id.commit_lsn,
-                    });
+                    let cause = format!(
+                        "{} rejects a change of {}: {}",
+                        self.database.subject,
+                        route.name,
+                        explain(&error)
+                    );
+                    return Err(blocked(route, change, cause));
                 }
             }
         }

@@ -75,6 +75,7 @@ impl Target<'_> {
     ) -> Result<(), Halt> {
         let cx = self.database.cx;
         cx.begin("altering the target");
+        self.check_money(catalog, source)?;
         let failed_types = self.create_types(catalog)?;
         let (mut families, mut is_altered) = (BTreeMap::<&Name, Vec<&Shape>>::new(), false);
         for shape in catalog.values() {
@@ -116,6 +117,22 @@ impl Target<'_> {
             self.ledger.hold_until(snapshot.lsn);
         }
         Ok(())
+    }
+
+    /// The text of `money` depends on the locale.
+    fn check_money(&self, catalog: &Catalog, Source(source): &Source<'_>) -> Result<(), Halt> {
+        const SAMPLE: &str = "SELECT '-1234567'::pg_catalog.money";
+        let has_money = |shape: &&Shape| {
+            shape.columns.iter().any(|column| shape.base_type(column).0.starts_with("money"))
+        };
+        match catalog.values().find(has_money) {
+            Some(Shape { name, .. }) if source.text(SAMPLE)? != self.database.text(SAMPLE)? => {
+                Err(Halt::Wait(format!(
+                    "{name} has the type money, which the databases write differently: give both users the same lc_monetary"
+                )))
+            }
+            Some(_) | None => Ok(()),
+        }
     }
 
     fn commit_while_loading(&mut self) -> Result<(), Halt> {

@@ -17,6 +17,7 @@ use super::shape::Name;
 use super::source::Source;
 use crate::clock;
 use crate::connector::postgres::quoting::{joined, literal, quote};
+use crate::output::RECORD_BYTES_MAX;
 use crate::stop::Stop;
 use bytes::Bytes;
 use client::ProducerRecord;
@@ -196,6 +197,16 @@ impl<'a> Topics<'a> {
         source: &Source<'_>,
     ) -> Result<(), Halt> {
         let (layout, now) = (&route.layout, clock::now_millis());
+        let blocked = || {
+            Blocked::new(
+                format!("topic-{:x}-{}", change.id.commit_lsn, change.id.number),
+                &change.describe(&route.name, &layout.key),
+            )
+        };
+        // Its JSON could exhaust the memory.
+        if change.new_bytes() > 2 * RECORD_BYTES_MAX {
+            return self.refuse(route, change.id.commit_lsn, blocked());
+        }
         let json = |row: &[Value]| {
             let mut out = Vec::with_capacity(row.iter().map(|value| value.as_bytes().len() + 24).sum());
             layout.row(row, &mut out);
@@ -223,12 +234,6 @@ impl<'a> Topics<'a> {
                 Some(event::event(if is_update { 'u' } else { 'c' }, [before, Some(&after)], &origin, now)),
             ));
         }
-        let blocked = || {
-            Blocked::new(
-                format!("topic-{:x}-{}", change.id.commit_lsn, change.id.number),
-                &change.describe(&route.name, &layout.key),
-            )
-        };
         self.push(route, records, change.id.commit_lsn, blocked)
     }
 
@@ -243,19 +248,8 @@ impl<'a> Topics<'a> {
         let size = |(key, value): &(Option<Bytes>, Option<Bytes>)| {
             key.iter().chain(value).map(Bytes::len).sum::<usize>() + OVERHEAD_BYTES
         };
-        if let Some(bytes) = records.iter().map(size).find(|bytes| *bytes > route.bytes_max) {
-            let (change, Route { name, topic, bytes_max, .. }) = (blocked(), route);
-            if self.cx.books.borrow().head.skips.contains(&change.id) {
-                self.register.update(name, |entry| {
-                    entry.doubt =
-                        Some("an operator has skipped a row that is too large for its topic".to_owned())
-                });
-                return Ok(());
-            }
-            let cause = format!(
-                "an event of {name} has {bytes} bytes, and the topic {topic} takes {bytes_max} (max.message.bytes, up to 16 MiB)"
-            );
-            return Err(Halt::Blocked { cause, change, commit_lsn });
+        if records.iter().any(|record| size(record) > route.bytes_max) {
+            return self.refuse(route, commit_lsn, blocked());
         }
         for record in records {
             self.bytes += size(&record) + size_of::<ProducerRecord>();
@@ -269,6 +263,24 @@ impl<'a> Topics<'a> {
             });
         }
         Ok(())
+    }
+
+    /// Blocks the job with a row that is too large, unless an operator has skipped it.
+    fn refuse(
+        &mut self,
+        Route { name, topic, bytes_max, .. }: &Route,
+        commit_lsn: u64,
+        change: Blocked,
+    ) -> Result<(), Halt> {
+        if self.cx.books.borrow().head.skips.contains(&change.id) {
+            let doubt = "an operator has skipped a row that is too large for its topic";
+            self.register.update(name, |entry| entry.doubt = Some(doubt.to_owned()));
+            return Ok(());
+        }
+        let cause = format!(
+            "an event of {name} is larger than the {bytes_max} bytes that the topic {topic} takes (max.message.bytes, up to 16 MiB)"
+        );
+        Err(Halt::Blocked { cause, change, commit_lsn })
     }
 }
 

@@ -84,6 +84,7 @@ impl Topics<'_> {
             }) {
                 self.register.update(&shape.name, |entry| entry.snapshot_lsn = None);
             }
+            self.register.update(&shape.name, |entry| entry.is_stale = true);
         }
         for name in mismatched.iter().filter(|name| !catalog.contains_key(name)) {
             self.register.update(name, |entry| entry.snapshot_lsn = None);
@@ -321,7 +322,7 @@ impl Topics<'_> {
                 return Ok(());
             }
             let value = event::event('r', [None, Some(row)], &origin, clock::now_millis());
-            self.cx.books.borrow_mut().head.records_in += 1;
+            self.cx.books.borrow_mut().head.records_in += u64::from(self.cx.target.is_none());
             self.push(&route, vec![(key.clone(), Some(value))], 0, || {
                 blocked(&route, key.as_deref().unwrap_or(row))
             })?;

@@ -1,0 +1,185 @@
+"""What an operator of a replication sees and does: its checks, its waits, and its commands."""
+
+import json
+import subprocess
+import unittest
+
+import servers
+from faults import await_job, job
+from servers import LOGIN, await_result, with_options
+
+from examples.stack import Failure, Node, Stack, wait_for
+
+
+class OperatorTest(unittest.TestCase):
+    """The tests share two servers and a node. Each has a schema, a job and a topic prefix of its own."""
+
+    @classmethod
+    def setUpClass(cls):
+        stack = cls.enterClassContext(Stack())
+        cls.source, cls.target = (servers.start(stack, name) for name in ("source", "target"))
+        cls.node = Node(stack)
+
+    def setUp(self):
+        self.name = "j" + format(abs(hash(self.id())), "x")
+        self.both(f"CREATE SCHEMA {self.name}")
+
+    def tearDown(self):
+        subprocess.run([self.node.program, "job", "delete", self.name, "-b", str(self.node.kafka)], capture_output=True)
+
+    def on(self, server, script):
+        return server.sql(f"SET ROLE shop; SET search_path = {self.name}; {script}")
+
+    def both(self, script):
+        for server in (self.target, self.source):
+            self.on(server, script)
+
+    def statement(self, verb="CREATE", **more):
+        options = {"tables": f"{self.name}.*", "topic.prefix": self.name}
+        for side, server in (("source", self.source), ("target", self.target)):
+            login = LOGIN | {"url": f"postgresql://{server.address}/postgres"}
+            options |= {f"{side}.{key}": value for key, value in login.items()}
+        return f"{verb} REPLICATION {self.name} {with_options(options | more)}"
+
+    def catch_up(self):
+        self.node.cli("sql", "--wait", self.statement().replace("REPLICATION", "REPLICATION IF NOT EXISTS"))
+
+    def refusal(self, *arguments):
+        with self.assertRaises(Failure) as raised:
+            self.node.cli(*arguments)
+        return str(raised.exception).partition("has failed:")[2]
+
+    def shows(self, state, text):
+        """Waits for a state, with a text anywhere else in the status."""
+
+        def is_shown():
+            status = job(self.node, self.name)
+            return status["state"] == state and text in json.dumps({**status, "sql": ""})
+
+        await_result(self.node, self.name, f"{state} with {text}", is_shown)
+
+    def query(self, sql):
+        sql = sql.replace("TOPIC", f"{self.name}.{self.name}")
+        return self.node.cli("sql", "--format=csv", sql).splitlines()[1:]
+
+    def test_the_start_lists_all_that_is_missing_and_changes_nothing(self):
+        self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)")
+        for server in (self.source, self.target):
+            server.sql("CREATE USER weak PASSWORD 'example'")
+        said = self.refusal("sql", self.statement(**{"source.username": "weak", "target.username": "weak"}))
+        for remedy in ('USER "weak" REPLICATION', "CREATE ON DATABASE", "does not own", "ON PARAMETER", "ON SCHEMA"):
+            self.assertIn(remedy, said)
+        self.assertEqual(self.source.sql("SELECT count(*) FROM pg_replication_slots"), ["0"])
+        same = {"target.url": f"postgresql://localhost:{self.source.address.port}/postgres"}
+        self.assertIn("the target is the source", self.refusal("sql", self.statement("CREATE OR REPLACE", **same)))
+        self.node.cli("sql", "--wait", self.statement("CREATE OR REPLACE"))
+        self.assertEqual(self.on(self.target, "TABLE t"), ["1"])
+        self.node.cli("job", "delete", self.name)
+        left = "SELECT slot_name FROM pg_replication_slots UNION SELECT pubname FROM pg_publication"
+        self.assertEqual(self.source.sql(left), [])
+
+    def test_a_rejected_change_blocks_until_it_is_skipped_and_verify_finds_the_gap(self):
+        self.both("CREATE TABLE t (id int PRIMARY KEY, n int)")
+        self.on(self.target, "ALTER TABLE t ADD CONSTRAINT small CHECK (n < 10)")
+        self.catch_up()
+        self.on(self.source, "INSERT INTO t VALUES (1, 1); INSERT INTO t VALUES (2, 2), (3, 30), (4, 40)")
+        for row in ("id = 3, n = 30", "id = 4, n = 40"):
+            self.shows("waiting", row)
+            wait_for("the earlier transaction", lambda: self.on(self.target, "TABLE t") == ["1,1"])
+            self.node.cli("job", "skip", self.name)
+        self.catch_up()
+        self.shows("running", "has skipped a change")
+        self.assertIn("4 rows in the source, and 2 in the target", self.refusal("job", "verify", self.name))
+        self.assertIn("no replicated table matches", self.refusal("job", "recopy", self.name, "a.b"))
+        self.on(self.target, "ALTER TABLE t DROP CONSTRAINT small")
+        self.node.cli("job", "recopy", self.name, f"{self.name}.t")
+        self.node.cli("job", "verify", self.name)
+        self.assertEqual(job(self.node, self.name)["warnings"], [])
+
+    def test_changes_by_others_in_the_destinations_are_found_and_repaired(self):
+        self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1), (2, 2)")
+        self.on(self.target, "CREATE TABLE t (id int PRIMARY KEY, n bigint); INSERT INTO t VALUES (9, 9)")
+        self.node.sql(self.statement())
+        self.shows("waiting", "has rows that this job has not written")
+        self.node.cli("sql", "--wait", self.statement("CREATE OR REPLACE", **{"existing-rows": "replace"}))
+        self.on(self.target, "UPDATE t SET n = 5 WHERE id = 1")
+        event = json.dumps({"op": "c", "after": {"id": 7, "n": 7}})
+        self.node.cli("produce", f"{self.name}.{self.name}.t", "--key", '{"id":7}', stdin=event)
+        said = self.refusal("job", "verify", self.name)
+        self.assertIn("2 with other values in the target", said)
+        self.assertIn("has 1 that the source lacks", said)
+        self.on(self.target, "DELETE FROM t WHERE id = 2")
+        self.on(self.source, "UPDATE t SET n = 3 WHERE id = 2")
+        self.shows("running", "the target lacks rows")
+        self.node.cli("job", "recopy", self.name, "*.*")
+        self.node.cli("job", "verify", self.name)
+        self.assertEqual(self.query("SELECT id, n FROM `TOPIC.t` ORDER BY id"), ["1,1", "2,3"])
+
+    def test_the_application_can_update_a_table_without_a_replica_identity(self):
+        self.on(self.source, "CREATE TABLE t (id int CONSTRAINT k PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1)")
+        self.catch_up()
+        self.on(self.source, "CREATE TABLE later (n int); INSERT INTO later VALUES (1); ALTER TABLE t DROP CONSTRAINT k")
+        for table in ("later", "t"):
+            self.shows("running", f"{table} has no usable replica identity")
+            self.on(self.source, f"UPDATE {table} SET n = 2")
+        self.on(self.source, "ALTER TABLE later REPLICA IDENTITY FULL; ALTER TABLE t ADD PRIMARY KEY (n)")
+        self.on(self.source, "INSERT INTO t VALUES (1, 3); UPDATE later SET n = 4")
+        self.catch_up()
+        self.node.cli("job", "verify", self.name)
+        self.assertEqual(self.query("SELECT SUM(n) FROM `TOPIC.t` UNION ALL SELECT n + 1 FROM `TOPIC.later`"), ["5"] * 2)
+        self.assertEqual(job(self.node, self.name)["warnings"], [])
+
+    def test_ddl_that_the_target_cannot_follow_waits_only_if_rows_are_affected(self):
+        self.both("CREATE TABLE t (id int PRIMARY KEY, n int); CREATE TABLE other (id int PRIMARY KEY)")
+        self.on(self.target, "CREATE VIEW v AS SELECT n FROM t")
+        self.catch_up()
+        self.on(self.source, "ALTER TABLE t ALTER n TYPE bigint; INSERT INTO other VALUES (1)")
+        self.catch_up()
+        self.shows("running", "used by a view")
+        self.assertEqual(self.on(self.target, "TABLE other"), ["1"])
+        self.on(self.source, "INSERT INTO t VALUES (1, 3000000000)")
+        self.shows("waiting", "used by a view")
+        self.on(self.target, "DROP VIEW v")
+        self.catch_up()
+        self.assertEqual(self.on(self.target, "TABLE t"), ["1,3000000000"])
+
+    def test_colliding_names_and_large_values_are_reported(self):
+        self.on(self.source, 'CREATE TABLE "a b" (id int PRIMARY KEY, v text); CREATE TABLE a_b (id int)')
+        self.assertRegex(self.refusal("sql", self.statement()), '"a_b" collides with .*"a b"')
+        self.on(self.source, "DROP TABLE a_b")
+        self.node.cli("job", "resume", self.name)
+        self.catch_up()
+        self.on(self.source, """INSERT INTO "a b" VALUES (7, repeat('x', 17000000))""")
+        self.shows("waiting", "a b: id = 7")
+        self.node.cli("job", "skip", self.name)
+        self.catch_up()
+        self.assertEqual(self.on(self.target, 'SELECT length(v) FROM "a b"'), ["17000000"])
+        self.shows("running", "too large for its topic")
+
+    def test_a_lost_slot_fails_the_job_and_a_rebuild_repairs_it(self):
+        self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1), (2)")
+        self.catch_up()
+        self.node.cli("job", "pause", self.name)
+        await_job(self.node, self.name, "paused")
+        drop = "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE NOT active"
+        wait_for("an inactive slot", lambda: self.source.sql(drop))
+        self.on(self.source, "UPDATE t SET id = 3 WHERE id = 1")
+        self.assertIn("--rebuild", self.refusal("job", "resume", self.name))
+        self.node.cli("sql", "--rebuild", "--wait", self.statement())
+        self.node.cli("job", "verify", self.name)
+        self.assertEqual(self.query("SELECT id FROM `TOPIC.t` ORDER BY id"), ["2", "3"])
+
+    def test_a_restart_keeps_the_finished_tables_of_the_snapshot(self):
+        self.both("CREATE TABLE a (id int PRIMARY KEY); CREATE TABLE b (id int PRIMARY KEY)")
+        self.on(self.source, "INSERT INTO a VALUES (1); INSERT INTO b VALUES (1)")
+        self.on(self.target, "ALTER TABLE b ADD CONSTRAINT never CHECK (id < 0)")
+        self.node.sql(self.statement())
+        self.shows("waiting", "b cannot be copied")
+        version = self.on(self.target, "SELECT xmin FROM a")
+        self.node.cli("job", "pause", self.name)
+        self.on(self.source, "INSERT INTO a VALUES (2); INSERT INTO b VALUES (2)")
+        self.on(self.target, "ALTER TABLE b DROP CONSTRAINT never")
+        self.node.cli("job", "resume", self.name)
+        self.catch_up()
+        self.node.cli("job", "verify", self.name)
+        self.assertEqual((len(version), self.on(self.target, "SELECT xmin FROM a WHERE id = 1")), (1, version))
