@@ -72,7 +72,8 @@ class OperatorTest(unittest.TestCase):
         self.assertEqual(self.source.sql("SELECT count(*) FROM pg_replication_slots"), ["0"])
         same = {"target.url": f"postgresql://localhost:{self.source.address.port}/postgres"}
         self.assertIn("the target is the source", self.refusal("sql", self.statement("CREATE OR REPLACE", **same)))
-        self.node.cli("sql", "--wait", self.statement("CREATE OR REPLACE"))
+        self.node.cli("sql", "--wait", self.statement("CREATE OR REPLACE", tables=f"{self.name}.t, {self.name}.T"))
+        self.shows("running", f"no table matches {self.name}.T")
         self.assertEqual(self.on(self.target, "TABLE t"), ["1"])
         self.node.cli("job", "delete", self.name)
         left = "SELECT slot_name FROM pg_replication_slots UNION SELECT pubname FROM pg_publication"
@@ -155,6 +156,8 @@ class OperatorTest(unittest.TestCase):
         self.catch_up()
         self.assertEqual(self.on(self.target, 'SELECT length(v) FROM "a b"'), ["17000000"])
         self.shows("running", "too large for its topic")
+        self.on(self.source, "CREATE TABLE huge (id, v) AS VALUES (1, 'x'), (2, repeat('x', 68000000))")
+        self.shows("waiting", f"the row ((0,2)) of {self.name}.huge has more than 64 MiB")
 
     def test_a_lost_slot_fails_the_job_and_a_rebuild_repairs_it(self):
         self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1), (2)")
