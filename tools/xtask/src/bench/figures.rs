@@ -38,6 +38,7 @@ pub(super) const READ_CPU: Figure = ("read_cpu_per_gb", "CPU-s/GB read");
 pub(super) const LOGINS: Figure = ("logins_per_s", "connections/s");
 pub(super) const LOGIN_CPU: Figure = ("cpu_ms", "ms CPU per connection");
 pub(super) const EVENTS: Figure = ("events_per_cpu_s", "events/CPU-s");
+pub(super) const CHANGES: Figure = ("changes_per_cpu_s", "changes/CPU-s");
 pub(super) const FLINK_EVENTS: Figure = ("flink_events_per_cpu_s", "on Flink");
 pub(super) const BROKER_CPU: Figure = ("broker_cpu_s", "CPU-s of the broker");
 pub(super) const FLINK_BROKER_CPU: Figure = ("flink_broker_cpu_s", "with Flink");

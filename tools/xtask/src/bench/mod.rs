@@ -12,6 +12,7 @@ mod compaction;
 mod coordinators;
 mod fetching;
 mod figures;
+mod goals;
 mod latency;
 mod lifecycle;
 mod load;
@@ -39,7 +40,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
 use std::time::Duration;
 
-const USAGE: &str = "usage: cargo xtask bench [cluster | sql | ROW]... [--blocks N] [--seconds S] [--kills N] [--rest S] \
+const USAGE: &str = "usage: cargo xtask bench [cluster | sql | sql-connect | ROW]... [--blocks N] [--seconds S] [--kills N] [--rest S] \
                      [--now PROGRAM] [--before PROGRAM] [--data DIR] [--report] \
                      [--queries Q,...] [--events N] [--alone]";
 /// A build of `ottla` that is measured instead of a new one.
@@ -145,7 +146,9 @@ impl Selection {
                 "--queries" => selection.sql.queries = Some((*args.next().ok_or(USAGE)?).to_owned()),
                 "--alone" => selection.sql.is_alone = true,
                 "--data" => selection.parent = root().join(args.next().ok_or(USAGE)?),
-                CLUSTER | SQL => selection.rows.extend(ROWS.iter().filter(|row| row.name.starts_with(arg))),
+                CLUSTER | SQL | sql::CONNECTORS => {
+                    selection.rows.extend(ROWS.iter().filter(|row| row.name.starts_with(arg)))
+                }
                 "--report" => selection.report = true,
                 name => selection.rows.push(rows::find(name).ok_or_else(|| {
                     let names: Vec<_> = ROWS.iter().map(|row| row.name).collect();
@@ -179,7 +182,7 @@ fn build(selection: &Selection) -> Result<(), String> {
                 .concat(),
         )?;
     }
-    if selection.rows.iter().all(|row| row.name == backup::NAME) {
+    if selection.rows.iter().all(|row| row.name == backup::NAME || row.name.starts_with(sql::CONNECTORS)) {
         return Ok(());
     }
     run(

@@ -1,5 +1,6 @@
 //! Findings as text and as JSON under `tools/bench/results`, one file per row.
 
+use super::goals::GoalResult;
 use super::machine;
 use super::rows::Row;
 use super::series::{Sample, Series, Spread};
@@ -17,16 +18,6 @@ pub(crate) struct Finding {
     pub(crate) goals: Vec<GoalResult>,
     pub(crate) series: Series,
     pub(crate) blocks: usize,
-}
-
-/// A goal and its result.
-#[derive(Debug)]
-pub(crate) struct GoalResult {
-    pub(crate) text: &'static str,
-    pub(crate) spread: Spread,
-    pub(crate) unit: &'static str,
-    pub(crate) bound: String,
-    pub(crate) verdict: &'static str,
 }
 
 /// A finding as one line, for the terminal.

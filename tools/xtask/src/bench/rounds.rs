@@ -5,7 +5,7 @@ use super::series::{Sample, Series};
 use crate::shell::say;
 
 /// How the labels of the sides begin that run in a JVM.
-const PEERS: [&str; 2] = ["kafka", "mirrormaker"];
+const PEERS: [&str; 3] = ["kafka", "mirrormaker", "debezium"];
 /// The figures that give the broker's CPU time per unit of work.
 const COSTS: [&str; 2] = ["cpu_per_gb", "cpu_per_operation"];
 /// A run has to cost less than this share of the cheapest one before it to count as falling.

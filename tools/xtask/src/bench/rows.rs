@@ -1,19 +1,21 @@
 //! The rows, what each shows, and its goals.
 
 use super::figures::{
-    ANON, BROKER_CPU, CLIENT_CPU, COMMITS, COMPACTED, CORE, COUNT, CPU, EMPTY, EMPTY_MIB, EPOCHS, EQUAL,
-    EVENTS, FILE, FIRST_MS, FLINK_BROKER_CPU, FLINK_EVENTS, Figure, IDLE_MIB, KIB_PER_REPLICA, KILLED,
+    ANON, BROKER_CPU, CHANGES, CLIENT_CPU, COMMITS, COMPACTED, CORE, COUNT, CPU, EMPTY, EMPTY_MIB, EPOCHS,
+    EQUAL, EVENTS, FILE, FIRST_MS, FLINK_BROKER_CPU, FLINK_EVENTS, Figure, IDLE_MIB, KIB_PER_REPLICA, KILLED,
     LOAD_MIB, LOGIN_CPU, LOGINS, LOWEST, MANY_MIB, MAX_MS, MB, MEMBERS, OLD_CACHED, P50, P50_MS, P99, P99_MS,
     P999, PEAK, PEAK_MIB, PER_CPU, PER_MILLION, PRIVATE, QUIET, READ, READ_CPU, RECENT_CACHED, RECORDS,
     RESIDENT, RESTORE_CPU, RESTORED, RSS_ANON, RUN_CPU, SEGMENTS, STABLE, STATE, THOUSAND, TRANSACTIONS, UP,
     WHOLE, WRITTEN,
 };
-use super::series::{Series, Spread};
+use super::goals::Bound::{AtLeast, AtMost};
+use super::goals::{Goal, GoalResult, goal, goal_of, kafka, ratio, replicated};
+use super::series::Series;
 use super::{
     BEFORE, Bench, backup, churn, cluster, compaction, coordinators, fetching, latency, lifecycle, mirror,
     offsets_loop, produce, queues, scrub, secure, sql,
 };
-use crate::bench::report::{Finding, GoalResult};
+use crate::bench::report::Finding;
 
 /// A row of the benchmark.
 pub(crate) struct Row {
@@ -26,50 +28,7 @@ pub(crate) struct Row {
     goals: &'static [Goal],
 }
 
-/// What a figure should be.
-struct Goal {
-    text: &'static str,
-    /// Side and figure.
-    of: (&'static str, &'static str),
-    /// What it is divided by.
-    by: Option<(&'static str, &'static str)>,
-    bound: Bound,
-}
-
-#[derive(Clone, Copy)]
-enum Bound {
-    AtMost(f64),
-    AtLeast(f64),
-}
-
-use Bound::{AtLeast, AtMost};
-
 const THIRD: f64 = 1.0 / 3.0;
-
-/// Our figure as it is.
-const fn goal(text: &'static str, figure: Figure, bound: Bound) -> Goal {
-    Goal { text, of: ("ours", figure.0), by: None, bound }
-}
-
-/// A figure of one of our sides as it is.
-const fn goal_of(text: &'static str, of: &'static str, figure: Figure, bound: Bound) -> Goal {
-    Goal { text, of: (of, figure.0), by: None, bound }
-}
-
-/// One side's figure divided by another's.
-const fn ratio(text: &'static str, of: &'static str, by: &'static str, figure: Figure, bound: Bound) -> Goal {
-    Goal { text, of: (of, figure.0), by: Some((by, figure.0)), bound }
-}
-
-/// Our figure divided by Kafka's.
-const fn kafka(text: &'static str, figure: Figure, bound: Bound) -> Goal {
-    ratio(text, "ours", "kafka", figure, bound)
-}
-
-/// The same for ours with Kafka's durability.
-const fn replicated(text: &'static str, figure: Figure, bound: Bound) -> Goal {
-    ratio(text, "ours replicated", "kafka", figure, bound)
-}
 
 const END_TO_END: &[Goal] = &[
     kafka("p50, Kafka", P50, AtMost(1.3)),
@@ -545,6 +504,37 @@ pub(crate) const ROWS: &[Row] = &[
         &[P50, P99, CORE],
         &[ratio("p99, beside : without", "beside", "without", P99, AtMost(2.0))],
     ),
+    row(
+        "sql-connect-apply",
+        sql::apply,
+        "a backlog of pgbench into PostgreSQL, with a replication and with a native subscription",
+        &[TRANSACTIONS],
+        &[ratio("transactions/s, native", "ours", "native", TRANSACTIONS, AtLeast(0.7))],
+    ),
+    row(
+        "sql-connect-capture",
+        sql::capture,
+        "a backlog of pgbench into topics, with a replication and with Debezium",
+        &[CHANGES, RECORDS, BROKER_CPU],
+        &[ratio("changes per CPU-s, Debezium", "ours", "debezium", CHANGES, AtLeast(3.0))],
+    ),
+    row(
+        "sql-connect-memory",
+        sql::replication_memory,
+        "a replication of 500 tables, and of one transaction of 2 GB",
+        &[PEAK],
+        &[
+            goal_of("MiB, 500 tables", "tables", PEAK, AtMost(512.0)),
+            goal_of("MiB, 2 GB", "transaction", PEAK, AtMost(512.0)),
+        ],
+    ),
+    row(
+        "sql-connect-http",
+        sql::http,
+        "the HTTP sink with 64 concurrent requests of 100 ms each",
+        &[RECORDS],
+        &[goal("rows/s", RECORDS, AtLeast(200.0))],
+    ),
 ];
 
 /// The row of this name.
@@ -566,26 +556,5 @@ impl Row {
     /// The results of its goals.
     pub(super) fn judge(&self, series: &Series) -> Vec<GoalResult> {
         self.goals.iter().filter_map(|goal| goal.judge(series)).collect()
-    }
-}
-
-impl Goal {
-    fn judge(&self, series: &Series) -> Option<GoalResult> {
-        let spread = match self.by {
-            Some(by) => series.ratio(self.of, by),
-            None => series.spread(self.of.0, self.of.1),
-        }?;
-        let Spread { median, low, high } = spread;
-        let (bound, met, surely) = match self.bound {
-            AtMost(most) => (format!("≤ {most:.2}"), median <= most, high <= most),
-            AtLeast(least) => (format!("≥ {least:.2}"), median >= least, low >= least),
-        };
-        let verdict = match (met, surely) {
-            (true, true) => "met",
-            (true, false) => "met at the median",
-            (false, _) => "missed",
-        };
-        let unit = if self.by.is_some() { "×" } else { "" };
-        Some(GoalResult { text: self.text, spread, unit, bound, verdict })
     }
 }

@@ -151,6 +151,12 @@ pub(super) const TABLES: &[Table] = &[
         ("sql-idle", "node without jobs", "node without jobs"),
     ]),
     table("runaway", Sides(&[("beside the job", "beside"), ("alone", "without")]), &[("sql-runaway", "", "producer")]),
+    table("apply", Sides(&[("Ottla", "ours"), ("native", "native")]), &[("sql-connect-apply", "", "into PostgreSQL")]),
+    table("capture", Sides(&[("Ottla", "ours"), ("Debezium", "debezium")]), &[("sql-connect-capture", "", "into topics")]),
+    table("connectors", ALONE, &[
+        ("sql-connect-memory", "tables", "500 tables"), ("sql-connect-memory", "transaction", "a transaction of 2 GB"),
+        ("sql-connect-http", "ours", "HTTP sink"),
+    ]),
     table("baselines", ALONE, &[("produce", "floor", "floor broker"), ("e2e", "raw fdatasync", "append and `fdatasync`")]),
 ];
 

@@ -1,5 +1,6 @@
 //! The rows of SQL jobs. Each starts a node, which holds the topics of the peers too.
 
+mod connectors;
 mod formats;
 mod frames;
 mod isolation;
@@ -11,6 +12,7 @@ mod peer;
 mod state;
 mod window;
 
+pub(super) use connectors::{CONNECTORS, apply, capture, http, replication_memory};
 pub(super) use formats::avro;
 pub(super) use frames::frames;
 pub(super) use isolation::{idle, runaway};
@@ -29,7 +31,7 @@ pub(super) struct Options {
     pub(super) queries: Option<String>,
     /// The size of the input.
     pub(super) events: Option<u32>,
-    /// Leaves out Flink and Kafka Streams.
+    /// Leaves out the peers.
     pub(super) is_alone: bool,
 }
 
