@@ -62,6 +62,8 @@ pub(crate) fn add_defaults(Checked { settings, config }: &mut Checked) {
         settings.insert(TARGETS.to_owned(), format!("{host}:{port}"));
         config.sql.allowed_targets = vec![(host.to_owned(), port)];
     }
+    // An empty value only switches the default off, so the key is described as on any other node.
+    settings.retain(|key, value| !(value.is_empty() && [KEY_FILE, TARGETS].contains(&key.as_str())));
 }
 
 /// The path of the key in a directory. The key is created if it is missing.

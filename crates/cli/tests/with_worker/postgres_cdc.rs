@@ -204,7 +204,7 @@ fn a_table_without_a_replica_identity_is_not_published() {
 
 #[test]
 fn a_source_needs_an_allowed_target_and_the_permission_for_connectors() {
-    let node = Node::secure(&[]);
+    let node = Node::secure(&["ottla.sql.allowed.targets="]);
     let job = "CREATE TABLE source (id INT, PRIMARY KEY (id) NOT ENFORCED) WITH ('connector' = 'postgres-cdc', 'hostname' = '127.0.0.1',
         'port' = 'PORT', 'username' = 'u', 'database-name' = 'd', 'table-name' = 't'); CREATE TABLE copy AS SELECT * FROM source";
     let job = job.replace("PORT", node.kafka.rsplit(':').next().unwrap());

@@ -40,7 +40,8 @@ fn play_on_nodes(name: &str, own: &str) -> Result<Vec<Played>, String> {
     settings.extend(own.split_whitespace().map(str::to_owned));
     std::thread::scope(|scope| {
         let kafka = scope.spawn(|| play_on_kafka(name, own, &settings));
-        let ours = Node::start_with(name, settings.clone())
+        let all = WITHOUT_DEV_DEFAULTS.map(str::to_owned).into_iter().chain(settings.iter().cloned());
+        let ours = Node::start_with(name, all.collect())
             .and_then(|node| play("server", own, Some(("--server", &node.address)), &[]));
         let kafka = join(kafka);
         Ok(std::iter::once(ours?).chain(kafka?).collect())
@@ -92,6 +93,8 @@ fn play_on_old_kafka(number: usize, own: &str) -> Result<Played, String> {
 }
 
 const SCRIPT: &str = "target/debug/ottla-script";
+/// The scripts expect the defaults of `ottla server`.
+const WITHOUT_DEV_DEFAULTS: [&str; 2] = ["ottla.secrets.key.file=", "ottla.sql.allowed.targets="];
 
 /// The settings that all three nodes have.
 pub(super) fn settings() -> Result<Vec<String>, String> {
