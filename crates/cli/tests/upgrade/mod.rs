@@ -10,6 +10,7 @@
 //! | 3 | 696943b | roles |
 //! | 8 | 36dcbf19 | stateful jobs, a share and a streams group, two log directories, records that only the journals have |
 //! | 9 | release 0.2.0 | job state in format 2 |
+//! | 10 | c1d69349 | nothing; its jobs have checkpoints with the fields for kept rows and commands |
 //!
 //! No release has formed clusters at the levels 4 to 7.
 
@@ -46,6 +47,11 @@ fn a_directory_of_level_3_is_complete_before_and_after_the_upgrade() {
 #[test]
 fn a_directory_of_level_8_is_complete_before_and_after_the_upgrade() {
     open_and_finalize(8);
+}
+
+#[test]
+fn a_directory_of_level_9_is_complete_before_and_after_the_upgrade() {
+    open_and_finalize(9);
 }
 
 /// A new level fails here until it has an archive. The previous level then needs a test of its own.

@@ -22,6 +22,11 @@ fn so_do_those_of_level_9() {
     continue_jobs(9, false);
 }
 
+#[test]
+fn so_do_those_of_level_10() {
+    continue_jobs(10, false);
+}
+
 fn continue_jobs(level: i64, finalizes: bool) {
     let directory = Directory::unpack(level);
     let node = directory.start();
