@@ -143,7 +143,8 @@ impl Cluster {
 
     /// The replication factor of a topic, or the number of running brokers if that is lower and at least two.
     pub(crate) fn available_replicas(&self, like: &str) -> Result<Option<i16>, Stop> {
-        let brokers = self.ask(async |admin| admin.describe_cluster().await)?.brokers.len();
+        let brokers = self.ask(async |admin| admin.describe_cluster().await)?.brokers;
+        let brokers = brokers.iter().filter(|broker| !broker.is_fenced).count();
         Ok(self
             .replication_factor([like])?
             .map(|count| count.min(i16::try_from(brokers).unwrap_or(count).max(2))))
