@@ -12,7 +12,6 @@ use super::stale::{mark_fresh, take_stale};
 use super::status::Monitor;
 use crate::clock;
 use crate::cluster::Cluster;
-
 use crate::inputs::Input;
 use crate::output::{DeadLetter, Output, RECORD_BYTES_MAX, Row, TopicTarget};
 use crate::pipeline::Pipeline;
@@ -55,6 +54,8 @@ pub(super) struct Cycle {
     /// Whether all partitions were idle at the last commit.
     was_idle: bool,
     has_dead_letter_topic: bool,
+    /// Whether a command is done, and its receipt is not yet reported.
+    has_new_receipt: bool,
     prepared: Option<Commit>,
     delivery: Delivery,
     migration: Migration,
@@ -72,6 +73,7 @@ impl Cycle {
             is_complete: false,
             was_idle: false,
             has_dead_letter_topic: false,
+            has_new_receipt: false,
             prepared: None,
             delivery: Delivery::Complete,
             migration: Migration::default(),
@@ -312,6 +314,11 @@ impl Running<'_> {
     /// Makes one attempt to send committed rows to the connector.
     fn deliver(&mut self) -> Result<Delivery, Stop> {
         let Target::Connector(sender) = &mut self.target else { return Ok(Delivery::Complete) };
+        // The next attempt can take until the target's timeout.
+        if std::mem::take(&mut self.cycle.has_new_receipt) {
+            self.reporter.note(&self.checkpoint, false);
+            self.reporter.send(State::Running, None)?;
+        }
         let (state, slots) = (&mut self.pipeline.dataflow.state, self.streams.slots());
         sender.outbox.advance(state)?;
         let has_rows = !sender.outbox.rest.is_empty() || sender.held.count(Class::Deferred) > 0;
@@ -322,7 +329,11 @@ impl Running<'_> {
             sender.sink.set_peers(self.cluster.ask(jobs::captured_outputs)?);
             self.cycle.peers_at = Some(clock::now());
         }
-        let delivery = match sender.deliver(state, &mut self.output)? {
+        let delivery = sender.deliver(state, &mut self.output)?;
+        self.cycle.has_new_receipt = sender.receipt != self.checkpoint.extension.receipt;
+        let delivery = match delivery {
+            // The receipt is committed next.
+            _ if self.cycle.has_new_receipt => Delivery::Complete,
             Delivery::Complete if self.checkpoint.is_finished && sender.held.count(Class::Deferred) > 0 => {
                 Delivery::Unavailable
             }
