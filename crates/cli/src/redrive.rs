@@ -48,31 +48,10 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Redrive {
     pub(crate) fn run(self) -> Done {
-        block_on(async {
-            let (admin, name) = (
-                self.connect.admin()?,
-                self.topic.strip_prefix("sql.").filter(|_| self.group.is_none() && !self.dry_run),
-            );
-            let job = if name.is_some() {
-                jobs::describe(&admin, name).await.unwrap_or_default().pop()
-            } else {
-                None
-            };
-            // Only a status with figures says that the job keeps no rows.
-            let keeps_rows = |job: &&jobs::Job| job.is_connector && job.status.rejected_rows != Some(0);
-            let sent = match job.as_ref().filter(keeps_rows) {
-                Some(job) => crate::job::command::run(&self.connect, job, jobs::Operation::Redrive).await,
-                None => Ok(()),
-            };
-            let resent = self.redrive(job.is_some()).await;
-            if let (Err(first), Err(_)) = (&sent, &resent) {
-                note(&first.to_string());
-            }
-            resent.and(sent)
-        })
+        block_on(self.redrive())
     }
 
-    async fn redrive(&self, has_job: bool) -> Done {
+    async fn redrive(self) -> Done {
         let admin = self.connect.admin()?;
         let from = self.find_dead_letters(&admin).await?;
         // A share group's topic may also have the letters of other groups and topics.
@@ -89,7 +68,8 @@ impl Redrive {
         }
         let (consumer, producer) = self.connect.clients()?;
         let (mut open, mut sender) = (progress.ranges(), Sender::new(&admin, producer, &self.topic));
-        sender.has_job = has_job;
+        let job = self.find_job(&admin).await;
+        sender.has_job = job.is_some();
         let name = |partition: i32| TopicPartition { topic: from.as_str().into(), partition };
         let starts: Vec<_> =
             open.iter().map(|(index, range)| (name(*index), Seek::Offset(EndOffset(range.start)))).collect();
@@ -131,7 +111,28 @@ impl Redrive {
                 "{of_groups} records of share groups were left out: name their group with --group"
             ));
         }
-        self.conclude(&sender, gone)
+        let (kept, resent) = (self.send_kept(job, sender.has_kept).await, self.conclude(&sender, gone));
+        if let (Err(first), Err(_)) = (&kept, &resent) {
+            note(&first.to_string());
+        }
+        resent.and(kept)
+    }
+
+    /// The job with a connector that may keep rows for these letters.
+    async fn find_job(&self, admin: &Admin) -> Option<jobs::Job> {
+        let name = self.topic.strip_prefix("sql.").filter(|_| self.group.is_none() && !self.dry_run)?;
+        jobs::describe_one(admin, name).await.ok().filter(|job| job.is_connector)
+    }
+
+    /// Makes the job send its rejected rows again. Unless it is paused, its status can be older than its letters.
+    async fn send_kept(&self, job: Option<jobs::Job>, has_letters: bool) -> Done {
+        let may_keep_rows = |jobs::Job { status, .. }: &jobs::Job| {
+            status.rejected_rows != Some(0) || (has_letters && status.state != jobs::State::Paused)
+        };
+        match job.filter(may_keep_rows) {
+            Some(job) => crate::job::command::run(&self.connect, &job, jobs::Operation::Redrive).await,
+            None => Ok(()),
+        }
     }
 
     /// Fails if a letter was not sent.

@@ -28,6 +28,8 @@ pub(super) struct Sender<'a> {
     pub(super) without_origin: usize,
     /// Whether the job of these letters exists, and sends the rows that it has kept.
     pub(super) has_job: bool,
+    /// Whether a letter was left to that job.
+    pub(super) has_kept: bool,
 }
 
 enum Unsent {
@@ -48,6 +50,7 @@ impl<'a> Sender<'a> {
             restamped: 0,
             without_origin: 0,
             has_job: false,
+            has_kept: false,
         }
     }
 
@@ -112,7 +115,10 @@ impl<'a> Sender<'a> {
         {
             (None, _) => self.topic.to_owned(),
             (Some(_), Some(input)) => input,
-            (Some(_), None) if self.has_job && is_kept(&letter) => return Ok(None),
+            (Some(_), None) if self.has_job && is_kept(&letter) => {
+                self.has_kept = true;
+                return Ok(None);
+            }
             (Some(job), None) => {
                 self.without_origin += 1;
                 note(&format!(
