@@ -30,6 +30,9 @@ ottla job describe totals
 ottla job pause totals
 ottla job resume totals
 ottla job export totals > totals.sql
+ottla job skip report
+ottla job verify shop
+ottla job recopy shop public.orders
 ottla job delete totals
 ottla redrive orders --dry-run
 ottla group list
