@@ -6,7 +6,7 @@
  *   state: string, detail: string | null, revision: number, lag: number | null, is_current: boolean, watermark_ms: number | null,
  *   state_bytes: number | null, memory_bytes: number | null, records_in: number | null, rows_out: number | null,
  *   dead_letters: number | null, restarts: number, slots: {name: string, retained_bytes: number | null}[],
- *   warnings?: {kind: string, cause: string, remedy: string}[]}} Job
+ *   warnings?: {kind: string, cause: string, remedy: string}[], blocked?: {id: string, row: string} | null}} Job
  */
 
 // ---- rates -------------------------------------------------------------------------------------------------------------

@@ -286,6 +286,8 @@ function One({ job, done }) {
       <button class="quiet" data-close onClick=${() => settle({ at: null })}>Close<kbd aria-hidden="true">esc</kbd></button>
     </header>
     ${job.detail && html`<p class=${state === 'failed' ? 'banner failure' : 'banner'}>${why && html`<b>${why}</b><br />`}${visible(job.detail)}</p>`}
+    ${job.blocked && html`<p class="banner"><b>Blocked by</b><br />${visible(job.blocked.row)}</p>`}
+    ${job.blocked && html`<${Command} text=${`ottla job skip ${shell(name)}`} small />`}
     ${warningsOf(job).map(
       (warning) => html`<p class="banner"><b class="warn">${titleOf(warning)}</b><br />${visible(warning.cause)}<br /><b>Remedy: </b>${visible(warning.remedy)}</p>`,
     )}
