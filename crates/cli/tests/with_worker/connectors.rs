@@ -6,25 +6,25 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::process::Command;
 
-struct Server(TcpListener);
+pub(super) struct Server(TcpListener);
 
-struct Request {
-    socket: TcpStream,
+pub(super) struct Request {
+    pub(super) socket: TcpStream,
     /// In lower case.
-    head: String,
-    body: String,
+    pub(super) head: String,
+    pub(super) body: String,
 }
 
 impl Server {
     /// With a node that may reach it.
-    fn new(settings: &[&str]) -> (Self, String, Node) {
+    pub(super) fn new(settings: &[&str]) -> (Self, String, Node) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let node = Node::new(&[&[&*format!("ottla.sql.allowed.targets={address}")], settings].concat());
         (Self(listener), format!("http://{address}"), node)
     }
 
-    fn next(&self) -> Request {
+    pub(super) fn next(&self) -> Request {
         self.0.set_nonblocking(true).unwrap();
         let (socket, _) = eventually(|| self.0.accept(), Result::is_ok).unwrap();
         let mut reader = BufReader::new(&socket);
@@ -36,12 +36,12 @@ impl Server {
     }
 }
 
-fn header<'a>(head: &'a str, name: &str) -> &'a str {
+pub(super) fn header<'a>(head: &'a str, name: &str) -> &'a str {
     head.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": ")).unwrap()
 }
 
 impl Request {
-    fn answer(&self, status: u16, body: &str) {
+    pub(super) fn answer(&self, status: u16, body: &str) {
         let response = format!(
             "HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
             body.len()
@@ -50,7 +50,7 @@ impl Request {
     }
 }
 
-fn webhook(url: &str, more: &str) -> String {
+pub(super) fn webhook(url: &str, more: &str) -> String {
     format!(
         "CREATE TABLE hook (n BIGINT) WITH ('connector' = 'http', 'url' = '{url}/in'{more}); INSERT INTO hook SELECT n FROM t"
     )
