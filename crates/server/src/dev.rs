@@ -1,8 +1,6 @@
 //! The defaults with which `ottla dev` runs connectors without settings: a key for secrets, and access to
 //! loopback addresses. A setting of the user replaces each, also if it is empty.
 
-use crate::ServerError;
-use crate::settings::Checked;
 use broker::loggers::NODE;
 use cluster::config::{NodeConfig, Overrides};
 use std::fs::{File, OpenOptions};
@@ -22,11 +20,7 @@ const ANY_LOOPBACK: (&str, u16) = ("localhost", 0);
 ///
 /// # Errors
 /// When the key cannot be created.
-pub fn cluster_defaults(
-    directory: &Path,
-    given: &Overrides,
-    is_local: bool,
-) -> Result<Overrides, ServerError> {
+pub fn cluster_defaults(directory: &Path, given: &Overrides, is_local: bool) -> Result<Overrides, String> {
     let mut defaults = Overrides::new();
     if !given.contains_key(KEY_FILE) {
         defaults.insert(KEY_FILE.to_owned(), key_file(directory)?);
@@ -46,7 +40,7 @@ pub fn is_loopback(host: &str) -> bool {
 
 /// Adds the defaults of a single node. They depend on the data directory and the listeners, which any source
 /// of settings can change, so they follow the validation.
-pub(crate) fn add_defaults(Checked { settings, config }: &mut Checked) {
+pub(crate) fn add_defaults(settings: &mut Overrides, config: &mut NodeConfig) {
     if !settings.contains_key(KEY_FILE) {
         match key_file(config.log.dir.as_ref()) {
             Ok(file) => {
@@ -67,12 +61,12 @@ pub(crate) fn add_defaults(Checked { settings, config }: &mut Checked) {
 }
 
 /// The path of the key in a directory. The key is created if it is missing.
-fn key_file(directory: &Path) -> Result<String, ServerError> {
+fn key_file(directory: &Path) -> Result<String, String> {
     let file = create_key(directory).map_err(|error| {
-        ServerError(format!(
+        format!(
             "The key for stored secrets cannot be created in {}: {error}. Make the directory writable, or set {KEY_FILE}",
             directory.display()
-        ))
+        )
     })?;
     Ok(file.display().to_string())
 }

@@ -180,7 +180,7 @@ fn checked(sources: &Sources, has_dev_defaults: bool) -> Result<Checked, ServerE
     protect_secrets(&checked.config)?;
     // The default key does not count as a secret above, so that profilers can attach to a development node.
     if has_dev_defaults {
-        crate::dev::add_defaults(&mut checked);
+        crate::dev::add_defaults(&mut checked.settings, &mut checked.config);
     }
     Ok(checked)
 }
