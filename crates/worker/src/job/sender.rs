@@ -54,7 +54,7 @@ struct Retries {
 struct Progress {
     command: Command,
     from: Vec<u8>,
-    count: usize,
+    count: u64,
     /// The most rows for the next attempt, which follows how many the sink takes at once.
     batch_rows: usize,
     last_cause: String,
@@ -68,6 +68,10 @@ fn row(Message { key, value, .. }: &Message) -> Row {
 fn blocked(Message { id, key, value, .. }: &Message) -> Blocked {
     let text = String::from_utf8_lossy(value.as_ref().unwrap_or(key));
     Blocked::new(id.clone(), &if value.is_some() { text } else { format!("the deletion of {text}").into() })
+}
+
+fn counted(count: u64) -> String {
+    format!("{count} {}", if count == 1 { "row" } else { "rows" })
 }
 
 impl Sender {
@@ -189,7 +193,10 @@ impl Sender {
                 Outcome::Deferred(cause) => {
                     self.blocked = Some((
                         message.clone(),
-                        format!("{cause}. Later rows pass after `ottla cluster upgrade --finalize`"),
+                        format!(
+                            "{}. Later rows pass after `ottla cluster upgrade --finalize`",
+                            cause.trim_end_matches('.')
+                        ),
                     ));
                     self.outbox.rest.push_back(message);
                 }
@@ -279,15 +286,15 @@ impl Sender {
             let left = Some(self.held.count(Class::Rejected)).filter(|count| *count > 0);
             let problem = left.map(|count| {
                 format!(
-                    "{count} rows are still rejected, and stay for another redrive: {}",
+                    "the target still lacks {}, which another redrive can send: {}",
+                    counted(count),
                     progress.last_cause
                 )
             });
-            self.receipt = Some(
-                progress
-                    .command
-                    .receipt(format!("{} rows sent to the target again", progress.count), problem.as_slice()),
-            );
+            self.receipt = Some(progress.command.receipt(
+                format!("{} sent to the target again", counted(progress.count)),
+                problem.as_slice(),
+            ));
             return Ok(delivery);
         }
         let outcomes = match self.send_held(&rows)? {
@@ -313,7 +320,6 @@ impl Sender {
                     progress.count += 1;
                 }
                 Outcome::Rejected(cause) | Outcome::Deferred(cause) => progress.last_cause = cause,
-
                 Outcome::Unsent => {}
             }
         }
@@ -349,7 +355,7 @@ impl Sender {
         } else {
             let problem = (progress.count == 0).then(|| "the job no longer waits for that row".to_owned());
             self.receipt = Some(progress.command.receipt(
-                format!("{} rows skipped; `ottla redrive` can send them again", progress.count),
+                format!("{} skipped, and kept for `ottla redrive`", counted(progress.count)),
                 problem.as_slice(),
             ));
         }
