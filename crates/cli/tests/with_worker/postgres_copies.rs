@@ -138,7 +138,7 @@ fn a_redrive_sends_rejected_and_skipped_rows_unless_newer_ones_have_replaced_the
     site.psql("UPDATE t SET v = 2 WHERE id = 2; DELETE FROM t WHERE id IN (3, 4)");
     node.becomes("t", "waiting", "3 rows are deferred");
     assert!(node.say("job describe t", "").contains(r#""v":13} (ottla job skip t)"#));
-    assert!(node.say("job skip t", "").contains("1 rows skipped"));
+    assert!(node.say("job skip t", "").contains("1 row skipped"));
     node.becomes("t", "waiting", "2 rows are deferred");
     assert!(node.say("job skip t --all", "").contains("2 rows skipped"));
     site.has_dead_letters("t", 6);
@@ -147,7 +147,7 @@ fn a_redrive_sends_rejected_and_skipped_rows_unless_newer_ones_have_replaced_the
     fails("job verify t", "CREATE REPLICATION");
 
     site.psql("ALTER TABLE copy.t DROP CONSTRAINT small");
-    fails("redrive sql.t", "3 rows are still rejected");
+    fails("redrive sql.t", "still lacks 3 rows");
     assert_eq!(site.psql("SELECT * FROM copy.t ORDER BY id"), "1|100 2|2 8|8");
     site.psql("DROP TRIGGER refuse ON copy.t");
     assert!(node.say("redrive sql.t", "").contains("3 rows sent"));
@@ -164,7 +164,8 @@ fn a_value_arrives_exactly_or_is_reported() {
         "CREATE TABLE t (id int PRIMARY KEY, seen timestamptz, price numeric(12, 2), n int, ratio real, docs jsonb[], q q, cash money)",
     );
     site.psql(
-        r#"INSERT INTO t SELECT n, '9999-12-31 23:59:59-05', 1.5, n, 0.5, ARRAY['{"a":1}', '"b"', NULL]::jsonb[], n, -1234.56
+        r#"ALTER TABLE t ALTER id TYPE bigint, ALTER ratio TYPE float8;
+           INSERT INTO t SELECT n, '9999-12-31 23:59:59-05', 1.5, n, 0.5, ARRAY['{"a":1}', '"b"', NULL]::jsonb[], n, -1234.56
            FROM generate_series(1, 14) n"#,
     );
     site.copy(
@@ -174,8 +175,13 @@ fn a_value_arrives_exactly_or_is_reported() {
     site.becomes_equal("t");
     site.psql("DELETE FROM t WHERE id > 4");
     site.becomes_equal("t");
-    site.both("ALTER TABLE t ALTER id TYPE bigint, ALTER ratio TYPE float8, ALTER n TYPE bigint, ALTER price TYPE numeric(14, 4)");
+    site.psql("ALTER TABLE copy.t ALTER id TYPE bigint, ALTER ratio TYPE float8");
     site.psql("INSERT INTO t (id, ratio, q) VALUES (3000000000, 1234567.891, 0)");
+    site.becomes_equal("t");
+    // This rewrites the source, so the job restarts for a snapshot.
+    site.both("ALTER TABLE t ALTER n TYPE bigint, ALTER price TYPE numeric(14, 4)");
+    eventually(|| site.node.job("t"), |job| job["restarts"].as_u64() > Some(0));
+    site.psql("INSERT INTO t (id, q) VALUES (5, 5)");
     site.becomes_equal("t");
     site.has_dead_letters("t", 0);
 

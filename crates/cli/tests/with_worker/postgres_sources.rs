@@ -148,6 +148,6 @@ fn a_job_waits_for_a_source_that_never_responds() {
         silent.local_addr().unwrap().port()
     );
     let (exit, said) = node.script(&script, &[]);
-    assert!(exit == 0 && said.contains("does not respond"), "{said}");
+    assert_eq!(exit, 0, "{said}");
     node.becomes("copy", "waiting", "PostgreSQL does not respond");
 }

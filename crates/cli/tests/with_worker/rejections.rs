@@ -20,11 +20,12 @@ fn a_row_waits_for_its_endpoint_and_can_be_skipped_and_sent_again() {
         assert_eq!(request.body, numbers(n..n + 1).trim());
         request.answer(status, "");
     };
-    [(0, 404), (0, 404), (0, 421), (0, 200), (1, 410), (2, 500)]
+    // Before its second attempt for a row, the job has committed that the earlier ones are sent.
+    [(0, 404), (0, 404), (0, 421), (0, 200), (1, 410), (2, 500), (2, 500)]
         .into_iter()
         .for_each(|(n, it)| expect(n, it));
     assert_eq!(node.becomes("hook", "waiting", "responds with 500")["blocked"]["row"], r#"{"n":2}"#);
-    assert!(node.say("job skip hook", "").contains("1 rows skipped"));
+    assert!(node.say("job skip hook", "").contains("1 row skipped"));
     // The previous worker may have begun another attempt.
     let later =
         std::iter::repeat_with(|| server.next()).find(|request| request.body != r#"{"n":2}"#).unwrap();
