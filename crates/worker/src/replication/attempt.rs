@@ -82,7 +82,7 @@ impl<'a, 'm> Attempt<'a, 'm> {
             cx.books.borrow_mut().head.checked = Some(cx.generation);
         }
         // A fenced worker fails in this commit, before it takes the slot and the target from its successor.
-        cx.books.borrow_mut().commit(cx, Vec::new(), Vec::new())?;
+        cx.commit(Vec::new(), Vec::new())?;
         let (source, target) = (
             Source::connect(cx)?,
             cx.target.as_ref().map(|allowed| target::Stored::open(cx, allowed)).transpose()?,
@@ -204,7 +204,7 @@ impl<'a, 'm> Attempt<'a, 'm> {
         let is_forced = has_warnings || (is_idle && has_target_moved);
         match &mut self.topics {
             Some(topics) => topics.commit(is_forced, is_idle)?,
-            None if is_forced => cx.books.borrow_mut().commit(cx, Vec::new(), Vec::new())?,
+            None if is_forced => cx.commit(Vec::new(), Vec::new())?,
             None => cx.monitor.borrow_mut().note(&cx.books.borrow().head),
         }
         if let Some(lsn) = Ledger::confirmable(self.ledgers().map(|ledger| &*ledger)) {
@@ -343,9 +343,8 @@ impl<'a, 'm> Attempt<'a, 'm> {
         self.cx.monitor.borrow_mut().begin(None);
         self.commit()?;
         if let Some((command, (summary, problems))) = self.cx.task.command.as_ref().zip(outcome) {
-            let mut books = self.cx.books.borrow_mut();
-            books.head.receipt = Some(command.receipt(summary, &problems));
-            books.commit(self.cx, Vec::new(), Vec::new())?;
+            self.cx.books.borrow_mut().head.receipt = Some(command.receipt(summary, &problems));
+            self.cx.commit(Vec::new(), Vec::new())?;
         }
         Ok(())
     }

@@ -1,7 +1,6 @@
 //! The state topic of a replication: its counters and commands, and the position and the register of its topics.
 
 use super::Job;
-use super::context::Context;
 use super::register::{Entry, Progress};
 use crate::cluster::Cluster;
 use crate::job::{Commit, Log, Reporter};
@@ -75,7 +74,7 @@ impl<'a> Books<'a> {
             );
         }
         // A skip has its receipt only once it is stored.
-        books.write(Vec::new(), Vec::new(), reporter).map(|()| books)
+        books.commit(Vec::new(), Vec::new(), reporter).map(|()| books)
     }
 
     fn state(&self) -> State {
@@ -96,21 +95,7 @@ impl<'a> Books<'a> {
             .collect()
     }
 
-    /// Commits the head with records and changed entries. A fenced worker fails here.
     pub(super) fn commit(
-        &mut self,
-        cx: &Context<'_>,
-        records: Vec<ProducerRecord>,
-        entries: Vec<[String; 2]>,
-    ) -> Result<(), Stop> {
-        let mut monitor = cx.monitor.borrow_mut();
-        self.head.complete_ms = monitor.complete_ms;
-        self.write(records, entries, &mut monitor.reporter)?;
-        monitor.note(&self.head);
-        Ok(())
-    }
-
-    fn write(
         &mut self,
         records: Vec<ProducerRecord>,
         entries: Vec<[String; 2]>,

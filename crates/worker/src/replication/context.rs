@@ -1,9 +1,9 @@
 //! What lasts for as long as the worker of a replication, and the waits during which it reports its status.
 
 use super::books::Books;
-use super::feed::{self, Watch};
 use super::halt::Halt;
 use super::monitor::Monitor;
+use super::watch::{self, Watch};
 use super::{Job, server, slot_name};
 use crate::clock;
 use crate::cluster::Cluster;
@@ -11,6 +11,7 @@ use crate::connector::postgres::server::Allowed;
 use crate::connector::postgres::wal::ended;
 use crate::job::Place;
 use crate::stop::Stop;
+use client::ProducerRecord;
 use jobs::protocol::Task;
 use sql::Replication;
 use std::cell::RefCell;
@@ -27,7 +28,7 @@ pub(super) struct Context<'a> {
     pub(super) source: Allowed,
     pub(super) target: Option<Allowed>,
     pub(super) slot: String,
-    /// Those of [`feed::PUBLISHED`].
+    /// That of insertions, and that of updates and deletions.
     pub(super) publications: [String; 2],
     pub(super) watch: Watch,
     pub(super) books: RefCell<Books<'a>>,
@@ -62,6 +63,15 @@ impl<'a> Context<'a> {
             books,
             monitor,
         })
+    }
+
+    /// Commits the head of its books with records and changed entries. A fenced worker fails here.
+    pub(super) fn commit(&self, records: Vec<ProducerRecord>, entries: Vec<[String; 2]>) -> Result<(), Stop> {
+        let (mut books, mut monitor) = (self.books.borrow_mut(), self.monitor.borrow_mut());
+        books.head.complete_ms = monitor.complete_ms;
+        books.commit(records, entries, &mut monitor.reporter)?;
+        monitor.note(&books.head);
+        Ok(())
     }
 
     /// Shows what the job does in place of applying changes.
@@ -102,7 +112,7 @@ impl<'a> Context<'a> {
         work: impl FnOnce() -> Result<T, Stop> + Send + 'static,
     ) -> Result<T, Halt> {
         let (sender, receiver) = tokio::sync::oneshot::channel();
-        feed::spawn(move || drop(sender.send(work())))?;
+        watch::spawn(move || drop(sender.send(work())))?;
         self.wait(&format!("the source {}", self.source.server), receiver)?
             .map_err(|_| ended())?
             .map_err(Halt::waiting)

@@ -22,6 +22,7 @@ mod shape;
 mod source;
 mod target;
 mod topics;
+mod watch;
 
 use crate::cluster::Cluster;
 use crate::connector::postgres::server::Server;

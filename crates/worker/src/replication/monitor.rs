@@ -1,7 +1,7 @@
 //! Derives the status of a replication.
 
 use super::books::Head;
-use super::feed::Watch;
+use super::watch::Watch;
 use crate::clock;
 use crate::connector::postgres::wal::SILENT_MILLIS;
 use crate::job::Reporter;

@@ -108,7 +108,8 @@ impl<'a> Topics<'a> {
         let progress = Progress { generation: self.cx.generation, position, is_loaded: self.is_loaded };
         books.head.topics = Some((self.prefix.to_owned(), progress));
         books.head.rows_out += self.records.len() as u64;
-        books.commit(self.cx, std::mem::take(&mut self.records), self.register.take_changes())?;
+        drop(books);
+        self.cx.commit(std::mem::take(&mut self.records), self.register.take_changes())?;
         (self.ledger.committed, self.bytes) = (position, 0);
         Ok(())
     }

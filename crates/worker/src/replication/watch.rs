@@ -1,0 +1,76 @@
+//! The thread that watches the source, also while the job waits: it measures the slot, keeps the application's updates
+//! working, and lets the server shut down.
+
+use crate::clock;
+use crate::connector::postgres::quoting::{HAS_IDENTITY, literal, quote};
+use crate::connector::postgres::server::Allowed;
+use crate::connector::postgres::wal::{Link, PROBE_EVERY, Session};
+use crate::stop::Stop;
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+#[derive(Clone, Default)]
+pub(super) struct Watch(Arc<Mutex<Facts>>);
+
+#[derive(Default)]
+pub(super) struct Facts {
+    /// `None` while the source does not respond.
+    pub(super) retained_bytes: Option<u64>,
+    /// When it last responded.
+    pub(super) checked_ms: Option<i64>,
+    /// That of the latest feed.
+    pub(super) link: Arc<Link>,
+}
+
+pub(super) fn spawn(work: impl FnOnce() + Send + 'static) -> Result<(), Stop> {
+    let thread = std::thread::Builder::new().name("replication".to_owned()).spawn(work);
+    thread.map(drop).map_err(|error| Stop::Retry(error.to_string()))
+}
+
+impl Watch {
+    pub(super) fn facts(&self) -> MutexGuard<'_, Facts> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Runs for as long as the worker.
+    pub(super) fn start(&self, allowed: Allowed, slot: String, updates: String) -> Result<(), Stop> {
+        let watch = self.clone();
+        spawn(move || {
+            loop {
+                if let Ok(mut session) = Session::open(&allowed, "", false) {
+                    let Err(_) = watch.follow(&mut session, &slot, &updates);
+                    // A server that shuts down ends this session, and then waits for the WAL sender.
+                    watch.facts().link.closed.cancel();
+                }
+                watch.facts().retained_bytes = None;
+                clock::sleep(PROBE_EVERY);
+            }
+        })
+    }
+
+    fn follow(&self, session: &mut Session, slot: &str, updates: &str) -> Result<Infallible, Stop> {
+        let progress = format!(
+            "SELECT pg_current_wal_lsn() - restart_lsn FROM pg_replication_slots WHERE slot_name = {}",
+            literal(slot)
+        );
+        // PostgreSQL rejects the application's updates of a published table that has lost its replica identity.
+        let endangered = format!(
+            "SELECT c.oid::regclass FROM pg_publication p JOIN pg_publication_rel ON prpubid = p.oid
+             JOIN pg_class c ON c.oid = prrelid WHERE pubname = {} AND NOT {HAS_IDENTITY}",
+            literal(updates)
+        );
+        session.run("SET lock_timeout = '1s'; SET jit = off")?;
+        loop {
+            let millis = clock::now_millis();
+            let [retained] = session.row(&progress)?.unwrap_or_default();
+            let mut facts = self.facts();
+            (facts.retained_bytes, facts.checked_ms) = (retained.parse().ok(), Some(millis));
+            drop(facts);
+            for [table] in session.rows(&endangered)? {
+                let _repeated =
+                    session.run(&format!("ALTER PUBLICATION {} DROP TABLE ONLY {table}", quote(updates)));
+            }
+            clock::sleep(PROBE_EVERY);
+        }
+    }
+}
