@@ -2,7 +2,7 @@
 
 use super::database::Database;
 use crate::connector::postgres::quoting::{literal, quote};
-use crate::connector::postgres::wal::Session;
+use crate::connector::postgres::wal::{Session, generated_columns};
 use crate::stop::Stop;
 
 /// Whether tables inherit from `c` that are not its partitions.
@@ -98,8 +98,9 @@ impl Database {
         }
         let name = quote(&self.publication);
         let create = format!(
-            "DROP PUBLICATION IF EXISTS {name}; CREATE PUBLICATION {name} FOR TABLE {} WITH (publish_via_partition_root)",
-            table.relation
+            "DROP PUBLICATION IF EXISTS {name}; CREATE PUBLICATION {name} FOR TABLE {} WITH (publish_via_partition_root{})",
+            table.relation,
+            generated_columns(session)
         );
         session.run(&create).map(drop).map_err(|stop| {
             let cause = sql::Error::from(stop).message;
