@@ -161,10 +161,19 @@ impl Manager<'_> {
     }
 
     /// For `IF NOT EXISTS`.
-    fn keep(&self, jobs::Job { name, inputs, .. }: &jobs::Job) -> Result<()> {
+    fn keep(&self, jobs::Job { name, .. }: &jobs::Job) -> Result<()> {
         self.notice(format!("job {name} exists, and stays as it is"))?;
-        let topics = inputs.iter().map(String::as_str).filter(|input| !input.contains("://"));
-        if self.waits { self.wait(name, &topics.collect(), -1) } else { Ok(()) }
+        if self.waits { self.await_input(name) } else { Ok(()) }
+    }
+
+    /// Waits until a job has committed its present input.
+    pub(crate) fn await_input(&self, name: &str) -> Result<()> {
+        let inputs = self.find(Some(name))?.pop().map(|job| job.inputs).unwrap_or_default();
+        self.wait(
+            name,
+            &inputs.iter().map(String::as_str).filter(|input| !input.contains("://")).collect(),
+            -1,
+        )
     }
 
     /// Creates or replaces a replication. Its worker checks the databases, because only its node may reach them.

@@ -7,7 +7,7 @@ use crate::names::Names;
 use crate::parent::Parent;
 use crate::{clock, query};
 use jobs::protocol::{Column, Event, Request};
-use sql::{Error, Mode, NewJob, Outcome, Replication, Result, Session};
+use sql::{Connector, Error, Mode, NewJob, Outcome, Replication, Result, Session};
 
 /// Runs the statements until one fails. A syntax error anywhere runs none.
 pub(crate) fn run(request: &Request, cluster: Option<&Cluster>, parent: &Parent) -> Result<()> {
@@ -25,10 +25,11 @@ pub(crate) fn run(request: &Request, cluster: Option<&Cluster>, parent: &Parent)
             .ok_or_else(|| Error::new("jobs need a cluster"))
     };
     let (mut names, mut set) = (Names::default(), None::<Vec<NewJob>>);
+    let mut awaited = Vec::new();
     names.statements.extend(statements.iter().map(|statement| statement.text.clone()));
     let mut start = |jobs: Vec<NewJob>| {
         names.statements.extend(jobs.iter().map(|job| job.definition.statement.clone()));
-        jobs.into_iter().try_for_each(|job| start(&manager(job.waits)?, job, &mut names))
+        jobs.into_iter().try_for_each(|job| start(manager(job.waits)?, job, &mut names, &mut awaited))
     };
     for statement in statements {
         let mode = if request.follow { Mode::Follow } else { Mode::Snapshot { now: clock::now_millis() } };
@@ -61,6 +62,7 @@ pub(crate) fn run(request: &Request, cluster: Option<&Cluster>, parent: &Parent)
     }
     // A shell sends the statements of a set one by one.
     set.map_or(Ok(()), start)?;
+    awaited.iter().try_for_each(|name| manager(true)?.await_input(name))?;
     names.left_over().try_for_each(|warning| parent.warn_once(warning))?;
     if (request.wait || request.rebuild) && names.started.is_empty() {
         parent.warn_once("--wait and --rebuild apply only to statements that start a job".to_owned())?;
@@ -68,7 +70,13 @@ pub(crate) fn run(request: &Request, cluster: Option<&Cluster>, parent: &Parent)
     Ok(())
 }
 
-fn start(manager: &Manager<'_>, mut job: NewJob, names: &mut Names) -> Result<()> {
+/// `awaited` gets the jobs that the end of the script waits for: their rows may need the parents that a later job writes.
+fn start(
+    mut manager: Manager<'_>,
+    mut job: NewJob,
+    names: &mut Names,
+    awaited: &mut Vec<String>,
+) -> Result<()> {
     if let Some(options) = Replication::of(&job.definition, &job.secrets)? {
         names.started.insert(job.name.clone());
         return manager.replicate(job, &options);
@@ -77,7 +85,10 @@ fn start(manager: &Manager<'_>, mut job: NewJob, names: &mut Names) -> Result<()
     if planned.inputs().next().is_none() {
         return manager.insert(planned);
     }
-    job.name = names.choose(&job, &planned, manager)?;
+    job.name = names.choose(&job, &planned, &manager)?;
+    if planned.target.connector == Connector::Jdbc && std::mem::take(&mut manager.waits) {
+        awaited.push(job.name.clone());
+    }
     manager.start(job)
 }
 

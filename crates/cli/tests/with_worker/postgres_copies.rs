@@ -228,3 +228,16 @@ fn a_slow_target_gets_batches_that_it_can_finish() {
     site.psql("DROP TRIGGER slow ON copy.t");
     site.becomes_equal("t");
 }
+
+#[test]
+#[ignore = "needs PostgreSQL"]
+fn a_script_that_waits_may_start_a_child_before_its_parent() {
+    let site = Site::new(&[]);
+    site.both(
+        "CREATE TABLE parent (id int PRIMARY KEY); CREATE TABLE child (id int PRIMARY KEY REFERENCES parent)",
+    );
+    site.psql("INSERT INTO parent VALUES (1); INSERT INTO child VALUES (1)");
+    let script = ["child", "parent"].map(|table| site.script(table, "id INT")).join(";");
+    let (exit, said) = site.node.script(&script, &["--wait"]);
+    assert_eq!((exit, site.psql("TABLE copy.child")), (0, "1".to_owned()), "{said}");
+}
