@@ -12,10 +12,12 @@ const TABLES: &str = "
     CREATE TABLE e (id INT, user STRING, n INT, tags ARRAY<STRING>, ts TIMESTAMP(3), twice AS 2 * n, WATERMARK FOR ts AS ts - INTERVAL '2' SECOND);
     CREATE TABLE u (user STRING PRIMARY KEY NOT ENFORCED, level INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '2' SECOND);
     CREATE TABLE c (user STRING, id INT) WITH ('format' = 'csv', 'key.format' = 'raw', 'key.fields' = 'user', 'value.fields-include' = 'EXCEPT_KEY');
+    CREATE TABLE prompt (id INT, user STRING, ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH ('topic' = 'z');
+    CREATE TABLE z (id INT, user STRING, n INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '2' SECOND);
     CREATE VIEW small (id, n) AS SELECT id, n FROM e WHERE n < 3;";
 
 /// What follows the name of a job, and whether Flink can continue its topic.
-const JOBS: [(&str, bool); 23] = [
+const JOBS: [(&str, bool); 25] = [
     ("AS SELECT * FROM e WHERE n != 1", true),
     ("AS SELECT 0 AS z, s.* FROM small s UNION ALL SELECT 1, id, twice FROM e WHERE n > 90", true),
     ("AS SELECT id, tag, MD5(tag) AS hash, JSON_OBJECT('n' VALUE n) AS j, tag SIMILAR TO 'a+' AS s FROM e LEFT JOIN UNNEST(tags) AS t (tag) ON TRUE", true),
@@ -40,6 +42,9 @@ const JOBS: [(&str, bool); 23] = [
       PATTERN (A B* C) WITHIN INTERVAL '20' SECOND DEFINE B AS B.n < A.n)", false),
     ("AS SELECT id, ts FROM e ORDER BY ts", false),
     ("AS SELECT window_start, SUM(level) AS s FROM TUMBLE(TABLE u, DESCRIPTOR(ts), INTERVAL '10' MINUTE) GROUP BY window_start, window_end", false),
+    // The last rows of these two stay pending: they are at the watermark, or only rejected records follow them.
+    ("AS SELECT id, COUNT(*) OVER (PARTITION BY user ORDER BY ts) AS c FROM prompt", false),
+    ("AS SELECT id, LAG(n) OVER (PARTITION BY user ORDER BY ts) AS before FROM z", false),
 ];
 
 /// The records of some seconds. Their timestamps have three styles, and three records are malformed.
@@ -67,9 +72,9 @@ fn feed(node: &Node, rng: &mut Rng, seconds: impl Iterator<Item = u64>) {
         );
         lines[2] += &format!("u{user}|{id}\n");
     }
-    ["e", "u", "c"].iter().zip(lines).for_each(|(topic, lines)| {
-        drop(node.say(&format!("produce {topic} -K | -H h=1 --timeout 90"), &lines))
-    });
+    [("e", 0), ("z", 0), ("u", 1), ("c", 2)].map(|(topic, at)| (topic, &lines[at])).into_iter().for_each(
+        |(topic, lines)| drop(node.say(&format!("produce {topic} -K | -H h=1 --timeout 90"), lines)),
+    );
 }
 
 /// By key: the partition, the headers and the value of its records. Of an upsert table, only the last counts.
@@ -118,7 +123,7 @@ fn export(node: &Node, job: &str) -> (String, String, String) {
 #[expect(clippy::disallowed_methods, reason = "the slice passes Flink's jars")]
 fn flink_continues_each_kind_of_job() {
     let (node, mut rng) = (Node::new(&["ottla.sql.workers.max=64"]), Rng::new(base::seed(1)));
-    node.topics("e u c", 2);
+    node.topics("e z u c", 2);
     feed(&node, &mut rng, 0..10);
     let script = |prefix| {
         JOBS.iter().enumerate().fold(TABLES.to_owned(), |all, (at, (job, _))| {
@@ -151,6 +156,12 @@ fn flink_continues_each_kind_of_job() {
     assert_eq!(started, ["started"; JOBS.len()]);
     feed(&node, &mut rng, 75..150);
     feed(&node, &mut rng, [3_000; 6].into_iter());
+    node.write(
+        "z",
+        &[0, 1].map(|at| {
+            format!(r#"{at}|1|u{at}|{{"id":0,"user":"u{at}","n":"x","ts":"2026-01-01 10:55:00"}}"#)
+        }),
+    );
     await_all("stays");
     let differences = || {
         let both = |(at, (topic, is_table)): (usize, &(String, bool))| {

@@ -276,10 +276,14 @@ impl Source<'_> {
         Some(format!("CAST({time} AS {})", types::name(of)))
     }
 
-    /// Flink fails at an event time that is NULL, and one far ahead would make all later records late.
+    /// Flink fails at an event time that is NULL, and one far ahead would make all later records late. Records that
+    /// the job rejects must not advance the watermark either, and Flink computes it before the view leaves them out.
     fn watermark(&self, rewriting: &mut Rewriting, conditions: &mut Vec<String>) -> Result<Vec<String>> {
         let Some(declared) = &self.declared.watermark else {
-            return Ok(vec![format!("WATERMARK FOR `$rowtime` AS {}", self.default_watermark)]);
+            return Ok(vec![format!(
+                "WATERMARK FOR `$rowtime` AS {}",
+                self.with_ties(&self.default_watermark)
+            )]);
         };
         let name = &declared.column.value;
         let time = rewriting.columns.insert(name.clone(), TIME.to_owned()).unwrap_or_else(|| quote(name));
@@ -296,13 +300,25 @@ impl Source<'_> {
         } else {
             format!("{time} <= {now} + INTERVAL '{hours}' HOUR")
         };
-        conditions.extend((!self.table.is_updating()).then(|| is_valid.clone()));
+        let counts = [conditions.as_slice(), std::slice::from_ref(&is_valid)].concat().join("\n    AND ");
+        conditions.extend((!self.table.is_updating()).then_some(is_valid));
+        let watermark = rewriting.apply(self.statement, Some(declared.span))?;
         Ok(vec![
             format!(
-                "{TIME} AS CAST(CASE WHEN {is_valid} THEN {time} ELSE CAST('1970-01-01 00:00:00' AS {of}(3)) END AS {of}(3))"
+                "{TIME} AS CAST(CASE WHEN {counts} THEN {time} ELSE CAST('1970-01-01 00:00:00' AS {of}(3)) END AS {of}(3))"
             ),
-            format!("WATERMARK FOR {TIME} AS {}", rewriting.apply(self.statement, Some(declared.span))?),
+            format!("WATERMARK FOR {TIME} AS {}", self.with_ties(&watermark)),
         ])
+    }
+
+    /// Flink emits the rows at its watermark, and drops later rows with their time. A job that waits for such ties behaves
+    /// as Flink does with a watermark that is a millisecond lower.
+    fn with_ties(&self, watermark: &str) -> String {
+        if self.job.query.awaits_ties {
+            format!("({watermark}) - INTERVAL '0.001' SECOND")
+        } else {
+            watermark.to_owned()
+        }
     }
 
     fn options(&self) -> BTreeMap<String, String> {

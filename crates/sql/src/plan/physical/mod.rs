@@ -44,6 +44,8 @@ pub struct Query {
     pub has_local_times: bool,
     /// Whether it has state for each key that a TTL does not expire.
     pub(crate) ignores_ttl: bool,
+    /// Whether an `OVER` window or a sort keeps the rows at the watermark, because more with their time can arrive.
+    pub(crate) awaits_ties: bool,
     /// Whether it has operators that releases before `ottla.version` 9 lack.
     pub(crate) needs_format_2: bool,
 }
@@ -115,6 +117,7 @@ impl Planner<'_> {
             layout: Vec::new(),
             has_local_times: false,
             ignores_ttl: false,
+            awaits_ties: false,
             needs_format_2: false,
         };
         let mut builder = Builder { mode: self.mode, query, numbered: 0 };

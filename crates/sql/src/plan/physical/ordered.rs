@@ -73,6 +73,7 @@ impl Builder {
             output: nullable(plan.schema()),
         };
         let delay = shape.delay();
+        self.query.awaits_ties |= delay > 0 && !is_proctime;
         let node = self.stateful(plan, Over::new(number, shape)?, parent, needs);
         self.query.dataflow.set_timeline(node, Timeline { is_proctime, ..Timeline::default() });
         self.query.dataflow.hold_back(node, delay);
