@@ -30,7 +30,7 @@ pub use input::sql_options::HEADER_PREFIX;
 use kernels::functions;
 pub use kernels::{Error, Position, Result, text, types};
 pub use parser::{IfExists, Statement, parse};
-pub use plan::{Job, Key, Query, Reading, Source};
+pub use plan::{Job, Key, Query, Reading, Source, Wanted};
 pub use replication::{Login, Replication, TablePattern};
 pub use session::{NewJob, Outcome, Session};
 pub use settings::OnError;

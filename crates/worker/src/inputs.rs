@@ -40,14 +40,14 @@ pub(crate) struct Input {
 impl Input {
     pub(crate) fn all(sources: Vec<Source>, storage: Storage) -> Result<Vec<Self>> {
         let (has_timers, mut inputs) = (sources.iter().any(|source| source.is_timed), Vec::new());
-        for (number, Source { node, table, schema, is_timed, reading, keys }) in (0..).zip(sources) {
+        for (number, Source { node, table, schema, is_timed, reading, keys, wanted }) in (0..).zip(sources) {
             let Some(table) = table else { continue };
             let upserts = table
                 .is_updating()
                 .then(|| Upserts::new(number, &table, reading, storage == Storage::Format1))
                 .transpose()?;
             let (decoder, has_watermark) = (
-                Decoder::new(&schema, &table, storage == Storage::Files)?,
+                Decoder::new(&schema, &table, storage == Storage::Files)?.wanting(wanted),
                 is_timed || (!has_timers && reading == Reading::Changes),
             );
             inputs.push(Self {

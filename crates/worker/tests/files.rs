@@ -43,6 +43,29 @@ fn columns_are_inferred_from_all_sampled_records() {
 }
 
 #[test]
+fn a_field_that_the_sample_lacks_is_reported_only_if_the_query_would_get_it() {
+    let file = "{\"a\":1,\"r\":{\"f\":1,\"s\":{\"x\":1}},\"l\":[{\"i\":1}]}\n".repeat(1_200)
+        + r#"{"a":1,"r":{"f":1,"g":2,"s":{"x":1,"y":2}},"l":[{"i":1,"j":2}],"b":3}"#;
+    let cases = [
+        ("SELECT a, r.f, r.s.x, l[1].i FROM t WHERE r IS NOT NULL", None),
+        ("SELECT SUM(a), MAX(r.f), MAX(i) FROM t CROSS JOIN UNNEST(l) AS u (i)", None),
+        ("SELECT q.r.f FROM (SELECT r FROM t) AS q", None),
+        ("SELECT * FROM (SELECT a, r.f, l[1].i AS i FROM t)", None),
+        ("SELECT r.s FROM t", Some("y")),
+        ("SELECT l[1] FROM t", Some("j")),
+        ("SELECT CAST(r.s AS STRING) FROM t", Some("y")),
+        ("SELECT COUNT(*) FROM t GROUP BY r.s", Some("y")),
+        ("SELECT a, r.f, l[1].i FROM (SELECT DISTINCT * FROM t)", Some("j")),
+    ];
+    for (sql, field) in cases {
+        let events = run(&file, sql);
+        assert!(of_kind(&events, "error").is_empty(), "{sql}: {events:?}");
+        let warnings = of_kind(&events, "warning").join(" ");
+        assert_eq!(warnings.split("such as `").nth(1).map(|rest| &rest[..1]), field, "{sql}");
+    }
+}
+
+#[test]
 fn what_a_sample_has_missed_is_reported() {
     let file = "{\"a\":1,\"r\":{\"f\":1},\"m\":1}\n{\"m\":\"-\"}\n".repeat(600)
         + r#"{"a":1.5,"r":{"g":2},"late":3}"#;

@@ -19,7 +19,7 @@ mod step;
 mod target;
 mod window;
 
-pub use physical::{Query, Reading, Source};
+pub use physical::{Query, Reading, Source, Wanted};
 
 pub use target::{Job, Key};
 
@@ -35,7 +35,7 @@ use datafusion_optimizer::replace_distinct_aggregate::ReplaceDistinctWithAggrega
 use datafusion_optimizer::{Optimizer, OptimizerContext};
 use datafusion_sql::sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier, Spanned as _};
 use datafusion_sql::sqlparser::tokenizer::Span;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The most tables, views and subqueries that one query reads, counting each use of a view or of `WITH`.
@@ -64,6 +64,8 @@ pub(crate) struct Planner<'a> {
     /// The tables of the catalog that it has used.
     pub(crate) topics: BTreeMap<String, Table>,
     wildcards: Vec<Wildcard>,
+    /// The inferred tables for whose columns a `*` stands.
+    expanded: BTreeSet<String>,
 }
 
 impl<'a> Planner<'a> {
@@ -76,6 +78,7 @@ impl<'a> Planner<'a> {
         Self {
             settings,
             wildcards: Vec::new(),
+            expanded: BTreeSet::new(),
             relations,
             catalog,
             mode,

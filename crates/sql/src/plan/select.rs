@@ -5,6 +5,7 @@ use super::Planner;
 use super::expression::{Lowering, start};
 use super::group_window::{property, replace_all};
 use super::over::{Calls, with_definition};
+use super::properties::table;
 use super::rank::window_of;
 use super::scope::{Input, reference};
 use super::sites::Sites;
@@ -20,6 +21,7 @@ use datafusion_sql::sqlparser::ast::{
 use datafusion_sql::sqlparser::dialect::GenericDialect;
 use datafusion_sql::sqlparser::parser::Parser;
 use datafusion_sql::sqlparser::tokenizer::Span;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The name under which DataFusion gets the input.
@@ -71,10 +73,22 @@ impl Planner<'_> {
                 | SelectItem::ExprWithAlias { .. }
                 | SelectItem::ExprWithAliases { .. } => continue,
             };
-            let columns: Vec<_> =
-                input.expand(relation.map(|name| name.value.as_str())).map(|column| column.text()).collect();
+            let columns: Vec<_> = input.expand(relation.map(|name| name.value.as_str())).collect();
+            self.note_expanded(&input.plan, &columns.iter().map(|column| column.name.as_str()).collect());
+            let columns: Vec<_> = columns.iter().map(|column| column.text()).collect();
             self.wildcards.push((self.views.last().cloned(), item.span(), columns.join(", ")));
         }
+    }
+
+    /// Finds the inferred tables in a plan whose fields are all among the names for which a `*` stands.
+    fn note_expanded(&mut self, plan: &LogicalPlan, names: &BTreeSet<&str>) {
+        if let LogicalPlan::TableScan(scan) = plan
+            && let Some(table) = table(scan).filter(|table| !table.is_declared)
+            && table.fields().iter().all(|field| names.contains(field.name().as_str()))
+        {
+            self.expanded.insert(table.name.clone());
+        }
+        plan.inputs().into_iter().for_each(|input| self.note_expanded(input, names));
     }
 
     /// Moves the `WHERE` clause into the input.

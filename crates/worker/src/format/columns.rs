@@ -112,7 +112,8 @@ fn column<'a, V: Value<'a>>(
     let objects =
         || Some(NullBuffer::from_iter(values.iter().map(|value| value.and_then(V::members).is_some())));
     if let DataType::Struct(fields) = data_type {
-        let columns = members(values, fields, &Context { reads_all: true, ..*cx })?;
+        let columns =
+            members(values, fields, &Context { reads_all: cx.whole_rows.contains(data_type), ..*cx })?;
         return Ok(Arc::new(StructArray::try_new(fields.clone(), columns, objects())?));
     }
     let decoded = if let DataType::List(element) = data_type {

@@ -14,7 +14,7 @@ use arrow::datatypes::{DataType, FieldRef, Schema, SchemaRef};
 use dataflow::Changes;
 use formats::json_text::JsonText;
 use formats::schema_id;
-use sql::{Error, Hidden, Result, Table};
+use sql::{Error, Hidden, Result, Table, Wanted};
 use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -31,6 +31,7 @@ pub(crate) struct Decoder {
     key_fields: Vec<FieldRef>,
     /// Whether each value has to be valid.
     parses_values: bool,
+    wanted: Wanted,
     findings: RefCell<BTreeMap<String, Option<jobs::Warning>>>,
 }
 
@@ -54,8 +55,14 @@ impl Decoder {
             key: list::open(&table.record_key.encoding, key_fields.clone())?,
             value: list::open(&table.value, all)?,
             key_fields,
+            wanted: Wanted::default(),
             findings: RefCell::default(),
         })
+    }
+
+    /// Reports the fields that the sample of an inferred table lacks, where the query would get them.
+    pub(crate) fn wanting(self, wanted: Wanted) -> Self {
+        Self { wanted, ..self }
     }
 
     /// One with the columns of several. `None` if one of them accepts records that another does not check.
@@ -254,7 +261,10 @@ impl Decoder {
             table: &self.table.name,
             findings: &self.findings,
             is_inferred: !self.table.is_declared,
-            reads_all: !self.fields.is_empty() && self.fields.len() == self.table.field_count(),
+            whole_rows: &self.wanted.rows,
+            reads_all: self.wanted.has_wildcard
+                && !self.fields.is_empty()
+                && self.fields.len() == self.table.field_count(),
             is_lenient: encoding.is("ignore-parse-errors"),
             keeps_json: self.table.value.keeps_json,
             requires_fields: encoding.is("fail-on-missing-field"),

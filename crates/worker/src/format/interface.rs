@@ -2,7 +2,7 @@
 
 use super::schemas::{Payload, Schemas};
 use arrow::array::ArrayRef;
-use arrow::datatypes::FieldRef;
+use arrow::datatypes::{DataType, FieldRef};
 use jobs::{Warning, WarningKind};
 use sql::{Error, Result};
 use std::cell::RefCell;
@@ -43,8 +43,10 @@ pub(super) struct Context<'a> {
     pub(super) findings: &'a RefCell<BTreeMap<String, Option<Warning>>>,
     /// Whether the columns come from a sample.
     pub(super) is_inferred: bool,
-    /// Whether the query reads all of them.
+    /// Whether the query asks for all fields of the present object, and not only for some by name.
     pub(super) reads_all: bool,
+    /// The `ROW` types for which it does.
+    pub(super) whole_rows: &'a [DataType],
     /// Whether a bad value is NULL.
     pub(super) is_lenient: bool,
     /// Whether a missing field is an error.

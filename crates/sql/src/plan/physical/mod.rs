@@ -3,6 +3,7 @@
 mod lookup;
 mod ordered;
 mod stateful;
+mod uses;
 
 use super::Planner;
 use super::properties::{Properties, Role, column_of, table, zone_of};
@@ -64,6 +65,17 @@ pub struct Source {
     pub reading: Reading,
     /// The only primary keys of an upsert table that a query that ends needs, if its filter names them.
     pub keys: Option<RecordBatch>,
+    /// Where the query would get more fields if its inferred columns had them.
+    pub wanted: Wanted,
+}
+
+/// The parts of an inferred table of which a query asks for all fields, and not only for some by name.
+#[derive(Clone, Default)]
+pub struct Wanted {
+    /// Whether a `*` stands for its columns.
+    pub has_wildcard: bool,
+    /// The `ROW` types that are used as a whole.
+    pub rows: Vec<DataType>,
 }
 
 /// What a query needs of the changes of a table.
@@ -139,6 +151,14 @@ impl Planner<'_> {
             return Err(Error::new(
                 "'execution.runtime-mode' = 'batch' is only supported for a query that ends: for a job, use 'scan.bounded.mode'",
             ));
+        }
+        for source in &mut builder.query.sources {
+            let Some(table) = source.table.as_ref().filter(|table| !table.is_declared) else { continue };
+            let is_nested = source.schema.fields().iter().any(|field| field.data_type().is_nested());
+            source.wanted = Wanted {
+                has_wildcard: self.expanded.contains(&table.name),
+                rows: if is_nested { uses::whole_rows(plan)? } else { Vec::new() },
+            };
         }
         Ok(builder.query)
     }
@@ -231,6 +251,7 @@ impl Builder {
             is_timed,
             reading,
             keys: None,
+            wanted: Wanted::default(),
         });
         Ok(())
     }
