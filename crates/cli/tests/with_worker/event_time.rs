@@ -58,7 +58,7 @@ fn local_times_may_be_ahead_and_losses_are_reported_everywhere() {
         let (_, output, error) = run(&mut node.command(command), "");
         let said = output + &error;
         assert!(
-            ["1 recent record was late", "Raise the delay", "Rebuild into a new target"]
+            ["1 recent record was late", "Raise the delay", "A rebuild needs a new target"]
                 .iter()
                 .all(|part| said.contains(part)),
             "{said}"

@@ -70,15 +70,15 @@ impl Monitor {
             .current(clock::now_millis())
             .chain(migration::warnings(&self.definition, checkpoint))
             .chain(self.pending.clone())
-            .chain(warnings::rejected(&self.name, checkpoint.extension.held[1]))
             .map(|mut warning| {
-                if self.appends && warning.remedy.contains("--rebuild") {
+                if self.appends && warnings::may_need_rebuild(warning.kind) {
                     warning.remedy.push_str(
-                        ". Rebuild into a new target: this one has no key, so it would get every row twice",
+                        ". A rebuild needs a new target: this one has no key, so it would get every row twice",
                     );
                 }
                 warning
             })
+            .chain(warnings::rejected(&self.name, checkpoint.extension.held[1]))
             .collect()
     }
 

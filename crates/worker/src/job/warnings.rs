@@ -75,6 +75,21 @@ impl Recent {
     }
 }
 
+/// Whether the rows that a job has written may be wrong or incomplete, which only a rebuild corrects.
+pub(super) const fn may_need_rebuild(kind: WarningKind) -> bool {
+    match kind {
+        WarningKind::DeadLetters
+        | WarningKind::LateRecords
+        | WarningKind::DroppedFields
+        | WarningKind::SchemaChange
+        | WarningKind::NeedsRebuild => true,
+        WarningKind::WatermarkHeld
+        | WarningKind::NeedsUpgrade
+        | WarningKind::NotReplicated
+        | WarningKind::Other => false,
+    }
+}
+
 /// It stays for as long as the job keeps such rows.
 pub(super) fn rejected(job: &str, count: u64) -> Option<Warning> {
     (count > 0).then(|| Warning { kind: WarningKind::DeadLetters,
