@@ -32,7 +32,8 @@ pub(crate) fn objects(array: &[u8]) -> Option<Vec<&[u8]>> {
     items.map(|item| item.raw().starts_with('{').then(|| item.raw().as_bytes())).collect()
 }
 
-/// Valid JSON without whitespace and needless escapes.
+/// Valid JSON without whitespace and needless escapes. Unlike the canonical text of a JSON schema, it keeps the digits of
+/// numbers and repeated keys, and takes any depth, because it does not recurse.
 fn minified(json: &str) -> String {
     let unescaped = |token: &str| serde_json::to_string(&serde_json::from_str::<String>(token).ok()?).ok();
     formats::json_text::tokens(json)
