@@ -57,6 +57,8 @@ pub struct Watermarks {
     unlimited: i64,
     /// What the jobs that write the inputs allow.
     limit: i64,
+    /// Whether it stays where it is, whatever the partitions and the limit allow.
+    is_held: bool,
     idleness: BTreeMap<usize, Idleness>,
     lanes: BTreeMap<Lane, Partition>,
     /// The lowest watermark that the partitions of a source count with.
@@ -73,6 +75,7 @@ impl Watermarks {
             current,
             unlimited: current,
             limit: END,
+            is_held: false,
             idleness: BTreeMap::new(),
             lanes: BTreeMap::new(),
             floors: BTreeMap::new(),
@@ -96,7 +99,7 @@ impl Watermarks {
     /// The highest watermark that a record can be late by.
     #[must_use]
     pub fn limit(&self) -> i64 {
-        self.limit.max(self.current)
+        if self.is_held { self.current } else { self.limit.max(self.current) }
     }
 
     /// Replaces [`Idleness::SHORT`] for a source.
@@ -107,6 +110,11 @@ impl Watermarks {
     /// The watermark does not advance beyond this, until all input has ended.
     pub const fn set_limit(&mut self, limit: i64) {
         self.limit = limit;
+    }
+
+    /// While it is held, the watermark does not advance, and newer records make no record of their partition late.
+    pub const fn set_held(&mut self, is_held: bool) {
+        self.is_held = is_held;
     }
 
     /// Advances all partitions of a source without records, because the jobs that write it have advanced.
@@ -206,6 +214,6 @@ impl Watermarks {
             // Whichever partition became idle last, the result is the same.
             None => self.highest(),
         };
-        self.current = if are_finished { END } else { self.current.max(self.unlimited.min(self.limit)) };
+        self.current = if are_finished { END } else { self.current.max(self.unlimited.min(self.limit())) };
     }
 }

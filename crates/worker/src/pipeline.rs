@@ -297,6 +297,7 @@ impl<'a> Pipeline<'a> {
             Some(Stored(&input.upserts.as_ref()?.by_record, &self.dataflow.state))
         };
         let (batches, mut count) = (streams.poll(wait, stored)?, 0);
+        self.watermarks.set_held(self.retried(streams).is_some());
         for batch in &batches {
             let mut shared = None;
             for index in 0..self.inputs.len() {
@@ -336,6 +337,13 @@ impl<'a> Pipeline<'a> {
         let observe = |(index, partition): Lane| streams.observe(&self.inputs[index].table.topic, partition);
         self.watermarks.observe(i64::try_from(elapsed.as_millis()).unwrap_or(0), observe);
         Ok(count)
+    }
+
+    /// A partition with a watermark whose producers may still retry after a failover.
+    pub(crate) fn retried(&self, streams: &Streams<'_>) -> Option<(&str, i32)> {
+        let mut topics =
+            self.inputs.iter().filter(|input| input.has_watermark).map(|input| &*input.table.topic);
+        topics.find_map(|topic| Some((topic, streams.progress[topic].leaders.retried().next()?)))
     }
 
     /// Forgets old deletions, given that all inputs are read up to a wall-clock time.

@@ -58,3 +58,44 @@ fn a_job_continues_exactly_when_its_node_is_killed_or_frozen() {
     let expected = format!("c,s\n{count},{}\n", count * (count - 1) / 2);
     eventually(|| sql("SELECT SUM(c) AS c, SUM(s) AS s FROM sums"), |found| *found == expected);
 }
+
+#[test]
+fn the_backlog_of_one_producer_does_not_make_that_of_another_late_after_a_frozen_leader() {
+    let (nodes, directory) = (Nodes::start(), tempfile::tempdir().unwrap());
+    let json = |arguments: &[&str], brokers: &str| {
+        let mut command = Command::new(OTTLA);
+        command.args(arguments).args(["--output", "json", "--timeout", "30", "-b", brokers]);
+        serde_json::from_slice(&command.output().unwrap().stdout).unwrap_or(Value::Null)
+    };
+    let write = |partition: usize, seconds: &[u64], brokers: &str| {
+        let file = directory.path().join("records");
+        let lines: Vec<_> = seconds.iter().map(|second| format!("{partition}|{second}000|{{}}\n")).collect();
+        std::fs::write(&file, lines.concat()).unwrap();
+        let mut produce = Command::new(OTTLA);
+        produce.args(["produce", "t", "-f", r"%p|%T|%v\n", "--timeout", "90", "-b", brokers]);
+        assert!(produce.stdin(std::fs::File::open(file).unwrap()).status().unwrap().success());
+    };
+    nodes.say(&["topic", "create", "t", "-p", "3", "-r", "3", "-c", "retention.ms=-1"]);
+    (0..3).for_each(|partition| write(partition, &[1_000], &nodes.brokers));
+    let count =
+        "CREATE TABLE counts AS SELECT COUNT(*) AS n FROM t GROUP BY TUMBLE($rowtime, INTERVAL '1' HOUR)";
+    nodes.say(&["sql", count, "--wait", "--timeout", "90"]);
+    let own = json(&["job", "describe", "counts"], &nodes.brokers)["node"].as_u64().unwrap();
+    let broker = nodes.brokers.split(',').nth(usize::try_from(own).unwrap() - 1).unwrap();
+    let leaders = || {
+        let described = json(&["topic", "describe", "t"], broker);
+        [0, 1, 2].map(|partition| described[0]["partitions"][partition]["leader"].as_u64())
+    };
+    let (partition, frozen) =
+        leaders().into_iter().enumerate().find(|(_, leader)| *leader != Some(own)).unwrap();
+    let pid = nodes.pids[usize::try_from(frozen.unwrap()).unwrap() - 1];
+    signal("STOP", pid);
+    eventually(leaders, |all| all[partition].is_some() && all[partition] != frozen);
+    write(partition, &[2_000, 9_000], broker);
+    write(partition, &[2_000, 9_000], broker);
+    let job = || json(&["job", "describe", "counts"], broker);
+    assert_eq!(eventually(job, |job| job["records_in"] == 7)["dead_letters"], 0);
+    let cause = format!("producers of t-{partition}, which has lost an unresponsive leader");
+    eventually(job, |job| job["detail"].as_str().is_some_and(|detail| detail.contains(&cause)));
+    signal("CONT", pid);
+}

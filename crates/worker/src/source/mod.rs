@@ -9,6 +9,7 @@ mod topic;
 mod watch;
 
 pub(crate) use file::File;
+pub(crate) use leaders::RETRY_MILLIS;
 pub(crate) use streams::{Progress, Streams};
 pub(crate) use topic::{Extent, Topic, records_at, stable_ends};
 

@@ -106,7 +106,8 @@ impl<'a> Streams<'a> {
                 own.add_partitions(described.partitions.iter().map(|one| one.index));
                 let led: Vec<_> =
                     described.partitions.iter().filter(|one| one.leader.is_some()).cloned().collect();
-                own.leaders.update(&led, clock::now_millis());
+                // The job has not seen how a leader was lost.
+                own.leaders.update(&led, clock::now_millis(), |_| true);
             }
             watches.insert(topic.clone(), Watch::new(&described));
         }
@@ -200,6 +201,7 @@ impl<'a> Streams<'a> {
 
     fn poll_topics(&mut self, wait: Duration) -> Result<Vec<Batch>, Stop> {
         let mut batches: Vec<Batch> = Vec::new();
+        self.note_retries();
         for record in self.poller.poll(wait)? {
             let ends = self.progress.get(&*record.topic).and_then(|own| own.ends.as_ref());
             if ends.is_some_and(|ends| Some(&record.offset.0) >= ends.get(&record.partition)) {
@@ -226,11 +228,16 @@ impl<'a> Streams<'a> {
                     .map_or(*offset, |at| at.0.min(bound));
             }
         }
-        if clock::now() - self.described_at >= DESCRIBE_EVERY {
+        // A failover has to be known before the first records of the new leader advance the watermark.
+        let now = clock::now();
+        if self.note_responses(now) || now - self.described_at >= DESCRIBE_EVERY {
             for (topic, own) in &mut self.progress {
                 let Some(watch) = self.watches.get_mut(topic) else { continue };
                 let described = self.poller.cluster.describe(topic);
-                described.iter().for_each(|topic| own.leaders.update(&topic.partitions, clock::now_millis()));
+                described.iter().for_each(|topic| {
+                    own.leaders
+                        .update(&topic.partitions, clock::now_millis(), |index| watch.was_silent(index, now))
+                });
                 has_more |= own.add_partitions(watch.update(described)?.into_iter());
             }
             self.described_at = clock::now();
@@ -258,6 +265,33 @@ impl<'a> Streams<'a> {
                 leaders.note_end(index);
             }
         }
+    }
+
+    /// It precedes a poll, when all records before the positions are processed.
+    fn note_retries(&mut self) {
+        let all = self
+            .progress
+            .iter()
+            .flat_map(|(topic, own)| own.leaders.retried().map(move |index| (topic, index)));
+        let is_read =
+            |(topic, index): &(&String, i32)| self.backlog(topic, *index).is_some_and(|(lag, _)| lag == 0);
+        for (topic, index) in Vec::from_iter(all.filter(is_read).map(|(topic, index)| (topic.clone(), index)))
+        {
+            self.progress.entry(topic).and_modify(|own| own.leaders.note_current(index, clock::now_millis()));
+        }
+    }
+
+    /// Returns whether a partition responds again after a silence.
+    fn note_responses(&mut self, now: Instant) -> bool {
+        let mut has_returned = false;
+        for (topic, watch) in &mut self.watches {
+            for index in self.progress[topic].positions.keys() {
+                let fetched = self.poller.consumer.fetched(&partition(topic, *index));
+                let age = fetched.map(|fetched| Duration::from_millis(fetched.age.as_millis()));
+                has_returned |= watch.note_response(*index, age, now);
+            }
+        }
+        has_returned
     }
 
     /// The high watermarks of a topic, from its leaders.

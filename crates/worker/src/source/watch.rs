@@ -3,6 +3,13 @@
 use base::Uuid;
 use client::{AdminError, TopicDescription};
 use sql::{Error, Result};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// A leader that hands over or exits is replaced sooner, and an unresponsive one only after its session timeout.
+const SILENCE: Duration = Duration::from_secs(3);
+/// How long after a silence a description can still show the failover for the first time.
+const SILENCE_COUNTS: Duration = Duration::from_secs(10);
 
 pub(super) struct Watch {
     name: String,
@@ -12,11 +19,36 @@ pub(super) struct Watch {
     leaderless: Option<usize>,
     /// What the user has not been told yet.
     pub(super) warning: Option<String>,
+    /// For each partition: when a fetch last had a response, and when it was last found silent.
+    responses: BTreeMap<i32, (Instant, Option<Instant>)>,
 }
 
 impl Watch {
     pub(super) fn new(topic: &TopicDescription) -> Self {
-        Self { name: topic.name.clone(), id: topic.id, leaderless: Some(0), warning: None }
+        Self {
+            name: topic.name.clone(),
+            id: topic.id,
+            leaderless: Some(0),
+            warning: None,
+            responses: BTreeMap::new(),
+        }
+    }
+
+    /// Takes the age of a partition's latest response, and returns whether that ends a silence.
+    pub(super) fn note_response(&mut self, index: i32, age: Option<Duration>, now: Instant) -> bool {
+        let (responded_at, silent_at) = self.responses.entry(index).or_insert((now, None));
+        let was_silent = now - *responded_at >= SILENCE;
+        *silent_at = was_silent.then_some(now).or(*silent_at);
+        *responded_at = age.and_then(|age| now.checked_sub(age)).unwrap_or(*responded_at).max(*responded_at);
+        was_silent && now - *responded_at < SILENCE
+    }
+
+    /// Whether fetches of a partition have recently had no response for some seconds.
+    pub(super) fn was_silent(&self, index: i32, now: Instant) -> bool {
+        self.responses
+            .get(&index)
+            .and_then(|(_, silent_at)| *silent_at)
+            .is_some_and(|at| now - at < SILENCE_COUNTS)
     }
 
     /// Takes a new description, and returns the partitions in it.
@@ -55,6 +87,27 @@ mod tests {
         };
         let partitions = (0..).zip(leaders).map(partition).collect();
         TopicDescription { name: "t".to_owned(), id: Uuid([id; 16]), is_internal: false, partitions }
+    }
+
+    #[test]
+    fn a_partition_is_silent_after_seconds_without_a_response() {
+        let (mut watch, start) = (Watch::new(&topic(1, &[Some(1)])), crate::clock::now());
+        // The second, the age of the response, whether a silence ends, and whether one counts.
+        let steps = [
+            (0, Some(0), false, false),
+            (2, None, false, false),
+            (2, Some(0), false, false),
+            (5, Some(3), false, true),
+            (9, None, false, true),
+            (11, Some(0), true, true),
+            (13, Some(0), false, true),
+        ];
+        for (second, age, ends, counts) in steps {
+            let now = start + Duration::from_secs(second);
+            assert_eq!(watch.note_response(0, age.map(Duration::from_secs), now), ends, "{second}");
+            assert_eq!(watch.was_silent(0, now), counts, "{second}");
+        }
+        assert!(!watch.was_silent(0, start + Duration::from_secs(21)));
     }
 
     #[test]
