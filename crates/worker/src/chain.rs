@@ -26,6 +26,8 @@ pub(crate) struct Chain {
     pub(crate) has_watermarks: bool,
     /// The writer that limits the watermark most.
     pub(crate) slowest: Option<Writer>,
+    /// A writer that is neither running nor finished.
+    pub(crate) stopped: Option<Writer>,
     /// A time, and the offsets up to which the inputs have to be read for it.
     reading: Option<(i64, Vec<Position>)>,
     /// A time up to which they are read, and the highest watermark of a partition then.
@@ -42,6 +44,7 @@ impl Chain {
         streams: &mut Streams<'_>,
     ) {
         streams.behind.clone_from(&upstream.behind);
+        self.stopped = upstream.writers.iter().find(|writer| !writer.is_up).cloned();
         if upstream.writers.is_empty() && self.began_at.is_none() {
             self.reached = Frontier::at(END);
             return;

@@ -1,7 +1,8 @@
 //! Event time across jobs and time zones, and the warnings of a job that leaves something out.
 
 use super::node::Node;
-use crate::harness::run;
+use super::recovery::workers;
+use crate::harness::{eventually, run, signal};
 
 const TIMED: &str = "(ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '5' SECOND)";
 
@@ -87,6 +88,25 @@ fn a_job_names_the_partition_that_holds_its_watermark() {
     );
     node.write("t", &["1|100000|k|{}", "1|50000|k|{}", "1|120000|k|{}"]);
     node.shows("SELECT n FROM counts", "3");
+}
+
+#[test]
+fn a_job_without_open_windows_names_the_frozen_job_that_holds_its_watermark() {
+    let node = Node::new(&[]);
+    node.topics("t copied", 1);
+    let tables = format!("CREATE TABLE t {TIMED}; CREATE TABLE copied {TIMED};");
+    node.start(&format!("{tables} INSERT INTO copied SELECT * FROM t"));
+    let writer = eventually(|| workers(&node), |all| all.len() == 1).remove(0);
+    node.start(&format!(
+        "{tables} CREATE TABLE counts AS SELECT COUNT(*) AS n FROM copied GROUP BY TUMBLE(ts, INTERVAL '1' MINUTE)"
+    ));
+    signal("STOP", &writer);
+    node.say("produce t", "{\"ts\":\"2026-01-01 00:00:01\"}\n{\"ts\":\"2026-01-01 00:02:00\"}\n");
+    node.warns("counts", "watermark-held", "the job copied, which writes copied and is not running");
+    assert_eq!(node.job("copied")["state"], "waiting");
+    signal("CONT", &writer);
+    node.shows("SELECT n FROM counts", "1");
+    eventually(|| node.job("counts")["warnings"].clone(), |all| *all == serde_json::json!([]));
 }
 
 #[test]

@@ -10,7 +10,7 @@ const JOBS: &str = "CREATE TABLE numbers (n BIGINT);
 const ROUND: i64 = 3_000;
 
 /// The children of a node.
-fn workers(node: &Node) -> Vec<String> {
+pub(super) fn workers(node: &Node) -> Vec<String> {
     let threads = std::fs::read_dir(format!("/proc/{}/task", node.process.id())).unwrap().flatten();
     let children =
         threads.map(|thread| std::fs::read_to_string(thread.path().join("children")).unwrap_or_default());

@@ -4,8 +4,8 @@ use crate::chain::Chain;
 use crate::format::Finding;
 use crate::output::Output;
 use crate::pipeline::Pipeline;
-use crate::source::Streams;
-use jobs::{Warning, WarningKind};
+use crate::source::{RETRY_MILLIS, Streams};
+use jobs::{Warning, WarningKind, Writer};
 use serde::{Deserialize, Serialize};
 use sql::OnError;
 use std::collections::BTreeMap;
@@ -124,15 +124,21 @@ pub(super) fn holder(pipeline: &Pipeline<'_>, streams: &Streams<'_>, chain: &Cha
     {
         return held(format!("its watermark waits for {topic}-{index}, which {}", BLOCKED.0), BLOCKED.1);
     }
-    let waiter = if pipeline.has_loaded {
-        pipeline.dataflow.waits_for_watermark().then_some("watermark")?
-    } else {
-        "lookup join"
-    };
-    if let Some(topic) = streams.behind.first() {
+    if let Some(warning) = lagging_writer(pipeline, streams, chain) {
+        return Some(warning);
+    }
+    if pipeline.has_loaded && !pipeline.dataflow.waits_for_watermark() {
+        return None;
+    }
+    if let Some((topic, index)) = pipeline.retried(streams) {
         return held(
-            format!("its {waiter} waits for the job or the mirror that writes {topic}"),
-            "It advances when that has caught up: resume it if it is paused, or delete it",
+            format!(
+                "its watermark waits for the producers of {topic}-{index}, which has lost an unresponsive leader"
+            ),
+            &format!(
+                "It advances {} s after the failover, once their retries are read",
+                RETRY_MILLIS / 1_000
+            ),
         );
     }
     let watermarks = &pipeline.watermarks;
@@ -169,4 +175,24 @@ pub(super) fn holder(pipeline: &Pipeline<'_>, streams: &Streams<'_>, chain: &Cha
         ),
     };
     held(format!("its watermark waits for {}-{index}, which {why}", table.topic), remedy)
+}
+
+/// It counts even while no rows wait for the watermark, because the rows that would are still with the writer.
+fn lagging_writer(pipeline: &Pipeline<'_>, streams: &Streams<'_>, chain: &Chain) -> Option<Warning> {
+    let is_awaited = |topic: &&String| {
+        !pipeline.has_loaded
+            || pipeline.inputs.iter().any(|input| input.is_timed && input.table.topic == **topic)
+    };
+    let waiter = if pipeline.has_loaded { "watermark" } else { "lookup join" };
+    let (cause, remedy) = match chain.stopped.as_ref().filter(|writer| is_awaited(&&writer.topic)) {
+        Some(Writer { job, topic, .. }) => (
+            format!("its {waiter} waits for the job {job}, which writes {topic} and is not running"),
+            format!("`ottla job describe {job}` shows why. Remove that cause, resume the job if it is paused or has failed, or delete it"),
+        ),
+        None => (
+            format!("its {waiter} waits for the job or the mirror that writes {}", streams.behind.iter().find(is_awaited)?),
+            "It advances when that has caught up. `ottla job list` shows whether a job before it lags or is not running".to_owned(),
+        ),
+    };
+    Some(Warning { kind: WarningKind::WatermarkHeld, cause, remedy })
 }
