@@ -21,6 +21,9 @@ pub(crate) struct Leaders {
     /// When each partition whose producers may still retry has lost its unresponsive leader.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     retried: BTreeMap<i32, i64>,
+    /// The wall-clock time since which all partitions have responded. It changes only with records, so it causes no commit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) responded_ms: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

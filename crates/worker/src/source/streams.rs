@@ -11,7 +11,7 @@ use crate::cluster::{Cluster, Offsets};
 use crate::connector::{Capture, Captured, Stored};
 use crate::stop::Stop;
 use base::{EndOffset, Span, planted};
-use client::{OffsetSpec, Seek};
+use client::{OffsetSpec, Seek, TopicDescription};
 use dataflow::Observed;
 use jobs::Slot;
 use jobs::protocol::Task;
@@ -104,12 +104,8 @@ impl<'a> Streams<'a> {
                     .then(|| own.ends.take().map_or_else(|| stable_ends(cluster, topic), Ok))
                     .transpose()?;
                 own.add_partitions(described.partitions.iter().map(|one| one.index));
-                let led: Vec<_> =
-                    described.partitions.iter().filter(|one| one.leader.is_some()).cloned().collect();
-                // The job has not seen how a leader was lost.
-                own.leaders.update(&led, clock::now_millis(), |_| true);
+                watches.insert(topic.clone(), own.watch(&described));
             }
-            watches.insert(topic.clone(), Watch::new(&described));
         }
         let poller = Poller::new(cluster, FETCH_WAIT);
         let streams = Self {
@@ -230,7 +226,7 @@ impl<'a> Streams<'a> {
         }
         // A failover has to be known before the first records of the new leader advance the watermark.
         let now = clock::now();
-        if self.note_responses(now) || now - self.described_at >= DESCRIBE_EVERY {
+        if self.note_responses(&batches, now) || now - self.described_at >= DESCRIBE_EVERY {
             for (topic, own) in &mut self.progress {
                 let Some(watch) = self.watches.get_mut(topic) else { continue };
                 let described = self.poller.cluster.describe(topic);
@@ -282,13 +278,18 @@ impl<'a> Streams<'a> {
     }
 
     /// Returns whether a partition responds again after a silence.
-    fn note_responses(&mut self, now: Instant) -> bool {
+    fn note_responses(&mut self, batches: &[Batch], now: Instant) -> bool {
         let mut has_returned = false;
         for (topic, watch) in &mut self.watches {
-            for index in self.progress[topic].positions.keys() {
+            let Some(Progress { positions, leaders, .. }) = self.progress.get_mut(topic) else { continue };
+            for index in positions.keys() {
                 let fetched = self.poller.consumer.fetched(&partition(topic, *index));
                 let age = fetched.map(|fetched| Duration::from_millis(fetched.age.as_millis()));
                 has_returned |= watch.note_response(*index, age, now);
+            }
+            if batches.iter().any(|batch| batch.topic == *topic) {
+                let age = watch.responded_at().and_then(|at| i64::try_from((now - at).as_millis()).ok());
+                leaders.responded_ms = age.map(|age| clock::now_millis() - age);
             }
         }
         has_returned
@@ -402,6 +403,19 @@ impl<'a> Streams<'a> {
 }
 
 impl Progress {
+    /// Begins to watch the topic, and finds the leaders that were lost while the job had no worker.
+    fn watch(&mut self, topic: &TopicDescription) -> Watch {
+        let (mut watch, now, now_ms) = (Watch::new(topic), clock::now(), clock::now_millis());
+        let age = self.leaders.responded_ms.and_then(|at| u64::try_from(now_ms - at).ok());
+        watch.resume(age.and_then(|age| now.checked_sub(Duration::from_millis(age))));
+        for index in self.positions.keys() {
+            watch.note_response(*index, None, now);
+        }
+        let led: Vec<_> = topic.partitions.iter().filter(|one| one.leader.is_some()).cloned().collect();
+        self.leaders.update(&led, now_ms, |index| watch.was_silent(index, now));
+        watch
+    }
+
     /// New partitions are read from their start, unless the table is bounded. Returns whether there are any.
     fn add_partitions(&mut self, all: impl Iterator<Item = i32>) -> bool {
         let before = self.positions.len();

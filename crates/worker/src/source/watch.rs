@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// A leader that hands over or exits is replaced sooner, and an unresponsive one only after its session timeout.
-const SILENCE: Duration = Duration::from_secs(3);
+const SILENCE: Duration = Duration::from_secs(5);
 /// How long after a silence a description can still show the failover for the first time.
 const SILENCE_COUNTS: Duration = Duration::from_secs(10);
 
@@ -20,7 +20,9 @@ pub(super) struct Watch {
     /// What the user has not been told yet.
     pub(super) warning: Option<String>,
     /// For each partition: when a fetch last had a response, and when it was last found silent.
-    responses: BTreeMap<i32, (Instant, Option<Instant>)>,
+    responses: BTreeMap<i32, (Option<Instant>, Option<Instant>)>,
+    /// Stands in for the first of those until a partition has a response.
+    resumed_at: Option<Instant>,
 }
 
 impl Watch {
@@ -31,16 +33,28 @@ impl Watch {
             leaderless: Some(0),
             warning: None,
             responses: BTreeMap::new(),
+            resumed_at: None,
         }
+    }
+
+    /// Takes the [`Watch::responded_at`] of the job's previous worker.
+    pub(super) const fn resume(&mut self, responded_at: Option<Instant>) {
+        self.resumed_at = responded_at;
     }
 
     /// Takes the age of a partition's latest response, and returns whether that ends a silence.
     pub(super) fn note_response(&mut self, index: i32, age: Option<Duration>, now: Instant) -> bool {
-        let (responded_at, silent_at) = self.responses.entry(index).or_insert((now, None));
-        let was_silent = now - *responded_at >= SILENCE;
+        let (responded_at, silent_at) = self.responses.entry(index).or_insert((self.resumed_at, None));
+        let is_old = |at: Option<Instant>| at.is_none_or(|at| now - at >= SILENCE);
+        let was_silent = is_old(*responded_at);
         *silent_at = was_silent.then_some(now).or(*silent_at);
-        *responded_at = age.and_then(|age| now.checked_sub(age)).unwrap_or(*responded_at).max(*responded_at);
-        was_silent && now - *responded_at < SILENCE
+        *responded_at = age.and_then(|age| now.checked_sub(age)).max(*responded_at);
+        was_silent && !is_old(*responded_at)
+    }
+
+    /// The time since which all partitions have had a response.
+    pub(super) fn responded_at(&self) -> Option<Instant> {
+        self.responses.values().map(|(at, _)| *at).min()?
     }
 
     /// Whether fetches of a partition have recently had no response for some seconds.
@@ -92,12 +106,14 @@ mod tests {
     #[test]
     fn a_partition_is_silent_after_seconds_without_a_response() {
         let (mut watch, start) = (Watch::new(&topic(1, &[Some(1)])), crate::clock::now());
+        assert!(watch.note_response(1, Some(Duration::ZERO), start), "its past is unknown");
+        watch.resume(Some(start));
         // The second, the age of the response, whether a silence ends, and whether one counts.
         let steps = [
             (0, Some(0), false, false),
             (2, None, false, false),
             (2, Some(0), false, false),
-            (5, Some(3), false, true),
+            (7, Some(5), false, true),
             (9, None, false, true),
             (11, Some(0), true, true),
             (13, Some(0), false, true),
@@ -107,6 +123,7 @@ mod tests {
             assert_eq!(watch.note_response(0, age.map(Duration::from_secs), now), ends, "{second}");
             assert_eq!(watch.was_silent(0, now), counts, "{second}");
         }
+        assert_eq!(watch.responded_at(), Some(start));
         assert!(!watch.was_silent(0, start + Duration::from_secs(21)));
     }
 
