@@ -76,7 +76,7 @@ fn the_backlog_of_one_producer_does_not_make_that_of_another_late_after_a_frozen
         assert!(produce.stdin(std::fs::File::open(file).unwrap()).status().unwrap().success());
     };
     nodes.say(&["topic", "create", "t", "-p", "3", "-r", "3", "-c", "retention.ms=-1"]);
-    (0..3).for_each(|partition| write(partition, &[1_000], &nodes.brokers));
+    (0..3).for_each(|partition| write(partition, &[10_000], &nodes.brokers));
     let count =
         "CREATE TABLE counts AS SELECT COUNT(*) AS n FROM t GROUP BY TUMBLE($rowtime, INTERVAL '1' HOUR)";
     nodes.say(&["sql", count, "--wait", "--timeout", "90"]);
@@ -91,11 +91,14 @@ fn the_backlog_of_one_producer_does_not_make_that_of_another_late_after_a_frozen
     let pid = nodes.pids[usize::try_from(frozen.unwrap()).unwrap() - 1];
     signal("STOP", pid);
     eventually(leaders, |all| all[partition].is_some() && all[partition] != frozen);
-    write(partition, &[2_000, 9_000], broker);
-    write(partition, &[2_000, 9_000], broker);
+    write(partition, &[11_000, 19_000], broker);
+    write(partition, &[11_000, 19_000], broker);
     let job = || json(&["job", "describe", "counts"], broker);
     assert_eq!(eventually(job, |job| job["records_in"] == 7)["dead_letters"], 0);
     let cause = format!("producers of t-{partition}, which has lost an unresponsive leader");
     eventually(job, |job| job["detail"].as_str().is_some_and(|detail| detail.contains(&cause)));
+    // This record was late before the failover. The topic for its dead letter is created without the frozen broker.
+    write(partition, &[1], broker);
+    assert_eq!(eventually(job, |job| job["records_in"] == 8)["dead_letters"], 1);
     signal("CONT", pid);
 }
