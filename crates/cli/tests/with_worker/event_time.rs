@@ -91,6 +91,25 @@ fn a_job_names_the_partition_that_holds_its_watermark() {
 }
 
 #[test]
+fn a_longer_delay_covers_the_backlog_of_a_producer_after_an_outage() {
+    let node = Node::new(&[]);
+    node.topics("t", 1);
+    node.write("t", &["0|100000|k|{}"]);
+    let count = |name| {
+        format!(
+            "CREATE TABLE {name} AS SELECT COUNT(*) AS n FROM t GROUP BY TUMBLE($rowtime, INTERVAL '1' SECOND);"
+        )
+    };
+    node.start(&format!("{} SET 'ottla.watermark.delay' = '10 min'; {}", count("prompt"), count("patient")));
+    // The clock has closed the first window.
+    node.shows("SELECT n FROM prompt", "1");
+    node.write("t", &Vec::from_iter((100..130).chain([1_000]).map(|second| format!("0|{second}500|k|{{}}"))));
+    node.warns("prompt", "late-records", "late");
+    node.shows("SELECT SUM(n) FROM patient", "31");
+    assert_eq!(node.job("patient")["dead_letters"], 0);
+}
+
+#[test]
 fn a_job_without_open_windows_names_the_frozen_job_that_holds_its_watermark() {
     let node = Node::new(&[]);
     node.topics("t copied", 1);
