@@ -237,7 +237,7 @@ fn a_script_that_waits_may_start_a_child_before_its_parent() {
         "CREATE TABLE parent (id int PRIMARY KEY); CREATE TABLE child (id int PRIMARY KEY REFERENCES parent)",
     );
     site.psql("INSERT INTO parent VALUES (1); INSERT INTO child VALUES (1)");
-    let script = ["child", "parent"].map(|table| site.script(table, "id INT")).join(";");
+    let script = ["child", "parent"].map(|table| site.script(table, "id INT")).join("; DROP TABLE source;");
     let (exit, said) = site.node.script(&script, &["--wait"]);
     assert_eq!((exit, site.psql("TABLE copy.child")), (0, "1".to_owned()), "{said}");
 }
