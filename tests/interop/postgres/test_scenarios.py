@@ -172,6 +172,8 @@ class TableJobTest(Scenario):
         nodes = children(self.node.process.child.pid)
         self.stack.callback(servers.send, signal.SIGKILL, nodes)
         [owner] = filter(children, nodes)
+        [state] = json.loads(self.node.cli("topic", "describe", f"__sql.{JOB}", "--output=json"))
+        self.assertEqual(len(state["partitions"][0]["replicas"]), 3)
         with frozen(family(owner)):
             self.source.sql(UPDATE)
             wait_for("the successor's rows", self.is_equal)

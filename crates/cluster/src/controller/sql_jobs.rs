@@ -2,7 +2,9 @@
 
 use super::brokers::check_level;
 use super::configs::{check_name, difference};
+use super::settings::Settings;
 use super::{NewTopic, Outcome, Refusal, Reply, VolatileState, next_broker_epoch, topics};
+use crate::TRANSACTIONS_TOPIC;
 use crate::config::{Overrides, ResourceKind, SQL_JOBS_LEVEL, SqlJob};
 use crate::image::Image;
 use crate::record::{Record, Resource};
@@ -175,18 +177,39 @@ fn create_state_topic(
         );
         return Err(Refusal::new(ErrorCode::TopicAlreadyExists, message));
     }
-    let configs = STATE_CONFIGS.iter().map(|(key, value)| ((*key).into(), Some((*value).into()))).collect();
-    // The job is as available as its inputs.
+    let mut create = |soft: &mut VolatileState, replication_factor| {
+        let configs =
+            STATE_CONFIGS.iter().map(|(key, value)| ((*key).into(), Some((*value).into()))).collect();
+        let topic = NewTopic {
+            name: name.clone(),
+            partitions: 1,
+            replication_factor,
+            assignments: Vec::new(),
+            configs,
+        };
+        let Reply::Created(mut created) = topics::create(image, soft, vec![topic], false, records) else {
+            return Err(ErrorCode::UnknownServerError.into());
+        };
+        created.remove(0).map(|topic| topic.id.0.to_string())
+    };
+    // A job that reads only databases is as available as its transactions, as far as there are brokers for that.
+    if !job.inputs.is_empty() && !job.inputs.iter().any(|input| SqlJob::is_topic(input)) {
+        let [default, wanted] =
+            [&*name, TRANSACTIONS_TOPIC].map(|topic| Settings::new(image, soft).target_factor(topic));
+        if let Some(id) =
+            (default.saturating_add(1)..=wanted).rev().find_map(|factor| create(soft, factor).ok())
+        {
+            return Ok(id);
+        }
+    }
+    // Any other is as available as its inputs.
     let replicas = job
         .inputs
         .iter()
         .filter_map(|input| Some(image.topic(input)?.partitions.first()?.replicas.len()))
         .max();
-    let replication_factor =
-        replicas.filter(|count| *count > 1).and_then(|count| i16::try_from(count).ok()).unwrap_or(-1);
-    let topic = NewTopic { name, partitions: 1, replication_factor, assignments: Vec::new(), configs };
-    let Reply::Created(mut created) = topics::create(image, soft, vec![topic], false, records) else {
-        return Err(ErrorCode::UnknownServerError.into());
-    };
-    created.remove(0).map(|topic| topic.id.0.to_string())
+    create(
+        soft,
+        replicas.filter(|count| *count > 1).and_then(|count| i16::try_from(count).ok()).unwrap_or(-1),
+    )
 }

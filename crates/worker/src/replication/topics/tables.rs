@@ -120,7 +120,7 @@ impl Topics<'_> {
             ("max.message.bytes", &RECORD_BYTES_MAX.to_string()),
         ];
         let configs = configs.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
-        let replication_factor = cluster.replication_factor([&*self.cx.task.state_topic])?;
+        let replication_factor = cluster.available_replicas(&self.cx.task.state_topic)?;
         cluster
             .create(NewTopic { partitions: Some(1), replication_factor, configs, ..NewTopic::named(topic) })
             .map_err(Halt::waiting)?;
