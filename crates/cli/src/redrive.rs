@@ -120,7 +120,7 @@ impl Redrive {
 
     /// The job with a connector that may keep rows for these letters.
     async fn find_job(&self, admin: &Admin) -> Option<jobs::Job> {
-        let name = self.topic.strip_prefix("sql.").filter(|_| self.group.is_none() && !self.dry_run)?;
+        let name = self.topic.strip_prefix("sql.").filter(|_| self.group.is_none())?;
         jobs::describe_one(admin, name).await.ok().filter(|job| job.is_connector)
     }
 
@@ -130,6 +130,15 @@ impl Redrive {
             status.rejected_rows != Some(0) || (has_letters && status.state != jobs::State::Paused)
         };
         match job.filter(may_keep_rows) {
+            Some(job) if self.dry_run => {
+                let count =
+                    job.status.rejected_rows.map_or_else(|| "its".to_owned(), |count| count.to_string());
+                say(&format!(
+                    "job {} would send {count} kept rows to its target, including those that an earlier redrive has tried",
+                    job.name
+                ))
+            }
+
             Some(job) => crate::job::command::run(&self.connect, &job, jobs::Operation::Redrive).await,
             None => Ok(()),
         }

@@ -144,6 +144,24 @@ class OperatorTest(unittest.TestCase):
         self.catch_up()
         self.assertEqual(self.on(self.target, "TABLE t"), ["1,3000000000"])
 
+    def test_migrations_that_reuse_names_or_move_rows_are_followed(self):
+        self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY, v text); INSERT INTO t VALUES (1, 'old'), (20, 'old')")
+        self.catch_up()
+        for migration in (
+            "ALTER TABLE t DROP v",
+            "ALTER TABLE t ADD v int",
+            """BEGIN; ALTER TABLE t RENAME TO rest; CREATE TABLE t (LIKE rest INCLUDING ALL) PARTITION BY RANGE (id);
+                ALTER TABLE t ATTACH PARTITION rest DEFAULT; COMMIT""",
+            """BEGIN; INSERT INTO t VALUES (2, 2); CREATE TABLE low AS SELECT * FROM t WHERE id < 10;
+                DELETE FROM t WHERE id < 10; ALTER TABLE low ALTER id SET NOT NULL;
+                ALTER TABLE t ATTACH PARTITION low FOR VALUES FROM (0) TO (10); COMMIT""",
+            "BEGIN; CREATE TABLE plain AS TABLE t; DROP TABLE t; ALTER TABLE plain RENAME TO t; COMMIT",
+        ):
+            self.on(self.source, migration)
+            self.catch_up()
+            self.node.cli("job", "verify", self.name)
+        self.assertEqual(self.on(self.target, "TABLE t ORDER BY id"), ["1,NULL", "2,2", "20,NULL"])
+
     def test_colliding_names_and_large_values_are_reported(self):
         self.on(self.source, 'CREATE TABLE "a b" (id int PRIMARY KEY, v text); CREATE TABLE a_b (id int)')
         self.assertRegex(self.refusal("sql", self.statement()), '"a_b" collides with .*"a b"')

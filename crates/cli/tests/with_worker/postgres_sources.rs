@@ -9,6 +9,7 @@ const LARGE: &str =
 
 #[test]
 #[ignore = "needs PostgreSQL"]
+#[expect(clippy::disallowed_methods, reason = "a command runs beside the test")]
 fn a_snapshot_starts_over_if_a_migration_overlaps_the_creation_of_its_slot() {
     let site = Site::new(&[]);
     site.both("CREATE TABLE t (id int PRIMARY KEY, v int)");

@@ -11,6 +11,7 @@ fn numbers(range: std::ops::Range<usize>) -> String {
 }
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "a command runs beside the test")]
 fn a_row_waits_for_its_endpoint_and_can_be_skipped_and_sent_again() {
     let (server, url, node) = Server::new(&[]);
     node.say("produce t", &numbers(0..4));

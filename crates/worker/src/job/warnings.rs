@@ -92,9 +92,12 @@ pub(super) const fn may_need_rebuild(kind: WarningKind) -> bool {
 
 /// It stays for as long as the job keeps such rows.
 pub(super) fn rejected(job: &str, count: u64) -> Option<Warning> {
-    (count > 0).then(|| Warning { kind: WarningKind::DeadLetters,
-cause: format!("its target lacks {count} rejected or skipped {}", if count == 1 { "row" } else { "rows" }),
-remedy: format!("`ottla redrive sql.{job} --dry-run` shows why. Correct the target, and run that without --dry-run") })
+    let cause =
+        format!("its target lacks {count} rejected or skipped {}", if count == 1 { "row" } else { "rows" });
+    let remedy = format!(
+        "The headers in dlq.sql.{job} say why. Correct the target, and run `ottla redrive sql.{job}`"
+    );
+    (count > 0).then_some(Warning { kind: WarningKind::DeadLetters, cause, remedy })
 }
 
 /// Users who may see a job's status may not be allowed to read its input.

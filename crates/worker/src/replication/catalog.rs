@@ -68,10 +68,9 @@ const TYPES: &str = "
 const COLUMNS: &str = "
     ARRAY(SELECT json_build_object('number', attnum, 'name', attname, 'type_oid', atttypid::int8,
       'type_name', format_type(atttypid, atttypmod), 'version', a.xmin::text, 'has_missing', atthasmissing,
-      'is_required', attnotnull, 'is_always', attidentity = 'a',
+      'is_required', attnotnull, 'is_always', attidentity = 'a', 'is_virtual', attgenerated = 'v',
       'generated', CASE WHEN attgenerated <> '' THEN (
-        SELECT format('GENERATED ALWAYS AS (%s) STORED', pg_get_expr(adbin, adrelid))
-        FROM pg_attrdef WHERE (adrelid, adnum) = (attrelid, attnum)) END)
+        SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE (adrelid, adnum) = (attrelid, attnum)) END)
     FROM pg_attribute a WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum)";
 
 /// The index that identifies the rows of `c`. Changes lack the values of generated columns.

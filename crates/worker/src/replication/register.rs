@@ -28,6 +28,8 @@ pub(super) struct Entry {
     pub(super) snapshot_lsn: Option<u64>,
     /// Whether it has to be copied, although it still gets changes.
     pub(super) is_stale: bool,
+    /// The columns that the table has lost, whose values its rows may still have.
+    pub(super) former_columns: BTreeSet<String>,
     /// The oid of its target table, or the id of its topic.
     pub(super) destination_id: String,
     pub(super) topic: String,
@@ -73,9 +75,14 @@ impl Register {
         Some((entry, entry.snapshot_lsn?))
     }
 
-    pub(super) fn put(&mut self, entry: Entry) {
+    pub(super) fn put(&mut self, mut entry: Entry) {
         let name = entry.shape.name.clone();
         self.learn(&entry.shape);
+        if let Some(old) = self.entries.get(&name) {
+            let known = self.columns[&old.shape.oid].keys().map(|(column, _)| column);
+            entry.former_columns.extend(known.chain(&old.former_columns).cloned());
+            entry.former_columns.retain(|column| entry.shape.column(column).is_none());
+        }
         self.by_oid.extend(entry.snapshot_lsn.map(|_| (entry.shape.oid, name.clone())));
         if self.entries.get(&name) != Some(&entry) {
             self.changed.insert(name.clone());
@@ -124,7 +131,13 @@ impl Register {
                 || entry.is_stale
                 || Some(&*entry.destination_id) != destination_id
                 || plan::needs_copy(&entry.shape, shape)
+                || shape.columns.iter().any(|column| entry.former_columns.contains(&column.name))
         })
+    }
+
+    /// Whether the job has written the rows of a target table or a topic.
+    pub(super) fn owns(&self, destination_id: &str) -> bool {
+        self.entries.values().any(|entry| entry.destination_id == destination_id)
     }
 
     /// The entries of tables that the source no longer has, and that are not yet [retired](Self::retire).

@@ -55,8 +55,9 @@ pub(super) struct Column {
     pub(super) version: String,
     /// Whether it was added with a default, which existing rows got without a rewrite.
     pub(super) has_missing: bool,
-    /// `GENERATED ALWAYS AS …`.
+    /// The expression of a generated column.
     pub(super) generated: Option<String>,
+    pub(super) is_virtual: bool,
     pub(super) is_required: bool,
     /// `GENERATED ALWAYS AS IDENTITY`.
     pub(super) is_always: bool,

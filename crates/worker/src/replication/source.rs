@@ -216,7 +216,16 @@ fn omission(shape: &Shape, user: &str) -> Option<Warning> {
             format!("Run ALTER TABLE {quoted} OWNER TO {}, or add it to 'tables.exclude'", quote(user));
         (format!("{name} cannot be published, because {user} does not own it"), remedy)
     } else if !shape.has_identity {
-        let remedy = format!("Add a primary key, or run ALTER TABLE {quoted} REPLICA IDENTITY FULL");
+        let remedy = match (shape.key.is_empty(), shape.columns.iter().any(|column| column.is_virtual)) {
+            (false, _) => format!("Run ALTER TABLE {quoted} REPLICA IDENTITY DEFAULT"),
+            (true, false) => format!(
+                "Run ALTER TABLE {quoted} REPLICA IDENTITY FULL, or add a primary key that is neither deferrable nor generated"
+            ),
+            (true, true) => {
+                "Add a primary key, with REPLICA IDENTITY DEFAULT: FULL does not work with virtual columns"
+                    .to_owned()
+            }
+        };
         (
             format!("{name} has no usable replica identity, so its updates and deletions are not replicated"),
             remedy,

@@ -138,8 +138,11 @@ impl<'a> History<'a> {
     }
 }
 
-fn definition(Column { name, type_name, generated, .. }: &Column) -> String {
-    format!("{} {type_name} {}", quote(name), generated.as_deref().unwrap_or_default())
+fn definition(Column { name, type_name, generated, is_virtual, .. }: &Column) -> String {
+    let storage = if *is_virtual { "VIRTUAL" } else { "STORED" };
+    let generated =
+        generated.as_ref().map(|expression| format!(" GENERATED ALWAYS AS ({expression}) {storage}"));
+    format!("{} {type_name}{}", quote(name), generated.unwrap_or_default())
 }
 
 fn create_table(shape: &Shape) -> String {
@@ -201,7 +204,7 @@ fn alter_column(
     if is_redefined && generated.is_none() {
         actions.push(format!("ALTER {quoted} DROP EXPRESSION"));
     } else if is_redefined || generated.is_some() != own.generated.is_some() {
-        return Err(format!("its column {name} has to be {}", definition(column).trim_end()));
+        return Err(format!("its column {name} has to be {}", definition(column)));
     }
     if holds(&own.type_name, type_name) {
         return Ok(actions);
@@ -248,7 +251,7 @@ mod tests {
     fn a_target_follows_columns_and_drops_none() {
         let old = table(&[(1, "a", "integer"), (2, "b", "text"), (3, "c", "date"), (4, "gone", "text")]);
         let new = table(&[(1, "a", "bigint"), (2, "d", "text"), (3, "c", "uuid"), (5, "e", "text")]);
-        let expected = r#"RENAME "b" TO "d"; ALTER "a" TYPE bigint; ALTER "c" TYPE uuid USING "c"::text::uuid; ADD IF NOT EXISTS "e" text "#;
+        let expected = r#"RENAME "b" TO "d"; ALTER "a" TYPE bigint; ALTER "c" TYPE uuid USING "c"::text::uuid; ADD IF NOT EXISTS "e" text"#;
         assert_eq!(statements(Some(&old), &new, &old).as_deref(), Ok(expected));
         assert_eq!(statements(Some(&old), &new, &new).as_deref(), Ok(""));
     }

@@ -124,7 +124,7 @@ impl<'a> Target<'a> {
         let stalled = self.stalled.values().map(|(_, _, cause)| Warning {
             kind: WarningKind::NotReplicated,
             cause: format!("{cause}. It has no rows, and its first one will make the job wait"),
-            remedy: "Create or alter it in the target, or add it to 'tables.exclude'".to_owned(),
+            remedy: tables::REMEDY.to_owned(),
         });
         self.register.warnings(&self.database.cx.task.name).chain(stalled)
     }

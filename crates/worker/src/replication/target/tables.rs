@@ -11,6 +11,9 @@ use bytes::Bytes;
 use futures_util::SinkExt as _;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+pub(super) const REMEDY: &str =
+    "Make the change in the target yourself, or add the table to 'tables.exclude'";
+
 impl Target<'_> {
     /// Chooses the tables to copy, and returns whether it needs a snapshot. No transaction is open.
     /// `mismatched` may have tables that the source has dropped.
@@ -40,10 +43,59 @@ impl Target<'_> {
             .filter(needs_copy)
             .map(|shape| shape.name.clone())
             .collect();
+        self.copies.extend(self.narrowed_defaults(catalog));
         for name in mismatched.iter().filter(|name| !catalog.contains_key(name)) {
             self.register.update(name, |entry| entry.snapshot_lsn = None);
         }
         Ok(!self.copies.is_empty() || !self.detachments(catalog).is_empty())
+    }
+
+    /// The default partitions beside new ones. Their rows and their earlier changes may belong to those.
+    fn narrowed_defaults(&self, catalog: &Catalog) -> Vec<Name> {
+        let is_new = |shape: &&Shape| {
+            self.register.get(&shape.name).is_none_or(|old| {
+                (&old.shape.ancestors, &old.shape.bound) != (&shape.ancestors, &shape.bound)
+            })
+        };
+        let roots = BTreeSet::from_iter(
+            self.copies.iter().map(|name| &catalog[name]).filter(is_new).map(Shape::root),
+        );
+        let is_default =
+            |name: &Name| catalog.get(name).is_some_and(|own| own.bound.as_deref() == Some("DEFAULT"));
+        let leaves = catalog.values().filter(|shape| shape.is_leaf() && roots.contains(shape.root()));
+        leaves
+            .filter(|shape| is_default(&shape.name) || shape.ancestors.iter().any(is_default))
+            .map(|shape| shape.name.clone())
+            .collect()
+    }
+
+    /// Renames the job's tables whose names now belong to a partitioned table, or no longer do.
+    fn set_aside(&mut self, catalog: &Catalog) -> Result<(), Halt> {
+        let mut renames = Vec::new();
+        for (shape, own) in catalog.values().filter_map(|shape| Some((shape, self.actual.get(&shape.name)?)))
+        {
+            let entry =
+                self.register.get(&shape.name).filter(|entry| entry.destination_id == own.oid.to_string());
+            let had_partitions =
+                || self.register.entries().any(|entry| entry.shape.ancestors.contains(&shape.name));
+            if own.is_leaf() != shape.is_leaf()
+                && if own.is_leaf() { entry.is_some() } else { had_partitions() }
+            {
+                let successor =
+                    catalog.values().find(|other| entry.is_some_and(|entry| entry.shape.oid == other.oid));
+                let successor = successor
+                    .filter(|other| other.name.0 == shape.name.0 && !self.actual.contains_key(&other.name));
+                let kept =
+                    || format!("{}_{}", &shape.name.1[..shape.name.1.floor_char_boundary(50)], own.oid);
+                renames.push((shape.name.clone(), successor.map_or_else(kept, |other| other.name.1.clone())));
+            }
+        }
+        for (name, new) in &renames {
+            self.register.update(name, |entry| entry.snapshot_lsn = None);
+            self.begin()?;
+            self.database.run(&format!("ALTER TABLE {} RENAME TO {}", name.quoted(), quote(new)))?;
+        }
+        if renames.is_empty() { Ok(()) } else { self.read_tables(catalog) }
     }
 
     fn read_tables(&mut self, catalog: &Catalog) -> Result<(), Halt> {
@@ -76,27 +128,7 @@ impl Target<'_> {
         let cx = self.database.cx;
         cx.begin("altering the target");
         self.check_money(catalog, source)?;
-        let failed_types = self.create_types(catalog)?;
-        let (mut families, mut is_altered) = (BTreeMap::<&Name, Vec<&Shape>>::new(), false);
-        for shape in catalog.values() {
-            families.entry(shape.root()).or_default().push(shape);
-            self.register.learn(shape);
-        }
-        self.stalled.clear();
-        for statement in self.detachments(catalog) {
-            self.begin()?;
-            self.database.run(&statement)?;
-            is_altered = true;
-        }
-        for mut family in families.into_values() {
-            family.sort_by_key(|shape| shape.ancestors.len());
-            is_altered |= self.prepare_family(&family, &failed_types, snapshot, source)?;
-            self.commit_while_loading()?;
-        }
-        if is_altered {
-            self.begin()?;
-            self.read_tables(catalog)?;
-        }
+        self.alter_tables(catalog, snapshot, source)?;
         let Some(snapshot) = snapshot else { return self.commit(false).map(drop) };
         let copies = Vec::from_iter(
             std::mem::take(&mut self.copies).into_iter().filter(|name| !self.stalled.contains_key(name)),
@@ -117,6 +149,44 @@ impl Target<'_> {
             self.ledger.hold_until(snapshot.lsn);
         }
         Ok(())
+    }
+
+    fn alter_tables(
+        &mut self,
+        catalog: &Catalog,
+        snapshot: Option<&Snapshot<'_>>,
+        source: &Source<'_>,
+    ) -> Result<(), Halt> {
+        let failed_types = self.create_types(catalog)?;
+        self.set_aside(catalog)?;
+        self.stalled.clear();
+        let detachments = self.detachments(catalog);
+        for statement in &detachments {
+            self.begin()?;
+            self.database.run(statement)?;
+        }
+        let mut shapes = Vec::from_iter(catalog.values().cloned());
+        let mut virtual_columns = shapes
+            .iter_mut()
+            .flat_map(|shape| &mut shape.columns)
+            .filter(|column| column.is_virtual)
+            .peekable();
+        if virtual_columns.peek().is_some()
+            && self.database.holds("current_setting('server_version_num')::int < 180000")?
+        {
+            virtual_columns.for_each(|column| column.is_virtual = false);
+        }
+        let (mut families, mut is_altered) = (BTreeMap::<&Name, Vec<&Shape>>::new(), !detachments.is_empty());
+        for shape in &shapes {
+            families.entry(shape.root()).or_default().push(shape);
+            self.register.learn(shape);
+        }
+        for mut family in families.into_values() {
+            family.sort_by_key(|shape| shape.ancestors.len());
+            is_altered |= self.prepare_family(&family, &failed_types, snapshot, source)?;
+            self.commit_while_loading()?;
+        }
+        if is_altered { self.begin().and_then(|()| self.read_tables(catalog)) } else { Ok(()) }
     }
 
     /// The text of `money` depends on the locale.
@@ -211,7 +281,7 @@ impl Target<'_> {
                     self.stalled.insert(leaf.name.clone(), (leaf.oid, snapshot.lsn, cause.clone()))
                 }
                 None if source.is_empty(leaf)? => return Err(Halt::Mismatch(root.name.clone())),
-                Some(_) | None => return Err(Halt::Wait(cause)),
+                Some(_) | None => return Err(Halt::Wait(format!("{cause}. {REMEDY}"))),
             };
         }
         Ok(false)
@@ -221,10 +291,7 @@ impl Target<'_> {
     fn empty(&mut self, shape: &Shape) -> Result<(), Halt> {
         self.register.update(&shape.name, |entry| entry.snapshot_lsn = None);
         let Some(actual) = self.actual.get(&shape.name) else { return Ok(()) };
-        let is_own = self
-            .register
-            .get(&shape.name)
-            .is_some_and(|entry| entry.destination_id == actual.oid.to_string());
+        let is_own = self.register.owns(&actual.oid.to_string());
         let (table, may_replace) = (actual.relation(), is_own || self.database.cx.options.replaces_rows);
         self.begin()?;
         if !may_replace && self.database.holds(&format!("EXISTS (SELECT FROM {table})"))? {

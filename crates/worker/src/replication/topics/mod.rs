@@ -164,6 +164,9 @@ impl<'a> Topics<'a> {
         let columns =
             columns.filter(|(_, name, _)| shape.column(name).is_none_or(|column| column.generated.is_none()));
         let route = self.new_route(entry, Layout::new(columns, key)).map(Rc::new);
+        let (name, columns) =
+            (shape.name.clone(), relation.columns.iter().map(|column| column.name.to_string()));
+        self.register.update(&name, |entry| entry.former_columns.extend(columns));
         self.routes.extend(route.clone().map(|route| (relation.oid, (relation.clone(), route))));
         Ok(route)
     }

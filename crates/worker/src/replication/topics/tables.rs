@@ -140,7 +140,7 @@ impl Topics<'_> {
             self.known.insert(index.clone(), self.describe_or_create(&index, true)?.into());
         }
         let described = self.describe_or_create(topic, !owner.key.is_empty())?;
-        let is_own = self.register.entries().any(|entry| entry.destination_id == described.id);
+        let is_own = self.register.owns(&described.id);
         if !is_own && !cx.options.replaces_rows && self.has_records(topic)? {
             return Err(foreign_rows("it"));
         } else if described.bytes_max < BATCH_BYTES {
