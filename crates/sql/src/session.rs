@@ -252,7 +252,11 @@ impl Session {
                 .iter()
                 .filter_map(|name| Some(self.relations.get(name)?.1.clone()))
                 .collect(),
-            topics: planner.topics.iter().map(|(name, table)| (name.clone(), table.declaration())).collect(),
+            topics: planner
+                .topics
+                .iter()
+                .map(|(name, table)| (name.clone(), table.declaration_with(&table.start.options())))
+                .collect(),
             on_error,
             ttl_millis,
             settings: self.settings.stored(),

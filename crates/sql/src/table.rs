@@ -205,6 +205,25 @@ pub struct Table {
     pub(crate) field_count: usize,
 }
 
+impl Start {
+    /// The options of specific offsets, each after a comma. The others are not part of a declaration.
+    #[must_use]
+    pub fn options(&self) -> String {
+        let offsets = if let Self::Offsets(offsets) = self { Vec::from_iter(offsets) } else { Vec::new() };
+        let offsets = Vec::from_iter(
+            offsets.into_iter().map(|(index, offset)| format!("partition:{index},offset:{offset}")),
+        )
+        .join(";");
+        if offsets.is_empty() {
+            offsets
+        } else {
+            format!(
+                ", 'scan.startup.mode' = 'specific-offsets', 'scan.startup.specific-offsets' = '{offsets}'"
+            )
+        }
+    }
+}
+
 impl Table {
     /// The table of the topic or the file with this name.
     pub(crate) fn new(name: &str, fields: Vec<Field>, is_declared: bool) -> Self {
@@ -261,6 +280,11 @@ impl Table {
     /// The `CREATE TABLE` that gives a topic with its name these columns, this key and this format.
     #[must_use]
     pub fn declaration(&self) -> String {
+        self.declaration_with("")
+    }
+
+    /// The same, with more options.
+    pub(crate) fn declaration_with(&self, last_options: &str) -> String {
         let elements = self.elements();
         let list = if elements.is_empty() { String::new() } else { format!(" ({})", elements.join(", ")) };
         let [connector, format] = [self.connector.name(), self.value.format.name()].map(literal);
@@ -269,7 +293,7 @@ impl Table {
         let more: Vec<_> =
             more.map(|(key, value)| format!(", {} = {}", literal(&key), literal(&value))).collect();
         format!(
-            "CREATE TABLE {}{list} WITH ('connector' = {connector}, 'format' = {format}{})",
+            "CREATE TABLE {}{list} WITH ('connector' = {connector}, 'format' = {format}{}{last_options})",
             quote(&self.name),
             more.concat()
         )

@@ -4,7 +4,7 @@ use crate::cluster::Cluster;
 use crate::format::Schemas;
 use crate::format::{Payload, infer};
 use crate::parent::Parent;
-use crate::replication;
+use crate::replicated;
 use crate::source::{Extent, File, Reader, Record, Topic, start_offsets};
 use crate::stop::Stop;
 use jobs::protocol::Request;
@@ -83,10 +83,10 @@ impl Catalog for Tables<'_> {
         if let Some(output) = declared.and_then(|mut all| all.remove(name)) {
             return Ok(Some(sql::Topic::Declared(output.declaration)));
         }
-        if let Some(declaration) =
-            self.cluster.map_or(Ok(None), |cluster| replication::declaration(cluster, name))?
+        if let Some(table) =
+            self.cluster.map_or(Ok(None), |cluster| replicated::description(cluster, name))?
         {
-            return Ok(Some(sql::Topic::Declared(declaration)));
+            return Ok(Some(sql::Topic::Declared(table.declaration)));
         }
         let Some(mut sample) = self.sample(name)? else { return Ok(None) };
         sample.retain(|record| record.value.is_some());

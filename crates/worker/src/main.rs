@@ -22,6 +22,7 @@ mod parent;
 mod pipeline;
 mod query;
 mod record;
+mod replicated;
 mod replication;
 mod script;
 mod source;

@@ -395,7 +395,7 @@ impl Manager<'_> {
 
     /// Waits until a revision after `before` runs, and on request until it has committed the present input.
     fn wait(&self, name: &str, inputs: &BTreeSet<&str>, before: i64) -> Result<()> {
-        let (deadline, mut goal) = (clock::now() + START_TIMEOUT, None);
+        let (deadline, mut goal, mut warned) = (clock::now() + START_TIMEOUT, None, BTreeSet::new());
         loop {
             let job = self.find(Some(name))?.pop().filter(|job| job.revision > before);
             let (exists, status) = (job.is_some(), job.map(|job| job.status).unwrap_or_default());
@@ -425,8 +425,11 @@ impl Manager<'_> {
                     return Err(Error::new(format!("the job {name} was deleted")));
                 }
                 State::Starting | State::Waiting | State::Unknown if is_late => {
-                    self.parent.warn_once(format!("the job {name} is not running yet: {detail}"))?;
-                    self.parent.flush()?;
+                    // The counts in a detail change with each status.
+                    if warned.insert(detail.replace(|c: char| c.is_ascii_digit(), "")) {
+                        self.parent.warn_once(format!("the job {name} is not running yet: {detail}"))?;
+                        self.parent.flush()?;
+                    }
                     if !self.waits {
                         return Ok(());
                     }

@@ -42,7 +42,10 @@ class OperatorTest(unittest.TestCase):
         return f"{verb} REPLICATION {self.name} {with_options(options | more)}"
 
     def catch_up(self):
-        self.node.cli("sql", "--wait", self.statement().replace("REPLICATION", "REPLICATION IF NOT EXISTS"))
+        try:
+            self.node.cli("sql", "--wait", self.statement().replace("REPLICATION", "REPLICATION IF NOT EXISTS"))
+        except subprocess.TimeoutExpired:
+            self.fail(f"the job does not catch up: {job(self.node, self.name)}")
 
     def refusal(self, *arguments):
         with self.assertRaises(Failure) as raised:
@@ -70,6 +73,7 @@ class OperatorTest(unittest.TestCase):
         for remedy in ('USER "weak" REPLICATION', "CREATE ON DATABASE", "does not own", "ON PARAMETER", "ON SCHEMA"):
             self.assertIn(remedy, said)
         self.assertEqual(self.source.sql("SELECT count(*) FROM pg_replication_slots"), ["0"])
+        self.node.cli("job", "delete", self.name)
         same = {"target.url": f"postgresql://localhost:{self.source.address.port}/postgres"}
         self.assertIn("the target is the source", self.refusal("sql", self.statement("CREATE OR REPLACE", **same)))
         self.node.cli("sql", "--wait", self.statement("CREATE OR REPLACE", tables=f"{self.name}.t, {self.name}.T"))
@@ -162,6 +166,46 @@ class OperatorTest(unittest.TestCase):
             self.node.cli("job", "verify", self.name)
         self.assertEqual(self.on(self.target, "TABLE t ORDER BY id"), ["1,NULL", "2,2", "20,NULL"])
 
+    def test_topics_stay_readable_after_ddl_and_jobs_report_what_they_have_lost(self):
+        self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY, v text, n int); INSERT INTO t VALUES (1, 'x', 1)")
+        self.on(self.source, "CREATE TABLE bag AS SELECT 1 AS a, 2 AS b; ALTER TABLE bag REPLICA IDENTITY FULL")
+        self.catch_up()
+        reader = f"{self.name}_sum"
+        statement = f"CREATE OR REPLACE TABLE {reader} AS SELECT SUM(n) AS n FROM `{self.name}.{self.name}.t`"
+        self.node.cli("sql", "--wait", statement)
+        self.addCleanup(self.node.cli, "job", "delete", reader)
+        self.on(self.source, "ALTER TABLE bag ADD c int; UPDATE bag SET c = 3; ALTER TABLE t ALTER v TYPE int USING 7")
+        self.catch_up()
+        self.assertEqual([self.query(f"SELECT * FROM `TOPIC.{name}`") for name in ("bag", "t")], [["1,2,3"], ["1,7,1"]])
+        self.assertEqual(job(self.node, reader)["warnings"], [])
+        self.on(self.source, "ALTER TABLE t RENAME id TO k; INSERT INTO t VALUES (2, 8, 2)")
+        self.catch_up()
+        self.assertEqual(self.query("SELECT k, v FROM `TOPIC.t` ORDER BY k"), ["1,7", "2,8"])
+        wait_for("the reader's warning", lambda: "another primary key" in str(job(self.node, reader)["warnings"]))
+        self.node.cli("sql", "--wait", "--rebuild", statement)
+        self.assertEqual((self.query(f"SELECT n FROM {reader}"), job(self.node, reader)["warnings"]), (["3"], []))
+
+    def test_a_copy_that_waits_for_its_target_gives_way_to_ddl(self):
+        self.both("CREATE TABLE t (id int PRIMARY KEY, v text UNIQUE)")
+        self.on(self.source, "INSERT INTO t SELECT n, n || repeat('x', 1000) FROM generate_series(1, 40000) n")
+        with servers.connect(self.target) as other:
+            other.execute(f"BEGIN; INSERT INTO {self.name}.t VALUES (1, '')")
+            self.node.sql(self.statement())
+            wait_for("the copy", lambda: self.source.sql("SELECT 1 FROM pg_stat_progress_copy"))
+            self.on(self.source, "ALTER TABLE t DROP v; DELETE FROM t WHERE id > 2")
+            other.execute("ROLLBACK")
+        self.catch_up()
+        self.assertEqual(self.on(self.target, "SELECT id FROM t ORDER BY id"), ["1", "2"])
+
+    def test_toast_values_survive_changes_of_the_key(self):
+        self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY, n int, v text); ALTER TABLE t ALTER v SET STORAGE EXTERNAL")
+        self.on(self.source, "INSERT INTO t VALUES (1, 0, repeat('x', 5000))")
+        self.catch_up()
+        self.on(self.source, "BEGIN; UPDATE t SET id = 2; UPDATE t SET n = 1; UPDATE t SET id = 3; COMMIT")
+        self.catch_up()
+        self.assertEqual(self.query("SELECT id, n, CHAR_LENGTH(v) FROM `TOPIC.t`"), ["3,1,5000"])
+        self.node.cli("job", "verify", self.name)
+
     def test_colliding_names_and_large_values_are_reported(self):
         self.on(self.source, 'CREATE TABLE "a b" (id int PRIMARY KEY, v text); CREATE TABLE a_b (id int)')
         self.assertRegex(self.refusal("sql", self.statement()), '"a_b" collides with .*"a b"')
@@ -186,6 +230,8 @@ class OperatorTest(unittest.TestCase):
         wait_for("an inactive slot", lambda: self.source.sql(drop))
         self.on(self.source, "UPDATE t SET id = 3 WHERE id = 1")
         self.assertIn("--rebuild", self.refusal("job", "resume", self.name))
+        # As after a restore, the target's table has another oid.
+        self.on(self.target, "CREATE TABLE u AS TABLE t; DROP TABLE t; ALTER TABLE u RENAME TO t")
         self.node.cli("sql", "--rebuild", "--wait", self.statement())
         self.node.cli("job", "verify", self.name)
         self.assertEqual(self.query("SELECT id FROM `TOPIC.t` ORDER BY id"), ["2", "3"])

@@ -247,7 +247,7 @@ fn published(name: &str, declaration: &str) -> Result<Table> {
         return Err(Error::new(format!("the job that writes `{name}` has an invalid description of it")));
     };
     definition.options.retain(|option| {
-        ["format", "key.", "value."].iter().any(|start| option.key.starts_with(start))
+        ["format", "key.", "value.", "scan.startup."].iter().any(|start| option.key.starts_with(start))
             || (option.key == "connector" && option.value.ends_with("kafka"))
     });
     Ok(declared_table(name, &definition, None)?.0)

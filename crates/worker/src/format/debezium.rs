@@ -110,7 +110,7 @@ pub(crate) fn with_unchanged(row: &[u8], previous: Option<&[u8]>) -> Result<Opti
     };
     let Some(members) = parse(row.as_bytes()).and_then(JsonText::members) else { return Ok(None) };
     let members = members.map(|(name, value)| {
-        let known = || member(parse(previous?)?, &name.string()?);
+        let known = || Some(parse(previous?)?.members()?.find(|(own, _)| own.string() == name.string())?.1);
         let missing = || {
             Error::new(format!(
                 "the event lacks the unchanged value of {}: set REPLICA IDENTITY FULL on the table",

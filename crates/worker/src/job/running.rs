@@ -385,6 +385,9 @@ impl Running<'_> {
                 self.cycle.refreshed_at = clock::now();
             }
         }
+        if self.streams.outage().is_none() {
+            self.monitor.drift.refresh(self.cluster);
+        }
         self.group.show(self.cluster, &self.reporter.status.positions);
         room::require(&self.log.store, self.task, self.cluster, &mut self.reporter)
     }

@@ -6,6 +6,7 @@ use super::{migration, warnings};
 use crate::chain::Chain;
 use crate::clock;
 use crate::pipeline::Pipeline;
+use crate::replicated::Drift;
 use crate::source::Streams;
 use crate::stop::Stop;
 use dataflow::{Dataflow, Zone};
@@ -21,6 +22,7 @@ const HELD_MAX: Duration = Duration::from_secs(30);
 
 pub(super) struct Monitor {
     pub(super) chain: Chain,
+    pub(super) drift: Drift,
     name: String,
     /// Why its connector waits.
     pub(super) obstacle: Option<String>,
@@ -49,6 +51,7 @@ impl Monitor {
             .partition(|column| job.stamps_clock && column == Hidden::Rowtime.name());
         Self {
             chain: Chain::default(),
+            drift: Drift::new(job),
             name: name.to_owned(),
             obstacle: None,
             drops_event_time: !dropped.is_empty() && definition.format.is_none(),
@@ -70,6 +73,7 @@ impl Monitor {
             .current(clock::now_millis())
             .chain(migration::warnings(&self.definition, checkpoint))
             .chain(self.pending.clone())
+            .chain(self.drift.warnings.iter().cloned())
             .map(|mut warning| {
                 if self.appends && warnings::may_need_rebuild(warning.kind) {
                     warning.remedy.push_str(

@@ -87,9 +87,12 @@ impl<'a, 'm> Attempt<'a, 'm> {
             Source::connect(cx)?,
             cx.target.as_ref().map(|allowed| target::Stored::open(cx, allowed)).transpose()?,
         );
-        let positions = [target.as_ref().and_then(|own| own.progress.clone()), Topics::progress(cx)];
-        let (feed, confirmed) =
-            Feed::start(cx, positions.into_iter().flatten().map(|own| own.position.lsn).collect())?;
+        let all = [
+            ("the target", target.as_ref().and_then(|own| own.progress.clone())),
+            ("the topics", Topics::progress(cx)),
+        ];
+        let positions = all.into_iter().filter_map(|(name, progress)| Some((name, progress?.position.lsn)));
+        let (feed, confirmed) = Feed::start(cx, positions.collect())?;
         let (target, topics, now) =
             (target.map(|stored| Target::new(stored, confirmed)), Topics::open(cx, confirmed)?, clock::now());
         cx.monitor.borrow_mut().is_started = true;

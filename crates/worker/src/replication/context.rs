@@ -88,7 +88,7 @@ impl<'a> Context<'a> {
         self.monitor.borrow_mut().report(None)
     }
 
-    /// Waits for the response of a database.
+    /// Waits for the response of a database. Without a subject, the status has only the activity.
     pub(super) fn wait<T>(&self, subject: &str, work: impl Future<Output = T>) -> Result<T, Stop> {
         let start = clock::now();
         self.cluster.runtime.block_on(async {
@@ -113,8 +113,6 @@ impl<'a> Context<'a> {
     ) -> Result<T, Halt> {
         let (sender, receiver) = tokio::sync::oneshot::channel();
         watch::spawn(move || drop(sender.send(work())))?;
-        self.wait(&format!("the source {}", self.source.server), receiver)?
-            .map_err(|_| ended())?
-            .map_err(Halt::waiting)
+        self.wait("", receiver)?.map_err(|_| ended())?.map_err(Halt::waiting)
     }
 }

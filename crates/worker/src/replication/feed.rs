@@ -4,7 +4,9 @@ use super::context::Context;
 use super::halt::Halt;
 use super::watch::spawn;
 use crate::connector::postgres::quoting::{literal, quote};
-use crate::connector::postgres::wal::{Collector, Frame, Link, Session, ended, generated_columns};
+use crate::connector::postgres::wal::{
+    Collector, Frame, INVALID_TEXT, Link, Session, ended, generated_columns,
+};
 use crate::record::BATCH_BYTES;
 use crate::stop::Stop;
 use std::sync::Arc;
@@ -31,11 +33,11 @@ struct Frames {
 
 impl Feed {
     /// Without the position of any destination, it creates the slot anew. Also returns where the changes begin.
-    pub(super) fn start(cx: &Context<'_>, positions: Vec<u64>) -> Result<(Self, u64), Halt> {
+    pub(super) fn start(cx: &Context<'_>, positions: Vec<(&'static str, u64)>) -> Result<(Self, u64), Halt> {
         cx.begin(if positions.is_empty() {
-            "creating its slot, which waits for the source's open transactions"
+            "creating its slot, which waits for the open write transactions in the source's pg_stat_activity"
         } else {
-            "connecting"
+            "connecting to its slot"
         });
         let (allowed, slot, publications) = (cx.source.clone(), cx.slot.clone(), cx.publications.clone());
         let (mut session, confirmed) = cx.in_thread(move || {
@@ -69,6 +71,9 @@ impl Feed {
                 Stop::Retry(cause) if cause.contains(OVERSIZED) => {
                     Halt::lost("a change has more than 128 MiB, and cannot be read")
                 }
+                Stop::Retry(cause) if cause.contains(INVALID_TEXT) => {
+                    Halt::lost(&format!("{cause}. Correct that text in the source"))
+                }
                 Stop::Retry(_) | Stop::Fail(_) => Halt::waiting(stop),
             },
         )
@@ -95,7 +100,7 @@ fn check(
     session: &mut Session,
     slot: &str,
     publications: &[String; 2],
-    positions: &[u64],
+    positions: &[(&str, u64)],
 ) -> Result<Result<u64, String>, Stop> {
     for (name, condition) in publications.iter().zip(["pubinsert AND pubtruncate", "pubupdate AND pubdelete"])
     {
@@ -110,8 +115,9 @@ fn check(
         }
     }
     let mut confirmed = Ok(0);
-    for position in positions {
-        confirmed = confirmed.and(session.check_slot(slot, *position)?);
+    for (destination, position) in positions {
+        let own = session.check_slot(slot, *position)?;
+        confirmed = confirmed.and(own.map_err(|cause| format!("{destination} cannot continue: {cause}")));
     }
     Ok(confirmed)
 }

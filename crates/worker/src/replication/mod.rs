@@ -25,7 +25,8 @@ mod topics;
 mod watch;
 
 use crate::cluster::Cluster;
-use crate::connector::postgres::server::Server;
+use crate::connector::postgres::quoting::literal;
+use crate::connector::postgres::server::{Allowed, Server};
 use crate::connector::postgres::wal::Session;
 use crate::job::{Place, Reporter};
 use crate::parent::Parent;
@@ -36,7 +37,6 @@ use halt::Halt;
 use jobs::protocol::Task;
 use sql::{Login, Replication};
 use std::time::Duration;
-pub(crate) use topics::declaration;
 
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(3);
@@ -58,11 +58,21 @@ fn slot_name(task: &Task) -> String {
     format!("ottla_{:016x}", dataflow::encoding::hash(&task.state_topic_id))
 }
 
+/// Drops the slot and the publications. A job that has never started has none, and may lack `REPLICATION`.
+fn release(source: &Allowed, slot: &str) -> Result<(), Stop> {
+    let names = "SELECT slot_name FROM pg_replication_slots UNION SELECT pubname FROM pg_publication";
+    let own = format!("SELECT FROM ({names}) n WHERE starts_with(slot_name, {})", literal(slot));
+    if Session::open(source, slot, false)?.row::<0>(&own)?.is_none() {
+        return Ok(());
+    }
+    Session::exclusive(source, slot, slot)?.drop_slots(slot, &[])
+}
+
 pub(crate) fn run(job: Job<'_>, cluster: &Cluster, parent: &Parent) -> Result<(), Stop> {
     let task = job.task;
     if !task.released.is_empty() {
         let (source, slot) = (server(&job.options.source)?.allowed_for(task)?, slot_name(task));
-        return Session::exclusive(&source, &slot, &slot)?.drop_slots(&slot, &[]);
+        return release(&source, &slot);
     }
     let mut reporter = Reporter::new(parent);
     let books = books::Books::open(&job, cluster, &mut reporter)?;

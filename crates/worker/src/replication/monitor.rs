@@ -65,9 +65,14 @@ impl<'a> Monitor<'a> {
     }
 
     /// Returns whether the job had got past its previous obstacle.
-    pub(super) fn wait_for(&mut self, obstacle: (String, Option<Blocked>)) -> bool {
+    pub(super) fn wait_for(&mut self, (mut cause, blocked): (String, Option<Blocked>)) -> bool {
+        if std::mem::take(&mut self.watch.facts().has_yielded) {
+            cause = format!(
+                "its snapshot has given way to DDL or a lock in the source, and is taken again ({cause})"
+            );
+        }
         self.activity = None;
-        self.obstacle.replace(obstacle).is_none()
+        self.obstacle.replace((cause, blocked)).is_none()
     }
 
     pub(super) fn clear_obstacle(&mut self) {
@@ -99,7 +104,7 @@ impl<'a> Monitor<'a> {
                 clock::now() - *advanced_at > PATIENCE,
             )
         });
-        let delay = delay.filter(|(_, time)| *time > PATIENCE);
+        let delay = delay.filter(|(subject, time)| !subject.is_empty() && *time > PATIENCE);
         let delay =
             delay.map(|(subject, time)| format!("{subject} has not responded for {} s", time.as_secs()));
         let (state, detail) = match (activity, delay, self.obstacle.clone()) {

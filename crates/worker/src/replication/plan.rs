@@ -43,6 +43,19 @@ pub(super) fn is_same_table(old: &Shape, new: &Shape) -> bool {
         && key(old) == key(new)
 }
 
+/// Whether a reader with the columns of the new shape can follow the events of the old one.
+pub(super) fn is_readable_as(old: &Shape, new: &Shape) -> bool {
+    let fits = |column: &Column| {
+        old.column(&column.name).is_none_or(|own| holds(new.base_type(column).0, old.base_type(own).0))
+    };
+    // Without a key, an event names its row by all columns.
+    let has_same_rows =
+        || old.has_identity && old.stored().map(|own| &own.name).eq(new.stored().map(|own| &own.name));
+    old.key == new.key
+        && new.columns.iter().all(fits)
+        && (!new.key.is_empty() || !new.has_identity || has_same_rows())
+}
+
 fn is_text(type_name: &str) -> bool {
     matches!(&*split_type(type_name).0, "text" | "character varying")
 }

@@ -5,6 +5,7 @@ use super::halt::Halt;
 use super::ledger::Position;
 use super::plan;
 use super::shape::{Catalog, Name, Shape};
+use crate::cluster::Offsets;
 use jobs::{Warning, WarningKind};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -30,11 +31,15 @@ pub(super) struct Entry {
     pub(super) is_stale: bool,
     /// The columns that the table has lost, whose values its rows may still have.
     pub(super) former_columns: BTreeSet<String>,
-    /// The oid of its target table, or the id of its topic.
+    /// The oid of its target table, or the id of its topic. Empty for a target table during a rebuild.
     pub(super) destination_id: String,
     pub(super) topic: String,
     /// The partitions of that topic which its keys are spread over.
     pub(super) partitions: i32,
+    /// The offsets in that topic from which the events fit its shape. Empty if all do.
+    pub(super) starts: Offsets,
+    /// Whether its next copy deletes all rows and moves those offsets.
+    pub(super) is_restated: bool,
     /// Why its rows may differ from those of the source.
     pub(super) doubt: Option<String>,
 }
@@ -48,6 +53,12 @@ pub(super) struct Register {
     changed: BTreeSet<Name>,
     /// The names and types of the columns that each table is known to have had, with their base types.
     columns: HashMap<u32, BTreeMap<(String, u32), String>>,
+}
+
+impl Entry {
+    pub(super) fn regains_column(&self, shape: &Shape) -> bool {
+        shape.columns.iter().any(|column| self.former_columns.contains(&column.name))
+    }
 }
 
 impl Register {
@@ -79,7 +90,7 @@ impl Register {
         let name = entry.shape.name.clone();
         self.learn(&entry.shape);
         if let Some(old) = self.entries.get(&name) {
-            let known = self.columns[&old.shape.oid].keys().map(|(column, _)| column);
+            let known = old.shape.columns.iter().map(|column| &column.name);
             entry.former_columns.extend(known.chain(&old.former_columns).cloned());
             entry.former_columns.retain(|column| entry.shape.column(column).is_none());
         }
@@ -131,7 +142,7 @@ impl Register {
                 || entry.is_stale
                 || Some(&*entry.destination_id) != destination_id
                 || plan::needs_copy(&entry.shape, shape)
-                || shape.columns.iter().any(|column| entry.former_columns.contains(&column.name))
+                || entry.regains_column(shape)
         })
     }
 
@@ -149,9 +160,9 @@ impl Register {
     }
 
     /// Keeps only the fact that the job has written the rows of a table.
-    pub(super) fn retire(&mut self, Entry { shape, destination_id, topic, partitions, .. }: Entry) {
-        let shape = Shape { name: shape.name, ..Shape::default() };
-        self.put(Entry { shape, destination_id, topic, partitions, ..Entry::default() });
+    pub(super) fn retire(&mut self, entry: Entry) {
+        let shape = Shape { name: entry.shape.name, ..Shape::default() };
+        self.put(Entry { shape, snapshot_lsn: None, doubt: None, ..entry });
     }
 
     /// Takes the shapes of the tables whose rows DDL has left as they were.

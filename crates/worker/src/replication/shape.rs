@@ -59,6 +59,7 @@ pub(super) struct Column {
     pub(super) generated: Option<String>,
     pub(super) is_virtual: bool,
     pub(super) is_required: bool,
+    pub(super) has_default: bool,
     /// `GENERATED ALWAYS AS IDENTITY`.
     pub(super) is_always: bool,
 }

@@ -155,7 +155,7 @@ impl<'a> Source<'a> {
         let cx = self.0.cx;
         cx.begin("publishing tables");
         statements.iter().try_for_each(|sql| self.0.run(sql))?;
-        cx.begin("waiting for the source's open transactions");
+        cx.begin("waiting for the open write transactions in the source's pg_stat_activity");
         let next = literal(&self.0.text("SELECT pg_current_xact_id()")?);
         while !self.0.holds(&format!("pg_snapshot_xmin(pg_current_snapshot()) > {next}"))? {
             cx.sleep(POLL)?;
@@ -239,8 +239,12 @@ fn omission(shape: &Shape, user: &str) -> Option<Warning> {
 impl<'a> Snapshot<'a> {
     /// It comes from a temporary slot, which is dropped at once.
     pub(super) fn take(cx: &'a Context<'a>) -> Result<(Self, Survey), Halt> {
-        cx.begin("taking a snapshot, which waits for the source's open transactions");
+        cx.begin(
+            "taking a snapshot, which waits for the open write transactions in the source's pg_stat_activity",
+        );
         let (source, allowed, millis) = (Source::connect(cx)?, cx.source.clone(), clock::now_millis());
+        // The watch finds it by this name.
+        source.0.run(&format!("SET application_name = {}", literal(&cx.slot)))?;
         let (subject, slot) = (source.0.subject.clone(), format!("{}_{millis}", cx.slot));
         let (_exporter, (lsn, name)) = cx.in_thread(move || {
             let mut session = Session::open(&allowed, &subject, true)?;

@@ -1,8 +1,8 @@
 //! The thread that watches the source, also while the job waits: it measures the slot, keeps the application's updates
-//! working, and lets the server shut down.
+//! and DDL working, and lets the server shut down.
 
 use crate::clock;
-use crate::connector::postgres::quoting::{HAS_IDENTITY, literal, quote};
+use crate::connector::postgres::quoting::{HAS_IDENTITY, IS_BLOCKING, literal, quote};
 use crate::connector::postgres::server::Allowed;
 use crate::connector::postgres::wal::{Link, PROBE_EVERY, Session};
 use crate::stop::Stop;
@@ -18,6 +18,8 @@ pub(super) struct Facts {
     pub(super) retained_bytes: Option<u64>,
     /// When it last responded.
     pub(super) checked_ms: Option<i64>,
+    /// Whether it has ended a snapshot since the last attempt began.
+    pub(super) has_yielded: bool,
     /// That of the latest feed.
     pub(super) link: Arc<Link>,
 }
@@ -59,6 +61,10 @@ impl Watch {
              JOIN pg_class c ON c.oid = prrelid WHERE pubname = {} AND NOT {HAS_IDENTITY}",
             literal(updates)
         );
+        let blocking = format!(
+            "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = {} AND {IS_BLOCKING}",
+            literal(slot)
+        );
         session.run("SET lock_timeout = '1s'; SET jit = off")?;
         loop {
             let millis = clock::now_millis();
@@ -66,6 +72,9 @@ impl Watch {
             let mut facts = self.facts();
             (facts.retained_bytes, facts.checked_ms) = (retained.parse().ok(), Some(millis));
             drop(facts);
+            if session.row::<0>(&blocking)?.is_some() {
+                self.facts().has_yielded = true;
+            }
             for [table] in session.rows(&endangered)? {
                 let _repeated =
                     session.run(&format!("ALTER PUBLICATION {} DROP TABLE ONLY {table}", quote(updates)));

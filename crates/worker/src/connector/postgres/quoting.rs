@@ -5,7 +5,7 @@ pub(crate) const SESSION: &str = "SET TIME ZONE 'UTC'; SET tcp_keepalives_idle =
 
 /// Values have the same text whatever the server's defaults are, and row security fails a query that it would filter.
 pub(crate) const SETTINGS: &str = "SET DateStyle = ISO; SET IntervalStyle = postgres; SET extra_float_digits = 3; SET bytea_output = hex; \
-    SET row_security = off; SET search_path = pg_catalog; SET statement_timeout = 0; SET lock_timeout = 0; \
+    SET row_security = off; SET quote_all_identifiers = off; SET search_path = pg_catalog; SET statement_timeout = 0; SET lock_timeout = 0; \
     SET idle_in_transaction_session_timeout = 0";
 
 /// Whether PostgreSQL accepts updates of the table `c` while they are published, and they identify their rows.
@@ -16,6 +16,12 @@ pub(crate) const HAS_IDENTITY: &str = "CASE c.relreplident
       AND CASE c.relreplident WHEN 'd' THEN indisprimary WHEN 'i' THEN indisreplident END
       AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attgenerated <> ''
         AND attnum = ANY ((indkey::int2[])[0:indnkeyatts - 1]))) END";
+
+/// Whether another session has been waiting for a second for a lock of the session `pid`. All later queries of that
+/// table queue behind it, so a snapshot gives way.
+pub(crate) const IS_BLOCKING: &str =
+    "pid IN (SELECT unnest(pg_blocking_pids(waiting.pid)) FROM pg_locks waiting
+    WHERE NOT granted AND locktype = 'relation' AND waitstart < now() - interval '1 s')";
 
 /// The items, with a separator between them.
 pub(crate) fn joined(items: impl IntoIterator<Item = String>, separator: &str) -> String {

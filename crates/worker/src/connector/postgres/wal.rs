@@ -18,6 +18,8 @@ use tokio::time::{MissedTickBehavior, interval};
 
 pub(crate) const RESTORED: &str =
     "PostgreSQL lacks changes that the job has read, as after a restore from a backup";
+/// A change with invalid UTF-8 would fail each time.
+pub(crate) const INVALID_TEXT: &str = "SQLSTATE 22021";
 /// How often the server is asked for the end of its WAL, and told what is committed.
 pub(crate) const PROBE_EVERY: Duration = Duration::from_secs(1);
 /// How often a position is committed that only the changes of other tables have moved.

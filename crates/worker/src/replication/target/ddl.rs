@@ -5,10 +5,12 @@
 
 use crate::connector::postgres::quoting::{joined, literal, quote, quote_all};
 use crate::replication::plan::holds;
+use crate::replication::register::Entry;
 use crate::replication::shape::{Catalog, Column, Name, Shape, UserType};
+use std::collections::BTreeSet;
 
-/// The shape that the rows of a target table were written for.
-pub(super) type Old<'a> = dyn Fn(&Name) -> Option<&'a Shape> + 'a;
+/// What the job has stored for a target table.
+pub(super) type Old<'a> = dyn Fn(&Name) -> Option<&'a Entry> + 'a;
 
 fn create_schema(name: &str) -> String {
     format!("CREATE SCHEMA IF NOT EXISTS {}", quote(name))
@@ -62,8 +64,10 @@ pub(super) fn of_family<'a>(
     old: &Old<'a>,
     actual: &Catalog,
 ) -> Result<Vec<String>, String> {
-    let history =
-        |shape: &'a Shape| old(&shape.name).filter(|old| old.oid != 0).map(|old| History { old, new: shape });
+    let history = |shape: &'a Shape| {
+        let entry = old(&shape.name).filter(|entry| entry.shape.oid != 0)?;
+        Some(History { old: &entry.shape, new: shape, former_columns: &entry.former_columns })
+    };
     // The partitions of a table have its columns.
     let common = family.iter().copied().find_map(history);
     let mut statements = Vec::new();
@@ -76,8 +80,9 @@ pub(super) fn of_family<'a>(
             continue;
         };
         let former = history(shape);
-        let is_moved = former
-            .is_some_and(|History { old, new }| (old.ancestors.first(), &old.bound) != (parent, &new.bound));
+        let is_moved = former.is_some_and(|History { old, new, .. }| {
+            (old.ancestors.first(), &old.bound) != (parent, &new.bound)
+        });
         let present = own.ancestors.first();
         let leaves = present.filter(|present| {
             is_moved && former.is_some_and(|own| own.old.ancestors.first() == Some(present))
@@ -118,6 +123,7 @@ pub(super) fn of_family<'a>(
 struct History<'a> {
     old: &'a Shape,
     new: &'a Shape,
+    former_columns: &'a BTreeSet<String>,
 }
 
 impl<'a> History<'a> {
@@ -187,6 +193,13 @@ fn columns(shape: &Shape, history: Option<History<'_>>, actual: &Shape) -> Resul
     actions.extend(
         present.iter().filter(is_relaxed).map(|own| format!("ALTER {} DROP NOT NULL", quote(&own.name))),
     );
+    // NULL passes the constraints that the source has dropped with a column.
+    let is_dropped = |own: &&Column| {
+        history.is_some_and(|known| known.old.column(&own.name).is_some())
+            && shape.column(&own.name).is_none()
+    };
+    let defaults = present.iter().filter(|own| own.has_default).filter(is_dropped);
+    actions.extend(defaults.map(|own| format!("ALTER {} DROP DEFAULT", quote(&own.name))));
     Ok(actions)
 }
 
@@ -206,7 +219,12 @@ fn alter_column(
     } else if is_redefined || generated.is_some() != own.generated.is_some() {
         return Err(format!("its column {name} has to be {}", definition(column)));
     }
-    if holds(&own.type_name, type_name) {
+    // A type that an operator has chosen stays for as long as it holds the values.
+    let is_chosen = !history.is_some_and(|known| {
+        known.former_columns.contains(name)
+            || known.former(name).is_some_and(|old| old.type_name == own.type_name)
+    });
+    if own.type_name == *type_name || (is_chosen && holds(&own.type_name, type_name)) {
         return Ok(actions);
     } else if holds(type_name, &own.type_name) {
         actions.push(format!("ALTER {quoted} TYPE {type_name}"));
@@ -243,7 +261,8 @@ mod tests {
     }
 
     fn statements(old: Option<&Shape>, new: &Shape, actual: &Shape) -> Result<String, String> {
-        let all = of_family(&[new], &|_| old, &[(actual.name.clone(), actual.clone())].into())?;
+        let old = old.map(|shape| Entry { shape: shape.clone(), ..Entry::default() });
+        let all = of_family(&[new], &|_| old.as_ref(), &[(actual.name.clone(), actual.clone())].into())?;
         Ok(all.join("; ").replace(r#"ALTER TABLE "s"."t" "#, ""))
     }
 

@@ -84,14 +84,13 @@ impl<'a> Stored<'a> {
             literal(&cx.task.name)
         );
         let (version, progress): (i64, Option<Progress>) = database.json(&claim)?.pop().unwrap_or_default();
-        let entries = database.json(&format!("SELECT entry FROM _ottla.tables WHERE replication = {id}"))?;
+        let mut entries: Vec<Entry> =
+            database.json(&format!("SELECT entry FROM _ottla.tables WHERE replication = {id}"))?;
         database.run("COMMIT")?;
-        Ok(Self {
-            database,
-            version,
-            progress: progress.filter(|own| own.generation == cx.generation),
-            entries,
-        })
+        let progress = progress.filter(|own| own.generation == cx.generation);
+        // A rebuild takes its tables by name, because a restore gives them other oids.
+        entries.iter_mut().filter(|_| progress.is_none()).for_each(|entry| entry.destination_id.clear());
+        Ok(Self { database, version, progress, entries })
     }
 }
 

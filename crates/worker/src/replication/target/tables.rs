@@ -258,7 +258,7 @@ impl Target<'_> {
         let (root, leaves) =
             (family[0], Vec::from_iter(family.iter().copied().filter(|shape| shape.is_leaf())));
         let failed = root.types.iter().find_map(|own| failed_types.get(&own.oid).cloned());
-        let old = |name: &Name| self.register.get(name).map(|entry| &entry.shape);
+        let old = |name: &Name| self.register.get(name);
         let statements = failed.map_or_else(|| ddl::of_family(family, &old, &self.actual), Err);
         for leaf in &leaves {
             if self.copies.contains(&leaf.name) {
@@ -291,7 +291,8 @@ impl Target<'_> {
     fn empty(&mut self, shape: &Shape) -> Result<(), Halt> {
         self.register.update(&shape.name, |entry| entry.snapshot_lsn = None);
         let Some(actual) = self.actual.get(&shape.name) else { return Ok(()) };
-        let is_own = self.register.owns(&actual.oid.to_string());
+        let is_own = self.register.owns(&actual.oid.to_string())
+            || self.register.get(&shape.name).is_some_and(|entry| entry.destination_id.is_empty());
         let (table, may_replace) = (actual.relation(), is_own || self.database.cx.options.replaces_rows);
         self.begin()?;
         if !may_replace && self.database.holds(&format!("EXISTS (SELECT FROM {table})"))? {

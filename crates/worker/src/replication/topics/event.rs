@@ -36,6 +36,8 @@ pub(super) struct Origin<'a> {
     pub(super) millis: i64,
     /// The columns that were read from the table.
     pub(super) reselected: &'a [String],
+    /// Those that are null, because their row has since been deleted or has got another key.
+    pub(super) unavailable: &'a [String],
 }
 
 /// The value of `source.partition`.
@@ -162,8 +164,10 @@ pub(super) fn event(
         .into_iter()
         .for_each(|part| out.extend_from_slice(part));
     out.extend_from_slice(origin.xid.map_or("", |xid| number.format(xid)).as_bytes());
-    if !origin.reselected.is_empty() {
-        drop(write!(out, r#","reselected":{}"#, serde_json::json!(origin.reselected)));
+    for (label, names) in [("reselected", origin.reselected), ("unavailable", origin.unavailable)] {
+        if !names.is_empty() {
+            drop(write!(out, r#","{label}":{}"#, serde_json::json!(names)));
+        }
     }
     for (label, value) in [
         (r#","lsn":"#, origin.lsn.cast_signed()),
@@ -221,7 +225,14 @@ mod tests {
         let line = "7\tNaN\t2026-01-02 03:04:00+00\t0044-03-15 00:00:00 BC\ta\\tb\\\\N\\r\t\\N\t{1,NULL}\t[0:0]={1}\t\\\\xc3a9\n";
         let (values, mut row) = (parse_line(&line.into()), Vec::new());
         layout.row(&values, &mut row);
-        let origin = Origin { table: r#""table":"t""#, lsn: 5, xid: Some(6), millis: 7, reselected: &[] };
+        let origin = Origin {
+            table: r#""table":"t""#,
+            lsn: 5,
+            xid: Some(6),
+            millis: 7,
+            reselected: &[],
+            unavailable: &[],
+        };
         let expected = concat!(
             r#"{"before":null,"after":{"c":7,"c":"NaN","c":"2026-01-02T03:04:00Z","c":"0044-03-15 00:00:00 BC","c":"a\tb\\N\r","#,
             r#""c":null,"c":[1,null],"c":"[0:0]={1}","c":"w6k="},"#,

@@ -1,12 +1,12 @@
 //! Topics as the destination of a replication. Their events, their position and their register are one Kafka transaction.
 
 mod contents;
+mod copies;
 mod event;
 mod names;
 mod tables;
 
 pub(super) use names::check_names;
-pub(crate) use names::declaration;
 
 use super::changes::{Change, Relation, Value};
 use super::context::Context;
@@ -130,6 +130,7 @@ impl<'a> Topics<'a> {
                 xid: Some(change.xid),
                 millis: change.millis,
                 reselected: &[],
+                unavailable: &[],
             };
             if change.old.is_none() && change.new.is_none() {
                 self.truncate(&route.name, origin)?;
@@ -150,6 +151,8 @@ impl<'a> Topics<'a> {
         let Some((entry, _)) = self.register.live(relation.oid) else { return Ok(None) };
         let (shape, types) = (&entry.shape, self.register.types(relation));
         let is_copied = self.copies.contains(&shape.name);
+        let unknown = relation.columns.iter().zip(&types).filter(|(_, base)| base.is_none());
+        let unknown = Vec::from_iter(unknown.map(|(column, _)| column.name.to_string()));
         let Some(key) = relation.key(shape).filter(|_| is_copied || types.iter().all(Option::is_some)) else {
             let name = shape.name.clone();
             self.register.update(&name, |entry| entry.snapshot_lsn = None);
@@ -164,9 +167,8 @@ impl<'a> Topics<'a> {
         let columns =
             columns.filter(|(_, name, _)| shape.column(name).is_none_or(|column| column.generated.is_none()));
         let route = self.new_route(entry, Layout::new(columns, key)).map(Rc::new);
-        let (name, columns) =
-            (shape.name.clone(), relation.columns.iter().map(|column| column.name.to_string()));
-        self.register.update(&name, |entry| entry.former_columns.extend(columns));
+        let name = shape.name.clone();
+        self.register.update(&name, |entry| entry.former_columns.extend(unknown));
         self.routes.extend(route.clone().map(|route| (relation.oid, (relation.clone(), route))));
         Ok(route)
     }
@@ -217,7 +219,7 @@ impl<'a> Topics<'a> {
             out
         };
         let (before, is_moved) = (change.old.as_deref().map(json), change.changes_key(&layout.key));
-        let (mut records, mut reselected) = (Vec::with_capacity(3), Vec::new());
+        let (mut records, mut names) = (Vec::with_capacity(3), [Vec::new(), Vec::new()]);
         if let Some(old) = change.old.as_deref().filter(|_| is_moved || change.new.is_none()) {
             let key = layout.key(old);
             records.push((key.clone(), Some(event::event('d', [before.as_deref(), None], &origin, now))));
@@ -227,10 +229,12 @@ impl<'a> Topics<'a> {
             let completed = new
                 .iter()
                 .any(Value::is_unchanged)
-                .then(|| reselect(route, change, source, &mut reselected))
+                .then(|| reselect(route, change, source, &mut names))
                 .transpose()?;
-            let (after, origin) =
-                (json(completed.as_deref().unwrap_or(new)), Origin { reselected: &reselected, ..origin });
+            let (after, origin) = (
+                json(completed.as_deref().unwrap_or(new)),
+                Origin { reselected: &names[0], unavailable: &names[1], ..origin },
+            );
             let is_update = change.is_update && !is_moved;
             let before = before.as_deref().filter(|_| is_update && change.relation.is_full);
             records.push((
@@ -293,7 +297,7 @@ fn reselect(
     route: &Route,
     change: &Change,
     source: &Source<'_>,
-    names: &mut Vec<String>,
+    [reselected, unavailable]: &mut [Vec<String>; 2],
 ) -> Result<Vec<Value>, Halt> {
     let (mut row, columns) = (change.new.clone().unwrap_or_default(), &change.relation.columns);
     let equal = |place: &usize| {
@@ -307,7 +311,11 @@ fn reselect(
     for (value, column) in row.iter_mut().zip(columns).filter(|(value, _)| value.is_unchanged()) {
         if let Some(text) = source.reselect(&route.name, &column.name, &condition, change.xid)? {
             *value = Value::text(text.into_bytes());
-            names.push(column.name.to_string());
+            reselected.push(column.name.to_string());
+        } else if change.changes_key(&route.layout.key) {
+            // The placeholder stands for the previous value, which a new key lacks.
+            *value = Value::null();
+            unavailable.push(column.name.to_string());
         }
     }
     Ok(row)

@@ -1,23 +1,16 @@
 //! The topic of each table, and the declaration with which SQL reads it.
 
-use crate::cluster::Cluster;
+use crate::cluster::Offsets;
 use crate::connector::postgres::quoting::joined;
 use crate::connector::postgres::values::sql_type;
-use crate::replication::shape::{Catalog, Name, Shape};
-use crate::source::{Extent, Reader as _, Topic};
-use crate::stop::Stop;
-use client::ErrorCode;
-use sql::types;
+use crate::replicated::{self, Description};
+use crate::replication::shape::{Catalog, Column, Name, Shape};
+use sql::{Start, types};
 use std::collections::HashMap;
 use std::fmt::Write as _;
 
 /// Kafka's limit.
 const NAME_BYTES_MAX: usize = 249;
-
-/// The compacted topic that describes the others.
-pub(super) fn index_topic(prefix: &str) -> String {
-    format!("{prefix}._tables")
-}
 
 /// The table whose topic has the rows of another: its root, unless that has another key.
 pub(super) fn owner<'a>(shape: &'a Shape, catalog: &'a Catalog) -> &'a Shape {
@@ -61,44 +54,26 @@ pub(in crate::replication) fn check_names(prefix: &str, catalog: &Catalog) -> Re
     Ok(())
 }
 
-/// The value of a table's record in the [index](index_topic).
-pub(super) fn description(topic: &str, shape: &Shape) -> String {
-    let column = |own: &crate::replication::shape::Column| {
-        format!("{} {}", types::quote(&own.name), types::name(&sql_type(shape.base_type(own).0)))
+/// The value of a topic's record in the index. `starts` are the offsets from which its events fit the shape.
+pub(super) fn description(topic: &str, shape: &Shape, starts: &Offsets) -> String {
+    let column = |own: &Column| {
+        let sql_type = types::name(&sql_type(shape.base_type(own).0));
+        replicated::Column { name: own.name.clone(), r#type: own.type_name.clone(), sql_type }
     };
-    let key = (!shape.key.is_empty()).then(|| {
-        format!(
-            "PRIMARY KEY ({}) NOT ENFORCED",
-            joined(shape.key.iter().map(|name| types::quote(name)), ", ")
-        )
-    });
-    let elements = joined(shape.stored().map(column).chain(key), ", ");
+    let (columns, key) = (
+        Vec::from_iter(shape.stored().map(column)),
+        joined(shape.key.iter().map(|name| types::quote(name)), ", "),
+    );
+    let elements = columns.iter().map(|column| format!("{} {}", types::quote(&column.name), column.sql_type));
+    let elements =
+        joined(elements.chain((!key.is_empty()).then(|| format!("PRIMARY KEY ({key}) NOT ENFORCED"))), ", ");
+    let start = Start::Offsets(starts.clone()).options();
     let declaration = format!(
-        "CREATE TABLE {} ({elements}) WITH ('connector' = 'kafka', 'format' = 'debezium-json')",
+        "CREATE TABLE {} ({elements}) WITH ('connector' = 'kafka', 'format' = 'debezium-json'{start})",
         types::quote(topic)
     );
-    let columns = Vec::from_iter(
-        shape.stored().map(|own| serde_json::json!({ "name": own.name, "type": own.type_name })),
-    );
-    let Name(schema, table) = &shape.name;
-    serde_json::json!({ "schema": schema, "table": table, "columns": columns, "key": shape.key, "declaration": declaration }).to_string()
-}
-
-/// That of a topic which a replication has written.
-pub(crate) fn declaration(cluster: &Cluster, topic: &str) -> Result<Option<String>, Stop> {
-    let Some(index) = topic.rsplitn(3, '.').nth(2).map(index_topic) else { return Ok(None) };
-    if cluster.describe(&index).is_err_and(|error| error.code() == ErrorCode::TopicAuthorizationFailed)
-        || cluster.find(topic)?.is_none()
-    {
-        return Ok(None);
-    }
-    let (mut records, mut latest) =
-        (Topic::open(cluster, &index, Extent { catches_up: true, ..Extent::default() })?, None);
-    while let Some(batch) = records.as_mut().map_or(Ok(None), Topic::next)? {
-        latest = batch.into_iter().rfind(|record| record.key.as_deref() == Some(topic.as_bytes())).or(latest);
-    }
-    let value = latest.and_then(|record| serde_json::from_slice::<serde_json::Value>(&record.value?).ok());
-    Ok(value.and_then(|json| Some(json["declaration"].as_str()?.to_owned())))
+    let Name(schema, table) = shape.name.clone();
+    serde_json::json!(Description { schema, table, columns, key: shape.key.clone(), declaration }).to_string()
 }
 
 #[cfg(test)]

@@ -8,8 +8,10 @@ use super::row::{Change, Layout, Value};
 use super::storage::{Storage, leaves};
 use super::table::Checked;
 use crate::clock;
-use crate::connector::postgres::quoting::{HAS_IDENTITY, literal, quote};
-use crate::connector::postgres::wal::{Collector, Frame, Link, PROBE_EVERY, SILENT_MILLIS, Session, ended};
+use crate::connector::postgres::quoting::{HAS_IDENTITY, IS_BLOCKING, evict, literal, quote};
+use crate::connector::postgres::wal::{
+    Collector, Frame, INVALID_TEXT, Link, PROBE_EVERY, SILENT_MILLIS, Session, ended,
+};
 use crate::record::BATCH_BYTES;
 use crate::stop::Stop;
 use dataflow::encoding::hash;
@@ -23,8 +25,6 @@ use tokio::sync::{Notify, mpsc};
 
 /// After this time without a response, the job connects again.
 const SILENCE_MILLIS: i64 = 30_000;
-/// A change with invalid UTF-8 would fail each time.
-const INVALID_TEXT: &str = "SQLSTATE 22021";
 const FETCH_ROWS_MAX: usize = 2_000;
 const SNAPSHOT: &str = "To take a new snapshot and keep the state, replace the job with another 'slot.name'";
 
@@ -238,6 +238,13 @@ impl Reader {
     /// Asks for the end of the WAL, and checks that the table is as before. Returns its shape.
     fn probe(&self, session: &mut Session, table: &Checked, before: Option<u64>) -> Result<u64, Stop> {
         self.protect_updates(session, table.oid)?;
+        let is_reading = matches!(self.shared.facts().phase, Phase::Snapshot);
+        if is_reading && session.row::<0>(&evict(&self.database.suffix, IS_BLOCKING))?.is_some() {
+            return Err(Stop::Retry(format!(
+                "{}: its snapshot has given way to DDL, and starts over",
+                self.database.table.topic
+            )));
+        }
         let query = format!(
             "SELECT pg_current_wal_flush_lsn(), (SELECT pg_current_wal_lsn() - restart_lsn FROM pg_replication_slots WHERE slot_name = {}), {}, {}",
             literal(&self.database.slot),
