@@ -32,6 +32,6 @@ pub use kernels::{Error, Position, Result, text, types};
 pub use parser::{IfExists, Statement, parse};
 pub use plan::{Job, Key, Query, Reading, Source, Wanted};
 pub use replication::{Login, Replication, TablePattern};
-pub use session::{NewJob, Outcome, Session};
+pub use session::{Naming, NewJob, Outcome, Outline, OutlinedJob, Session};
 pub use settings::OnError;
 pub use table::{Connector, EVENT_METADATA, Hidden, RecordKey, Start, Table};

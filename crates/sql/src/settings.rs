@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 const ZONE: &str = "table.local-time-zone";
+pub(crate) const JOB_NAME: &str = "pipeline.name";
 const IDLE_TIMEOUT: &str = "table.exec.source.idle-timeout";
 const DELAY: &str = "ottla.watermark.delay";
 
@@ -71,7 +72,7 @@ impl Settings {
                     [("dead-letter", OnError::DeadLetter), ("skip", OnError::Skip), ("fail", OnError::Fail)];
                 self.on_error = given.map_or(Ok(OnError::DeadLetter), |given| given.choose(&modes))?;
             }
-            ("pipeline.name", _) => self.job_name = given.map(|given| given.value.clone()),
+            (JOB_NAME, _) => self.job_name = given.map(|given| given.value.clone()),
             ("table.exec.state.ttl", _) => self.ttl_millis = millis()?.filter(|ttl| *ttl > 0),
             ("table.dml-sync", _) => {
                 self.waits =

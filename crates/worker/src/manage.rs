@@ -38,6 +38,23 @@ fn inputs(job: &Job) -> BTreeSet<&str> {
     job.inputs().filter(|table| table.connector.is_topic()).map(|table| table.topic.as_str()).collect()
 }
 
+/// What the cluster stores as the output of a job with this target.
+pub(crate) fn output(target: &sql::Table) -> Result<String> {
+    connector::of(target).map_or_else(|| Ok(target.topic.clone()), |own| own.describe(target))
+}
+
+/// Why a statement cannot replace the job that has its name.
+fn name_is_taken(job: &Job, jobs::Job { name, output, is_creator, .. }: &jobs::Job) -> Error {
+    let other_name = "SET 'pipeline.name' to another name";
+    Error::new(if job.creates_target {
+        format!("the job {name} exists: use CREATE OR REPLACE TABLE, or {other_name}")
+    } else if *is_creator {
+        format!("the job {name} exists, and has created {output}: for a second job, {other_name}")
+    } else {
+        format!("the job {name} exists, and writes {output}: {other_name}, or run `ottla job delete {name}`")
+    })
+}
+
 /// Without its revision and its definition.
 fn request(name: &str, job: &Job, secrets: &Secrets) -> Result<AlterSqlJobRequest> {
     let (target, connector) = (&job.target, connector::of(&job.target));
@@ -49,7 +66,7 @@ fn request(name: &str, job: &Job, secrets: &Secrets) -> Result<AlterSqlJobReques
             .into_iter()
             .map(Into::into)
             .collect(),
-        output: connector.map_or_else(|| Ok(target.topic.clone()), |own| own.describe(target))?.into(),
+        output: output(target)?.into(),
         is_connector: connector.is_some(),
         declaration: (job.creates_target && connector.is_none()).then(|| target.declaration().into()),
         ..AlterSqlJobRequest::default()
@@ -128,11 +145,7 @@ impl Manager<'_> {
             {
                 self.prepare_replacement(&job, &mut definition, old)?
             }
-            Some(_) => {
-                return Err(Error::new(format!(
-                    "the job {name} exists: use CREATE OR REPLACE TABLE, or SET 'pipeline.name' to another name"
-                )));
-            }
+            Some(old) => return Err(name_is_taken(&job, old)),
         };
         let topic =
             self.target_topic(&job, old.as_ref().is_some_and(|old| *old.output == *request.output))?;

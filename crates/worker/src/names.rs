@@ -1,67 +1,200 @@
-//! Names the jobs of a script. Further `INSERT INTO` statements with the same name get a number.
+//! Names the jobs of a script, before it changes any. Further statements with the same name get a number, and
+//! the jobs of that name, with or without a number, are a family.
 //!
-//! When an edited script runs again, an unchanged statement keeps its job, whatever its position. Otherwise two jobs
-//! would write its rows.
+//! A job has positions, so the name decides which input a statement skips. When a script runs again, an
+//! unchanged statement keeps its job, whatever its position. A changed one continues a job only if that cannot
+//! belong to another statement. Otherwise the script is refused: a guess would lose rows or repeat them.
 
-use crate::manage::{Manager, definition};
-use sql::{IfExists, Job, NewJob, Result};
+use crate::manage::{definition, output};
+use sql::{Error, IfExists, Naming, Outline, OutlinedJob, Result};
 use std::collections::BTreeSet;
 
 #[derive(Default)]
 pub(crate) struct Names {
-    /// Those of the script.
-    pub(crate) statements: BTreeSet<String>,
-    pub(crate) started: BTreeSet<String>,
-    /// The jobs that an earlier run of the script may have started.
-    earlier: BTreeSet<String>,
+    entries: Vec<Entry>,
+    /// The jobs that were there before the script.
+    existing: Vec<Existing>,
+}
+
+/// A statement, and its job once that is chosen.
+struct Entry {
+    job: OutlinedJob,
+    output: String,
+    chosen: Option<String>,
+    is_unchanged: bool,
+}
+
+struct Existing {
+    job: jobs::Job,
+    statement: Option<String>,
 }
 
 impl Names {
-    pub(crate) fn choose(&mut self, job: &NewJob, planned: &Job, manager: &Manager<'_>) -> Result<String> {
-        let is_fixed =
-            job.if_exists != IfExists::Fail || (planned.creates_target && job.name == planned.target.name);
-        let name = if is_fixed {
-            job.name.clone()
-        } else {
-            self.numbered(job, &planned.target.topic, &manager.find(None)?)
-        };
-        self.started.insert(name.clone());
-        Ok(name)
-    }
-
-    fn numbered(&mut self, job: &NewJob, topic: &str, existing: &[jobs::Job]) -> String {
-        let is_numbered = |old: &jobs::Job| {
-            let number = old.name.strip_prefix(&job.name).and_then(|rest| rest.strip_prefix('-'));
-            number.is_some_and(|number| number.parse::<u16>().is_ok()) && old.name != old.output
-        };
-        let family = existing
-            .iter()
-            .filter(|old| (old.name == job.name || is_numbered(old)) && !self.started.contains(&old.name));
-        let family: Vec<_> =
-            family.filter_map(|old| Some((old, definition(&old.definition).ok()?.statement))).collect();
-        self.earlier.extend(family.iter().map(|(old, _)| old.name.clone()));
-        let unchanged = family.iter().filter(|(old, statement)| {
-            *statement == job.definition.statement && (old.is_connector || old.output == topic)
+    /// `find` returns all jobs. A rebuild keeps no positions, so any job can be given to any statement.
+    pub(crate) fn choose(
+        Outline { jobs, is_partial }: Outline,
+        is_rebuild: bool,
+        find: impl FnOnce() -> Result<Vec<jobs::Job>>,
+    ) -> Result<Self> {
+        let entries: Vec<_> = jobs.into_iter().map(Entry::new).collect();
+        let mut all = if entries.iter().all(|entry| entry.chosen.is_some()) { Vec::new() } else { find()? };
+        // The numbers are then in their order.
+        all.sort_by_key(|job| (job.name.len(), job.name.clone()));
+        let existing = all.into_iter().map(|job| Existing {
+            statement: definition(&job.definition).ok().map(|definition| definition.statement),
+            job,
         });
-        if let Some(name) = unchanged.map(|(old, _)| &old.name).min() {
-            return name.clone();
-        }
-        let is_claimed = |name: &String| {
-            family.iter().any(|(old, statement)| {
-                old.name == *name
-                    && *statement != job.definition.statement
-                    && self.statements.contains(statement)
-            })
-        };
-        let mut all =
-            std::iter::once(job.name.clone()).chain((2..).map(|number| format!("{}-{number}", job.name)));
-        all.find(|name| !self.started.contains(name) && !is_claimed(name)).unwrap_or_default()
+        let mut names = Self { entries, existing: existing.collect() };
+        names.assign(|names, entry| Ok(names.unchanged(entry)))?;
+        names.entries.iter_mut().for_each(|entry| entry.is_unchanged = entry.chosen.is_some());
+        names.assign(|names, entry| Ok(names.named(entry)))?;
+        names.assign(|names, entry| names.continued(entry, is_rebuild, is_partial))?;
+        names.assign(|names, entry| Ok(names.unused(entry)))?;
+        Ok(names)
     }
 
-    /// A warning for each job whose statement the script no longer has.
-    pub(crate) fn left_over(&self) -> impl Iterator<Item = String> {
-        self.earlier.difference(&self.started).map(|name| {
-            format!("the job {name} is not in this script, and continues: `ottla job delete {name}` ends it")
-        })
+    /// The job of the statement at a position of the script.
+    pub(crate) fn of(&self, position: usize) -> Option<&String> {
+        self.entries.iter().find(|entry| entry.job.position == Some(position))?.chosen.as_ref()
     }
+
+    /// The jobs whose statements the script no longer has.
+    pub(crate) fn left_over(&self) -> BTreeSet<&str> {
+        let numbered = self.entries.iter().filter(|entry| !entry.is_fixed());
+        numbered.flat_map(|entry| self.unclaimed(entry)).map(|old| old.job.name.as_str()).collect()
+    }
+
+    /// Applies a rule to each statement that has no job yet.
+    fn assign(&mut self, rule: impl Fn(&Self, &Entry) -> Result<Option<String>>) -> Result<()> {
+        for at in 0..self.entries.len() {
+            if self.entries[at].chosen.is_none() {
+                self.entries[at].chosen = rule(self, &self.entries[at])?;
+            }
+        }
+        Ok(())
+    }
+
+    fn is_claimed(&self, name: &str) -> bool {
+        self.entries.iter().any(|entry| entry.chosen.as_deref() == Some(name))
+    }
+
+    fn exists(&self, name: &str) -> bool {
+        self.existing.iter().any(|old| old.job.name == name)
+    }
+
+    /// The jobs of a statement's family that no statement has so far.
+    fn unclaimed(&self, entry: &Entry) -> impl Iterator<Item = &Existing> {
+        self.existing.iter().filter(|old| entry.is_related(&old.job) && !self.is_claimed(&old.job.name))
+    }
+
+    fn unchanged(&self, entry: &Entry) -> Option<String> {
+        let is_same = |old: &&Existing| {
+            old.statement.as_ref() == Some(&entry.job.statement)
+                && (old.job.is_connector || old.job.output == entry.output)
+        };
+        let same = || self.unclaimed(entry).filter(is_same);
+        let old = same().find(|old| old.job.output == entry.output).or_else(|| same().next())?;
+        Some(old.job.name.clone())
+    }
+
+    /// The job that a statement's own `pipeline.name` names.
+    fn named(&self, entry: &Entry) -> Option<String> {
+        let name = &entry.job.name;
+        let fits = self.existing.iter().all(|old| old.job.name != *name || entry.can_continue(&old.job));
+        (entry.job.naming == Naming::Own && fits && !self.is_claimed(name)).then(|| name.clone())
+    }
+
+    /// The job that a changed statement continues. `None` if it is an addition.
+    fn continued(&self, entry: &Entry, is_rebuild: bool, is_partial: bool) -> Result<Option<String>> {
+        let candidates: Vec<_> =
+            self.unclaimed(entry).map(|old| &old.job).filter(|old| entry.can_continue(old)).collect();
+        let Some(first) = candidates.first() else {
+            // The only statement of a name gets that name. If its job has another target, starting it fails.
+            let name = &entry.job.name;
+            let is_alone = self.entries.iter().filter(|other| other.job.name == *name).count() == 1;
+            return Ok((is_alone && !is_partial && !self.is_claimed(name)).then(|| name.clone()));
+        };
+        if is_rebuild || entry.job.creates_target || (!is_partial && self.is_edited_in_place(entry)) {
+            return Ok(Some(first.name.clone()));
+        }
+        Err(ambiguous(&entry.job, &candidates))
+    }
+
+    /// Whether all other statements of the family and the target are unchanged, and in the order of their jobs.
+    fn is_edited_in_place(&self, entry: &Entry) -> bool {
+        let jobs: Vec<_> = (self.existing.iter().map(|old| &old.job))
+            .filter(|old| entry.is_related(old) && entry.can_continue(old))
+            .collect();
+        let is_sibling = |other: &&Entry| match &other.chosen {
+            Some(name) if jobs.iter().any(|old| old.name == *name) => true,
+            Some(_) | None => {
+                other.job.name == entry.job.name && other.output == entry.output && !other.job.creates_target
+            }
+        };
+        let siblings: Vec<_> = self.entries.iter().filter(is_sibling).collect();
+        let is_in_place = |(other, old): (&&Entry, &&jobs::Job)| {
+            std::ptr::eq(*other, entry) || (other.is_unchanged && other.chosen.as_ref() == Some(&old.name))
+        };
+        // The order of the last script is not stored. The numbers show the order of creation, and the revisions
+        // that of the last run unless a job was paused since, so it is known only if they agree.
+        siblings.len() == jobs.len()
+            && jobs.is_sorted_by_key(|old| old.revision)
+            && siblings.iter().zip(&jobs).all(is_in_place)
+    }
+
+    /// The first name of the family that no job has, and that no other statement asks for.
+    fn unused(&self, entry: &Entry) -> Option<String> {
+        let name = &entry.job.name;
+        let numbered = (2..=u16::MAX)
+            .map(|number| format!("{name}-{number}"))
+            .filter(|numbered| self.entries.iter().all(|other| other.job.name != *numbered));
+        std::iter::once(name.clone())
+            .chain(numbered)
+            .find(|name| !self.exists(name) && !self.is_claimed(name))
+    }
+}
+
+impl Entry {
+    fn new(job: OutlinedJob) -> Self {
+        // A statement with an invalid target fails when it runs.
+        let output = output(&job.target).unwrap_or_default();
+        let entry = Self { job, output, chosen: None, is_unchanged: false };
+        Self { chosen: entry.is_fixed().then(|| entry.job.name.clone()), ..entry }
+    }
+
+    /// Whether its job never gets a number.
+    fn is_fixed(&self) -> bool {
+        let job = &self.job;
+        job.if_exists != IfExists::Fail || (job.creates_target && job.name == job.target.name)
+    }
+
+    /// Whether a job is of its family.
+    fn is_related(&self, old: &jobs::Job) -> bool {
+        let number = old.name.strip_prefix(&self.job.name).and_then(|rest| rest.strip_prefix('-'));
+        old.name == self.job.name
+            || (number.is_some_and(|number| number.parse::<u16>().is_ok()) && old.name != old.output)
+    }
+
+    fn can_continue(&self, old: &jobs::Job) -> bool {
+        old.output == self.output && (self.job.creates_target || !old.is_creator) && !old.is_replication()
+    }
+}
+
+fn ambiguous(job: &OutlinedJob, candidates: &[&jobs::Job]) -> Error {
+    let all = |each: fn(&str) -> String, separator| {
+        Vec::from_iter(candidates.iter().map(|old| each(&old.name))).join(separator)
+    };
+    let restore = match job.naming {
+        Naming::Target => "RESET 'pipeline.name'".to_owned(),
+        Naming::Shared | Naming::Own => format!("SET 'pipeline.name' = '{}'", job.name),
+    };
+    job.error(format!(
+        "this INSERT may be new, or an edit of the job {}, so no job was changed. \
+         To continue a job at its positions, put {} directly before the statement, and {restore} after it; \
+         an unused name there starts a new job. Or run {}, and the statement starts anew. \
+         `ottla job describe` shows the statement of a job",
+        all(str::to_owned, " or "),
+        all(|name| format!("SET 'pipeline.name' = '{name}'"), " or "),
+        all(|name| format!("`ottla job delete {name}`"), " and "),
+    ))
 }

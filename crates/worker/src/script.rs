@@ -7,31 +7,36 @@ use crate::names::Names;
 use crate::parent::Parent;
 use crate::{clock, query};
 use jobs::protocol::{Column, Event, Request};
-use sql::{Connector, Error, Mode, NewJob, Outcome, Replication, Result, Session};
+use sql::{Connector, Error, Mode, NewJob, Outcome, Outline, Replication, Result, Session, Statement};
+
+#[derive(Default)]
+struct Started {
+    has_jobs: bool,
+    /// The jobs that the end of the script waits for: their rows may need the parents that a later job writes.
+    awaited: Vec<String>,
+}
 
 /// Runs the statements until one fails. A syntax error anywhere runs none.
 pub(crate) fn run(request: &Request, cluster: Option<&Cluster>, parent: &Parent) -> Result<()> {
     let mut session = Session::new(cluster.is_some());
-    for earlier in &request.session {
-        sql::parse(&earlier.sql)?
-            .into_iter()
-            .take(earlier.succeeded)
-            .for_each(|statement| session.restore(statement));
-    }
+    earlier(request)?.into_iter().for_each(|statement| session.restore(statement));
     let (statements, tables) = (sql::parse(&request.sql)?, Tables::new(request, cluster, parent));
     let manager = |waits: bool| {
         cluster
             .map(|cluster| Manager { cluster, parent, request, waits: waits || request.wait })
             .ok_or_else(|| Error::new("jobs need a cluster"))
     };
-    let (mut names, mut set) = (Names::default(), None::<Vec<NewJob>>);
-    let mut awaited = Vec::new();
-    names.statements.extend(statements.iter().map(|statement| statement.text.clone()));
-    let mut start = |jobs: Vec<NewJob>| {
-        names.statements.extend(jobs.iter().map(|job| job.definition.statement.clone()));
-        jobs.into_iter().try_for_each(|job| start(manager(job.waits)?, job, &mut names, &mut awaited))
+    let names = if cluster.is_some() && statements.iter().any(Statement::writes) {
+        let outline = Outline::new(earlier(request)?.into_iter(), sql::parse(&request.sql)?);
+        Names::choose(outline, request.rebuild, || Ok(manager(false)?.find(None)?))?
+    } else {
+        Names::default()
     };
-    for statement in statements {
+    let (mut set, mut started) = (None::<Vec<NewJob>>, Started::default());
+    let mut start = |jobs: Vec<NewJob>| {
+        jobs.into_iter().try_for_each(|job| start(manager(job.waits)?, job, &mut started))
+    };
+    for (position, statement) in statements.into_iter().enumerate() {
         let mode = if request.follow { Mode::Follow } else { Mode::Snapshot { now: clock::now_millis() } };
         let outcome = session.run(statement, &tables, mode);
         session.take_warnings().into_iter().try_for_each(|warning| parent.warn_once(warning))?;
@@ -39,13 +44,14 @@ pub(crate) fn run(request: &Request, cluster: Option<&Cluster>, parent: &Parent)
             Outcome::Defined => None,
             Outcome::Listing { columns, rows } => Some(list(parent, columns, &rows)?),
             Outcome::Query(query) => Some(query::run(query, &tables, parent, mode, session.on_error())?),
-            Outcome::Job(job) => match &mut set {
-                Some(set) => {
-                    set.push(job);
-                    None
+            Outcome::Job(job) => {
+                let job = NewJob { name: names.of(position).cloned().unwrap_or(job.name), ..job };
+                match &mut set {
+                    Some(set) => set.push(job),
+                    None => start(vec![job])?,
                 }
-                None => start(vec![job]).map(|()| None)?,
-            },
+                None
+            }
             Outcome::InSet(is_open) => std::mem::replace(&mut set, is_open.then(Vec::new))
                 .map_or(Ok(()), &mut start)
                 .map(|()| None)?,
@@ -62,32 +68,42 @@ pub(crate) fn run(request: &Request, cluster: Option<&Cluster>, parent: &Parent)
     }
     // A shell sends the statements of a set one by one.
     set.map_or(Ok(()), start)?;
-    awaited.iter().try_for_each(|name| manager(true)?.await_input(name))?;
-    names.left_over().try_for_each(|warning| parent.warn_once(warning))?;
-    if (request.wait || request.rebuild) && names.started.is_empty() {
+    started.awaited.iter().try_for_each(|name| manager(true)?.await_input(name))?;
+    for name in names.left_over() {
+        // The script may have dropped it.
+        if !manager(false)?.find(Some(name))?.is_empty() {
+            parent.warn_once(format!(
+                "the job {name} is not in this script, and continues: `ottla job delete {name}` ends it"
+            ))?;
+        }
+    }
+    if (request.wait || request.rebuild) && !started.has_jobs {
         parent.warn_once("--wait and --rebuild apply only to statements that start a job".to_owned())?;
     }
     Ok(())
 }
 
-/// `awaited` gets the jobs that the end of the script waits for: their rows may need the parents that a later job writes.
-fn start(
-    mut manager: Manager<'_>,
-    mut job: NewJob,
-    names: &mut Names,
-    awaited: &mut Vec<String>,
-) -> Result<()> {
+/// The statements that have succeeded in the earlier scripts of a shell.
+fn earlier(request: &Request) -> Result<Vec<Statement>> {
+    let mut all = Vec::new();
+    for script in &request.session {
+        all.extend(sql::parse(&script.sql)?.into_iter().take(script.succeeded));
+    }
+    Ok(all)
+}
+
+fn start(mut manager: Manager<'_>, job: NewJob, started: &mut Started) -> Result<()> {
     if let Some(options) = Replication::of(&job.definition, &job.secrets)? {
-        names.started.insert(job.name.clone());
+        started.has_jobs = true;
         return manager.replicate(job, &options);
     }
     let planned = job.definition.plan(&job.secrets)?;
     if planned.inputs().next().is_none() {
         return manager.insert(planned);
     }
-    job.name = names.choose(&job, &planned, &manager)?;
+    started.has_jobs = true;
     if planned.target.connector == Connector::Jdbc && std::mem::take(&mut manager.waits) {
-        awaited.push(job.name.clone());
+        started.awaited.push(job.name.clone());
     }
     manager.start(job)
 }

@@ -94,3 +94,88 @@ fn an_unchanged_statement_keeps_its_job_when_the_script_is_edited() {
     assert!(said.contains("the job o is not in this script"), "{said}");
     assert_eq!(node.query("SELECT n FROM o ORDER BY n"), "1 2");
 }
+
+/// A statement set. `3>o` copies the numbers that end in 3 to `o`, `3>o!` is an edit of that, and `=x` and `=`
+/// set and reset `pipeline.name`.
+fn set_of(statements: &str) -> String {
+    let statement = |short: &str| match (short.strip_prefix('='), short.split_once('>')) {
+        (Some(""), _) => "RESET 'pipeline.name';".to_owned(),
+        (Some(name), _) => format!("SET 'pipeline.name' = '{name}';"),
+        (None, parts) => {
+            let (digit, target) = parts.unwrap();
+            let (target, sign) = target.strip_suffix('!').map_or((target, ""), |target| (target, "-"));
+            format!("INSERT INTO {target} SELECT {sign}n FROM t WHERE n % 10 = {digit};")
+        }
+    };
+    format!("EXECUTE STATEMENT SET BEGIN {} END;", String::from_iter(statements.split(' ').map(statement)))
+}
+
+const TARGETS: &str = "CREATE TABLE t (n INT); CREATE TABLE o (n INT); CREATE TABLE q (n INT);";
+
+/// Runs a script that has to be refused, with all jobs as they were.
+#[track_caller]
+fn refused(node: &Node, script: &str) -> String {
+    let jobs = || ["o", "o-2"].map(|name| node.job(name)["statement"].as_str().unwrap().to_owned());
+    let before = (jobs(), node.query("SHOW JOBS").split(' ').count());
+    let (exit, said) = node.script(&format!("{TARGETS} {script}"), &[]);
+    assert!(exit == 1 && !said.contains("replaced") && !said.contains("created"), "{script}: {said}");
+    assert_eq!((jobs(), node.query("SHOW JOBS").split(' ').count()), before, "{script}");
+    said
+}
+
+#[test]
+fn a_changed_statement_never_gets_the_positions_of_another() {
+    let node = with_input();
+    let run = |statements| node.start(&format!("{TARGETS} {}", set_of(statements)));
+    run("1>o 2>o");
+    let cases = [
+        ("3>q 3>o 1>o 2>o!", "o-2"),
+        ("2>o 3>o", "o"),
+        ("2>o! 1>o", "o-2"),
+        ("2>o!", "o or o-2"),
+        ("1>o! 2>o!", "o or o-2"),
+        ("3>o =o-2 2>o!", "o"),
+    ];
+    for (statements, jobs) in cases {
+        let (set, expected) = (set_of(statements), format!("an edit of the job {jobs}, so"));
+        for script in [set.replace("EXECUTE STATEMENT SET BEGIN", "").replace("END;", ""), set] {
+            let said = refused(&node, &script);
+            assert!(said.contains(&expected), "{statements}: {said}");
+        }
+    }
+    // A shell sends this much of a set before the rest.
+    refused(&node, &set_of("1>o 3>o").replace("END;", ""));
+    // Rows without a job are no statement of the family.
+    let constants = "INSERT INTO o VALUES (7); INSERT INTO o SELECT 8;";
+    assert!(node.start(&format!("{TARGETS} {constants} {}", set_of("1>o! 2>o"))).contains("job o replaced"));
+    assert!(run("3>o =o-2 2>o! = 1>o!").contains("job o-3 created"));
+    node.say("produce t", "{\"n\":11}\n{\"n\":12}\n{\"n\":13}\n");
+    run("3>o 2>o! 1>o!");
+    assert_eq!(node.query("SELECT n FROM o ORDER BY n"), "-12 -11 1 2 3 7 8 13");
+    // The last statement is in the place of the highest number, which was first in the script.
+    assert!(refused(&node, &set_of("1>o! 2>o! 3>o!")).contains("`ottla job delete o-3`"));
+    node.say("job delete o-3", "");
+    run("1>o! 2>o! 3>o!");
+    assert_eq!(node.query("SELECT n FROM o WHERE n < 0 ORDER BY n"), "-13 -12 -11 -3");
+    assert!(run("=o 1>o").contains("job o replaced"));
+}
+
+#[test]
+fn the_statements_of_a_named_set_continue_the_jobs_of_their_targets() {
+    let node = with_input();
+    let script = |statements| format!("SET 'pipeline.name' = 'p'; {TARGETS} {}", set_of(statements));
+    node.start(&script("1>o 2>q"));
+    let said = node.start(&script("2>q!"));
+    assert!(said.contains("job p-2 replaced") && said.contains("the job p is not in this script"), "{said}");
+    assert!(node.start(&script("3>o 1>o 2>q")).contains("job p-3 created"));
+    let (exit, said) = node.script(&script("1>o! 2>q"), &[]);
+    let remedy =
+        "SET 'pipeline.name' = 'p-3' directly before the statement, and SET 'pipeline.name' = 'p' after";
+    assert!(exit == 1 && said.contains(remedy), "{said}");
+    node.start(&script("=p 1>o! =p 2>q 3>o"));
+    node.say("produce t", "{\"n\":11}\n{\"n\":12}\n{\"n\":13}\n");
+    node.shows("SELECT n FROM o ORDER BY n", "-11 1 3 13");
+    node.shows("SELECT n FROM q ORDER BY n", "2 12");
+    let (exit, said) = node.script(&script("1>x").replace("TABLE q", "TABLE x"), &[]);
+    assert!(exit == 1 && said.contains("the job p exists, and writes o: SET 'pipeline.name'"), "{said}");
+}

@@ -50,6 +50,12 @@ pub struct Statement {
 }
 
 impl Statement {
+    /// Whether it is an `INSERT INTO` or a `CREATE TABLE … AS`.
+    #[must_use]
+    pub const fn writes(&self) -> bool {
+        matches!(self.kind, Kind::Write(..))
+    }
+
     /// Resolves the names of tables in the current database.
     pub(crate) fn qualify(
         &mut self,

@@ -199,6 +199,22 @@ impl Planner<'_> {
 }
 
 impl<'a> Planner<'a> {
+    /// The target as far as it is known without the query, which gives an undeclared one its columns.
+    pub(crate) fn unplanned_target(&mut self, write: &Write) -> Option<Table> {
+        let declared = self.declared_target(write).ok()?;
+        let mut definition = declared.or(write.created.as_ref()).cloned().unwrap_or_default();
+        definition.merge(Definition { options: write.options.clone(), ..Definition::default() });
+        let name = &write.target.value;
+        Some(declared_table(name, &definition, None).map_or_else(
+            |_| {
+                let table = Table::new(name, Vec::new(), true);
+                let topic = definition.options.iter().find(|option| option.key == "topic");
+                Table { topic: topic.map_or(table.topic, |option| option.value.clone()), ..table }
+            },
+            |(table, _)| table,
+        ))
+    }
+
     /// The table that `INSERT INTO` names, if a statement has declared it.
     fn declared_target(&mut self, Write { target, created, .. }: &Write) -> Result<Option<&'a Definition>> {
         let refuse = |why: &str| Err(Error::new(format!("`{}` {why}", target.value)).at(target.span));

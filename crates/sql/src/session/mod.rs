@@ -1,5 +1,9 @@
 //! Runs statements, and remembers the tables, views and settings that they define.
 
+mod outline;
+
+pub use outline::{Naming, Outline, OutlinedJob};
+
 use crate::catalog::{Catalog, Mode};
 use crate::definition::{Definition, Secrets};
 use crate::parser::{
