@@ -1,7 +1,7 @@
 //! The watermark of a dataflow, from those of its partitions.
 
 use crate::{END, START};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The most time that one observation stands for. A process that was frozen has seen nothing meanwhile.
 const OBSERVED_MILLIS_MAX: i64 = 1_000;
@@ -29,13 +29,11 @@ pub struct Idleness {
     pub millis: i64,
     /// For one that has had none.
     pub empty_millis: i64,
-    /// Whether `millis` applies instead while all partitions are empty.
-    pub awaits_first: bool,
 }
 
 impl Idleness {
     /// For record timestamps, which follow the clock.
-    pub const SHORT: Self = Self { millis: 5_000, empty_millis: 5_000, awaits_first: false };
+    pub const SHORT: Self = Self { millis: 5_000, empty_millis: 5_000 };
     /// For a declared watermark. It outlasts the retries of a producer.
     pub const LONG: Self = Self { millis: 300_000, ..Self::SHORT };
 }
@@ -168,16 +166,13 @@ impl Watermarks {
 
     /// Adds a partition, or notes that records of it have arrived.
     pub fn advance(&mut self, lane: Lane, watermark: i64) {
-        let is_first = watermark > START
-            && self
-                .lanes
-                .range((lane.0, 0)..=(lane.0, i32::MAX))
-                .all(|(_, partition)| partition.watermark == START);
-        let is_awaited = is_first && self.idleness.get(&lane.0).is_some_and(|idleness| idleness.awaits_first);
-        if (is_awaited || self.is_idle()) && !base::planted!(G16) {
-            self.lanes.values_mut().for_each(|partition| partition.awake_millis = WAKE_MILLIS);
-        }
         let before = self.lanes.get(&lane).map_or(START, |partition| partition.watermark);
+        // While partitions get their first records, the empty ones are likely to be next.
+        let (was_idle, is_first) = (self.is_idle(), before == START && watermark > START);
+        if (was_idle || is_first) && !base::planted!(G16) {
+            let woken = self.lanes.values_mut().filter(|partition| was_idle || partition.watermark == START);
+            woken.for_each(|partition| partition.awake_millis = WAKE_MILLIS);
+        }
         self.lanes.insert(
             lane,
             Partition { watermark: watermark.max(before), quiet_millis: 0, awake_millis: 0, is_idle: false },
@@ -188,8 +183,6 @@ impl Watermarks {
     pub fn observe(&mut self, elapsed_millis: i64, observe: impl Fn(Lane) -> Observed) {
         let (elapsed, was_idle) = (elapsed_millis.clamp(0, OBSERVED_MILLIS_MAX), self.is_idle());
         let mut are_finished = !self.lanes.is_empty();
-        let started: BTreeSet<usize> =
-            self.lanes().filter(|(_, watermark)| *watermark > START).map(|(lane, _)| lane.0).collect();
         for (lane, partition) in &mut self.lanes {
             let (observed, idleness) =
                 (observe(*lane), self.idleness.get(&lane.0).unwrap_or(&Idleness::SHORT));
@@ -199,9 +192,7 @@ impl Watermarks {
                 Observed::AtEnd => partition.quiet_millis.saturating_add(elapsed),
                 Observed::Finished => END,
             };
-            let is_unused =
-                partition.watermark == START && (!idleness.awaits_first || started.contains(&lane.0));
-            let timeout = if is_unused { idleness.empty_millis } else { idleness.millis };
+            let timeout = if partition.watermark == START { idleness.empty_millis } else { idleness.millis };
             partition.awake_millis = (partition.awake_millis.min(timeout) - elapsed).max(0);
             partition.is_idle = partition.quiet_millis >= timeout && partition.awake_millis == 0;
         }

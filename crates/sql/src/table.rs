@@ -400,8 +400,8 @@ impl Table {
     #[must_use]
     pub const fn idleness(&self) -> Idleness {
         match self.idle_millis {
-            Some(0) => Idleness { millis: END, empty_millis: END, ..Idleness::SHORT },
-            Some(millis) => Idleness { millis, empty_millis: millis, ..Idleness::SHORT },
+            Some(0) => Idleness { millis: END, empty_millis: END },
+            Some(millis) => Idleness { millis, empty_millis: millis },
             None if self.advances_when_idle => Idleness::SHORT,
             None => Idleness::LONG,
         }

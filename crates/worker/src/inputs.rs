@@ -6,7 +6,7 @@ use crate::record::Record;
 use crate::stop::Stop;
 use crate::upsert::Upserts;
 use arrow::array::RecordBatch;
-use dataflow::{Changes, Dataflow, NodeId, Times};
+use dataflow::{Changes, Dataflow, Idleness, NodeId, Times};
 use sql::{Reading, Result, Source, Table};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -33,6 +33,7 @@ pub(crate) struct Input {
     pub(crate) is_timed: bool,
     /// Whether it has a watermark, if only for the jobs that read the result.
     pub(crate) has_watermark: bool,
+    pub(crate) idleness: Idleness,
     /// The only keys that are needed.
     pub(crate) keys: Option<RecordBatch>,
 }
@@ -40,7 +41,9 @@ pub(crate) struct Input {
 impl Input {
     pub(crate) fn all(sources: Vec<Source>, storage: Storage) -> Result<Vec<Self>> {
         let (has_timers, mut inputs) = (sources.iter().any(|source| source.is_timed), Vec::new());
-        for (number, Source { node, table, schema, is_timed, reading, keys, wanted }) in (0..).zip(sources) {
+        for (number, source) in (0..).zip(sources) {
+            let idleness = source.idleness();
+            let Source { node, table, schema, is_timed, reading, keys, wanted, .. } = source;
             let Some(table) = table else { continue };
             let upserts = table
                 .is_updating()
@@ -59,6 +62,7 @@ impl Input {
                 reading,
                 is_timed,
                 has_watermark,
+                idleness,
                 keys,
             });
         }

@@ -8,7 +8,7 @@ use crate::source::{Record, Streams};
 use crate::stop::Stop;
 use crate::upsert::{Applied, Retention, stand_in};
 use arrow::array::Int8Array;
-use dataflow::{Changes, Dataflow, END, Idleness, Lane, Output, START, Times, Watermarks};
+use dataflow::{Changes, Dataflow, END, Lane, Output, START, Times, Watermarks};
 use sql::{Error, Reading, Result, Source, Table};
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -104,8 +104,7 @@ impl<'a> Pipeline<'a> {
             inputs.iter().all(|input| !input.has_watermark || input.table.advances_when_idle),
         );
         for (source, input) in inputs.iter().enumerate() {
-            let awaits_first = input.reading == Reading::Versions;
-            watermarks.set_idleness(source, Idleness { awaits_first, ..input.table.idleness() });
+            watermarks.set_idleness(source, input.idleness);
         }
         Ok(Self {
             dataflow,

@@ -155,3 +155,41 @@ fn a_job_of_an_earlier_release_keeps_its_timestamps_and_the_spelling_of_json() {
     });
     assert_eq!(job.node.query("SELECT CHAR_LENGTH(j), YEAR($rowtime) > 1970 FROM `out`"), "6,true");
 }
+
+#[test]
+fn joins_by_time_wait_for_empty_partitions_and_name_them() {
+    let node = Node::new(&[]);
+    node.topics("l", 1);
+    node.topics("r", 2);
+    let record = |partition: i32, key: &str, second: i32| {
+        format!(r#"{partition}|1|{key}|{{"k":"{key}","s":{second}}}"#)
+    };
+    node.write("l", &[record(0, "a", 10), record(0, "a", 100)]);
+    node.write("r", &[record(1, "b", 150)]);
+    let columns = "(k STRING, s INT, ts AS TO_TIMESTAMP_LTZ(s, 0), WATERMARK FOR ts AS ts)";
+    let temporal = "SELECT l.s, r.s AS version FROM l JOIN r FOR SYSTEM_TIME AS OF l.ts ON l.k = r.k";
+    node.start(&format!(
+        "CREATE TABLE l {columns}; CREATE TABLE r {columns}; CREATE TABLE versions AS {temporal};
+         CREATE TABLE pairs AS SELECT l.s, r.s AS other FROM l LEFT JOIN r ON l.k = r.k AND r.ts BETWEEN l.ts - INTERVAL '9' SECOND AND l.ts;
+         CREATE TABLE windows AS SELECT COUNT(*) AS n FROM (SELECT * FROM l UNION ALL SELECT * FROM r) GROUP BY TUMBLE(ts, INTERVAL '1' MINUTE)"
+    ));
+    // The job that started last has passed the empty partition.
+    node.shows("SELECT n FROM windows", "1");
+    for job in ["versions", "pairs"] {
+        node.becomes(
+            job,
+            "running",
+            "r-0, which is idle after 300 s without records ('scan.watermark.idle-timeout')",
+        );
+    }
+    node.write("r", &[record(0, "a", 5), record(0, "a", 200)]);
+    node.shows("SELECT * FROM versions WHERE s = 10", "10,5");
+    node.shows("SELECT * FROM pairs", "10,5");
+    // A late version still applies, so it is no dead letter.
+    node.write("r", &[record(0, "a", 7)]);
+    node.warns("versions", "late-records", "may be final");
+    let warnings = |job| node.job(job)["warnings"].to_string();
+    assert!(!warnings("versions").contains("dlq."), "{}", warnings("versions"));
+    node.warns("windows", "late-records", "late");
+    assert!(warnings("windows").contains("`ottla consume dlq.sql.windows`"), "{}", warnings("windows"));
+}

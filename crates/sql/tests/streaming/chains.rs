@@ -188,17 +188,18 @@ fn a_burst_after_idleness_waits_for_the_other_partitions() {
 }
 
 #[test]
-fn an_empty_versioned_table_gets_the_whole_idle_timeout() {
+fn empty_partitions_are_awaited_while_others_get_their_first_records() {
     let mut watermarks = dataflow::Watermarks::new(START, false);
-    watermarks.set_idleness(1, dataflow::Idleness { awaits_first: true, ..dataflow::Idleness::LONG });
-    [((0, 0), 100), ((1, 0), START), ((1, 1), START)]
-        .into_iter()
-        .for_each(|(lane, time)| watermarks.advance(lane, time));
-    (0..299).for_each(|_| watermarks.observe(1_000, |_| Observed::AtEnd));
-    assert_eq!(watermarks.current(), START);
-    watermarks.advance((1, 0), 50);
-    watermarks.observe(0, |_| Observed::AtEnd);
-    assert_eq!(watermarks.current(), START);
-    (0..5).for_each(|_| watermarks.observe(1_000, |_| Observed::AtEnd));
-    assert_eq!(watermarks.current(), 50);
+    watermarks.set_idleness(0, dataflow::Idleness::LONG);
+    (0..6).for_each(|index| watermarks.advance((0, index), START));
+    (0..12).for_each(|_| watermarks.observe(1_000, |_| Observed::AtEnd));
+    for index in 0..5 {
+        watermarks.advance((0, index), 100);
+        (0..4).for_each(|_| watermarks.observe(1_000, |_| Observed::AtEnd));
+        assert_eq!(watermarks.current(), START, "after partition {index}");
+    }
+    // Further records do not prolong the wait for the last one.
+    watermarks.advance((0, 0), 200);
+    watermarks.observe(1_000, |_| Observed::AtEnd);
+    assert_eq!(watermarks.current(), 100);
 }

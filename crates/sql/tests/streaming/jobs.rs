@@ -76,6 +76,24 @@ fn what_a_job_cannot_do_is_refused_with_a_remedy() {
 }
 
 #[test]
+fn joins_by_time_give_empty_partitions_the_whole_idle_timeout() {
+    let interval = "e LEFT JOIN f ON e.k = f.k AND f.ts BETWEEN e.ts - INTERVAL '9' SECOND AND e.ts";
+    let cases: [(_, &[i64]); 4] = [
+        (interval.to_owned(), &[300_000; 2]),
+        ("e JOIN f FOR SYSTEM_TIME AS OF e.ts ON e.k = f.k".to_owned(), &[300_000; 2]),
+        (
+            interval.replace("JOIN f", "JOIN f /*+ OPTIONS('scan.watermark.idle-timeout' = '7 s') */"),
+            &[300_000, 7_000],
+        ),
+        ("e GROUP BY k, TUMBLE(ts, INTERVAL '1' MINUTE)".to_owned(), &[5_000]),
+    ];
+    for (from, expected) in cases {
+        let sources = plan(&format!("CREATE TABLE t AS SELECT e.k FROM {from}")).query.sources;
+        assert_eq!(Vec::from_iter(sources.iter().map(|one| one.idleness().empty_millis)), expected, "{from}");
+    }
+}
+
+#[test]
 fn a_job_continues_another_that_is_equal_up_to_its_last_state() {
     let old = plan("CREATE TABLE t AS SELECT k, SUM(v) AS s FROM e WHERE v > 0 GROUP BY k");
     let cases = [

@@ -2,7 +2,7 @@
 
 use crate::chain::Chain;
 use crate::format::Finding;
-use crate::output::Output;
+use crate::output::{Losses, Output};
 use crate::pipeline::Pipeline;
 use crate::source::{RETRY_MILLIS, Streams};
 use jobs::{Warning, WarningKind, Writer};
@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 /// How long a warning stays after its last occurrence.
 const RECENT_MILLIS: i64 = 3_600_000;
 const WARNINGS_MAX: usize = 20;
+const LEFT_OUT: &str = "shows those that were left out";
 const BLOCKED: (&str, &str) = ("has an open transaction", "It advances when that ends or times out");
 
 /// By subject: the time of the last occurrence, their number, and the warning.
@@ -45,15 +46,18 @@ impl Recent {
             ),
         ];
         for (losses, kind, adjective, remedy) in all {
-            let Some((count, last)) = losses else { continue };
-            let count = count + self.0.get(adjective).map_or(0, |(_, before, _)| *before);
+            let Some(Losses { count, last, has_left_out }) = losses else { continue };
+            let earlier = self.0.get(adjective);
+            let count = count + earlier.map_or(0, |(_, before, _)| *before);
+            let has_dead_letters = (has_left_out && output.on_error == OnError::DeadLetter)
+                || earlier.is_some_and(|(.., warning)| warning.remedy.ends_with(LEFT_OUT));
             let cause = format!(
                 "{count} recent {} {adjective}; the last is {:.400}",
                 if count == 1 { "record was" } else { "records were" },
                 without_value(&last)
             );
-            let kept = if output.on_error == OnError::DeadLetter {
-                format!("; `ottla consume {}` shows those that were left out", jobs::dead_letter_topic(job))
+            let kept = if has_dead_letters {
+                format!("; `ottla consume {}` {LEFT_OUT}", jobs::dead_letter_topic(job))
             } else {
                 String::new()
             };

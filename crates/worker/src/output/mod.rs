@@ -5,5 +5,5 @@ mod timestamps;
 mod topic;
 pub(crate) mod values;
 
-pub(crate) use rows::{DeadLetter, Origin, Output, Row};
+pub(crate) use rows::{DeadLetter, Losses, Origin, Output, Row};
 pub(crate) use topic::{Placement, RECORD_BYTES_MAX, TopicTarget};

@@ -69,16 +69,21 @@ struct Layout {
     zone: Zone,
 }
 
-/// Rejections since the last commit: their number, and the last one.
-pub(crate) type Losses = Option<(u64, String)>;
+/// Rejections since the last commit.
+pub(crate) struct Losses {
+    pub(crate) count: u64,
+    pub(crate) last: String,
+    /// Whether any was left out. A late record that is still processed is no dead letter.
+    pub(crate) has_left_out: bool,
+}
 
 pub(crate) struct Output {
     layout: Rc<Layout>,
     is_updating: bool,
     /// Whether the changes of a key within a commit are merged.
     merges: bool,
-    pub(crate) invalid: Losses,
-    pub(crate) late: Losses,
+    pub(crate) invalid: Option<Losses>,
+    pub(crate) late: Option<Losses>,
     pub(crate) on_error: OnError,
     /// The names of the input topics.
     topics: Vec<String>,
@@ -214,7 +219,7 @@ impl Output {
                 .take(200)
                 .collect::<String>()
         );
-        note(&mut self.invalid, format!("a row of the result: {cause}"));
+        note(&mut self.invalid, format!("a row of the result: {cause}"), true);
         self.add_dead_letter(DeadLetter { topic: None, record, cause, is_kept: false }, self.on_error, || {
             described
         })
@@ -261,8 +266,9 @@ impl Output {
     }
 }
 
-fn note(losses: &mut Losses, last: String) {
-    *losses = Some((losses.as_ref().map_or(0, |(count, _)| *count) + 1, last));
+fn note(losses: &mut Option<Losses>, last: String, is_left_out: bool) {
+    let (count, has_left_out) = losses.as_ref().map_or((0, false), |all| (all.count, all.has_left_out));
+    *losses = Some(Losses { count: count + 1, last, has_left_out: has_left_out || is_left_out });
 }
 
 impl Layout {
@@ -392,6 +398,7 @@ impl Receiver for Output {
                 &mut self.invalid
             },
             rejected.describe(),
+            rejected.reason != Reason::Incomplete,
         );
         let on_error = match (rejected.reason, self.on_error) {
             (Reason::Incomplete, OnError::DeadLetter | OnError::Skip) => return Ok(()),

@@ -14,7 +14,7 @@ use crate::{Connector, Error, Result, Table, types};
 use arrow::array::RecordBatch;
 use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
-use dataflow::{Dataflow, Edge, Limit, NodeId, Operator, Sort, Stateful, Stateless};
+use dataflow::{Dataflow, Edge, Idleness, Limit, NodeId, Operator, Sort, Stateful, Stateless};
 use datafusion_common::DFSchema;
 use datafusion_common::tree_node::TreeNode as _;
 use datafusion_expr::execution_props::ExecutionProps;
@@ -61,12 +61,24 @@ pub struct Source {
     pub schema: SchemaRef,
     /// Whether operators wait for its watermark.
     pub is_timed: bool,
+    /// Whether an interval join or a temporal join is among those.
+    pub is_joined_by_time: bool,
     /// What the query needs of its changes.
     pub reading: Reading,
     /// The only primary keys of an upsert table that a query that ends needs, if its filter names them.
     pub keys: Option<RecordBatch>,
     /// Where the query would get more fields if its inferred columns had them.
     pub wanted: Wanted,
+}
+
+impl Source {
+    /// When its partitions are idle. If a join passed an empty partition early, the records that arrive there
+    /// would miss their matches, so it waits for that as for any other.
+    #[must_use]
+    pub fn idleness(&self) -> Idleness {
+        let own = self.table.as_ref().map_or(Idleness::SHORT, Table::idleness);
+        if self.is_joined_by_time { Idleness { empty_millis: own.millis, ..own } } else { own }
+    }
 }
 
 /// The parts of an inferred table of which a query asks for all fields, and not only for some by name.
@@ -95,6 +107,7 @@ struct Needs {
     /// The most rows that they read.
     rows: usize,
     is_timed: bool,
+    is_joined_by_time: bool,
     reading: Reading,
     /// Whether one of them has state.
     is_below_state: bool,
@@ -139,6 +152,7 @@ impl Planner<'_> {
             Needs {
                 rows: usize::MAX,
                 is_timed: false,
+                is_joined_by_time: false,
                 reading: Reading::Changes,
                 is_below_state: false,
                 is_upserted,
@@ -242,13 +256,14 @@ impl Builder {
             )));
         }
         let node = self.query.dataflow.add(Operator::Stateless(Stateless::Merge), parent);
-        let Needs { is_timed, reading, .. } = needs;
+        let Needs { is_timed, is_joined_by_time, reading, .. } = needs;
         let is_timed = is_timed && self.mode == Mode::Follow;
         self.query.sources.push(Source {
             node,
             table: table.cloned(),
             schema: nullable(plan.schema()),
             is_timed,
+            is_joined_by_time,
             reading,
             keys: None,
             wanted: Wanted::default(),

@@ -280,8 +280,10 @@ impl Builder {
             &format!("{:?} join by {} keys, {timing:?}", shape.kind, keys.len()),
             &[&feeds[0], &feeds[1]],
         )?;
+        let is_by_time = matches!(timing, Timing::Interval(..) | Timing::Temporal(Some(_)));
         let needs = Needs {
-            is_timed: needs.is_timed || matches!(timing, Timing::Interval(..) | Timing::Temporal(Some(_))),
+            is_timed: needs.is_timed || is_by_time,
+            is_joined_by_time: needs.is_joined_by_time || is_by_time,
             ..needs
         };
         let mut right_needs = needs;
