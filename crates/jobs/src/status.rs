@@ -142,7 +142,7 @@ pub enum WarningKind {
     DroppedFields,
     /// Records no longer match the columns.
     SchemaChange,
-    /// A partition or another job holds the watermark back.
+    /// A partition or another job holds the watermark back, or an open transaction stops an input.
     WatermarkHeld,
     /// An earlier release may have left a wrong result.
     NeedsRebuild,

@@ -15,6 +15,9 @@ pub struct Frontier {
     pub aligned_ms: Option<i64>,
     /// Whether its rows have an event time that their records lack, because an earlier release created it.
     pub drops_event_time: bool,
+    /// Whether an open transaction keeps it, or a job before it, from reading on.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_transaction: bool,
 }
 
 /// A job that writes an input.
@@ -49,6 +52,7 @@ impl Frontier {
             complete_ms: Some(millis),
             aligned_ms: Some(millis),
             drops_event_time: false,
+            awaits_transaction: false,
         }
     }
 }

@@ -28,6 +28,8 @@ pub(crate) struct Chain {
     pub(crate) slowest: Option<Writer>,
     /// A writer that is neither running nor finished.
     pub(crate) stopped: Option<Writer>,
+    /// A writer that waits for an open transaction.
+    pub(crate) blocked: Option<Writer>,
     /// A time, and the offsets up to which the inputs have to be read for it.
     reading: Option<(i64, Vec<Position>)>,
     /// A time up to which they are read, and the highest watermark of a partition then.
@@ -45,6 +47,7 @@ impl Chain {
     ) {
         streams.behind.clone_from(&upstream.behind);
         self.stopped = upstream.writers.iter().find(|writer| !writer.is_up).cloned();
+        self.blocked = upstream.writers.iter().find(|writer| writer.frontier.awaits_transaction).cloned();
         if upstream.writers.is_empty() && self.began_at.is_none() {
             self.reached = Frontier::at(END);
             return;

@@ -3,6 +3,8 @@
 use super::node::Node;
 use super::recovery::workers;
 use crate::harness::{eventually, run, signal};
+use client::core::parse_addresses;
+use client::{ProducerRecord, ProducerSettings, TransactionSettings, TransactionalProducer};
 
 const TIMED: &str = "(ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '5' SECOND)";
 
@@ -192,4 +194,35 @@ fn joins_by_time_wait_for_empty_partitions_and_name_them() {
     assert!(!warnings("versions").contains("dlq."), "{}", warnings("versions"));
     node.warns("windows", "late-records", "late");
     assert!(warnings("windows").contains("`ottla consume dlq.sql.windows`"), "{}", warnings("windows"));
+}
+
+#[test]
+fn an_open_transaction_is_named_by_a_job_without_windows_and_by_its_readers() {
+    let node = Node::new(&[]);
+    node.topics("t", 1);
+    node.say("produce t", r#"{"ts":"2026-01-01 00:00:01"}"#);
+    node.start(&format!(
+        "CREATE TABLE t {TIMED}; CREATE TABLE kept {TIMED}; CREATE TABLE copied {TIMED};
+         INSERT INTO kept SELECT * FROM t WHERE MINUTE(ts) < 9; INSERT INTO copied SELECT * FROM kept;
+         CREATE TABLE counts AS SELECT COUNT(*) AS n FROM copied GROUP BY TUMBLE(ts, INTERVAL '1' MINUTE)"
+    ));
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let mut producer = runtime.block_on(async {
+        let settings = ProducerSettings::new(parse_addresses(&node.kafka).unwrap());
+        let mut producer =
+            TransactionalProducer::init(settings, TransactionSettings::new("t")).await.unwrap();
+        let value = Some(r#"{"ts":"2026-01-01 00:02:00"}"#.into());
+        let record = ProducerRecord { topic: "t".into(), value, ..Default::default() };
+        producer.send(record).await.unwrap().await.unwrap();
+        producer
+    });
+    node.becomes("kept", "running", "it waits for t-0, which has an open transaction");
+    node.becomes(
+        "counts",
+        "running",
+        "the job copied, which writes copied and waits for an open transaction",
+    );
+    runtime.block_on(producer.commit()).unwrap();
+    node.shows("SELECT n FROM counts", "1");
+    eventually(|| node.job("kept")["detail"].clone(), serde_json::Value::is_null);
 }

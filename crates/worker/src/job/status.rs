@@ -40,6 +40,8 @@ pub(super) struct Monitor {
     reachable_at: Instant,
     /// The watermark while it is held back, and since when.
     held: Option<(i64, Instant)>,
+    /// The partitions at an open transaction: their positions, and since when they have been there.
+    blocked: BTreeMap<(String, i32), (i64, Instant)>,
 }
 
 impl Monitor {
@@ -63,6 +65,7 @@ impl Monitor {
             current_at: None,
             reachable_at: clock::now(),
             held: None,
+            blocked: BTreeMap::new(),
         }
     }
 
@@ -109,7 +112,26 @@ impl Monitor {
             frontier.watermarks =
                 self.watermarks(dataflow, if is_timed { checkpoint.watermark } else { watermarks.current() });
         }
-        Frontier { drops_event_time: self.drops_event_time, ..frontier }
+        let awaits_transaction =
+            self.blocked_for(GRACE, clock::now()).is_some() || self.chain.blocked.is_some();
+        Frontier { drops_event_time: self.drops_event_time, awaits_transaction, ..frontier }
+    }
+
+    /// A partition of a transactional producer nearly always has an open transaction, so the time starts again
+    /// when its position advances.
+    fn note_blocked(&mut self, streams: &Streams<'_>, now: Instant) {
+        let all = streams.partitions().filter(|(topic, index, _)| streams.is_blocked(topic, *index));
+        let entry = |(topic, index, position): (&str, i32, i64)| {
+            let partition = (topic.to_owned(), index);
+            let known = self.blocked.get(&partition).copied().filter(|(at, _)| *at == position);
+            (partition, known.unwrap_or((position, now)))
+        };
+        self.blocked = all.map(entry).collect();
+    }
+
+    /// A partition that an open transaction has stopped for at least this long.
+    fn blocked_for(&self, time: Duration, now: Instant) -> Option<&(String, i32)> {
+        self.blocked.iter().find(|(_, (_, since))| now - *since >= time).map(|(partition, _)| partition)
     }
 
     /// Sends the status, if that is due. A job does not fetch while it delivers rows to its connector.
@@ -141,8 +163,11 @@ impl Monitor {
             .filter(|(at, _)| *at == watermark)
             .or(Some((watermark, now)))
             .filter(|_| holder.is_some());
-        let held_for =
-            |time| holder.clone().filter(|_| self.held.is_some_and(|(_, since)| now - since >= time));
+        self.note_blocked(streams, now);
+        let held_for = |time| {
+            let held = holder.clone().filter(|_| self.held.is_some_and(|(_, since)| now - since >= time));
+            held.or_else(|| self.blocked_for(time, now).map(warnings::blocked))
+        };
         let (status, writers) = (&mut reporter.status, &reporter.upstream.writers);
         (status.lag, status.warnings) = (
             streams.lag().map(|lag| lag.saturating_add_unsigned(checkpoint.extension.held[0])),

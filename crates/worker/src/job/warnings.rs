@@ -121,7 +121,7 @@ pub(super) fn holder(pipeline: &Pipeline<'_>, streams: &Streams<'_>, chain: &Cha
         Some(Warning { kind: WarningKind::WatermarkHeld, cause, remedy: remedy.to_owned() })
     };
     let is_blocked = |(topic, index, _): &(&str, i32, i64)| {
-        matches!(streams.backlog(topic, *index), Some((1.., false)))
+        streams.is_blocked(topic, *index)
             && pipeline.inputs.iter().any(|input| input.is_timed && input.table.topic == *topic)
     };
     if let Some((topic, index, _)) = streams
@@ -135,7 +135,9 @@ pub(super) fn holder(pipeline: &Pipeline<'_>, streams: &Streams<'_>, chain: &Cha
         return Some(warning);
     }
     if pipeline.has_loaded && !pipeline.dataflow.waits_for_watermark() {
-        return None;
+        // The rows that would wait are behind the transaction.
+        let is_timed = pipeline.inputs.iter().any(|input| input.is_timed);
+        return chain.blocked.as_ref().filter(|_| is_timed).map(slowest_writer);
     }
     if let Some((topic, index)) = pipeline.retried(streams) {
         return held(
@@ -150,13 +152,7 @@ pub(super) fn holder(pipeline: &Pipeline<'_>, streams: &Streams<'_>, chain: &Cha
     }
     let watermarks = &pipeline.watermarks;
     if let Some(writer) = chain.slowest.as_ref().filter(|_| watermarks.current() < watermarks.unlimited()) {
-        return held(
-            format!("its watermark waits for that of the job {}, which writes {}", writer.job, writer.topic),
-            &format!(
-                "See `ottla job describe {}`: its inputs need later records, or a lower 'scan.watermark.idle-timeout'",
-                writer.job
-            ),
-        );
+        return Some(slowest_writer(chain.blocked.as_ref().unwrap_or(writer)));
     }
     let (source, index) = watermarks.holder()?;
     let table = &pipeline.inputs[source].table;
@@ -182,6 +178,33 @@ pub(super) fn holder(pipeline: &Pipeline<'_>, streams: &Streams<'_>, chain: &Cha
         ),
     };
     held(format!("its watermark waits for {}-{index}, which {why}", table.topic), remedy)
+}
+
+/// For a partition whose position an open transaction has stopped.
+pub(super) fn blocked((topic, index): &(String, i32)) -> Warning {
+    Warning {
+        kind: WarningKind::WatermarkHeld,
+        cause: format!("it waits for {topic}-{index}, which {}", BLOCKED.0),
+        remedy: BLOCKED.1.to_owned(),
+    }
+}
+
+fn slowest_writer(Writer { job, topic, frontier, .. }: &Writer) -> Warning {
+    let cause = format!("its watermark waits for that of the job {job}, which writes {topic}");
+    let (cause, remedy) = if frontier.awaits_transaction {
+        (
+            format!("{cause} and waits for an open transaction"),
+            format!("{}. `ottla job describe {job}` shows where it is", BLOCKED.1),
+        )
+    } else {
+        (
+            cause,
+            format!(
+                "See `ottla job describe {job}`: its inputs need later records, or a lower 'scan.watermark.idle-timeout'"
+            ),
+        )
+    };
+    Warning { kind: WarningKind::WatermarkHeld, cause, remedy }
 }
 
 /// It counts even while no rows wait for the watermark, because the rows that would are still with the writer.

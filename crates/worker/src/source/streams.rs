@@ -352,6 +352,11 @@ impl<'a> Streams<'a> {
         (fetched.age <= FRESH || lag > 0).then_some((lag, position < fetched.end.0))
     }
 
+    /// Whether an open transaction is all that keeps a partition from being read further.
+    pub(crate) fn is_blocked(&self, topic: &str, index: i32) -> bool {
+        matches!(self.backlog(topic, index), Some((1.., false)))
+    }
+
     /// Whether committed records are known to be waiting.
     pub(crate) fn has_records(&self) -> bool {
         self.partitions()
