@@ -279,17 +279,20 @@ impl Source<'_> {
     /// Flink fails at an event time that is NULL, and one far ahead would make all later records late. Records that
     /// the job rejects must not advance the watermark either, and Flink computes it before the view leaves them out.
     fn watermark(&self, rewriting: &mut Rewriting, conditions: &mut Vec<String>) -> Result<Vec<String>> {
-        let Some(declared) = &self.declared.watermark else {
+        let declared = self.declared.watermark.as_ref();
+        if declared.is_none() && self.table.is_updating() {
             return Ok(vec![format!(
                 "WATERMARK FOR `$rowtime` AS {}",
                 self.with_ties(&self.default_watermark)
             )]);
-        };
-        let name = &declared.column.value;
+        }
+        let name =
+            &declared.map_or_else(|| Hidden::Rowtime.name().to_owned(), |own| own.column.value.clone());
         let time = rewriting.columns.insert(name.clone(), TIME.to_owned()).unwrap_or_else(|| quote(name));
-        let is_local = self.job.query.has_local_times
-            || (self.table.value.format == Format::Avro
-                && !self.table.positions(std::slice::from_ref(name)).is_empty());
+        let is_local = declared.is_some()
+            && (self.job.query.has_local_times
+                || (self.table.value.format == Format::Avro
+                    && !self.table.positions(std::slice::from_ref(name)).is_empty()));
         let (now, hours, of) = if is_local {
             ("LOCALTIMESTAMP", 15, "TIMESTAMP")
         } else {
@@ -302,7 +305,10 @@ impl Source<'_> {
         };
         let counts = [conditions.as_slice(), std::slice::from_ref(&is_valid)].concat().join("\n    AND ");
         conditions.extend((!self.table.is_updating()).then_some(is_valid));
-        let watermark = rewriting.apply(self.statement, Some(declared.span))?;
+        let watermark = match declared {
+            Some(declared) => rewriting.apply(self.statement, Some(declared.span))?,
+            None => self.default_watermark.replace(&quote(name), TIME),
+        };
         Ok(vec![
             format!(
                 "{TIME} AS CAST(CASE WHEN {counts} THEN {time} ELSE CAST('1970-01-01 00:00:00' AS {of}(3)) END AS {of}(3))"
