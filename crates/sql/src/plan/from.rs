@@ -157,7 +157,8 @@ impl Planner<'_> {
             }
             (Some(_), _) => {
                 return Err(Error::new(
-                    "FOR SYSTEM_TIME AS OF needs a table, not a view, on the right of an inner or left join",
+                    "FOR SYSTEM_TIME AS OF needs a table, not a view, on the right of an inner or left join. \
+                     For a view with the latest row of each key, join the table that it reads: each record is a version of the columns that ON compares",
                 )
                 .at(span));
             }

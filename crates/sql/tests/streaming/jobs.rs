@@ -35,6 +35,8 @@ fn the_key_of_a_result_follows_from_its_query() {
 fn what_a_job_cannot_do_is_refused_with_a_remedy() {
     let http =
         "CREATE TABLE t (k BIGINT, n BIGINT) WITH ('connector' = 'http', 'url' = 'http://localhost/');";
+    let latest = "CREATE VIEW latest AS SELECT k, v, ts
+        FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY ts DESC) AS n FROM f) WHERE n = 1;";
     let window = |time: &str, table: &str| {
         format!("CREATE TABLE t AS SELECT v FROM TUMBLE(TABLE {table}, DESCRIPTOR({time}), INTERVAL '1' DAY)")
     };
@@ -64,6 +66,18 @@ fn what_a_job_cannot_do_is_refused_with_a_remedy() {
             "its target needs a PRIMARY KEY",
         ),
         (window("$rowtime", "e"), "has no watermark"),
+        (
+            format!(
+                "{latest} CREATE TABLE t AS SELECT MAX(v) AS m FROM latest GROUP BY TUMBLE(ts, INTERVAL '1' DAY)"
+            ),
+            "ORDER BY the event time ASC",
+        ),
+        (
+            format!(
+                "{latest} CREATE TABLE t AS SELECT l.v FROM e JOIN latest FOR SYSTEM_TIME AS OF e.ts l ON e.k = l.k"
+            ),
+            "join the table that it reads",
+        ),
         (window("$rowtime", "a").replace("TUMBLE", "SESSION"), "needs an input without updates"),
         (format!("{http} INSERT INTO t SELECT k, COUNT(*) FROM e GROUP BY k"), "takes no updates"),
         (format!("{http} CREATE TABLE u AS SELECT * FROM t"), "only writes"),

@@ -334,7 +334,8 @@ impl Builder {
             Some(Role::Proctime) => Ok(true),
             Some(Role::WindowStart | Role::WindowEnd) | None => Err(Error::new(format!(
                 "{user} needs an event time, and {name} has no watermark: use the column of the table's WATERMARK, or $rowtime if it declares none. \
-                 After a window, use window_time; a regular join or an updating result has none"
+                 After a window, use window_time; a regular join or an updating result has none. \
+                 A deduplication keeps it only with the first row of each key: ORDER BY the event time ASC"
             ))),
         }
     }
