@@ -175,6 +175,7 @@ fn a_burst_after_idleness_waits_for_the_other_partitions() {
     let steps = [
         (0, START, 9, START),
         (0, 90, 4, START),
+        (1, 80, 4, START),
         (1, 80, 1, 80),
         (1, 85, 300, 90),
         (1, 200, 4, 90),
