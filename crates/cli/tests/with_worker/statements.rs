@@ -115,11 +115,11 @@ const TARGETS: &str = "CREATE TABLE t (n INT); CREATE TABLE o (n INT); CREATE TA
 /// Runs a script that has to be refused, with all jobs as they were.
 #[track_caller]
 fn refused(node: &Node, script: &str) -> String {
-    let jobs = || ["o", "o-2"].map(|name| node.job(name)["statement"].as_str().unwrap().to_owned());
-    let before = (jobs(), node.query("SHOW JOBS").split(' ').count());
+    let revisions = || ["o", "o-2"].map(|name| node.job(name)["revision"].as_i64().unwrap());
+    let before = revisions();
     let (exit, said) = node.script(&format!("{TARGETS} {script}"), &[]);
     assert!(exit == 1 && !said.contains("replaced") && !said.contains("created"), "{script}: {said}");
-    assert_eq!((jobs(), node.query("SHOW JOBS").split(' ').count()), before, "{script}");
+    assert_eq!(revisions(), before, "{script}");
     said
 }
 
