@@ -120,10 +120,10 @@ pub(super) fn holder(pipeline: &Pipeline<'_>, streams: &Streams<'_>, chain: &Cha
     let held = |cause, remedy: &str| {
         Some(Warning { kind: WarningKind::WatermarkHeld, cause, remedy: remedy.to_owned() })
     };
-    let is_blocked = |(topic, index, _): &(&str, i32, i64)| {
-        streams.is_blocked(topic, *index)
-            && pipeline.inputs.iter().any(|input| input.is_timed && input.table.topic == *topic)
-    };
+    let is_timed =
+        |topic: &str| pipeline.inputs.iter().any(|input| input.is_timed && input.table.topic == topic);
+    let is_blocked =
+        |(topic, index, _): &(&str, i32, i64)| streams.is_blocked(topic, *index) && is_timed(topic);
     if let Some((topic, index, _)) = streams
         .partitions()
         .find(is_blocked)
@@ -134,10 +134,17 @@ pub(super) fn holder(pipeline: &Pipeline<'_>, streams: &Streams<'_>, chain: &Cha
     if let Some(warning) = lagging_writer(pipeline, streams, chain) {
         return Some(warning);
     }
+    // The records that would wait for the watermark may all be behind the transaction.
+    if let Some(Writer { job, topic, .. }) = chain.blocked.as_ref().filter(|writer| is_timed(&writer.topic)) {
+        return held(
+            format!(
+                "its watermark waits for the job {job}, which writes {topic} and waits for an open transaction"
+            ),
+            &format!("{}. `ottla job describe {job}` shows where it is", BLOCKED.1),
+        );
+    }
     if pipeline.has_loaded && !pipeline.dataflow.waits_for_watermark() {
-        // The rows that would wait are behind the transaction.
-        let is_timed = pipeline.inputs.iter().any(|input| input.is_timed);
-        return chain.blocked.as_ref().filter(|_| is_timed).map(slowest_writer);
+        return None;
     }
     if let Some((topic, index)) = pipeline.retried(streams) {
         return held(
@@ -152,7 +159,7 @@ pub(super) fn holder(pipeline: &Pipeline<'_>, streams: &Streams<'_>, chain: &Cha
     }
     let watermarks = &pipeline.watermarks;
     if let Some(writer) = chain.slowest.as_ref().filter(|_| watermarks.current() < watermarks.unlimited()) {
-        return Some(slowest_writer(chain.blocked.as_ref().unwrap_or(writer)));
+        return Some(slowest_writer(writer));
     }
     let (source, index) = watermarks.holder()?;
     let table = &pipeline.inputs[source].table;
@@ -189,22 +196,14 @@ pub(super) fn blocked((topic, index): &(String, i32)) -> Warning {
     }
 }
 
-fn slowest_writer(Writer { job, topic, frontier, .. }: &Writer) -> Warning {
-    let cause = format!("its watermark waits for that of the job {job}, which writes {topic}");
-    let (cause, remedy) = if frontier.awaits_transaction {
-        (
-            format!("{cause} and waits for an open transaction"),
-            format!("{}. `ottla job describe {job}` shows where it is", BLOCKED.1),
-        )
-    } else {
-        (
-            cause,
-            format!(
-                "See `ottla job describe {job}`: its inputs need later records, or a lower 'scan.watermark.idle-timeout'"
-            ),
-        )
-    };
-    Warning { kind: WarningKind::WatermarkHeld, cause, remedy }
+fn slowest_writer(Writer { job, topic, .. }: &Writer) -> Warning {
+    Warning {
+        kind: WarningKind::WatermarkHeld,
+        cause: format!("its watermark waits for that of the job {job}, which writes {topic}"),
+        remedy: format!(
+            "See `ottla job describe {job}`: its inputs need later records, or a lower 'scan.watermark.idle-timeout'"
+        ),
+    }
 }
 
 /// It counts even while no rows wait for the watermark, because the rows that would are still with the writer.
