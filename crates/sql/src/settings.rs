@@ -137,7 +137,11 @@ impl Settings {
 
     /// The watermark of a table that declares none.
     pub(crate) fn default_watermark(&self) -> String {
-        let millis = self.delay_millis.unwrap_or(5_000);
+        let millis = self.rowtime_delay_millis();
         format!("`$rowtime` - INTERVAL '{}.{:03}' SECOND(9)", millis / 1_000, millis % 1_000)
+    }
+
+    pub(crate) fn rowtime_delay_millis(&self) -> i64 {
+        self.delay_millis.unwrap_or(5_000)
     }
 }

@@ -201,12 +201,15 @@ fn a_rejected_record_does_not_advance_the_exported_watermark_of_rowtime() {
     let node = Node::new(&[]);
     node.topics("t", 1);
     node.start(
-        "CREATE TABLE t (n INT);
+        "CREATE TABLE t (n INT); SET 'ottla.watermark.delay' = '90061500 ms';
          CREATE TABLE sums AS SELECT SUM(n) AS s FROM t GROUP BY TUMBLE($rowtime, INTERVAL '1' MINUTE)",
     );
     let (script, ..) = export(&node, "sums");
     let time = script.split_once("`$time` AS CAST(CASE WHEN ").unwrap().1.split_once(" ELSE ").unwrap().0;
     assert!(time.starts_with("(`n` IS NULL OR TRY_CAST(") && time.ends_with("THEN `$rowtime`"), "{script}");
-    assert!(script.contains("WATERMARK FOR `$time` AS `$time` - INTERVAL '5.000'"), "{script}");
+    assert!(
+        script.contains("WATERMARK FOR `$time` AS `$time` - INTERVAL '1 01:01:01.500' DAY(3) TO SECOND"),
+        "{script}"
+    );
     assert!(script.contains("`$time` AS `$rowtime`"), "{script}");
 }

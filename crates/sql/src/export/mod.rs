@@ -51,7 +51,7 @@ impl Export<'_> {
                 }
                 None => (&undeclared, ""),
             };
-            let default_watermark = Settings::restored(&definition.settings)?.default_watermark();
+            let rowtime_delay_millis = Settings::restored(&definition.settings)?.rowtime_delay_millis();
             statements.extend(
                 Source {
                     export: self,
@@ -60,7 +60,7 @@ impl Export<'_> {
                     table,
                     declared,
                     statement,
-                    default_watermark,
+                    rowtime_delay_millis,
                 }
                 .statements(&carried)?,
             );

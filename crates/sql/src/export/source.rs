@@ -34,7 +34,7 @@ pub(super) struct Source<'a> {
     /// Its definition and the text of that. Both are empty for a topic.
     pub(super) declared: &'a Definition,
     pub(super) statement: &'a str,
-    pub(super) default_watermark: String,
+    pub(super) rowtime_delay_millis: i64,
 }
 
 /// The table as Flink has to declare it to read what the topic has.
@@ -283,7 +283,7 @@ impl Source<'_> {
         if declared.is_none() && self.table.is_updating() {
             return Ok(vec![format!(
                 "WATERMARK FOR `$rowtime` AS {}",
-                self.with_ties(&self.default_watermark)
+                self.with_ties(&self.delayed("`$rowtime`"))
             )]);
         }
         let name =
@@ -307,7 +307,7 @@ impl Source<'_> {
         conditions.extend((!self.table.is_updating()).then_some(is_valid));
         let watermark = match declared {
             Some(declared) => rewriting.apply(self.statement, Some(declared.span))?,
-            None => self.default_watermark.replace(&quote(name), TIME),
+            None => self.delayed(TIME),
         };
         Ok(vec![
             format!(
@@ -315,6 +315,16 @@ impl Source<'_> {
             ),
             format!("WATERMARK FOR {TIME} AS {}", self.with_ties(&watermark)),
         ])
+    }
+
+    /// A time less the delay of `$rowtime`. Flink allows at most three digits in the first field of an interval.
+    fn delayed(&self, time: &str) -> String {
+        let (seconds, millis) = (self.rowtime_delay_millis / 1_000, self.rowtime_delay_millis % 1_000);
+        let [days, hours, minutes, seconds] =
+            [seconds / 86_400, seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60];
+        format!(
+            "{time} - INTERVAL '{days} {hours:02}:{minutes:02}:{seconds:02}.{millis:03}' DAY(3) TO SECOND"
+        )
     }
 
     /// Flink emits the rows at its watermark, and drops later rows with their time. A job that waits for such ties behaves
