@@ -226,9 +226,12 @@ fn a_script_does_not_replace_its_own_job_by_mistake() {
     );
     assert!(exit == 0 && said.contains("job u-2 created"), "{said}");
     node.shows("SELECT * FROM u ORDER BY n", "-1 1");
-    assert!(
-        node.start("CREATE TABLE u (n BIGINT); INSERT INTO u SELECT 2 * n FROM t").contains("pipeline.name")
-    );
+    let edited = "CREATE TABLE u (n BIGINT); INSERT INTO u SELECT 2 * n FROM t";
+    let (exit, said) = node.script(edited, &[]);
+    assert!(exit == 1 && said.contains("an edit of the job u or u-2"), "{said}");
+    node.say("job delete u-2", "");
+    let said = node.start(edited);
+    assert!(said.contains("job u replaced") && said.contains("pipeline.name"), "{said}");
 }
 
 #[test]
