@@ -37,6 +37,7 @@ impl Names {
         find: impl FnOnce() -> Result<Vec<jobs::Job>>,
     ) -> Result<Self> {
         let entries: Vec<_> = jobs.into_iter().map(Entry::new).collect();
+        refuse_shared_names(&entries)?;
         let mut all = if entries.iter().all(|entry| entry.chosen.is_some()) { Vec::new() } else { find()? };
         // The numbers are then in their order.
         all.sort_by_key(|job| (job.name.len(), job.name.clone()));
@@ -178,6 +179,22 @@ impl Entry {
     fn can_continue(&self, old: &jobs::Job) -> bool {
         old.output == self.output && (self.job.creates_target || !old.is_creator) && !old.is_replication()
     }
+}
+
+/// The later statement would replace the job of the earlier one, or would start none.
+fn refuse_shared_names(entries: &[Entry]) -> Result<()> {
+    let is_taken = |(at, entry): &(usize, &Entry)| {
+        entry.chosen.is_some()
+            && entries[..*at]
+                .iter()
+                .any(|earlier| earlier.chosen == entry.chosen && earlier.output != entry.output)
+    };
+    entries.iter().enumerate().find(is_taken).map_or(Ok(()), |(_, Entry { job, .. })| {
+        Err(job.error(format!(
+            "an earlier statement has the job {} for another table: SET 'pipeline.name' to another name",
+            job.name
+        )))
+    })
 }
 
 fn ambiguous(job: &OutlinedJob, candidates: &[&jobs::Job]) -> Error {

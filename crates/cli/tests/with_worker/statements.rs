@@ -179,3 +179,12 @@ fn the_statements_of_a_named_set_continue_the_jobs_of_their_targets() {
     let (exit, said) = node.script(&script("1>x").replace("TABLE q", "TABLE x"), &[]);
     assert!(exit == 1 && said.contains("the job p exists, and writes o: SET 'pipeline.name'"), "{said}");
 }
+
+#[test]
+fn two_tables_do_not_share_a_job() {
+    let node = with_input();
+    let table = |name| format!("CREATE OR REPLACE TABLE {name} AS SELECT n FROM t;");
+    let (exit, said) = node.script(&format!("SET 'pipeline.name' = 'p'; {} {}", table("a"), table("b")), &[]);
+    assert!(exit == 1 && said.contains("an earlier statement has the job p for another table"), "{said}");
+    assert_eq!(node.query("SHOW JOBS"), "");
+}
