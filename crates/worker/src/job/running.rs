@@ -127,6 +127,9 @@ impl Running<'_> {
 
     fn facts(&self) -> Facts {
         let is_finished = self.checkpoint.is_finished;
+        let stored = &self.checkpoint.extension;
+        let is_unsaved =
+            |sender: &Sender| sender.receipt != stored.receipt || sender.held.counts != stored.held;
         Facts {
             has_read: self.cycle.read > 0 || self.streams.progress != self.checkpoint.topics,
             is_catching_up: self.monitor.current_at.is_none_or(|at| clock::now() - at >= CATCH_UP_INTERVAL)
@@ -137,7 +140,7 @@ impl Running<'_> {
             is_prepared: self.cycle.prepared.is_some(),
             delivery: self.cycle.delivery,
             has_receipts: self.output.rejected > 0
-                || matches!(&self.target, Target::Connector(sender) if sender.receipt != self.checkpoint.extension.receipt || sender.held.counts != self.checkpoint.extension.held)
+                || matches!(&self.target, Target::Connector(sender) if is_unsaved(sender))
                 || ((is_finished || self.cycle.delivery == Delivery::Unavailable)
                     && self.pipeline.dataflow.state.changed_bytes() > 0),
             is_finished,

@@ -13,6 +13,7 @@ use super::shape::{Catalog, Name};
 use super::source::{Omissions, Probe, Snapshot, Source, Survey};
 use super::target::{self, Target};
 use super::topics::Topics;
+use super::verify::Verification;
 use super::{catalog, monitor, preflight};
 use crate::clock;
 use crate::connector::postgres::wal::{Frame, IDLE_EVERY, PROBE_EVERY};
@@ -331,7 +332,11 @@ impl<'a, 'm> Attempt<'a, 'm> {
         let copied = std::mem::take(&mut self.memory.copied);
         let outcome = match (self.operation(), snapshot) {
             (None, _) => None,
-            (Some(Operation::Verify), Some(snapshot)) => Some(self.verify(catalog, snapshot)?),
+            (Some(Operation::Verify), Some(snapshot)) => {
+                let (target, topics, left_out) =
+                    (self.target.as_ref(), self.topics.as_ref(), &self.omissions.left_out);
+                Some(Verification { cx: self.cx, target, topics, left_out }.run(catalog, snapshot)?)
+            }
             (Some(Operation::Recopy(patterns)), _) => {
                 let problem = copied
                     .is_empty()
@@ -350,51 +355,5 @@ impl<'a, 'm> Attempt<'a, 'm> {
             self.cx.commit(Vec::new(), Vec::new())?;
         }
         Ok(())
-    }
-
-    /// A summary, and the tables that differ or could not be checked.
-    fn verify(&self, catalog: &Catalog, snapshot: &Snapshot<'_>) -> Result<(String, Vec<String>), Halt> {
-        let tables = Vec::from_iter(catalog.values().filter(|shape| shape.is_leaf()));
-        let mut problems = Vec::new();
-        let mut note = |what: &str, outcome| match outcome {
-            Ok(difference) => Ok(problems.extend::<Option<String>>(difference)),
-            Err(Halt::Wait(cause) | Halt::Blocked { cause, .. }) => {
-                Ok(problems.push(format!("{what} is unchecked: {cause}")))
-            }
-            Err(halt @ (Halt::Stop(_) | Halt::Mismatch(_))) => Err(halt),
-        };
-        for (target, shape) in
-            self.target.iter().flat_map(|target| tables.iter().map(move |shape| (target, shape)))
-        {
-            self.cx.begin(&format!("verifying {}", shape.name));
-            note(&format!("{} in the target", shape.name), target.verify(shape, snapshot))?;
-        }
-        for (topics, (topic, shapes)) in self
-            .topics
-            .iter()
-            .flat_map(|topics| topics.by_topic(catalog, &tables).into_iter().map(move |one| (topics, one)))
-        {
-            self.cx.begin(&format!("verifying the topic {topic}"));
-            note(&format!("the topic {topic}"), topics.verify(&topic, &shapes, snapshot))?;
-        }
-        problems.extend(
-            self.omissions
-                .left_out
-                .iter()
-                .map(|name| format!("{name} is unchecked, because it is not replicated")),
-        );
-        let verdict = if problems.is_empty() {
-            "all are equal".to_owned()
-        } else {
-            format!("{} differences or unchecked tables", problems.len())
-        };
-        Ok((
-            format!(
-                "{} tables compared at LSN {}: {verdict}",
-                tables.len(),
-                pg_walstream::format_lsn(snapshot.lsn)
-            ),
-            problems,
-        ))
     }
 }

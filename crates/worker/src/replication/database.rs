@@ -19,8 +19,9 @@ pub(super) struct Database<'a> {
 
 /// The statements that give values and names the same text in every session. `SET LOCAL` works behind a pooler.
 pub(super) fn settings(set: &str) -> String {
-    format!("{SESSION}; {SETTINGS}; SET standard_conforming_strings = on; SET xmloption = content; SET array_nulls = on; SET jit = off")
-        .replace("SET ", &format!("{set} "))
+    const MORE: &str =
+        "SET standard_conforming_strings = on; SET xmloption = content; SET array_nulls = on; SET jit = off";
+    format!("{SESSION}; {SETTINGS}; {MORE}").replace("SET ", &format!("{set} "))
 }
 
 impl<'a> Database<'a> {

@@ -22,6 +22,7 @@ mod shape;
 mod source;
 mod target;
 mod topics;
+mod verify;
 mod watch;
 
 use crate::cluster::Cluster;

@@ -121,7 +121,8 @@ fn denied<'a>(
         format!("in {subject}, {user} does not own {names}: run GRANT OWNER_ROLE TO {role}, or ALTER TABLE … OWNER TO {role}")
     });
     let hidden = list(|shape| shape.is_readable || !shape.is_owned).map(|names| {
-        format!("in {subject}, {user} cannot read all rows of {names}: it needs USAGE on the schema, SELECT, and BYPASSRLS if row security is forced")
+        let remedy = "it needs USAGE on the schema, SELECT, and BYPASSRLS if row security is forced";
+        format!("in {subject}, {user} cannot read all rows of {names}: {remedy}")
     });
     foreign.into_iter().chain(hidden).collect()
 }
@@ -129,7 +130,8 @@ fn denied<'a>(
 fn check_target(target: &Database<'_>, user: &str, tables: &Catalog) -> Result<Vec<String>, Halt> {
     let (mut missing, role) = (Vec::new(), quote(user));
     if target.run(&format!("BEGIN; {}", target::AS_REPLICA)).is_err() {
-        missing.push(format!("{} needs GRANT SET ON PARAMETER session_replication_role TO {role}, or before version 15 a superuser", target.subject));
+        let grant = format!("GRANT SET ON PARAMETER session_replication_role TO {role}");
+        missing.push(format!("{} needs {grant}, or before version 15 a superuser", target.subject));
     }
     target.run(&format!("ROLLBACK; BEGIN; {}", settings("SET LOCAL")))?;
     let existing = catalog::read(target, &catalog::named(tables.keys()))?;

@@ -164,8 +164,7 @@ impl Target<'_> {
                 Vec::from_iter(arrays.iter().map(|array| (array as &(dyn ToSql + Sync), Type::TEXT_ARRAY)));
             database.client().execute_typed(sql, &parameters).await
         };
-        let mut responses =
-            stream::iter(statements).map(|statement| execute(statement)).buffered(IN_FLIGHT_MAX);
+        let mut responses = stream::iter(statements).map(&execute).buffered(IN_FLIGHT_MAX);
         for (at, Statement { route, expected, .. }) in statements.iter().enumerate() {
             match database.cx.wait(&database.subject, responses.next())?.unwrap_or(Ok(0)) {
                 Ok(count) if count < *expected as u64 && !incomplete.contains(&route.name) => {

@@ -193,7 +193,9 @@ impl Topics<'_> {
         let surplus = contents.surplus().map(|held| Ok(held?.1)).sum::<Result<u64, Stop>>()?;
         Ok((lacked + surplus > 0).then(|| {
             let (job, table) = (&self.cx.task.name, shapes[0].root().as_argument());
-            format!("the topic {topic} lacks {lacked} rows or has other values for them, and has {surplus} that the source lacks: ottla job recopy {job} {table}")
+            let lacks = format!("lacks {lacked} rows or has other values for them");
+            let remedy = format!("ottla job recopy {job} {table}");
+            format!("the topic {topic} {lacks}, and has {surplus} that the source lacks: {remedy}")
         }))
     }
 }

@@ -97,11 +97,8 @@ impl<'a> Topics<'a> {
     /// Commits if anything has changed, or with `saves_position` if that has moved.
     pub(super) fn commit(&mut self, is_forced: bool, saves_position: bool) -> Result<(), Stop> {
         let position = self.ledger.position;
-        if !is_forced
-            && self.records.is_empty()
-            && !self.register.has_changes()
-            && !(saves_position && position != self.ledger.committed)
-        {
+        let has_changes = !self.records.is_empty() || self.register.has_changes();
+        if !(is_forced || has_changes || (saves_position && position != self.ledger.committed)) {
             return Ok(());
         }
         let mut books = self.cx.books.borrow_mut();

@@ -78,7 +78,10 @@ impl Layout {
 
     pub(super) fn row(&self, values: &[Value<'_>], millis: i64) -> Change {
         let unchanged = self.0.iter().zip(values).filter(|(_, value)| matches!(value, Value::Unchanged));
-        let rounded = self.0.iter().zip(values).find(|(column, value)| column.data_type != DataType::Utf8 && matches!(value, Value::Text(text) if is_rounded(&String::from_utf8_lossy(text), &column.data_type)));
+        let rounded = self.0.iter().zip(values).find(|(column, value)| {
+            let is_changed = |text| is_rounded(&String::from_utf8_lossy(text), &column.data_type);
+            column.data_type != DataType::Utf8 && matches!(value, Value::Text(text) if is_changed(text))
+        });
         Change {
             key: self.key(values),
             rounded: rounded.map(|(column, _)| column.name.clone()),
