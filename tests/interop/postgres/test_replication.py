@@ -206,6 +206,25 @@ class OperatorTest(unittest.TestCase):
         self.assertEqual(self.query("SELECT id, n, CHAR_LENGTH(v) FROM `TOPIC.t`"), ["3,1,5000"])
         self.node.cli("job", "verify", self.name)
 
+    def test_a_target_table_belongs_to_one_replication_at_a_time(self):
+        self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY)")
+        self.catch_up()
+        statement, first, self.name = self.statement(**{"topic.prefix": f"{self.name}b"}), self.name, f"{self.name}b"
+        self.node.sql(statement.replace(first, self.name, 1))
+        self.shows("waiting", f"the replication {first} writes {first}.t")
+        self.node.cli("job", "delete", first)
+        self.source.sql(f"INSERT INTO {first}.t VALUES (1)")
+        self.catch_up()
+        self.assertEqual(self.target.sql(f"TABLE {first}.t"), ["1"])
+
+    def test_columns_that_swap_their_names_and_back_keep_their_values(self):
+        self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY, a text, b text); INSERT INTO t VALUES (1, 'a', 'b')")
+        self.catch_up()
+        swap = "".join(f"ALTER TABLE t RENAME {old} TO {new};" for old, new in ("ac", "ba", "cb"))
+        self.on(self.source, f"BEGIN; {swap} UPDATE t SET a = 'new'; {swap} COMMIT")
+        self.catch_up()
+        self.assertEqual((self.on(self.target, "TABLE t"), self.query("SELECT * FROM `TOPIC.t`")), (["1,a,new"],) * 2)
+
     def test_colliding_names_and_large_values_are_reported(self):
         self.on(self.source, 'CREATE TABLE "a b" (id int PRIMARY KEY, v text); CREATE TABLE a_b (id int)')
         self.assertRegex(self.refusal("sql", self.statement()), '"a_b" collides with .*"a b"')

@@ -33,6 +33,7 @@ use crate::job::{Place, Reporter};
 use crate::parent::Parent;
 use crate::stop::Stop;
 use attempt::{Attempt, Memory};
+use client::AdminError;
 use context::Context;
 use halt::Halt;
 use jobs::protocol::Task;
@@ -72,8 +73,17 @@ fn release(source: &Allowed, slot: &str) -> Result<(), Stop> {
 pub(crate) fn run(job: Job<'_>, cluster: &Cluster, parent: &Parent) -> Result<(), Stop> {
     let task = job.task;
     if !task.released.is_empty() {
-        let (source, slot) = (server(&job.options.source)?.allowed_for(task)?, slot_name(task));
-        return release(&source, &slot);
+        // A job that has got another source still has its state topic.
+        let state = cluster.describe(&task.state_topic);
+        let is_deleted = state.map_or_else(
+            |error| !matches!(error, AdminError::Call(_)),
+            |topic| topic.id.to_string() != task.state_topic_id,
+        );
+        let allowed = |login| server(login)?.allowed_for(task);
+        if let Some(Ok(target)) = job.options.target.as_ref().filter(|_| is_deleted).map(allowed) {
+            cluster.runtime.block_on(target::release(&target, &task.state_topic_id));
+        }
+        return release(&allowed(&job.options.source)?, &slot_name(task));
     }
     let mut reporter = Reporter::new(parent);
     let books = books::Books::open(&job, cluster, &mut reporter)?;

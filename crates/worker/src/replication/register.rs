@@ -51,8 +51,8 @@ pub(super) struct Register {
     by_oid: HashMap<u32, Name>,
     /// Those that the next commit has to store.
     changed: BTreeSet<Name>,
-    /// The names and types of the columns that each table is known to have had, with their base types.
-    columns: HashMap<u32, BTreeMap<(String, u32), String>>,
+    /// The names and types of the columns that each table is known to have had, with their numbers and base types.
+    columns: HashMap<u32, BTreeMap<(String, u32), (i16, String)>>,
 }
 
 impl Entry {
@@ -125,14 +125,19 @@ impl Register {
         let columns = shape
             .columns
             .iter()
-            .map(|own| ((own.name.clone(), own.type_oid), shape.base_type(own).0.to_owned()));
+            .map(|own| ((own.name.clone(), own.type_oid), (own.number, shape.base_type(own).0.to_owned())));
         self.columns.entry(shape.oid).or_default().extend(columns);
     }
 
-    /// The base type of each column. `None` for one that DDL has added and removed between two looks at the catalog.
+    /// The base type of each column. `None` for one that DDL has added and removed between two looks at the catalog,
+    /// and for all if it has swapped names meanwhile.
     pub(super) fn types(&self, relation: &Relation) -> Vec<Option<&String>> {
         let known = self.columns.get(&relation.oid);
-        relation.columns.iter().map(|own| known?.get(&(own.name.to_string(), own.type_id))).collect()
+        let columns = Vec::from_iter(
+            relation.columns.iter().map(|own| known?.get(&(own.name.to_string(), own.type_id))),
+        );
+        let is_in_order = columns.iter().flatten().is_sorted_by_key(|(number, _)| number);
+        columns.into_iter().map(|column| column.filter(|_| is_in_order).map(|(_, base)| base)).collect()
     }
 
     /// Whether the rows of a table have to be copied, if its destination has this id.

@@ -29,7 +29,9 @@ const SCHEMA: &str = "
     CREATE SCHEMA IF NOT EXISTS _ottla;
     CREATE TABLE IF NOT EXISTS _ottla.replications (id text PRIMARY KEY, job text, version bigint NOT NULL, lsn pg_lsn, progress text);
     CREATE TABLE IF NOT EXISTS _ottla.tables (
-      replication text, name text, entry text NOT NULL, PRIMARY KEY (replication, name))";
+      replication text, name text, entry text NOT NULL, PRIMARY KEY (replication, name),
+      claim text GENERATED ALWAYS AS (CASE WHEN entry::json #>> '{shape,oid}' <> '0' THEN name END) STORED UNIQUE)";
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 const EVICTION_PAUSE: Duration = Duration::from_millis(50);
 const EVICTIONS_MAX: usize = 100;
 
@@ -60,6 +62,20 @@ pub(super) struct Target<'a> {
 
 fn begin_sql() -> String {
     format!("BEGIN ISOLATION LEVEL READ COMMITTED; {}; {AS_REPLICA}; {DURABLY}", settings("SET LOCAL"))
+}
+
+/// The statements that let other replications write the tables of one.
+fn release_sql(id: &str) -> String {
+    format!(
+        "DELETE FROM _ottla.tables WHERE replication = {0}; DELETE FROM _ottla.replications WHERE id = {0}",
+        literal(id)
+    )
+}
+
+/// Removes what a deleted job has stored, if the target is available. Otherwise the next job for its tables says how.
+pub(super) async fn release(allowed: &Allowed, id: &str) {
+    let release = async { allowed.connect().await.ok()?.client.batch_execute(&release_sql(id)).await.ok() };
+    let _unavailable = tokio::time::timeout(RELEASE_TIMEOUT, release).await;
 }
 
 impl<'a> Stored<'a> {
@@ -117,6 +133,27 @@ impl<'a> Target<'a> {
 
     pub(super) fn is_altered(&self) -> Result<bool, Halt> {
         Ok(self.database.text(FINGERPRINT)? != self.fingerprint)
+    }
+
+    /// A `TRUNCATE` or a copy of one replication would delete the rows of the other.
+    fn refuse_shared_tables(&self) -> Result<(), Halt> {
+        let names =
+            joined(self.copies.iter().map(|name| literal(&serde_json::json!(name).to_string())), ", ");
+        let others: Vec<(String, String, Name)> = self.database.json(&format!(
+            "SELECT json_build_array(id, job, claim::json) FROM _ottla.tables JOIN _ottla.replications ON id = replication
+             WHERE id <> {} AND claim = ANY (ARRAY[{names}]::text[]) LIMIT 1",
+            literal(&self.database.cx.task.state_topic_id)
+        ))?;
+        others.first().map_or(Ok(()), |(id, job, name)| {
+            let remedy = format!(
+                "Add it to 'tables.exclude', or delete that job. If it is gone, run there: {}",
+                release_sql(id)
+            );
+            Err(Halt::Wait(format!(
+                "the replication {job} writes {name} in {} already. {remedy}",
+                self.database.subject
+            )))
+        })
     }
 
     pub(super) fn warnings(&self) -> impl Iterator<Item = Warning> {

@@ -44,6 +44,7 @@ impl Target<'_> {
             .map(|shape| shape.name.clone())
             .collect();
         self.copies.extend(self.narrowed_defaults(catalog));
+        self.refuse_shared_tables()?;
         for name in mismatched.iter().filter(|name| !catalog.contains_key(name)) {
             self.register.update(name, |entry| entry.snapshot_lsn = None);
         }
