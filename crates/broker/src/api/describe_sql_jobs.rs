@@ -2,6 +2,7 @@
 //!
 //! A deleted job that is asked for by name has only a status, for as long as this broker is dropping its replication slots.
 
+use super::alter_sql_job::AlterSqlJob;
 use super::{Api, Denial, Handled, Need, OnView, Operation, ResourceType, ViewContext};
 use cluster::config::SqlJob;
 use std::collections::BTreeSet;
@@ -67,6 +68,10 @@ impl OnView for DescribeSqlJobs {
 }
 
 fn described(cx: &ViewContext<'_>, job: SqlJob, output: DescribedSqlJob) -> DescribedSqlJob {
+    let may_change = job.owner.principal == cx.caller.principal.to_string()
+        || cx.access::<AlterSqlJob>().silent().cluster().is_ok();
+    let status =
+        cx.sql_jobs.get(&job.name).map(|status| if may_change { status } else { without_row(status) });
     let has_state_topic = job.state_topic(&cx.view.image).is_some();
     DescribedSqlJob {
         definition: Some(job.definition.into()),
@@ -75,7 +80,16 @@ fn described(cx: &ViewContext<'_>, job: SqlJob, output: DescribedSqlJob) -> Desc
         revision: job.revision,
         is_paused: job.is_paused,
         has_state_topic,
-        status: cx.sql_jobs.get(&job.name).map(Into::into),
+        status: status.map(Into::into),
         ..output
     }
+}
+
+/// A user who may only see a job may not be allowed to read its rows. The target's error can quote the row too.
+fn without_row(status: String) -> String {
+    let mut json: serde_json::Value = serde_json::from_str(&status).unwrap_or_default();
+    let Some(row) = json.pointer_mut("/blocked/row") else { return status };
+    *row = "(hidden)".into();
+    json["detail"] = "a row blocks it, which its owner and users with Alter on the cluster can see".into();
+    json.to_string()
 }

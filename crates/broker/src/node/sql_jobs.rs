@@ -9,7 +9,7 @@ use wire::find_sql_keys::{FindSqlKeysResponse, FoundSqlRecord};
 
 type Indexes = Box<dyn Fn(KeyLookup) + Send + Sync>;
 
-/// The latest status of each job, as JSON. The server writes it, and the broker only passes it on.
+/// The latest status of each job, as JSON. The server writes it, and the broker passes it on.
 #[derive(Default)]
 pub struct JobStatuses {
     statuses: Mutex<BTreeMap<String, String>>,

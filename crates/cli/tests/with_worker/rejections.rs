@@ -1,6 +1,7 @@
 //! What the connectors `http` and `opensearch` do with rows that their target does not accept at once.
 
 use super::connectors::{Request, Server, webhook};
+use super::node::Node;
 use crate::harness::{NodeProcess, OTTLA, eventually, free_address, run};
 use serde_json::{Value, json};
 use std::io::Write as _;
@@ -163,4 +164,16 @@ fn the_first_dead_letter_does_not_need_all_nodes() {
     say(own, &["produce", "t"], &format!("bad\n{}", numbers(1..101)));
     eventually(|| job(own).unwrap(), |job| job["rows_out"] == 101 && job["dead_letters"] == 1);
     assert_eq!(say(own, &["consume", "dlq.sql.copy", "-e", "--read-committed"], ""), "bad\n");
+}
+
+#[test]
+fn a_user_who_may_only_see_a_job_does_not_see_the_row_that_blocks_it() {
+    let node = Node::secure(&[]);
+    node.say("produce t --command-config admin", r#"{"n":4711}"#);
+    node.say("acl add --user jana --operation describe --cluster --command-config admin", "");
+    node.script(&webhook(&format!("http://{}", free_address()), ""), &["--command-config", "admin"]);
+    eventually(|| node.job("hook"), |job| job["blocked"]["row"] == r#"{"n":4711}"#);
+    let seen: Value =
+        serde_json::from_str(&node.say("job describe hook --output json --command-config jana", "")).unwrap();
+    assert_eq!((&seen["state"], &seen["blocked"]["row"]), (&json!("waiting"), &json!("(hidden)")));
 }
