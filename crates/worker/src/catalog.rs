@@ -18,11 +18,12 @@ pub(crate) struct Tables<'a> {
     files: &'a BTreeMap<String, String>,
     pub(crate) cluster: Option<&'a Cluster>,
     pub(crate) schemas: Schemas<'a>,
+    parent: &'a Parent,
 }
 
 impl<'a> Tables<'a> {
     pub(crate) const fn new(request: &'a Request, cluster: Option<&'a Cluster>, parent: &'a Parent) -> Self {
-        Self { files: &request.inputs, cluster, schemas: Schemas::new(parent) }
+        Self { files: &request.inputs, cluster, schemas: Schemas::new(parent), parent }
     }
 
     /// Starts to read a table up to its present end.
@@ -86,6 +87,10 @@ impl Catalog for Tables<'_> {
         if let Some(table) =
             self.cluster.map_or(Ok(None), |cluster| replicated::description(cluster, name))?
         {
+            table
+                .caveat
+                .into_iter()
+                .try_for_each(|caveat| self.parent.warn_once(format!("the topic {name} {caveat}")))?;
             return Ok(Some(sql::Topic::Declared(table.declaration)));
         }
         let Some(mut sample) = self.sample(name)? else { return Ok(None) };

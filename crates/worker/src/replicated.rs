@@ -21,6 +21,9 @@ pub(crate) struct Description {
     pub(crate) key: Vec<String>,
     /// The `CREATE TABLE` with which SQL reads it.
     pub(crate) declaration: String,
+    /// What follows "the topic" in a warning, if it does not have all rows of its table.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) caveat: Option<String>,
 }
 
 #[derive(PartialEq, Eq, Serialize, Deserialize)]
@@ -98,6 +101,13 @@ impl Drift {
 
 impl Input {
     fn change(&self, now: &Description) -> Option<Warning> {
+        if let Some(caveat) = &now.caveat {
+            let (cause, remedy) = (
+                format!("the topic {} {caveat}", self.topic),
+                "Let the job read the right topics, or delete it".to_owned(),
+            );
+            return Some(Warning { kind: WarningKind::SchemaChange, cause, remedy });
+        }
         let of_column = |(name, sql_type): &(String, String)| match now
             .columns
             .iter()

@@ -217,13 +217,39 @@ class OperatorTest(unittest.TestCase):
         self.catch_up()
         self.assertEqual(self.target.sql(f"TABLE {first}.t"), ["1"])
 
-    def test_columns_that_swap_their_names_and_back_keep_their_values(self):
-        self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY, a text, b text); INSERT INTO t VALUES (1, 'a', 'b')")
+    def test_ddl_that_no_probe_can_see_keeps_the_values_in_their_columns(self):
+        swap = "".join(f"ALTER TABLE swapped RENAME {old} TO {new};" for old, new in ("ac", "ba", "cb"))
+        scripts = {
+            "swapped": f"{swap} UPDATE swapped SET a = 'new'; {swap}",
+            "again": "ALTER TABLE again ADD x int; UPDATE again SET x = 1; ALTER TABLE again DROP x, ADD x int;",
+            "moved": """ALTER TABLE moved ADD x int; UPDATE moved SET x = 1; ALTER TABLE moved RENAME x TO y;
+                ALTER TABLE moved ADD x int;""",
+            "nested": "ALTER TYPE pair DROP ATTRIBUTE b, ADD ATTRIBUTE b int;",
+        }
+        self.on(self.source, "CREATE TYPE pair AS (a int, b int)")
+        for name in scripts:
+            b = "pair DEFAULT '(1,2)'" if name == "nested" else "text DEFAULT 'b'"
+            self.on(self.source, f"CREATE TABLE {name} (id int PRIMARY KEY, a text, b {b}); INSERT INTO {name} VALUES (1)")
         self.catch_up()
-        swap = "".join(f"ALTER TABLE t RENAME {old} TO {new};" for old, new in ("ac", "ba", "cb"))
-        self.on(self.source, f"BEGIN; {swap} UPDATE t SET a = 'new'; {swap} COMMIT")
+        self.on(self.source, f"BEGIN; {''.join(scripts.values())} COMMIT")
         self.catch_up()
-        self.assertEqual((self.on(self.target, "TABLE t"), self.query("SELECT * FROM `TOPIC.t`")), (["1,a,new"],) * 2)
+        for name in scripts:
+            self.assertEqual(self.on(self.target, f"TABLE {name}"), self.on(self.source, f"TABLE {name}"), name)
+        self.node.cli("job", "verify", self.name)
+        self.on(self.source, "ALTER TYPE pair DROP ATTRIBUTE a, ADD ATTRIBUTE a int")
+        self.shows("waiting", "needs the attributes (b integer, a integer)")
+
+    def test_a_reader_is_warned_of_a_topic_that_lacks_rows(self):
+        self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE p (id int) PARTITION BY LIST (id)")
+        self.on(self.source, "CREATE TABLE one PARTITION OF p (PRIMARY KEY (id)) DEFAULT")
+        self.catch_up()
+        topic, reader = f"{self.name}.{self.name}", f"{self.name}_count"
+        self.node.sql(f"CREATE TABLE {reader} AS SELECT COUNT(*) AS n FROM `{topic}.t`")
+        self.addCleanup(self.node.cli, "job", "delete", reader)
+        self.on(self.source, "ALTER TABLE t RENAME TO u")
+        wait_for("the reader's warning", lambda: f"now go to {topic}.u" in str(job(self.node, reader)["warnings"]))
+        command = [self.node.program, "sql", f"SELECT * FROM `{topic}.p`", "-b", str(self.node.kafka)]
+        self.assertIn(f"such as {topic}.one", subprocess.run(command, capture_output=True, text=True).stderr)
 
     def test_colliding_names_and_large_values_are_reported(self):
         self.on(self.source, 'CREATE TABLE "a b" (id int PRIMARY KEY, v text); CREATE TABLE a_b (id int)')

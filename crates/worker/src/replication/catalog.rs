@@ -33,6 +33,12 @@ const IS_ROOT: &str =
     AND nspname NOT IN ('_ottla', 'information_schema')
     AND NOT EXISTS (SELECT FROM pg_depend WHERE (classid, objid, deptype) = (c.tableoid, c.oid, 'e'))";
 
+/// The attributes of the composite type `t`.
+pub(super) const FIELDS: &str = "(
+    SELECT string_agg(format('%I %s', attname, format_type(atttypid, atttypmod)), ', ' ORDER BY attnum)
+    FROM pg_attribute WHERE attrelid = t.typrelid AND attnum > 0 AND NOT attisdropped)";
+
+/// Its `FROM` has to be completed with a column `fields`.
 const TYPES: &str = "
     parts(id, part) AS (
       SELECT t.oid, part FROM pg_type t, LATERAL (
@@ -47,7 +53,7 @@ const TYPES: &str = "
       'parts', ARRAY(SELECT part::int8 FROM parts WHERE id = t.oid ORDER BY 1),
       'base', CASE typtype WHEN 'd' THEN json_build_array(typbasetype::int8, format_type(typbasetype, typtypmod)) END,
       'labels', ARRAY(SELECT json_build_array(oid::int8, enumlabel) FROM pg_enum WHERE enumtypid = t.oid ORDER BY enumsortorder),
-      'fields', fields,
+      'fields', fields, 'last_field', (SELECT relnatts FROM pg_class WHERE oid = typrelid),
       'equality', (SELECT min(format('OPERATOR(%s.=)', oprnamespace::regnamespace)) FROM pg_operator
                    WHERE (oprname, oprleft, oprright) = ('=', t.oid, t.oid)),
       'definition', coalesce(
@@ -61,9 +67,7 @@ const TYPES: &str = "
                          FROM pg_range WHERE rngtypid = t.oid)
           WHEN 'c' THEN (SELECT format('CREATE TYPE %s AS (%s)', t.oid::regtype, fields)
                          FROM pg_class WHERE oid = typrelid AND relkind = 'c') END))
-    FROM used JOIN pg_type t ON t.oid = id JOIN pg_namespace n ON n.oid = typnamespace, LATERAL (
-      SELECT string_agg(format('%I %s', attname, format_type(atttypid, atttypmod)), ', ' ORDER BY attnum)
-      FROM pg_attribute WHERE attrelid = typrelid AND attnum > 0 AND NOT attisdropped) f(fields)";
+    FROM used JOIN pg_type t ON t.oid = id JOIN pg_namespace n ON n.oid = typnamespace";
 
 const COLUMNS: &str = "
     ARRAY(SELECT json_build_object('number', attnum, 'name', attname, 'type_oid', atttypid::int8,
@@ -139,7 +143,8 @@ pub(super) fn read(database: &Database<'_>, chosen: &str) -> Result<Catalog, Hal
     });
     let shapes: Vec<Shape> = database.json(&format!(
         "{with} SELECT json_build_object('oid', c.oid::int8, 'name', ARRAY[nspname, relname], 'file', relfilenode::int8,
-           'columns', {COLUMNS}, 'key', coalesce(k.names, '{{}}'), 'has_identity', {HAS_IDENTITY},
+           'columns', {COLUMNS}, 'last_column', relnatts,
+           'key', coalesce(k.names, '{{}}'), 'has_identity', {HAS_IDENTITY},
            'key_constraint', (SELECT min(conname::text) FROM pg_constraint
                               WHERE (conrelid, conindid) = (c.oid, k.indexrelid) AND contype <> 'f'),
            'ancestors', ARRAY(SELECT json_build_array(pn.nspname, p.relname)
@@ -163,8 +168,11 @@ pub(super) fn read(database: &Database<'_>, chosen: &str) -> Result<Catalog, Hal
         )));
     }
     let has_types = shapes.iter().flat_map(|shape| &shape.columns).any(|column| column.type_oid >= FIRST_OID);
-    let types: Vec<UserType> =
-        if has_types { database.json(&format!("{with}, {TYPES}"))? } else { Vec::new() };
+    let types: Vec<UserType> = if has_types {
+        database.json(&format!("{with}, {TYPES}, LATERAL {FIELDS} f(fields)"))?
+    } else {
+        Vec::new()
+    };
     Ok(complete(shapes, &types.into_iter().map(|own| (own.oid, own)).collect()))
 }
 

@@ -22,10 +22,14 @@ pub(super) fn needs_copy(old: &Shape, new: &Shape) -> bool {
     };
     let has_new_text = |own: &UserType| {
         new.types.iter().find(|now| now.oid == own.oid).is_some_and(|now| {
-            now.fields != own.fields || !own.labels.iter().all(|label| now.labels.contains(label))
+            (&now.fields, now.last_field) != (&own.fields, own.last_field)
+                || !own.labels.iter().all(|label| now.labels.contains(label))
         })
     };
-    !is_same_table(old, new) || new.columns.iter().any(has_new_values) || old.types.iter().any(has_new_text)
+    !is_same_table(old, new)
+        || hides_columns(old, new)
+        || new.columns.iter().any(has_new_values)
+        || old.types.iter().any(has_new_text)
 }
 
 /// Whether the changes of the new shape continue those of the old one without a gap, and name rows in the same way.
@@ -43,6 +47,14 @@ pub(super) fn is_same_table(old: &Shape, new: &Shape) -> bool {
         && key(old) == key(new)
 }
 
+/// Whether a new column may have the name of one that was added and dropped between the shapes, and whose values changes have.
+fn hides_columns(old: &Shape, new: &Shape) -> bool {
+    let added = new.columns.iter().filter(|column| column.number > old.last_column).count();
+    old.oid == new.oid
+        && added > 0
+        && usize::try_from(new.last_column - old.last_column).is_ok_and(|count| count > added)
+}
+
 /// Whether a reader with the columns of the new shape can follow the events of the old one.
 pub(super) fn is_readable_as(old: &Shape, new: &Shape) -> bool {
     let fits = |column: &Column| {
@@ -52,6 +64,7 @@ pub(super) fn is_readable_as(old: &Shape, new: &Shape) -> bool {
     let has_same_rows =
         || old.has_identity && old.stored().map(|own| &own.name).eq(new.stored().map(|own| &own.name));
     old.key == new.key
+        && !hides_columns(old, new)
         && new.columns.iter().all(fits)
         && (!new.key.is_empty() || !new.has_identity || has_same_rows())
 }
@@ -104,6 +117,7 @@ mod tests {
         };
         Shape {
             columns: vec![column(1, "id", "integer"), column(2, "total", "numeric(12,2)")],
+            last_column: 2,
             key: vec!["id".into()],
             types: vec![UserType { labels: vec![(1, "sad".into())], ..UserType::default() }],
             ..Shape::default()
@@ -113,7 +127,7 @@ mod tests {
     #[test]
     fn only_ddl_that_can_change_values_needs_a_copy() {
         type Case = (&'static str, fn(&mut Shape), bool);
-        let cases: [Case; 13] = [
+        let cases: [Case; 14] = [
             ("VACUUM FULL", |it| it.file = 2, false),
             ("SET NOT NULL", |it| it.columns[1].version = "2".into(), false),
             ("a longer numeric", |it| it.columns[1].type_name = "numeric(16,2)".into(), false),
@@ -127,6 +141,14 @@ mod tests {
                 true,
             ),
             ("DROP and ADD", |it| it.columns[1].number = 3, true),
+            (
+                "ADD, DROP and ADD",
+                |it| {
+                    it.columns.push(Column { number: 4, ..Column::default() });
+                    it.last_column = 4;
+                },
+                true,
+            ),
             ("RENAME COLUMN", |it| it.columns[1].name = "sum".into(), true),
             ("RENAME VALUE", |it| it.types[0].labels[0].1 = "blue".into(), true),
             ("another key", |it| it.key.push("total".into()), true),

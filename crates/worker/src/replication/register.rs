@@ -4,7 +4,7 @@ use super::changes::Relation;
 use super::halt::Halt;
 use super::ledger::Position;
 use super::plan;
-use super::shape::{Catalog, Name, Shape};
+use super::shape::{Catalog, Column, Name, Shape};
 use crate::cluster::Offsets;
 use jobs::{Warning, WarningKind};
 use serde::{Deserialize, Serialize};
@@ -51,8 +51,14 @@ pub(super) struct Register {
     by_oid: HashMap<u32, Name>,
     /// Those that the next commit has to store.
     changed: BTreeSet<Name>,
-    /// The names and types of the columns that each table is known to have had, with their numbers and base types.
-    columns: HashMap<u32, BTreeMap<(String, u32), (i16, String)>>,
+    /// The columns that each table is known to have had, by their names and types.
+    columns: HashMap<u32, BTreeMap<(String, u32), Known>>,
+}
+
+struct Known {
+    number: i16,
+    base_type: String,
+    is_generated: bool,
 }
 
 impl Entry {
@@ -122,22 +128,32 @@ impl Register {
 
     /// Notes the columns that changes of a table can have.
     pub(super) fn learn(&mut self, shape: &Shape) {
-        let columns = shape
-            .columns
-            .iter()
-            .map(|own| ((own.name.clone(), own.type_oid), (own.number, shape.base_type(own).0.to_owned())));
+        let known = |own: &Column| Known {
+            number: own.number,
+            base_type: shape.base_type(own).0.to_owned(),
+            is_generated: own.generated.is_some(),
+        };
+        let columns = shape.columns.iter().map(|own| ((own.name.clone(), own.type_oid), known(own)));
         self.columns.entry(shape.oid).or_default().extend(columns);
     }
 
     /// The base type of each column. `None` for one that DDL has added and removed between two looks at the catalog,
-    /// and for all if it has swapped names meanwhile.
+    /// and for all if names have passed from one column to another meanwhile.
     pub(super) fn types(&self, relation: &Relation) -> Vec<Option<&String>> {
         let known = self.columns.get(&relation.oid);
         let columns = Vec::from_iter(
             relation.columns.iter().map(|own| known?.get(&(own.name.to_string(), own.type_id))),
         );
-        let is_in_order = columns.iter().flatten().is_sorted_by_key(|(number, _)| number);
-        columns.into_iter().map(|column| column.filter(|_| is_in_order).map(|(_, base)| base)).collect()
+        let numbers = Vec::from_iter(columns.iter().flatten().map(|own| own.number));
+        // A change that has a new column has the new ones before it too.
+        let first_new = self.live(relation.oid).map_or(i16::MAX, |(entry, _)| entry.shape.last_column + 1);
+        let earlier = first_new..numbers.last().copied().unwrap_or(0);
+        let mut expected = known
+            .into_iter()
+            .flat_map(BTreeMap::values)
+            .filter(|own| !own.is_generated && earlier.contains(&own.number));
+        let fits = numbers.is_sorted() && expected.all(|own| numbers.contains(&own.number));
+        columns.into_iter().map(|column| column.filter(|_| fits).map(|own| &own.base_type)).collect()
     }
 
     /// Whether the rows of a table have to be copied, if its destination has this id.

@@ -19,6 +19,8 @@ pub(super) struct Shape {
     /// It changes with each rewrite and `TRUNCATE`.
     pub(super) file: u32,
     pub(super) columns: Vec<Column>,
+    /// The highest number that a column has had.
+    pub(super) last_column: i16,
     /// The columns of its replica identity index, or else of its primary key.
     pub(super) key: Vec<String>,
     /// The constraint that has that index.
@@ -81,6 +83,8 @@ pub(super) struct UserType {
     pub(super) labels: Vec<(u32, String)>,
     /// The attributes of a composite type.
     pub(super) fields: Option<String>,
+    /// The highest number that one of those has had.
+    pub(super) last_field: Option<i16>,
     /// The operator `=`, if it has one of its own.
     pub(super) equality: Option<String>,
 }

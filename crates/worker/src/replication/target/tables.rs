@@ -2,7 +2,7 @@
 
 use super::{Target, begin_sql, ddl};
 use crate::connector::postgres::quoting::{joined, literal, quote, quote_all};
-use crate::replication::catalog::{self, FINGERPRINT};
+use crate::replication::catalog::{self, FIELDS, FINGERPRINT};
 use crate::replication::halt::Halt;
 use crate::replication::register::{Entry, foreign_rows};
 use crate::replication::shape::{Catalog, Column, Name, Shape, UserType};
@@ -229,13 +229,25 @@ impl Target<'_> {
             return Ok(failed);
         }
         self.begin()?;
-        let existing: Vec<Option<Vec<String>>> = self.database.json(&format!(
-            "SELECT CASE WHEN id IS NULL THEN 'null'
-                    ELSE to_json(ARRAY(SELECT enumlabel FROM pg_enum WHERE enumtypid = id)) END
-             FROM unnest(ARRAY[{}]) WITH ORDINALITY given(name, place), to_regtype(name) id ORDER BY place",
+        let existing: Vec<(Option<Vec<String>>, Option<String>)> = self.database.json(&format!(
+            "SELECT json_build_array(
+               CASE WHEN t.oid IS NOT NULL THEN ARRAY(SELECT enumlabel FROM pg_enum WHERE enumtypid = t.oid) END, {FIELDS})
+             FROM unnest(ARRAY[{}]) WITH ORDINALITY given(name, place) LEFT JOIN pg_type t ON t.oid = to_regtype(name)
+             ORDER BY place",
             joined(types.iter().map(|own| literal(&own.name)), ", ")
         ))?;
-        for (own, labels) in types.into_iter().zip(existing) {
+        for (own, (labels, fields)) in types.into_iter().zip(existing) {
+            // The text of a value has its attributes by position.
+            if let Some(wanted) = own
+                .fields
+                .as_ref()
+                .filter(|_| own.definition.is_some() && fields.is_some() && fields != own.fields)
+            {
+                failed.insert(
+                    own.oid,
+                    format!("the type {} needs the attributes ({wanted}), in this order", own.name),
+                );
+            }
             let old =
                 self.register.entries().flat_map(|entry| &entry.shape.types).find(|old| old.oid == own.oid);
             let statements = ddl::of_type(own, old, labels);

@@ -55,7 +55,7 @@ pub(in crate::replication) fn check_names(prefix: &str, catalog: &Catalog) -> Re
 }
 
 /// The value of a topic's record in the index. `starts` are the offsets from which its events fit the shape.
-pub(super) fn description(topic: &str, shape: &Shape, starts: &Offsets) -> String {
+pub(super) fn description(topic: &str, shape: &Shape, starts: &Offsets, caveat: Option<String>) -> String {
     let column = |own: &Column| {
         let sql_type = types::name(&sql_type(shape.base_type(own).0));
         replicated::Column { name: own.name.clone(), r#type: own.type_name.clone(), sql_type }
@@ -73,7 +73,8 @@ pub(super) fn description(topic: &str, shape: &Shape, starts: &Offsets) -> Strin
         types::quote(topic)
     );
     let Name(schema, table) = shape.name.clone();
-    serde_json::json!(Description { schema, table, columns, key: shape.key.clone(), declaration }).to_string()
+    serde_json::json!(Description { schema, table, columns, key: shape.key.clone(), declaration, caveat })
+        .to_string()
 }
 
 #[cfg(test)]

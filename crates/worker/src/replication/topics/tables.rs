@@ -9,7 +9,7 @@ use crate::replicated::index_topic;
 use crate::replication::books::BATCH_BYTES;
 use crate::replication::halt::Halt;
 use crate::replication::plan::{is_readable_as, is_same_table};
-use crate::replication::register::foreign_rows;
+use crate::replication::register::{Entry, foreign_rows};
 use crate::replication::shape::{Catalog, Name, Shape};
 use crate::stop::Stop;
 use client::{AlterOp, ConfigResource, NewTopic, OffsetSpec, ProducerRecord};
@@ -22,6 +22,8 @@ const MESSAGE_BYTES: usize = 1 << 20;
 #[derive(Clone)]
 pub(super) struct Described {
     pub(super) id: String,
+    /// Which rows of its table it lacks.
+    caveat: Option<String>,
     pub(super) partitions: i32,
     pub(super) bytes_max: usize,
     /// The last one that this worker has written to the index.
@@ -60,13 +62,17 @@ impl Topics<'_> {
         let restated = self.register.entries().filter(|entry| !entry.starts.is_empty());
         let starts =
             BTreeMap::from_iter(restated.map(|entry| (entry.destination_id.clone(), entry.starts.clone())));
+        let apart = catalog
+            .values()
+            .filter(|shape| shape.is_leaf() && names::owner(shape, catalog).name != *shape.root());
+        let apart = BTreeMap::from_iter(apart.map(|shape| (shape.root(), shape)));
         for (topic, owner) in &owners {
-            self.open_topic(topic, owner, &starts)
+            let caveat = apart.get(&owner.name).map(|leaf| {
+                let example = self.topic_of(leaf, catalog);
+                format!("lacks the partitions that have another key than their table. Those have topics of their own, such as {example}")
+            });
+            self.open_topic(topic, owner, &starts, caveat)
                 .map_err(|halt| halt.during(&format!("the topic {topic} of {}", owner.name)))?;
-        }
-        for entry in dropped.iter().filter(|entry| !owners.contains_key(&entry.topic)) {
-            let described = self.describe(&entry.topic)?.filter(|own| own.id == entry.destination_id);
-            self.known.extend(described.map(|own| (entry.topic.clone(), own.into())));
         }
         (self.copies, self.removals, self.routes) = (BTreeSet::new(), dropped, Default::default());
         for shape in catalog.values().filter(|shape| shape.is_leaf()) {
@@ -75,9 +81,37 @@ impl Topics<'_> {
         for name in mismatched.iter().filter(|name| !catalog.contains_key(name)) {
             self.register.update(name, |entry| entry.snapshot_lsn = None);
         }
-        // A topic whose table is gone stays as it is.
-        self.removals.retain(|entry| owners.contains_key(&entry.topic));
+        for entry in Vec::from_iter(self.removals.extract_if(.., |entry| !owners.contains_key(&entry.topic)))
+        {
+            self.abandon(&entry, catalog)?;
+        }
         Ok(self.has_work())
+    }
+
+    /// A topic whose table is gone keeps its rows, and the index says that it gets no more.
+    fn abandon(
+        &mut self,
+        Entry { shape, topic, starts, destination_id, .. }: &Entry,
+        catalog: &Catalog,
+    ) -> Result<(), Stop> {
+        let Some(described) = self.describe(topic)?.filter(|own| own.id == *destination_id) else {
+            return Ok(());
+        };
+        let caveat = Some(match catalog.values().find(|other| other.oid == shape.oid) {
+            Some(other) => {
+                format!("gets no more changes: its rows now go to {}", self.topic_of(other, catalog))
+            }
+            None => "gets no more changes: its table was dropped, or is no longer replicated".to_owned(),
+        });
+        self.publish(
+            topic,
+            Described {
+                description: names::description(topic, shape, starts, caveat.clone()),
+                caveat,
+                ..described
+            },
+        );
+        Ok(())
     }
 
     fn plan_table(&mut self, shape: &Shape, topic: &str, is_forced: bool) {
@@ -110,7 +144,13 @@ impl Topics<'_> {
             i32::try_from(found.partitions.len()).unwrap_or(1),
             limit.unwrap_or(MESSAGE_BYTES).min(RECORD_BYTES_MAX),
         );
-        Ok(Some(Described { id: found.id.to_string(), partitions, bytes_max, description: String::new() }))
+        Ok(Some(Described {
+            id: found.id.to_string(),
+            partitions,
+            bytes_max,
+            description: String::new(),
+            caveat: None,
+        }))
     }
 
     fn describe_or_create(&self, topic: &str, is_compacted: bool) -> Result<Described, Halt> {
@@ -139,10 +179,12 @@ impl Topics<'_> {
         topic: &str,
         owner: &Shape,
         starts: &BTreeMap<String, Offsets>,
+        caveat: Option<String>,
     ) -> Result<(), Halt> {
         let (cx, index) = (self.cx, index_topic(self.prefix));
-        let description =
-            |id: &String| names::description(topic, owner, starts.get(id).unwrap_or(&Offsets::new()));
+        let description = |id: &String| {
+            names::description(topic, owner, starts.get(id).unwrap_or(&Offsets::new()), caveat.clone())
+        };
         if self.known.get(topic).is_some_and(|known| known.description == description(&known.id)) {
             return Ok(());
         }
@@ -168,7 +210,7 @@ impl Topics<'_> {
             })?;
         }
         let description = description(&described.id);
-        self.publish(topic, Described { description, ..described });
+        self.publish(topic, Described { description, caveat, ..described });
         Ok(())
     }
 
@@ -177,7 +219,7 @@ impl Topics<'_> {
         self.publish(
             topic,
             Described {
-                description: names::description(topic, owner, starts),
+                description: names::description(topic, owner, starts, self.known[topic].caveat.clone()),
                 ..Described::clone(&self.known[topic])
             },
         );
