@@ -128,7 +128,7 @@ impl Manager<'_> {
             ..request(&name, &job, &secrets)?
         };
         let done = match &old {
-            None => "created",
+            None => self.check_twins(&name, &definition, &request.output).map(|()| "created")?,
             Some(old) if if_exists == IfExists::Keep => {
                 return self.keep(old);
             }
@@ -171,6 +171,24 @@ impl Manager<'_> {
         }
         self.notice(format!("job {name} {done}"))?;
         self.wait(&name, &inputs(&job), revision)
+    }
+
+    /// A second job with the same statement and tables writes each row again. A numbered name was not the user's choice.
+    fn check_twins(&self, name: &str, new: &Definition, output: &str) -> Result<()> {
+        let is_twin = |other: &jobs::Job| {
+            let is_same =
+                |old: Definition| (&old.statement, &old.relations) == (&new.statement, &new.relations);
+            other.output == output && definition(&other.definition).is_ok_and(is_same)
+        };
+        let Some(twin) = self.find(None)?.into_iter().find(is_twin) else { return Ok(()) };
+        let text = format!(
+            "the job {0} runs this statement already, so a second one writes each row again: put SET 'pipeline.name' = '{0}' before it, or delete that job",
+            twin.name
+        );
+        let is_numbered = name
+            .rsplit_once('-')
+            .is_some_and(|(family, number)| number.parse::<u16>().is_ok() && !twin.name.starts_with(family));
+        if is_numbered { Err(Error::new(text)) } else { self.parent.warn_once(text) }
     }
 
     /// For `IF NOT EXISTS`.

@@ -188,3 +188,12 @@ fn two_tables_do_not_share_a_job() {
     assert!(exit == 1 && said.contains("an earlier statement has the job p for another table"), "{said}");
     assert_eq!(node.query("SHOW JOBS"), "");
 }
+
+#[test]
+fn a_statement_that_loses_its_name_gets_no_second_job() {
+    let node = with_input();
+    node.start(&format!("{TARGETS} {}", set_of("1>o 2>o =x 3>o")));
+    let (exit, said) = node.script(&format!("{TARGETS} {}", set_of("1>o 2>o 3>o")), &["--wait"]);
+    assert!(exit == 1 && said.contains("put SET 'pipeline.name' = 'x' before it"), "{said}");
+    assert_eq!(node.query("SELECT n FROM o ORDER BY n"), "1 2 3");
+}
