@@ -147,7 +147,7 @@ pub(super) const LANES: &[Lane] = &[
         name: "sql",
         what: "queries, jobs and connectors on real nodes and PostgreSQL",
         needs: "procps python postgres pgbouncer",
-        minutes: 4,
+        minutes: 7,
         stage: Some(Stage::Worker),
         queue: Queue::Waiting,
         run: sql::lane,
