@@ -251,6 +251,18 @@ class OperatorTest(unittest.TestCase):
         command = [self.node.program, "sql", f"SELECT * FROM `{topic}.p`", "-b", str(self.node.kafka)]
         self.assertIn(f"such as {topic}.one", subprocess.run(command, capture_output=True, text=True).stderr)
 
+    def test_an_altered_publication_is_repaired_or_fails_the_job(self):
+        self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY)")
+        self.catch_up()
+        alter = f"ALTER PUBLICATION {job(self.node, self.name)['slots'][0]['name']}_inserts"
+        self.on(self.source, f"{alter} SET TABLE t WHERE (id > 5); INSERT INTO t VALUES (1)")
+        self.catch_up()
+        self.on(self.source, "INSERT INTO t VALUES (2)")
+        self.catch_up()
+        self.assertEqual(self.on(self.target, "TABLE t ORDER BY id"), ["1", "2"])
+        self.on(self.source, f"{alter} SET (publish = 'truncate')")
+        self.shows("failed", "was dropped or altered")
+
     def test_colliding_names_and_large_values_are_reported(self):
         self.on(self.source, 'CREATE TABLE "a b" (id int PRIMARY KEY, v text); CREATE TABLE a_b (id int)')
         self.assertRegex(self.refusal("sql", self.statement()), '"a_b" collides with .*"a b"')

@@ -186,7 +186,7 @@ class Workload:
     def alter_column(self, table: Table, new: str) -> str | None:
         random, columns = self.random, table.columns
         old, of = random.choice(list(columns.items()))
-        # With a TRUNCATE before the job's next probe, these look like a rewrite. Only topics with keys then get all changes.
+        # Events without a key name their rows by all columns, so any change of those writes the topic again.
         table.is_copied_again |= not table.key
         match random.choice(["add", "default", "volatile", "drop", "rename", "using", "text", *["widen"] * 5]):
             case "add":
@@ -201,6 +201,8 @@ class Workload:
                 action = f"ADD {quote(new)} uuid DEFAULT gen_random_uuid()"
             case "drop":
                 del columns[old]
+                # The job may have had no probe since it was added.
+                table.is_copied_again |= old.lower().startswith("added")
                 return f"DROP {quote(old)}"
             case "rename":
                 columns[new] = columns.pop(old)

@@ -137,7 +137,7 @@ pub(super) fn read(database: &Database<'_>, chosen: &str) -> Result<Catalog, Hal
     let [inserts, updates] = database.cx.publications.each_ref().map(|name| {
         format!(
             "(SELECT r.oid || ' ' || p.xmin FROM pg_publication p JOIN pg_publication_rel r ON prpubid = p.oid
-              WHERE pubname = {} AND prrelid = c.oid)",
+              WHERE pubname = {} AND prrelid = c.oid AND coalesce(to_jsonb(r) ->> 'prqual', to_jsonb(r) ->> 'prattrs') IS NULL)",
             literal(name)
         )
     });

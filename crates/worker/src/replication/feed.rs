@@ -95,6 +95,16 @@ fn create(session: &mut Session, slot: &str, publications: &[String; 2]) -> Resu
     session.create_slot(slot, false)
 }
 
+/// A query that has a row if a publication has the changes at its place in [`PUBLISHED`].
+pub(super) fn is_intact(publication: &str, at: usize) -> String {
+    let condition = ["pubinsert AND pubtruncate", "pubupdate AND pubdelete"][at];
+    format!("SELECT 1 FROM pg_publication WHERE pubname = {} AND {condition}", literal(publication))
+}
+
+pub(super) fn altered(publication: &str) -> String {
+    format!("its publication {publication} was dropped or altered, so changes are lost")
+}
+
 /// Where the changes of the slot begin, or why some are lost.
 fn check(
     session: &mut Session,
@@ -102,16 +112,9 @@ fn check(
     publications: &[String; 2],
     positions: &[(&str, u64)],
 ) -> Result<Result<u64, String>, Stop> {
-    for (name, condition) in publications.iter().zip(["pubinsert AND pubtruncate", "pubupdate AND pubdelete"])
-    {
-        if session
-            .row::<0>(&format!(
-                "SELECT FROM pg_publication WHERE pubname = {} AND {condition}",
-                literal(name)
-            ))?
-            .is_none()
-        {
-            return Ok(Err(format!("its publication {name} was dropped or altered, so changes are lost")));
+    for (at, name) in publications.iter().enumerate() {
+        if session.row::<0>(&is_intact(name, at))?.is_none() {
+            return Ok(Err(altered(name)));
         }
     }
     let mut confirmed = Ok(0);

@@ -47,12 +47,10 @@ pub(super) fn is_same_table(old: &Shape, new: &Shape) -> bool {
         && key(old) == key(new)
 }
 
-/// Whether a new column may have the name of one that was added and dropped between the shapes, and whose values changes have.
+/// Whether a column was added and dropped between the shapes. Changes may have its values, and a later column its name.
 fn hides_columns(old: &Shape, new: &Shape) -> bool {
     let added = new.columns.iter().filter(|column| column.number > old.last_column).count();
-    old.oid == new.oid
-        && added > 0
-        && usize::try_from(new.last_column - old.last_column).is_ok_and(|count| count > added)
+    old.oid == new.oid && usize::try_from(new.last_column - old.last_column).is_ok_and(|count| count > added)
 }
 
 /// Whether a reader with the columns of the new shape can follow the events of the old one.

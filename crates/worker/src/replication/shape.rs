@@ -34,6 +34,7 @@ pub(super) struct Shape {
     /// What follows `PARTITION BY`.
     pub(super) partition_key: Option<String>,
     /// Its memberships in the publications of insertions and of updates. Changes may be missing between two memberships.
+    /// One with a row filter or a column list does not count.
     pub(super) published: [Option<String>; 2],
     pub(super) is_owned: bool,
     pub(super) is_readable: bool,

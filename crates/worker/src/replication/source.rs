@@ -3,6 +3,7 @@
 use super::catalog::{self, FINGERPRINT};
 use super::context::Context;
 use super::database::{Database, settings};
+use super::feed;
 use super::halt::Halt;
 use super::shape::{Catalog, Column, Name, Shape};
 use crate::clock;
@@ -129,6 +130,9 @@ impl<'a> Source<'a> {
     pub(super) fn publication_changes(&self, catalog: &Catalog) -> Result<Vec<String>, Halt> {
         let mut statements = Vec::new();
         for (at, publication) in self.0.cx.publications.iter().enumerate() {
+            if self.0.texts(&feed::is_intact(publication, at))?.is_empty() {
+                return Err(Halt::lost(&feed::altered(publication)));
+            }
             let members: Vec<(u32, Name)> = self.0.json(&format!(
                 "SELECT json_build_array(c.oid::int8, ARRAY[nspname, relname]) FROM pg_publication p
                  JOIN pg_publication_rel ON prpubid = p.oid JOIN pg_class c ON c.oid = prrelid
@@ -140,7 +144,9 @@ impl<'a> Source<'a> {
                 format!("ALTER PUBLICATION {} {verb} TABLE ONLY {}", quote(publication), name.quoted())
             };
             let removed = members.iter().filter(|(oid, name)| {
-                !catalog.get(name).is_some_and(|own| own.oid == *oid && belongs(own, at))
+                !catalog
+                    .get(name)
+                    .is_some_and(|own| own.oid == *oid && belongs(own, at) && own.published[at].is_some())
             });
             statements.extend(removed.map(|(_, name)| alter("DROP", name)));
             let added = catalog.values().filter(|shape| lacks_publication(shape, at));
