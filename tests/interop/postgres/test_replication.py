@@ -263,6 +263,17 @@ class OperatorTest(unittest.TestCase):
         self.on(self.source, f"{alter} SET (publish = 'truncate')")
         self.shows("failed", "was dropped or altered")
 
+    def test_options_leave_out_existing_rows_and_excluded_tables(self):
+        self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE tmp_1 (); INSERT INTO t VALUES (1)")
+        options = {f"source.{key}": value for key, value in LOGIN.items()}
+        options |= {"source.url": f"postgresql://{self.source.address}/postgres", "topic.prefix": self.name}
+        options |= {"tables": f"{self.name}.*", "tables.exclude": "*.tmp_*", "snapshot.mode": "no_data"}
+        self.node.cli("sql", "--wait", f"CREATE REPLICATION {self.name} {with_options(options)}")
+        self.on(self.source, "INSERT INTO t VALUES (2); CREATE TABLE tmpx (id int PRIMARY KEY); INSERT INTO tmpx VALUES (3)")
+        self.catch_up()
+        self.assertEqual(self.query("SELECT id FROM `TOPIC.t` UNION SELECT id FROM `TOPIC.tmpx` ORDER BY id"), ["2", "3"])
+        self.assertEqual(job(self.node, self.name)["warnings"], [])
+
     def test_colliding_names_and_large_values_are_reported(self):
         self.on(self.source, 'CREATE TABLE "a b" (id int PRIMARY KEY, v text); CREATE TABLE a_b (id int)')
         self.assertRegex(self.refusal("sql", self.statement()), '"a_b" collides with .*"a b"')
