@@ -250,6 +250,8 @@ class OperatorTest(unittest.TestCase):
         wait_for("the reader's warning", lambda: f"now go to {topic}.u" in str(job(self.node, reader)["warnings"]))
         command = [self.node.program, "sql", f"SELECT * FROM `{topic}.p`", "-b", str(self.node.kafka)]
         self.assertIn(f"such as {topic}.one", subprocess.run(command, capture_output=True, text=True).stderr)
+        self.node.cli("sql", "--rebuild", f"CREATE OR REPLACE TABLE {reader} AS SELECT COUNT(*) AS n FROM `{topic}.p`")
+        wait_for("the same warning", lambda: f"such as {topic}.one" in str(job(self.node, reader)["warnings"]))
 
     def test_an_altered_publication_is_repaired_or_fails_the_job(self):
         self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY)")
