@@ -137,6 +137,8 @@ fn flink_continues_each_kind_of_job() {
     let (mut flink, mut topics) = (Command::new("java"), Vec::new());
     flink.args([
         "-XX:TieredStopAtLevel=1",
+        // At that level the default is 48 MB. Once the jobs have filled it, the JVM only interprets.
+        "-XX:ReservedCodeCacheSize=240m",
         "-XX:+UseSerialGC",
         "-cp",
         &std::env::var("FLINK_JARS").unwrap(),
