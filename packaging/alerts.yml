@@ -171,6 +171,13 @@ groups:
         annotations:
           summary: "SQL job {{ $labels.name }} has failed. `ottla job describe {{ $labels.name }}` says why."
 
+      - alert: OttlaJobWaits
+        expr: max by (job, name) (avg_over_time(ottla_job_waiting{job=~"ottla.*"}[5m])) > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "SQL job {{ $labels.name }} makes no progress. `ottla job describe {{ $labels.name }}` says what it waits for."
+
       - alert: OttlaJobIncomplete
         expr: max by (job, name, kind) (ottla_job_warnings{job=~"ottla.*"}) > 0
         for: 10m

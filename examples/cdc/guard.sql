@@ -3,7 +3,7 @@
 DROP SCHEMA IF EXISTS _ottla_guard CASCADE;
 CREATE SCHEMA _ottla_guard;
 CREATE FUNCTION _ottla_guard.unpublish() RETURNS event_trigger LANGUAGE plpgsql SECURITY DEFINER
-  SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' SET jit = off AS $$
+  SET search_path = pg_catalog, pg_temp SET lock_timeout = '1ms' SET jit = off AS $$
 DECLARE
   own record;
 BEGIN
@@ -14,9 +14,12 @@ BEGIN
   FOR own IN
     WITH RECURSIVE tree(publication, member, id) AS (
       SELECT prpubid, prrelid, prrelid FROM pg_publication_rel
+      UNION SELECT oid, relid, relid FROM pg_publication, pg_get_publication_tables(pubname::text)
+        WHERE current_setting('transaction_isolation') <> 'read committed' AND pubname ~ '_[0-9a-f]{16}_(updates|[0-9a-f]{8})$'
       UNION SELECT publication, member, inhrelid FROM tree JOIN pg_inherits ON inhparent = id
         JOIN pg_class parent ON parent.oid = id AND relkind = 'p')
-    SELECT DISTINCT pubname, member::regclass FROM tree JOIN pg_publication p ON p.oid = publication JOIN pg_class c ON c.oid = id
+    SELECT DISTINCT pubname, member::regclass, c.oid::regclass AS leaf
+    FROM tree JOIN pg_publication p ON p.oid = publication JOIN pg_class c ON c.oid = id
     WHERE relkind = 'r' AND pubname ~ '_[0-9a-f]{16}_(updates|[0-9a-f]{8})$'
       AND c.oid IN (SELECT relation FROM pg_locks WHERE pid = pg_backend_pid()) AND (
       relreplident = 'f' AND to_jsonb(p) ->> 'pubgencols' = 'n'
@@ -28,7 +31,19 @@ BEGIN
       AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attgenerated <> ''
         AND attnum = ANY ((indkey::int2[])[0:indnkeyatts - 1]))) END)
   LOOP
-    EXECUTE format('ALTER PUBLICATION %I DROP TABLE ONLY %s', own.pubname, own.member);
+    FOR attempts_left IN REVERSE 40..0 LOOP
+      BEGIN
+        EXECUTE format('ALTER PUBLICATION %I DROP TABLE ONLY %s', own.pubname, own.member);
+        EXIT;
+      EXCEPTION
+        WHEN undefined_object THEN EXIT;
+        WHEN lock_not_available THEN PERFORM pg_sleep(0.05);
+      END;
+      IF attempts_left = 0 AND (SELECT relreplident <> 'f' FROM pg_class WHERE oid = own.leaf) THEN
+        EXECUTE format('ALTER TABLE %s REPLICA IDENTITY FULL', own.leaf);
+        RAISE WARNING 'ottla_guard: % now has REPLICA IDENTITY FULL, because another transaction has locked its publication', own.leaf;
+      END IF;
+    END LOOP;
   END LOOP;
 EXCEPTION WHEN OTHERS THEN
   RAISE WARNING 'ottla_guard: %', SQLERRM;

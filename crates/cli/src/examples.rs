@@ -34,6 +34,7 @@ ottla job skip report
 ottla job verify shop
 ottla job recopy shop public.orders
 ottla job guard > guard.sql
+ottla job forget-sources shop
 ottla job delete totals
 ottla redrive orders --dry-run
 ottla group list

@@ -36,6 +36,8 @@ pub(crate) enum Job {
     Recopy(Recopy),
     /// Print the SQL with which a superuser protects a PostgreSQL source from failing updates.
     Guard,
+    /// Stop dropping the replication slots in a job's former sources, such as a database that no longer exists.
+    ForgetSources(Named),
 }
 
 /// `ottla job skip`
@@ -79,6 +81,9 @@ pub(crate) struct Describe {
 /// `ottla job export`
 #[derive(Debug, Args)]
 pub(crate) struct Export {
+    /// Also export a job for which Flink could give other rows, with a warning that says when.
+    #[arg(long)]
+    allow_differences: bool,
     #[command(flatten)]
     job: Named,
     #[command(flatten)]
@@ -103,11 +108,14 @@ impl Job {
                 Self::Pause(job) => job.alter(Action::Pause).await,
                 Self::Resume(job) => job.alter(Action::Resume).await,
                 Self::Delete(job) => job.delete().await,
+                Self::ForgetSources(job) => job.forget_sources().await,
                 Self::Skip(skip) => skip.run().await,
                 Self::Verify(job) => job.ask_replication(Operation::Verify).await,
                 Self::Recopy(Recopy { job, tables }) => job.ask_replication(Operation::Recopy(tables)).await,
                 Self::Guard => say(include_str!("../../../examples/cdc/guard.sql").trim_end()),
-                Self::Export(Export { job, registry }) => export(&job.name, &job.connect, &registry).await,
+                Self::Export(Export { allow_differences, job, registry }) => {
+                    export(&job.name, allow_differences, &job.connect, &registry).await
+                }
             }
         })
     }
@@ -255,6 +263,19 @@ impl Named {
             Some(left) => Err(Failure::failed(visible(&left))),
             None => say(&format!("job {} deleted", self.name)),
         }
+    }
+
+    async fn forget_sources(self) -> Done {
+        let request = AlterSqlJobRequest {
+            name: self.name.as_str().into(),
+            revision: 0,
+            ..AlterSqlJobRequest::default()
+        };
+        jobs::alter(&self.connect.admin()?, Action::ForgetFormer, request).await?;
+        say(&format!(
+            "job {} has forgotten its former sources; a slot that remains there retains WAL",
+            self.name
+        ))
     }
 
     async fn alter(self, action: Action) -> Done {

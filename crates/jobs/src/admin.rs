@@ -37,6 +37,8 @@ pub enum Action {
     RecordCommit = 5,
     /// Starts it anew with a [`Command`](crate::Command), which the request has in place of a definition.
     Command = 6,
+    /// Stops dropping the slots of the request's former revision, or of all if that is 0.
+    ForgetFormer = 7,
 }
 
 /// A job that the caller may see.
@@ -296,9 +298,10 @@ pub async fn delete<T: Transport>(admin: &Admin<T>, name: &str) -> Result<Option
     let before = describe(admin, Some(name)).await?.pop();
     alter(admin, Action::Delete, AlterSqlJobRequest { name: name.into(), ..AlterSqlJobRequest::default() })
         .await?;
-    let Some(job) = before.filter(|job| job.inputs.iter().any(|input| input.contains("://"))) else {
-        return Ok(None);
-    };
+    let has_former =
+        |job: &Job| job.status.warnings.iter().any(|one| one.kind == crate::WarningKind::SlotLeft);
+    let has_slots = |job: &Job| has_former(job) || job.inputs.iter().any(|input| input.contains("://"));
+    let Some(job) = before.filter(has_slots) else { return Ok(None) };
     let Err(cause) = await_release(admin, &job).await else { return Ok(None) };
     let slots: Vec<_> = job.status.slots.iter().map(|slot| slot.name.as_str()).collect();
     Ok(Some(format!(

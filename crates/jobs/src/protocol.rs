@@ -44,6 +44,9 @@ pub struct Request {
     /// The URL of the schema registry for that script, without a login.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub registry: Option<String>,
+    /// Whether that script may give other rows than the job.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub allows_differences: bool,
 }
 
 /// An earlier script.

@@ -59,6 +59,8 @@ pub(crate) const FORMATS: [(&str, Format); 12] = [
 
 /// The option for the form in which JSON timestamps are written. Both are read.
 pub(crate) const TIMESTAMP_FORMAT: &str = "timestamp-format.standard";
+/// The option with which the events of Debezium find their rows as those without a record key do. Flink always does so.
+pub const IGNORE_RECORD_KEY: &str = "ignore-record-key";
 const BOOLEAN: &[&str] = &["true", "false"];
 
 /// A format with its options.
@@ -70,6 +72,8 @@ pub struct Encoding {
     pub reader_id: Option<i32>,
     /// Whether a JSON object or array that is read as STRING keeps its whitespace and escapes.
     pub keeps_json: bool,
+    /// Whether an option has the URL of a registry, which need not be that of this cluster.
+    pub names_registry: bool,
     /// By their names without the format's.
     pub(crate) options: BTreeMap<String, String>,
 }
@@ -174,6 +178,7 @@ impl Encoding {
             "array-element-delimiter" if is_csv && !option.value.is_empty() => &[],
             "null-literal" if is_csv => &[],
             "database.include" | "table.include" if format == "canal-json" => &[],
+            IGNORE_RECORD_KEY if format.starts_with("debezium-") => BOOLEAN,
             "charset" if format == "raw" => &["UTF-8"],
             "endianness" if format == "raw" => &["big-endian", "little-endian"],
             "encoding" if format == "avro" => &["binary"],
@@ -190,6 +195,7 @@ impl Encoding {
             }
             _ if is_character => &[],
             _ if has_registry && is_connection => {
+                self.names_registry |= name == "url";
                 return Ok(Some("schemas are those of this cluster's registry"));
             }
             _ => return Err(Error::unsupported(format!("the option '{}'", option.key)).at(option.span)),

@@ -22,7 +22,7 @@ mod topic;
 pub use avro::avro_schema;
 pub use catalog::{Catalog, Mode, Topic};
 pub use definition::{Definition, Secrets};
-pub use encoding::{Encoding, Envelope, Format};
+pub use encoding::{Encoding, Envelope, Format, IGNORE_RECORD_KEY};
 pub use export::{Export, Exported, TopicFacts};
 pub use functions::cast::{lenient as try_cast, print};
 pub use functions::pattern::reformatter;

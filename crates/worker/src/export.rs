@@ -9,12 +9,12 @@ use crate::{catalog, manage};
 use arrow::datatypes::DataType;
 use client::OffsetSpec;
 use client::core::partitioner::partition_of_key;
-use jobs::protocol::Event;
+use jobs::protocol::{Event, Request};
 use jobs::{Position, State, Status};
 use serde_json::Value;
 use sql::{Export, Exported, Format, Hidden, Secrets, Table, TopicFacts};
 
-pub(crate) fn run(name: &str, registry: &str, cluster: &Cluster, parent: &Parent) -> Result<(), Stop> {
+pub(crate) fn run(name: &str, request: &Request, cluster: &Cluster, parent: &Parent) -> Result<(), Stop> {
     let jobs::Job { definition, status, .. } =
         cluster.ask(async |admin| jobs::describe_one(admin, name).await)?;
     let (definition, schemas) = (manage::definition(&definition)?, Schemas::new(parent));
@@ -26,7 +26,16 @@ pub(crate) fn run(name: &str, registry: &str, cluster: &Cluster, parent: &Parent
         .watermark_ms
         .and(status.frontier.as_ref())
         .and_then(|own| own.watermarks.get(Hidden::Rowtime.name()).copied());
-    let mut export = Export { name, servers: &servers.join(","), registry, watermark, ..Export::default() };
+    let (registry, allows_differences) =
+        (request.registry.as_deref().unwrap_or_default(), request.allows_differences);
+    let mut export = Export {
+        name,
+        servers: &servers.join(","),
+        registry,
+        watermark,
+        allows_differences,
+        ..Export::default()
+    };
     for table in job.inputs().chain([&job.target]).filter(|table| table.connector.is_topic()) {
         let sample =
             catalog::sample(cluster, &table.topic).and_then(|sample| {
@@ -90,6 +99,7 @@ fn facts(
         has_iso_times: rows.any(|value| has_iso_time(value, &row)),
         has_wrapped_events: values.iter().any(|value| value["payload"]["op"].is_string()),
         encoded_column: sample.iter().find_map(|record| encoded_column(record.value.as_deref()?, table)),
+        has_defaults: table.value.reader_id.map_or(Ok(false), |id| schemas.fills_fields(id))?,
         has_opaque_keys: keys().any(|(key, _)| {
             json(key).is_none_or(|key| key_fields.iter().any(|field| key.get(field.name()).is_none()))
         }),

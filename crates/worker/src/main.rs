@@ -75,7 +75,7 @@ fn run(parent: &Parent, request: &Request) -> Result<(), Stop> {
         (Some(cluster), Some(task), _) => job::run(task, cluster, parent, request.memory_bytes),
         (Some(cluster), None, Some(job)) => {
             // Nothing would retry an export.
-            let exported = export::run(job, request.registry.as_deref().unwrap_or_default(), cluster, parent);
+            let exported = export::run(job, request, cluster, parent);
             Ok(exported.map_err(sql::Error::from)?)
         }
         _ => {

@@ -19,8 +19,10 @@ use std::time::{Duration, Instant};
 const AHEAD_MILLIS_MAX: i64 = 3_600_000;
 /// A partition is paused while its watermark is further ahead of one with a backlog, because its windows would pile up.
 const DRIFT_MILLIS_MAX: i64 = 60_000;
-/// About the most bytes of state whose windows one flush closes.
+/// About the most bytes of state whose windows one flush closes, and their share of a job's memory. Until their commit, small
+/// rows take many times their size.
 const CLOSED_BYTES_MAX: usize = 8 << 20;
+const CLOSED_SHARE: u64 = 64;
 const UNDELETED: &str =
     "; this is a deletion, so a row from before the job was replaced may remain: --rebuild removes it";
 const INCOMPLETE: &str = "it is late, so rows that it would match or change may be final";
@@ -72,6 +74,7 @@ pub(crate) struct Pipeline<'a> {
     single_rows: Vec<Source>,
     pub(crate) schemas: &'a Schemas<'a>,
     observed_at: Instant,
+    closed_bytes_max: usize,
     /// Whether the tables for lookups have been read to their end.
     pub(crate) has_loaded: bool,
     /// Whether a rejected update leaves the previous version of its row in the result.
@@ -113,6 +116,7 @@ impl<'a> Pipeline<'a> {
             watermarks,
             single_rows,
             schemas,
+            closed_bytes_max: CLOSED_BYTES_MAX,
             observed_at: clock::now(),
             has_loaded: false,
             keeps_rows: false,
@@ -409,12 +413,18 @@ impl<'a> Pipeline<'a> {
         ahead.map(|((topic, partition), _)| (topic.clone(), partition)).collect()
     }
 
+    /// Makes its flushes fit a memory limit.
+    pub(crate) fn limit_memory(&mut self, bytes: u64) {
+        self.closed_bytes_max =
+            usize::try_from(bytes / CLOSED_SHARE).unwrap_or(usize::MAX).min(CLOSED_BYTES_MAX);
+    }
+
     /// Outputs what has changed, and some of the windows that a watermark closes. Returns whether those were all.
     pub(crate) fn flush(&mut self, watermark: i64, receiver: &mut dyn Receiver) -> Result<bool> {
         self.dataflow.state.set_time(clock::now_millis());
-        Ok(self
-            .dataflow
-            .flush(watermark, CLOSED_BYTES_MAX, &mut |output| Ok(forward(output, (&[], ""), receiver)?))?)
+        Ok(self.dataflow.flush(watermark, self.closed_bytes_max, &mut |output| {
+            Ok(forward(output, (&[], ""), receiver)?)
+        })?)
     }
 }
 

@@ -1,14 +1,15 @@
 """Jobs at their limits, on sources with unusual settings, and after unusual changes."""
 
 import os
+import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
 import servers
-from faults import await_job, job
+from faults import await_job, job, kill, restart
 from replication_case import ReplicationCase
 
-from examples.stack import Failure, run, wait_for
+from examples.stack import Failure, Stack, run, wait_for
 
 LARGE = "CREATE TABLE t (note text, body text, id int PRIMARY KEY)"
 OVERSIZED = "INSERT INTO t VALUES (NULL, 'a', 1), ('x', repeat('x', 135000000), 7)"
@@ -42,6 +43,11 @@ class LimitTest(ReplicationCase):
         self.on(self.source, "".join(f"CREATE TABLE t{number} (n int);" for number in range(10_001)))
         self.assertIn("more than 10000 tables", self.refusal("sql", "--wait", self.statement()))
         self.assertEqual(self.source.sql("SELECT pubname FROM pg_publication"), [])
+
+    def test_a_job_that_cannot_start_has_no_slot(self):
+        self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY)")
+        self.assertIn("ottla_guard", self.refusal("sql", self.statement(**{"source.guard": "required"})))
+        self.assertFalse(job(self.node, self.name).get("slots"))
 
     def test_invalid_text_fails_the_job(self):
         self.source.sql("CREATE DATABASE raw OWNER shop ENCODING SQL_ASCII TEMPLATE template0")
@@ -142,9 +148,26 @@ class LimitTest(ReplicationCase):
         url = {"source.url": f"postgresql://{other.address}/postgres"}
         self.assertIn("pg_drop_replication_slot", self.refusal("sql", "--rebuild", "--wait", self.statement(**url)))
         self.shows("running", "slot-left")
+        kill(self.node.process)
+        restart(self.node.process)
+        self.shows("running", "slot-left")
+        doctor = subprocess.run([self.node.program, "doctor", "-b", str(self.node.kafka)], capture_output=True)
+        self.assertIn(b"former source", doctor.stdout)
         self.source.sql("ALTER USER shop LOGIN")
         wait_for("the warning to go", lambda: not job(self.node, self.name)["warnings"])
         self.assertEqual(self.source.sql("SELECT 1 FROM pg_replication_slots"), [])
+
+    def test_a_former_source_that_is_gone_can_be_forgotten(self):
+        table = f"CREATE SCHEMA IF NOT EXISTS {self.name}; CREATE TABLE t (id int PRIMARY KEY)"
+        self.on(self.source, table)
+        with Stack() as stack:
+            gone = servers.start(stack, "gone")
+            self.on(gone, table)
+            self.node.cli("sql", "--wait", self.statement(**{"source.url": f"postgresql://{gone.address}/postgres"}))
+        self.assertIn("forget-sources", self.refusal("sql", "--rebuild", "--wait", self.statement()))
+        self.node.cli("job", "forget-sources", self.name)
+        wait_for("the warning to go", lambda: not job(self.node, self.name)["warnings"])
+        self.assert_equal_everywhere()
 
     def test_jobs_warn_while_the_guard_is_missing(self):
         self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY)")
@@ -181,6 +204,25 @@ class LimitTest(ReplicationCase):
         self.on(self.source, "DROP INDEX CONCURRENTLY other; UPDATE t SET n = 2")
         self.on(self.source, 'ALTER TABLE t REPLICA IDENTITY FULL; DROP INDEX CONCURRENTLY "My key"; UPDATE t SET n = 3')
         self.assert_equal_everywhere()
+
+    def test_concurrent_migrations_neither_fail_nor_wait_for_the_job(self):
+        tables = "; ".join(f"CREATE TABLE {name} (id int PRIMARY KEY, v int)" for name in "ab")
+        self.on(self.source, f"{tables}; INSERT INTO b VALUES (1, 1)")
+        servers.guard(self.source)
+        self.addCleanup(self.source.sql, "DROP SCHEMA _ottla_guard CASCADE")
+        self.catch_up()
+        with servers.connect(self.source) as first, servers.connect(self.source) as old:
+            for connection in (first, old):
+                connection.execute(f"SET search_path = {self.name}")
+            first.execute("BEGIN; ALTER TABLE a DROP CONSTRAINT a_pkey; ALTER TABLE a ADD PRIMARY KEY (id)")
+            self.on(self.source, "CREATE TABLE n (id int PRIMARY KEY, v int); INSERT INTO n VALUES (1, 1)")
+            self.shows("waiting", "publishing tables")
+            self.on(self.source, "BEGIN; ALTER TABLE b DROP CONSTRAINT b_pkey; UPDATE b SET v = 2; COMMIT")
+            old.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM pg_class LIMIT 1")
+            first.execute("ALTER TABLE n ADD added int; COMMIT")
+            self.assert_equal_everywhere()
+            old.execute("ALTER TABLE n DROP CONSTRAINT n_pkey; UPDATE n SET v = 2; COMMIT")
+        self.shows("running", "n has no usable replica identity")
 
     def test_a_target_table_follows_a_new_key_before_its_first_copy(self):
         function = "CREATE FUNCTION f(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT $1'"
@@ -236,6 +278,67 @@ class LimitTest(ReplicationCase):
             self.assert_equal_everywhere()
             self.assert_equal_everywhere()
         self.assertEqual(self.query("SELECT id, v FROM `TOPIC.t` ORDER BY v"), ["1,1", "1,2"])
+
+    def test_partitions_leave_return_and_exchange_their_bounds(self):
+        self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY, v int, gone int) PARTITION BY RANGE (id)")
+        low, high = "FOR VALUES FROM (0) TO (10)", "FOR VALUES FROM (10) TO (20)"
+        self.on(self.source, f"CREATE TABLE a PARTITION OF t {low}; CREATE TABLE b PARTITION OF t {high}")
+        self.on(self.source, "INSERT INTO t VALUES (1, 1), (2, 2), (11, 3)")
+        self.catch_up()
+        detach, attach = "ALTER TABLE t DETACH PARTITION", "ALTER TABLE t ATTACH PARTITION"
+        for change in (
+            f"{detach} a; ALTER TABLE a ADD own int",
+            "ALTER TABLE a DROP own, DROP gone; ALTER TABLE t DROP gone",
+            f"{attach} a {low}; DELETE FROM t WHERE id = 2",
+            f"{detach} a",
+            f"{detach} b; UPDATE a SET id = id + 10; UPDATE b SET id = id - 10; {attach} a {high}; {attach} b {low}",
+            f"{detach} a; {detach} b; UPDATE a SET id = 1; UPDATE b SET id = 11; {attach} a {low}; {attach} b {high}",
+            f"{detach} b; CREATE TABLE c (LIKE t); INSERT INTO c VALUES (12, 4); {attach} c {high}",
+        ):
+            self.on(self.source, change)
+            self.assert_equal_everywhere()
+        self.assertEqual(self.query("SELECT id, v FROM `TOPIC.t` ORDER BY v"), ["1,1", "12,4"])
+
+    def test_a_partition_with_partitions_is_detached_and_attached(self):
+        self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY) PARTITION BY RANGE (id)")
+        self.on(self.source, "CREATE TABLE s PARTITION OF t FOR VALUES FROM (0) TO (9) PARTITION BY RANGE (id)")
+        self.on(self.source, "CREATE TABLE a PARTITION OF s FOR VALUES FROM (0) TO (5); INSERT INTO t VALUES (1)")
+        self.catch_up()
+        detach, attach = "ALTER TABLE t DETACH PARTITION s", "ALTER TABLE t ATTACH PARTITION s FOR VALUES FROM (0) TO"
+        for change, rows in (
+            (detach, []),
+            (f"{attach} (9)", ["1"]),
+            (f"{detach}; {attach} (5); CREATE TABLE b PARTITION OF t FOR VALUES FROM (5) TO (9)", ["1"]),
+        ):
+            self.on(self.source, change)
+            self.assert_equal_everywhere()
+            self.assertEqual(self.on(self.target, "TABLE t"), rows)
+
+    def test_generated_columns_get_the_collation_of_the_source(self):
+        generated = "GENERATED ALWAYS AS (upper(s)) STORED"
+        self.on(self.source, f'CREATE TABLE t (id int PRIMARY KEY, s text COLLATE "tr-x-icu", u text {generated})')
+        self.on(self.source, "CREATE TABLE p (id int PRIMARY KEY, s text); INSERT INTO t VALUES (1, 'i')")
+        self.catch_up()
+        self.on(self.source, f'ALTER TABLE p ALTER s TYPE text COLLATE "tr-x-icu"; ALTER TABLE p ADD u text {generated}')
+        self.on(self.source, "INSERT INTO p VALUES (1, 'i')")
+        self.assert_equal_everywhere()
+        self.assertEqual(self.on(self.target, "SELECT u FROM t UNION ALL SELECT u FROM p"), ["\u0130"] * 2)
+
+    def test_generated_text_waits_for_an_equal_default_collation(self):
+        self.on(self.source, "CREATE TABLE t (s text PRIMARY KEY, u text GENERATED ALWAYS AS (upper(s)) STORED)")
+        self.target.sql("CREATE DATABASE turkish OWNER shop TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'tr'")
+        self.node.cli("sql", self.statement(**{"target.url": f"postgresql://{self.target.address}/turkish"}))
+        self.shows("waiting", "different default collations")
+
+    def test_a_connection_that_goes_silent_is_replaced(self):
+        self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY)")
+        self.catch_up()
+        backends = self.target.sql("SELECT pid FROM pg_stat_activity WHERE application_name = 'ottla-sql'")
+        with servers.frozen([int(pid) for pid in backends]):
+            self.on(self.source, "INSERT INTO t VALUES (1)")
+            self.shows("waiting", "has not responded")
+            wait_for("a new worker", lambda: job(self.node, self.name)["restarts"] > 0)
+        self.assert_equal_everywhere()
 
     def test_another_database_of_the_server_leaves_no_publication_behind(self):
         self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY)")

@@ -1,5 +1,5 @@
 //! AlterSqlJob (20012, Ottla's own): creates, replaces, pauses, resumes or deletes a job, records its first commit,
-//! or passes it a command.
+//! passes it a command, or forgets its former sources.
 //!
 //! The definition is not read here. A job runs with its owner's permissions, so a wrong list of topics gains nothing; they are
 //! checked so that a job that could not run is not created, and so that only a writer of a topic describes its columns.
@@ -37,6 +37,7 @@ impl OnController for AlterSqlJob {
                 Ok(JobAction::RecordCommit { revision: request.revision, generation })
             }
             6 => Ok(JobAction::Command(request.definition.to_string())),
+            7 => Ok(JobAction::ForgetFormer((request.revision > 0).then_some(request.revision))),
             other => {
                 Err(Refusal { code: ErrorCode::InvalidRequest, message: format!("Unknown action {other}.") })
             }
@@ -97,6 +98,7 @@ fn job(cx: &ViewContext<'_>, request: &AlterSqlJobRequest) -> Outcome<Box<SqlJob
         state_topic_id: String::new(),
         committed_generation: None,
         command: None,
+        former: Vec::new(),
     }))
 }
 

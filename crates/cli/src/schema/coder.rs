@@ -99,6 +99,11 @@ impl Schemas {
         self.source_in(&self.registry.get(&format!("/schemas/{path}"))?)
     }
 
+    /// The subjects that have the schema at such a path, also deleted ones.
+    pub(crate) fn subjects(&self, path: &str) -> Done<Value> {
+        self.registry.get(&format!("/schemas/{path}/subjects?deleted=true"))
+    }
+
     fn source_in(&self, found: &Value) -> Done<Source> {
         let mut references = Vec::new();
         self.add_references(found, &mut BTreeSet::new(), &mut references)?;

@@ -41,13 +41,19 @@ fn cluster(connect: &Connect) -> Done<Cluster> {
 }
 
 /// Prints the script with which Flink runs a job.
-pub(crate) async fn export(job: &str, connect: &Connect, registry: &crate::schema::At) -> Done {
+pub(crate) async fn export(
+    job: &str,
+    allows_differences: bool,
+    connect: &Connect,
+    registry: &crate::schema::At,
+) -> Done {
     jobs::describe_one(&connect.admin()?, job).await?;
     let (version, cluster) = (VERSION.to_owned(), Some(cluster(connect)?));
     let request = Request {
         version,
         cluster,
         export: Some(job.to_owned()),
+        allows_differences,
         registry: Some(registry.public_url(&connect.client_settings()?)),
         memory_bytes: EXPORT_MEMORY_BYTES,
         ..Request::default()
@@ -180,11 +186,15 @@ fn opened<'a>(
 }
 
 fn schema(registry: Done<&Schemas>, path: &str) -> SchemaReply {
-    match registry.and_then(|registry| registry.source(path)) {
-        Ok((schema_type, text, references)) => {
+    // If its subjects cannot be read, a table that names a registry has to reject the schema.
+    let subjects = |registry: &Schemas| registry.subjects(path).unwrap_or_else(|_| json!([]));
+    match registry.and_then(|registry| Ok((registry.source(path)?, subjects(registry)))) {
+        Ok(((schema_type, text, references), subjects)) => {
             let references: Vec<_> =
                 references.into_iter().map(|one| json!({ "name": one.name, "schema": one.text })).collect();
-            SchemaReply::Found(json!({ "schemaType": schema_type, "schema": text, "references": references }))
+            SchemaReply::Found(
+                json!({ "schemaType": schema_type, "schema": text, "references": references, "subjects": subjects }),
+            )
         }
         Err(failure) if failure.is_not_found() => SchemaReply::Missing(failure.to_string()),
         Err(failure) => SchemaReply::Failed(failure.to_string()),

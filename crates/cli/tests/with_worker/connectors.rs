@@ -66,6 +66,7 @@ fn a_row_is_posted_with_the_same_key_until_it_is_accepted_or_rejected() {
     assert!(first.head.starts_with("post /in ") && first.body == r#"{"n":1}"#, "{}", first.head);
     first.answer(503, "later");
     node.becomes("hook", "waiting", "responds with 503 later");
+    assert!(node.ask("GET /metrics", "", "").1.contains("ottla_job_waiting{name=\"hook\"} 1"));
     // It stays unanswered until the node is gone.
     let second = server.next();
     node.restart(|_| {});

@@ -89,6 +89,108 @@ fn avro_is_resolved_and_a_job_reports_what_it_misses() {
     node.warns("old", "dropped-fields", "`amount`");
     node.warns("weights", "schema-change", "`w` is DOUBLE, and its column is FLOAT");
     assert_eq!(node.job("sums")["warnings"], serde_json::json!([]));
+    node.start("CREATE TABLE currencies AS SELECT currency FROM p");
+    let (exit, _, said) =
+        crate::harness::run(&mut node.command(&["job", "export", "currencies", "--timeout", "90"]), "");
+    assert!(exit == 1 && said.contains("defaults and aliases"), "{said}");
+}
+
+#[test]
+fn a_declared_column_does_not_round_a_wider_type_silently() {
+    let node = Node::new(&[]);
+    node.say("schema config --compatibility NONE", "");
+    let decimal =
+        |scale: u8| format!(r#"{{"type":"bytes","logicalType":"decimal","precision":10,"scale":{scale}}}"#);
+    let times =
+        ["millis", "micros"].map(|unit| format!(r#"{{"type":"long","logicalType":"timestamp-{unit}"}}"#));
+    for (name, column, kinds, cause) in [
+        ("a", "DECIMAL(10, 2)", [decimal(2), decimal(4)], "is DECIMAL(10, 4)"),
+        ("b", "TIMESTAMP(3)", times.clone(), "its column is TIMESTAMP(3)"),
+        ("c", "BIGINT", times, "counts in the unit"),
+        ("d", "FLOAT", ["float", "double"].map(|kind| format!("{kind:?}")), "is DOUBLE"),
+    ] {
+        for (version, kind) in kinds.iter().enumerate() {
+            let schema =
+                format!(r#"{{"type":"record","name":"{name}","fields":[{{"name":"x","type":{kind}}}]}}"#);
+            std::fs::write(node.data.path().join("s.avsc"), schema).unwrap();
+            node.say(&format!("schema register {name}-value s.avsc"), "");
+            node.say(&format!("produce {name} --schema"), r#"{"x":1}"#);
+            let said = node.start(&format!(
+                "CREATE TABLE {name} (x {column}); CREATE TABLE IF NOT EXISTS {name}2 AS SELECT x FROM {name}"
+            ));
+            assert!(version == 1 || !said.contains("in the schema"), "{said}");
+        }
+        node.warns(&format!("{name}2"), "schema-change", cause);
+    }
+}
+
+#[test]
+fn avro_times_keep_their_units_and_a_later_version_may_have_a_lower_id() {
+    let node = Node::new(&[]);
+    let schema =
+        |fields: &[&str]| format!(r#"{{"type":"record","name":"R","fields":[{}]}}"#, fields.join(","));
+    let write = |topic: &str, fields: &[&str], record: &str| {
+        std::fs::write(node.data.path().join("s.avsc"), schema(fields)).unwrap();
+        node.say(&format!("schema register {topic}-value s.avsc"), "");
+        node.say(&format!("produce {topic} --schema"), record);
+    };
+    let time = |name: &str, kind: &str| {
+        format!(r#"{{"name":"{name}","type":{{"type":"long","logicalType":"{kind}"}}}}"#)
+    };
+    let (of_day, nanos) = (time("t", "time-micros"), time("n", "timestamp-nanos"));
+    write("staging", &[&of_day, &nanos], r#"{"t":0,"n":0}"#);
+    write(
+        "p",
+        &[&of_day, &nanos, r#"{"name":"f","type":"float"}"#],
+        r#"{"t":36000000,"n":1000000000,"f":0.1}"#,
+    );
+    let table = "CREATE TABLE p (t TIME, n TIMESTAMP(3), f DOUBLE)";
+    assert_eq!(
+        node.query(&format!("{table}; SELECT * FROM p")),
+        "00:00:36,1970-01-01 00:00:01.000,0.10000000149011612"
+    );
+    node.start(&format!("{table}; CREATE TABLE o AS SELECT f FROM p"));
+    write("p", &[&of_day, &nanos], r#"{"t":0,"n":0}"#);
+    node.warns("o", "schema-change", "the column `f` has gone");
+    let given = schema(&[&time("n", "timestamp-micros")]);
+    let with = format!("WITH ('format' = 'avro-confluent', 'avro-confluent.schema' = '{given}')");
+    let (exit, said) =
+        node.script(&format!("{table}; CREATE TABLE wrong {with} AS SELECT n FROM p"), &["--wait"]);
+    assert!(exit == 1 && said.contains("another unit of time"), "{said}");
+    let given = schema(&[r#"{"name":"t","type":{"type":"int","logicalType":"time-millis"}}"#]);
+    node.start(&format!(
+        "{table}; CREATE TABLE times WITH ('format' = 'avro-confluent', 'avro-confluent.schema' = '{given}') AS SELECT t FROM p"
+    ));
+    assert_eq!(node.query("CREATE TABLE times (t INT); SELECT MAX(t) FROM times"), "36000");
+}
+
+#[test]
+fn match_rowtime_gives_a_point_in_time_in_utc() {
+    let node = Node::new(&[]);
+    node.say("produce p", r#"{"s":0}"#);
+    let found = node.query(
+        "SET 'table.local-time-zone' = 'Asia/Shanghai'; CREATE TABLE p (s INT, ts AS TO_TIMESTAMP_LTZ(s, 0), WATERMARK FOR ts AS ts);
+         SELECT * FROM p MATCH_RECOGNIZE (ORDER BY ts MEASURES MATCH_ROWTIME() AS t PATTERN (A) DEFINE A AS s = 0)",
+    );
+    assert_eq!(found, "1970-01-01 00:00:00.000");
+}
+
+#[test]
+fn the_id_of_another_registry_is_not_decoded_by_an_unrelated_schema() {
+    let node = Node::new(&[]);
+    let schema = r#"{"type":"record","name":"Other","fields":[{"name":"n","type":"int"}]}"#;
+    std::fs::write(node.data.path().join("s.avsc"), schema).unwrap();
+    node.say("schema register other-value s.avsc", "");
+    node.say("produce p", "\0\0\0\0\u{1}\u{e}");
+    let table = |options: &str| format!("CREATE TABLE p (n INT) WITH ('format' = 'avro-confluent'{options})");
+    let (named, cause) =
+        (table(", 'avro-confluent.url' = 'http://registry.invalid'"), "is not one of the topic p");
+    assert!(node.query(&format!("{named}; SELECT * FROM p")).contains(cause));
+    node.start(&format!("{named}; CREATE TABLE o AS SELECT * FROM p"));
+    node.warns("o", "dead-letters", cause);
+    assert_eq!(node.query(&format!("{}; SELECT * FROM p", table(""))), "7");
+    node.say("schema register p-value s.avsc", "");
+    assert_eq!(node.query(&format!("{named}; SELECT * FROM p")), "7");
 }
 
 #[test]

@@ -25,6 +25,7 @@ fn a_job_is_paused_replaced_rebuilt_and_deleted() {
     assert!(node.say("topic describe totals", "").contains("cleanup.policy=compact"));
     assert!(node.script(&job("CREATE", "SUM(n)", ""), &[]).1.contains("use CREATE OR REPLACE"));
     assert!(node.ask("GET /metrics", "", "").1.contains("ottla_job_records_in_total{name=\"totals\"} 3"));
+    assert!(node.ask("GET /metrics", "", "").1.contains("ottla_job_waiting{name=\"totals\"} 0"));
 
     node.say("job pause totals", "");
     node.say("produce clicks", &clicks(&[("b", 5)]));

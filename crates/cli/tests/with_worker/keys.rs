@@ -1,6 +1,7 @@
 //! The decoded primary key identifies a row, in queries and in jobs.
 
 use super::node::Node;
+use crate::harness::eventually;
 
 const TABLE: &str = "CREATE TABLE t (id INT, v INT, PRIMARY KEY (id) NOT ENFORCED)";
 
@@ -117,15 +118,13 @@ fn change_events_without_a_primary_key_find_their_rows() {
     check(&node, &[first, r#"7|{"op":"c","after":{"id":2,"v":2}}"#, update], "1,5 2,2");
     node.warns("o", "dropped-fields", "both are kept");
     node.restart(|_| ());
-    // Events are delivered again, and a tombstone follows the deletion of one row.
-    check(&node, &[first, update, r#"7|{"op":"d","before":{"id":2,"v":2}}"#, "7|"], "1,5");
+    // A tombstone follows the deletion of one row.
+    check(&node, &[r#"7|{"op":"d","before":{"id":2,"v":2}}"#, "7|"], "1,5");
     // An unknown old row leaves the other rows of its key.
     check(&node, &[r#"7|{"op":"d","before":{"id":3,"v":3}}"#], "1,5");
-    // An update without its old row shows that the record key is unique.
-    check(&node, &[first, r#"7|{"op":"u","after":{"id":1,"v":6}}"#], "1,6");
-    // Compaction has removed an update, or this is another row.
-    check(&node, &[r#"7|{"op":"u","before":{"id":1,"v":4},"after":{"id":1,"v":3}}"#], "1,3");
-    node.warns("o", "dropped-fields", "`before` does not match");
+    // The source has dropped a column, and added it again.
+    let dropped = r#"7|{"op":"u","before":{"id":1},"after":{"id":1}}"#;
+    check(&node, &[dropped, r#"7|{"op":"u","before":{"id":1,"v":0},"after":{"id":1,"v":3}}"#], "1,3");
     // The topic begins after these rows were inserted.
     let unknown = [
         r#"|{"op":"d","before":{"id":8,"v":8}}"#,
@@ -136,12 +135,98 @@ fn change_events_without_a_primary_key_find_their_rows() {
 }
 
 #[test]
+fn an_event_is_rejected_if_its_meaning_depends_on_whether_record_keys_are_unique() {
+    let node = Node::new(&[]);
+    node.topics("t", 1);
+    let events = [
+        r#"0|1|{"k":7}|{"op":"u","before":{"id":1,"v":1},"after":{"id":1,"v":2}}"#,
+        r#"0|1|{"k":7}|{"op":"u","before":{"id":2,"v":1},"after":{"id":2,"v":2}}"#,
+        r#"0|1|{"k":7}|{"op":"d","before":{"id":3,"v":null}}"#,
+        r#"0|1|{"k":7}|"#,
+        r#"0|1|{"k":8}|{"op":"c","after":{"id":4,"v":4}}"#,
+        r#"0|1|{"k":8}|{"op":"c","after":{"id":5,"v":5}}"#,
+        r#"0|1|{"k":8}|{"op":"u","after":{"id":5,"v":6}}"#,
+        r#"0|1|{"k":8}|{"op":"c","after":{"id":4,"v":4}}"#,
+        r#"0|1|{"k":7}|{"op":"c","after":{"id":1,"v":2}}"#,
+    ];
+    node.write("t", &events);
+    let shared = ", 'debezium-json.ignore-record-key' = 'true'";
+    for (name, key, option, rows, rejected) in [
+        ("unsure", "", "", "1,2 4,4 5,5", 5),
+        ("shared", "", shared, "1,2 2,2 4,4 5,5", 1),
+        ("keyed", "PRIMARY KEY NOT ENFORCED", "", "1,2 2,2 4,4 5,6", 0),
+    ] {
+        node.start(&format!(
+            "CREATE TABLE t (id INT {key}, v INT) WITH ('format' = 'debezium-json'{option});
+             CREATE TABLE {name} (PRIMARY KEY (id) NOT ENFORCED) AS SELECT * FROM t"
+        ));
+        assert_eq!(node.query(&format!("SELECT * FROM {name} ORDER BY id")), rows, "{name}");
+        assert_eq!(node.job(name)["dead_letters"], rejected, "{name}");
+    }
+    let said =
+        node.query("CREATE TABLE t (id INT, v INT) WITH ('format' = 'debezium-json'); SELECT * FROM t");
+    assert!(said.contains("'ignore-record-key'"), "{said}");
+}
+
+#[test]
+fn events_find_their_rows_after_the_source_has_dropped_a_column() {
+    let node = Node::new(&[]);
+    node.topics("t", 1);
+    let rows =
+        Vec::from_iter((0..1_100).map(|id| format!(r#"{{"id":{id},"shop":1,"gone":{id},"note":null}}"#)));
+    node.write(
+        "t",
+        &[
+            &format!(r#"0|1||{{"type":"INSERT","data":[{}]}}"#, rows.join(",")),
+            r#"0|1||{"type":"DELETE","data":[{"id":1099,"shop":1,"note":null}]}"#,
+            r#"0|1||{"type":"UPDATE","data":[{"id":0,"shop":1,"note":"x"}],"old":[{"note":null}]}"#,
+        ],
+    );
+    let count = |columns: &str| {
+        node.query(&format!("CREATE TABLE t ({columns}, note STRING) WITH ('format' = 'canal-json'); SELECT COUNT(*), MAX(id) FROM t"))
+    };
+    assert_eq!(count("id INT, shop INT, gone INT"), "1099,1098");
+    // NULL is a value, so this row is unknown. It may be one whose insertion had other columns.
+    node.write("t", &[r#"0|1||{"type":"DELETE","data":[{"id":5,"shop":1,"note":"x"}]}"#]);
+    let said = count("id INT, shop INT, gone INT");
+    assert!(said.contains("only some events have `gone`"), "{said}");
+    let said = count("shop INT, id INT, gone INT");
+    assert!(said.contains("more than 1000 rows") && said.contains("remove `gone` from the table"), "{said}");
+    assert_eq!(count("shop INT, id INT"), "1099,1098");
+}
+
+#[test]
+fn a_topic_of_keyless_events_gives_the_rows_of_its_database_from_any_start_in_any_order() {
+    let (node, mut rng) = (Node::new(&[]), base::Rng::new(base::seed(1)));
+    node.topics("t", 3);
+    let table = "CREATE TABLE t (id INT, v INT) WITH ('format' = 'debezium-json')";
+    node.start(&format!("{table}; CREATE TABLE o WITH ('format' = 'debezium-json') AS SELECT * FROM t"));
+    // These rows are older than the topic, and return to their first values.
+    let (mut rows, mut partitions) = ([Some(0); 12], [const { Vec::new() }; 3]);
+    for time in 1..200 {
+        let (id, partition) = (if time <= 12 { time - 1 } else { rng.index(12) }, rng.index(3));
+        let (old, new) = (rows[id], Some(rng.index(3)).filter(|v| *v < 2 || rows[id].is_none()));
+        let [before, after] =
+            [old, new].map(|v| v.map_or("null".to_owned(), |v| format!(r#"{{"id":{id},"v":{v}}}"#)));
+        let op = new.map_or("d", |_| old.map_or("c", |_| "u"));
+        partitions[partition]
+            .push(format!(r#"{partition}|{{"op":"{op}","before":{before},"after":{after}}}|{time}"#));
+        rows[id] = new;
+    }
+    for events in partitions.iter().rev() {
+        node.say(r"produce t --timeout 90 -f %p|%v|%T\n", &(events.join("\n") + "\n"));
+    }
+    let expected =
+        Vec::from_iter((0..).zip(rows).filter_map(|(id, v)| Some(format!("{id},{}", v?)))).join(" ");
+    assert_eq!(node.query(&format!("{table}; SELECT * FROM t ORDER BY id")), expected);
+    node.shows("SELECT * FROM o ORDER BY id", &expected);
+}
+
+#[test]
 fn a_change_event_without_a_key_finds_its_row_by_values_in_any_partition() {
     let node = Node::new(&[]);
     node.topics("t", 3);
-    let table =
-        "CREATE TABLE t (seen TIMESTAMP(3), r ROW<a INT, b INT>, m MAP<STRING, INT>, added INT, id INT)
-        WITH ('format' = 'debezium-json')";
+    let table = "CREATE TABLE t (id INT) WITH ('format' = 'debezium-json')";
     node.start(&format!("{table}; CREATE TABLE o AS SELECT COUNT(*) n, SUM(id) s FROM t"));
     let change = |partition: u32, before: &str, after: &str| {
         let op = if before == "null" {
@@ -151,10 +236,10 @@ fn a_change_event_without_a_key_finds_its_row_by_values_in_any_partition() {
         } else {
             "u"
         };
-        format!(r#"{partition}|{{"op":"{op}","before":{before},"after":{after}}}"#)
+        format!(r#"1|{partition}|{{"op":"{op}","before":{before},"after":{after}}}"#)
     };
     let check = |events: &[String], sums: &str| {
-        node.say(r"produce t --timeout 90 -f %p|%v\n", &(events.join("\n") + "\n"));
+        node.say(r"produce t --timeout 90 -f %T|%p|%v\n", &(events.join("\n") + "\n"));
         node.shows("SELECT n, s FROM o", sums);
         let (_, said) =
             node.script(&format!("{table}; SELECT COUNT(*) n, SUM(id) s FROM t"), &["--format", "csv"]);
@@ -164,6 +249,7 @@ fn a_change_event_without_a_key_finds_its_row_by_values_in_any_partition() {
     check(&[change(0, "null", r#"{"id":12}"#), change(0, r#"{"id":1}"#, "null")], "1,12");
     // That deletion has overtaken its insertion.
     check(&[change(1, "null", r#"{"id":1}"#), change(2, r#"{"id":12}"#, r#"{"id":13}"#)], "1,13");
+    eventually(|| node.job("o")["warnings"].clone(), |all| *all == serde_json::json!([]));
     // An update that changes no declared column is read after the deletion of its row.
     check(
         &[
@@ -174,12 +260,22 @@ fn a_change_event_without_a_key_finds_its_row_by_values_in_any_partition() {
         ],
         "2,13",
     );
+}
+
+#[test]
+fn an_old_row_may_have_another_spelling_and_an_added_column() {
+    let node = Node::new(&[]);
+    node.topics("t", 1);
+    let table =
+        "CREATE TABLE t (seen TIMESTAMP(3), r ROW<a INT, b INT>, m MAP<STRING, INT>, added INT, id INT)
+        WITH ('format' = 'debezium-json')";
     let (row, respelled) = (
         r#"{"id":100,"seen":"2026-01-01 10:00:00","r":{"a":1,"b":2,"c":3},"m":{"a":1,"b":2}}"#,
         r#"{"m":{"b":2,"a":1},"r":{"b":2,"a":1},"seen":"2026-01-01 10:00:00.000","id":100,"added":0}"#,
     );
-    check(&[change(0, "null", row)], "3,113");
-    check(&[change(1, respelled, r#"{"id":200}"#)], "3,213");
+    let update = format!(r#"0|1||{{"op":"u","before":{respelled},"after":{{"id":200}}}}"#);
+    node.write("t", &[format!(r#"0|1||{{"op":"c","after":{row}}}"#), update]);
+    assert_eq!(node.query(&format!("{table}; SELECT id FROM t")), "200");
 }
 
 #[test]

@@ -14,11 +14,13 @@ const TABLES: &str = "
     CREATE TABLE c (user STRING, id INT) WITH ('format' = 'csv', 'key.format' = 'raw', 'key.fields' = 'user', 'value.fields-include' = 'EXCEPT_KEY');
     CREATE TABLE prompt (id INT, user STRING, ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH ('topic' = 'z');
     CREATE TABLE z (id INT, user STRING, n INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '2' SECOND);
+    CREATE TABLE d (user STRING PRIMARY KEY NOT ENFORCED, level INT, ts TIMESTAMP(3) METADATA FROM 'value.source.timestamp' VIRTUAL,
+      WATERMARK FOR ts AS ts - INTERVAL '2' SECOND) WITH ('value.format' = 'debezium-json');
     CREATE VIEW latest AS SELECT user, n, ts FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY user ORDER BY ts DESC) AS r FROM e) WHERE r = 1;
     CREATE VIEW small (id, n) AS SELECT id, n FROM e WHERE n < 3;";
 
 /// What follows the name of a job, and whether Flink can continue its topic.
-const JOBS: [(&str, bool); 30] = [
+const JOBS: [(&str, bool); 32] = [
     ("AS SELECT * FROM e WHERE n != 1", true),
     ("AS SELECT 0 AS z, s.* FROM small s UNION ALL SELECT 1, id, twice FROM e WHERE n > 90", true),
     ("AS SELECT id, tag, MD5(tag) AS hash, JSON_OBJECT('n' VALUE n) AS j, tag SIMILAR TO 'a+' AS s FROM e LEFT JOIN UNNEST(tags) AS t (tag) ON TRUE", true),
@@ -34,6 +36,8 @@ const JOBS: [(&str, bool); 30] = [
     ("AS SELECT user, SESSION_END(ts, INTERVAL '4' SECOND) AS t, COUNT(*) AS c FROM e GROUP BY user, SESSION(ts, INTERVAL '4' SECOND)", true),
     ("AS SELECT a.id, b.id AS next FROM e a LEFT JOIN e b ON a.user = b.user AND b.ts BETWEEN a.ts + INTERVAL '1' SECOND AND a.ts + INTERVAL '5' SECOND", false),
     ("AS SELECT id, level FROM e JOIN u FOR SYSTEM_TIME AS OF e.ts ON e.user = u.user", false),
+    ("AS SELECT id, level FROM e LEFT JOIN d FOR SYSTEM_TIME AS OF e.ts ON e.user = d.user", false),
+    ("AS SELECT user, ts FROM d", false),
     ("AS SELECT * FROM small JOIN c USING (id)", false),
     ("AS SELECT id FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY user, n ORDER BY ts) AS r FROM e) WHERE r = 1", false),
     ("AS SELECT user, r, id FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY user ORDER BY n DESC, id) AS r FROM e) WHERE r <= 2", false),
@@ -59,6 +63,7 @@ fn feed(node: &Node, rng: &mut Rng, seconds: impl Iterator<Item = u64>) {
         "u0|not JSON\nu1|{\"id\":1.5,\"n\":\"x\",\"ts\":\"never\"}\n".to_owned(),
         String::new(),
         "u0|x\n".to_owned(),
+        String::new(),
     ];
     for (turn, id) in seconds.enumerate() {
         let (user, n) = (if turn < 6 { turn } else { rng.index(6) }, rng.below(9));
@@ -77,10 +82,19 @@ fn feed(node: &Node, rng: &mut Rng, seconds: impl Iterator<Item = u64>) {
             "{{\"user\":\"{owner}\"}}|{{\"user\":\"{owner}\",\"level\":{n},\"ts\":\"2026-01-01T10:{time}\"}}\n"
         );
         lines[2] += &format!("u{user}|{id}\n");
+        // Each row is inserted, and deleted six seconds later.
+        let (row, millis) = (format!(r#"{{"user":"{owner}","level":1}}"#), 1_767_261_600_000 + 1_000 * id);
+        let change = if turn % 12 < 6 { r#""c","after""# } else { r#""d","before""# };
+        lines[3] += &format!(
+            "{{\"user\":\"{owner}\"}}|{{\"op\":{change}:{row},\"source\":{{\"ts_ms\":{millis}}}}}\n"
+        );
     }
-    [("e", 0), ("z", 0), ("u", 1), ("c", 2)].map(|(topic, at)| (topic, &lines[at])).into_iter().for_each(
-        |(topic, lines)| drop(node.say(&format!("produce {topic} -K | -H h=1 --timeout 90"), lines)),
-    );
+    [("e", 0), ("z", 0), ("u", 1), ("c", 2), ("d", 3)]
+        .map(|(topic, at)| (topic, &lines[at]))
+        .into_iter()
+        .for_each(|(topic, lines)| {
+            drop(node.say(&format!("produce {topic} -K | -H h=1 --timeout 90"), lines))
+        });
 }
 
 /// By key: the partition, the headers and the value of its records. Of an upsert table, only the last counts.
@@ -115,7 +129,11 @@ fn seen(node: &Node, topic: &str, is_table: bool) -> BTreeMap<String, Vec<String
 /// Pauses and exports a job, and follows the steps before Flink starts. Returns the script, the messages, and Flink's topic.
 fn export(node: &Node, job: &str) -> (String, String, String) {
     node.say(&format!("job pause {job} --timeout 90"), "");
-    let (exit, script, said) = run(&mut node.command(&["job", "export", job, "--timeout", "90"]), "");
+    // No row of the versioned table is deleted.
+    let allowed =
+        node.job(job)["sql"].to_string().contains("JOIN u FOR SYSTEM_TIME").then_some("--allow-differences");
+    let (exit, script, said) =
+        run(node.command(&["job", "export", job, "--timeout", "90"]).args(allowed), "");
     assert_eq!(exit, 0, "{said}");
     let created = said
         .lines()
@@ -129,7 +147,7 @@ fn export(node: &Node, job: &str) -> (String, String, String) {
 #[expect(clippy::disallowed_methods, reason = "the slice passes Flink's jars")]
 fn flink_continues_each_kind_of_job() {
     let (node, mut rng) = (Node::new(&["ottla.sql.workers.max=64"]), Rng::new(base::seed(1)));
-    node.topics("e z u c", 2);
+    node.topics("e z u c d", 2);
     feed(&node, &mut rng, 0..10);
     let script = |prefix| {
         JOBS.iter().enumerate().fold(TABLES.to_owned(), |all, (at, (job, _))| {
@@ -239,5 +257,59 @@ fn a_job_that_decodes_values_by_the_schema_of_debezium_is_not_exported() {
         ));
         let (code, _, said) = run(&mut node.command(&["job", "export", name, "--timeout", "90"]), "");
         assert!(code == exit && said.contains("does not decode `born`") == (exit == 1), "{name}: {said}");
+    }
+}
+
+#[test]
+fn a_job_is_not_exported_if_flink_would_fail_or_give_other_rows() {
+    let node = Node::new(&["ottla.sql.workers.max=64"]);
+    node.topics("l r", 1);
+    let (time, key) = ("WATERMARK FOR ts AS ts", "PRIMARY KEY NOT ENFORCED");
+    let (metadata, events) = ("METADATA FROM 'timestamp' VIRTUAL", "WITH ('format' = 'debezium-json')");
+    let join = "SELECT l.id FROM l JOIN r FOR SYSTEM_TIME AS OF l.ts ON l.id = r.id";
+    let table = |key: &str, origin: &str, with: &str| {
+        format!("(id INT {key}, ts TIMESTAMP(3) {origin}, {time}) {with}")
+    };
+    let pattern = |terms: &str| {
+        format!(
+            "SELECT * FROM l MATCH_RECOGNIZE (ORDER BY ts MEASURES C.id AS id PATTERN ({terms}) DEFINE C AS id = 1)"
+        )
+    };
+    let count = |column: &str| format!("SELECT {column}, COUNT(*) AS n FROM r GROUP BY {column}");
+    let zoned = |rest: &str| {
+        format!("(id INT, ts TIMESTAMP_LTZ{rest}; SET 'table.local-time-zone' = 'Asia/Shanghai'")
+    };
+    let cases = [
+        (table(key, "", events), join.to_owned(), "a deletion in the versioned table `r`"),
+        (table(key, metadata, ""), join.to_owned(), "a deletion in the versioned table `r`"),
+        (table(key, metadata, events), join.to_owned(), ""),
+        (table("", metadata, events), count("ts"), "the METADATA of the event"),
+        (table(key, metadata, events), count("ts"), ""),
+        (format!("(id INT, ts TIMESTAMP(3) {metadata}) {events}"), count("id"), ""),
+        (zoned("(3)) WITH ('format' = 'avro-confluent')"), count("ts"), "takes it for a local time"),
+        (zoned("(3)) WITH ('format' = 'avro-confluent')"), count("id"), ""),
+        (zoned("(6))"), count("ts"), "cuts off its microseconds"),
+        (zoned("(3))"), count("ts"), ""),
+        (table("", "", ""), pattern("A+ B? C"), "Flink lacks patterns"),
+        (table("", "", ""), pattern("A{1,2} B*? C"), "Flink lacks patterns"),
+        (table("", "", ""), pattern("A B{,2} C"), "Flink lacks the quantifier"),
+        (table("", "", ""), pattern("A B?? C"), "Flink lacks the reluctant"),
+        (table("", "", ""), pattern("A+? B? C"), ""),
+    ];
+    for (at, (right, query, cause)) in cases.iter().enumerate() {
+        node.start(&format!(
+            "CREATE TABLE l {}; CREATE TABLE r {right}; CREATE TABLE j{at} AS {query}",
+            table("", "", "")
+        ));
+        let export = |flags: &[&str]| {
+            run(node.command(&["job", "export", &format!("j{at}"), "--timeout", "90"]).args(flags), "")
+        };
+        let (exit, script, said) = export(&[]);
+        assert!(
+            (exit == 0) == cause.is_empty() && script.is_empty() == (exit != 0) && said.contains(cause),
+            "{at}: {said}"
+        );
+        let (exit, _, said) = export(&["--allow-differences"]);
+        assert!((exit != 0) == cause.contains("lacks") && said.contains(cause), "{at}: {said}");
     }
 }

@@ -57,7 +57,11 @@ fn jobs_keep_their_state_across_releases() {
                 &(10 * turn..10 * turn + 10).map(line).collect::<String>(),
             );
             (job.earlier, job.task.level) = (is_earlier.then(|| earlier.clone().into()), level);
-            job.start(&format!("node-{is_earlier}"), None).until(|seen| seen.has_read(10 * turn + 10));
+            // After a restart, the watermark waits for the backlogs of producers.
+            job.start(&format!("node-{is_earlier}"), None).until(|seen| {
+                seen.has_read(10 * turn + 10)
+                    && (turn < 4 || seen.status.watermark_ms.is_none_or(|at| at >= 500_000))
+            });
         }
         let connector = if job.node.records("out", "%k").is_empty() { "kafka" } else { "upsert-kafka" };
         let written = job.node.query(&format!("CREATE TABLE `out` (x STRING, y STRING) WITH ('connector' = '{connector}'); SELECT * FROM `out` ORDER BY 1, 2"));

@@ -71,7 +71,7 @@ pub use restore::{
 pub use review::{Review, data_dirs, review};
 pub use schema_ids::{SCHEMA_IDS_KEY, SchemaIds};
 pub use schemas::{SchemaCheck, SchemaChecks, SubjectName};
-pub use sql_job::{JobOwner, SQL_JOBS_LEVEL, SqlJob};
+pub use sql_job::{JobOwner, SQL_COMMANDS_LEVEL, SQL_JOBS_LEVEL, SqlJob};
 pub use stores::store_key;
 pub use throttle::{
     FOLLOWER_RATE_KEY, FOLLOWER_THROTTLED_KEY, LEADER_RATE_KEY, LEADER_THROTTLED_KEY, ThrottleRates,
@@ -211,7 +211,7 @@ pub(crate) fn is_of_logins(name: &str) -> bool {
 pub fn secret_place(kind: ResourceKind, resource: &str, key: &str) -> Option<String> {
     match kind {
         ResourceKind::MirrorLink => mirror::is_stored_secret(key).then(|| link_secret_place(resource, key)),
-        ResourceKind::SqlJob => (key == SqlJob::SECRETS_KEY).then(|| SqlJob::secrets_place(resource)),
+        ResourceKind::SqlJob => SqlJob::is_secret(key).then(|| SqlJob::secrets_place(resource)),
         ResourceKind::Broker => store_key(key)?.1.is_sensitive().then(|| format!("broker {resource}: {key}")),
         ResourceKind::Topic
         | ResourceKind::BrokerLogger

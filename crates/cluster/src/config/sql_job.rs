@@ -3,6 +3,7 @@
 use super::ResourceKind;
 use super::layers::Overrides;
 use crate::image::{Image, Topic};
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
@@ -11,6 +12,10 @@ use core::net::IpAddr;
 
 /// The `ottla.version` from which every node reads jobs.
 pub const SQL_JOBS_LEVEL: i16 = 6;
+/// The one from which every node passes commands to its workers, and keeps the former sources of a job.
+pub const SQL_COMMANDS_LEVEL: i16 = 10;
+/// The keys of a former revision are `former.REVISION.KEY`.
+const FORMER: &str = "former.";
 
 /// The client that has created or last replaced a job, as the ACLs see it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,6 +57,8 @@ pub struct SqlJob {
     pub committed_generation: Option<u64>,
     /// What an operator has asked its worker to do. Any other change of the job withdraws it.
     pub command: Option<String>,
+    /// Earlier revisions whose replication slots are not dropped yet. Their inputs are only those that it no longer reads.
+    pub former: Vec<Self>,
 }
 
 impl SqlJob {
@@ -100,6 +107,20 @@ impl SqlJob {
         !input.contains("://") || input.contains(char::is_control)
     }
 
+    /// Whether a key has the encrypted secrets of a job, or of a former revision.
+    pub(crate) fn is_secret(key: &str) -> bool {
+        former_key(key).map_or(key, |(_, key)| key) == Self::SECRETS_KEY
+    }
+
+    /// This revision with only the databases that its successor does not read. `None` if there are none.
+    #[must_use]
+    pub fn released_by(&self, successor: Option<&Self>) -> Option<Self> {
+        let is_kept =
+            |input: &String| Self::is_topic(input) || successor.is_some_and(|new| new.inputs.contains(input));
+        let inputs: Vec<_> = self.inputs.iter().filter(|input| !is_kept(input)).cloned().collect();
+        (!inputs.is_empty()).then(|| Self { inputs, command: None, former: Vec::new(), ..self.clone() })
+    }
+
     /// Where a job's secrets are stored. They cannot be decrypted in another place.
     #[must_use]
     pub fn secrets_place(name: &str) -> String {
@@ -128,7 +149,13 @@ impl SqlJob {
         let list = |key: &str| {
             set.get(key).into_iter().flat_map(|list| list.lines()).map(ToString::to_string).collect()
         };
+        let mut former = BTreeMap::<_, Overrides>::new();
+        for ((revision, key), value) in set.iter().filter_map(|(key, value)| Some((former_key(key)?, value)))
+        {
+            former.entry(revision).or_default().insert(key.into(), value.clone());
+        }
         Some(Self {
+            former: former.values().filter_map(|set| Self::read(name, set)).collect(),
             name: name.into(),
             owner: JobOwner {
                 principal: text("owner")?,
@@ -167,6 +194,17 @@ impl SqlJob {
             ("committed.generation", self.committed_generation.map(|number| number.to_string())),
             ("command", self.command),
         ];
-        all.into_iter().filter_map(|(key, value)| Some((key.into(), value?))).collect()
+        let former = self.former.into_iter().flat_map(|job| {
+            let revision = job.revision;
+            job.into_configs()
+                .into_iter()
+                .map(move |(key, value)| (format!("{FORMER}{revision}.{key}"), value))
+        });
+        all.into_iter().filter_map(|(key, value)| Some((key.into(), value?))).chain(former).collect()
     }
+}
+
+/// The revision and its own key.
+fn former_key(key: &str) -> Option<(&str, &str)> {
+    key.strip_prefix(FORMER)?.split_once('.')
 }

@@ -152,6 +152,7 @@ fn create_job(image: &Image, resource: &Resource, set: &Overrides) -> Outcome<Ve
         revision: next_broker_epoch(image),
         committed_generation: None,
         command: None,
+        former: Vec::new(),
         ..job
     };
     Ok(difference(resource, &Overrides::new(), &job.into_configs()))

@@ -3,9 +3,9 @@
 use super::brokers::check_level;
 use super::configs::{check_name, difference};
 use super::settings::Settings;
-use super::{NewTopic, Outcome, Refusal, Reply, VolatileState, next_broker_epoch, topics};
+use super::{NewTopic, OTTLA_VERSION, Outcome, Refusal, Reply, VolatileState, next_broker_epoch, topics};
 use crate::TRANSACTIONS_TOPIC;
-use crate::config::{Overrides, ResourceKind, SQL_JOBS_LEVEL, SqlJob};
+use crate::config::{Overrides, ResourceKind, SQL_COMMANDS_LEVEL, SQL_JOBS_LEVEL, SqlJob};
 use crate::image::Image;
 use crate::record::{Record, Resource};
 use alloc::boxed::Box;
@@ -18,8 +18,8 @@ use wire::limits::STRING_BYTES_MAX;
 
 /// The most jobs. Each node has their definitions in memory.
 pub(super) const JOBS_MAX: usize = 1_000;
-/// The `ottla.version` from which every node passes commands to its workers.
-const COMMANDS_LEVEL: i16 = 10;
+/// The most former revisions of a job whose slots are not dropped yet.
+const FORMER_MAX: usize = 8;
 
 /// Only closed segments are compacted, and one entry of the state can be larger than a record of the input.
 const STATE_CONFIGS: [(&str, &str); 5] = [
@@ -52,6 +52,8 @@ pub enum JobAction {
         /// The generation of its state.
         generation: u64,
     },
+    /// Forget a former revision, whose slots are dropped, or all. Its worker keeps running.
+    ForgetFormer(Option<i64>),
 }
 
 /// A client's change of a job.
@@ -76,6 +78,7 @@ impl fmt::Display for JobChange {
             JobAction::Delete => "deletion",
             JobAction::Command(command) => return write!(f, "command {command:?} for job {}", self.name),
             JobAction::RecordCommit { .. } => "first commit",
+            JobAction::ForgetFormer(_) => "release of former sources",
         };
         write!(f, "{action} of job {}", self.name)
     }
@@ -119,8 +122,14 @@ pub(super) fn alter(
             return Err(Refusal::new(ErrorCode::InvalidRequest, message));
         }
         (Some(old), JobAction::Replace(job)) => {
+            let former = former(image, &old, &job)?;
             let SqlJob { state_topic_id, is_paused, committed_generation, .. } = old;
-            Some(SqlJob { state_topic_id, is_paused, committed_generation, ..*job })
+            Some(SqlJob { state_topic_id, is_paused, committed_generation, former, ..*job })
+        }
+        (Some(mut old), JobAction::ForgetFormer(released)) => {
+            revision = old.revision;
+            old.former.retain(|former| released.is_some_and(|released| released != former.revision));
+            Some(old)
         }
         (Some(old), JobAction::RecordCommit { revision: running, generation }) => {
             revision = old.revision;
@@ -133,7 +142,7 @@ pub(super) fn alter(
         (Some(old), JobAction::Pause) => Some(SqlJob { is_paused: true, command: None, ..old }),
         (Some(old), JobAction::Resume) => Some(SqlJob { is_paused: false, command: None, ..old }),
         (Some(old), JobAction::Command(command)) => {
-            check_level(image, COMMANDS_LEVEL, "Commands for jobs")?;
+            check_level(image, SQL_COMMANDS_LEVEL, "Commands for jobs")?;
             Some(SqlJob { command: Some(command), ..old })
         }
         (Some(old), JobAction::Delete) => {
@@ -148,6 +157,20 @@ pub(super) fn alter(
     records.extend(decided);
     records.extend(difference(&Resource { kind: ResourceKind::SqlJob, name: name.into() }, before, &after));
     Ok(())
+}
+
+/// The revisions whose slots have to be dropped after a replacement.
+fn former(image: &Image, old: &SqlJob, new: &SqlJob) -> Outcome<Vec<SqlJob>> {
+    let own = (image.feature_level(OTTLA_VERSION) >= SQL_COMMANDS_LEVEL).then_some(old);
+    let all: Vec<_> = old.former.iter().chain(own).filter_map(|job| job.released_by(Some(new))).collect();
+    if all.len() > FORMER_MAX {
+        let message = format!(
+            "The job {0} may still have slots in {FORMER_MAX} former sources: drop them, and run `ottla job forget-sources {0}`.",
+            old.name
+        );
+        return Err(Refusal::new(ErrorCode::PolicyViolation, message));
+    }
+    Ok(all)
 }
 
 fn check_sizes(configs: &Overrides) -> Outcome<()> {

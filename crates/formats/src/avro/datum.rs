@@ -37,6 +37,8 @@ pub enum Datum<'a> {
     Date(i64),
     /// Ticks since 1970, and the ticks per second.
     Timestamp(i64, i64),
+    /// The same for a type that a row has as a number: `time-micros`, or a timestamp with nanoseconds.
+    Ticks(i64, i64),
     /// An array.
     List(Vec<Self>),
     /// A record or a map.
@@ -198,7 +200,15 @@ impl Resolver {
             (Primitive::Long, RowType::Timestamp { is_micros, .. }) => {
                 Datum::Timestamp(input.long()?, if *is_micros { 1_000_000 } else { 1_000 })
             }
-            (Primitive::Long, _) => Datum::Long(input.long()?),
+            (Primitive::Long, _) => {
+                match self.tree.types[id].properties.get("logicalType").and_then(|name| name.as_str()) {
+                    Some("time-micros") => Datum::Ticks(input.long()?, 1_000_000),
+                    Some("timestamp-nanos" | "local-timestamp-nanos") => {
+                        Datum::Ticks(input.long()?, 1_000_000_000)
+                    }
+                    Some(_) | None => Datum::Long(input.long()?),
+                }
+            }
             (Primitive::Float, _) => Datum::Float(f32::from_le_bytes(input.array_of()?)),
             (Primitive::Double, _) => Datum::Double(f64::from_le_bytes(input.array_of()?)),
             (Primitive::Bytes, _) => self.binary(id, input.bytes()?),
@@ -248,7 +258,7 @@ impl Datum<'_> {
         match self {
             Self::Null => "null".to_owned(),
             Self::Boolean(value) => value.to_string(),
-            Self::Long(number) => number.to_string(),
+            Self::Long(number) | Self::Ticks(number, _) => number.to_string(),
             Self::Float(number) => super::decode::decimal(super::logical::widened(*number)).to_string(),
             Self::Double(number) => super::decode::decimal(*number).to_string(),
             Self::Text(text) => quoted(text),

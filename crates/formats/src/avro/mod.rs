@@ -94,6 +94,17 @@ impl Schema {
         self.tree.shape(self.tree.root).named().map(|named| named.name.full())
     }
 
+    /// Whether a reader can get a value other than null for a field that the writer lacks: by a default or an alias.
+    pub fn fills_fields(&self) -> bool {
+        let fills = |field: &tree::Field| {
+            !field.aliases.is_empty() || field.default.as_ref().is_some_and(|value| !value.is_null())
+        };
+        self.tree
+            .types
+            .iter()
+            .any(|one| matches!(&one.shape, Shape::Record(record) if record.fields.iter().any(fills)))
+    }
+
     /// Why data of `writer` cannot be read with `self`. Empty: it can.
     pub fn differences(&self, writer: &Self, reader: Reader) -> Vec<Difference> {
         compare::differences(&self.tree, &writer.tree, reader)

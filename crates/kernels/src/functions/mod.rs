@@ -35,7 +35,7 @@ use crate::{Error, Result, types};
 use rows::Overload;
 use std::collections::BTreeSet;
 
-/// A predicate. Like the next three operations, it has no name in SQL.
+/// A predicate. Like the next four operations, it has no name in SQL.
 pub const CONDITION: &str = "A CONDITION";
 /// `CASE value WHEN`.
 pub const SWITCH: &str = "CASE WITH A VALUE";
@@ -43,6 +43,8 @@ pub const SWITCH: &str = "CASE WITH A VALUE";
 pub const ITEM: &str = "[]";
 /// `a.b`.
 pub const FIELD: &str = ".";
+/// A time as TIMESTAMP(3), which for a point in time is that of UTC.
+pub const IN_UTC: &str = "A TIME IN UTC";
 
 /// Types a call by its name and its arguments. `Ok(None)` means that the function does not take these arguments.
 type Rule = fn(&str, Vec<Typed>) -> Result<Option<Typed>>;

@@ -25,6 +25,10 @@ pub(super) const RULES: &[(&str, Rule)] = &[
     }),
     ("UNIX_TIMESTAMP", unix_timestamp),
     ("CONVERT_TZ", convert_zone),
+    (super::IN_UTC, |_, mut arguments| {
+        let local = types::timestamp(TimeUnit::Millisecond, false);
+        zone::within(Zone::UTC, || arguments.pop().map(|time| time.to(&local)).transpose())
+    }),
 ];
 
 /// The first argument, and the pattern in the second one.

@@ -52,7 +52,8 @@ pub(crate) fn children(data_type: &DataType) -> Vec<&DataType> {
 }
 
 /// Whether it is `TIMESTAMP_LTZ`, or contains it.
-pub(crate) fn has_instant(data_type: &DataType) -> bool {
+#[must_use]
+pub fn has_instant(data_type: &DataType) -> bool {
     matches!(data_type, DataType::Timestamp(_, Some(_))) || children(data_type).into_iter().any(has_instant)
 }
 

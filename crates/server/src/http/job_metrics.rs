@@ -7,11 +7,14 @@ use std::fmt;
 
 type Figure = (&'static str, &'static str, fn(&Status) -> Option<u64>);
 
-const GAUGES: [Figure; 8] = [
+const GAUGES: [Figure; 9] = [
     ("up", "1 if the job is running or finished", |job| {
         Some(u64::from(matches!(job.state, State::Running | State::Finished)))
     }),
     ("failed", "1 if the job has stopped after an error", |job| Some(u64::from(job.state == State::Failed))),
+    ("waiting", "1 if something keeps the job from making progress", |job| {
+        Some(u64::from(job.state == State::Waiting))
+    }),
     ("lag_records", "Offsets between the job and the ends of its inputs", |job| u64::try_from(job.lag?).ok()),
     ("lag_seconds", "How far the job's results are behind PostgreSQL", |job| Some(job.lag_millis()? / 1_000)),
     ("watermark_seconds", "The job's watermark, in seconds since 1970", |job| {

@@ -1,13 +1,14 @@
 //! The thread that runs the jobs whose state topics this node leads. So jobs fail over, and move off a draining node, with those.
 
 use super::job::{Runner, end_transaction};
-use super::release::release;
+use super::release;
 use super::worker::Node;
 use crate::router::End;
 use crate::thread;
 use base::PartitionIndex;
 use broker::View;
-use cluster::config::SqlJob;
+use cluster::config::{SQL_COMMANDS_LEVEL, SqlJob};
+use cluster::controller::OTTLA_VERSION;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -34,6 +35,7 @@ pub(crate) fn start(node: Node, end: UnboundedSender<End>) -> std::io::Result<()
         stores,
         workers: Arc::new(Semaphore::new(config.sql.workers_max)),
         running: BTreeMap::new(),
+        releasing: Vec::new(),
     };
     thread::start("sql", end, move || runtime.block_on(supervisor.run())).map(drop)
 }
@@ -43,6 +45,15 @@ struct Supervisor {
     stores: PathBuf,
     workers: Arc<Semaphore>,
     running: BTreeMap<String, (SqlJob, JoinHandle<()>)>,
+    releasing: Vec<Release>,
+}
+
+/// A former revision of a running job, whose slots are being dropped.
+struct Release {
+    job: SqlJob,
+    /// Whether the metadata has it. Below `SQL_COMMANDS_LEVEL` only this node knows it.
+    is_stored: bool,
+    task: JoinHandle<()>,
 }
 
 impl Supervisor {
@@ -83,19 +94,8 @@ impl Supervisor {
             task.abort();
             let _aborted = task.await;
             let new = SqlJob::of(&view.image, &name);
-            let is_kept = |input: &String| {
-                SqlJob::is_topic(input)
-                    || new.as_ref().is_some_and(|new| {
-                        new.state_topic_id == old.state_topic_id && new.inputs.contains(input)
-                    })
-            };
-            let released: Vec<_> = old.inputs.iter().filter(|input| !is_kept(input)).cloned().collect();
-            if released.is_empty() || new.is_some() {
-                self.node.shared.sql_jobs.remove(&name);
-            }
-            if !released.is_empty() {
-                tokio::spawn(release(self.runner(old), released));
-            }
+            self.retire(&old, new.as_ref().filter(|new| new.state_topic_id == old.state_topic_id), view)
+                .await;
             if new.is_none_or(|job| job.state_topic(&view.image).is_none()) {
                 let node = self.node.clone();
                 tokio::spawn(async move {
@@ -105,12 +105,64 @@ impl Supervisor {
                 });
             }
         }
+        self.release_former(&led).await;
         led.retain(|name, _| !self.running.contains_key(name));
         for (name, job) in led {
             let task = tokio::spawn(self.runner(job.clone()).run(self.workers.clone()));
             self.running.insert(name, (job, task));
         }
         needed
+    }
+
+    /// Removes the status of a revision that has stopped, and releases the inputs that the metadata has lost.
+    async fn retire(&mut self, old: &SqlJob, successor: Option<&SqlJob>, view: &View) {
+        let (name, released) = (&old.name, old.released_by(successor));
+        if successor.is_some() {
+            self.node.shared.sql_jobs.remove(name);
+            let is_lost = view.image.feature_level(OTTLA_VERSION) < SQL_COMMANDS_LEVEL;
+            released.filter(|_| is_lost).into_iter().for_each(|job| self.release(job, false));
+            return;
+        }
+        let former = self.end_releases(|release| release.job.name == *name).await;
+        let all: Vec<_> = released.into_iter().chain(former).map(|job| self.runner(job)).collect();
+        if all.is_empty() || SqlJob::of(&view.image, name).is_some() {
+            self.node.shared.sql_jobs.remove(name);
+        }
+        if !all.is_empty() {
+            tokio::spawn(release::of_deleted(self.node.clone(), name.clone(), all));
+        }
+    }
+
+    /// Starts and stops the releases of the jobs that run here.
+    async fn release_former(&mut self, led: &BTreeMap<String, SqlJob>) {
+        let is_over = |Release { job, is_stored, task }: &Release| match led.get(&job.name) {
+            Some(new) if *is_stored => !new.former.contains(job),
+            Some(new) => task.is_finished() || job.inputs.iter().any(|input| new.inputs.contains(input)),
+            None => true,
+        };
+        self.end_releases(is_over).await;
+        for job in led.values().flat_map(|job| &job.former) {
+            if !self.releasing.iter().any(|release| release.job == *job) {
+                self.release(job.clone(), true);
+            }
+        }
+    }
+
+    fn release(&mut self, job: SqlJob, is_stored: bool) {
+        let task = tokio::spawn(release::of_former(self.runner(job.clone())));
+        self.releasing.push(Release { job, is_stored, task });
+    }
+
+    /// Returns the revisions whose release has not succeeded.
+    async fn end_releases(&mut self, is_over: impl Fn(&Release) -> bool) -> Vec<SqlJob> {
+        let mut left = Vec::new();
+        for Release { job, task, .. } in
+            Vec::from_iter(self.releasing.extract_if(.., |release| is_over(release)))
+        {
+            task.abort();
+            left.extend(task.await.is_err().then_some(job));
+        }
+        left
     }
 
     fn runner(&self, job: SqlJob) -> Runner {

@@ -23,6 +23,8 @@ pub struct Export<'a> {
     pub registry: &'a str,
     /// The job has written all windows that this closes, and no others.
     pub watermark: Option<i64>,
+    /// Whether it is exported even if Flink could give other rows.
+    pub allows_differences: bool,
     /// Its inputs and its target.
     pub topics: BTreeMap<String, TopicFacts>,
 }
@@ -44,6 +46,8 @@ pub struct TopicFacts {
     pub has_wrapped_events: bool,
     /// A column that the job decodes by that schema.
     pub encoded_column: Option<String>,
+    /// Whether the job reads Avro by a schema with aliases, or with defaults other than NULL.
+    pub has_defaults: bool,
     /// Whether a key is not a JSON object with the primary key.
     pub has_opaque_keys: bool,
     /// Whether a key is in another partition than Kafka's default partitioner chooses.

@@ -1,5 +1,6 @@
 //! The script with which Apache Flink takes over a job.
 
+mod differences;
 mod handover;
 mod source;
 
@@ -8,7 +9,7 @@ pub use handover::{Export, TopicFacts};
 use crate::definition::{Definition, Secrets};
 use crate::encoding::Format;
 use crate::parser::{self, Kind, Relation, Rewriting, Write, create_table, literal, primary_key, quote};
-use crate::plan::{Job, Key, Reading};
+use crate::plan::{Job, Key};
 use crate::settings::Settings;
 use crate::table::{Connector, Hidden, RecordKey, Table};
 use crate::{Error, Result, text, types};
@@ -34,11 +35,12 @@ impl Export<'_> {
     /// Exports a job.
     ///
     /// # Errors
-    /// If it uses something that Flink lacks.
+    /// If it uses something that Flink lacks, or for which Flink gives other rows.
     pub fn script(&self, definition: &Definition) -> Result<Exported> {
         let (job, (relations, write)) = (definition.plan(&Secrets::new())?, definition.parse()?);
         let text = definition.relations.concat() + &definition.statement;
-        refuse(&job, &text)?;
+        differences::check_constructs(&job, &text)?;
+        let different = differences::in_rows(self, &job, &relations)?;
         let (handover, tables) = (self.handover(&job), self.inputs(&job)?);
         let (target, carried) = self.target(&job, &handover, &tables)?;
         let (mut statements, undeclared) = (self.settings(definition, &job), parser::Definition::default());
@@ -99,7 +101,7 @@ impl Export<'_> {
         Ok(Exported {
             script: statements.join(";\n\n") + ";\n",
             steps: self.steps(&job, &handover),
-            warnings: gaps.chain(warnings(&job, &target, &text)).collect(),
+            warnings: gaps.chain(different).chain(differences::warnings(&job, &target)).collect(),
         })
     }
 
@@ -179,13 +181,7 @@ impl Export<'_> {
             ("pipeline.name", Some(self.name)),
             ("table.local-time-zone", Some(&zone)),
             ("table.exec.state.ttl", ttl.as_deref()),
-            (
-                "table.exec.source.cdc-events-duplicate",
-                Some("true").filter(|_| {
-                    job.inputs().filter(|table| table.envelope().is_some()).map(|table| table.key.len()).min()
-                        > Some(0)
-                }),
-            ),
+            ("table.exec.source.cdc-events-duplicate", differences::normalizes_events(job).then_some("true")),
             ("execution.checkpointing.interval", Some("10 s")),
         ];
         all.into_iter()
@@ -293,83 +289,4 @@ fn insert(
     );
     let column = quote(job.query.schema.field(column).name());
     format!("{head}\nSELECT * FROM (\n{query}\n) AS `result` ({columns})\nWHERE {column} > TIMESTAMP '{end}'")
-}
-
-fn warnings(job: &Job, target: &Table, text: &str) -> impl Iterator<Item = String> + use<> {
-    let has_word = |word| {
-        text.split(|c: char| !c.is_alphanumeric() && c != '_').any(|own| own.eq_ignore_ascii_case(word))
-    };
-    let has_events = |table: &Table| table.envelope().is_some();
-    let all = [
-        (
-            job.query.sources.iter().any(|source| source.is_timed),
-            "Flink does not close the last window of a quiet topic, may find other records late, and stamps its records with the clock. \
-             An empty partition, or a parallelism above the partition count, holds its watermark until the idle timeout",
-        ),
-        (
-            job.inputs().any(Table::is_updating),
-            "in a table with updates, Flink takes a bad value for NULL, and a replay lacks the versions that compaction has removed",
-        ),
-        (
-            job.query.sources.iter().any(|source| {
-                source.reading == Reading::Versions && source.table.as_ref().is_some_and(has_events)
-            }),
-            "if the event time of a versioned table is a column of its change events, a deletion in Flink also removes the version for earlier rows",
-        ),
-        (
-            job.inputs().any(has_events) && has_word("METADATA"),
-            "Flink gives an old row the METADATA of the event that changes it, so a result with such a column can keep deleted rows",
-        ),
-        (
-            has_word("MATCH_RECOGNIZE"),
-            "Flink refuses a pattern in which an optional variable follows a greedy one, as in A+ B?",
-        ),
-        (
-            job.inputs().any(|table| table.value.reader_id.is_some()),
-            "Flink does not apply Avro's defaults and aliases",
-        ),
-        (!target.connector.is_topic(), "fill in the secrets of the sink, and add its connector to Flink"),
-        (
-            true,
-            "Flink writes no dead letters, and stops if an expression fails; add this cluster's security settings as 'properties.…'",
-        ),
-    ];
-    all.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned())
-}
-
-fn refuse(job: &Job, text: &str) -> Result<()> {
-    if job.inputs().any(|table| table.connector == Connector::PostgresCdc) {
-        return Err(Error::new(
-            "a job with postgres-cdc cannot be exported: copy the table to a topic, and export a job that reads that",
-        ));
-    }
-    let lacks = [
-        (
-            job.query.sources.iter().any(|source| source.reading == Reading::Lookup),
-            "FOR SYSTEM_TIME AS OF PROCTIME() on a topic",
-        ),
-        (text.contains(Hidden::Key.name()) || text.contains(Hidden::Value.name()), "$key and $value"),
-        (
-            job.target.connector == Connector::UpsertKafka
-                && job.target.key.is_empty()
-                && job.key != Key::OfRecord,
-            "an updating result without a PRIMARY KEY",
-        ),
-        (
-            job.query.sources.iter().any(|source| {
-                source.reading == Reading::Versions
-                    && source.table.as_ref().is_some_and(|table| table.key.is_empty())
-            }),
-            "FOR SYSTEM_TIME AS OF on a table without a PRIMARY KEY",
-        ),
-        (
-            [&job.target.value, &job.target.record_key.encoding]
-                .iter()
-                .any(|one| [Format::Protobuf, Format::JsonSchema].contains(&one.format)),
-            "the formats proto-registry and json-registry",
-        ),
-    ];
-    lacks.into_iter().find(|(is_used, _)| *is_used).map_or(Ok(()), |(_, what)| {
-        Err(Error::new(format!("the job cannot be exported: Flink lacks {what}")))
-    })
 }

@@ -4,7 +4,7 @@
 //! has scalar fields as text, and the view converts them and leaves out the records that the job rejects.
 
 use super::handover::{Export, Handover, TopicFacts};
-use crate::encoding::{Envelope, Format, TIMESTAMP_FORMAT};
+use crate::encoding::{Envelope, Format, IGNORE_RECORD_KEY, TIMESTAMP_FORMAT};
 use crate::parser::{Definition, Origin, Rewriting, create_table, literal, primary_key, quote};
 use crate::plan::Job;
 use crate::table::{Connector, Hidden, RecordKey, Table};
@@ -105,6 +105,7 @@ pub(super) fn with_key(table: &Table, fields: Vec<Field>, record_key: RecordKey)
 /// The options that every table of a topic has.
 pub(super) fn topic_options(export: &Export<'_>, table: &Table) -> BTreeMap<String, String> {
     let mut options = table.layout_options();
+    options.retain(|key, _| !key.ends_with(IGNORE_RECORD_KEY));
     for part in ["key", "value"] {
         let format =
             options.get(&format!("{part}.format")).filter(|format| format.ends_with("-confluent")).cloned();

@@ -7,6 +7,7 @@ mod from;
 mod group_window;
 mod join;
 mod lateral;
+mod metadata;
 mod over;
 mod pattern;
 mod physical;
@@ -67,6 +68,8 @@ pub(crate) struct Planner<'a> {
     /// The plan of each table that it has used, and the position of its event time.
     tables: Vec<(LogicalPlan, usize)>,
     wildcards: Vec<Wildcard>,
+    /// A construct that Flink lacks.
+    unportable: Option<&'static str>,
     /// The inferred tables for whose columns a `*` stands.
     expanded: BTreeSet<String>,
 }
@@ -82,6 +85,7 @@ impl<'a> Planner<'a> {
             settings,
             tables: Vec::new(),
             wildcards: Vec::new(),
+            unportable: None,
             expanded: BTreeSet::new(),
             relations,
             catalog,

@@ -7,7 +7,7 @@ use super::scope::{Input, reference};
 use super::step::{Action, Define, Step};
 use super::window::{call_of, length};
 use super::{Planner, calls, join, over};
-use crate::functions::{CONDITION, clock::PROCTIME};
+use crate::functions::{CONDITION, IN_UTC, clock::PROCTIME};
 use crate::parser::{call, is_synthetic};
 use crate::{Error, Result};
 use arrow::datatypes::Field;
@@ -56,6 +56,7 @@ fn column_name(register: usize) -> String {
 impl Planner<'_> {
     pub(super) fn pattern(&mut self, mut input: Input, mut clauses: Clauses) -> Result<Input> {
         let (names, mut pattern) = shape(&clauses)?;
+        self.unportable = self.unportable.or_else(|| unportable(terms(&clauses.pattern), &pattern.variables));
         let sorted = self.time_order(Vec::new(), &clauses.order, &input)?;
         let order = clauses.order[1..].iter().map(direction).collect();
         input.plan = Step::plan(
@@ -124,15 +125,30 @@ impl Planner<'_> {
     }
 }
 
+fn terms(pattern: &MatchRecognizePattern) -> &[MatchRecognizePattern] {
+    if let MatchRecognizePattern::Concat(terms) = pattern { terms } else { std::slice::from_ref(pattern) }
+}
+
+/// A quantifier with which Flink does not start a job.
+fn unportable(terms: &[MatchRecognizePattern], variables: &[Variable]) -> Option<&'static str> {
+    terms.iter().zip(variables).enumerate().find_map(|(at, (term, Variable { min, max, .. }))| {
+        let quantifiers = quantifiers(term).1;
+        let is_optional = *min == 0 && [1, u32::MAX].contains(max);
+        match quantifiers[..] {
+            [RepetitionQuantifier::AtMost(_), ..] => Some("the quantifier {,n}: write {0,n}"),
+            [_, _] if is_optional && *max == 1 => Some("the reluctant quantifier ??"),
+            _ if is_optional && variables[..at].last().is_some_and(|before| before.is_greedy) => {
+                Some("patterns in which an optional variable follows a greedy one, as in A+ B? or A+ B*")
+            }
+            _ => None,
+        }
+    })
+}
+
 /// The names of the variables, and the pattern without its registers.
 fn shape(Clauses { pattern, skip, symbols, .. }: &Clauses) -> Result<(Vec<String>, Pattern)> {
-    let terms = if let MatchRecognizePattern::Concat(terms) = pattern {
-        terms
-    } else {
-        std::slice::from_ref(pattern)
-    };
     let (idents, variables): (Vec<&Ident>, Vec<Variable>) =
-        terms.iter().map(variable).collect::<Result<_>>()?;
+        terms(pattern).iter().map(variable).collect::<Result<_>>()?;
     let names: Vec<_> = idents.iter().map(|name| name.value.clone()).collect();
     let find = |name: &Ident| {
         names.iter().position(|known| *known == name.value).ok_or_else(|| {
@@ -178,13 +194,18 @@ fn shape(Clauses { pattern, skip, symbols, .. }: &Clauses) -> Result<(Vec<String
     Ok((names, Pattern { variables, registers: Vec::new(), within, skip }))
 }
 
-/// sqlparser takes the `?` of a reluctant quantifier for a second quantifier.
-fn variable(term: &MatchRecognizePattern) -> Result<(&Ident, Variable)> {
+/// What a term repeats, and how. sqlparser takes the `?` of a reluctant quantifier for a second quantifier.
+fn quantifiers(term: &MatchRecognizePattern) -> (&MatchRecognizePattern, Vec<&RepetitionQuantifier>) {
     let (mut inner, mut quantifiers) = (term, Vec::new());
     while let MatchRecognizePattern::Repetition(repeated, quantifier) = inner {
         inner = repeated;
         quantifiers.insert(0, quantifier);
     }
+    (inner, quantifiers)
+}
+
+fn variable(term: &MatchRecognizePattern) -> Result<(&Ident, Variable)> {
+    let (inner, quantifiers) = quantifiers(term);
     let (
         MatchRecognizePattern::Symbol(MatchRecognizeSymbol::Named(name)),
         [] | [_] | [_, RepetitionQuantifier::AtMostOne],
@@ -261,15 +282,7 @@ impl Registers<'_> {
             let name = function.name.to_string().to_uppercase();
             match (name.as_str(), &call_of(expression, &name).unwrap_or_default()[..]) {
                 ("MATCH_ROWTIME", [_]) => return Ok(Some(self.time.clone())),
-                ("MATCH_ROWTIME", []) => {
-                    return Ok(Some(call(
-                        crate::parser::CAST.into(),
-                        vec![
-                            self.time_column()?,
-                            Expr::value(Value::SingleQuotedString("TIMESTAMP(3)".to_owned())),
-                        ],
-                    )));
-                }
+                ("MATCH_ROWTIME", []) => return Ok(Some(call(IN_UTC.into(), vec![self.time_column()?]))),
                 ("MATCH_PROCTIME", []) => return Ok(Some(call(PROCTIME.into(), Vec::new()))),
                 ("FIRST" | "LAST", [value, offset @ ..]) if offset.len() < 2 => {
                     let offset = usize::try_from(offset.first().map_or(Ok(0), over::count)?)

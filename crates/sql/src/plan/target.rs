@@ -58,6 +58,10 @@ pub struct Job {
     /// The column with `window_end`, if each row is emitted exactly when the watermark closes that window.
     pub(crate) window_end: Option<usize>,
     pub(crate) wildcards: Vec<super::Wildcard>,
+    /// The inputs on whose metadata its rows depend.
+    pub(crate) metadata_readers: std::collections::BTreeSet<String>,
+    /// A construct of its query that Flink lacks.
+    pub(crate) unportable: Option<&'static str>,
 }
 
 impl Job {
@@ -190,6 +194,8 @@ impl Planner<'_> {
             window_end: window_end(&plan, &query),
             written,
             wildcards: std::mem::take(&mut self.wildcards),
+            metadata_readers: super::metadata::readers(&plan),
+            unportable: self.unportable.take(),
             deletions,
             query,
             target,

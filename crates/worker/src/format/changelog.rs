@@ -8,7 +8,7 @@ use crate::record::Record;
 use arrow::datatypes::TimeUnit;
 use formats::json_text::JsonText;
 use regex_lite::Regex;
-use sql::{EVENT_METADATA, Envelope, Error, Result, Table, text};
+use sql::{EVENT_METADATA, Encoding, Envelope, Error, IGNORE_RECORD_KEY, Result, Table, text};
 use std::collections::BTreeMap;
 
 pub(crate) struct Changelog {
@@ -18,6 +18,8 @@ pub(crate) struct Changelog {
     columns: debezium::Columns,
     /// A member of the event, and the values for which it counts.
     included: Vec<(&'static str, Regex)>,
+    topic: String,
+    encoding: Encoding,
 }
 
 /// The changes in one record.
@@ -51,14 +53,17 @@ impl Changelog {
         Ok(table.envelope().map(|envelope| Self {
             envelope,
             included,
+            topic: table.topic.clone(),
+            encoding: table.value.clone(),
             columns: debezium::Columns::of(table),
             metadata: table.event_metadata().iter().map(|field| field.name().clone()).collect(),
         }))
     }
 
     /// Whether the key of a record usually names its row.
-    pub(crate) const fn has_row_keys(&self) -> bool {
+    pub(crate) fn has_row_keys(&self) -> bool {
         matches!(self.envelope, Envelope::Debezium | Envelope::DebeziumAvro)
+            && !self.encoding.is(IGNORE_RECORD_KEY)
     }
 
     /// Whether the table can have the time of a change as its event time.
@@ -67,6 +72,9 @@ impl Changelog {
     }
 
     pub(crate) fn parse(&self, record: &Record, schemas: &Schemas<'_>) -> Result<Events> {
+        if let Some((schema, _)) = Payload::value(record).framed() {
+            schemas.check_origin(schema, &self.topic, &self.encoding)?;
+        }
         let json = schemas.json(Payload::value(record))?;
         let whole = JsonText::parse(&json).map_err(|error| Error::new(format!("invalid JSON: {error}")))?;
         let is_included = self.included.iter().all(|(name, regex)| {
@@ -152,17 +160,13 @@ impl Changelog {
     }
 }
 
-/// The members of some objects in one, sorted and without nulls, so that equal rows have equal text. Later objects win.
+/// The members of some objects in one. Later objects win.
 fn merged(objects: &[JsonText<'_>]) -> Option<String> {
     let mut members = BTreeMap::new();
     for object in objects {
         members.extend(object.members()?.map(|(name, value)| (name.raw(), value)));
     }
-    let members: Vec<_> = members
-        .iter()
-        .filter(|(_, value)| !value.is_null())
-        .map(|(name, value)| format!("{name}:{}", value.raw()))
-        .collect();
+    let members: Vec<_> = members.iter().map(|(name, value)| format!("{name}:{}", value.raw())).collect();
     Some(format!("{{{}}}", members.join(",")))
 }
 

@@ -259,6 +259,7 @@ impl Decoder {
         Context {
             schemas,
             table: &self.table.name,
+            topic: &self.table.topic,
             findings: &self.findings,
             is_inferred: !self.table.is_declared,
             whole_rows: &self.wanted.rows,

@@ -41,13 +41,20 @@ pub(crate) fn columns(records: &[Record], schemas: &Schemas<'_>) -> Vec<Field> {
     columns.into_iter().map(|column| Field::new(column.name(), settle(column.data_type()), true)).collect()
 }
 
-/// The newest Avro schema of some records. Older ones are resolved against it.
+/// The Avro schema that some records have begun to use last. Older ones are resolved against it.
 pub(crate) fn reader_id(records: &[Record], schemas: &Schemas<'_>) -> Option<i32> {
     let avro = records
         .iter()
         .map(Payload::value)
         .filter(|value| schemas.format_of(*value) == Some(sql::Format::Avro));
-    avro.filter_map(|value| if let SchemaRef::Id(id) = value.framed()?.0 { Some(id) } else { None }).max()
+    let mut since = std::collections::BTreeMap::new();
+    for value in avro {
+        if let Some((SchemaRef::Id(id), _)) = value.framed() {
+            let first = since.entry(id).or_insert(value.timestamp());
+            *first = value.timestamp().min(*first);
+        }
+    }
+    since.into_iter().max_by_key(|(id, first)| (*first, *id)).map(|(id, _)| id)
 }
 
 pub(super) fn of_schema(row_type: &RowType) -> DataType {

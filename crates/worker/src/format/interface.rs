@@ -40,6 +40,7 @@ pub(crate) type Finding = (String, Option<Warning>);
 pub(super) struct Context<'a> {
     pub(super) schemas: &'a Schemas<'a>,
     pub(super) table: &'a str,
+    pub(super) topic: &'a str,
     pub(super) findings: &'a RefCell<BTreeMap<String, Option<Warning>>>,
     /// Whether the columns come from a sample.
     pub(super) is_inferred: bool,

@@ -10,7 +10,7 @@ use formats::schema_id::{SchemaRef, split};
 use jobs::protocol::SchemaReply;
 use schema_registry::parsed::Parsed;
 use serde_json::Value;
-use sql::{Error, Format, Result};
+use sql::{Encoding, Error, Format, Result};
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -42,6 +42,10 @@ impl<'a> Payload<'a> {
         Self { data: record.value.as_deref(), record, header: VALUE_HEADER }
     }
 
+    pub(super) const fn timestamp(self) -> Option<i64> {
+        self.record.timestamp
+    }
+
     /// Its schema, and the data after that.
     pub(crate) fn framed(self) -> Option<(SchemaRef, Cow<'a, [u8]>)> {
         let header = self.record.headers.iter().rfind(|header| header.key == self.header);
@@ -56,6 +60,8 @@ impl<'a> Payload<'a> {
 pub(crate) struct Schemas<'a> {
     parent: &'a Parent,
     known: RefCell<BTreeMap<SchemaRef, Result<Rc<Parsed>>>>,
+    /// The subjects that have each schema, if the registry has named them.
+    subjects: RefCell<BTreeMap<SchemaRef, Vec<String>>>,
     resolvers: RefCell<BTreeMap<SchemaRef, formats::avro::Resolver>>,
     /// When missing schemas were last forgotten.
     forgotten_at: Cell<Option<Instant>>,
@@ -66,6 +72,7 @@ impl<'a> Schemas<'a> {
         Self {
             parent,
             known: RefCell::new(BTreeMap::new()),
+            subjects: RefCell::new(BTreeMap::new()),
             resolvers: RefCell::new(BTreeMap::new()),
             forgotten_at: Cell::new(None),
         }
@@ -102,7 +109,11 @@ impl<'a> Schemas<'a> {
                 SchemaRef::Guid(guid) => format!("guids/{guid}"),
             };
             let parsed = match self.parent.schema(path)? {
-                SchemaReply::Found(found) => parse(&found).map(Rc::new),
+                SchemaReply::Found(found) => {
+                    let subjects = serde_json::from_value(found["subjects"].clone()).ok();
+                    self.subjects.borrow_mut().extend(subjects.map(|subjects| (schema, subjects)));
+                    parse(&found).map(Rc::new)
+                }
                 SchemaReply::Missing(cause) => Err(cause),
                 SchemaReply::Failed(cause) => {
                     return Err(Stop::Retry(format!("the schema {schema} cannot be read: {cause}")));
@@ -111,6 +122,23 @@ impl<'a> Schemas<'a> {
             known.insert(schema, parsed.map_err(|cause| Error::new(format!("the schema {schema}: {cause}"))));
         }
         Ok(())
+    }
+
+    /// Fails if a table names a registry, and a schema belongs to none of its topics here. Each registry assigns its own ids,
+    /// so the record would probably be decoded by an unrelated schema.
+    pub(super) fn check_origin(&self, schema: SchemaRef, topics: &str, encoding: &Encoding) -> Result<()> {
+        let is_own = |subject: &String| {
+            let topic = subject.strip_suffix("-value").or_else(|| subject.strip_suffix("-key"));
+            encoding.option("subject") == Some(subject) || topics.split(';').any(|own| Some(own) == topic)
+        };
+        let (all, is_checked) = (self.subjects.borrow(), encoding.names_registry && !encoding.keeps_json);
+        match all.get(&schema).filter(|_| is_checked && matches!(schema, SchemaRef::Id(_))) {
+            Some(subjects) if !subjects.iter().any(is_own) => Err(Error::new(format!(
+                "in this cluster's registry the schema {schema} is not one of the topic {topics}, so the id may be that of the registry \
+                 that the table names. Import its schemas with their ids, or remove the option 'url' if this is the right schema"
+            ))),
+            Some(_) | None => Ok(()),
+        }
     }
 
     /// The value as JSON text, which is not checked unless a schema has produced it. Its schema has been fetched.
@@ -154,6 +182,12 @@ impl<'a> Schemas<'a> {
             Parsed::Protobuf(_) => Format::Protobuf,
             Parsed::Json(_) => Format::JsonSchema,
         })
+    }
+
+    /// Whether the Avro schema with an id has aliases, or defaults other than null.
+    pub(crate) fn fills_fields(&self, id: i32) -> Result<bool, Stop> {
+        self.fetch_all([SchemaRef::Id(id)].into_iter())?;
+        Ok(matches!(&*self.get(SchemaRef::Id(id))?, Parsed::Avro(avro) if avro.fills_fields()))
     }
 
     pub(super) fn get(&self, schema: SchemaRef) -> Result<Rc<Parsed>> {

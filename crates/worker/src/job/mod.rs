@@ -85,7 +85,7 @@ pub(crate) fn run(task: &Task, cluster: &Cluster, parent: &Parent, memory_bytes:
     let mut reporter = Reporter::new(parent);
     let log = Log::open(task, &place, cluster, batch_bytes, &mut reporter)?;
     let is_damaged = log.store.is_damaged.clone();
-    let start = Start { task, cluster, parent, definition, inputs, log, reporter };
+    let start = Start { task, cluster, parent, definition, inputs, memory_bytes, log, reporter };
     match start.run(job, topic, &Schemas::new(parent)) {
         Err(stop) if is_damaged.get() => {
             place.discard();
@@ -106,6 +106,7 @@ struct Start<'a> {
     definition: Definition,
     /// The topics that it reads, by name.
     inputs: Vec<String>,
+    memory_bytes: u64,
     log: Log<'a>,
     reporter: Reporter<'a>,
 }
@@ -141,6 +142,7 @@ impl<'a> Start<'a> {
         let storage = if checkpoint.format == 1 { Storage::Format1 } else { Storage::Topics };
         let mut pipeline =
             Pipeline::new(query.dataflow, query.sources, schemas, storage, checkpoint.watermark)?;
+        pipeline.limit_memory(self.memory_bytes);
         pipeline.keeps_rows = connector.is_some() || captures;
         for &(source, partition, watermark) in checkpoint
             .lanes

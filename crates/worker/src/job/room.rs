@@ -41,7 +41,11 @@ pub(super) fn require(
         )));
     }
     while is_disk_full(task) {
-        reporter.send(State::Waiting, Some(FULL.to_owned()))?;
+        let directory = &task.directory;
+        let detail = format!(
+            "{FULL}: free space for {directory}, or move its jobs to other nodes with `ottla cluster demote`"
+        );
+        reporter.send(State::Waiting, Some(detail))?;
         cluster.sleep(PAUSE);
     }
     Ok(())

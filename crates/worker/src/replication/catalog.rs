@@ -73,6 +73,8 @@ const COLUMNS: &str = "
     ARRAY(SELECT json_build_object('number', attnum, 'name', attname, 'type_oid', atttypid::int8,
       'type_name', format_type(atttypid, atttypmod), 'version', a.xmin::text, 'has_missing', atthasmissing,
       'has_default', atthasdef AND attgenerated = '',
+      'collation', (SELECT format('%s.%I', collnamespace::regnamespace, collname) FROM pg_collation k
+        WHERE k.oid = attcollation AND k.oid <> (SELECT typcollation FROM pg_type t WHERE t.oid = atttypid)),
       'is_required', attnotnull, 'is_always', attidentity = 'a', 'is_virtual', attgenerated = 'v',
       'generated', CASE WHEN attgenerated <> '' THEN (
         SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE (adrelid, adnum) = (attrelid, attnum)) END)

@@ -4,16 +4,23 @@ use super::context::Context;
 use super::halt::Halt;
 use crate::connector::postgres::quoting::{SESSION, SETTINGS, without_transaction_timeout};
 use crate::connector::postgres::server::{Allowed, Connection, explain};
+use crate::stop::Stop;
 use serde::de::DeserializeOwned;
 use std::time::Duration;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
+/// While a response is missing, another connection looks this often whether the server works on it.
+const INQUIRE_EVERY: Duration = Duration::from_secs(15);
+/// Behind a pooler the backend is unknown, so any long statement of the user counts.
+const LONG_STATEMENTS: &str = "SELECT FROM pg_stat_activity WHERE usename = session_user AND backend_type = 'client backend'
+    AND (state = 'disabled' OR state = 'active' AND wait_event_type IS DISTINCT FROM 'Client' AND query_start < now() - interval '5 s')";
 
 pub(super) struct Database<'a> {
     pub(super) cx: &'a Context<'a>,
     /// What errors begin with.
     pub(super) subject: String,
+    allowed: Allowed,
     connection: Connection,
 }
 
@@ -33,6 +40,7 @@ impl<'a> Database<'a> {
         let connection = connected.unwrap_or_else(|_| Err("it does not respond".to_owned()));
         Ok(Self {
             cx,
+            allowed: allowed.clone(),
             connection: connection.map_err(|cause| Halt::Wait(format!("{subject}: {cause}")))?,
             subject,
         })
@@ -46,7 +54,38 @@ impl<'a> Database<'a> {
         &self,
         work: impl Future<Output = Result<T, tokio_postgres::Error>>,
     ) -> Result<T, Halt> {
-        self.cx.wait(&self.subject, work)?.map_err(|error| self.failed(&error))
+        self.await_response(work)?.map_err(|error| self.failed(&error))
+    }
+
+    /// Ends the worker if the connection is lost without an error, as behind a proxy that hangs. Its others are then suspect too.
+    pub(super) fn await_response<T>(&self, work: impl Future<Output = T>) -> Result<T, Stop> {
+        self.cx.wait(&self.subject, async {
+            tokio::select! {
+                biased;
+                response = work => Ok(response),
+                () = self.until_lost() => {
+                    Err(Stop::Retry(format!("{} accepts new connections, but an earlier one is silent", self.subject)))
+                }
+            }
+        })?
+    }
+
+    /// Returns when the server has twice in a row not been at work. After the first time, the response may be on its way.
+    async fn until_lost(&self) {
+        let is_idle = async || {
+            let messages =
+                self.allowed.connect().await.ok()?.client.simple_query(LONG_STATEMENTS).await.ok()?;
+            Some(!messages.iter().any(|message| matches!(message, SimpleQueryMessage::Row(_))))
+        };
+        let mut idle = 0;
+        while idle < 2 {
+            tokio::time::sleep(INQUIRE_EVERY).await;
+            idle = if tokio::time::timeout(CONNECT_TIMEOUT, is_idle()).await == Ok(Some(true)) {
+                idle + 1
+            } else {
+                0
+            };
+        }
     }
 
     pub(super) fn failed(&self, error: &tokio_postgres::Error) -> Halt {

@@ -97,6 +97,8 @@ impl<'a> Monitor<'a> {
             checked_ms: facts.checked_ms,
             complete_ms,
         };
+        let has_begun = self.is_started || complete_ms.is_some() || self.reporter.status.records_in > Some(0);
+        let slots = Vec::from_iter((facts.has_slot || has_begun).then_some(slot));
         let outage = facts.link.outage().map(|cause| format!("the source: {cause}"));
         let warnings = &mut self.reporter.status.warnings;
         warnings.retain(|warning| {
@@ -126,7 +128,7 @@ impl<'a> Monitor<'a> {
         };
         let status = &mut self.reporter.status;
         status.is_current = complete_ms.is_some_and(|at| clock::now_millis() - at < CURRENT_MILLIS);
-        (status.slots, status.lag) = (vec![slot], status.is_current.then_some(0));
+        (status.slots, status.lag) = (slots, status.is_current.then_some(0));
         status.blocked = self.obstacle.as_ref().and_then(|(_, blocked)| blocked.clone());
         status.frontier = Some(Frontier { complete_ms, aligned_ms: complete_ms, ..Frontier::default() });
         self.reporter.send(state, detail)

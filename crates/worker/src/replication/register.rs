@@ -67,6 +67,11 @@ struct Known {
 }
 
 impl Entry {
+    /// Whether it only [keeps a topic](Register::keep_topic).
+    pub(super) const fn has_no_table(&self) -> bool {
+        self.shape.name.0.is_empty()
+    }
+
     pub(super) fn regains_column(&self, shape: &Shape) -> bool {
         shape.columns.iter().any(|column| self.former_columns.contains(&column.name))
     }
@@ -196,6 +201,12 @@ impl Register {
     pub(super) fn retire(&mut self, entry: Entry) {
         let shape = Shape { name: entry.shape.name, ..Shape::default() };
         self.put(Entry { shape, snapshot_lsn: None, doubt: None, ..entry });
+    }
+
+    /// Keeps the topic of an entry as the job's, although its table moves to another: a partition is attached or detached.
+    pub(super) fn keep_topic(&mut self, entry: Entry) {
+        let shape = Shape { name: Name(String::new(), entry.topic.clone()), ..Shape::default() };
+        self.retire(Entry { shape, ..entry });
     }
 
     /// Takes the shapes of the tables whose rows DDL has left as they were.

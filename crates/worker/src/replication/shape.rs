@@ -54,6 +54,9 @@ pub(super) struct Column {
     pub(super) type_oid: u32,
     /// As SQL, with its length or precision.
     pub(super) type_name: String,
+    /// As SQL, unless it is that of its type.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) collation: Option<String>,
     /// The transaction that has last altered it.
     pub(super) version: String,
     /// Whether it was added with a default, which existing rows got without a rewrite.

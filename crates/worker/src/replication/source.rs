@@ -14,12 +14,15 @@ use crate::connector::postgres::wal::Session;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _};
 use jobs::{Warning, WarningKind};
+use std::time::Duration;
 
 /// About the most bytes that one read of a table returns.
 const CHUNK_BYTES: usize = 256 << 10;
 pub(super) const ROW_BYTES_MAX: usize = 64 << 20;
 /// Marks the key of a larger row in an error.
 const TOO_LARGE: &str = "<too large>";
+/// Between the attempts to alter a publication that a migration has locked.
+const LOCKED_PAUSE: Duration = Duration::from_millis(250);
 
 pub(super) struct Source<'a>(pub(super) Database<'a>);
 
@@ -130,7 +133,7 @@ impl<'a> Source<'a> {
         })
     }
 
-    /// The statements that make the publications fit a catalog. Each locks one table, and so cannot deadlock with DDL.
+    /// The statements that make the publications fit a catalog. Each locks one table, and returns true if its publication was locked.
     pub(super) fn publication_changes(&self, catalog: &Catalog) -> Result<Vec<String>, Halt> {
         let mut statements = Vec::new();
         let updates = &self.0.cx.publications[1];
@@ -170,10 +173,14 @@ impl<'a> Source<'a> {
                     "true".to_owned()
                 };
                 let body = format!(
-                    "BEGIN {}; IF {is_due} THEN ALTER PUBLICATION {publication} {verb} TABLE ONLY {table}; END IF; END",
+                    "BEGIN {}; IF {is_due} THEN ALTER PUBLICATION {publication} {verb} TABLE ONLY {table}; END IF;
+                     EXCEPTION WHEN lock_not_available THEN PERFORM set_config('ottla.locked', 't', true); END",
                     guard::lock(&table)
                 );
-                format!("BEGIN ISOLATION LEVEL READ COMMITTED; DO {}; COMMIT", literal(&body))
+                format!(
+                    "BEGIN ISOLATION LEVEL READ COMMITTED; DO {}; SELECT current_setting('ottla.locked', true); COMMIT",
+                    literal(&body)
+                )
             };
             let removed = members.iter().filter(|(oid, name)| {
                 !catalog
@@ -193,9 +200,13 @@ impl<'a> Source<'a> {
         let cx = self.0.cx;
         cx.begin("publishing tables");
         self.0.run(&guard::installation())?;
-        statements.iter().try_for_each(|sql| self.0.run(sql))?;
+        for sql in statements {
+            while self.0.text(sql)? == "t" {
+                cx.sleep(LOCKED_PAUSE)?;
+            }
+        }
         let next = literal(&self.0.text("SELECT pg_current_xact_id()")?);
-        cx.wait_while("waiting for the open write transactions in the source's pg_stat_activity", || {
+        cx.wait_while("a new table needs the open write transactions of all databases to end: see backend_xid in the source's pg_stat_activity", || {
             self.0.holds(&format!("pg_snapshot_xmin(pg_current_snapshot()) <= {next}"))
         })?;
         self.0.run(&format!("CREATE PUBLICATION {0}; DROP PUBLICATION {0}", quote(&cx.slot)))
@@ -226,7 +237,7 @@ impl<'a> Source<'a> {
             quote(column),
             table.quoted()
         );
-        match self.0.cx.wait(&self.0.subject, self.0.client().query_typed(&query, &[]))? {
+        match self.0.await_response(self.0.client().query_typed(&query, &[]))? {
             Ok(rows) => Ok(rows.first().map(|row| row.get(0))),
             // DDL has changed the table, which is then copied again.
             Err(error) if error.code().is_some_and(|code| is_about_shape(code.code())) => Ok(None),
@@ -340,7 +351,7 @@ pub(super) fn read_rows(
         format!("COPY (SELECT {list} FROM {} WHERE {}) TO STDOUT", table.relation(), size_guard(table));
     let mut lines = std::pin::pin!(database.wait(database.client().copy_out(&copy))?.fuse());
     loop {
-        let chunk = database.cx.wait(&database.subject, next_chunk(&mut lines))?.map_err(|error| {
+        let chunk = database.await_response(next_chunk(&mut lines))?.map_err(|error| {
             let row = error.as_db_error().and_then(|error| error.message().split(TOO_LARGE).nth(1));
             row.map_or_else(
                 || database.failed(&error),

@@ -17,6 +17,8 @@ pub(super) struct Watch(Arc<Mutex<Facts>>);
 pub(super) struct Facts {
     /// `None` while the source does not respond.
     pub(super) retained_bytes: Option<u64>,
+    /// Whether its last response had the slot of the job.
+    pub(super) has_slot: bool,
     /// When it last responded.
     pub(super) checked_ms: Option<i64>,
     /// Whether it has ended a snapshot since the last attempt began.
@@ -76,8 +78,9 @@ impl Watch {
         session.run("SET jit = off")?;
         loop {
             let millis = clock::now_millis();
-            let [retained, is_synchronous] = session.row(&progress)?.unwrap_or_default();
-            let mut facts = self.facts();
+            let (found, mut facts) = (session.row(&progress)?, self.facts());
+            facts.has_slot = found.is_some();
+            let [retained, is_synchronous] = found.unwrap_or_default();
             (facts.retained_bytes, facts.checked_ms) = (retained.parse().ok(), Some(millis));
             facts.risks.is_synchronous = is_synchronous == "t";
             drop(facts);

@@ -1,122 +1,151 @@
 //! The rows of change events that have no key. An event finds its old row by its content, in any partition.
 //!
-//! Partitions have no common order, so a delete can be read before its insert. It is kept as a *pending retraction*, which cancels
-//! that insert. While only partition 0 has had events, nothing is cancelled: the topic begins after the insert, and an equal row is a new one.
+//! Partitions have no common order, so a deletion can be read before its insertion. It is kept as a *pending retraction*, which
+//! cancels that insertion. It never cancels a later one: then the topic begins after the row's insertion, and the equal row is new.
 
+use super::by_key::Retention;
 use super::content::Content;
-use super::stored::Change;
+use super::index::{Found, Index};
+use super::lifetimes::{Lifetimes, Point};
+use super::stored::{Change, decode, encode};
 use crate::format::changelog::Event;
 use crate::record::Record;
-use arrow::datatypes::FieldRef;
-use dataflow::encoding::{Reader, digest, put_int};
-use dataflow::{Space, State};
-use sql::Result;
+use bytes::Bytes;
+use dataflow::{Entry, Space, State};
+use sql::{Error, Result};
 
 /// In place of the partition at the start of a row's key, which then ends with the partition.
 pub(super) const ANY_PARTITION: i32 = -1;
-/// So many sets of columns that rows lack are tried for an old row that is not found.
-const ABSENCES_MAX: usize = 32;
 
 pub(super) struct ByContent {
-    rows: Space,
-    /// The sets of columns that rows have lacked, because the source has added them later.
-    absences: Space,
-    /// The count of pending retractions for each row. The empty key is set once a second partition has had events.
-    pending: Space,
-    pub(super) columns: Vec<FieldRef>,
+    /// The scopes in the index.
+    rows: Vec<u8>,
+    pending: Vec<u8>,
+    /// It is set from the first pending retraction on, and spares other topics the search for one.
+    has_pending: Vec<u8>,
+    has_cancelled: bool,
+    pub(super) index: Index,
+    pub(super) lifetimes: Lifetimes,
 }
 
 impl ByContent {
     /// That of the source with a number.
-    pub(super) const fn new(number: u16, rows: Space, columns: Vec<FieldRef>) -> Self {
+    pub(super) fn new(number: u16, rows: Space, index: Index) -> Self {
+        let pending = Space::of_caller(number + 1, 5);
         Self {
-            rows,
-            absences: Space::of_caller(number + 1, 4),
-            pending: Space::of_caller(number + 1, 5),
-            columns,
+            rows: rows.key(&[&ANY_PARTITION.to_be_bytes()]),
+            pending: pending.key(&[&[1]]),
+            has_pending: pending.key(&[&[0]]),
+            has_cancelled: false,
+            index,
+            lifetimes: Lifetimes::new(number),
         }
     }
 
-    /// `found` is the place of the old row if state format 1 has stored it.
+    /// `found` is the place of the old row if state format 1 has stored it. A rejected event changes nothing.
     pub(super) fn change(
-        &self,
-        (record, event): (&Record, &Event),
+        &mut self,
+        (record, Event { before, after, .. }): (&Record, &Event),
         found: Option<Vec<u8>>,
+        retention: Retention,
         state: &mut State,
-    ) -> Result<Change> {
-        let [before, after] =
-            [&event.before, &event.after].map(|row| Some(Content::of(row.as_ref()?, &self.columns)));
-        if record.partition != 0 {
-            insert(self.pending.key(&[]), state)?;
-        }
-        let mut old = found;
-        if let Some(row) = before.filter(|_| old.is_none()) {
-            old = self.find(&row, state)?;
-            if old.is_none() {
-                self.add_pending(&row, 1, state)?;
-            }
-        }
-        Ok((old, after.map_or(Ok(None), |row| self.place(&row, record, state))?))
-    }
-
-    fn find(&self, row: &Content, state: &State) -> Result<Option<Vec<u8>>> {
-        let first = |absences: &[u8], rest: &[u8]| -> Result<_> {
-            let prefix = self.rows.key(&[&ANY_PARTITION.to_be_bytes(), &row.digest(absences), rest]);
-            Ok(state.prefixed(&prefix).next().transpose()?.map(|(key, _)| key))
+    ) -> Result<Result<Change, Error>> {
+        let (at, new) = (Point::of(record), after.as_ref().map(|row| self.index.content(row)));
+        let retracted = |own: &Self, state: &State| {
+            new.as_ref().map_or(Ok(Ok(None)), |row| own.retracted(row, at, state))
         };
-        if let Some(key) = first(&[], &[])? {
-            return Ok(Some(key));
+        if let Err(rejection) = retracted(self, state)? {
+            return Ok(Err(rejection));
         }
-        for entry in state.prefixed(&self.absences.key(&[])).take(ABSENCES_MAX) {
-            let (_, absences) = entry?;
-            if let Some(key) = first(&absences, &digest(&absences))? {
-                return Ok(Some(key));
-            }
-        }
-        Ok(None)
+        let old = match before.as_ref().filter(|_| found.is_none()) {
+            Some(row) => self.delete(row, at, retention, state)?,
+            None => Ok(found),
+        };
+        let (Ok(old), Some(row)) = (&old, &new) else { return Ok(old.map(|old| (old, None))) };
+        // The deletion may have made another one pending.
+        let Ok(Some(place)) = retracted(self, state)? else {
+            return Ok(Ok((old.clone(), Some(self.place(&self.rows, row, at, state)?))));
+        };
+        self.lifetimes.add(row, [at, stored_at(&place, state)?], retention, state);
+        state.delete(place);
+        self.has_cancelled = true;
+        Ok(Ok((old.clone(), None)))
     }
 
-    /// `None` if a pending retraction cancels the row.
-    fn place(&self, row: &Content, record: &Record, state: &mut State) -> Result<Option<Vec<u8>>> {
-        if state.get(&self.pending.key(&[]))?.is_some() && self.add_pending(row, -1, state)? {
-            return Ok(None);
+    /// Whether the last pending retraction has met its insertion since the previous call.
+    pub(super) fn has_settled(&mut self, state: &State) -> bool {
+        std::mem::take(&mut self.has_cancelled) && state.prefixed(&self.pending).next().is_none()
+    }
+
+    /// Pairs a deletion with an insertion, or makes it pending. Returns the row that goes.
+    fn delete(
+        &mut self,
+        text: &str,
+        mut at: Point,
+        retention: Retention,
+        state: &mut State,
+    ) -> Result<Found> {
+        let (row, mut from) = (self.index.content(text), at.timestamp);
+        loop {
+            let is_earlier = |(key, value): &Entry| Ok(point(key, value)?.may_precede(at));
+            match self.index.find((&self.rows, &row), state, is_earlier)? {
+                Ok(None) => {}
+                Ok(Some(place)) => {
+                    self.lifetimes.add(&row, [stored_at(&place, state)?, at], retention, state);
+                    return Ok(Ok(Some(place)));
+                }
+                rejection @ Err(_) => return Ok(rejection),
+            }
+            if let Some(rejection) = self.index.unmatched(&row, state)? {
+                return Ok(Err(rejection));
+            }
+            let Some([begin, end]) = self.lifetimes.take(&row, at, from, state)? else { break };
+            self.lifetimes.add(&row, [begin, at], retention, state);
+            (at, from) = (end, end.timestamp.saturating_add(1));
         }
-        let absences = row.absences();
-        let (any, lacked) = (ANY_PARTITION.to_be_bytes(), digest(&absences));
-        let known = self.absences.key(&[&lacked]);
-        if absences.contains(&1) && state.get(&known)?.is_none() {
-            state.set(known, absences, false);
+        let (place, value) =
+            (self.place(&self.pending, &row, at, state)?, Some(Bytes::copy_from_slice(text.as_bytes())));
+        state.set(
+            place,
+            encode(&Record { value, offset: at.offset, timestamp: Some(at.timestamp), ..Record::default() }),
+            false,
+        );
+        state.put(self.has_pending.clone(), vec![1]);
+        Ok(Ok(None))
+    }
+
+    /// The pending retraction that cancels an insertion.
+    fn retracted(&self, row: &Content, at: Point, state: &State) -> Result<Found> {
+        if state.get(&self.has_pending)?.is_none() {
+            return Ok(Ok(None));
         }
-        let mut start = self.rows.key(&[&any, &row.digest(&[]), &lacked, &record.offset.to_be_bytes()]);
+        self.index.find((&self.pending, row), state, |(key, value)| {
+            let deletion = point(key, value)?;
+            Ok(deletion.partition != at.partition && at.may_precede(deletion))
+        })
+    }
+
+    /// A free place. Equal rows are sorted so that an event meets the nearest in time first, and leaves the others to their own events.
+    fn place(&self, scope: &[u8], row: &Content, at: Point, state: &mut State) -> Result<Vec<u8>> {
+        let order = if scope == self.pending { at.timestamp } else { !at.timestamp };
+        let mut start = self.index.add(scope, row, state)?;
+        start.extend([order, at.offset].into_iter().flat_map(i64::to_be_bytes));
         // One record can have several equal rows.
         loop {
-            let key = [&start[..], &record.partition.to_be_bytes()].concat();
+            let key = [&start[..], &at.partition.to_be_bytes()].concat();
             if state.get(&key)?.is_none() {
-                return Ok(Some(key));
+                return Ok(key);
             }
             start.push(0);
         }
     }
-
-    /// Returns false, and changes nothing, if the count would be negative.
-    fn add_pending(&self, row: &Content, amount: i64, state: &mut State) -> Result<bool> {
-        let key = self.pending.key(&[&row.digest(&[])]);
-        let count =
-            state.get(&key)?.map(|stored| Reader(&stored).int::<i64>()).transpose()?.unwrap_or(0) + amount;
-        if count == 0 {
-            state.delete(key);
-        } else if count > 0 {
-            let mut stored = Vec::new();
-            put_int(&mut stored, count);
-            state.set(key, stored, false);
-        }
-        Ok(count >= 0)
-    }
 }
 
-fn insert(flag: Vec<u8>, state: &mut State) -> Result<()> {
-    if state.get(&flag)?.is_none() {
-        state.set(flag, vec![1], false);
-    }
-    Ok(())
+/// That of a row or a pending retraction in the state.
+fn point(key: &[u8], value: &[u8]) -> Result<Point> {
+    Ok(Point::of(&decode(key.last_chunk().map_or(0, |partition| i32::from_be_bytes(*partition)), value)?))
+}
+
+fn stored_at(place: &[u8], state: &State) -> Result<Point> {
+    point(place, &state.get(place)?.unwrap_or_default())
 }

@@ -13,7 +13,7 @@ use dataflow::{Space, State, Timers};
 use sql::{Error, Reading, Result, Table};
 
 /// How long a deletion is kept after all partitions are read up to it.
-const DELETION_MILLIS: i64 = 3_600_000;
+pub(super) const DELETION_MILLIS: i64 = 3_600_000;
 
 pub(super) struct ByKey {
     pub(super) identifier: Identifier,

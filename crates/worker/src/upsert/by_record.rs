@@ -2,6 +2,8 @@
 //! tables, and all tables in state format 1.
 
 use super::by_content::{ANY_PARTITION, ByContent};
+use super::by_key::Retention;
+use super::index::Index;
 use super::shared_keys::Rows;
 use super::stored::{Change, Surprise, Write, batch, decode, deletion, encode};
 use crate::format::changelog::Event;
@@ -22,7 +24,8 @@ const NO_KEY: &str = "a record of an upsert table needs a key; only with one par
 
 pub(crate) struct ByRecord {
     space: Space,
-
+    /// The record keys whose next tombstone belongs to a rejected deletion.
+    spared: Space,
     /// The primary key, which stands in for the key of a record that has none.
     key: Vec<String>,
     /// `None` in state format 1.
@@ -42,29 +45,37 @@ impl ByRecord {
             && table.envelope().is_some()
             && !table.value.keeps_json;
         let (space, key) = (Space::of_caller(number + 1, 0), table.key.clone());
-        let by_content = (!has_format_1).then(|| ByContent::new(number, space, table.fields().to_vec()));
-        Self { space, key, by_content, reading, may_share_keys, surprise: None }
+        let by_content = (!has_format_1)
+            .then(|| ByContent::new(number, space, Index::new(number, table.fields().to_vec())));
+        Self {
+            space,
+            spared: Space::of_caller(number + 1, 6),
+            key,
+            by_content,
+            reading,
+            may_share_keys,
+            surprise: None,
+        }
     }
 
     /// Adds the deletions and insertions that a write means, or returns why it is rejected.
     pub(super) fn apply(
         &mut self,
         write: Write,
-        uses_key: bool,
+        (uses_key, retention): (bool, Retention),
         schemas: &Schemas<'_>,
         state: &mut State,
         changes: &mut Vec<Record>,
     ) -> Result<Option<Error>> {
-        let (old_key, new_key) = if let Some(rows) = self.rows_of(&write.record).filter(|_| uses_key) {
-            let (change, surprise) = rows.change(&write, state, changes)?;
-            self.surprise = surprise.or(self.surprise);
-            change
-        } else {
-            match self.change(&write, uses_key, schemas, state)? {
-                Ok(change) => change,
-                Err(rejection) => return Ok(Some(rejection)),
-            }
+        let outcome = match self.rows_of(&write.record).filter(|_| uses_key) {
+            Some(rows) => rows.change(&write, state)?,
+            None => self.change(&write, (uses_key, retention), schemas, state)?.map(|change| (change, None)),
         };
+        let ((old_key, new_key), surprise) = match outcome {
+            Ok(outcome) => outcome,
+            Err(rejection) => return Ok(Some(rejection)),
+        };
+        self.surprise = surprise.or(self.surprise);
         if old_key.is_none() && write.event.as_ref().is_some_and(|event| event.has_predecessor) {
             self.surprise = Some(Surprise::UnknownRow);
         }
@@ -102,22 +113,23 @@ impl ByRecord {
         let (key, partition) = (key.as_ref().filter(|_| self.may_share_keys)?, partition.to_be_bytes());
         Some(Rows {
             only: self.space.key(&[&partition, BY_KEY, &bounded(key)]),
-            prefix: self.space.key(&[&partition, BY_SHARED_KEY, &digest(key)]),
-            columns: &self.by_content.as_ref()?.columns,
-            reading: self.reading,
+            scope: self.space.key(&[&partition, BY_SHARED_KEY, &digest(key)]),
+            spared: self.spared.key(&[&partition, &digest(key)]),
+            index: &self.by_content.as_ref()?.index,
         })
     }
 
     fn change(
-        &self,
+        &mut self,
         Write { record, event }: &Write,
-        uses_key: bool,
+        (uses_key, retention): (bool, Retention),
         schemas: &Schemas<'_>,
         state: &mut State,
     ) -> Result<Result<Change, Error>> {
         let partition = record.partition.to_be_bytes();
+        let space = self.space;
         let key =
-            |kind: &[u8], rest: &[u8], last: &[u8]| self.space.key(&[&partition, kind, &bounded(rest), last]);
+            |kind: &[u8], rest: &[u8], last: &[u8]| space.key(&[&partition, kind, &bounded(rest), last]);
         Ok(Ok(match (event, record.key.as_ref().filter(|_| uses_key)) {
             (Some(Event { before, after, .. }), None) if !self.key.is_empty() => {
                 let [old, new] = [before, after]
@@ -138,8 +150,8 @@ impl ByRecord {
                 let whole = |row: &String, last: &[u8]| key(BY_ROW, row.as_bytes(), last);
                 let stored = before.as_ref().and_then(|row| state.prefixed(&whole(row, &[])).next());
                 let stored = stored.transpose()?.map(|(key, _)| key);
-                if let Some(by_content) = &self.by_content {
-                    return by_content.change((record, event), stored, state).map(Ok);
+                if let Some(by_content) = &mut self.by_content {
+                    return by_content.change((record, event), stored, retention, state);
                 } else if before.is_some() && stored.is_none() {
                     // A whole row also differs if the source has added a column.
                     return Ok(Err(Error::new(
@@ -172,6 +184,16 @@ impl ByRecord {
                 (Some(own.clone()), Some(own))
             }
         }))
+    }
+
+    /// Whether each old row that was unknown has been inserted since.
+    pub(super) fn has_settled(&mut self, state: &State) -> bool {
+        self.by_content.as_mut().is_some_and(|own| own.has_settled(state))
+    }
+
+    /// All partitions are read up to this wall-clock time.
+    pub(super) fn expire(&mut self, complete_ms: i64, state: &mut State) -> Result<()> {
+        self.by_content.iter_mut().try_for_each(|own| own.lifetimes.expire(complete_ms, state))
     }
 
     /// The latest record with a key in the first partition.

@@ -7,14 +7,17 @@ use formats::json_text::JsonText;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// One text for each column. `None` if the row lacks it.
+/// One text for each column. `None` if the row lacks it, or has Debezium's mark for an unchanged value.
 pub(super) struct Content(Vec<Option<String>>);
 
 impl Content {
     pub(super) fn of(row: &str, columns: &[FieldRef]) -> Self {
         let values = JsonText::parse(row).map(members).unwrap_or_default();
-        let text =
-            |column: &FieldRef| Some(canonical(*values.get(column.name().as_str())?, column.data_type()));
+        let text = |column: &FieldRef| {
+            let value =
+                values.get(column.name().as_str()).filter(|value| !UNCHANGED.contains(&value.raw()))?;
+            Some(canonical(*value, column.data_type()))
+        };
         Self(columns.iter().map(text).collect())
     }
 
@@ -23,37 +26,65 @@ impl Content {
         self.0.iter().map(|text| u8::from(text.is_none())).collect()
     }
 
-    /// Whether an old row is not this one. That of a deletion may have only its key, and a placeholder in each other column.
-    /// `is_value` says whether a column is known not to be in the key.
+    /// Whether it is known to be a whole row. The old row of a deletion may have only its key, and a placeholder in each other
+    /// column. `is_value` says whether a column is known not to be in the key.
+    pub(super) fn is_whole(&self, is_value: impl Fn(usize) -> bool) -> bool {
+        self.texts().any(|(at, text)| is_value(at) && !is_placeholder(text))
+            || self.0.iter().all(|text| text.as_deref().is_some_and(|text| !is_placeholder(text)))
+    }
+
+    /// Whether an old row is not this one.
     pub(super) fn contradicts(
         &self,
         old: &Self,
         is_deletion: bool,
         is_value: impl Fn(usize) -> bool,
     ) -> bool {
-        let is_unknown = |text: &str| text == "null" || UNCHANGED.contains(&text);
-        let is_placeholder = |text: &str| {
-            is_unknown(text)
-                || ["", "0", "false", "[]"].contains(&text.trim_matches('"'))
-                || text.starts_with("\"1970-01-01")
-        };
-        let mut texts = old.0.iter().enumerate().filter_map(|(at, text)| Some((at, text.as_deref()?)));
-        let is_whole = !is_deletion || texts.clone().any(|(at, text)| is_value(at) && !is_placeholder(text));
-        texts.any(|(at, text)| {
-            let is_meant = if is_whole { !is_unknown(text) } else { !is_placeholder(text) };
+        let is_whole = old.is_whole(is_value);
+        old.texts().any(|(at, text)| {
+            let is_meant = is_whole || !is_placeholder(text) || (!is_deletion && text != "null");
             is_meant && self.0[at].as_ref().is_some_and(|own| own != text)
         })
     }
 
-    /// A column that the row lacks counts as NULL, and so does one that is absent in `absences`.
-    pub(super) fn digest(&self, absences: &[u8]) -> [u8; 16] {
+    /// Whether the columns that both have are equal.
+    pub(super) fn agrees(&self, other: &Self) -> bool {
+        other.texts().all(|(at, text)| self.0[at].as_ref().is_none_or(|own| own == text))
+    }
+
+    /// The digest of the first column, and that of all. A column that the row lacks counts as NULL, and so does one that is
+    /// absent in `absences`.
+    pub(super) fn digests(&self, absences: &[u8]) -> Vec<u8> {
         let texts = self
             .0
             .iter()
             .enumerate()
             .map(|(at, text)| text.as_deref().filter(|_| absences.get(at) != Some(&1)).unwrap_or("null"));
-        digest(Vec::from_iter(texts).join(",").as_bytes())
+        let texts = Vec::from_iter(texts);
+        [&head(texts.first().unwrap_or(&"null"))[..], &digest(texts.join(",").as_bytes())].concat()
     }
+
+    /// What the [digests](Self::digests) of the rows that can agree with it begin with.
+    pub(super) fn heads(&self) -> Vec<Vec<u8>> {
+        match self.0.first().and_then(Option::as_deref) {
+            Some("null") => vec![head("null")],
+            Some(text) => vec![head(text), head("null")],
+            None => vec![Vec::new()],
+        }
+    }
+
+    fn texts(&self) -> impl Iterator<Item = (usize, &str)> {
+        self.0.iter().enumerate().filter_map(|(at, text)| Some((at, text.as_deref()?)))
+    }
+}
+
+fn head(text: &str) -> Vec<u8> {
+    digest(text.as_bytes())[..8].to_vec()
+}
+
+/// What Debezium puts into the columns of an old row that the database has not sent.
+fn is_placeholder(text: &str) -> bool {
+    ["null", "", "0", "false", "[]"].contains(&text.trim_matches('"')) || text.starts_with("\"1970-01-01")
 }
 
 fn members(object: JsonText<'_>) -> BTreeMap<Cow<'_, str>, JsonText<'_>> {
@@ -109,6 +140,8 @@ mod tests {
         assert!(!contradicts(r#"{"key":1,"a":0,"b":null}"#, true));
         assert!(contradicts(r#"{"key":1,"a":0,"b":null}"#, false));
         assert!(contradicts(r#"{"key":1,"a":0,"b":1}"#, true));
+        assert!(contradicts(r#"{"key":1,"a":1,"b":null}"#, true));
+        assert!(!contradicts(r#"{"key":1,"a":null,"b":null}"#, false));
         assert!(!contradicts(r#"{"key":1,"a":1.0}"#, false));
         for placeholder in UNCHANGED {
             assert!(!contradicts(&format!(r#"{{"key":1,"a":{placeholder}}}"#), false));

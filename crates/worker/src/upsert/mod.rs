@@ -5,6 +5,8 @@ mod by_key;
 mod by_record;
 mod content;
 mod identity;
+mod index;
+mod lifetimes;
 mod shared_keys;
 pub(crate) mod stand_in;
 mod stored;
@@ -22,6 +24,10 @@ use dataflow::State;
 use jobs::{Warning, WarningKind};
 use sql::{Error, Reading, Result, Table};
 use stored::{Surprise, Write};
+
+/// The subjects of its warnings. Only the second is withdrawn.
+const KEYS: &str = "keys";
+const UNKNOWN_ROWS: &str = "unknown rows";
 
 pub(crate) struct Upserts {
     pub(crate) by_record: ByRecord,
@@ -92,35 +98,38 @@ impl Upserts {
                     (write.event.as_ref().is_some_and(|event| event.is_creation), changes.len());
                 rejected.extend(
                     self.by_record
-                        .apply(write, uses_key, schemas, state, &mut changes)?
+                        .apply(write, (uses_key, self.retention), schemas, state, &mut changes)?
                         .map(|error| (at, error)),
                 );
                 if is_insertion
                     && matches!(&changes[count..], [old, new] if !self.by_record.may_share_keys && old.value != new.value)
                 {
-                    self.warn("an insertion has replaced another row with the same record key");
+                    self.warn(KEYS, "an insertion has replaced another row with the same record key");
                 }
             }
             match self.by_record.surprise.take() {
                 Some(Surprise::SharedKey) => {
-                    self.warn("an insertion has the record key of another row, and both are kept")
+                    self.warn(KEYS, "an insertion has the record key of another row, and both are kept")
                 }
                 Some(Surprise::UnknownRow) => self.warn(
+                    UNKNOWN_ROWS,
                     "an event changes a row whose insertion has not been read: that is missing, has other values, or is in another partition",
                 ),
-                Some(Surprise::ReplacedRows) => self.warn("an event has replaced the rows with its record key, although `before` does not match them"),
                 None => {}
+            }
+            if self.by_record.has_settled(state) {
+                self.finding = Some((format!("{} {UNKNOWN_ROWS}", self.table), None));
             }
         }
         rejected.dedup_by_key(|(at, _)| *at);
         Ok(Applied { changes, rejected })
     }
 
-    fn warn(&mut self, what: &str) {
+    fn warn(&mut self, subject: &str, what: &str) {
         let cause = format!("in `{}`, {what}", self.table);
         let remedy = "If some columns identify its rows, declare a PRIMARY KEY".to_owned();
         self.finding = Some((
-            format!("{} keys", self.table),
+            format!("{} {subject}", self.table),
             Some(Warning { kind: WarningKind::DroppedFields, cause, remedy }),
         ));
     }
@@ -203,7 +212,10 @@ impl Upserts {
 
     /// All partitions are read up to this wall-clock time.
     pub(crate) fn expire(&mut self, complete_ms: i64, state: &mut State) -> Result<()> {
-        self.by_key.iter_mut().try_for_each(|own| own.expire(complete_ms, state))
+        match &mut self.by_key {
+            Some(by_key) => by_key.expire(complete_ms, state),
+            None => self.by_record.expire(complete_ms, state),
+        }
     }
 
     /// Removes some of the latest records, and returns them.

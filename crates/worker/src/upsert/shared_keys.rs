@@ -2,79 +2,126 @@
 //!
 //! The only row of a record key is stored under that, so an event needs no old row to replace it. Once an insertion
 //! meets another row there, both are stored under the key and their content, and an event finds its row by `before`.
-//! Equal rows count once, so events that are delivered twice converge.
+//!
+//! An event is rejected if its meaning depends on whether the key is unique, or whether it is delivered twice, because the topic cannot tell.
 
-use super::content::Content;
-use super::stored::{Change, Surprise, Write, decode, deletion};
+use super::index::Index;
+use super::stored::{Change, Surprise, Write, decode};
+use crate::format::changelog::Event;
 use crate::record::Record;
-use arrow::datatypes::FieldRef;
 use dataflow::State;
-use sql::{Reading, Result};
+use sql::{Error, Result};
+
+const OTHER_ROW: &str = "its `before` is not the row with its record key. If that key identifies a row, an update is missing or repeated: \
+    declare a PRIMARY KEY. If rows share it, set the format's option 'ignore-record-key' to 'true'";
+const EQUAL_ROW: &str = "an equal row has its record key. If that key identifies a row, the event is repeated: declare a PRIMARY KEY. \
+    If rows share it, set the format's option 'ignore-record-key' to 'true'";
+const SEVERAL_ROWS: &str =
+    "it has no complete `before`, and several rows have its record key: declare a PRIMARY KEY";
 
 /// The places in the state for the rows with one record key.
 pub(super) struct Rows<'a> {
     /// That of the only row.
     pub(super) only: Vec<u8>,
-    /// What those of several rows begin with.
-    pub(super) prefix: Vec<u8>,
-    pub(super) columns: &'a [FieldRef],
-    pub(super) reading: Reading,
+    /// The scope of several rows in the index.
+    pub(super) scope: Vec<u8>,
+    /// It is set between a rejected deletion and its tombstone.
+    pub(super) spared: Vec<u8>,
+    pub(super) index: &'a Index,
 }
 
+type Outcome = Result<(Change, Option<Surprise>), Error>;
+
 impl Rows<'_> {
-    fn place(&self, row: &Content) -> Vec<u8> {
-        [&self.prefix[..], &row.digest(&[])].concat()
+    fn single(&self) -> (Change, Option<Surprise>) {
+        ((Some(self.only.clone()), Some(self.only.clone())), None)
     }
 
-    /// Adds the deletions of rows that the write does not name.
-    pub(super) fn change(
-        &self,
-        Write { record, event }: &Write,
-        state: &mut State,
-        changes: &mut Vec<Record>,
-    ) -> Result<(Change, Option<Surprise>)> {
-        let single = ((Some(self.only.clone()), Some(self.only.clone())), None);
+    pub(super) fn change(&self, Write { record, event }: &Write, state: &mut State) -> Result<Outcome> {
         // A tombstone follows the deletion of one row.
-        let Some(event) = event else { return Ok(single) };
-        let place_of = |row: &str| self.place(&Content::of(row, self.columns));
-        let new = event.after.as_deref().map(place_of);
+        let Some(event) = event else {
+            if state.get(&self.spared)?.is_none() {
+                return Ok(Ok(self.single()));
+            }
+            state.delete(self.spared.clone());
+            return Ok(Ok(((None, None), None)));
+        };
         if let Some(stored) = state.get(&self.only)? {
-            if !event.is_creation && event.before.is_none() {
-                return Ok(single);
+            self.change_only((record, event), stored, state)
+        } else if state.prefixed(&self.scope).next().is_some() {
+            self.change_one_of_several((record, event), state)
+        } else {
+            Ok(Ok(self.single()))
+        }
+    }
+
+    /// Whether a column is known not to be in the key of a record.
+    fn is_value<'a>(&'a self, record: &'a Record) -> impl Fn(usize) -> bool + 'a {
+        let key = String::from_utf8_lossy(record.key.as_deref().unwrap_or_default());
+        move |at| key.starts_with('{') && !key.contains(&format!("{:?}", self.index.columns[at].name()))
+    }
+
+    fn change_only(
+        &self,
+        (record, event): (&Record, &Event),
+        stored: Vec<u8>,
+        state: &mut State,
+    ) -> Result<Outcome> {
+        if !event.is_creation && event.before.is_none() {
+            return Ok(Ok(self.single()));
+        }
+        let row = self.index.content_of(&decode(record.partition, &stored)?);
+        let [before, after] =
+            [&event.before, &event.after].map(|row| Some(self.index.content(row.as_ref()?)));
+        match (before, after) {
+            (None, Some(new)) if new.digests(&[]) == row.digests(&[]) => {
+                return Ok(Err(Error::new(EQUAL_ROW)));
             }
-            let row = decode(record.partition, &stored)?.value.unwrap_or_default();
-            let row = Content::of(&String::from_utf8_lossy(&row), self.columns);
-            let place = self.place(&row);
-            if Some(&place) == new.as_ref() {
-                return Ok(single);
-            } else if let Some(before) = &event.before {
-                let key = String::from_utf8_lossy(record.key.as_deref().unwrap_or_default());
-                let is_value = |at: usize| {
-                    key.starts_with('{') && !key.contains(&format!("{:?}", self.columns[at].name()))
-                };
-                let is_other = row.contradicts(&Content::of(before, self.columns), new.is_none(), is_value);
-                return Ok((single.0, is_other.then_some(Surprise::ReplacedRows)));
+            (Some(old), new) if row.contradicts(&old, new.is_none(), self.is_value(record)) => {
+                if new.is_none() {
+                    state.put(self.spared.clone(), vec![1]);
+                }
+                return Ok(Err(Error::new(OTHER_ROW)));
             }
-            state.delete(self.only.clone());
-            state.set(place, stored, false);
-            return Ok(((None, new), Some(Surprise::SharedKey)));
+            (None, Some(new)) => {
+                let place = self.index.add(&self.scope, &row, state)?;
+                state.delete(self.only.clone());
+                state.set(place, stored, false);
+                return Ok(Ok((
+                    (None, Some(self.index.add(&self.scope, &new, state)?)),
+                    Some(Surprise::SharedKey),
+                )));
+            }
+            _ => {}
         }
-        if state.prefixed(&self.prefix).next().is_none() {
-            return Ok(single);
+        Ok(Ok(self.single()))
+    }
+
+    fn change_one_of_several(
+        &self,
+        (record, event): (&Record, &Event),
+        state: &mut State,
+    ) -> Result<Outcome> {
+        let [before, after] =
+            [&event.before, &event.after].map(|row| Some(self.index.content(row.as_ref()?)));
+        let equal = after.as_ref().map_or(Ok(None), |row| Index::equal(&self.scope, row, state))?;
+        let old = match &before {
+            Some(row) => match self.index.find((&self.scope, row), state, |_| Ok(true))? {
+                Ok(None) if after.is_none() && !row.is_whole(self.is_value(record)) => {
+                    return Ok(Err(Error::new(SEVERAL_ROWS)));
+                }
+                Ok(None) if let Some(rejection) = self.index.unmatched(row, state)? => {
+                    return Ok(Err(rejection));
+                }
+                Ok(found) => found,
+                Err(rejection) => return Ok(Err(rejection)),
+            },
+            None if event.is_creation => None,
+            None => return Ok(Err(Error::new(SEVERAL_ROWS))),
+        };
+        if equal.is_some() && equal != old {
+            return Ok(Err(Error::new(EQUAL_ROW)));
         }
-        let old = if event.is_creation { new.clone() } else { event.before.as_deref().map(place_of) };
-        let is_stored = |place: &Option<Vec<u8>>| place.as_ref().map_or(Ok(None), |place| state.get(place));
-        if old.is_some() {
-            let is_repeated = new != old && is_stored(&new)?.is_some();
-            let is_found = is_stored(&old)?.is_some();
-            return Ok(((old.filter(|_| is_found), new.filter(|_| !is_repeated)), None));
-        }
-        // Only the record key names the row of this event, so it is unique after all.
-        for (place, stored) in state.prefixed(&self.prefix).collect::<Result<Vec<_>, _>>()? {
-            state.delete(place);
-            let old = deletion(decode(record.partition, &stored)?, record, self.reading);
-            changes.push(Record { is_updated: false, ..old });
-        }
-        Ok((single.0, Some(Surprise::ReplacedRows)))
+        Ok(Ok(((old, after.map(|row| self.index.add(&self.scope, &row, state)).transpose()?), None)))
     }
 }

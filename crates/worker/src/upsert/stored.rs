@@ -68,8 +68,6 @@ pub(super) enum Surprise {
     SharedKey,
     /// It changes a row that is not stored.
     UnknownRow,
-    /// It replaces the rows with its record key, although its old row does not name them.
-    ReplacedRows,
 }
 
 /// The keys in the state that a record replaces and writes.

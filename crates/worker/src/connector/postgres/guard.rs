@@ -65,14 +65,18 @@ pub(crate) fn remedy(option: &str) -> String {
     )
 }
 
-/// A query for the publications and members with a table `c` whose updates fail.
+/// A query for the publications and members with a table `c` whose updates fail. The snapshot of a transaction can be older
+/// than a member, which only the function sees then.
 fn endangered(condition: &str) -> String {
     format!(
         "WITH RECURSIVE tree(publication, member, id) AS (
       SELECT prpubid, prrelid, prrelid FROM pg_publication_rel
+      UNION SELECT oid, relid, relid FROM pg_publication, pg_get_publication_tables(pubname::text)
+        WHERE current_setting('transaction_isolation') <> 'read committed' AND {IS_OWN}
       UNION SELECT publication, member, inhrelid FROM tree JOIN pg_inherits ON inhparent = id
         JOIN pg_class parent ON parent.oid = id AND relkind = 'p')
-    SELECT DISTINCT pubname, member::regclass FROM tree JOIN pg_publication p ON p.oid = publication JOIN pg_class c ON c.oid = id
+    SELECT DISTINCT pubname, member::regclass, c.oid::regclass AS leaf
+    FROM tree JOIN pg_publication p ON p.oid = publication JOIN pg_class c ON c.oid = id
     WHERE relkind = 'r' AND {condition} AND (
       relreplident = 'f' AND to_jsonb(p) ->> 'pubgencols' = 'n'
         AND EXISTS (SELECT FROM pg_attribute WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped)
@@ -80,6 +84,9 @@ fn endangered(condition: &str) -> String {
     )
 }
 
+/// The trigger polls for a publication that another migration has locked, because waiting could deadlock the two. After two
+/// seconds it keeps the table published, and makes the whole row its identity.
+///
 /// It takes over no function, because the owner of that could change what runs in the DDL of superusers.
 fn script() -> String {
     let is_altered = "c.oid IN (SELECT relation FROM pg_locks WHERE pid = pg_backend_pid())";
@@ -87,7 +94,7 @@ fn script() -> String {
         "DROP SCHEMA IF EXISTS _ottla_guard CASCADE;
 CREATE SCHEMA _ottla_guard;
 CREATE FUNCTION _ottla_guard.unpublish() RETURNS event_trigger LANGUAGE plpgsql SECURITY DEFINER
-  SET search_path = pg_catalog, pg_temp SET lock_timeout = '2s' SET jit = off AS $$
+  SET search_path = pg_catalog, pg_temp SET lock_timeout = '1ms' SET jit = off AS $$
 DECLARE
   own record;
 BEGIN
@@ -98,7 +105,19 @@ BEGIN
   FOR own IN
     {}
   LOOP
-    EXECUTE format('ALTER PUBLICATION %I DROP TABLE ONLY %s', own.pubname, own.member);
+    FOR attempts_left IN REVERSE 40..0 LOOP
+      BEGIN
+        EXECUTE format('ALTER PUBLICATION %I DROP TABLE ONLY %s', own.pubname, own.member);
+        EXIT;
+      EXCEPTION
+        WHEN undefined_object THEN EXIT;
+        WHEN lock_not_available THEN PERFORM pg_sleep(0.05);
+      END;
+      IF attempts_left = 0 AND (SELECT relreplident <> 'f' FROM pg_class WHERE oid = own.leaf) THEN
+        EXECUTE format('ALTER TABLE %s REPLICA IDENTITY FULL', own.leaf);
+        RAISE WARNING 'ottla_guard: % now has REPLICA IDENTITY FULL, because another transaction has locked its publication', own.leaf;
+      END IF;
+    END LOOP;
   END LOOP;
 EXCEPTION WHEN OTHERS THEN
   RAISE WARNING 'ottla_guard: %', SQLERRM;
@@ -183,9 +202,10 @@ pub(crate) fn uninstall(session: &mut Session) {
         .run(&conditional(&format!("{IS_SUPERUSER} AND {is_unused}"), "DROP SCHEMA _ottla_guard CASCADE"));
 }
 
-/// `ALTER PUBLICATION` locks its publication before the table, and so could deadlock with the event trigger.
+/// Locks a table ahead of `ALTER PUBLICATION`. A migration that has fired the event trigger holds the publication, and may
+/// need the table next, so the wait for the publication is far shorter than `deadlock_timeout`.
 pub(crate) fn lock(table: &str) -> String {
-    format!("LOCK TABLE ONLY {table} IN SHARE UPDATE EXCLUSIVE MODE")
+    format!("LOCK TABLE ONLY {table} IN SHARE UPDATE EXCLUSIVE MODE; SET LOCAL lock_timeout = '10ms'")
 }
 
 /// Removes the tables from a publication whose updates PostgreSQL would reject.

@@ -112,7 +112,9 @@ fn failed(subject: &str, error: &ReplicationError) -> Stop {
         .lines()
         .filter(|line| !line.starts_with("ROUTINE:"))
         .collect();
-    Stop::Retry(format!("{subject}: {}", lines.join(" ")))
+    let is_pooler = cause.contains("unsupported startup parameter: replication");
+    let remedy = if is_pooler { ". This is a pooler: give the address of PostgreSQL itself" } else { "" };
+    Stop::Retry(format!("{subject}: {}{remedy}", lines.join(" ")))
 }
 
 impl Link {

@@ -36,7 +36,7 @@ impl<'a> Value<'a> for &'a Datum<'a> {
     }
 
     fn scalars(values: &[Option<Self>], _: &str, data_type: &DataType, cx: &Context<'_>) -> Result<ArrayRef> {
-        match typed(values, data_type) {
+        match typed(values, data_type, cx) {
             Some(array) => Ok(cast(&array, data_type)?),
             None => columns::parse(values.iter().map(|value| value.map(text)), data_type, cx),
         }
@@ -45,7 +45,7 @@ impl<'a> Value<'a> for &'a Datum<'a> {
 
 /// `None` if a value needs a conversion.
 #[expect(clippy::wildcard_enum_match_arm, reason = "all others go through their text")]
-fn typed<'a>(values: &[Option<&'a Datum<'a>>], data_type: &DataType) -> Option<ArrayRef> {
+fn typed<'a>(values: &[Option<&'a Datum<'a>>], data_type: &DataType, cx: &Context<'_>) -> Option<ArrayRef> {
     fn all<'a, T, A: FromIterator<Option<T>> + arrow::array::Array + 'static>(
         values: &[Option<&'a Datum<'a>>],
         read: impl Fn(&'a Datum<'a>) -> Option<T>,
@@ -72,7 +72,10 @@ fn typed<'a>(values: &[Option<&'a Datum<'a>>], data_type: &DataType) -> Option<A
         DataType::Float32 | DataType::Float64 => all::<_, Float64Array>(values, |value| {
             match (value, data_type) {
                 (Datum::Double(number), _) => Some(*number),
-                (Datum::Float(number), DataType::Float32) => Some((*number).into()),
+                // A job of an earlier release has widened the shortest text of a float.
+                (Datum::Float(number), _) if *data_type == DataType::Float32 || !cx.keeps_json => {
+                    Some((*number).into())
+                }
                 _ => None,
             }
             .filter(|number| !number.is_nan())
@@ -80,6 +83,7 @@ fn typed<'a>(values: &[Option<&'a Datum<'a>>], data_type: &DataType) -> Option<A
         DataType::Date32 | DataType::Time32(_) => all::<_, Int32Array>(values, |value| {
             match (value, data_type) {
                 (Datum::Long(millis), DataType::Time32(unit)) => scaled(*millis, 1_000, rate(*unit)),
+                (Datum::Ticks(ticks, from), DataType::Time32(unit)) => scaled(*ticks, *from, rate(*unit)),
                 (Datum::Date(days) | Datum::Long(days), DataType::Date32) => Some(*days),
                 _ => None,
             }
@@ -87,14 +91,19 @@ fn typed<'a>(values: &[Option<&'a Datum<'a>>], data_type: &DataType) -> Option<A
         }),
         DataType::Timestamp(unit, _) => all::<_, Int64Array>(values, |value| {
             match value {
-                Datum::Timestamp(ticks, from) => scaled(*ticks, *from, rate(*unit)),
+                Datum::Timestamp(ticks, from) | Datum::Ticks(ticks, from) => {
+                    scaled(*ticks, *from, rate(*unit))
+                }
                 Datum::Long(millis) => scaled(*millis, 1_000, rate(*unit)),
                 _ => None,
             }
             .filter(|ticks| YEARS_1_TO_9999.contains(&(ticks / rate(*unit))))
         }),
         other if other.is_integer() => all::<_, Int64Array>(values, |value| match value {
-            Datum::Long(number) | Datum::Date(number) | Datum::Timestamp(number, _) => Some(*number),
+            Datum::Long(number)
+            | Datum::Date(number)
+            | Datum::Timestamp(number, _)
+            | Datum::Ticks(number, _) => Some(*number),
             _ => None,
         }),
         _ => None,

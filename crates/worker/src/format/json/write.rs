@@ -101,7 +101,14 @@ fn present(array: &ArrayRef, style: Style) -> Result<Write> {
         })
     } else if data_type.is_integer() || (style == Style::Avro && data_type.is_temporal()) {
         let numbers = cast(array, &DataType::Int64)?.as_primitive::<Int64Type>().clone();
-        let factor = if matches!(data_type, DataType::Timestamp(TimeUnit::Second, _)) { 1_000 } else { 1 };
+        let factor = if matches!(
+            data_type,
+            DataType::Timestamp(TimeUnit::Second, _) | DataType::Time32(TimeUnit::Second)
+        ) {
+            1_000
+        } else {
+            1
+        };
         Box::new(move |row, out| {
             out.push_str(itoa::Buffer::new().format(numbers.value(row).saturating_mul(factor)))
         })

@@ -1,5 +1,6 @@
 //! JSON and the formats of the schema registry. They differ in what they write; each reads a payload in the format that it has.
 
+mod difference;
 mod schema;
 
 use super::interface::{Context, Format, Writer};
@@ -9,11 +10,12 @@ use super::{avro, infer, json};
 use arrow::array::{Array as _, ArrayRef};
 use arrow::compute::interleave;
 use arrow::datatypes::{DataType, FieldRef};
+use difference::{difference, other_unit};
 use formats::avro::{Resolver, Schema};
 use formats::schema_id::SchemaRef;
 use jobs::{Warning, WarningKind};
 use schema_registry::parsed::Parsed;
-use sql::{Encoding, Error, Result, types};
+use sql::{Encoding, Error, Result};
 use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -29,8 +31,11 @@ pub(super) struct Registered {
 }
 
 struct Written {
+    /// The timestamp of its first record. That orders the schemas, because a later version can have a lower id.
+    since: Option<i64>,
     /// For Avro.
     resolver: Option<Resolver>,
+    row: Option<DataType>,
     /// How the schema differs from the columns that are read.
     difference: Option<String>,
 }
@@ -50,10 +55,11 @@ impl Registered {
     fn written(
         &self,
         id: SchemaRef,
-        payload: Payload<'_>,
+        (payload, previous): (Payload<'_>, Option<&DataType>),
         fields: &[FieldRef],
         cx: &Context<'_>,
     ) -> Result<Written> {
+        cx.schemas.check_origin(id, cx.topic, &self.encoding)?;
         let pinned = self.encoding.reader_id.map(|id| cx.schemas.get(SchemaRef::Id(id))).transpose()?;
         let reader = if let Some(Parsed::Avro(pinned)) = pinned.as_deref() {
             Some(pinned)
@@ -66,11 +72,13 @@ impl Registered {
             None
         };
         let row_type = resolver.as_ref().map(Resolver::row_type).or_else(|| cx.schemas.row_type(payload));
-        let is_newer = self.encoding.reader_id.is_none_or(|reader| id > SchemaRef::Id(reader));
-        let difference = row_type
-            .filter(|_| is_newer)
-            .and_then(|row| difference("", &DataType::Struct(fields.into()), &infer::of_schema(&row), cx));
-        Ok(Written { resolver, difference })
+        let is_other = self.encoding.reader_id.is_none_or(|reader| id != SchemaRef::Id(reader));
+        let (columns, row) = (DataType::Struct(fields.into()), row_type.map(|row| infer::of_schema(&row)));
+        let difference = row
+            .as_ref()
+            .filter(|_| is_other)
+            .and_then(|row| difference("", [&columns, row], previous, cx.is_inferred));
+        Ok(Written { since: payload.timestamp(), resolver, row, difference })
     }
 
     /// Reads payloads that have the same schema.
@@ -83,10 +91,16 @@ impl Registered {
     ) -> Result<Vec<ArrayRef>> {
         let mut writers = self.writers.borrow_mut();
         if let Some(id) = id {
-            let is_newest = writers.last_key_value().is_none_or(|(newest, _)| id >= *newest);
-            let Written { resolver, difference } = match writers.entry(id) {
+            let rank = (writers.get(&id).map_or_else(|| payloads[0].timestamp(), |own| own.since), id);
+            let ranks = || writers.iter().map(|(id, written)| (written.since, *id));
+            let is_newest = ranks().all(|other| other <= rank);
+            let previous =
+                ranks().filter(|other| *other < rank).max().and_then(|(_, id)| writers[&id].row.clone());
+            let Written { resolver, difference, .. } = match writers.entry(id) {
                 Entry::Occupied(known) => known.into_mut(),
-                Entry::Vacant(new) => new.insert(self.written(id, payloads[0], fields, cx)?),
+                Entry::Vacant(new) => {
+                    new.insert(self.written(id, (payloads[0], previous.as_ref()), fields, cx)?)
+                }
             };
             let warning = |difference| Warning {
                 kind: WarningKind::SchemaChange,
@@ -124,26 +138,6 @@ impl Registered {
 
 fn failed(error: impl std::fmt::Display) -> Error {
     Error::new(error.to_string())
-}
-
-/// The first column that a schema lacks, or has with a wider type than was inferred.
-fn difference(name: &str, column: &DataType, written: &DataType, cx: &Context<'_>) -> Option<String> {
-    match (column, written) {
-        (DataType::Struct(columns), DataType::Struct(fields)) => {
-            columns.iter().find_map(|column| match fields.find(column.name()) {
-                Some((_, field)) => difference(column.name(), column.data_type(), field.data_type(), cx),
-                // A column of the primary key may be in the record's key.
-                None => column.is_nullable().then(|| format!("the column `{}` has gone", column.name())),
-            })
-        }
-        (DataType::List(column), DataType::List(field))
-        | (DataType::Map(column, _), DataType::Map(field, _)) => {
-            difference(name, column.data_type(), field.data_type(), cx)
-        }
-        _ => (cx.is_inferred && infer::merge(column, written) != *column).then(|| {
-            format!("`{name}` is {}, and its column is {}", types::name(written), types::name(column))
-        }),
-    }
 }
 
 impl Format for Registered {
@@ -206,7 +200,16 @@ impl Format for Registered {
 
     fn schema(&self) -> Result<Option<(&'static str, String)>> {
         Ok(Some(match (self.encoding.format, &self.given) {
-            (_, Some(given)) => ("AVRO", given.canonical()),
+            (_, Some(given)) => {
+                let types =
+                    [DataType::Struct(self.fields.clone().into()), infer::of_schema(&given.row_type())];
+                if let Some(cause) = other_unit("", types.each_ref()) {
+                    return Err(Error::new(format!(
+                        "the option 'schema' has another unit of time than the table: {cause}"
+                    )));
+                }
+                ("AVRO", given.canonical())
+            }
             (sql::Format::Avro, _) => ("AVRO", sql::avro_schema(&self.fields)?),
             (sql::Format::Protobuf, _) => ("PROTOBUF", self.protobuf()?.canonical()),
             (sql::Format::JsonSchema, _) => ("JSON", schema::json_schema(&self.fields).to_string()),

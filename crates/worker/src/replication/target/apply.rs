@@ -166,7 +166,7 @@ impl Target<'_> {
         };
         let mut responses = stream::iter(statements).map(&execute).buffered(IN_FLIGHT_MAX);
         for (at, Statement { route, expected, .. }) in statements.iter().enumerate() {
-            match database.cx.wait(&database.subject, responses.next())?.unwrap_or(Ok(0)) {
+            match database.await_response(responses.next())?.unwrap_or(Ok(0)) {
                 Ok(count) if count < *expected as u64 && !incomplete.contains(&route.name) => {
                     incomplete.push(route.name.clone())
                 }

@@ -54,6 +54,22 @@ pub(super) fn detachment(dropped: &Shape, catalog: &Catalog, actual: &Catalog) -
     (is_attached(actual) && !is_attached(catalog)).then(|| detach(parent, child))
 }
 
+/// Detaches a partition, or its ancestors, if they have got another parent or other bounds. All of these come first, because
+/// another partition may take their bounds.
+pub(super) fn departures<'a>(
+    old: &'a Shape,
+    catalog: &'a Catalog,
+    actual: &'a Catalog,
+) -> impl Iterator<Item = String> {
+    let children = [&old.name].into_iter().chain(&old.ancestors);
+    children.zip(&old.ancestors).filter_map(move |(child, parent)| {
+        let (new, present) = (catalog.get(child)?, actual.get(child)?);
+        let bound = if *child == old.name { &old.bound } else { &present.bound };
+        let is_moved = (Some(parent), bound) != (new.ancestors.first(), &new.bound);
+        (is_moved && present.ancestors.first() == Some(parent)).then(|| detach(parent, child))
+    })
+}
+
 fn detach(parent: &Name, child: &Name) -> String {
     format!("ALTER TABLE {} DETACH PARTITION {}", parent.quoted(), child.quoted())
 }
@@ -80,15 +96,8 @@ pub(super) fn of_family<'a>(
             continue;
         };
         let former = history(shape);
-        let is_moved = former.is_some_and(|History { old, new, .. }| {
-            (old.ancestors.first(), &old.bound) != (parent, &new.bound)
-        });
         let present = own.ancestors.first();
-        let leaves = present.filter(|present| {
-            is_moved && former.is_some_and(|own| own.old.ancestors.first() == Some(present))
-        });
-        statements.extend(leaves.map(|present| detach(present, &shape.name)));
-        let is_loose = present.is_none() || leaves.is_some();
+        let is_loose = present.is_none();
         let known = former.or(common.filter(|_| !shape.is_leaf()));
         let is_rekeyed = known.is_some_and(History::is_rekeyed) && own.key != shape.key;
         let has_own_key = present.and_then(|name| actual.get(name)).is_none_or(|above| above.key.is_empty());
@@ -116,6 +125,7 @@ pub(super) fn of_family<'a>(
             .then(|| add_key(shape)),
         );
         if let Some((parent, bound)) = parent.zip(shape.bound.as_ref()).filter(|_| is_loose) {
+            statements.extend(kept_columns(shape, own, [former, common], actual));
             statements.push(format!(
                 "ALTER TABLE {} ATTACH PARTITION {} {bound}",
                 parent.quoted(),
@@ -124,6 +134,37 @@ pub(super) fn of_family<'a>(
         }
     }
     Ok(statements)
+}
+
+/// A partition needs the columns of its root, and the reverse. So each gets those that the other has kept after the source dropped them.
+fn kept_columns(
+    shape: &Shape,
+    own: &Shape,
+    [history, common]: [Option<History<'_>>; 2],
+    actual: &Catalog,
+) -> Vec<String> {
+    let add = |to: &Name, column: &Column| {
+        format!("ALTER TABLE {} ADD IF NOT EXISTS {}", to.quoted(), definition(column))
+    };
+    let is_extra = |column: &&Column| shape.column(&column.name).is_none();
+    let is_known = |column: &&Column| {
+        history.is_some_and(|known| {
+            known.old.column(&column.name).is_some() || known.former_columns.contains(&column.name)
+        })
+    };
+    let is_renamed = |column: &&Column| {
+        let renames = |known: &History<'_>| {
+            shape.columns.iter().any(|new| known.former(&new.name).is_some_and(|old| old.name == column.name))
+        };
+        history.iter().chain(&common).any(renames)
+    };
+    let is_kept = |column: &&Column| is_extra(column) && !is_renamed(column);
+    let of_root = actual.get(shape.root()).into_iter().flat_map(|root| &root.columns).filter(is_kept);
+    let of_own = own.columns.iter().filter(is_kept).filter(is_known);
+    of_root
+        .map(|column| add(&shape.name, column))
+        .chain(of_own.map(|column| add(shape.root(), column)))
+        .collect()
 }
 
 /// Two shapes of a table with one name.
@@ -152,11 +193,16 @@ impl<'a> History<'a> {
     }
 }
 
-fn definition(Column { name, type_name, generated, is_virtual, .. }: &Column) -> String {
+/// Generated columns and partition bounds depend on the collation.
+fn collated(type_name: &str, collation: Option<&String>) -> String {
+    collation.map_or_else(|| type_name.to_owned(), |collation| format!("{type_name} COLLATE {collation}"))
+}
+
+fn definition(Column { name, type_name, collation, generated, is_virtual, .. }: &Column) -> String {
     let storage = if *is_virtual { "VIRTUAL" } else { "STORED" };
     let generated =
         generated.as_ref().map(|expression| format!(" GENERATED ALWAYS AS ({expression}) {storage}"));
-    format!("{} {type_name}{}", quote(name), generated.unwrap_or_default())
+    format!("{} {}{}", quote(name), collated(type_name, collation.as_ref()), generated.unwrap_or_default())
 }
 
 fn create_table(shape: &Shape) -> String {
@@ -232,14 +278,20 @@ fn alter_column(
         known.former_columns.contains(name)
             || known.former(name).is_some_and(|old| old.type_name == own.type_name)
     });
+    // So does a collation.
+    let follows = old.is_some_and(|old| old.collation == own.collation && old.collation != column.collation);
+    let collation = if follows { &column.collation } else { &own.collation }.as_ref();
+    let new_type = collated(type_name, collation);
     if own.type_name == *type_name || (is_chosen && holds(&own.type_name, type_name)) {
-        return Ok(actions);
+        actions
+            .extend(follows.then(|| format!("ALTER {quoted} TYPE {}", collated(&own.type_name, collation))));
     } else if holds(type_name, &own.type_name) {
-        actions.push(format!("ALTER {quoted} TYPE {type_name}"));
+        actions.push(format!("ALTER {quoted} TYPE {new_type}"));
     } else if history.is_some() && old.is_none_or(|old| old.type_name != *type_name) {
         let using =
             if generated.is_none() { format!(" USING {quoted}::text::{type_name}") } else { String::new() };
-        actions.push(format!("ALTER {quoted} TYPE {type_name}{using}"));
+        actions
+            .push(format!("ALTER {quoted} TYPE {}{using}", collated(type_name, column.collation.as_ref())));
     } else {
         return Err(format!(
             "its column {name} is {}, which does not hold every {type_name}: give it that type",

@@ -115,10 +115,13 @@ impl Target<'_> {
     }
 
     fn detachments(&self, catalog: &Catalog) -> BTreeSet<String> {
-        self.register
-            .dropped(catalog)
+        let dropped = self.register.dropped(catalog);
+        let moved =
+            self.register.entries().flat_map(|entry| ddl::departures(&entry.shape, catalog, &self.actual));
+        dropped
             .iter()
             .filter_map(|entry| ddl::detachment(&entry.shape, catalog, &self.actual))
+            .chain(moved)
             .collect()
     }
 
@@ -133,6 +136,7 @@ impl Target<'_> {
         let cx = self.database.cx;
         cx.begin("altering the target");
         self.check_money(catalog, source)?;
+        self.check_collation(catalog, source)?;
         self.alter_tables(catalog, snapshot, source)?;
         let Some(snapshot) = snapshot else { return self.commit(false).map(drop) };
         let copies = Vec::from_iter(
@@ -170,6 +174,9 @@ impl Target<'_> {
             self.begin()?;
             self.database.run(statement)?;
         }
+        if !detachments.is_empty() {
+            self.read_tables(catalog)?;
+        }
         let mut shapes = Vec::from_iter(catalog.values().cloned());
         let mut virtual_columns = shapes
             .iter_mut()
@@ -181,7 +188,7 @@ impl Target<'_> {
         {
             virtual_columns.for_each(|column| column.is_virtual = false);
         }
-        let (mut families, mut is_altered) = (BTreeMap::<&Name, Vec<&Shape>>::new(), !detachments.is_empty());
+        let (mut families, mut is_altered) = (BTreeMap::<&Name, Vec<&Shape>>::new(), false);
         for shape in &shapes {
             families.entry(shape.root()).or_default().push(shape);
             self.register.learn(shape);
@@ -204,6 +211,32 @@ impl Target<'_> {
             Some(Shape { name, .. }) if source.text(SAMPLE)? != self.database.text(SAMPLE)? => {
                 Err(Halt::Wait(format!(
                     "{name} has the type money, which the databases write differently: give both users the same lc_monetary"
+                )))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// The target computes generated columns, and case conversion and order depend on the default collation of its database.
+    fn check_collation(&self, catalog: &Catalog, Source(source): &Source<'_>) -> Result<(), Halt> {
+        const SAMPLE: &str = "SELECT format('%s %s %s', upper(s), lower(s), string_agg(c, '' ORDER BY c))
+            FROM (SELECT ('aBiIzZ_-1' || CASE getdatabaseencoding() WHEN 'UTF8' THEN convert_from('\\xc3a4c389c39fc3b1d0b6', 'UTF8') ELSE '' END) COLLATE \"default\") sample(s),
+              regexp_split_to_table(s, '') c GROUP BY s";
+        let depends = |shape: &&Shape| {
+            let is_text = |column: &&Column| {
+                column.collation.is_none()
+                    && ["text", "character"].iter().any(|name| shape.base_type(column).0.starts_with(name))
+            };
+            let mut expressions = shape.columns.iter().filter_map(|column| column.generated.as_ref());
+            expressions.any(|expression| {
+                shape.columns.iter().filter(is_text).any(|column| expression.contains(&column.name))
+            })
+        };
+        match catalog.values().find(depends) {
+            Some(Shape { name, .. }) if source.text(SAMPLE)? != self.database.text(SAMPLE)? => {
+                Err(Halt::Wait(format!(
+                    "{name} generates a column from text, and the databases have different default collations: \
+                 create the target database with the locale of the source, or add the table to 'tables.exclude'"
                 )))
             }
             Some(_) | None => Ok(()),

@@ -105,10 +105,13 @@ impl Topics<'_> {
         let (id, partitions) = (self.known[topic].id.clone(), self.known[topic].partitions);
         let siblings = Vec::from_iter(self.register.entries().filter(|entry| entry.destination_id == id));
         let is_copied = |entry: &&Entry| shapes.iter().any(|shape| shape.name == entry.shape.name);
-        let may_have_rows =
-            (siblings.is_empty() || siblings.iter().any(is_copied)) && self.cx.cluster.has_records(topic)?;
+        // A table that returns to a topic finds the rows and the shape that it has left there.
+        let returns = !siblings.is_empty() && siblings.iter().all(|entry| entry.has_no_table());
+        let may_have_rows = (siblings.is_empty() || returns || siblings.iter().any(is_copied))
+            && self.cx.cluster.has_records(topic)?;
         let is_whole = siblings.iter().all(|entry| entry.snapshot_lsn.is_none() || is_copied(entry));
-        let is_restated = is_whole && siblings.iter().any(|entry| entry.is_restated && is_copied(entry));
+        let is_restated =
+            returns || (is_whole && siblings.iter().any(|entry| entry.is_restated && is_copied(entry)));
         // A rebuild has to correct the rows that the job has written, whatever `snapshot.mode` is.
         let copies_rows =
             self.is_loaded || self.cx.options.copies_rows || (self.cx.generation > 0 && !siblings.is_empty());

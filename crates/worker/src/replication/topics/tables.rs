@@ -138,11 +138,6 @@ impl Topics<'_> {
         {
             self.abandon(&entry, catalog)?;
         }
-        // The topic of a partitioned table stays the job's when its last partition is detached.
-        for entry in self.removals.iter().filter(|entry| self.copies.contains(&entry.shape.name)) {
-            let shape = Shape { name: Name(String::new(), entry.topic.clone()), ..Shape::default() };
-            self.register.retire(Entry { shape, ..entry.clone() });
-        }
         Ok(self.has_work())
     }
 
@@ -185,7 +180,8 @@ impl Topics<'_> {
             return;
         }
         self.copies.insert(shape.name.clone());
-        self.removals.extend(entry.filter(|entry| entry.topic != topic && entry.shape.oid != 0).cloned());
+        let moved = entry.filter(|entry| entry.topic != topic).cloned();
+        self.removals.extend(moved.clone().filter(|entry| entry.shape.oid != 0));
         // An event without a key names its row by values, which DDL may have changed.
         let continues =
             !is_restated && !shape.key.is_empty() && own.is_some_and(|own| is_same_table(&own.shape, shape));
@@ -193,6 +189,7 @@ impl Topics<'_> {
             entry.snapshot_lsn.take_if(|_| !continues);
             (entry.is_stale, entry.is_restated) = (true, entry.is_restated || is_restated);
         });
+        moved.into_iter().for_each(|entry| self.register.keep_topic(entry));
     }
 
     pub(in crate::replication) fn has_work(&self) -> bool {
