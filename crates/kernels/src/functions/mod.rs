@@ -15,6 +15,7 @@ pub mod derived;
 mod encoding;
 mod json;
 pub mod literal;
+mod matcher;
 mod nested;
 mod number;
 pub mod pattern;

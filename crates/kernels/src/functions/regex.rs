@@ -3,6 +3,7 @@
 use super::Rule;
 use super::call::{Call, Typed};
 use super::collection::map;
+use super::matcher::Regex;
 use super::rows::{Bool, Text, each_row};
 use super::string::texts;
 use crate::{Error, Result, types};
@@ -10,7 +11,6 @@ use arrow::array::{ArrayRef, AsArray as _, Scalar};
 use arrow::buffer::OffsetBuffer;
 use arrow::compute::kernels::comparison::like;
 use arrow::datatypes::DataType;
-use regex_lite::{Regex, RegexBuilder};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -77,7 +77,7 @@ fn regexp(name: &str, mut arguments: Vec<Typed>) -> Result<Option<Typed>> {
             Ok(each_row!(arrays, (text: Text) -> Bool, Some(is_match(&regex, text))))
         }),
         "REGEXP_EXTRACT" => Call::new(label, DataType::Utf8, move |arrays| {
-            Ok(each_row!(arrays, (text: Text) -> Text, Some(regex.captures(text)?.get(group)?.as_str())))
+            Ok(each_row!(arrays, (text: Text) -> Text, regex.group(text, group)))
         }),
         _ => Call::new(label, DataType::Utf8, move |arrays| {
             Ok(each_row!(arrays, (text: Text, new: Text) -> Text, Some(replace_all(&regex, text, new))))
@@ -98,9 +98,10 @@ fn is_match(regex: &Regex, text: &str) -> bool {
 /// As Java does, this also replaces an empty match that directly follows another match.
 fn replace_all(regex: &Regex, text: &str, new: &str) -> String {
     let (mut replaced, mut copied, mut from) = (String::new(), 0, 0);
-    while let Some(found) = (from <= text.len()).then(|| regex.find_at(text, from)).flatten() {
-        replaced.extend([&text[copied..found.start()], new]);
-        copied = found.end();
+    let find = regex.searcher(text);
+    while let Some(found) = (from <= text.len()).then(|| find(from)).flatten() {
+        replaced.extend([&text[copied..found.start], new]);
+        copied = found.end;
         from = copied
             + if found.is_empty() { text[copied..].chars().next().map_or(1, char::len_utf8) } else { 0 };
     }
@@ -136,7 +137,7 @@ fn entries<'a>(text: &'a str, outer: &Regex, inner: &Regex) -> BTreeMap<&'a str,
     let mut pairs: Vec<_> = outer.split(text).collect();
     while pairs.pop_if(|pair| pair.is_empty()).is_some() {}
     let entry = |pair: &'a str| {
-        inner.find(pair).map_or((pair, None), |found| (&pair[..found.start()], Some(&pair[found.end()..])))
+        inner.searcher(pair)(0).map_or((pair, None), |found| (&pair[..found.start], Some(&pair[found.end..])))
     };
     pairs.into_iter().map(entry).collect()
 }
@@ -161,5 +162,5 @@ pub(super) fn compile(pattern: &str) -> Result<Regex> {
         }
         previous = c;
     }
-    RegexBuilder::new(pattern).crlf(true).build().map_err(|error| unsupported(&error))
+    Regex::new(pattern).map_err(|error| unsupported(&error))
 }
