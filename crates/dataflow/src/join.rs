@@ -2,6 +2,7 @@
 
 use crate::changes::{Changes, millis};
 use crate::encoding::{Reader, bounded, digest, put_int};
+use crate::key_filter::KeyFilter;
 use crate::operator::{Context, Stateful};
 use crate::pairs::{JoinShape, Pair, Pairs, Side, pair};
 use crate::state::{Space, State};
@@ -55,6 +56,7 @@ pub struct Join {
     /// emitted at once, and deleted when it gets a match.
     expiries: Option<[Expiry; 2]>,
     spaces: [Space; 2],
+    filters: [KeyFilter; 2],
     /// Their names are keys of rows.
     timers: Timers,
 }
@@ -87,6 +89,7 @@ impl Join {
             pairs: Pairs::new(shape)?,
             expiries,
             spaces,
+            filters: Default::default(),
             timers: Timers::new(Space::new(number, 2, false)),
         })
     }
@@ -165,6 +168,9 @@ impl Join {
         chunk: &mut Chunk<'a>,
         state: &State,
     ) -> Result<Range<usize>> {
+        if !self.filters[1 - batch.side].may_have(&bounded(key)) {
+            return Ok(0..0);
+        }
         let (all, times) = match chunk.by_key.entry(key) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
@@ -230,6 +236,7 @@ impl Join {
             if !self.admits(batch, row, count > 0, cx)? {
                 continue;
             }
+            self.filters[side].add(&bounded(key));
             let key = self.spaces[side].key(&[&bounded(key), &digest(own)]);
             let stored = Stored { key, copies: sign.into(), matches: count, row: own.to_vec() };
             if !self.count(stored, expiry_times.map(|times| times[row]), cx.state())? {
@@ -273,6 +280,7 @@ impl Stateful for Join {
         let (encoded, times) = (self.pairs.encode(side, changes)?, self.expiry_times(side, changes)?);
         let batch = Batch { side, encoded: &encoded, changes, expiry_times: times.as_deref() };
         let mut chunk = Chunk::default();
+        self.filters[1 - side].load(self.spaces[1 - side], cx.state())?;
         for row in 0..changes.len() {
             let range = encoded
                 .key(row)

@@ -15,6 +15,7 @@ pub mod encoding;
 mod first;
 mod graph;
 mod join;
+mod key_filter;
 mod operator;
 mod over;
 mod pairs;

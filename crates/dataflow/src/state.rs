@@ -146,7 +146,12 @@ impl State {
         self.prefixed_from(prefix, &[])
     }
 
-    /// Those of them from a key on.
+    /// Their keys, and those that have expired.
+    pub(crate) fn keys(&self, prefix: &[u8]) -> impl Iterator<Item = Result<Vec<u8>>> + use<'_> {
+        self.merged(prefix, &after(prefix), false).map(|entry| Ok(entry?.0))
+    }
+
+    /// The entries with a prefix from a key on.
     pub fn prefixed_from(&self, prefix: &[u8], from: &[u8]) -> impl Iterator<Item = Result<Entry>> + use<'_> {
         self.range(from.max(prefix), &after(prefix), false)
     }
