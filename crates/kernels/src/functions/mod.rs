@@ -13,6 +13,7 @@ mod compare;
 mod conditional;
 pub mod derived;
 mod encoding;
+mod java_regex;
 mod json;
 pub mod literal;
 mod matcher;

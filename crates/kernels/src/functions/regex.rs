@@ -1,4 +1,4 @@
-//! `LIKE` and regular expressions. As in Java, `\d`, `\w` and `\s` are ASCII classes.
+//! `LIKE` and regular expressions.
 
 use super::Rule;
 use super::call::{Call, Typed};
@@ -69,43 +69,22 @@ fn regexp(name: &str, mut arguments: Vec<Typed>) -> Result<Option<Typed>> {
     let group = if has_group { arguments.remove(2).literal_int("group")? } else { 0 };
     let count = if name == "REGEXP_REPLACE" { 3 } else { 2 };
     let Some(mut arguments) = texts(arguments)?.filter(|all| all.len() == count) else { return Ok(None) };
-    let regex = compile(arguments.remove(1).literal_text("regular expression")?)?;
+    let regex = Regex::new(arguments.remove(1).literal_text("regular expression")?)?;
     let group = usize::try_from(group).unwrap_or(usize::MAX);
     let label = format!("{name}/{group}/{regex}/");
     let call = match name {
+        // In Flink, the empty expression matches nothing.
         "REGEXP" => Call::new(label, DataType::Boolean, move |arrays| {
-            Ok(each_row!(arrays, (text: Text) -> Bool, Some(is_match(&regex, text))))
+            Ok(each_row!(arrays, (text: Text) -> Bool, Some(!regex.is_empty() && regex.is_match(text))))
         }),
         "REGEXP_EXTRACT" => Call::new(label, DataType::Utf8, move |arrays| {
-            Ok(each_row!(arrays, (text: Text) -> Text, regex.group(text, group)))
+            Ok(each_row!(arrays, (text: Text) -> Text, text.get(regex.find(text, 0, group)?)))
         }),
         _ => Call::new(label, DataType::Utf8, move |arrays| {
-            Ok(each_row!(arrays, (text: Text, new: Text) -> Text, Some(replace_all(&regex, text, new))))
+            Ok(each_row!(arrays, (text: Text, new: Text) -> Text, Some(regex.split(text).join(new))))
         }),
     };
     call.infallible().apply(arguments).map(Some)
-}
-
-/// In Java, `$` also matches before a final line break. In Flink, the empty expression matches nothing.
-fn is_match(regex: &Regex, text: &str) -> bool {
-    let line = text
-        .strip_suffix("\r\n")
-        .or_else(|| text.strip_suffix('\n'))
-        .filter(|_| regex.as_str().contains('$'));
-    !regex.as_str().is_empty() && (regex.is_match(text) || line.is_some_and(|line| regex.is_match(line)))
-}
-
-/// As Java does, this also replaces an empty match that directly follows another match.
-fn replace_all(regex: &Regex, text: &str, new: &str) -> String {
-    let (mut replaced, mut copied, mut from) = (String::new(), 0, 0);
-    let find = regex.searcher(text);
-    while let Some(found) = (from <= text.len()).then(|| find(from)).flatten() {
-        replaced.extend([&text[copied..found.start], new]);
-        copied = found.end;
-        from = copied
-            + if found.is_empty() { text[copied..].chars().next().map_or(1, char::len_utf8) } else { 0 };
-    }
-    replaced + &text[copied..]
 }
 
 fn text_to_map(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
@@ -115,7 +94,7 @@ fn text_to_map(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
         [_, outer, inner] => (outer.literal_text("delimiter")?, inner.literal_text("delimiter")?),
         _ => return Ok(None),
     };
-    let (outer, inner) = (compile(outer)?, compile(inner)?);
+    let (outer, inner) = (Regex::new(outer)?, Regex::new(inner)?);
     if outer.is_match("") || inner.is_match("") {
         return Err(Error::new(
             "a delimiter is a regular expression that must not match empty text: write \\| for |",
@@ -134,33 +113,10 @@ fn text_to_map(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
 
 /// Java drops empty pairs at the end.
 fn entries<'a>(text: &'a str, outer: &Regex, inner: &Regex) -> BTreeMap<&'a str, Option<&'a str>> {
-    let mut pairs: Vec<_> = outer.split(text).collect();
+    let mut pairs = outer.split(text);
     while pairs.pop_if(|pair| pair.is_empty()).is_some() {}
     let entry = |pair: &'a str| {
-        inner.searcher(pair)(0).map_or((pair, None), |found| (&pair[..found.start], Some(&pair[found.end..])))
+        inner.find(pair, 0, 0).map_or((pair, None), |found| (&pair[..found.start], Some(&pair[found.end..])))
     };
     pairs.into_iter().map(entry).collect()
-}
-
-/// Rejects what the library would read differently from Java.
-pub(super) fn compile(pattern: &str) -> Result<Regex> {
-    let unsupported = |cause: &dyn std::fmt::Display| {
-        Error::new(format!("the regular expression '{pattern}' is invalid or not supported: {cause}"))
-    };
-    let (mut chars, mut previous, mut in_class) = (pattern.chars(), ' ', false);
-    while let Some(c) = chars.next() {
-        match c {
-            '\\' if matches!(chars.next(), Some('<' | '>' | 'v')) => {
-                return Err(unsupported(&"\\<, \\> and \\v"));
-            }
-            '[' if in_class => return Err(unsupported(&"a class inside a class")),
-            '[' | ']' => in_class = c == '[',
-            '+' if !in_class && "*+?}".contains(previous) => {
-                return Err(unsupported(&"a possessive quantifier"));
-            }
-            _ => {}
-        }
-        previous = c;
-    }
-    Regex::new(pattern).map_err(|error| unsupported(&error))
 }

@@ -2,7 +2,8 @@
 
 use super::Rule;
 use super::call::Call;
-use super::regex::{compile, escape_character};
+use super::matcher::Regex;
+use super::regex::escape_character;
 use super::rows::{Bool, Text, each_row};
 use super::string::texts;
 use crate::Error;
@@ -29,7 +30,7 @@ pub(super) const RULES: &[(&str, Rule)] = &[("SIMILAR TO", |name, arguments| {
         ))
     };
     let translated = translate(pattern, escape_character(&arguments)?).ok_or_else(invalid)?;
-    let regex = compile(&format!(r"\A(?:{translated})\z"))?;
+    let regex = Regex::new(&format!(r"\A(?:{translated})\z"))?;
     let call = Call::new(format!("{name}/{regex}/"), DataType::Boolean, move |arrays| {
         Ok(each_row!(arrays, (text: Text) -> Bool, Some(regex.is_match(text))))
     });
@@ -43,7 +44,7 @@ fn translate(pattern: &str, escape: Option<char>) -> Option<String> {
         match c {
             _ if Some(c) == escape => {
                 let literal = chars.next().filter(|next| *next == c || SPECIAL.contains(*next))?;
-                regex.push_str(&regex_lite::escape(&literal.to_string()));
+                regex.push_str(&regex::escape(&literal.to_string()));
             }
             '[' if in_class => regex.push_str(named_class(&mut chars)?),
             '[' | ']' => {
