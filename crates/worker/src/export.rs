@@ -98,6 +98,10 @@ fn facts(
             .or(values.first().and(Some(Format::Json))),
         has_iso_times: rows.any(|value| has_iso_time(value, &row)),
         has_wrapped_events: values.iter().any(|value| value["payload"]["op"].is_string()),
+        lacks_before: sample.iter().any(|record| {
+            let text = schemas.json(Payload::value(record)).unwrap_or_default();
+            json(text.as_bytes()).is_some_and(|event| lacks_before(event.get("payload").unwrap_or(&event)))
+        }),
         encoded_column: sample.iter().find_map(|record| encoded_column(record.value.as_deref()?, table)),
         has_defaults: table.value.reader_id.map_or(Ok(false), |id| schemas.fills_fields(id))?,
         has_opaque_keys: keys().any(|(key, _)| {
@@ -105,6 +109,11 @@ fn facts(
         }),
         has_misplaced_keys: keys().any(|(key, partition)| partition_of_key(key, partitions) != partition),
     })
+}
+
+fn lacks_before(event: &Value) -> bool {
+    matches!(event["op"].as_str().or(event["op_type"].as_str()), Some("u" | "d" | "U" | "D"))
+        && event["before"].is_null()
 }
 
 fn has_iso_time(value: &Value, data_type: &DataType) -> bool {

@@ -63,7 +63,7 @@ async fn converse(session: &mut Session<'_>, editor: UnixStream) -> Done {
 
 /// The last character outside comments, or the opening one of a quote or a comment that is not closed.
 fn last_token(mut script: &str) -> Option<char> {
-    const ENCLOSURES: [(&str, &str); 4] = [("--", "\n"), ("/*", "*/"), ("'", "'"), ("`", "`")];
+    const ENCLOSURES: [(&str, &str); 5] = [("--", "\n"), ("//", "\n"), ("/*", "*/"), ("'", "'"), ("`", "`")];
     let mut last = None;
     while let Some(next) = script.chars().next() {
         let enclosure = ENCLOSURES.into_iter().find(|(open, _)| script.starts_with(open));

@@ -285,10 +285,11 @@ fn a_job_is_not_exported_if_flink_would_fail_or_give_other_rows() {
         (table(key, metadata, events), join.to_owned(), ""),
         (table("", metadata, events), count("ts"), "the METADATA of the event"),
         (table(key, metadata, events), count("ts"), ""),
-        (format!("(id INT, ts TIMESTAMP(3) {metadata}) {events}"), count("id"), ""),
+        (format!("(id INT, ts TIMESTAMP(3) {metadata}) {events}"), count("id"), "has no PRIMARY KEY"),
         (zoned("(3)) WITH ('format' = 'avro-confluent')"), count("ts"), "takes it for a local time"),
         (zoned("(3)) WITH ('format' = 'avro-confluent')"), count("id"), ""),
         (zoned("(6))"), count("ts"), "cuts off its microseconds"),
+        (zoned("(9))"), count("ts"), "cuts off its microseconds"),
         (zoned("(3))"), count("ts"), ""),
         (table("", "", ""), pattern("A+ B? C"), "Flink lacks patterns"),
         (table("", "", ""), pattern("A{1,2} B*? C"), "Flink lacks patterns"),
@@ -312,4 +313,19 @@ fn a_job_is_not_exported_if_flink_would_fail_or_give_other_rows() {
         let (exit, _, said) = export(&["--allow-differences"]);
         assert!((exit != 0) == cause.contains("lacks") && said.contains(cause), "{at}: {said}");
     }
+}
+
+#[test]
+fn an_update_without_its_old_row_is_never_skipped_by_an_export() {
+    let node = Node::new(&[]);
+    node.topics("t", 1);
+    node.start(
+        "CREATE TABLE t (id INT PRIMARY KEY NOT ENFORCED) WITH ('format' = 'debezium-json'); CREATE TABLE j AS SELECT id FROM t",
+    );
+    let export = || run(&mut node.command(&["job", "export", "j", "--timeout", "90"]), "");
+    let (exit, script, said) = export();
+    assert!(exit == 0 && !script.contains("ignore-parse-errors"), "{script}{said}");
+    node.say("produce t", r#"{"op":"u","before":null,"after":{"id":1}}"#);
+    let (exit, _, said) = export();
+    assert!(exit != 0 && said.contains("without `before`"), "{said}");
 }

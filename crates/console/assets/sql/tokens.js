@@ -8,7 +8,7 @@ import { KEYWORDS } from './words.js';
 /** @type {[Kind, RegExp][]} */
 const PATTERNS = [
   ['space', /\s+/u],
-  ['comment', /--[^\n]*|\/\*[^]*?(?:\*\/|$)/u],
+  ['comment', /(?:--|\/\/)[^\n]*|\/\*[^]*?(?:\*\/|$)/u],
   ['string', /(?:'[^']*'?)+/u],
   ['quoted', /(?:`[^`]*`?)+/u],
   ['number', /\d+(?:\.\d*)?(?:[eE][+-]?\d+)?/u],

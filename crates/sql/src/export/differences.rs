@@ -1,7 +1,7 @@
 //! What keeps Flink from continuing a job: constructs that it lacks, and those for which it gives other rows.
 
 use super::Export;
-use crate::encoding::Format;
+use crate::encoding::{Envelope, Format};
 use crate::parser::{Origin, Relation};
 use crate::plan::{Job, Key, Reading, Relations};
 use crate::table::{Connector, Hidden, Table};
@@ -74,6 +74,7 @@ pub(super) fn in_rows(export: &Export<'_>, job: &Job, relations: &Relations) -> 
         format!("Flink does not apply the defaults and aliases of the Avro schema of `{}`", table.name)
     });
     let mut all: Vec<_> = versioned.chain(with_metadata).chain(resolved).chain(in_times(job)).collect();
+    all.extend(job.inputs().filter_map(|table| in_events(export, table)));
     all.dedup();
     if all.is_empty() || export.allows_differences {
         return Ok(all);
@@ -82,6 +83,27 @@ pub(super) fn in_rows(export: &Export<'_>, job: &Job, relations: &Relations) -> 
         "the job is not exported, because its result could change: {}. --allow-differences exports it all the same",
         all.join("; ")
     )))
+}
+
+/// Whether Flink rejects an update of the table without the old row, which a job finds by its key.
+pub(super) fn needs_before(table: &Table) -> bool {
+    matches!(table.envelope(), Some(Envelope::Debezium | Envelope::DebeziumAvro | Envelope::Ogg))
+}
+
+/// A job retracts the row that it has stored, and Flink the one in the event.
+fn in_events(export: &Export<'_>, table: &Table) -> Option<String> {
+    let (name, facts) = (&table.name, export.facts(&table.topic));
+    if table.envelope().is_some() && table.key.is_empty() {
+        Some(format!(
+            "`{name}` has no PRIMARY KEY, so Flink counts wrongly if its topic begins mid-stream, repeats events or changes columns"
+        ))
+    } else {
+        (needs_before(table) && (facts.lacks_before || table.value.is("ignore-parse-errors"))).then(|| {
+            format!(
+                "Flink cannot apply an update of `{name}` without `before`: the source has to log whole rows"
+            )
+        })
+    }
 }
 
 /// Flink's Avro formats lack `TIMESTAMP_LTZ`, and the script converts that of a text by way of milliseconds.
@@ -102,7 +124,11 @@ fn in_times(job: &Job) -> impl Iterator<Item = String> {
                 if is_avro {
                     types::has_instant(of)
                 } else {
-                    is_converted && matches!(of, DataType::Timestamp(TimeUnit::Microsecond, Some(_)))
+                    is_converted
+                        && matches!(
+                            of,
+                            DataType::Timestamp(TimeUnit::Microsecond | TimeUnit::Nanosecond, Some(_))
+                        )
                 }
             };
             let mut fields =
@@ -129,6 +155,7 @@ pub(super) fn warnings(job: &Job, target: &Table) -> impl Iterator<Item = String
             job.inputs().any(Table::is_updating),
             "in a table with updates, Flink takes a bad value for NULL, and a replay lacks the versions that compaction has removed",
         ),
+        (job.inputs().any(needs_before), "Flink stops at a change event that is malformed or lacks `before`"),
         (!target.connector.is_topic(), "fill in the secrets of the sink, and add its connector to Flink"),
         (
             true,

@@ -44,6 +44,8 @@ pub struct TopicFacts {
     pub has_iso_times: bool,
     /// Whether change events are wrapped with their schemas.
     pub has_wrapped_events: bool,
+    /// Whether an update or a deletion has no `before`.
+    pub lacks_before: bool,
     /// A column that the job decodes by that schema.
     pub encoded_column: Option<String>,
     /// Whether the job reads Avro by a schema with aliases, or with defaults other than NULL.

@@ -62,8 +62,11 @@ pub(super) fn readable(table: &Table, facts: &TopicFacts, needs_key: bool) -> Re
         )));
     }
     let is_text = table.value.format.name().ends_with("json") || table.value.format == Format::Csv;
+    // Flink would also skip a valid update that has no `before`.
+    let skips =
+        is_text && !table.value.is("fail-on-missing-field") && !super::differences::needs_before(&table);
     let options = [
-        (is_text && !table.value.is("fail-on-missing-field"), "ignore-parse-errors", "true"),
+        (skips, "ignore-parse-errors", "true"),
         (facts.has_iso_times, TIMESTAMP_FORMAT, "ISO-8601"),
         (facts.has_wrapped_events && table.envelope() == Some(Envelope::Debezium), "schema-include", "true"),
     ];
@@ -253,7 +256,7 @@ impl Source<'_> {
         {
             return None;
         }
-        let DataType::Timestamp(_, zone) = of else {
+        let DataType::Timestamp(unit, zone) = of else {
             let text = if of.is_integer() {
                 format!(r"REGEXP_EXTRACT({name}, '^([-+]?\d+)(\.0*)?$', 1)")
             } else {
@@ -270,8 +273,9 @@ impl Source<'_> {
             part(3),
             part(4)
         );
+        let digits = if *unit == arrow::datatypes::TimeUnit::Nanosecond { 9 } else { 6 };
         let utc = format!(
-            "TIMESTAMPADD(MINUTE, -{minutes}, TRY_CAST(REPLACE({}, 'T', ' ') AS TIMESTAMP(6)))",
+            "TIMESTAMPADD(MINUTE, -{minutes}, TRY_CAST(REPLACE({}, 'T', ' ') AS TIMESTAMP({digits})))",
             part(1)
         );
         let is_shifted = zone.is_some() && self.job.zone != dataflow::Zone::UTC;

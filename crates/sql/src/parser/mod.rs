@@ -1,6 +1,7 @@
 //! Splits a script into statements. sqlparser parses queries and expressions; Flink's other statements are parsed here.
 
 mod alter;
+mod comments;
 mod databases;
 mod dialect;
 mod names;
@@ -203,6 +204,7 @@ pub(crate) enum Relation {
 /// # Errors
 /// The first syntax error, unsupported statement or exceeded limit.
 pub fn parse(script: &str) -> Result<Vec<Statement>> {
+    let script = &*comments::with_dashes(script);
     let mut tokens = Tokenizer::new(&Flink, script).tokenize_with_location()?;
     tokens.retain(|one| !matches!(one.token, Token::Whitespace(_)) || tokens::hint(&one.token).is_some());
     // No semicolon follows the start of a statement set.
