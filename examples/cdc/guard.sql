@@ -14,11 +14,12 @@ BEGIN
   FOR own IN
     WITH RECURSIVE tree(publication, member, id) AS (
       SELECT prpubid, prrelid, prrelid FROM pg_publication_rel
-      UNION SELECT oid, relid, relid FROM pg_publication, pg_get_publication_tables(pubname::text)
-        WHERE current_setting('transaction_isolation') <> 'read committed' AND pubname ~ '_[0-9a-f]{16}_(updates|[0-9a-f]{8})$'
+      UNION SELECT p.oid, c.oid, c.oid FROM pg_publication p, pg_class c
+        WHERE current_setting('transaction_isolation') <> 'read committed' AND pg_relation_is_publishable(c.oid)
+          AND (relkind = 'p' OR c.oid IN (SELECT relation FROM pg_locks WHERE pid = pg_backend_pid()))
       UNION SELECT publication, member, inhrelid FROM tree JOIN pg_inherits ON inhparent = id
         JOIN pg_class parent ON parent.oid = id AND relkind = 'p')
-    SELECT DISTINCT pubname, member::regclass, c.oid::regclass AS leaf
+    SELECT DISTINCT pubname, member::regclass, c.oid::regclass AS leaf, relreplident
     FROM tree JOIN pg_publication p ON p.oid = publication JOIN pg_class c ON c.oid = id
     WHERE relkind = 'r' AND pubname ~ '_[0-9a-f]{16}_(updates|[0-9a-f]{8})$'
       AND c.oid IN (SELECT relation FROM pg_locks WHERE pid = pg_backend_pid()) AND (
@@ -33,20 +34,25 @@ BEGIN
   LOOP
     FOR attempts_left IN REVERSE 40..0 LOOP
       BEGIN
+        PERFORM pg_get_object_address('publication relation', parse_ident(own.member::text), ARRAY[own.pubname::text]);
         EXECUTE format('ALTER PUBLICATION %I DROP TABLE ONLY %s', own.pubname, own.member);
         EXIT;
       EXCEPTION
         WHEN undefined_object THEN EXIT;
         WHEN lock_not_available THEN PERFORM pg_sleep(0.05);
       END;
-      IF attempts_left = 0 AND (SELECT relreplident <> 'f' FROM pg_class WHERE oid = own.leaf) THEN
+      IF attempts_left = 0 AND own.relreplident = 'f' THEN
+        RAISE object_in_use USING HINT = 'Run this again when the other migration has ended.',
+          MESSAGE = format('ottla_guard: updates of %s would fail, because another transaction has locked its publication', own.leaf);
+      ELSIF attempts_left = 0 THEN
         EXECUTE format('ALTER TABLE %s REPLICA IDENTITY FULL', own.leaf);
         RAISE WARNING 'ottla_guard: % now has REPLICA IDENTITY FULL, because another transaction has locked its publication', own.leaf;
       END IF;
     END LOOP;
   END LOOP;
-EXCEPTION WHEN OTHERS THEN
-  RAISE WARNING 'ottla_guard: %', SQLERRM;
+EXCEPTION
+  WHEN object_in_use THEN RAISE;
+  WHEN OTHERS THEN RAISE WARNING 'ottla_guard: %', SQLERRM;
 END $$;
 CREATE EVENT TRIGGER ottla_guard ON ddl_command_end
   WHEN TAG IN ('ALTER TABLE', 'ALTER TYPE', 'CREATE TABLE', 'DROP INDEX', 'DROP TYPE', 'DROP DOMAIN', 'DROP COLLATION', 'DROP EXTENSION', 'DROP SCHEMA')

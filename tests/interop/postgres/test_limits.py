@@ -221,7 +221,9 @@ class LimitTest(ReplicationCase):
             old.execute("BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT FROM pg_class LIMIT 1")
             first.execute("ALTER TABLE n ADD added int; COMMIT")
             self.assert_equal_everywhere()
+            first.execute("BEGIN; LOCK TABLE a")
             old.execute("ALTER TABLE n DROP CONSTRAINT n_pkey; UPDATE n SET v = 2; COMMIT")
+            first.execute("COMMIT")
         self.shows("running", "n has no usable replica identity")
 
     def test_a_target_table_follows_a_new_key_before_its_first_copy(self):

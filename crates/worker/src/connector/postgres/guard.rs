@@ -65,17 +65,14 @@ pub(crate) fn remedy(option: &str) -> String {
     )
 }
 
-/// A query for the publications and members with a table `c` whose updates fail. The snapshot of a transaction can be older
-/// than a member, which only the function sees then.
-fn endangered(condition: &str) -> String {
+/// A query for the publications and members with a table `c` whose updates fail. `candidates` adds possible members.
+fn endangered(condition: &str, candidates: &str) -> String {
     format!(
         "WITH RECURSIVE tree(publication, member, id) AS (
-      SELECT prpubid, prrelid, prrelid FROM pg_publication_rel
-      UNION SELECT oid, relid, relid FROM pg_publication, pg_get_publication_tables(pubname::text)
-        WHERE current_setting('transaction_isolation') <> 'read committed' AND {IS_OWN}
+      SELECT prpubid, prrelid, prrelid FROM pg_publication_rel{candidates}
       UNION SELECT publication, member, inhrelid FROM tree JOIN pg_inherits ON inhparent = id
         JOIN pg_class parent ON parent.oid = id AND relkind = 'p')
-    SELECT DISTINCT pubname, member::regclass, c.oid::regclass AS leaf
+    SELECT DISTINCT pubname, member::regclass, c.oid::regclass AS leaf, relreplident
     FROM tree JOIN pg_publication p ON p.oid = publication JOIN pg_class c ON c.oid = id
     WHERE relkind = 'r' AND {condition} AND (
       relreplident = 'f' AND to_jsonb(p) ->> 'pubgencols' = 'n'
@@ -85,11 +82,18 @@ fn endangered(condition: &str) -> String {
 }
 
 /// The trigger polls for a publication that another migration has locked, because waiting could deadlock the two. After two
-/// seconds it keeps the table published, and makes the whole row its identity.
+/// seconds it keeps the table published, and makes the whole row its identity. If generated columns rule that out, the DDL fails.
 ///
 /// It takes over no function, because the owner of that could change what runs in the DDL of superusers.
 fn script() -> String {
     let is_altered = "c.oid IN (SELECT relation FROM pg_locks WHERE pid = pg_backend_pid())";
+    // The snapshot of a transaction can be older than a member. `pg_get_object_address` sees it all the same.
+    let candidates = format!(
+        "
+      UNION SELECT p.oid, c.oid, c.oid FROM pg_publication p, pg_class c
+        WHERE current_setting('transaction_isolation') <> 'read committed' AND pg_relation_is_publishable(c.oid)
+          AND (relkind = 'p' OR {is_altered})"
+    );
     format!(
         "DROP SCHEMA IF EXISTS _ottla_guard CASCADE;
 CREATE SCHEMA _ottla_guard;
@@ -107,27 +111,32 @@ BEGIN
   LOOP
     FOR attempts_left IN REVERSE 40..0 LOOP
       BEGIN
+        PERFORM pg_get_object_address('publication relation', parse_ident(own.member::text), ARRAY[own.pubname::text]);
         EXECUTE format('ALTER PUBLICATION %I DROP TABLE ONLY %s', own.pubname, own.member);
         EXIT;
       EXCEPTION
         WHEN undefined_object THEN EXIT;
         WHEN lock_not_available THEN PERFORM pg_sleep(0.05);
       END;
-      IF attempts_left = 0 AND (SELECT relreplident <> 'f' FROM pg_class WHERE oid = own.leaf) THEN
+      IF attempts_left = 0 AND own.relreplident = 'f' THEN
+        RAISE object_in_use USING HINT = 'Run this again when the other migration has ended.',
+          MESSAGE = format('ottla_guard: updates of %s would fail, because another transaction has locked its publication', own.leaf);
+      ELSIF attempts_left = 0 THEN
         EXECUTE format('ALTER TABLE %s REPLICA IDENTITY FULL', own.leaf);
         RAISE WARNING 'ottla_guard: % now has REPLICA IDENTITY FULL, because another transaction has locked its publication', own.leaf;
       END IF;
     END LOOP;
   END LOOP;
-EXCEPTION WHEN OTHERS THEN
-  RAISE WARNING 'ottla_guard: %', SQLERRM;
+EXCEPTION
+  WHEN object_in_use THEN RAISE;
+  WHEN OTHERS THEN RAISE WARNING 'ottla_guard: %', SQLERRM;
 END $$;
 CREATE EVENT TRIGGER ottla_guard ON ddl_command_end
   WHEN TAG IN ('ALTER TABLE', 'ALTER TYPE', 'CREATE TABLE', 'DROP INDEX', 'DROP TYPE', 'DROP DOMAIN', 'DROP COLLATION', 'DROP EXTENSION', 'DROP SCHEMA')
   EXECUTE FUNCTION _ottla_guard.unpublish();
 ALTER EVENT TRIGGER ottla_guard ENABLE ALWAYS;
 {}",
-        endangered(&format!("{IS_OWN}\n      AND {is_altered}")),
+        endangered(&format!("{IS_OWN}\n      AND {is_altered}"), &candidates),
         concurrent_drops()
     )
 }
@@ -210,7 +219,7 @@ pub(crate) fn lock(table: &str) -> String {
 
 /// Removes the tables from a publication whose updates PostgreSQL would reject.
 pub(crate) fn unpublish(session: &mut Session, publication: &str) -> Result<(), Stop> {
-    for [_, table] in session.rows(&endangered(&format!("pubname = {}", literal(publication))))? {
+    for [_, table] in session.rows(&endangered(&format!("pubname = {}", literal(publication)), ""))? {
         let _repeated = session.run(&format!(
             "SET LOCAL lock_timeout = '1s'; {}; ALTER PUBLICATION {} DROP TABLE ONLY {table}",
             lock(&table),
