@@ -13,7 +13,7 @@ use super::share::Share;
 use super::streams::Streams;
 use crate::Producer;
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use base::{PartitionIndex, ProducerId};
 use wire::record::EndTxn;
 
@@ -27,6 +27,10 @@ pub struct Hard {
     transactions: OpenTransactions,
     /// The offsets in deleted topics. No group has a committed offset with one of these keys.
     retained: BTreeMap<OffsetKey, CommittedOffset>,
+    /// Each topic with each group that has committed offsets in it.
+    committers: BTreeSet<(TopicName, GroupId)>,
+    /// The groups with records of a share group.
+    sharing: BTreeSet<GroupId>,
 }
 
 /// What the log has about one group.
@@ -53,6 +57,20 @@ impl Hard {
     /// All groups from `first` on, ordered by name.
     pub(super) fn groups_from(&self, first: &GroupId) -> impl Iterator<Item = (&GroupId, &HardGroup)> {
         self.groups.range(first.clone()..)
+    }
+
+    /// The groups that may have offsets in a topic, committed or staged.
+    pub(super) fn groups_of(&self, topic: &TopicName) -> impl Iterator<Item = &GroupId> {
+        let committed = self.committers.range((topic.clone(), GroupId::from(""))..);
+        let staged = self.transactions.values().flatten().filter(move |key| key.topic == *topic);
+        committed
+            .take_while(move |(own, _)| own == topic)
+            .map(|(_, id)| id)
+            .chain(staged.map(|key| &key.group))
+    }
+
+    pub(super) fn share_groups(&self) -> impl Iterator<Item = &GroupId> {
+        self.sharing.iter().filter(|id| self.group(id).and_then(HardGroup::share_group).is_some())
     }
 
     /// One group.
@@ -82,10 +100,7 @@ impl Hard {
                 self.retained.insert(key.clone(), offset);
             }
             Record::OffsetCommit { key, value: Some(value) } => {
-                self.retained.remove(key);
-                let group = self.group_mut(&key.group);
-                group.keep(key, value.clone());
-                group.staged.overtake(key);
+                self.keep_offset(key, value.clone()).staged.overtake(key);
             }
             Record::OffsetCommit { key, value: None } => self.forget_offset(key),
             Record::StagedOffset { producer, key, value } => self.stage(*producer, key, value),
@@ -99,7 +114,12 @@ impl Hard {
                 self.drop_if_bare(group);
             }
             Record::Share { group, record } => {
-                Roster::replay_in(&mut self.group_mut(group).share, record);
+                let share = &mut self.group_mut(group).share;
+                Roster::replay_in(share, record);
+                match share {
+                    Some(_) => self.sharing.insert(group.clone()),
+                    None => self.sharing.remove(group),
+                };
                 self.drop_if_bare(group);
             }
             Record::Streams { group, record } => {
@@ -113,10 +133,24 @@ impl Hard {
         self.groups.entry(group.clone()).or_default()
     }
 
+    fn keep_offset(&mut self, key: &OffsetKey, value: CommittedOffset) -> &mut HardGroup {
+        self.retained.remove(key);
+        let group = self.groups.entry(key.group.clone()).or_default();
+        let partitions = group.offsets.entry(key.topic.clone()).or_default();
+        if partitions.is_empty() {
+            self.committers.insert((key.topic.clone(), key.group.clone()));
+        }
+        partitions.insert(key.partition, value);
+        group
+    }
+
     fn forget_offset(&mut self, key: &OffsetKey) {
         self.retained.remove(key);
         let Some(group) = self.groups.get_mut(&key.group) else { return };
         group.forget(key);
+        if !group.offsets.contains_key(&key.topic) {
+            self.committers.remove(&(key.topic.clone(), key.group.clone()));
+        }
         for producer in group.staged.forget(key) {
             if let Some(keys) = self.transactions.get_mut(&producer) {
                 keys.remove(key);
@@ -137,8 +171,7 @@ impl Hard {
         for key in self.transactions.remove(&producer).unwrap_or_default() {
             let Some(group) = self.groups.get_mut(&key.group) else { continue };
             if let Some(value) = group.staged.end(&key, producer, is_committed) {
-                group.keep(&key, value);
-                self.retained.remove(&key);
+                self.keep_offset(&key, value);
             }
             self.drop_if_bare(&key.group);
         }
@@ -203,10 +236,6 @@ impl HardGroup {
     #[must_use]
     pub fn is_staged(&self, topic: &TopicName, partition: PartitionIndex) -> bool {
         !self.staged.is_empty() && self.staged.contains(topic, partition)
-    }
-
-    fn keep(&mut self, key: &OffsetKey, value: CommittedOffset) {
-        self.offsets.entry(key.topic.clone()).or_default().insert(key.partition, value);
     }
 
     fn forget(&mut self, key: &OffsetKey) {

@@ -92,19 +92,20 @@ pub(in crate::group) fn topics_deleted(
     retained_at: Option<Timestamp>,
     out: &mut Outcome,
 ) {
-    for (id, group) in hard.groups() {
-        for topic in topics {
-            for partition in offsets_of(group, topic) {
-                let own = group
-                    .offset(&topic.name, partition)
-                    .filter(|offset| [TopicId::ZERO, topic.id].contains(&offset.topic_id));
-                if let Some((offset, now)) = own.zip(retained_at) {
-                    out.record(
-                        CommittedOffset { topic_id: topic.id, ..offset.clone() }.retain(id, partition, now),
-                    );
-                }
-                out.record(tombstone(id, &topic.name, partition));
+    let affected =
+        topics.iter().enumerate().flat_map(|(at, topic)| hard.groups_of(&topic.name).map(move |id| (id, at)));
+    for (id, at) in affected.collect::<BTreeSet<_>>() {
+        let (Some(group), topic) = (hard.group(id), &topics[at]) else { continue };
+        for partition in offsets_of(group, topic) {
+            let own = group
+                .offset(&topic.name, partition)
+                .filter(|offset| [TopicId::ZERO, topic.id].contains(&offset.topic_id));
+            if let Some((offset, now)) = own.zip(retained_at) {
+                out.record(
+                    CommittedOffset { topic_id: topic.id, ..offset.clone() }.retain(id, partition, now),
+                );
             }
+            out.record(tombstone(id, &topic.name, partition));
         }
     }
 }

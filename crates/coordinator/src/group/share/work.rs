@@ -145,7 +145,7 @@ impl Shard<'_> {
     /// Deletes the states of topics that are gone, and continues deletions that have failed.
     pub(in crate::group) fn sweep_share_states(&mut self) {
         let hard = self.hard;
-        for (id, _) in hard.groups().filter(|(_, group)| group.share_group().is_some()) {
+        for id in hard.share_groups() {
             if self.soft.rosters.pending.values().any(|pending| pending.groups.contains(id)) {
                 continue;
             }

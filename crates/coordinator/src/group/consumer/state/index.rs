@@ -1,15 +1,16 @@
 //! What follows from the records of a group, and is needed too often to be computed each time.
 
-use crate::group::consumer::partitions::PartitionMap;
 use crate::group::consumer::record::{ClassicSettings, ConsumerMember, MemberAssignment};
 use crate::group::ids::{AssignorName, InstanceId, MemberId, ProtocolName, TopicName, TopicPattern};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
+use base::{PartitionIndex, TopicId};
+use rpds::RedBlackTreeMapSync as SharedMap;
 
 /// Counters, none of which is ever kept at zero.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Index {
-    pub(super) instances: BTreeMap<InstanceId, MemberId>,
+    pub(super) instances: SharedMap<InstanceId, MemberId>,
     /// Members by the names to which they subscribe. Equal lists are stored once.
     pub(super) subscriptions: BTreeMap<Arc<[TopicName]>, usize>,
     /// Members by the regular expression with which they subscribe.
@@ -24,14 +25,14 @@ pub(super) struct Index {
     /// Members that have all of the current target assignment.
     pub(super) reconciled: usize,
     /// How many members own a partition.
-    pub(super) owners: PartitionMap<usize>,
+    pub(super) owners: SharedMap<(TopicId, PartitionIndex), usize>,
 }
 
 impl Index {
     /// Adds a member. Returns it with a list of topics that it shares with the other members.
     pub(super) fn add_member(&mut self, id: &MemberId, member: &Arc<ConsumerMember>) -> Arc<ConsumerMember> {
         if let Some(instance) = &member.instance {
-            self.instances.insert(instance.clone(), id.clone());
+            self.instances.insert_mut(instance.clone(), id.clone());
         }
         add(&mut self.patterns, member.pattern.as_ref());
         add(&mut self.assignors, member.assignor.as_ref());
@@ -55,7 +56,7 @@ impl Index {
         if let Some(instance) = &member.instance
             && self.instances.get(instance) == Some(id)
         {
-            self.instances.remove(instance);
+            self.instances.remove_mut(instance);
         }
         remove(&mut self.patterns, member.pattern.as_ref());
         remove(&mut self.assignors, member.assignor.as_ref());
@@ -78,15 +79,17 @@ impl Index {
     }
 
     pub(super) fn add_owner(&mut self, assignment: &MemberAssignment) {
-        for (topic, partition) in assignment.owned() {
-            self.owners.update(topic, partition, |count| Some(count.unwrap_or(0) + 1));
+        for key in assignment.owned() {
+            self.owners.insert_mut(key, self.owners.get(&key).map_or(1, |count| count + 1));
         }
     }
 
     pub(super) fn remove_owner(&mut self, assignment: &MemberAssignment) {
-        for (topic, partition) in assignment.owned() {
-            self.owners
-                .update(topic, partition, |count| count.filter(|count| *count > 1).map(|count| count - 1));
+        for key in assignment.owned() {
+            match self.owners.get(&key) {
+                Some(count @ 2..) => self.owners.insert_mut(key, count - 1),
+                Some(_) | None => drop(self.owners.remove_mut(&key)),
+            }
         }
     }
 }

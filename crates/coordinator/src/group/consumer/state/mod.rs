@@ -1,7 +1,8 @@
 //! The state of a consumer group that the log describes.
 //!
 //! It is a map per type of record, and an index that follows from the maps. So it depends only on the newest record of each
-//! key, in whatever order they are replayed.
+//! key, in whatever order they are replayed. Each command changes a copy of its group, so the maps that grow
+//! with members or partitions are persistent.
 
 mod index;
 
@@ -15,6 +16,7 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use base::{PartitionIndex, TopicId};
 use index::Index;
+use rpds::RedBlackTreeMapSync as SharedMap;
 
 /// A group of the protocol of KIP-848.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,10 +24,10 @@ pub struct ConsumerGroup {
     epoch: Option<GroupEpoch>,
     has_partition_metadata: bool,
     target: Option<TargetEpoch>,
-    members: BTreeMap<MemberId, Arc<ConsumerMember>>,
-    targets: BTreeMap<MemberId, Arc<Partitions>>,
-    assignments: BTreeMap<MemberId, Arc<MemberAssignment>>,
-    patterns: BTreeMap<TopicPattern, Arc<ResolvedPattern>>,
+    members: SharedMap<MemberId, Arc<ConsumerMember>>,
+    targets: SharedMap<MemberId, Arc<Partitions>>,
+    assignments: SharedMap<MemberId, Arc<MemberAssignment>>,
+    patterns: SharedMap<TopicPattern, Arc<ResolvedPattern>>,
     index: Index,
 }
 
@@ -128,7 +130,7 @@ impl ConsumerGroup {
     /// How many members have a partition, or still have to give it up. More than one is a violation of the protocol.
     #[must_use]
     pub fn owners(&self, topic: TopicId, partition: PartitionIndex) -> usize {
-        self.index.owners.get(topic, partition).copied().unwrap_or(0)
+        self.index.owners.get(&(topic, partition)).copied().unwrap_or(0)
     }
 
     /// The state, by Kafka's name.
@@ -138,7 +140,7 @@ impl ConsumerGroup {
             GroupState::Empty
         } else if self.epoch().epoch > self.target_epoch().epoch {
             GroupState::Assigning
-        } else if self.index.reconciled < self.members.len() {
+        } else if self.index.reconciled < self.members.size() {
             GroupState::Reconciling
         } else {
             GroupState::Stable
@@ -184,7 +186,7 @@ impl ConsumerGroup {
             ConsumerRecord::Target(id, value) => put(&mut self.targets, id, value.as_ref()),
             ConsumerRecord::Assignment(id, value) => self.replay_assignment(id, value.as_ref()),
             ConsumerRecord::Pattern(pattern, value) => {
-                if let Some(old) = self.patterns.remove(pattern) {
+                if let Some(old) = self.patterns.get(pattern) {
                     self.index.remove_topics(&old.topics);
                 }
                 if let Some(new) = value {
@@ -198,13 +200,10 @@ impl ConsumerGroup {
     /// Only what a member has counts as owned, so both change together.
     fn replay_member(&mut self, id: &MemberId, value: Option<&Arc<ConsumerMember>>) {
         self.uncount_assignment(id);
-        if let Some(old) = self.members.remove(id) {
-            self.index.remove_member(id, &old);
+        if let Some(old) = self.members.get(id) {
+            self.index.remove_member(id, old);
         }
-        if let Some(member) = value {
-            let member = self.index.add_member(id, member);
-            self.members.insert(id.clone(), member);
-        }
+        put(&mut self.members, id, value.map(|member| self.index.add_member(id, member)).as_ref());
         self.count_assignment(id);
     }
 
@@ -251,9 +250,9 @@ impl MemberAssignment {
     }
 }
 
-fn put<K: Ord + Clone, V>(map: &mut BTreeMap<K, Arc<V>>, key: &K, value: Option<&Arc<V>>) {
+fn put<K: Ord + Clone, V>(map: &mut SharedMap<K, Arc<V>>, key: &K, value: Option<&Arc<V>>) {
     match value {
-        Some(value) => drop(map.insert(key.clone(), value.clone())),
-        None => drop(map.remove(key)),
+        Some(value) => map.insert_mut(key.clone(), value.clone()),
+        None => drop(map.remove_mut(key)),
     }
 }
