@@ -31,6 +31,13 @@ groups:
         annotations:
           summary: "Flushes of {{ $labels.instance }} are slow, and writes wait for them."
 
+      - alert: OttlaNodeNearLimit
+        expr: ottla_health_warnings{job=~"ottla.*", check="limits"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.instance }} is short of connections or producer ids. `ottla doctor` has the cause and the remedy."
+
       - alert: OttlaNoController
         expr: sum by (job) (kafka_controller_kafkacontroller_activecontrollercount{job=~"ottla.*"}) != 1
         for: 1m

@@ -18,6 +18,7 @@ pub mod reassignment;
 pub mod survey;
 pub mod tasks;
 pub mod throttle;
+pub mod traffic;
 pub mod transactions;
 pub mod undelete;
 

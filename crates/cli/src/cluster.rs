@@ -1,5 +1,6 @@
 //! `ottla cluster …`
 
+mod balance;
 mod demote;
 mod doctor;
 mod logs;
@@ -12,6 +13,7 @@ use crate::output::{Json, Output, list, show, table};
 use crate::throttle::Unthrottle;
 use admin::health::{Finding, Report, Severity};
 use admin::survey::Survey;
+use balance::Balance;
 use clap::{Args, Subcommand};
 use client::core::PartitionMetadata;
 use client::{
@@ -38,6 +40,8 @@ pub(crate) enum Cluster {
     Logs(Logs),
     /// Add a voter to the controller quorum.
     Add(Add),
+    /// Move leaders to in-sync replicas on brokers with less traffic. Moves no data.
+    Balance(Balance),
     /// Move the leaderships of a broker to other in-sync replicas, and keep them away. Moves no data.
     Demote(Demotion),
     /// Undo a demotion, and give the broker its leaderships back.
@@ -69,6 +73,7 @@ impl Cluster {
             Self::Info(info) => block_on(info.run()),
             Self::Logs(logs) => block_on(logs.run()),
             Self::Add(add) => add.run(),
+            Self::Balance(balance) => block_on(balance.run()),
             Self::Demote(demotion) => block_on(demotion.demote()),
             Self::Reinstate(demotion) => block_on(demotion.reinstate()),
             Self::Drain(drain) => drain.run(),

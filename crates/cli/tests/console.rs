@@ -1,6 +1,6 @@
 //! The console of a real node, as browsers and programs use it.
 
-use crate::harness::{NodeProcess, OTTLA, dev, run};
+use crate::harness::{NodeProcess, OTTLA, dev, eventually, run};
 use serde_json::{Value, json};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -141,4 +141,28 @@ fn a_setting_restricts_the_console() {
     assert_eq!(read_only.post("topics", MARKER, &topic), 403);
     assert_eq!(read_only.post("topics", MARKER, &json!({ "name": "orders", "dry_run": true })), 200);
     assert_eq!(read_only.get("topics")["total"], 0);
+}
+
+#[test]
+fn the_metrics_and_the_list_of_topics_have_bytes_by_topic_and_refusals_are_counted() {
+    let node = Node::start(&["message.max.bytes=5000"]);
+    node.say(&["topic", "create", "quiet"], "");
+    node.say(&["produce", "hot"], "record\n");
+    (0..2).for_each(|_| node.say(&["consume", "hot", "-o", "beginning", "-e"], ""));
+    assert_eq!(run(Command::new(OTTLA).args(["produce", "hot", "-b", &node.kafka]), &"x".repeat(9_000)).0, 1);
+    let page = node.ask("GET /metrics", "", "").1;
+    for line in [
+        r#"ottla_topic_bytes_in_total{topic="hot"} 74"#,
+        r#"ottla_topic_bytes_out_total{topic="hot"} 148"#,
+        r#"ottla_topic_bytes_in_total{topic="quiet"} 0"#,
+        r#"ottla_limit_refusals_total{limit="batch_size"} 1"#,
+    ] {
+        assert!(page.lines().any(|it| it == line), "{line} is not in {page}");
+    }
+    let read = || {
+        node.say(&["consume", "hot", "-o", "beginning", "-e"], "");
+        node.get("topics?sort=-out")["rows"].clone()
+    };
+    let rows = eventually(read, |rows| rows[0]["out"].as_f64() > Some(0.0));
+    assert_eq!((&rows[0]["name"], &rows[1]["out"]), (&json!("hot"), &json!(0.0)));
 }

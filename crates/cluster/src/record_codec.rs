@@ -7,7 +7,7 @@
 use crate::acl::{Acl, Operation, PatternType, Permission, ResourceType};
 use crate::config::{RegisteredSettings, ResourceKind};
 use crate::delegation::DelegationToken;
-use crate::partition::PartitionState;
+use crate::partition::{PartitionState, Preference};
 use crate::quota::{QuotaEntity, QuotaKey, QuotaLimit};
 use crate::record::{Endpoint, Record, Registration, Resource};
 use alloc::string::ToString;
@@ -30,6 +30,8 @@ use wire::{DecodeError, EncodeError, Reader, Writer};
 
 /// The tag in a TopicRecord with the id of the deleted topic that it restores.
 const RESTORED_FROM: u32 = 10_001;
+/// The tag in a PartitionRecord with its [`Preference`] as one byte, unless that is the default.
+const PREFERENCE: u32 = 10_001;
 
 /// Why an entry of the metadata log cannot be applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -209,7 +211,12 @@ fn entity_part_to_wire((kind, name): (&str, Option<&str>)) -> EntityData {
 
 fn partition_to_wire(topic: TopicId, index: PartitionIndex, state: &PartitionState) -> PartitionRecord {
     let ids = |brokers: &[BrokerId]| brokers.iter().map(|id| id.0).collect();
+    let mut unknown_tags = wire::UnknownTags::default();
+    if state.preference != Preference::Count {
+        unknown_tags.insert(PREFERENCE, Bytes::copy_from_slice(&[state.preference as u8]));
+    }
     PartitionRecord {
+        unknown_tags,
         partition_id: index.0,
         topic_id: topic.0,
         replicas: ids(&state.replicas),
@@ -304,7 +311,10 @@ fn partition_from_wire(r: PartitionRecord) -> Result<Record, RecordError> {
     if r.replicas.is_empty() || r.partition_id < 0 {
         return Err(RecordError::Invalid("a partition without number or replicas"));
     }
+    let is_stored =
+        |it: &Preference| crate::traffic::tagged(&r.unknown_tags, PREFERENCE) == Some(&[*it as u8]);
     let state = PartitionState {
+        preference: [Preference::Manual, Preference::Traffic].into_iter().find(is_stored).unwrap_or_default(),
         replicas: ids(r.replicas),
         adding: ids(r.adding_replicas),
         removing: ids(r.removing_replicas),
@@ -444,6 +454,7 @@ mod tests {
         };
         let state = PartitionState {
             adding: alloc::vec![BrokerId(2)],
+            preference: Preference::Traffic,
             ..PartitionState::new(alloc::vec![BrokerId(0), BrokerId(2)])
         };
         let acl = Acl {

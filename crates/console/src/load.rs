@@ -5,6 +5,7 @@ use crate::session::{Missing, Session};
 use admin::lag::offset_requests;
 use base::{BrokerId, Instant, PartitionIndex, Span, TopicId};
 use cluster::Topic;
+use cluster::traffic::{read_rate_from_tags, read_rate_to_tags};
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::sync::Arc;
@@ -64,6 +65,8 @@ pub(crate) struct Load {
     pub(crate) disks: BTreeMap<BrokerId, (i64, i64)>,
     /// Bytes written per second, by leader. Empty without the same right.
     pub(crate) written: BTreeMap<BrokerId, f64>,
+    /// Bytes read per second, of the topics that are being read. `None` unless all brokers have reported them.
+    read: Option<Arc<HashMap<TopicId, u64>>>,
 }
 
 /// Offsets by partition.
@@ -84,7 +87,13 @@ impl Snapshot {
 
 impl Load {
     pub(crate) fn without_sizes(&self) -> Self {
-        Self { has_sizes: false, disks: BTreeMap::new(), written: BTreeMap::new(), ..self.clone() }
+        Self {
+            has_sizes: false,
+            disks: BTreeMap::new(),
+            written: BTreeMap::new(),
+            read: None,
+            ..self.clone()
+        }
     }
 
     /// A copy that does not keep the earlier times in memory.
@@ -135,6 +144,11 @@ impl Load {
             let (old, new) = (old.get(index).map_or(EMPTY, |old| self.size(*old)), self.size(*new));
             Rate { bytes: rate(old.bytes, new.bytes), records: rate(old.end, new.end) }
         })
+    }
+
+    /// The bytes that consumers read from a topic per second, from any replica.
+    pub(crate) fn read_rate(&self, topic: TopicId) -> Option<f64> {
+        Some(number(self.read.as_ref()?.get(&topic).map_or(0, |rate| rate.cast_signed())))
     }
 
     fn by_leader(&self, topics: &[&Arc<Topic>]) -> BTreeMap<BrokerId, f64> {
@@ -222,13 +236,16 @@ impl<C: Cluster> Session<C> {
             }
         }
         // One broker at a time, because each response lists all of its replicas.
+        let mut without_rates = brokers.len();
         for id in brokers {
-            let request = DescribeLogDirsRequest { topics: None, ..Default::default() };
+            let request = DescribeLogDirsRequest { topics: None, unknown_tags: read_rate_to_tags(0) };
             for (_, response) in self.read_all(vec![(id, request)], &mut missing).await {
                 disks.extend(disk(&response).map(|disk| (id, disk)));
                 draft.add_sizes(id, &response);
+                without_rates -= usize::from(read_rate_from_tags(&response.unknown_tags).is_some());
             }
         }
+        let read = (without_rates == 0).then(|| Arc::new(std::mem::take(&mut draft.read)));
         let now = Arc::new(draft.finish(self.cluster.now().mono, earlier.as_deref()));
         let earlier = match earlier.map(|load| load.earlier.clone()) {
             Some([_, newer]) if now.at.since(newer.at) >= RATE_SPAN => [newer, now.clone()],
@@ -236,7 +253,8 @@ impl<C: Cluster> Session<C> {
             None => [now.clone(), now.clone()],
         };
         let taken_at = self.cluster.now().wall.0;
-        let load = Load { has_sizes: true, now, earlier, taken_at, missing, disks, written: BTreeMap::new() };
+        let load =
+            Load { has_sizes: true, now, earlier, taken_at, missing, disks, written: BTreeMap::new(), read };
         Load { written: load.by_leader(&topics), ..load }
     }
 }
@@ -248,6 +266,7 @@ struct Draft<'a> {
     /// Where the partitions of each of them are.
     ranges: Vec<Range<usize>>,
     partitions: Vec<Stored>,
+    read: HashMap<TopicId, u64>,
     /// The place after the topic that was found last.
     next: usize,
 }
@@ -261,7 +280,13 @@ impl<'a> Draft<'a> {
             first..count
         };
         let ranges = topics.iter().map(range).collect();
-        Self { topics, ranges, partitions: vec![Stored { end: -1, bytes: -1 }; count], next: 0 }
+        Self {
+            topics,
+            ranges,
+            partitions: vec![Stored { end: -1, bytes: -1 }; count],
+            read: HashMap::new(),
+            next: 0,
+        }
     }
 
     fn add_ends(&mut self, response: &ListOffsetsResponse) {
@@ -279,6 +304,9 @@ impl<'a> Draft<'a> {
         for topic in response.results.iter().flat_map(|directory| &directory.topics) {
             let Some(place) = self.find(&topic.name) else { continue };
             for partition in topic.partitions.iter().filter(|partition| !partition.is_future_key) {
+                if let Some(rate) = read_rate_from_tags(&partition.unknown_tags) {
+                    *self.read.entry(self.topics[place].id).or_default() += rate;
+                }
                 let state = self.topics[place].partition(PartitionIndex(partition.partition_index));
                 if state.is_some_and(|state| state.leader == Some(broker))
                     && let Some(stored) = self.partition(place, partition.partition_index)

@@ -151,6 +151,7 @@ export function cluster({ state, topics: wanted, brokers: many }) {
     partitions: t.partitions,
     strip: t.parts.map((p) => p.mark).join(''),
     in: t.rate * (0.9 + 0.2 * wave(t.seed, Date.now(), 8000)),
+    out: t.rate * t.groups.length,
     records: t.rate / t.record,
     bytes: t.rate * (t.days || 20) * 86400 * 0.4,
     kept_ms: t.days ? t.days * DAY : null,

@@ -63,6 +63,7 @@ pub enum Compaction {
 impl Inner {
     /// What the partition needs after an append, or after it was opened with data.
     pub(super) fn note_write(&mut self) -> Need {
+        self.count_producers();
         if !self.background.is_busy {
             self.background.is_busy = true;
             return Need::Inspection;
@@ -234,6 +235,7 @@ impl Replica {
             return None;
         }
         inner.log.expire_producers(now);
+        inner.count_producers();
         let high_watermark = inner.high_watermark();
         inner.log.plan_retention(high_watermark, now).ok().flatten()
     }

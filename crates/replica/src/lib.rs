@@ -17,12 +17,15 @@ mod follow;
 mod jobs;
 mod lead;
 mod maintenance;
+mod meter;
+mod producers;
 mod read;
 mod refusal;
 mod relocate;
 mod role;
 pub mod scan;
 mod scrub;
+mod settings;
 mod snapshot;
 mod unlinked;
 mod verification;
@@ -38,6 +41,7 @@ pub use flusher::FlushDone;
 pub use follow::{Copied, Fetched, FetchedError, FollowerPosition, Stored, Truncation};
 pub use jobs::{Job, JobDone};
 pub use lead::FollowerFetch;
+pub use meter::{Meter, Transfer};
 pub use read::{Isolation, KnownProducer, LocalPartition, Position, Read, ReadError, ReadRequest};
 pub use relocate::{MoveError, MoveStep};
 pub use scrub::{ScrubCursor, ScrubStep};
@@ -48,19 +52,19 @@ pub use wait::Waiter;
 use accept::thin;
 use background::Background;
 use base::{EndOffset, LastOffset, LeaderEpoch, Now, PartitionIndex, Span, Timestamp, TopicId, planted};
-use cluster::config::{Durability, TimestampType, TopicConfig};
-use cluster::partition::Rules;
+use cluster::config::{Durability, TopicConfig};
 use maintenance::Need;
 use read::Bounds;
 use refusal::{refusal, refused_batch};
 use role::Role;
 pub use seglog::AbortedTransaction;
 use seglog::dir::{FlushJob, FlushOutcome, Flushed, LogDir};
-use seglog::{Log, LogConfig, OpenLogError, Origin, PartitionName, Unsettled};
+use seglog::{Log, OpenLogError, Origin, PartitionName, Unsettled};
+use settings::{log_config, rules};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use wait::Waiters;
 use wire::ErrorCode;
-use wire::record::{Batch, CheckedBatches, TimestampType as Stamp};
+use wire::record::{Batch, CheckedBatches};
 
 /// When a produce request is answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,6 +105,8 @@ pub struct Replica {
     pub name: Arc<str>,
     /// The partition.
     pub index: PartitionIndex,
+    /// The traffic of its clients.
+    pub meter: Meter,
     inner: Mutex<Inner>,
     /// Held while a removed segment is written back, and taken before `inner`.
     writing_back: Mutex<()>,
@@ -109,6 +115,7 @@ pub struct Replica {
 #[derive(Debug)]
 struct Inner {
     log: Log,
+    producers: seglog::producer::Share,
     role: Role,
     config: Arc<TopicConfig>,
     /// How many replicas the partition has.
@@ -258,6 +265,7 @@ impl Replica {
         let high_watermark = opening.high_watermark.clamp(log.start(), log.end());
         let durable_start = log.start();
         let inner = Inner {
+            producers: seglog::producer::Share::new(log.dir().producers().clone(), log.producers().len()),
             log,
             role: Role::StandsBy { epoch: LeaderEpoch::UNKNOWN, high_watermark },
             config,
@@ -272,7 +280,14 @@ impl Replica {
             durable_start,
             background: Background::default(),
         };
-        Self { topic, name, index, inner: Mutex::new(inner), writing_back: Mutex::default() }
+        Self {
+            topic,
+            name,
+            index,
+            meter: Meter::default(),
+            inner: Mutex::new(inner),
+            writing_back: Mutex::default(),
+        }
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
@@ -559,34 +574,4 @@ impl Inner {
 
 fn not_leader() -> ProduceError {
     ProduceError::new(ErrorCode::NotLeaderOrFollower, "this broker does not lead the partition")
-}
-
-const fn rules(config: &TopicConfig) -> Rules {
-    Rules { durability: config.durability, min_isr: config.min_insync_replicas as usize }
-}
-
-fn log_config(config: &TopicConfig, producer_expiration: Span) -> LogConfig {
-    LogConfig {
-        segment_bytes: config.segment_bytes,
-        segment_time: config.segment_age,
-        index_bytes_max: config.segment_index_bytes,
-        index_interval_bytes: config.index_interval_bytes,
-        message_bytes_max: config.max_message_bytes,
-        timestamp_type: match config.timestamp_type {
-            TimestampType::CreateTime => Stamp::CreateTime,
-            TimestampType::LogAppendTime => Stamp::LogAppendTime,
-        },
-        retention_time: config.retention,
-        retention_bytes: config.retention_bytes,
-        deletes: config.cleanup.delete,
-        compacts: config.cleanup.compact,
-        delete_retention: config.delete_retention,
-        producer_expiration,
-        segment_jitter: config.segment_jitter,
-        compaction_lag_min: config.compaction_lag_min,
-        compaction_lag_max: config.compaction_lag_max,
-        dirty_ratio_min: config.dirty_ratio_min,
-        checkpoint_bytes: LogConfig::CHECKPOINT_BYTES,
-        checkpoint_time: LogConfig::CHECKPOINT_TIME,
-    }
 }

@@ -5,6 +5,7 @@ use crate::clock::Clock;
 use crate::listen::{Accepting, BoundListener};
 use crate::router::{Accepted, ToReactor};
 use broker::loggers::NETWORK;
+use broker::{Limit, LimitUse};
 use cluster::config::{ConfigError, ConnectionLimits};
 use std::collections::BTreeMap;
 use std::io;
@@ -47,11 +48,12 @@ impl Acceptor {
     pub(crate) fn new(
         reactors: Vec<UnboundedSender<ToReactor>>,
         (limits, room): (LimitsNow, u32),
+        usage: Arc<LimitUse>,
         clock: Clock,
     ) -> Arc<Self> {
         Arc::new(Self {
             reactors,
-            admission: Admission::new(room),
+            admission: Admission::new(room, usage),
             pace: Mutex::default(),
             limits,
             clock,
@@ -109,10 +111,13 @@ impl Acceptor {
         if !wait.is_zero() {
             tokio::time::sleep(wait).await;
         }
-        let admitted = match self.admission.admit(peer.ip(), &limits, listener.has_handshake) {
-            Ok(admitted) => admitted,
-            // Dropping the stream closes it.
-            Err(reason) => return tracing::warn!(target: NETWORK, %peer, "a connection is refused: {reason}"),
+        // Dropping the stream closes it.
+        if self.admission.clients.is_blocked() && !listener.for_nodes {
+            return tracing::warn!(target: NETWORK, %peer, "a connection is refused: a network thread is blocked");
+        }
+        let Ok(admitted) = self.admission.admit(peer.ip().to_canonical(), &limits, listener.has_handshake)
+        else {
+            return;
         };
         if !throttled.is_zero() {
             // As in Kafka: the client notices only after this time that it is not served.
@@ -120,7 +125,7 @@ impl Acceptor {
                 tokio::time::sleep(throttled).await;
                 drop((stream, admitted));
             });
-            return tracing::debug!(target: NETWORK, %peer, "a connection is refused: connection_creation_rate is reached");
+            return self.admission.note_refusal(Limit::ConnectionRate, peer.ip());
         }
         let turn = self.next.fetch_add(1, Ordering::Relaxed) % self.reactors.len().max(1);
         if let (Ok(stream), Some(reactor)) = (stream.into_std(), self.reactors.get(turn)) {

@@ -53,7 +53,7 @@ impl Room {
     }
 }
 
-/// Logs each time that a disk gets fuller than before.
+/// Logs each time that a disk gets fuller than before, and refills its reserve.
 pub(crate) async fn watch(shared: Arc<Shared>) {
     let all = shared.directories.all();
     let mut rooms = vec![Room::Enough; all.len()];
@@ -61,6 +61,7 @@ pub(crate) async fn watch(shared: Arc<Shared>) {
         let check = |(directory, before)| look_at(directory, all.len() > 1, before);
         shared.health.set(Check::Disk, all.iter().zip(&mut rooms).filter_map(check));
         tokio::time::sleep(LOOK_EVERY).await;
+        shared.keep_disk_reserve();
     }
 }
 

@@ -54,6 +54,8 @@ pub(crate) trait Core: 'static {
     fn note_rejected(&self, _host: IpAddr, _listener: &str, _why: &str, _now: Instant) {}
     /// An established connection uses another security protocol than its listener.
     fn note_failed_login(&self, _conn: ConnId, _why: &str) {}
+    /// A request exceeds its size limit.
+    fn note_too_large(&self) {}
     /// All effects so far are carried out.
     fn note_done(&mut self, now: impl FnOnce() -> Instant);
     /// True once it has ended.
@@ -85,6 +87,9 @@ impl Core for Reactor {
     }
     fn note_failed_login(&self, conn: ConnId, why: &str) {
         Self::note_failed_login(self, conn, why);
+    }
+    fn note_too_large(&self) {
+        self.limits().note(broker::Limit::RequestSize);
     }
     fn note_done(&mut self, now: impl FnOnce() -> Instant) {
         Self::note_done(self, now);
@@ -302,7 +307,7 @@ async fn serve<C: Core>(
     let mut has_to_log_in = true;
     // The first request may have come with the end of the handshake.
     inbox.limit(shell.core.borrow().login_bytes_max(conn).unwrap_or(shell.limits.frame_bytes_max));
-    if !inbox.is_empty() && !hand_on(shell, conn, stream, &mut inbox) {
+    if !inbox.is_empty() && !hand_on(shell, conn, stream, &mut inbox, admitted) {
         return Ok(());
     }
     let mut idle_timeout = IdleTimeout::new(shell.limits.idle_max);
@@ -337,12 +342,12 @@ async fn serve<C: Core>(
             leave = shell.limits.arriving.leave(needs.unwrap_or(0)), if needs.is_some() => inbox.take(leave),
             ready = stream.readable(), if reads => {
                 ready?;
-                if !read(shell, conn, transport, &mut inbox)? {
+                if !read(shell, conn, transport, &mut inbox, admitted)? {
                     return Ok(());
                 }
                 idle_timeout.note_activity(!inbox.is_empty());
             }
-            () = login_timeout(login_until), if has_to_log_in => {
+            () = login_timeout(login_until), if has_to_log_in || admitted.is_on_probation() => {
                 return Err(io::Error::new(io::ErrorKind::TimedOut, "the client does not authenticate"));
             }
             () = admitted.replaced() => return Err(replaced()),
@@ -375,12 +380,13 @@ fn read<C: Core>(
     conn: ConnId,
     transport: &Transport,
     inbox: &mut Inbox,
+    admitted: &mut Admitted,
 ) -> io::Result<bool> {
     match inbox.read(transport) {
         Ok(0) => Ok(false),
         Ok(_) => {
             catch_up(shell);
-            Ok(hand_on(shell, conn, transport.socket(), inbox))
+            Ok(hand_on(shell, conn, transport.socket(), inbox, admitted))
         }
         Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(true),
         Err(error) => Err(error),
@@ -388,14 +394,27 @@ fn read<C: Core>(
 }
 
 /// Hands on all whole frames. False when the connection must be closed.
-fn hand_on<C: Core>(shell: &Rc<Shell<C>>, conn: ConnId, stream: &TcpStream, inbox: &mut Inbox) -> bool {
+fn hand_on<C: Core>(
+    shell: &Rc<Shell<C>>,
+    conn: ConnId,
+    stream: &TcpStream,
+    inbox: &mut Inbox,
+    admitted: &mut Admitted,
+) -> bool {
     let mut effects = Effects::default();
     let mut alive = true;
     loop {
         match inbox.next_frame() {
+            Ok(Some(frame)) if !admitted.allows(&frame, || shell.core.borrow().is_peer(conn)) => {
+                alive = false;
+                break;
+            }
             Ok(Some(frame)) => shell.handle(Input::Frame { conn, frame }, &mut effects),
             Ok(None) => break,
             Err(error) => {
+                if matches!(error, wire::FrameError::TooLarge { .. }) && !inbox.has_tls_handshake() {
+                    shell.core.borrow().note_too_large();
+                }
                 let (peer, mut error) = (stream.peer_addr(), error.to_string());
                 if inbox.has_tls_handshake() {
                     "it uses TLS, but the listener does not".clone_into(&mut error);

@@ -516,6 +516,7 @@ impl Running {
             view: self.view.clone(),
             clock: self.clock,
             window: Arc::default(),
+            topic_bytes: Arc::default(),
             passwords: Arc::default(),
             encrypted,
         })
@@ -528,7 +529,8 @@ impl Running {
             let excess = shared.quotas.connect(&view.image.quotas, ip, clock.now().mono);
             Ok((view.connection_limits()?, Duration::from_nanos(excess.as_nanos())))
         });
-        Acceptor::new(self.router.owners.reactors.clone(), (limits, descriptors.connections), self.clock)
+        let (reactors, usage) = (self.router.owners.reactors.clone(), self.shared.limits.clone());
+        Acceptor::new(reactors, (limits, descriptors.connections), usage, self.clock)
     }
 
     /// Whether a listener is served before the node is ready for clients: other nodes are needed to become so.

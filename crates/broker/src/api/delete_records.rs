@@ -5,9 +5,10 @@ pub(super) use crate::protocol::delete_records::DeleteRecords;
 use super::Malformed;
 use super::access::Access;
 use crate::node::effects::Effects;
-use crate::node::job::{Job, Trim};
+use crate::node::job::Trim;
 use crate::node::request::RawRequest;
 use crate::reactor::Reactor;
+use crate::reactor::awaiting_flushes::AfterFlush;
 use base::{EndOffset, Now};
 use wire::ErrorCode;
 
@@ -34,6 +35,10 @@ pub(super) fn handle(
             trims.push(replica.map(|replica| (replica.clone(), to)));
         }
     }
-    fx.jobs.push(Job::Trim(Trim { raw, trims }));
+    let (ticket, mut pending) = (reactor.produces.next_ticket(), 0);
+    for (replica, _) in trims.iter().flatten() {
+        pending += u32::from(replica.await_acknowledged(reactor.owner().waiter(ticket, pending)));
+    }
+    reactor.after_flushes(ticket, pending, AfterFlush::DeleteRecords(Trim { raw, trims }), fx);
     Ok(())
 }

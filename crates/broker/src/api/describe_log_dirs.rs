@@ -2,6 +2,7 @@
 
 use super::{Api, Handled, Need, OnView, Operation, ResourceType, ViewContext};
 use crate::node::directories::Directory;
+use cluster::traffic::{read_rate_from_tags, read_rate_to_tags};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use wire::ErrorCode;
@@ -33,6 +34,10 @@ impl OnView for DescribeLogDirs {
         });
         Handled::Response(DescribeLogDirsResponse {
             results: results.collect(),
+            // Without it, a partition without a rate would not be known to be idle.
+            unknown_tags: read_rate_from_tags(&request.unknown_tags)
+                .map(read_rate_to_tags)
+                .unwrap_or_default(),
             ..DescribeLogDirsResponse::default()
         })
     }
@@ -59,6 +64,8 @@ fn result(
         };
         if Arc::ptr_eq(&replica.dir(), dir) {
             partition.partition_size = bytes(replica.size_bytes());
+            let rate = read_rate_from_tags(&request.unknown_tags).map(|_| replica.meter.read_rate(cx.now));
+            partition.unknown_tags = rate.filter(|rate| *rate > 0).map(read_rate_to_tags).unwrap_or_default();
         } else if cx.directories.target(*key) == Some(id) {
             let ((size, reached), (start, end)) = (cx.directories.copied(*key), replica.extent());
             (partition.partition_size, partition.offset_lag, partition.is_future_key) =

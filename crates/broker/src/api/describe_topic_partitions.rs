@@ -150,7 +150,7 @@ fn partition(topic: &Topic, index: usize) -> Option<DescribeTopicPartitionsRespo
         leader_epoch: state.leader_epoch.0,
         replica_nodes: state.replicas.iter().map(|id| id.0).collect(),
         isr_nodes: state.isr.iter().map(|id| id.0).collect(),
-        eligible_leader_replicas: Some(Vec::new()),
+        eligible_leader_replicas: Some(state.elr.iter().map(|id| id.0).collect()),
         last_known_elr: Some(Vec::new()),
         ..DescribeTopicPartitionsResponsePartition::default()
     })

@@ -1,10 +1,12 @@
-//! ElectLeaders (43): elects the preferred leaders, or any live replica (KIP-460).
+//! ElectLeaders (43): elects the preferred leaders, or any live replica (KIP-460). With a tagged field of ours, it
+//! balances the leaders by [traffic](cluster::traffic).
 //!
 //! Version notes: version 0 has preferred elections only.
 
 use super::{Api, Handled, Need, OnController, Operation, ResourceType, ResponseOf, ViewContext, outcome};
 use base::PartitionIndex;
 use cluster::controller::{Command, Election, Reply};
+use cluster::traffic::{Options, Plan};
 use std::collections::BTreeMap;
 use wire::ErrorCode;
 use wire::elect_leaders::{
@@ -29,6 +31,9 @@ impl Api for ElectLeaders {
 
 impl OnController for ElectLeaders {
     fn command(_: &ViewContext<'_>, request: ElectLeadersRequest) -> Handled<ResponseOf<Self>> {
+        if let Some(options) = Options::from_tags(&request.unknown_tags) {
+            return Handled::Command(Command::BalanceTraffic(options));
+        }
         let election = match request.election_type {
             0 => Election::Preferred,
             UNCLEAN => Election::Unclean,
@@ -45,6 +50,10 @@ impl OnController for ElectLeaders {
     }
 
     fn response(cx: &ViewContext<'_>, request: ElectLeadersRequest, reply: Reply) -> ElectLeadersResponse {
+        if let Reply::TrafficPlan(plan) = &reply {
+            let unknown_tags = Plan::to_tags(plan.as_ref().map_err(|refusal| refusal.message.as_str()));
+            return ElectLeadersResponse { error_code: outcome(plan).0, unknown_tags, ..Default::default() };
+        }
         let Reply::Elected(outcomes) = reply else {
             return refused(request, super::refusal_code(&reply));
         };

@@ -8,6 +8,7 @@ use crate::node::effects::Effects;
 use crate::node::request::RawRequest;
 use crate::protocol::list_offsets::{DEBUGGING_REPLICA, LATEST, MAX_TIMESTAMP};
 use crate::reactor::Reactor;
+use crate::reactor::awaiting_flushes::AfterFlush;
 use base::{Now, Uuid};
 
 pub(super) fn handle(
@@ -38,9 +39,6 @@ pub(super) fn handle(
             pending += u32::from(replica.await_acknowledged(reactor.owner().waiter(ticket, pending)));
         }
     }
-    if pending == 0 {
-        return reactor.list_offsets(raw, request, fx);
-    }
-    reactor.delay_listing(ticket, raw, request, pending);
+    reactor.after_flushes(ticket, pending, AfterFlush::ListOffsets(raw, request), fx);
     Ok(())
 }

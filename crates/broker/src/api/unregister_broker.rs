@@ -34,6 +34,7 @@ impl OnController for UnregisterBroker {
             | Reply::Expired(_)
             | Reply::Partitions(_)
             | Reply::Elected(_)
+            | Reply::TrafficPlan(_)
             | Reply::Delegation(_)
             | Reply::Balanced { .. }) => UnregisterBrokerResponse {
                 error_code: super::refusal_code(&other) as i16,

@@ -8,6 +8,7 @@ pub(crate) use txn_offsets::OffsetsTransaction;
 
 use crate::node::effects::{Effects, Input, OwnerLoop};
 use crate::node::identity::Identity;
+use crate::node::limits::Limit;
 use crate::node::mail::{GroupCensus, GroupsMail, Mail, OffsetsMarker, TransactionsMail};
 use crate::node::owner::Owner;
 use crate::node::shared::{Counters, LoadTimes, Shared};
@@ -260,6 +261,19 @@ impl Coordinator for GroupMachine {
 
     fn expiry(config: &GroupCoordinatorConfig, token: Token) -> Option<(Span, Command)> {
         Some((config.offsets_retention_check_interval, Command::ExpireOffsets(token)))
+    }
+
+    fn reached_limit(reply: &Reply) -> Option<Limit> {
+        let code = if let Reply::Join(Err(refused)) = reply {
+            refused.error.into()
+        } else if let Reply::ConsumerHeartbeat(Err(refused)) = reply {
+            refused.error.into()
+        } else if let Reply::ShareHeartbeat(Err(refused)) | Reply::StreamsHeartbeat(Err(refused)) = reply {
+            refused.code
+        } else {
+            ErrorCode::None
+        };
+        (code == ErrorCode::GroupMaxSizeReached).then_some(Limit::GroupSize)
     }
 
     fn is_repeatable(command: &Command) -> bool {

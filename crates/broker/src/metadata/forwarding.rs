@@ -353,6 +353,7 @@ fn send_command(
         | Command::FenceBroker { .. }
         | Command::ReassignPartitions { .. }
         | Command::ElectLeaders { .. }
+        | Command::BalanceTraffic(_)
         | Command::UnregisterBroker { .. }
         | Command::Balance { .. }
         | Command::CreateAcls { .. }

@@ -237,6 +237,7 @@ impl Metadata {
             settings: Some(self.lifecycle.settings.clone()),
             unverified: self.unverified(),
             load: self.shared.load(),
+            traffic: self.shared.traffic(),
         };
         self.submit(now, Requester::Registration, Payload::Command(Command::Heartbeat(heartbeat)), fx);
     }
@@ -272,6 +273,7 @@ impl Metadata {
             | controller::Reply::Expired(_)
             | controller::Reply::Partitions(_)
             | controller::Reply::Elected(_)
+            | controller::Reply::TrafficPlan(_)
             | controller::Reply::Delegation(_)
             | controller::Reply::Balanced { .. }) => {
                 fx.log(Level::Error, format!("unexpected reply of the controller to a broker: {other:?}"));

@@ -134,6 +134,9 @@ pub(crate) fn named(command: &Command) -> Vec<String> {
                 format!("{:?} {}: {}", subject.resource.kind, subject.resource.name, keys.join(" "))
             })
             .collect(),
+        Command::BalanceTraffic(options) => {
+            Vec::from_iter((!options.is_dry_run).then(|| "leaders by traffic".to_owned()))
+        }
         Command::ReassignPartitions { moves, .. } => {
             moves.iter().map(|moved| format!("replicas of {}-{}", moved.topic, moved.index.0)).collect()
         }
@@ -193,6 +196,7 @@ fn outcomes(reply: &Reply) -> Box<dyn Iterator<Item = ErrorCode> + '_> {
         Reply::Deleted(topics) => Box::new(topics.iter().map(|(_, outcome)| code(outcome))),
         Reply::Changed(changes) => Box::new(changes.iter().map(code)),
         Reply::AclsDeleted(filters) => Box::new(filters.iter().map(code)),
+        Reply::TrafficPlan(outcome) => Box::new(std::iter::once(code(outcome))),
         Reply::Delegation(outcome) => Box::new(std::iter::once(code(outcome))),
         Reply::Done(outcome) => Box::new(std::iter::repeat(code(outcome))),
         Reply::ProducerIds { .. }

@@ -39,6 +39,10 @@ pub enum Check {
     Groups,
     /// It and the other brokers accept each other.
     Trust,
+    /// It has room for more connections and producers.
+    Limits,
+    /// The leaders share the traffic evenly.
+    Traffic,
 }
 
 /// Something that is wrong.
@@ -65,7 +69,7 @@ pub struct Health {
 
 impl Check {
     /// All of them.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 17] = [
         Self::Quorum,
         Self::Isolation,
         Self::Flush,
@@ -81,6 +85,8 @@ impl Check {
         Self::Settings,
         Self::Groups,
         Self::Trust,
+        Self::Limits,
+        Self::Traffic,
     ];
 
     /// Its name in responses and metrics.

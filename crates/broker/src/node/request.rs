@@ -52,6 +52,8 @@ pub struct Checks {
     pub(crate) schemas: std::collections::BTreeSet<crate::node::known_schemas::SchemaRef>,
     /// The compressed batches of a Produce request, until they are appended.
     pub(crate) batches: Validations,
+    /// The new producers of a Produce request have passed the limit of producer ids.
+    pub(crate) has_counted_producers: bool,
     /// The topics that the controller has created for this request. This node may not have them yet.
     pub(crate) created: Box<[String]>,
     /// The throttle time of a client that is over its quota for changes of the metadata.

@@ -22,6 +22,7 @@ use base::{Instant, Now, ProducerId, Rng, Span};
 use cluster::QuotaKey;
 use cluster::config::QuotaConfig;
 use cluster::load::Load;
+use cluster::traffic::Traffic;
 use replica::{Appended, DataDir, Replica};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -34,10 +35,16 @@ pub struct Shared {
     pub directories: Directories,
     /// How full they are, for the controller.
     pub(crate) load: Mutex<Option<Load>>,
+    /// The same for the traffic of its leaders.
+    pub(crate) traffic: Mutex<Option<Traffic>>,
     pub(crate) data_dir: DataDir,
     /// `None` only in tests of single owners.
     pub(crate) raft_store: Option<Arc<super::raft_store::RaftStore>>,
     pub(crate) producer_ids: ProducerIds,
+    /// The limit of the producers that its replicas track.
+    pub producer_limit: super::producer_limit::ProducerLimit,
+    /// What it has refused at its limits.
+    pub limits: Arc<super::limits::LimitUse>,
     /// The levels of its log lines.
     pub loggers: Loggers,
     latencies: Mutex<Vec<Arc<Latencies>>>,
@@ -90,8 +97,11 @@ impl Shared {
             data_dir: DataDir::new(directories.first().clone(), directories.online().skip(1).cloned()),
             directories,
             load: Mutex::default(),
+            traffic: Mutex::default(),
             raft_store: None,
             producer_ids: ProducerIds::default(),
+            producer_limit: Default::default(),
+            limits: Arc::default(),
             loggers: Loggers::default(),
             latencies: Mutex::default(),
             throttles: Throttles::default(),
@@ -116,9 +126,16 @@ impl Shared {
         self.load.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// From now on, records leave a part of the file system free.
+    pub(crate) fn traffic(&self) -> Option<Traffic> {
+        self.traffic.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// From now on, records leave a part of the file system free. Each call refills the part that a file holds.
     pub fn keep_disk_reserve(&self) {
-        self.directories.online().for_each(|dir| dir.keep_reserve());
+        for dir in self.directories.online() {
+            dir.keep_reserve();
+            dir.hold_space();
+        }
     }
 
     /// True if the data directory was closed properly by the last process.
@@ -163,6 +180,7 @@ impl Shared {
         fx: &mut Effects,
     ) {
         self.counters.produced(appended.bytes, appended.records);
+        replica.meter.note_written(appended.bytes, now.mono);
         fx.with_replica(|fx| self.data_dir.appended(replica, appended, now, fx));
     }
 }

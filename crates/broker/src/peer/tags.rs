@@ -4,6 +4,7 @@ use crate::node::report::Report;
 use base::{BrokerId, PartitionIndex, TopicId, Uuid};
 use bytes::{Buf as _, BufMut as _, Bytes};
 use cluster::load::{LARGEST_MAX, Load, Room};
+use cluster::traffic::{BUSIEST_MAX, Key, Traffic};
 use wire::UnknownTags;
 
 /// In a PeerHello request, without content: the link only tries whether the node is accepted.
@@ -22,6 +23,8 @@ const CLUSTER_NAME_CHARS_MAX: usize = 255;
 const UNVERIFIED: u32 = 10_002;
 /// In a BrokerHeartbeat request: the free and the total bytes of the disks, then the topic id, partition and bytes of some replicas.
 const LOAD: u32 = 10_003;
+/// Likewise: the rate of the unlisted partitions, then the topic id, partition and rate of the busiest.
+const TRAFFIC: u32 = 10_007;
 
 /// The size of a health probe and of its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,26 +85,40 @@ pub(crate) fn unverified(tags: &UnknownTags) -> Option<Vec<BrokerId>> {
 }
 
 pub(crate) fn with_load(tags: UnknownTags, load: Option<&Load>) -> UnknownTags {
-    let encode = |Load { room, largest }: &Load| {
-        let mut content = [room.free.to_be_bytes(), room.total.to_be_bytes()].concat();
-        for ((topic, index), bytes) in largest {
-            content.put_slice(&topic.0.0);
-            content.put_i32(index.0);
-            content.put_u64(*bytes);
-        }
-        content
-    };
-    with(tags, LOAD, load.map(encode))
+    with(tags, LOAD, load.map(|Load { room, largest }| encode_figures(&[room.free, room.total], largest)))
 }
 
 pub(crate) fn load(tags: &UnknownTags) -> Option<Load> {
     let mut content = &find(tags, LOAD)?[..];
     let room = Room { free: content.try_get_u64().ok()?, total: content.try_get_u64().ok()? };
-    let replica = || {
+    Some(Load { room, largest: decode_figures(content).take(LARGEST_MAX).collect() })
+}
+
+pub(crate) fn with_traffic(tags: UnknownTags, traffic: Option<&Traffic>) -> UnknownTags {
+    with(tags, TRAFFIC, traffic.map(|Traffic { busiest, rest }| encode_figures(&[*rest], busiest)))
+}
+
+pub(crate) fn traffic(tags: &UnknownTags) -> Option<Traffic> {
+    let mut content = &find(tags, TRAFFIC)?[..];
+    let rest = content.try_get_u64().ok()?;
+    Some(Traffic { rest, busiest: decode_figures(content).take(BUSIEST_MAX).collect() })
+}
+
+fn encode_figures(head: &[u64], by_partition: &[(Key, u64)]) -> Vec<u8> {
+    let mut content: Vec<u8> = head.iter().flat_map(|figure| figure.to_be_bytes()).collect();
+    for ((topic, index), figure) in by_partition {
+        content.put_slice(&topic.0.0);
+        content.put_i32(index.0);
+        content.put_u64(*figure);
+    }
+    content
+}
+
+fn decode_figures(mut content: &[u8]) -> impl Iterator<Item = (Key, u64)> {
+    std::iter::from_fn(move || {
         let topic = TopicId(Uuid(content.try_get_u128().ok()?.to_be_bytes()));
         Some(((topic, PartitionIndex(content.try_get_i32().ok()?)), content.try_get_u64().ok()?))
-    };
-    Some(Load { room, largest: std::iter::from_fn(replica).take(LARGEST_MAX).collect() })
+    })
 }
 
 fn with(mut tags: UnknownTags, tag: u32, content: Option<Vec<u8>>) -> UnknownTags {

@@ -156,5 +156,7 @@ fn outcome(partition_data: PartitionData) -> Outcome<PartitionState> {
         leader: Some(BrokerId(partition_data.leader_id)).filter(|id| id.0 >= 0),
         leader_epoch: LeaderEpoch(partition_data.leader_epoch),
         partition_epoch: partition_data.partition_epoch,
+        // Only the controller reads it.
+        preference: Default::default(),
     })
 }

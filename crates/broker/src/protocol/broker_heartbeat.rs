@@ -25,6 +25,7 @@ impl OnController for BrokerHeartbeat {
             settings: RegisteredSettings::from_tags(&request.unknown_tags),
             unverified: tags::unverified(&request.unknown_tags),
             load: tags::load(&request.unknown_tags),
+            traffic: tags::traffic(&request.unknown_tags),
         }))
     }
 
@@ -47,17 +48,19 @@ impl ToController for BrokerHeartbeat {
             settings,
             unverified,
             load,
+            traffic,
         }) = command
         else {
             return None;
         };
+        let tags = tags::with_load(RegisteredSettings::to_tags(settings.as_ref()), load.as_ref());
         Some(BrokerHeartbeatRequest {
             broker_id: broker.0,
             broker_epoch: *epoch,
             current_metadata_offset: i64::try_from(*replayed).unwrap_or(i64::MAX),
             want_fence: *wants_fence,
             unknown_tags: tags::with_unverified(
-                tags::with_load(RegisteredSettings::to_tags(settings.as_ref()), load.as_ref()),
+                tags::with_traffic(tags, traffic.as_ref()),
                 unverified.as_deref(),
             ),
             ..BrokerHeartbeatRequest::default()

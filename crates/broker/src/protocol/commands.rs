@@ -49,6 +49,7 @@ pub(crate) fn restrict(access: &Access<'_>, command: &mut Command) -> Refusals {
         | Command::AssignReplicas { .. }
         | Command::ReassignPartitions { .. }
         | Command::ElectLeaders { .. }
+        | Command::BalanceTraffic(_)
         | Command::UnregisterBroker { .. }
         | Command::Balance { .. }
         | Command::CreateAcls { .. }
@@ -144,6 +145,7 @@ pub(crate) fn with_refusals(reply: Reply, refusals: &[Option<ErrorCode>]) -> Rep
         | Reply::Expired(_)
         | Reply::Partitions(_)
         | Reply::Elected(_)
+        | Reply::TrafficPlan(_)
         | Reply::Delegation(_)
         | Reply::Balanced { .. }
         | Reply::Done(_)) => other,

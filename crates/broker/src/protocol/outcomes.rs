@@ -34,6 +34,7 @@ pub(crate) fn refusal_code(reply: &ControllerReply) -> ErrorCode {
         | ControllerReply::Expired(_)
         | ControllerReply::Partitions(_)
         | ControllerReply::Elected(_)
+        | ControllerReply::TrafficPlan(_)
         | ControllerReply::Delegation(_)
         | ControllerReply::Balanced { .. } => ErrorCode::UnknownServerError,
     }

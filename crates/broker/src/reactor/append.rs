@@ -5,6 +5,7 @@ use super::produce::{DelayedProduce, Part};
 use super::schema_checks::SchemaVerdicts;
 use super::verification::{Unverified, UnverifiedPartition, VerificationResults};
 use crate::node::effects::Effects;
+use crate::node::limits::Limit;
 use crate::node::mail::AddOrVerify;
 use crate::node::request::{EncodedFrame, RawRequest, Validations};
 use crate::protocol::produce::{ADDS_PARTITIONS, Produce, accepted, failed, refusal_of, refused};
@@ -271,7 +272,12 @@ impl Execution<'_> {
                 self.parts.push(Part { topic: place.0, partition: place.1, waits: produced.waits });
                 accepted(index, &produced)
             }
-            Err(error) => failed(index, error),
+            Err(error) => {
+                if [ErrorCode::MessageTooLarge, ErrorCode::RecordListTooLarge].contains(&error.code) {
+                    self.reactor.shared.limits.note(Limit::BatchSize);
+                }
+                failed(index, error)
+            }
         }
     }
 }

@@ -8,6 +8,7 @@ use super::reading::{FetchResult, read_partitions, response as fetch_response};
 use super::session::{BegunSession, FetchContext, Fetcher, Sessions};
 use crate::node::effects::{Effects, Level};
 use crate::node::job::{ColdRange, Job, Prefetch};
+use crate::node::limits::Limit;
 use crate::node::request::{ConnId, RawRequest};
 use crate::protocol::fetch::{refusal as fetch_refusal, throttled as fetch_throttled, unreadable_bytes};
 use base::{Instant, Now, hit};
@@ -252,6 +253,9 @@ impl Reactor {
             Fetcher { caller: &raw.caller, is_follower, unreadable_bytes: unreadable },
             || number,
         )?;
+        if request.session_epoch == 0 && begun.reader.is_none() {
+            self.shared.limits.note(Limit::FetchSessions);
+        }
         let reader = match begun.reader {
             Some(reader) => reader,
             None => *fetches.plain.entry(raw.token.conn).or_insert(number),
@@ -412,6 +416,7 @@ impl Reactor {
         let excess = self.throttle_fetch(waiting, found.bytes);
         if excess.is_none() && waiting.raw.caller.node.is_none() {
             self.shared.counters.fetched(found.bytes, found.error_codes());
+            found.note_read(&self.view, now.mono);
         }
         self.shared.throttles.leader.record(now.mono, found.throttled_bytes());
         let response = match (excess, self.fetches.readers.get_mut(&waiting.reader)) {

@@ -2,6 +2,7 @@
 //! other requests on to their owners. One thread drives it; it never blocks.
 
 pub(crate) mod append;
+pub(crate) mod awaiting_flushes;
 mod awaiting_leaders;
 mod connection;
 mod eviction;
@@ -9,6 +10,7 @@ pub(crate) mod fetch;
 mod inner;
 mod list_offsets;
 mod login;
+mod new_producers;
 mod ordering;
 pub(crate) mod produce;
 pub(crate) mod reader;
@@ -20,6 +22,7 @@ mod throttle;
 mod trim;
 mod validation;
 pub(crate) mod verification;
+mod versions;
 
 pub use connection::IN_FLIGHT_MAX;
 pub(crate) use inner::Receiver;
@@ -31,14 +34,14 @@ use crate::node::effects::{Effects, Input, Level};
 use crate::node::identity::Identity;
 use crate::node::job::JobDone;
 use crate::node::latency::Latencies;
+use crate::node::limits::{Limit, LimitUse};
 use crate::node::mail::{GroupsMail, Mail, MetadataMail, ReactorMail};
 use crate::node::owner::Owner;
 use crate::node::request::{Checks, ConnId, EncodedFrame, RawRequest, Token};
 use crate::node::shared::Shared;
 use crate::node::view::View;
 use crate::protocol::{
-    Access, CONTROLLER_BYTES_MAX, Handled, Handlers, Malformed, Row, Rows, Run, ViewContext, api_versions,
-    old_records,
+    Access, CONTROLLER_BYTES_MAX, Handled, Handlers, Malformed, Row, Rows, Run, ViewContext,
 };
 use crate::session::Entry;
 use base::{Instant, Now, hit};
@@ -68,7 +71,8 @@ pub struct Reactor {
     verifying: verification::AwaitingVerification,
     fetches: fetch::Fetches,
     trims: trim::Trims,
-    listings: list_offsets::DelayedListings,
+    awaiting_flushes: awaiting_flushes::AwaitingFlushes,
+    turns: new_producers::Turns,
     awaiting_leaders: awaiting_leaders::AwaitingLeaders,
     logins: login::Logins,
     muted: throttle::Muted,
@@ -125,7 +129,8 @@ impl Reactor {
             verifying: verification::AwaitingVerification::default(),
             fetches: fetch::Fetches::new(sessions),
             trims: trim::Trims::default(),
-            listings: list_offsets::DelayedListings::default(),
+            awaiting_flushes: awaiting_flushes::AwaitingFlushes::default(),
+            turns: new_producers::Turns::new(),
             awaiting_leaders: awaiting_leaders::AwaitingLeaders::default(),
             logins: login::Logins::default(),
             muted: throttle::Muted::default(),
@@ -176,7 +181,7 @@ impl Reactor {
             Input::Mail(Mail::CommitResult { ticket, part, is_committed }) => {
                 self.produce_committed(ticket, part, is_committed, fx);
                 self.trim_committed(ticket, part, is_committed, fx);
-                self.listing_committed(ticket, fx);
+                self.awaited_flush_done(ticket, fx);
             }
             Input::Mail(Mail::Readable { ticket, part, bytes }) => {
                 self.fetch_readable(now, ticket, (part, bytes), fx)
@@ -198,7 +203,8 @@ impl Reactor {
         self.expire_produces(now, fx);
         self.expire_fetches(now, fx);
         self.expire_trims(now, fx);
-        self.expire_listings(now, fx);
+        self.expire_awaiting_flushes(now, fx);
+        self.expire_turns(now, fx);
         self.expire_awaiting_leaders(now, fx);
         self.expire_logins(now, fx);
         self.expire_muted(now, fx);
@@ -207,7 +213,8 @@ impl Reactor {
             self.produces.next_deadline(),
             self.fetches.next_deadline(),
             self.trims.next_deadline(),
-            self.listings.next_deadline(),
+            self.awaiting_flushes.next_deadline(),
+            self.turns.first().map(|(at, _)| *at),
             self.awaiting_leaders.next_deadline(),
             self.logins.next_deadline(),
             self.muted.next_deadline(),
@@ -310,39 +317,6 @@ impl Reactor {
         }
     }
 
-    fn unsupported_version(&mut self, row: &Row, raw: &RawRequest, fx: &mut Effects) {
-        if old_records::has_old_records(row, raw.head.version) {
-            return self.refuse_old_records(row, raw, fx);
-        }
-        if row.key != ApiKey::ApiVersions {
-            let text = format!("version {} of {} is not served", raw.head.version, row.key.name());
-            return self.refuse(raw.token.conn, &text, fx);
-        }
-        hit!(api_versions_downgraded);
-        let correlation_id = raw.head.correlation_id;
-        match wire::encode_response(ApiKey::ApiVersions, 0, correlation_id, &api_versions::unsupported(row)) {
-            Ok(encoded) => self.complete(raw.token, EncodedFrame::bytes(encoded.bytes), fx),
-            Err(error) => self.refuse(raw.token.conn, &format!("{error:?}"), fx),
-        }
-    }
-
-    fn refuse_old_records(&mut self, row: &Row, raw: &RawRequest, fx: &mut Effects) {
-        let (conn, version) = (raw.token.conn, raw.head.version);
-        let reason = || {
-            format!("version {version} of {} is refused: {}", row.key.name(), old_records::OLD_RECORDS_REMEDY)
-        };
-        self.begin_charge(&raw.caller);
-        let Ok(Some(response)) = old_records::refuse_old_records(row, raw) else {
-            return self.refuse(conn, &reason(), fx);
-        };
-        if let Some(connection) = self.connections.get_mut(&conn)
-            && !core::mem::replace(&mut connection.has_logged_old_records, true)
-        {
-            fx.log(Level::Warn, format!("Request of {}: {}", raw.caller, reason()));
-        }
-        self.complete(raw.token, EncodedFrame::bytes(response), fx);
-    }
-
     fn run(
         &mut self,
         now: Now,
@@ -375,12 +349,14 @@ impl Reactor {
             Run::Controller { .. } | Run::Metadata
                 if raw.body.len() > CONTROLLER_BYTES_MAX && raw.caller.node.is_none() =>
             {
+                self.shared.limits.note(Limit::RequestSize);
                 return self.refuse(conn, "a request for the controller has more than 4 MiB: split it", fx);
             }
             Run::Controller { fits, local_reply, response, .. } => {
                 let caller = raw.caller.clone();
                 let cx = ViewContext::new(&self.view, &self.shared, &caller, now.mono);
                 if !fits(&cx, &raw) {
+                    self.shared.limits.note(Limit::RequestSize);
                     return self.refuse(
                         conn,
                         "a request for the controller has too many entries: split it",
@@ -585,6 +561,12 @@ impl Reactor {
     #[must_use]
     pub fn is_peer(&self, conn: ConnId) -> bool {
         self.connections.get(&conn).is_some_and(|connection| connection.caller().node.is_some())
+    }
+
+    /// What the node has refused at its limits.
+    #[must_use]
+    pub fn limits(&self) -> &LimitUse {
+        &self.shared.limits
     }
 
     /// Its number among the node's reactors.

@@ -25,6 +25,8 @@ use wire::{ErrorCode, Records};
 #[derive(Debug, Default)]
 pub(crate) struct FetchResult {
     parts: Vec<PartitionResult>,
+    /// The replicas with records for a consumer, and their bytes.
+    sources: Vec<(Arc<Replica>, u64)>,
     /// Bytes of records.
     pub(crate) bytes: u64,
     /// Bytes that count towards `min_bytes`. As in Kafka, a partition with more than its limit counts with the whole limit.
@@ -47,6 +49,13 @@ struct PartitionResult {
 impl FetchResult {
     pub(crate) fn error_codes(&self) -> impl Iterator<Item = i16> {
         self.parts.iter().map(|part| part.data.error_code)
+    }
+
+    /// Counts the records at their replicas, once they are sent.
+    pub(crate) fn note_read(&self, view: &View, now: base::Instant) {
+        for (replica, bytes) in &self.sources {
+            replica.meter.note_read(*bytes, view.led_replica(replica.topic, replica.index).is_some(), now);
+        }
     }
 
     /// The partitions with records.
@@ -151,6 +160,7 @@ fn read_partition(
     let data = data(wanted, waiting.isolation, offsets, slice.as_ref(), read.aborted);
     reader.found(part, &replica);
     reader.was_read(part, offsets, read.seen_bytes, read.waits);
+    found.sources.extend(slice.as_ref().filter(|_| follower.is_none()).map(|slice| (replica, slice.length)));
     found.parts.push(PartitionResult { part, data, slice, is_throttled: read.is_throttled });
 }
 

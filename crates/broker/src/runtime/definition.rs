@@ -117,6 +117,11 @@ pub(crate) trait Coordinator:
         None
     }
 
+    /// The limit at which a reply refuses its command.
+    fn reached_limit(_reply: &Self::Reply) -> Option<crate::node::limits::Limit> {
+        None
+    }
+
     // --- commands that wait ---
 
     /// True for a command that may get a reply of [`Self::is_temporary`]. Deciding it again has to be as safe as a retry

@@ -324,6 +324,9 @@ impl<C: Coordinator> Shard<C> {
         C::provide(&mut active.soft, cx.shared);
         let mut decision = C::decide(&active.hard, &mut active.soft, cx.now, command);
         active.wake_at = decision.wake_at;
+        for limit in decision.replies.iter().filter_map(|(_, reply)| C::reached_limit(reply)) {
+            cx.shared.limits.note(limit);
+        }
         if let Some(again) = again
             && let Some(at) =
                 decision.replies.iter().position(|(to, reply)| *to == again.token && C::is_temporary(reply))

@@ -16,6 +16,7 @@ mod schemas;
 mod scrubbing;
 mod security;
 mod share_groups;
+mod sharing;
 mod site;
 mod streams_groups;
 mod validation;

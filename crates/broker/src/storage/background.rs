@@ -2,7 +2,7 @@
 
 use super::Storage;
 use crate::node::effects::Effects;
-use crate::node::job::{ApplyRetention, Job, Retained};
+use crate::node::job::{ApplyRetention, Job, Retained, Upkeep};
 use crate::node::mail::ReplicationMail;
 use base::{Instant, Now, Span, TopicId, hit};
 
@@ -65,6 +65,18 @@ impl Storage {
         if !followed.is_empty() {
             // The replication owner reports the new log start offsets to the leaders.
             fx.send(ReplicationMail::Progress(followed));
+        }
+    }
+
+    pub(super) fn evict_producers_when_due(&mut self, now: Now, fx: &mut Effects) {
+        match self.next_eviction.filter(|_| self.shared.has_producers_over(100)) {
+            Some(at) if at <= now.mono => {
+                self.next_eviction = None;
+                let (replicas, now) = (self.view.replicas.clone(), self.shared.clock.for_expiry(now));
+                fx.jobs.push(Upkeep::EvictProducers(replicas, now).into());
+            }
+            Some(at) => fx.wake(at),
+            None => {}
         }
     }
 

@@ -116,13 +116,14 @@ impl Storage {
         (self.disks.is_surveying, self.disks.next_survey) = (true, now.mono + SURVEY_EVERY);
         let mut allowed = self.directories_for_new_replicas();
         allowed.retain(|id| !self.shared.directories.is_mount_point(*id));
-        let survey = Survey { replicas: self.view.replicas.clone(), allowed };
+        let survey = Survey { view: self.view.clone(), now: now.mono, allowed };
         fx.jobs.push(Upkeep::Survey(survey).into());
     }
 
-    pub(super) fn surveyed(&mut self, Surveyed { load, relief }: Surveyed) {
+    pub(super) fn surveyed(&mut self, Surveyed { load, traffic, relief }: Surveyed) {
         self.disks.is_surveying = false;
         *self.shared.load.lock().unwrap_or_else(PoisonError::into_inner) = load;
+        *self.shared.traffic.lock().unwrap_or_else(PoisonError::into_inner) = Some(traffic);
         let (own, directories) = (self.node.config.node_id, &self.shared.directories);
         // While files are copied or removed, the free space is not what it will be.
         let is_settled = self.mover.is_idle() && self.local.removals == 0;

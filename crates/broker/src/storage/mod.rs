@@ -21,7 +21,7 @@ use crate::node::mail::{Change, Mail, MetadataMail, StorageMail, StorageProgress
 use crate::node::owner::Owner;
 use crate::node::shared::Shared;
 use crate::node::view::{Node, View, ViewChanges};
-use base::{Now, Span};
+use base::{Instant, Now, Span};
 use cluster::Image;
 use deletion::Purge;
 use disks::Disks;
@@ -36,6 +36,9 @@ use std::sync::{Arc, Mutex};
 
 /// How long work waits before it is tried again on a full disk.
 const FULL_RETRY: Span = Span::from_millis(100);
+
+/// How often a node at its limit of producer ids looks for idle ones.
+const EVICT_EVERY: Span = Span::from_secs(30);
 
 /// The owner of the partitions' files.
 #[derive(Debug)]
@@ -60,6 +63,8 @@ pub(crate) struct Storage {
     disks: Disks,
     mover: Mover,
     purge: Purge,
+    /// When idle producers may be evicted again; `None` while that runs.
+    next_eviction: Option<Instant>,
     /// Updates whose partitions are being opened, each with the last job that it waits for.
     opening: VecDeque<(u64, u64)>,
     /// What the metadata owner was told last.
@@ -100,6 +105,7 @@ impl OwnerLoop for Storage {
             self.take_inventory_when_due(now, fx);
             self.remove_replaced(fx);
             self.purge_when_due(now, fx);
+            self.evict_producers_when_due(now, fx);
             self.move_when_due(now, fx);
             self.survey_when_due(now, fx);
         }
@@ -134,6 +140,7 @@ impl Storage {
             disks: Disks::new(journal),
             mover: Mover::default(),
             purge: Purge::default(),
+            next_eviction: Some(Instant::ZERO),
             opening: VecDeque::new(),
             reported: StorageProgress::default(),
             published: 0,
@@ -206,6 +213,7 @@ impl Storage {
             UpkeepDone::Scrubbed(scrubbed) => self.scrubbed(scrubbed, now, fx),
             UpkeepDone::Inventoried(done) => self.inventoried(done, now, fx),
             UpkeepDone::Purged(purged) => self.purged(purged, fx),
+            UpkeepDone::ProducersEvicted => self.next_eviction = Some(now.mono + EVICT_EVERY),
             UpkeepDone::Surveyed(surveyed) => self.surveyed(surveyed),
             UpkeepDone::Relocated(relocated) => self.relocated(relocated, now, fx),
         }

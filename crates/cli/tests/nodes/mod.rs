@@ -1,6 +1,7 @@
 //! `ottla dev --brokers 3`: real processes that form a cluster, survive one of them, and end together.
 
 mod health;
+mod sharing;
 mod with_worker;
 
 use crate::harness::{NodeProcess, OTTLA, free_range, signal};

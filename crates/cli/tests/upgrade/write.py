@@ -286,7 +286,9 @@ def write_token(node, contents):
 
 
 def create(node: Node, contents: dict[str, Any], topic: str, values: list[str]) -> None:
-    node.run(f"topic create {topic} -p 1")
+    # From level 11 on, the partition's record says that it was assigned manually.
+    client = admin.AdminClient(node.client)
+    client.create_topics([admin.NewTopic(topic, 1, replica_assignment=[[1]])])[topic].result()
     contents["topics"][topic] = {"partitions": 1, "configs": {}}
     producer = Producer(node.client)
     contents["records"] += [send(producer, topic, 0, None, value) for value in values]

@@ -105,6 +105,18 @@ pub fn is_balanced(layers: &Layers<'_>) -> bool {
     layers.broker_value(BALANCER_KEY).0.is_some_and(|value| value.trim() == "true")
 }
 
+/// The switch of the plan that moves leaders to brokers with less traffic.
+pub const TRAFFIC_BALANCER_KEY: &str = "ottla.balancer.traffic.enable";
+
+/// The key that limits the producers that a node tracks.
+const PRODUCER_IDS_KEY: &str = "ottla.producer.ids.max";
+
+/// Its value.
+#[must_use]
+pub fn producer_ids_max(layers: &Layers<'_>) -> usize {
+    layers.broker_value(PRODUCER_IDS_KEY).0.and_then(|value| value.trim().parse().ok()).unwrap_or(usize::MAX)
+}
+
 /// Where our default is not Kafka's: the key, Kafka's default, and why.
 pub const OWN_DEFAULTS: &[(&str, &str, &str)] = &[
     ("controller.listener.names", "none", "A node starts without a config file."),

@@ -68,6 +68,17 @@ pub(super) const OWN_KEYS: &[ConfigKey] = &[
         ),
     ),
     row(
+        super::TRAFFIC_BALANCER_KEY,
+        Kind::Boolean,
+        Some("false"),
+        Valid::Any,
+        Update::Dynamic,
+        None,
+        Effect::Used(
+            "Whether leaders move automatically to replicas on brokers with less traffic; set it cluster-wide.",
+        ),
+    ),
+    row(
         CLUSTER_ID_KEY,
         Kind::String,
         None,
@@ -191,6 +202,17 @@ pub(super) const OWN_KEYS: &[ConfigKey] = &[
         None,
         Effect::Used(
             "A transactional id with a lower producer id gets a new one when its next producer starts. `ottla cluster recover` sets it.",
+        ),
+    ),
+    row(
+        super::PRODUCER_IDS_KEY,
+        Kind::Int,
+        Some("500000"),
+        Valid::AtLeast(1),
+        Update::Dynamic,
+        None,
+        Effect::Used(
+            "The number of producer ids, counted once per partition, at which a node evicts idle ones and throttles the clients that keep creating them.",
         ),
     ),
     row(

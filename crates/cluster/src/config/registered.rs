@@ -61,6 +61,7 @@ const KEYS: &[&str] = &[
     "num.partitions",
     "offsets.topic.replication.factor",
     BALANCER_KEY,
+    super::TRAFFIC_BALANCER_KEY,
     DURABILITY_KEY,
     SHARE_FACTOR_KEY,
     "transaction.state.log.replication.factor",

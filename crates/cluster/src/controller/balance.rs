@@ -3,15 +3,17 @@
 //! It evens out the numbers of replicas as far as the disks have room, and relieves brokers that run out of space. It makes one step at a time: the command is
 //! repeated when the step is done.
 
+use super::leaders::partition_rates;
 use super::partitions::min_isr_of;
 use super::settings::Settings;
 use super::{Reply, VolatileState};
 use crate::health::Demotions;
 use crate::image::{Image, Topic};
 use crate::load::Loads;
-use crate::partition::PartitionState;
+use crate::partition::{PartitionState, Preference};
 use crate::placement::{Location, place, rack_count};
 use crate::record::Record;
+use crate::traffic::Key;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use base::{BrokerId, Now, PartitionIndex, TopicId, hit};
@@ -33,7 +35,7 @@ pub(super) fn balance(
     leaders: bool,
     records: &mut Vec<Record>,
 ) -> Reply {
-    let mut plan = Plan::new(image, soft.loads.clone());
+    let mut plan = Plan::new(image, soft);
     plan.grow_all(soft, records);
     if !records.is_empty() || plan.is_more {
         // It changes what is even.
@@ -72,7 +74,7 @@ fn prefer_all(image: &Image, is_settled: impl Fn(BrokerId) -> bool, records: &mu
 }
 
 /// True for a partition that can be moved now: all its replicas are in sync, and none is being moved.
-fn is_whole(state: &PartitionState) -> bool {
+pub(super) fn is_whole(state: &PartitionState) -> bool {
     !state.is_moving() && state.isr.len() == state.replicas.len() && state.leader.is_some()
 }
 
@@ -173,25 +175,36 @@ struct Plan<'a> {
     replicas: Ranking,
     preferred: Ranking,
     loads: Loads,
+    /// The busy partitions, if any leader was placed by traffic.
+    busy: Option<BTreeMap<Key, u64>>,
     moving: usize,
     reordered: usize,
     is_more: bool,
 }
 
 impl<'a> Plan<'a> {
-    fn new(image: &'a Image, loads: Loads) -> Self {
+    fn new(image: &'a Image, soft: &VolatileState) -> Self {
         let available = image.brokers().filter(|broker| image.takes_replicas(broker));
         let available: Vec<_> = available.map(|broker| broker.id).collect();
         let (mut replicas, mut preferred) = (Counts::default(), Counts::default());
-        let mut moving = 0;
+        let (mut moving, mut follows_traffic) = (0, false);
         for state in image.topics().flat_map(|topic| &topic.partitions) {
             let stays = |id: &&BrokerId| !state.removing.contains(id);
             state.replicas.iter().filter(stays).for_each(|id| replicas.add(*id));
             state.replicas.iter().take(1).for_each(|id| preferred.add(*id));
             moving += usize::from(state.is_moving());
+            follows_traffic |= state.preference == Preference::Traffic;
         }
         let [replicas, preferred] = [&replicas, &preferred].map(|counts| Ranking::new(counts, &available));
-        Self { image, replicas, preferred, loads, moving, reordered: 0, is_more: false }
+        let (loads, busy) = (soft.loads.clone(), follows_traffic.then(|| partition_rates(image, soft)));
+        Self { image, replicas, preferred, loads, busy, moving, reordered: 0, is_more: false }
+    }
+
+    /// Once leaders follow the traffic, only idle partitions without a chosen leader even out the counts.
+    fn keeps_leader(&self, key: Key, state: &PartitionState) -> bool {
+        self.busy
+            .as_ref()
+            .is_some_and(|busy| state.preference != Preference::Count || busy.contains_key(&key))
     }
 
     fn grow_all(&mut self, soft: &VolatileState, records: &mut Vec<Record>) {
@@ -205,7 +218,7 @@ impl<'a> Plan<'a> {
             let target = target.min(self.replicas.all().count());
             for (index, state) in (0..).map(PartitionIndex).zip(&topic.partitions) {
                 if !state.is_moving() && state.replicas.len() < target {
-                    let to = self.grow(state, target);
+                    let to = self.grow((topic.id, index), state, target);
                     records.extend(to.map(|to| self.placed(soft, topic, (index, state), &to)));
                 }
             }
@@ -218,7 +231,7 @@ impl<'a> Plan<'a> {
             for (index, state) in (0..).map(PartitionIndex).zip(&topic.partitions) {
                 if is_whole(state) {
                     let to = self.even_out((topic.id, index), state, &mut here);
-                    let to = to.or_else(|| self.spread_leaders(state, &mut here));
+                    let to = to.or_else(|| self.spread_leaders((topic.id, index), state, &mut here));
                     records.extend(to.map(|to| self.placed(soft, topic, (index, state), &to)));
                 }
             }
@@ -239,7 +252,7 @@ impl<'a> Plan<'a> {
 
     /// Adds replicas up to `target`, each on the broker with the fewest, in a new rack if possible. `None` if enough
     /// partitions are being moved already.
-    fn grow(&mut self, state: &PartitionState, target: usize) -> Option<Vec<BrokerId>> {
+    fn grow(&mut self, key: Key, state: &PartitionState, target: usize) -> Option<Vec<BrokerId>> {
         if self.moving >= MOVING_MAX {
             self.is_more = true;
             return None;
@@ -252,7 +265,9 @@ impl<'a> Plan<'a> {
         let mut to: Vec<BrokerId> = placed.iter().map(|replica| replica.id).collect();
         to[state.replicas.len()..].iter().for_each(|id| self.replicas.add(*id));
         self.moving += 1;
-        self.prefer_broker_with_fewest_leaders(&mut to);
+        if !self.keeps_leader(key, state) {
+            self.prefer_broker_with_fewest_leaders(&mut to);
+        }
         Some(to)
     }
 
@@ -322,7 +337,8 @@ impl Plan<'_> {
         state: &PartitionState,
         here: &mut TopicCounts,
     ) -> Option<Vec<BrokerId>> {
-        let known = state.replicas.iter().copied().filter(|id| self.replicas.knows(*id));
+        let movable = state.replicas.iter().skip(self.keeps_leader(key, state).into());
+        let known = movable.copied().filter(|id| self.replicas.knows(*id));
         let from = known.max_by_key(|id| (self.replicas.of(*id), *id))?;
         if !self.replicas.is_too_many(self.replicas.of(from)) {
             return None;
@@ -381,10 +397,18 @@ impl Plan<'_> {
     }
 
     /// Makes another replica the preferred one, if that improves the balance of preferred leaders, in the topic, too.
-    fn spread_leaders(&mut self, state: &PartitionState, here: &mut TopicCounts) -> Option<Vec<BrokerId>> {
+    fn spread_leaders(
+        &mut self,
+        key: Key,
+        state: &PartitionState,
+        here: &mut TopicCounts,
+    ) -> Option<Vec<BrokerId>> {
         let first = *state.replicas.first()?;
         let (most, most_here) = (self.preferred.of(first), here.preferred.of(first));
-        if !self.preferred.is_too_many(most) || self.reordered >= ELECTIONS_MAX {
+        if !self.preferred.is_too_many(most)
+            || self.reordered >= ELECTIONS_MAX
+            || self.keeps_leader(key, state)
+        {
             return None;
         }
         let fits = |id: &&BrokerId| {

@@ -55,6 +55,8 @@ pub struct Heartbeat {
     pub unverified: Option<Vec<BrokerId>>,
     /// How full its disks are; `None` if that is unknown.
     pub load: Option<Load>,
+    /// The traffic of its clients; `None` if that is unknown.
+    pub traffic: Option<crate::traffic::Traffic>,
 }
 
 /// The reply to a heartbeat.
@@ -109,6 +111,7 @@ pub(super) fn register(
     soft.serves_since.remove(&id);
     soft.unverified.remove(&id);
     soft.loads.0.remove(&id);
+    soft.traffic.remove(&id);
     let surviving_data = surviving_data(image, &registration, closed_in);
     records.push(Record::RegisterBroker(registration));
     records.extend(demotion::forget_diagnosis(image, id));
@@ -160,6 +163,7 @@ pub(super) fn heartbeat(
     soft.sessions.insert(heartbeat.broker, now.mono);
     soft.unverified.extend(heartbeat.unverified.map(|others| (heartbeat.broker, others)));
     soft.loads.0.extend(heartbeat.load.map(|load| (heartbeat.broker, load)));
+    soft.traffic.extend(heartbeat.traffic.map(|traffic| (heartbeat.broker, traffic)));
     if broker.settings.is_none() && heartbeat.settings.is_some() {
         records.push(Record::RegisterBroker(Registration { settings: heartbeat.settings, ..broker.clone() }));
     }

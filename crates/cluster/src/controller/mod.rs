@@ -12,6 +12,7 @@ mod cuts;
 mod delegation;
 mod demotion;
 mod eligibility;
+mod leaders;
 mod lifecycle;
 mod mirrors;
 mod moves;
@@ -32,6 +33,7 @@ use crate::image::{Delta, Image, SCHEMAS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::load::Loads;
 use crate::partition::PartitionState;
 use crate::record::Record;
+use crate::traffic::{self, Traffic};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
@@ -181,6 +183,8 @@ pub enum Command {
         /// Elect preferred leaders as well.
         leaders: bool,
     },
+    /// Move leaders to brokers with less traffic.
+    BalanceTraffic(traffic::Options),
     /// Add rules of access control.
     CreateAcls {
         /// The rules; an error for what is none.
@@ -270,6 +274,8 @@ pub enum Reply {
         /// Replicas are being moved, or preferred leaders have changed.
         has_moved: bool,
     },
+    /// The leaders that have moved by traffic, or would.
+    TrafficPlan(Outcome<traffic::Plan>),
     /// The delegation token as it is now.
     Delegation(Outcome<Arc<DelegationToken>>),
     /// Done, or refused as a whole.
@@ -305,6 +311,8 @@ pub struct VolatileState {
     pub unverified: BTreeMap<BrokerId, Vec<BrokerId>>,
     /// What each broker has last reported of its disks.
     pub loads: Loads,
+    /// The same for its traffic.
+    pub traffic: BTreeMap<BrokerId, Traffic>,
     /// Pairs of brokers of which the first reports that it cannot reach the second.
     pub broken_links: BTreeSet<(BrokerId, BrokerId)>,
     /// The brokers that report that they cannot apply metadata.
@@ -343,8 +351,7 @@ impl Machine for Controller {
         (token, command): Self::Command,
     ) -> Decided {
         let Some(image) = hard else { return Decision::default() };
-        let mut records = Vec::new();
-        let mut wake_at = None;
+        let (mut records, mut wake_at) = (Vec::new(), None);
         let reply = match command {
             Command::CreateTopics { topics, validate_only } => {
                 topics::create(image, soft, topics, validate_only, &mut records)
@@ -384,6 +391,9 @@ impl Machine for Controller {
             }
             Command::UnregisterBroker { id } => moves::unregister(image, soft, id, &mut records),
             Command::Balance { leaders } => balance::balance(image, soft, now, leaders, &mut records),
+            Command::BalanceTraffic(how) => {
+                Reply::TrafficPlan(leaders::balance(image, soft, how, &mut records))
+            }
             Command::CreateAcls { acls } => acls::create(image, soft, acls, &mut records),
             Command::DeleteAcls { filters } => acls::delete(image, soft, filters, &mut records),
             Command::Initialize { updates, users } => {
@@ -430,6 +440,21 @@ impl VolatileState {
         self.serves_since.clear();
         self.unverified.clear();
         self.loads.0.clear();
+        self.traffic.clear();
+    }
+
+    /// Whether leaders move by traffic without a request.
+    #[must_use]
+    pub fn balances_traffic(&self, image: &Image) -> bool {
+        settings::Settings::new(image, self).is_traffic_balancer_on()
+    }
+
+    /// What balancing by traffic would do, unless a broker has only just been unfenced.
+    #[must_use]
+    pub fn plan_traffic(&self, image: &Image, now: Instant) -> Option<Outcome<traffic::Plan>> {
+        let options = traffic::Options { is_dry_run: true, includes_manual: false };
+        let is_settled = image.brokers().all(|broker| broker.fenced || self.is_settled(broker.id, now));
+        is_settled.then(|| leaders::balance(image, self, options, &mut Vec::new()))
     }
 
     /// True if a broker has been unfenced for so long that its clients have reconnected.

@@ -93,7 +93,16 @@ fn moved(
         let message = format!("The replication factor is changed from {before} to {}", to.len());
         return Err(Refusal::new(ErrorCode::InvalidReplicationFactor, message));
     }
-    Ok(state.move_to(to, min_isr, alive))
+    let preference =
+        if chooses_leader(image, state, to) { super::leaders::manual(image) } else { state.preference };
+    Ok(PartitionState { preference, ..state.move_to(to, min_isr, alive) }.counted(state))
+}
+
+/// False for a reassignment that drains a broker or changes the replication factor.
+fn chooses_leader(image: &Image, state: &PartitionState, to: &[BrokerId]) -> bool {
+    let before = state.settled_replicas();
+    let is_available = |id: &BrokerId| image.broker(*id).is_some_and(|broker| image.takes_replicas(broker));
+    to.len() == before.len() && before.iter().filter(|id| !to.contains(id)).all(is_available)
 }
 
 /// `None` for the partitions means all of them; the reply then leaves out those that need no election.

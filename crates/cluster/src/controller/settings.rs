@@ -2,8 +2,8 @@
 
 use super::VolatileState;
 use crate::config::{
-    ConfigError, Durability, Layers, Overrides, RegisteredSettings, ResourceKind, check_group_setting,
-    is_balanced, is_unclean_election_vetoed,
+    ConfigError, Durability, Layers, Overrides, RegisteredSettings, ResourceKind, TRAFFIC_BALANCER_KEY,
+    check_group_setting, is_balanced, is_unclean_election_vetoed,
 };
 use crate::image::{Image, Topic};
 use crate::partition::PartitionState;
@@ -53,6 +53,13 @@ impl<'a> Settings<'a> {
 
     pub(super) fn is_balancer_on(self) -> bool {
         self.of_nodes(is_balanced).all(|is_on| is_on)
+    }
+
+    pub(super) fn is_traffic_balancer_on(self) -> bool {
+        self.of_nodes(|layers| {
+            layers.broker_value(TRAFFIC_BALANCER_KEY).0.is_some_and(|it| it.trim() == "true")
+        })
+        .any(|is_on| is_on)
     }
 
     /// Checks a setting of groups against the limits of all brokers: any of them may be the coordinator.

@@ -331,6 +331,7 @@ fn ready(broker: BrokerId, epoch: i64) -> Command {
         settings: None,
         unverified: None,
         load: None,
+        traffic: None,
     })
 }
 
@@ -454,6 +455,7 @@ fn heartbeat(id: i32) -> Heartbeat {
         settings: None,
         unverified: None,
         load: None,
+        traffic: None,
     }
 }
 
@@ -587,6 +589,7 @@ mod acls;
 mod balance;
 mod cuts;
 mod delegation;
+mod leaders;
 mod moves;
 mod quotas;
 mod roles;

@@ -6,7 +6,7 @@ use super::{Outcome, PARTITIONS_PER_REQUEST_MAX, Refusal, Reply, VolatileState, 
 use crate::health::Demotions;
 use crate::image::{Image, Topic};
 use crate::load::Loads;
-use crate::partition::PartitionState;
+use crate::partition::{PartitionState, Preference};
 use crate::placement::{self, Location};
 use crate::record::Record;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -134,7 +134,9 @@ fn create_one(
         implicit_factor,
         restored_from: None
     }];
-    records.extend(partition_records(id, 0, replicas));
+    let preference =
+        if topic.assignments.is_empty() { Preference::Count } else { super::leaders::manual(image) };
+    records.extend(partition_records(id, 0, replicas, preference));
     records.extend(config_records);
     Ok((created, records))
 }
@@ -148,11 +150,12 @@ fn partition_records(
     topic: TopicId,
     first: i32,
     replicas: Vec<Vec<BrokerId>>,
+    preference: Preference,
 ) -> impl Iterator<Item = Record> {
     let record = move |(index, replicas)| Record::Partition {
         topic,
         index: PartitionIndex(index),
-        state: PartitionState::new(replicas),
+        state: PartitionState { preference, ..PartitionState::new(replicas) },
     };
     (first..).zip(replicas).map(record)
 }
@@ -413,7 +416,8 @@ fn grow_one(image: &Image, placement: &mut Placement<'_>, wanted: &GrowTopic) ->
             lists.clone()
         }
     };
-    Ok(partition_records(topic.id, current, replicas).collect())
+    let preference = wanted.assignments.as_ref().map_or(Preference::Count, |_| super::leaders::manual(image));
+    Ok(partition_records(topic.id, current, replicas, preference).collect())
 }
 
 fn check_growth(topic: &Topic, current: i32, total: i32) -> Outcome<i32> {

@@ -16,4 +16,4 @@ mod state;
 pub use follower::{EpochEnd, Epochs, Follower, LeaderResponse, Position, Step};
 pub use leader::{Incarnation, Leader, Progress, Proposal, Rules};
 pub use recovery::Outlook;
-pub use state::{IsrChange, IsrChangeError, PartitionState};
+pub use state::{IsrChange, IsrChangeError, PartitionState, Preference};

@@ -26,6 +26,20 @@ pub struct PartitionState {
     pub leader_epoch: LeaderEpoch,
     /// Counts changes of this state.
     pub partition_epoch: i32,
+    /// Why the first replica is the preferred leader.
+    pub preference: Preference,
+}
+
+/// The origin of a partition's preferred leader, which tells the balancers whether they may change it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Preference {
+    /// The placement, or the balancer by counts.
+    #[default]
+    Count = 0,
+    /// An explicit assignment.
+    Manual = 1,
+    /// The balancer by traffic.
+    Traffic = 2,
 }
 
 /// A leader's request to change the in-sync replicas.
@@ -70,6 +84,7 @@ impl PartitionState {
             leader,
             leader_epoch: LeaderEpoch(0),
             partition_epoch: 0,
+            preference: Preference::Count,
         }
     }
 

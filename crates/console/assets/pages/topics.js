@@ -58,6 +58,7 @@ const columns = (shapes) => [
     cell: (t) => html`<${Sparkline} values=${shapes.get(`topic:${t.name} in`)} label="Written in the last hour" />`,
   },
   { name: 'rate', label: 'Written/s', width: 96, align: 'r', sort: 'desc', cell: (t) => html`<${Bytes} n=${t.in} />` },
+  { name: 'out', label: 'Read/s', width: 80, align: 'r', sort: 'desc', from: 'wide', cell: (t) => html`<${Bytes} n=${t.out} />` },
   {
     name: 'records',
     label: 'Records/s',

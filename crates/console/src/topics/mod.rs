@@ -28,6 +28,7 @@ struct TopicRow {
     facts: TopicFacts,
     faults: Faults,
     rate: Rate,
+    read_rate: Option<f64>,
     bytes: Option<i64>,
     groups: usize,
 }
@@ -48,6 +49,7 @@ impl Row for TopicRow {
     fn figure(&self, column: &str) -> Option<f64> {
         match column {
             "rate" | "in" => self.rate.bytes.or(self.rate.records),
+            "out" => self.read_rate,
             "records" => self.rate.records,
             "bytes" => self.bytes.map(number),
             "partitions" => Some(count(self.topic.partitions.len())),
@@ -69,6 +71,7 @@ impl TopicRow {
             facts: facts.of(&topic.name),
             faults: facts.faults(topic.id),
             rate: Rate::sum(load.rates(topic)),
+            read_rate: load.read_rate(topic.id),
             bytes: load.bytes(topic),
             groups: groups.readers.get(&topic.name).map_or(0, |readers| readers.count),
         }
@@ -82,6 +85,7 @@ impl TopicRow {
             "partitions": self.topic.partitions.len(),
             "strip": strip,
             "in": self.rate.bytes,
+            "out": self.read_rate,
             "records": self.rate.records,
             "bytes": self.bytes,
             "kept_ms": self.facts.kept_ms,

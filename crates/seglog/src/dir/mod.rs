@@ -60,6 +60,7 @@ pub struct LogDir {
     flushes: AtomicU64,
     is_slow: AtomicBool,
     reserve: Reserve,
+    producers: Arc<crate::producer::Tally>,
     retired: retired::Retired,
     points: Mutex<FlushPoints>,
     journal: Mutex<journal::Journal>,
@@ -156,6 +157,7 @@ impl LogDir {
             flushes: AtomicU64::new(0),
             is_slow: AtomicBool::new(false),
             reserve: Reserve::default(),
+            producers: Arc::default(),
             retired: retired::Retired::default(),
             points: Mutex::new(points),
             journal: Mutex::default(),
@@ -199,6 +201,17 @@ impl LogDir {
     /// From now on, records leave [`reserve_bytes`] of the file system free.
     pub fn keep_reserve(&self) {
         self.reserve.keep();
+    }
+
+    /// Creates or refills the file that holds space for the time when another program fills the disk.
+    pub fn hold_space(&self) {
+        reserve::hold_space(&*self.disk);
+    }
+
+    /// The number of producers that the logs of this directory track.
+    #[must_use]
+    pub const fn producers(&self) -> &Arc<crate::producer::Tally> {
+        &self.producers
     }
 
     /// Fails like a full disk if so many bytes would take more of the reserve than they may.

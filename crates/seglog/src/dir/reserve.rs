@@ -8,6 +8,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 /// The reserve is this part of the file system, up to a maximum.
 const SHARE: u64 = 20;
 const BYTES_MAX: u64 = 256 << 20;
+/// Beside the reserve, a file holds a quarter of its size, up to this.
+const HELD_BYTES_MAX: u64 = 8 << 20;
 /// What a write may take beyond its own bytes.
 const BLOCK_BYTES: u64 = 4 << 10;
 
@@ -33,6 +35,16 @@ pub(super) struct Reserve {
 #[must_use]
 pub fn reserve_bytes(total: u64) -> u64 {
     (total / SHARE).min(BYTES_MAX)
+}
+
+/// Sets space aside against other programs, if the reserve stays free.
+pub(super) fn hold_space(disk: &dyn Disk) {
+    let Ok(space) = disk.space() else { return };
+    let reserve = reserve_bytes(space.total);
+    let bytes = (reserve / 4).min(HELD_BYTES_MAX);
+    if space.free >= reserve + bytes {
+        disk.hold_space(bytes);
+    }
 }
 
 impl Priority {

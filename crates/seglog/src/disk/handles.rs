@@ -406,6 +406,10 @@ impl Disk for HandleCache {
         self.shared.disk.is_sync_fs_reliable()
     }
 
+    fn hold_space(&self, bytes: u64) {
+        self.shared.disk.hold_space(bytes);
+    }
+
     fn space(&self) -> Result<Space, DiskError> {
         self.shared.disk.space()
     }

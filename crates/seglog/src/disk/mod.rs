@@ -4,6 +4,7 @@
 //! [`DiskFile::sync_data`], [`Disk::sync_dir`] and [`Disk::sync_fs`] wait for the device and belong into jobs.
 //! There is no mmap and nothing asynchronous here.
 
+mod ballast;
 mod error;
 mod handles;
 mod mem;
@@ -92,6 +93,9 @@ pub trait Disk: Send + Sync + std::fmt::Debug {
     /// # Errors
     /// `Io`.
     fn space(&self) -> Result<Space, DiskError>;
+
+    /// Sets so many bytes aside for writes that find the file system full. A hint: a full disk is no error.
+    fn hold_space(&self, _bytes: u64) {}
 
     /// Creates the file if need be and locks it against every other process until the handle, and all its
     /// clones, are dropped. The lock belongs to the descriptor: removing the file does not free it (B17).

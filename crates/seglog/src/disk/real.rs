@@ -1,5 +1,6 @@
 //! The real disk: plain system calls relative to an open directory.
 
+use super::ballast::{self, with_space};
 use super::{
     DirEntry, Disk, DiskError, DiskErrorKind, DiskFile, OpenMode, Operation, Resource, Space, path, syncfs,
 };
@@ -26,7 +27,7 @@ const DIRECT_ALIGNMENT: usize = 4096;
 /// A data directory of this machine, held open so that changing the working directory does not matter.
 #[derive(Debug)]
 pub struct RealDisk {
-    root: OwnedFd,
+    root: Arc<OwnedFd>,
     /// The device of `root`.
     device: Option<u64>,
     is_sync_fs_reliable: AtomicBool,
@@ -35,6 +36,7 @@ pub struct RealDisk {
 #[derive(Debug)]
 struct RealFile {
     file: OwnedFd,
+    root: Arc<OwnedFd>,
     path: Box<str>,
     /// It was opened with `O_DIRECT`.
     is_direct: bool,
@@ -51,7 +53,7 @@ impl RealDisk {
             .map_err(|errno| failed(errno, Operation::Open, &root.to_string_lossy()))?;
         let device = device_of(&root);
         let is_sync_fs_reliable = AtomicBool::new(device.is_some() && syncfs::is_reliable_at(&root));
-        Ok(Self { root, device, is_sync_fs_reliable })
+        Ok(Self { root: Arc::new(root), device, is_sync_fs_reliable })
     }
 
     /// Opens a directory, which is created with its parents if need be, and makes its path durable. Waits for the device.
@@ -86,7 +88,7 @@ impl RealDisk {
         let target = if path.is_empty() { "." } else { path };
         let flags = flags | OFlags::CLOEXEC;
         let mode = Mode::RUSR | Mode::WUSR | Mode::RGRP;
-        retry_on_intr(|| fs::openat(&self.root, target, flags, mode))
+        with_space(&self.root, || fs::openat(&self.root, target, flags, mode))
             .map_err(|errno| failed(errno, operation, path))
     }
 
@@ -119,13 +121,14 @@ impl Disk for RealDisk {
         if mode != OpenMode::Read && self.is_sync_fs_reliable() && device_of(&file) != self.device {
             self.is_sync_fs_reliable.store(false, Ordering::Release);
         }
-        Ok(Arc::new(RealFile { file, path: path.into(), is_direct: false }))
+        Ok(Arc::new(RealFile { file, root: self.root.clone(), path: path.into(), is_direct: false }))
     }
 
     fn create_dir(&self, path: &str) -> Result<(), DiskError> {
         path::check(path, Operation::CreateDir)?;
         let mode = Mode::RWXU | Mode::RGRP | Mode::XGRP;
-        fs::mkdirat(&self.root, path, mode).map_err(|errno| failed(errno, Operation::CreateDir, path))
+        with_space(&self.root, || fs::mkdirat(&self.root, path, mode))
+            .map_err(|errno| failed(errno, Operation::CreateDir, path))
     }
 
     fn list(&self, dir: &str) -> Result<Vec<DirEntry>, DiskError> {
@@ -161,7 +164,8 @@ impl Disk for RealDisk {
 
     fn rename(&self, from: &str, to: &str) -> Result<(), DiskError> {
         path::check_rename(from, to)?;
-        fs::renameat(&self.root, from, &self.root, to).map_err(|errno| failed(errno, Operation::Rename, from))
+        with_space(&self.root, || fs::renameat(&self.root, from, &self.root, to))
+            .map_err(|errno| failed(errno, Operation::Rename, from))
     }
 
     fn remove(&self, path: &str) -> Result<(), DiskError> {
@@ -203,6 +207,10 @@ impl Disk for RealDisk {
         Ok(Space { total: bytes(stat.f_blocks), free: bytes(stat.f_bavail) })
     }
 
+    fn hold_space(&self, bytes: u64) {
+        let _hint = ballast::hold(&self.root, bytes);
+    }
+
     fn lock(&self, path: &str) -> Result<Arc<dyn DiskFile>, DiskError> {
         let file = self.open_at(path, OFlags::RDWR | OFlags::CREATE, Operation::Lock)?;
         // The first lock keeps our own processes out and belongs to the descriptor. The second is the kind
@@ -210,7 +218,7 @@ impl Disk for RealDisk {
         fs::flock(&file, FlockOperation::NonBlockingLockExclusive)
             .and_then(|()| fs::fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive))
             .map_err(|errno| failed(errno, Operation::Lock, path))?;
-        Ok(Arc::new(RealFile { file, path: path.into(), is_direct: false }))
+        Ok(Arc::new(RealFile { file, root: self.root.clone(), path: path.into(), is_direct: false }))
     }
 }
 
@@ -266,7 +274,7 @@ impl DiskFile for RealFile {
         IoSlice::advance_slices(&mut parts, 0);
         while !parts.is_empty() {
             let turn = &parts[..parts.len().min(IOV_MAX)];
-            let written = retry_on_intr(|| rustix::io::pwritev(&self.file, turn, at))
+            let written = with_space(&self.root, || rustix::io::pwritev(&self.file, turn, at))
                 .map_err(|errno| self.failed(errno, Operation::Write))?;
             if written == 0 {
                 return Err(self.failed(Errno::IO, Operation::Write));
@@ -355,7 +363,8 @@ impl DiskFile for RealFile {
         // By its descriptor, because the name may belong to another file by now.
         let link = format!("/proc/self/fd/{}", self.file.as_raw_fd());
         let file = fs::open(link, OFlags::RDONLY | OFlags::DIRECT | OFlags::CLOEXEC, Mode::empty());
-        let direct = file.map(|file| Self { file, path: self.path.clone(), is_direct: true });
+        let direct =
+            file.map(|file| Self { file, root: self.root.clone(), path: self.path.clone(), is_direct: true });
         match direct {
             Ok(direct) if direct.read_direct(&mut [0], 0) != Err(Errno::INVAL) => Ok(Arc::new(direct)),
             Ok(_) | Err(_) => Ok(self),

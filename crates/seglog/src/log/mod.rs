@@ -222,6 +222,11 @@ impl Log {
         self.producers.expire(now.wall, self.config.producer_expiration);
     }
 
+    /// The same ahead of `producer.id.expiration.ms`.
+    pub fn evict_producers(&mut self, now: Now, idle: base::Span) {
+        self.producers.expire(now.wall, idle);
+    }
+
     fn closed_bases(&self) -> Vec<i64> {
         self.closed.keys().copied().collect()
     }

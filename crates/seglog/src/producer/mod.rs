@@ -5,11 +5,13 @@
 //! time.
 
 mod snapshot;
+mod tally;
 #[cfg(test)]
 mod tests;
 mod transactions;
 
 pub(crate) use snapshot::{decode, encode};
+pub use tally::{CROWDED_FROM, Share, Tally};
 pub use transactions::OpenTransaction;
 
 use crate::aborted::AbortedTransaction;
@@ -382,6 +384,12 @@ impl ProducerStates {
     /// Forgets everything.
     pub fn clear(&mut self) {
         *self = Self::default();
+    }
+
+    /// The number of producers.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.producers.len()
     }
 
     /// True if there are no producers.

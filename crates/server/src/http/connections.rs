@@ -105,7 +105,11 @@ pub(crate) struct HttpSocket {
 }
 
 /// Serves the connections of a listener until the process ends.
-pub(super) async fn serve(listener: HttpSocket, service: impl Service) -> io::Result<()> {
+pub(super) async fn serve(
+    listener: HttpSocket,
+    service: impl Service,
+    state: Arc<super::HttpState>,
+) -> io::Result<()> {
     let HttpSocket { socket, tls, connections_max } = listener;
     let listener = tokio::net::TcpListener::from_std(socket)?;
     // HTTP authenticates requests, never connections.
@@ -123,6 +127,9 @@ pub(super) async fn serve(listener: HttpSocket, service: impl Service) -> io::Re
         let added =
             open.lock().unwrap_or_else(PoisonError::into_inner).add(host, connections_max, Instant::now());
         let Some((number, replaced)) = added else {
+            if let Some(node) = state.node.get() {
+                node.shared.limits.note_connection(broker::Limit::HttpConnections, host);
+            }
             tracing::warn!(target: NETWORK, %peer, connections_max, "an HTTP connection is refused: too many are open");
             continue;
         };

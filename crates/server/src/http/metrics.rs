@@ -71,6 +71,8 @@ impl Collector for Scrape {
         let pushed = self.state.shared.telemetry.pushed(self.state.clock.now().mono);
         client_metrics::write(&pushed, &mut page)?;
         self.state.connections(&mut page)?;
+        super::limit_metrics::write(&self.state.shared, self.state.clock.now().mono, &mut page)?;
+        super::topic_metrics::write(&self.state, &mut page)?;
         process(&mut page)
     }
 }
@@ -315,7 +317,7 @@ pub(super) struct Page<'a>(DescriptorEncoder<'a>);
 
 impl Page<'_> {
     /// `name` gets the `_total` that counters have.
-    fn counter(&mut self, name: &str, help: &str, value: impl Number) -> fmt::Result {
+    pub(super) fn counter(&mut self, name: &str, help: &str, value: impl Number) -> fmt::Result {
         let mut metric = self.0.encode_descriptor(name, help, None, MetricType::Counter)?;
         metric.encode_counter::<[(&str, &str); 0], f64, f64>(&value.number(), None)
     }

@@ -10,11 +10,13 @@ mod groups;
 mod health_metrics;
 mod ingest;
 mod job_metrics;
+mod limit_metrics;
 mod login;
 mod metrics;
 pub(crate) mod process;
 mod schemas;
 mod scripts;
+mod topic_metrics;
 mod window;
 
 pub(crate) use connections::HttpSocket;
@@ -117,6 +119,7 @@ pub(crate) struct State {
     pub(crate) clock: Clock,
     pub(crate) groups: GroupSurveys,
     pub(crate) window: Arc<Mutex<Window>>,
+    pub(crate) topic_bytes: Arc<Mutex<topic_metrics::TopicBytes>>,
     /// The listeners with TLS.
     pub(crate) encrypted: Vec<Arc<ListenerTls>>,
     pub(crate) passwords: Arc<KnownPasswords>,
@@ -169,10 +172,18 @@ pub(crate) fn run(sockets: HttpSockets, state: &Arc<HttpState>) -> std::io::Resu
         }
         for socket in sockets.main {
             let console = console.for_listener(&socket);
-            listeners.spawn(connections::serve(socket, MainService { http: state.clone(), console }));
+            listeners.spawn(connections::serve(
+                socket,
+                MainService { http: state.clone(), console },
+                state.clone(),
+            ));
         }
         for socket in sockets.schema_registry {
-            listeners.spawn(connections::serve(socket, schemas::SchemaService::new(state.clone())));
+            listeners.spawn(connections::serve(
+                socket,
+                schemas::SchemaService::new(state.clone()),
+                state.clone(),
+            ));
         }
         // A listener ends only by an error.
         listeners.join_next().await.map_or(Ok(()), |ended| ended.map_err(std::io::Error::other)?)

@@ -28,6 +28,7 @@ pub(super) fn run_all() -> Result<(), String> {
         node.kill();
         node.restart()
     })?;
+    survive_another_program(&volume, &mut node)?;
     drop((node, volume));
     let volume = Volume::create("full-disks", 3 * FULL_MIB)?;
     let settings = format!("{SEGMENTS}\ndefault.replication.factor=3");
@@ -66,12 +67,7 @@ fn fill(volume: &Volume, address: &str, restart: impl FnOnce() -> Result<(), Str
     hear_why(address, "victim")?;
     let free = volume.free_bytes()?;
     restart()?;
-    for change in 0..CHANGES {
-        cli(
-            address,
-            &["topic", "alter", "victim", "-c", &format!("retention.ms={}", 1_000_000_000 + change)],
-        )?;
-    }
+    change_metadata(address, "victim")?;
     let count = VICTIM_LINES.to_string();
     let read =
         capture("kcat", &["-b", address, "-G", "readers", "-o", "beginning", "-c", &count, "-q", "victim"])?;
@@ -90,6 +86,40 @@ fn fill(volume: &Volume, address: &str, restart: impl FnOnce() -> Result<(), Str
         "a disk with {free} bytes left: {FULL_LINES} lines acknowledged after all, 0 lost; a restart, reads and a deletion worked"
     ));
     Ok(())
+}
+
+/// Another program takes every free block, again after each step.
+fn survive_another_program(volume: &Volume, node: &mut Node) -> Result<(), String> {
+    let file = volume.mount.join("other").display().to_string();
+    let take_all = || {
+        run(
+            "sh",
+            &[
+                "-c",
+                "for _ in 1 2 3; do dd if=/dev/zero bs=1k >>\"$0\" 2>/dev/null; sync -f \"$0\"; done",
+                &file,
+            ],
+        )
+    };
+    node.kill();
+    take_all()?;
+    node.restart()?;
+    take_all()?;
+    change_metadata(&node.address, "full")?;
+    take_all()?;
+    cli(&node.address, &["topic", "delete", "full"])?;
+    let lines = ["again".to_owned()];
+    produce(&node.address, "after", &lines)?;
+    (consume(&node.address, "after")? == lines)
+        .then_some(())
+        .ok_or("a record is lost after a full disk".into())
+}
+
+fn change_metadata(address: &str, topic: &str) -> Result<(), String> {
+    (0..CHANGES).try_for_each(|change| {
+        cli(address, &["topic", "alter", topic, "-c", &format!("retention.ms={}", 1_000_000_000 + change)])
+            .map(drop)
+    })
 }
 
 /// A client without retries gets KAFKA_STORAGE_ERROR, after which others retry: Kafka treats it as retriable.

@@ -134,6 +134,7 @@ impl Queues {
             let fetch_error = error.filter(|_| batches.is_empty());
             let sent = join(&batches, &acquisition.acquired, led.replica.config().max_decompressed_bytes);
             cx.shared.counters.bytes_out.fetch_add(sent.len() as u64, Ordering::Relaxed);
+            led.replica.meter.note_read(sent.len() as u64, true, cx.now.mono);
             (records, bytes, has_news) = (acquisition.left(), bytes.saturating_sub(sent.len() as u64), true);
             *outcome =
                 PartitionOutcome { fetch_error, records: sent, acquired: acquisition.acquired, ..*outcome };

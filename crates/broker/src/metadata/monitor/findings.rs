@@ -7,9 +7,10 @@ use crate::node::health::{Check, Finding};
 use crate::node::report::NodeFinding;
 use crate::node::status::Standing;
 use base::{BrokerId, Instant, Now, Span, hit};
-use cluster::config::{Cause, Demotion};
+use cluster::config::{Cause, Demotion, producer_ids_max};
 use cluster::health::{PAUSES_MIN, STALLED_FLUSH};
 use replica::FlushTimes;
+use std::sync::atomic::Ordering;
 
 /// Slow flushes are a finding after this long.
 const SLOW_FOR: Span = Span::from_secs(10);
@@ -42,12 +43,13 @@ impl Metadata {
         self.shared.health.set_part(Check::Settings, "quorum", self.of_ignored_quorum());
         let remedy = if is_rejected { "Resolve this broker's `trust` fault first" } else { CHECK_NETWORK };
         let peers = measured.unreachable.iter().filter_map(|link| of_link(link, remedy));
-        let all: [(Check, Vec<Finding>); 6] = [
+        let all: [(Check, Vec<Finding>); 7] = [
             (Check::Isolation, Vec::from_iter(of_standing(standing))),
             (Check::Flush, flushes.collect()),
             (Check::Peers, peers.collect()),
             (Check::Clock, Vec::from_iter(self.of_clock(now, measured))),
             (Check::Pauses, Vec::from_iter(self.of_pauses(measured.vitals.pauses))),
+            (Check::Limits, self.check_limits(now.mono)),
             (Check::Demotion, Vec::from_iter(measured.demotions.0.get(&own).map(|it| of_demotion(own, *it)))),
         ];
         for (check, findings) in all {
@@ -89,6 +91,16 @@ impl Metadata {
             Finding::warning(what, "Start it, or restore the network to it").about(target.0, Check::Quorum)
         });
         reported.chain(demoted).chain(voters).collect()
+    }
+
+    fn check_limits(&self, now: Instant) -> Vec<Finding> {
+        let (shared, view) = (&self.shared, &self.view);
+        shared.producer_limit.max.store(view.with_layers(producer_ids_max), Ordering::Relaxed);
+        shared.producer_limit.forget_quiet_clients(now);
+        let mut findings =
+            shared.limits.findings(|| view.connection_limits().map_or(u32::MAX, |it| it.max), now);
+        findings.extend(shared.producer_finding(now));
+        findings
     }
 
     fn of_flush(&self, now: Instant, path: &str, times: FlushTimes) -> Option<Finding> {

@@ -10,6 +10,7 @@ mod findings;
 mod pauses;
 mod prober;
 mod standing;
+mod traffic;
 
 use super::Metadata;
 use crate::node::effects::{Effects, Input};
@@ -38,6 +39,7 @@ const OF_OTHERS_MAX: usize = 200;
 pub(super) struct Monitor {
     prober: Prober,
     pauses: Pauses,
+    traffic: traffic::TrafficCheck,
     due: Instant,
     reactors: u16,
     /// Since when the flushes of a log directory have been slow.
@@ -73,6 +75,7 @@ impl Monitor {
         Self {
             prober: Prober::new(identity, rng),
             pauses: Pauses::default(),
+            traffic: traffic::TrafficCheck::default(),
             due: Instant::ZERO,
             reactors,
             slow_since: BTreeMap::new(),
@@ -104,6 +107,7 @@ impl Metadata {
             let standing = self.update_standing(now.mono, &measured, fx);
             self.publish_findings(now, &measured, standing, fx);
             self.demote_degraded(now, &measured, fx);
+            self.check_traffic(now, fx);
             self.publish_status(measured, standing);
             self.monitor.prober.probe(now, &self.shared.health.board, fx);
         }

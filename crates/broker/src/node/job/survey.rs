@@ -1,9 +1,11 @@
 //! Looks at the log directories: whether they are still there, how full they are, and which replica should leave a crowded one.
+//! The same pass reads the traffic of the replicas.
 
 use crate::node::directories::{Directories, Key};
-use crate::node::view::Replicas;
-use base::Uuid;
+use crate::node::view::View;
+use base::{Instant, Uuid};
 use cluster::load::{LARGEST_MAX, Load, Room};
+use cluster::traffic::Traffic;
 use seglog::dir::LogDir;
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -11,7 +13,8 @@ use std::sync::Arc;
 /// A look at all directories.
 #[derive(Debug)]
 pub struct Survey {
-    pub(crate) replicas: Replicas,
+    pub(crate) view: Arc<View>,
+    pub(crate) now: Instant,
     /// The ids of those that take new replicas.
     pub(crate) allowed: Vec<Uuid>,
 }
@@ -21,6 +24,7 @@ pub struct Survey {
 pub struct Surveyed {
     /// `None` if the space of no directory is known.
     pub(crate) load: Option<Load>,
+    pub(crate) traffic: Traffic,
     /// A replica in a crowded directory, and the directory that has room for it.
     pub(crate) relief: Option<(Key, Uuid)>,
 }
@@ -40,7 +44,7 @@ impl Survey {
             total: all.total.saturating_add(own.total),
         };
         let mut sizes: Vec<_> =
-            self.replicas.iter().map(|(key, replica)| (*key, replica.size_bytes())).collect();
+            self.view.replicas.iter().map(|(key, replica)| (*key, replica.size_bytes())).collect();
         sizes.retain(|(_, bytes)| *bytes > 0);
         sizes.sort_unstable_by_key(|(key, bytes)| (Reverse(*bytes), *key));
         let is_crowded = |dir: &Arc<LogDir>| {
@@ -49,10 +53,13 @@ impl Survey {
         let relief = sizes.iter().find_map(|(key, bytes)| {
             let ((target, _), _) =
                 usable().filter(|(_, room)| room.has_room_for(*bytes)).max_by_key(|(_, room)| room.free)?;
-            is_crowded(&self.replicas.get(key)?.dir()).then_some((*key, *target))
+            is_crowded(&self.view.replicas.get(key)?.dir()).then_some((*key, *target))
         });
         sizes.truncate(LARGEST_MAX);
+        let rates =
+            self.view.replicas.iter().map(|(key, replica)| (*key, replica.meter.leader_rate(self.now)));
         Surveyed {
+            traffic: Traffic::of(rates, |(topic, index)| self.view.led_replica(topic, index).is_some()),
             load: usable().map(|(_, room)| *room).reduce(sum).map(|room| Load { room, largest: sizes }),
             relief,
         }

@@ -20,6 +20,8 @@ pub enum Upkeep {
     Inventory(Replicas),
     /// Remove deleted files whose time has come.
     Purge(Now),
+    /// Forget idle producers, because the node has too many.
+    EvictProducers(Replicas, Now),
     /// Look at the log directories.
     Survey(Survey),
     /// Copy about so many bytes of a replica to another log directory.
@@ -37,6 +39,8 @@ pub enum UpkeepDone {
     Inventoried(Inventoried),
     /// Of [`Upkeep::Purge`].
     Purged(Purged),
+    /// Of [`Upkeep::EvictProducers`].
+    ProducersEvicted,
     /// Of [`Upkeep::Survey`].
     Surveyed(Surveyed),
     /// Of [`Upkeep::Relocate`].
@@ -55,6 +59,10 @@ impl Upkeep {
                 &shared.health,
             )),
             Self::Purge(now) => UpkeepDone::Purged(super::purge::run(directories, now)),
+            Self::EvictProducers(replicas, now) => {
+                shared.evict_producers(&replicas, now);
+                UpkeepDone::ProducersEvicted
+            }
             Self::Survey(survey) => UpkeepDone::Surveyed(survey.run(directories)),
             Self::Relocate(relocation, bytes, now) => {
                 UpkeepDone::Relocated(relocation.step(directories, (bytes, now)))

@@ -312,6 +312,7 @@ impl World {
             settings: None,
             unverified: None,
             load: None,
+            traffic: None,
         };
         self.control(Command::Heartbeat(beat));
         self.rest();

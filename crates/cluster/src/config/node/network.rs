@@ -44,7 +44,7 @@ pub(super) const KEYS: &[ConfigKey] = &[
     row("connections.max.idle.ms", Kind::Long, Some("600000"), Valid::Any, Update::ReadOnly, None, Effect::Used("How long a connection may stay idle.")),
     row("max.connection.creation.rate", Kind::Int, Some("2147483647"), Valid::AtLeast(1), Update::Dynamic, None, Effect::Used("The maximum number of new connections per second on this node; further ones wait.")),
     row("max.connections", Kind::Int, Some("10000"), Valid::AtLeast(0), Update::Dynamic, None, Effect::Used("The maximum number of connections to this node.")),
-    row("max.connections.per.ip", Kind::Int, Some("500"), Valid::AtLeast(0), Update::Dynamic, None, Effect::Used("The maximum number of connections from one IP address; loopback has no limit.")),
+    row("max.connections.per.ip", Kind::Int, Some("9000"), Valid::AtLeast(0), Update::Dynamic, None, Effect::Used("The maximum number of connections from one IP address; loopback has no limit.")),
     row("max.connections.per.ip.overrides", Kind::String, Some(""), Valid::Counts, Update::Dynamic, None, Effect::Used("Overrides of max.connections.per.ip, as ADDRESS:COUNT,…; they also apply to loopback addresses.")),
     row("max.request.partition.size.limit", Kind::Int, Some("2000"), Valid::Any, Update::ReadOnly, None, Effect::None),
     row("num.io.threads", Kind::Int, Some("8"), Valid::Any, Update::Dynamic, None, Effect::None),

@@ -60,7 +60,7 @@ fn counts(world: &World, brokers: i32, topic: Option<&str>) -> (Vec<usize>, Vec<
 }
 
 /// Balances and lets what moves arrive, until there is nothing left. Says how many partitions moved at a time at most.
-fn balance_out(world: &mut World) -> usize {
+pub(super) fn balance_out(world: &mut World) -> usize {
     let mut most = 0;
     for _ in 0..1_000 {
         let before = topics(world);

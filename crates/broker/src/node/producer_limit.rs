@@ -1,0 +1,251 @@
+//! The node's limit of producer ids ([ADR 0039](../../../../docs/internals/adr/0039-limits-single-out-their-client.md)).
+//!
+//! A partition tracks each idempotent producer for a day. At the limit, the node evicts idle producers early, and
+//! throttles the clients that keep creating ids. It never evicts an active producer, and so can exceed the limit.
+
+use super::caller::Caller;
+use super::connected::label;
+use super::health::Finding;
+use super::shared::Shared;
+use super::view::Replicas;
+use base::{Instant, Now, ProducerId, Span};
+use seglog::producer::CROWDED_FROM;
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// A client churns if it has used this many new ids within the window.
+const CHURN_IDS: usize = 100;
+const CHURN_WINDOW: Span = Span::from_secs(600);
+/// The clients that are told apart. Further ones count as one.
+const CLIENTS_MAX: usize = 4_096;
+/// The same for one user and host, whose client ids may be random.
+const CLIENT_IDS_MAX: usize = 64;
+/// The clients that are named in findings and metrics.
+const NAMED_MAX: usize = 5;
+/// Three times the longest default of `delivery.timeout.ms`, within which a producer retries a batch.
+const IDLE_MIN: Span = Span::from_secs(900);
+/// At the limit, all churning clients together add a producer to a partition this often.
+const PACE: Span = Span::from_millis(50);
+/// A request that would wait longer is refused, because it occupies a connection and memory.
+const DELAY_MAX: Span = Span::from_secs(10);
+
+const _: () = assert!(
+    CROWDED_FROM as u64 + IDLE_MIN.as_millis() / PACE.as_millis() < seglog::producer::PRODUCERS_MAX as u64
+);
+
+/// The origin of producer ids.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ProducerClient {
+    /// Such as `User:alice`.
+    pub user: String,
+    /// `None` stands for all clients beyond the table's size.
+    pub host: Option<IpAddr>,
+    /// With `*` for each word that has a digit, because libraries number their producers.
+    pub client_id: String,
+}
+
+/// The limit, and the clients that use new ids.
+#[derive(Debug)]
+pub struct ProducerLimit {
+    /// `ottla.producer.ids.max`.
+    pub max: AtomicUsize,
+    /// The producers that were evicted before their expiration.
+    pub evicted: AtomicU64,
+    clients: Mutex<Clients>,
+}
+
+#[derive(Debug, Default)]
+struct Clients {
+    all: BTreeMap<ProducerClient, Churn>,
+    /// When the next throttled request may be appended.
+    next_turn: Instant,
+}
+
+#[derive(Debug, Default)]
+struct Churn {
+    /// The latest new ids, oldest first.
+    latest: VecDeque<(ProducerId, Instant)>,
+    count: u64,
+}
+
+impl Default for ProducerLimit {
+    fn default() -> Self {
+        Self { max: usize::MAX.into(), evicted: 0.into(), clients: Mutex::default() }
+    }
+}
+
+impl ProducerLimit {
+    /// The clients that churn most, each with its number of new ids.
+    pub fn churning(&self, now: Instant) -> Vec<(ProducerClient, u64)> {
+        let clients = self.clients();
+        let mut all: Vec<_> = clients.all.iter().filter(|(_, churn)| churn.is_high(now)).collect();
+        all.sort_by_key(|(_, churn)| std::cmp::Reverse(churn.count));
+        all.into_iter().take(NAMED_MAX).map(|(client, churn)| (client.clone(), churn.count)).collect()
+    }
+
+    /// Notes the ids of a request's batches that are new to their partitions. Returns how long the request has to
+    /// wait, or `None` if it is refused.
+    pub(crate) fn admit(
+        &self,
+        caller: &Caller,
+        ids: &[ProducerId],
+        is_full: bool,
+        now: Instant,
+    ) -> Option<Span> {
+        let mut clients = self.clients();
+        let churn = clients.of(caller);
+        ids.iter().for_each(|id| churn.note(*id, now));
+        if !is_full || !churn.is_high(now) {
+            return Some(Span::ZERO);
+        }
+        let delay = Some(clients.next_turn.since(now)).filter(|delay| *delay <= DELAY_MAX)?;
+        clients.next_turn = now + delay + PACE * ids.len() as u64;
+        Some(delay)
+    }
+
+    pub(crate) fn forget_quiet_clients(&self, now: Instant) {
+        let is_recent = |(_, at): &(ProducerId, Instant)| now.since(*at) < CHURN_WINDOW;
+        self.clients().all.retain(|_, churn| churn.latest.back().is_some_and(is_recent));
+    }
+
+    fn clients(&self) -> MutexGuard<'_, Clients> {
+        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Clients {
+    fn of(&mut self, caller: &Caller) -> &mut Churn {
+        let (user, host) = (label(&caller.principal.to_string()), Some(caller.host));
+        let first = ProducerClient { user, host, client_id: String::new() };
+        let client_id = without_numbers(&label(caller.client_id.as_deref().unwrap_or_default()));
+        let mut client = ProducerClient { client_id, ..first.clone() };
+        let siblings =
+            self.all.range(&first..).take_while(|(it, _)| it.user == first.user && it.host == host);
+        if !self.all.contains_key(&client) && siblings.count() >= CLIENT_IDS_MAX {
+            client.client_id = "*".into();
+        }
+        if !self.all.contains_key(&client) && self.all.len() >= CLIENTS_MAX {
+            client = ProducerClient::default();
+        }
+        self.all.entry(client).or_default()
+    }
+}
+
+impl Churn {
+    fn note(&mut self, id: ProducerId, now: Instant) {
+        if self.latest.iter().rev().all(|(known, _)| *known != id) {
+            if self.latest.len() == CHURN_IDS {
+                self.latest.pop_front();
+            }
+            self.latest.push_back((id, now));
+            self.count += 1;
+        }
+    }
+
+    fn is_high(&self, now: Instant) -> bool {
+        self.latest.len() == CHURN_IDS && now.since(self.latest[0].1) < CHURN_WINDOW
+    }
+}
+
+impl fmt::Display for ProducerClient {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.host {
+            Some(host) => write!(f, "client \"{}\" of {} at {host}", self.client_id, self.user),
+            None => write!(f, "more than {CLIENTS_MAX} clients"),
+        }
+    }
+}
+
+fn without_numbers(client_id: &str) -> String {
+    let words = client_id.split_inclusive(|c: char| !c.is_alphanumeric()).flat_map(|word| {
+        let (text, end) = word.split_at(word.trim_end_matches(|c: char| !c.is_alphanumeric()).len());
+        [if text.contains(|c: char| c.is_ascii_digit()) { "*" } else { text }, end]
+    });
+    words.collect()
+}
+
+impl Shared {
+    /// The producers that the replicas of this node track. Each counts once per partition.
+    pub fn producer_count(&self) -> usize {
+        self.directories.online().map(|dir| dir.producers().count()).sum()
+    }
+
+    /// Whether the node has this percentage of its limit, or a partition is close to its own.
+    pub(crate) fn has_producers_over(&self, percent: usize) -> bool {
+        self.is_count_over(percent) || self.directories.online().any(|dir| dir.producers().has_crowded())
+    }
+
+    fn is_count_over(&self, percent: usize) -> bool {
+        self.producer_count() * 100 >= self.producer_limit.max.load(Ordering::Relaxed).saturating_mul(percent)
+    }
+
+    /// Evicts the producers that have been idle longest, until a tenth of the limit is free.
+    pub(crate) fn evict_producers(&self, replicas: &Replicas, now: Now) {
+        for doublings in (0..7).rev() {
+            let count_min = if self.is_count_over(90) { 0 } else { CROWDED_FROM / 10 * 9 };
+            for replica in replicas.values() {
+                let count = replica.evict_producers(now, IDLE_MIN * (1 << doublings), count_min);
+                self.producer_limit.evicted.fetch_add(count as u64, Ordering::Relaxed);
+            }
+        }
+    }
+
+    pub(crate) fn producer_finding(&self, now: Instant) -> Option<Finding> {
+        let (churning, is_full) = (self.producer_limit.churning(now), self.has_producers_over(100));
+        if !is_full && (churning.is_empty() || !self.has_producers_over(50)) {
+            return None;
+        }
+        let (count, max) = (self.producer_count(), self.producer_limit.max.load(Ordering::Relaxed));
+        let mut what = format!("It tracks {count} producer ids (ottla.producer.ids.max is {max})");
+        if is_full && count < max {
+            what += &format!(", {CROWDED_FROM} or more of them in one partition");
+        }
+        if !churning.is_empty() {
+            let named = churning.iter().map(|(client, count)| format!("{client} ({count} ids)"));
+            let verb =
+                if is_full { "It throttles the new producers of" } else { "New ones keep coming from" };
+            what += &format!(". {verb} {}", Vec::from_iter(named).join(", "));
+        }
+        let remedy =
+            "Reuse producers instead of creating one per request or task. If all are needed, raise that key";
+        Some(Finding::warning(what, remedy))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn caller(client_id: &str) -> Caller {
+        Caller { client_id: Some(client_id.into()), ..Caller::new([10, 0, 0, 7].into(), "PLAINTEXT".into()) }
+    }
+
+    #[test]
+    fn only_a_client_with_many_ids_waits_and_its_queue_is_bounded() {
+        let (limit, now) = (ProducerLimit::default(), Instant::ZERO);
+        let flood = |id, is_full| {
+            limit.admit(&caller(&format!("producer-{id}")), &[ProducerId(id); 50], is_full, now)
+        };
+        assert!((0..200).all(|id| flood(id, false) == Some(Span::ZERO)));
+        let delays = Vec::from_iter((200..206).map(|id| flood(id, true).map(Span::as_millis)));
+        assert_eq!(delays, [Some(0), Some(2_500), Some(5_000), Some(7_500), Some(10_000), None]);
+        assert_eq!(limit.admit(&caller("orders"), &[ProducerId(999); 5_000], true, now), Some(Span::ZERO));
+        let named =
+            Vec::from_iter(limit.churning(now).iter().map(|(client, count)| format!("{client} {count}")));
+        assert_eq!(named, ["client \"producer-*\" of User:ANONYMOUS at 10.0.0.7 206"]);
+        limit.forget_quiet_clients(now + CHURN_WINDOW);
+        assert!(limit.clients().all.is_empty());
+    }
+
+    #[test]
+    fn random_client_ids_count_as_one_client() {
+        let limit = ProducerLimit::default();
+        for id in 0..200_u8 {
+            limit.admit(&caller(&"x".repeat(id.into())), &[ProducerId(id.into())], false, Instant::ZERO);
+        }
+        assert_eq!(limit.churning(Instant::ZERO)[0].0.client_id, "*");
+    }
+}

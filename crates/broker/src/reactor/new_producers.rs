@@ -1,0 +1,78 @@
+//! Throttles the first batches of new producers at the [limit of producer ids](crate::node::producer_limit).
+//!
+//! Such a request waits with all later ones of its connection, or that is closed. An error response would let the
+//! next batch overtake it, because a partition accepts any sequence number from an unknown producer.
+
+use super::Reactor;
+use super::schema_checks::SchemaVerdicts;
+use crate::node::effects::Effects;
+use crate::node::limits::Limit;
+use crate::node::request::RawRequest;
+use crate::protocol::Access;
+use crate::protocol::produce::Produce;
+use base::{Instant, Now, PartitionIndex, ProducerId, Span};
+use std::collections::BTreeSet;
+use wire::Records;
+use wire::produce::ProduceRequest;
+use wire::record::BatchHeader;
+
+/// Below this percentage of the limit, producers are not attributed to their clients.
+const WATCHED_FROM: usize = 5;
+
+/// The tickets of the requests that wait, by their turn. Bounded by the longest delay.
+pub(super) type Turns = BTreeSet<(Instant, u64)>;
+
+impl Reactor {
+    /// Returns the request, unless it has to wait or is refused.
+    pub(crate) fn unless_churning(
+        &mut self,
+        mut raw: RawRequest,
+        request: &ProduceRequest,
+        fx: &mut Effects,
+    ) -> Option<RawRequest> {
+        let is_exempt =
+            core::mem::replace(&mut raw.checks.has_counted_producers, true) || raw.caller.node.is_some();
+        if is_exempt || !self.shared.has_producers_over(WATCHED_FROM) {
+            return Some(raw);
+        }
+        let ids = self.new_producers(&raw, request);
+        if ids.is_empty() {
+            return Some(raw);
+        }
+        // It may have been queued behind a request that was refused.
+        self.connections.get(&raw.token.conn)?;
+        let is_full = self.shared.has_producers_over(100);
+        match self.shared.producer_limit.admit(&raw.caller, &ids, is_full, self.now) {
+            Some(Span::ZERO) => return Some(raw),
+            Some(delay) => {
+                self.turns.insert((self.now + delay, self.verifying.keep(raw, SchemaVerdicts::default())));
+            }
+            None => self.refuse(raw.token.conn, "its client creates too many producer ids", fx),
+        }
+        self.shared.limits.note(Limit::ProducerIds);
+        None
+    }
+
+    pub(super) fn expire_turns(&mut self, now: Now, fx: &mut Effects) {
+        while self.turns.first().is_some_and(|(at, _)| *at <= now.mono)
+            && let Some((_, ticket)) = self.turns.pop_first()
+        {
+            self.handle_again(ticket, now, fx);
+        }
+    }
+
+    /// The producer of each batch whose partition does not track it yet.
+    fn new_producers(&self, raw: &RawRequest, request: &ProduceRequest) -> Vec<ProducerId> {
+        let (access, mut ids) = (Access::of::<Produce>(&self.view, &raw.caller).silent(), Vec::new());
+        for data in &request.topic_data {
+            let Ok(topic) = access.find_topic(&data.name, data.topic_id) else { continue };
+            ids.extend(data.partition_data.iter().filter_map(|part| {
+                let Some(Records::Bytes(records)) = &part.records else { return None };
+                let header = BatchHeader::decode(records).ok().filter(BatchHeader::has_producer)?;
+                let replica = self.view.replica(topic.id, PartitionIndex(part.index))?;
+                Some(ProducerId(header.producer_id)).filter(|id| !replica.has_producer(*id))
+            }));
+        }
+        ids
+    }
+}

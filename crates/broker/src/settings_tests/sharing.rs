@@ -1,0 +1,90 @@
+//! Clients that share a cluster: balancing by traffic, and the limit of producer ids.
+
+use super::requests::{batch, create_request, produce_request};
+use super::{Case, Site, Trial, case, check};
+use crate::Limit;
+use crate::test_node::TestNode;
+use std::sync::atomic::Ordering;
+use wire::incremental_alter_configs::{
+    AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
+};
+use wire::produce::ProduceRequest;
+use wire::record::BatchMeta;
+
+#[rustfmt::skip] // one row per setting
+const CASES: &[Case] = &[
+    case("ottla.balancer.traffic.enable", "true", busy_leaders_part),
+    case("ottla.producer.ids.max", "120", churning_client_waits),
+];
+
+#[test]
+fn each_setting_takes_effect() {
+    check(CASES);
+}
+
+#[test]
+fn at_the_limit_idle_producers_are_evicted_and_an_active_one_stays_idempotent() {
+    let mut node = TestNode::new();
+    let mut write = |id, sequence, pause| {
+        node.advance(pause);
+        let response = node.call(9, &idempotent(id, sequence, node.now.wall.0));
+        let partition = &response.responses[0].partition_responses[0];
+        (partition.error_code, partition.base_offset)
+    };
+    (0..20).for_each(|id| assert_eq!(write(id, 0, 0), (0, id)));
+    assert_eq!(write(0, 1, 600), (0, 20));
+    let configs = vec![AlterableConfig {
+        name: "ottla.producer.ids.max".into(),
+        value: Some("10".into()),
+        ..Default::default()
+    }];
+    let resources = vec![AlterConfigsResource { resource_type: 4, configs, ..Default::default() }];
+    node.latest(&IncrementalAlterConfigsRequest { resources, ..Default::default() });
+    let counts = [100, 100, 200].map(|seconds| {
+        node.advance(seconds);
+        node.shared().producer_count()
+    });
+    assert_eq!((counts, node.shared().producer_limit.evicted.load(Ordering::Relaxed)), ([20, 20, 1], 19));
+    let retried = node.call(9, &idempotent(0, 1, node.now.wall.0));
+    assert_eq!(retried.responses[0].partition_responses[0].base_offset, 20);
+}
+
+fn idempotent(producer_id: i64, base_sequence: i32, now: i64) -> ProduceRequest {
+    let meta = BatchMeta { producer_id, producer_epoch: 0, base_sequence, ..BatchMeta::default() };
+    produce_request(batch(meta, now, b"key", None).finish())
+}
+
+fn churning_client_waits(trial: &Trial) -> bool {
+    let mut site = trial.node();
+    site.run(2_000);
+    let mut write = |id, sequence| {
+        let request = idempotent(id, sequence, site.now());
+        site.timed(|site| assert_eq!(site.ask(9, &request).responses[0].partition_responses[0].error_code, 0))
+    };
+    let millis = Vec::from_iter((0..130).map(|id| write(id, 0)));
+    assert!(millis[1..120].iter().chain([&write(0, 1)]).all(|it| *it < 30), "{millis:?}");
+    site.run(2_000);
+    let shared = &site.node(1).unwrap().shared;
+    let is_named =
+        shared.health.findings().iter().any(|(_, it)| it.what.contains("producers of client \"client\""));
+    is_named && millis[129] >= 40 && shared.limits.refusals(Limit::ProducerIds) == 9
+}
+
+fn busy_leaders_part(trial: &Trial) -> bool {
+    let mut site = trial.cluster(2, "num.partitions=4 default.replication.factor=2", &[1], "");
+    assert_eq!(site.ask(7, &create_request("wide", &[], "")).topics[0].error_code, 0);
+    let leader = |site: &Site, index: u8| {
+        site.image().topic("wide").unwrap().partitions[usize::from(index)].leader.unwrap().0
+    };
+    let busy = Vec::from_iter((0..4).filter(|index| leader(&site, *index) == 1));
+    for index in busy.iter().cycle().take(14) {
+        site.run(4_000);
+        let mut request =
+            produce_request(batch(BatchMeta::default(), site.now(), &[0; 300_000], None).finish());
+        (request.topic_data[0].name, request.topic_data[0].partition_data[0].index) =
+            ("wide".into(), (*index).into());
+        let id = leader(&site, *index).try_into().unwrap();
+        site.call(id, 9, &request);
+    }
+    leader(&site, busy[0]) != leader(&site, busy[1])
+}

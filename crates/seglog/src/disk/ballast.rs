@@ -1,0 +1,52 @@
+//! A file that holds disk space for the time when another program has filled the file system.
+//!
+//! It shrinks only when a write has failed for lack of space, and only as far as that write needs, so the other
+//! program cannot take the rest. Records never get that far: they stop at the [reserve](crate::dir::reserve_bytes).
+
+use rustix::fs::{self, AtFlags, FallocateFlags, Mode, OFlags};
+use rustix::io::{Errno, retry_on_intr};
+use std::os::fd::OwnedFd;
+
+const NAME: &str = "ottla-reserve";
+const STEP_BYTES: u64 = 16 << 10;
+
+/// Grows the file to `bytes`.
+pub(super) fn hold(root: &OwnedFd, bytes: u64) -> Result<(), Errno> {
+    // Unlike opening it for writing, this does not wait for a frozen file system.
+    if fs::statat(root, NAME, AtFlags::empty()).is_ok_and(|stat| stat.st_size.unsigned_abs() >= bytes) {
+        return Ok(());
+    }
+    let (file, length) = open(root, OFlags::CREATE)?;
+    match fs::fallocate(&file, FallocateFlags::empty(), 0, bytes) {
+        Err(Errno::OPNOTSUPP) => {
+            // File systems without preallocation may compress.
+            let mut rng = base::Rng::new(length);
+            let noise: Vec<u8> = (length..bytes).step_by(16).flat_map(|_| rng.uuid().0).collect();
+            rustix::io::pwrite(&file, &noise, length).map(drop)
+        }
+        allocated => allocated,
+    }
+}
+
+/// Makes a call, and repeats it with space from the file while it fails for lack of space.
+pub(super) fn with_space<T>(root: &OwnedFd, mut call: impl FnMut() -> Result<T, Errno>) -> Result<T, Errno> {
+    loop {
+        match retry_on_intr(&mut call) {
+            Err(Errno::NOSPC | Errno::DQUOT) if shrink(root) => {}
+            outcome => return outcome,
+        }
+    }
+}
+
+fn shrink(root: &OwnedFd) -> bool {
+    let Ok((file, length @ 1..)) = open(root, OFlags::empty()) else { return false };
+    // A journalling file system reuses blocks only after their release is committed.
+    fs::ftruncate(&file, length.saturating_sub(STEP_BYTES)).and_then(|()| fs::fsync(&file)).is_ok()
+}
+
+fn open(root: &OwnedFd, flags: OFlags) -> Result<(OwnedFd, u64), Errno> {
+    let flags = flags | OFlags::WRONLY | OFlags::CLOEXEC | OFlags::NOFOLLOW;
+    let file = fs::openat(root, NAME, flags, Mode::RUSR | Mode::WUSR | Mode::RGRP)?;
+    let length = fs::fstat(&file)?.st_size.unsigned_abs();
+    Ok((file, length))
+}
