@@ -192,7 +192,7 @@ impl From<CallError> for Failure {
 }
 
 /// Whether a connection failed before any server responded, unlike a TLS handshake or an authentication.
-fn is_unanswered(reason: &str) -> bool {
+pub(crate) fn is_unanswered(reason: &str) -> bool {
     let errors =
         [Errno::CONNREFUSED, Errno::HOSTUNREACH, Errno::NETUNREACH, Errno::TIMEDOUT, Errno::ADDRNOTAVAIL];
     errors.into_iter().any(|error| reason == io::Error::from(error).to_string())

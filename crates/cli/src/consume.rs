@@ -118,45 +118,13 @@ impl Consume {
         self.connect.admin()?.describe_topics(&names).await?;
         let consumer = Consumer::new(self.settings()?);
         let topics: Vec<_> = self.topics.iter().map(Into::into).collect();
-        consumer.subscribe(&topics);
-        let printed = self.print_shared(&consumer).await;
-        // What was printed is committed, whatever ended the printing.
-        let left = tokio::time::timeout(Duration::from_secs(10), consumer.leave()).await;
-        printed?;
-        left.map_err(|_| Failure::unhealthy("the group coordinator does not respond"))
-    }
-
-    /// Prints as a member of a group; with --exit until all partitions that are ours are at their ends.
-    async fn print_shared(&self, consumer: &Consumer) -> Done {
-        let mut left = self.count.unwrap_or(u64::MAX);
-        let mut ended: BTreeSet<TopicPartition> = BTreeSet::new();
         let mut schemas = self.schemas()?;
-        let mut out = io::BufWriter::with_capacity(64 << 10, io::stdout().lock());
-        while left > 0 {
-            let most = usize::try_from(left).unwrap_or(POLL_MAX).min(POLL_MAX);
-            let polled = tokio::select! {
-                polled = consumer.poll(most) => polled,
-                _ = tokio::signal::ctrl_c() => return Decoder::finish(schemas),
-            };
-            let printed =
-                polled.records.iter().try_for_each(|record| self.print(&mut out, record, &mut schemas));
-            if let Err(failure) = printed.and_then(|()| Ok(out.flush()?)) {
-                rewind(consumer, &polled.records);
-                return Err(failure);
-            }
-            left -= polled.records.len() as u64;
-            for event in polled.events {
-                if let ConsumerEvent::End(partition) = &event {
-                    ended.insert(partition.clone());
-                }
-                heed(event)?;
-            }
-            let mine = consumer.assignment();
-            if self.exit && !mine.is_empty() && mine.iter().all(|partition| ended.contains(partition)) {
-                return Decoder::finish(schemas);
-            }
-        }
-        Decoder::finish(schemas)
+        consumer.subscribe(&topics);
+        let print = |out: &mut Out, record: &ConsumerRecord| self.print(out, record, &mut schemas);
+        let printed = print_records(&consumer, self.count, self.exit, print).await;
+        // What was printed is committed, whatever ended the printing.
+        let left = leave(&consumer).await;
+        printed.and(Decoder::finish(schemas)).and(left)
     }
 
     async fn consume(self) -> Done {
@@ -259,6 +227,52 @@ impl Consume {
         }
         Ok(())
     }
+}
+
+/// Buffered standard output.
+pub(crate) type Out = io::BufWriter<io::StdoutLock<'static>>;
+
+/// Prints up to `count` records; with `exits_at_end`, until all assigned partitions are at their ends. The consumer's
+/// positions never pass a record that was not printed, even if the future is dropped.
+pub(crate) async fn print_records(
+    consumer: &Consumer,
+    count: Option<u64>,
+    exits_at_end: bool,
+    mut print: impl FnMut(&mut Out, &ConsumerRecord) -> Done,
+) -> Done {
+    let mut left = count.unwrap_or(u64::MAX);
+    let mut ended: BTreeSet<TopicPartition> = BTreeSet::new();
+    let mut out = io::BufWriter::with_capacity(64 << 10, io::stdout().lock());
+    while left > 0 {
+        let most = usize::try_from(left).unwrap_or(POLL_MAX).min(POLL_MAX);
+        let polled = tokio::select! {
+            polled = consumer.poll(most) => polled,
+            _ = tokio::signal::ctrl_c() => return Ok(()),
+        };
+        let printed = polled.records.iter().try_for_each(|record| print(&mut out, record));
+        if let Err(failure) = printed.and_then(|()| Ok(out.flush()?)) {
+            rewind(consumer, &polled.records);
+            return Err(failure);
+        }
+        left -= polled.records.len() as u64;
+        for event in polled.events {
+            if let ConsumerEvent::End(partition) = &event {
+                ended.insert(partition.clone());
+            }
+            heed(event)?;
+        }
+        let mine = consumer.assignment();
+        if exits_at_end && !mine.is_empty() && mine.iter().all(|partition| ended.contains(partition)) {
+            return Ok(());
+        }
+    }
+    Ok(())
+}
+
+/// Leaves the group, which commits the positions.
+pub(crate) async fn leave(consumer: &Consumer) -> Done {
+    let left = tokio::time::timeout(Duration::from_secs(10), consumer.leave()).await;
+    left.map_err(|_| Failure::unhealthy("the group coordinator does not respond"))
 }
 
 /// Goes back to before records that may not have been written out, so that they are not committed.

@@ -1,6 +1,6 @@
 //! `ottla group …`
 
-mod reset;
+pub(crate) mod reset;
 mod share;
 
 use crate::connect::{Connect, Done, Failure, block_on};
@@ -91,13 +91,13 @@ impl List {
 }
 
 /// A partition that the group has to do with.
-struct Line {
-    topic: String,
-    partition: i32,
-    committed: Option<i64>,
+pub(crate) struct Line {
+    pub(crate) topic: String,
+    pub(crate) partition: i32,
+    pub(crate) committed: Option<i64>,
     log: Option<Range<i64>>,
     is_offline: bool,
-    member: Option<String>,
+    pub(crate) member: Option<String>,
 }
 
 impl Line {
@@ -105,11 +105,11 @@ impl Line {
         Some(Position { offset: self.committed?, unfinished: None, log: self.log.clone()? })
     }
 
-    fn end(&self) -> Option<i64> {
+    pub(crate) fn end(&self) -> Option<i64> {
         self.log.as_ref().map(|log| log.end)
     }
 
-    fn lag(&self) -> Option<i64> {
+    pub(crate) fn lag(&self) -> Option<i64> {
         self.position()?.lag()
     }
 }
@@ -124,22 +124,27 @@ impl Describe {
         let offsets = admin.group_offsets(&self.name).await?;
         let lines = lines(&admin, &group, &offsets).await?;
         show(self.output, || text(&group, &lines), || json(&group, &lines))?;
-        let offline: Vec<_> = lines
-            .iter()
-            .filter(|it| it.is_offline)
-            .map(|it| format!("{}-{}", it.topic, it.partition))
-            .collect();
-        if offline.is_empty() {
-            return Ok(());
-        }
-        Err(Failure::failed(format!(
-            "the lag is unknown in partitions without a leader: {}. See `ottla doctor`",
-            some_of(&offline)
-        )))
+        require_leaders(&lines)
     }
 }
 
-async fn lines(admin: &Admin, group: &GroupDescription, offsets: &[GroupOffset]) -> Done<Vec<Line>> {
+pub(crate) fn require_leaders(lines: &[Line]) -> Done {
+    let offline: Vec<_> =
+        lines.iter().filter(|it| it.is_offline).map(|it| format!("{}-{}", it.topic, it.partition)).collect();
+    if offline.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::failed(format!(
+        "the lag is unknown in partitions without a leader: {}. See `ottla doctor`",
+        some_of(&offline)
+    )))
+}
+
+pub(crate) async fn lines(
+    admin: &Admin,
+    group: &GroupDescription,
+    offsets: &[GroupOffset],
+) -> Done<Vec<Line>> {
     let mut lines: BTreeMap<(String, i32), Line> = BTreeMap::new();
     let blank = |(topic, partition): (String, i32)| Line {
         topic,
@@ -194,7 +199,7 @@ fn note_problem(topic: &str, partition: i32, position: Option<Position>) {
     }
 }
 
-fn number(n: Option<i64>) -> String {
+pub(crate) fn number(n: Option<i64>) -> String {
     n.map_or_else(|| "-".to_owned(), |n| n.to_string())
 }
 

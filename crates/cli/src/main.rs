@@ -17,6 +17,7 @@ mod examples;
 mod format;
 mod group;
 mod job;
+mod kafka;
 mod manual;
 mod members;
 mod mirror;
@@ -143,6 +144,9 @@ enum Command {
 
 /// Exit codes: 0 done, 1 failed, 2 wrong usage, 3 not found, 4 timeout or unhealthy.
 fn main() -> ExitCode {
+    if let Some(exit) = kafka::run_by_program_name() {
+        return exit;
+    }
     let arguments = container::arguments(Cli::command);
     // Clap returns the help as an error. Only then are the examples needed, so they cost a node's start nothing.
     let cli = Cli::try_parse_from(&arguments)

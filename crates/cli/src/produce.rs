@@ -8,13 +8,15 @@ use crate::connect::{Connect, Done, Failure, block_on, span};
 use crate::format::{Format, header};
 use crate::output::note;
 use crate::schema;
-use clap::{Args, ValueEnum};
-use client::{Acks, Codec, ConfigResource, Header, Producer, ProducerSettings};
+use bytes::Bytes;
+use clap::{Args, FromArgMatches as _, ValueEnum};
+use client::{Acks, Codec, ConfigResource, Header, Producer, ProducerRecord, ProducerSettings};
 use deliveries::Deliveries;
 use reader::Chunks;
 use records::{InputArg, KeepArg};
 use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
@@ -72,6 +74,13 @@ pub(crate) struct Produce {
     report: Option<Format>,
     #[command(flatten)]
     connect: Connect,
+    #[arg(skip)]
+    syntax: Option<Arc<dyn LineSyntax>>,
+}
+
+/// A syntax of input lines that no `--format` can express.
+pub(crate) trait LineSyntax: std::fmt::Debug + Send + Sync {
+    fn read(&self, line: Bytes, record: &mut ProducerRecord) -> Result<(), String>;
 }
 
 /// `--acks`
@@ -115,7 +124,22 @@ impl Produce {
         if self.whole && (self.format.is_some() || self.key_delimiter.is_some()) {
             note("warning: --format and -K have no effect with --whole; --key sets the key");
         }
-        block_on(self.produce())
+        let settings = self.settings()?;
+        block_on(self.produce(settings))
+    }
+
+    /// Produces the lines of standard input.
+    pub(crate) async fn lines(
+        topic: String,
+        syntax: Arc<dyn LineSyntax>,
+        settings: ProducerSettings,
+    ) -> Done {
+        let no_flags = Self::augment_args(clap::Command::new("produce")).try_get_matches_from(["produce"]);
+        let defaults = no_flags
+            .and_then(|matches| Self::from_arg_matches(&matches))
+            .map_err(|error| Failure::usage(error.to_string()))?;
+        let acks = if settings.acks == Acks::None { AcksArg::None } else { defaults.acks };
+        Self { topic: Some(topic), syntax: Some(syntax), acks, ..defaults }.produce(settings).await
     }
 
     fn settings(&self) -> Done<ProducerSettings> {
@@ -141,8 +165,8 @@ impl Produce {
         })
     }
 
-    async fn produce(self) -> Done {
-        let producer = Producer::new(self.settings()?);
+    async fn produce(self, settings: ProducerSettings) -> Done {
+        let producer = Producer::new(settings);
         if let Some(topic) = self.topic.as_ref().filter(|_| self.keep.contains(&KeepArg::Timestamps)) {
             self.warn_of_broker_time(topic).await?;
         }
@@ -220,17 +244,17 @@ async fn drain(mut chunks: Chunks, producer: &Producer, deliveries: &mut Deliver
 }
 
 /// SIGINT and SIGTERM. Each instance receives every signal.
-struct Signals {
+pub(crate) struct Signals {
     interrupt: Signal,
     terminate: Signal,
 }
 
 impl Signals {
-    fn new() -> io::Result<Self> {
+    pub(crate) fn new() -> io::Result<Self> {
         Ok(Self { interrupt: signal(SignalKind::interrupt())?, terminate: signal(SignalKind::terminate())? })
     }
 
-    async fn next(&mut self) -> Failure {
+    pub(crate) async fn next(&mut self) -> Failure {
         tokio::select! {
             _ = self.interrupt.recv() => Failure::interrupted(2),
             _ = self.terminate.recv() => Failure::interrupted(15),

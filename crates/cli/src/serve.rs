@@ -194,15 +194,26 @@ impl Server {
             host_port(http, "--http")?;
             sources.sets.insert(HTTP.to_owned(), format!("http://{http}"));
         }
-        run(Options {
-            settings: sources,
-            has_dev_defaults: false,
-            logging,
-            shutdown_timeout: self.shutdown_timeout,
-            announce: Box::new(announce),
-            trim: crate::allocator::trim,
-        })
+        run_server(sources, logging, self.shutdown_timeout, |_| ())
     }
+}
+
+/// Runs the node of `ottla server`, and calls `when_ready` once it serves.
+pub(crate) fn run_server(
+    sources: Sources,
+    logging: Logging,
+    shutdown_timeout: Duration,
+    when_ready: fn(&Announced),
+) -> Done {
+    let announce = Box::new(move |announced: &Announced| {
+        if let Err(error) = settings::formatted::finish(announced.directory.as_ref()) {
+            crate::output::note(&format!("warning: {error}"));
+        }
+        announce(announced);
+        when_ready(announced);
+    });
+    let trim = crate::allocator::trim;
+    run(Options { settings: sources, has_dev_defaults: false, logging, shutdown_timeout, announce, trim })
 }
 
 /// `ottla config check`.
@@ -225,7 +236,7 @@ fn sources(file: Option<PathBuf>, sets: &[String]) -> Result<Sources, Box<dyn Er
     Ok(Sources { file, environment: environment().collect(), sets: sets?, ..Sources::default() })
 }
 
-fn environment() -> impl Iterator<Item = (String, String)> {
+pub(crate) fn environment() -> impl Iterator<Item = (String, String)> {
     // Names and values that are not Unicode cannot be settings.
     std::env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))

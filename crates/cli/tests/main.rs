@@ -15,6 +15,7 @@ mod deployments;
 mod dev_defaults;
 mod golden;
 mod ingest;
+mod kafka_tools;
 mod lost_quorum;
 mod mirrors;
 mod nodes;

@@ -2,14 +2,16 @@
 
 mod bitnami;
 mod environment;
+pub mod formatted;
 mod java;
 mod providers;
 mod sources;
 mod validation;
 
-pub use environment::{has_kafka_variables, in_variables};
+pub use environment::{has_kafka_variables, in_variables, is_for_start_script};
+pub use java::to_java_properties;
 pub use providers::provide;
-pub use sources::{Sources, read_jaas};
+pub use sources::{Rendered, Sources, read_jaas, render};
 pub use validation::{Checked, Validation, validate};
 
 use cluster::config::{ConfigError, Overrides};
@@ -40,6 +42,14 @@ impl From<ConfigError> for SettingsError {
 /// When the file cannot be read, or a line is no `key=value`.
 pub fn read_file(path: &Path) -> Result<Overrides, SettingsError> {
     parse_properties(&read_text(path)?).map_err(|line| SettingsError(format!("{}: {line}", path.display())))
+}
+
+/// Reads a properties file as Java does.
+///
+/// # Errors
+/// When the file cannot be read, or has a malformed escape.
+pub fn read_java_file(path: &Path) -> Result<Overrides, SettingsError> {
+    java::parse(&read_text(path)?).map_err(|line| SettingsError(format!("{}: {line}", path.display())))
 }
 
 fn read_text(path: &Path) -> Result<String, SettingsError> {

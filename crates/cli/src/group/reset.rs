@@ -52,9 +52,9 @@ pub(crate) struct Reset {
 
 /// A topic, or some of its partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Selection {
-    topic: String,
-    partitions: Option<Vec<i32>>,
+pub(crate) struct Selection {
+    pub(crate) topic: String,
+    pub(crate) partitions: Option<Vec<i32>>,
 }
 
 impl std::str::FromStr for Selection {
@@ -106,10 +106,7 @@ impl Reset {
 
     fn request(&self) -> Done<(Scope, Position)> {
         if let Some(file) = &self.from_file {
-            let offsets =
-                parse(&input::text::read(file).map_err(|error| unreadable(file, &error))?, &self.name)
-                    .map_err(|line| Failure::usage(format!("{}: {line}", file.display())))?;
-            return Ok((Scope::Partitions(offsets.keys().cloned().collect()), Position::Offsets(offsets)));
+            return request_in_file(file, &self.name);
         }
         let topics: Vec<_> =
             self.topics.iter().map(|one| (one.topic.clone(), one.partitions.clone())).collect();
@@ -146,6 +143,13 @@ impl Reset {
     }
 }
 
+/// The reset to the offsets in a file.
+pub(crate) fn request_in_file(file: &Path, group: &str) -> Done<(Scope, Position)> {
+    let offsets = parse(&input::text::read(file).map_err(|error| unreadable(file, &error))?, group)
+        .map_err(|line| Failure::usage(format!("{}: {line}", file.display())))?;
+    Ok((Scope::Partitions(offsets.keys().cloned().collect()), Position::Offsets(offsets)))
+}
+
 fn unreadable(file: &Path, error: &std::io::Error) -> Failure {
     Failure::usage(format!("{} cannot be read: {error}", file.display()))
 }
@@ -158,7 +162,7 @@ fn undo_file(group: &str) -> PathBuf {
 }
 
 /// Kafka's format for offsets of one group; `-` is ours, and means no committed offset.
-fn lines(offsets: &BTreeMap<Partition, Option<i64>>) -> String {
+pub(crate) fn lines(offsets: &BTreeMap<Partition, Option<i64>>) -> String {
     offsets.iter().fold(String::new(), |mut text, ((topic, partition), offset)| {
         let _infallible = match offset {
             Some(offset) => writeln!(text, "{topic},{partition},{offset}"),

@@ -86,10 +86,11 @@ impl<'a> Records<'a> {
             return Ok(None);
         }
         let (line, mut record) = (Bytes::copy_from_slice(line), self.template.clone());
-        match (&self.format, &self.key_delimiter) {
-            (Some(format), _) => format.read(&line, &mut record)?,
-            (None, Some(delimiter)) => split_key(&line, delimiter, &mut record),
-            (None, None) => record.value = Some(line),
+        match (&self.flags.syntax, &self.format, &self.key_delimiter) {
+            (Some(syntax), ..) => syntax.read(line, &mut record)?,
+            (None, Some(format), _) => format.read(&line, &mut record)?,
+            (None, None, Some(delimiter)) => split_key(&line, delimiter, &mut record),
+            (None, None, None) => record.value = Some(line),
         }
         self.finish(record).map(Some)
     }

@@ -32,7 +32,8 @@ pub(super) fn mounted(config_dirs: &[&str], name: &str) -> Option<String> {
 }
 
 impl Script<'_> {
-    pub(super) fn run(mut self) {
+    /// Returns the settings for the image's console producer and consumer.
+    pub(super) fn run(mut self) -> Overrides {
         let map = self.get("listener.security.protocol.map").unwrap_or_default();
         let listeners = self.get("listeners").unwrap_or_default();
         let controllers = self.get("controller.listener.names").unwrap_or_default();
@@ -45,7 +46,30 @@ impl Script<'_> {
         let with =
             |part| names.iter().copied().filter(|name| protocol(name).contains(part)).collect::<Vec<_>>();
         self.add_stores(&with("SSL"));
-        self.add_accounts(&with("SASL"), &items(&controllers).collect::<Vec<_>>());
+        let clients = self.clients();
+        self.add_accounts(&clients, &with("SASL"), &items(&controllers).collect::<Vec<_>>());
+        let listener = self.take("client.listener.name").unwrap_or_else(|| "CLIENT".to_owned());
+        self.client_settings(protocol(&listener), clients.first())
+    }
+
+    /// The image's clients use the node's stores and the first account.
+    fn client_settings(&mut self, protocol: String, account: Option<&Account>) -> Overrides {
+        let is_store = |key: &str| key.starts_with("ssl.key") || key.starts_with("ssl.truststore.");
+        let mut settings = self.variables.settings.clone();
+        settings.retain(|key, _| is_store(key) || key == "max.request.size");
+        let enabled = self.get("sasl.enabled.mechanisms").unwrap_or_else(|| MECHANISMS.to_owned());
+        let strongest = MECHANISMS.rsplit(',').find(|name| enabled.contains(name)).map(str::to_owned);
+        if let Some(mechanism) = self.take("client.sasl.mechanism").or(strongest)
+            && protocol.starts_with("SASL_")
+        {
+            settings
+                .extend(entry(&mechanism, account, &[]).map(|login| ("sasl.jaas.config".to_owned(), login)));
+            settings.insert("sasl.mechanism".to_owned(), mechanism);
+        }
+        if protocol.starts_with("SASL_") || protocol == "SSL" {
+            settings.insert("security.protocol".to_owned(), protocol);
+        }
+        settings
     }
 
     fn add_stores(&mut self, listeners: &[&str]) {
@@ -78,16 +102,13 @@ impl Script<'_> {
         }
     }
 
-    fn add_accounts(&mut self, listeners: &[&str], controllers: &[&str]) {
-        let clients = self.clients();
+    fn add_accounts(&mut self, clients: &[Account], listeners: &[&str], controllers: &[&str]) {
         let broker = self.account("inter.broker", "user");
         let controller = self.account("controller", "controller_user");
-        // These only configure the image's own command-line tools.
-        let _unused = (self.take("client.listener.name"), self.take("client.sasl.mechanism"));
         let has_accounts = !clients.is_empty() || broker.is_some() || controller.is_some();
         // A controller cannot know the listeners of the brokers.
         if !listeners.is_empty() || self.get("process.roles").is_some_and(|roles| roles == "controller") {
-            self.add_scram_users(&clients);
+            self.add_scram_users(clients, broker.as_ref());
         }
         if listeners.is_empty() || mounted(self.config_dirs, "kafka_jaas.conf").is_some() {
             return;
@@ -111,7 +132,7 @@ impl Script<'_> {
                 self.set(&format!("{prefix}.sasl.enabled.mechanisms"), mechanism.clone());
                 (mechanism.unwrap_or_default(), controller.as_ref(), &[][..])
             } else {
-                (enabled.clone(), broker.as_ref().filter(|_| *listener == between_brokers), &clients[..])
+                (enabled.clone(), broker.as_ref().filter(|_| *listener == between_brokers), clients)
             };
             for mechanism in items(&mechanisms) {
                 let key = format!("{prefix}.{}.sasl.jaas.config", mechanism.to_ascii_lowercase());
@@ -120,12 +141,16 @@ impl Script<'_> {
         }
     }
 
-    fn add_scram_users(&mut self, clients: &[Account]) {
+    /// The brokers' account is a user as well, with which setup commands often authenticate.
+    fn add_scram_users(&mut self, clients: &[Account], broker: Option<&Account>) {
+        let broker = broker.filter(|(name, _)| clients.iter().all(|(client, _)| client != name));
+        let between_brokers = self.get("sasl.mechanism.inter.broker.protocol").unwrap_or_default();
         let enabled = self.get("sasl.enabled.mechanisms").unwrap_or_else(|| MECHANISMS.to_owned());
         let mechanisms =
             ScramMechanism::ALL.into_iter().filter(|mechanism| enabled.contains(mechanism.name()));
         let entries = Vec::from_iter(mechanisms.flat_map(|mechanism| {
-            clients.iter().map(move |(user, password)| InitialUser::entry(mechanism, user, password))
+            let users = clients.iter().chain(broker.filter(|_| between_brokers == mechanism.name()));
+            users.map(move |(user, password)| InitialUser::entry(mechanism, user, password))
         }));
         self.set(INITIAL_USERS_KEY, (!entries.is_empty()).then(|| entries.join(" ")));
     }

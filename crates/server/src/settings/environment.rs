@@ -74,6 +74,12 @@ pub fn in_variables(variables: &[(String, String)]) -> Overrides {
         .collect()
 }
 
+/// True for a variable that the start script of an image writes into the node's file. Kafka itself does not read it.
+#[must_use]
+pub fn is_for_start_script(name: &str) -> bool {
+    name.starts_with("KAFKA_") && !JAVA_OPTIONS.contains(&name) && !CLUSTER_IDS.contains(&name)
+}
+
 /// The JAAS file that Kafka's JVM would read.
 pub(super) fn jaas_file(variables: &[(String, String)]) -> Option<String> {
     let value = |wanted| variables.iter().find(|(name, _)| name == wanted).map(|(_, value)| value);

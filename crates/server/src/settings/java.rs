@@ -31,6 +31,13 @@ pub(super) fn parse(text: &str) -> Result<Overrides, String> {
     Ok(settings)
 }
 
+/// Settings as the lines of a node's file.
+#[must_use]
+pub fn to_java_properties(settings: &Overrides) -> String {
+    let escape = |text: &str| text.trim().replace('\\', r"\\").replace('\n', r"\n").replace('\r', r"\r");
+    settings.iter().map(|(key, value)| format!("{key}={}\n", escape(value))).collect()
+}
+
 /// The key ends at the first `=`, `:` or blank that is not escaped.
 fn split(line: &str) -> (&str, &str) {
     let mut is_escaped = false;

@@ -1,10 +1,10 @@
 //! Merges the sources of a node's settings.
 
 use super::environment::{self, Variables};
-use super::{bitnami, java, parse_properties, provide, read_text};
+use super::{bitnami, formatted, java, parse_properties, provide, read_text};
 use crate::data_dir::is_from_earlier_release;
 use auth::jaas::JaasFile;
-use cluster::config::{KAFKA_ENVIRONMENT_KEY, Overrides, data_dirs, jaas_settings};
+use cluster::config::{CLUSTER_ID_KEY, KAFKA_ENVIRONMENT_KEY, Overrides, data_dirs, jaas_settings};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
@@ -35,6 +35,32 @@ pub(super) struct Merged {
     pub(super) warnings: Vec<String>,
 }
 
+/// What the start script of an image writes into files.
+#[derive(Debug)]
+pub struct Rendered {
+    /// The node's settings. Placeholders of config providers stay as they are.
+    pub node: Overrides,
+    /// The settings of the console producer and consumer in Bitnami's image.
+    pub client: Overrides,
+    /// What does not take effect.
+    pub warnings: Vec<String>,
+}
+
+/// Adds the `KAFKA_…` variables to the settings of a file. The cluster id stays a variable.
+///
+/// # Errors
+/// When variables contradict each other, or name a file that cannot be read.
+pub fn render(mut file: Overrides, environment: &[(String, String)]) -> Result<Rendered, String> {
+    let (mut kafka, mut merged) = (Variables::of_kafka(environment), Merged::default());
+    let client = run_start_script(&mut kafka, environment, &file, &mut merged);
+    if !merged.errors.is_empty() {
+        return Err(merged.errors.join("; "));
+    }
+    kafka.settings.remove(CLUSTER_ID_KEY);
+    file.extend(kafka.settings);
+    Ok(Rendered { node: file, client, warnings: merged.warnings })
+}
+
 impl Sources {
     /// Fails only if the file cannot be read, because everything else would be reported for the wrong settings.
     pub(super) fn merge(&self) -> Result<Merged, String> {
@@ -48,12 +74,7 @@ impl Sources {
         let (mut kafka, mut jaas_file) =
             (Variables::of_kafka(&self.environment), environment::jaas_file(&self.environment));
         if reads_kafkas {
-            kafka.complete(&file, &mut merged.errors);
-            if environment::is_of_bitnami(&self.environment) {
-                let Merged { errors, warnings, .. } = &mut merged;
-                let config_dirs = &bitnami::CONFIG_DIRS;
-                bitnami::Script { variables: &mut kafka, file: &file, config_dirs, errors, warnings }.run();
-            }
+            run_start_script(&mut kafka, &self.environment, &file, &mut merged);
         } else {
             let mut names: Vec<String> = std::mem::take(&mut kafka).names.into_values().collect();
             names.extend(jaas_file.take().map(|file| format!("the JAAS file {file}")));
@@ -73,6 +94,7 @@ impl Sources {
             .collect();
         merged.warnings.extend(settings.iter().filter_map(read_once));
         merged.settings = provide(settings).map_err(|error| error.0)?;
+        merged.errors.extend(formatted::apply(&mut merged.settings, &mut merged.warnings).err());
         match jaas_file.map(|path| read_jaas(&path)) {
             Some(Ok(file)) => merged.settings.extend(jaas_settings(&file, &merged.settings)),
             // Kafka reads the file only if a listener needs it, and such a listener has an error of its own.
@@ -112,6 +134,20 @@ impl Sources {
         }
         if merged.is_upgraded { Ok(as_before) } else { as_java }
     }
+}
+
+/// Returns the settings for the image's own clients.
+fn run_start_script(
+    variables: &mut Variables,
+    environment: &[(String, String)],
+    file: &Overrides,
+    Merged { errors, warnings, .. }: &mut Merged,
+) -> Overrides {
+    variables.complete(file, errors);
+    if !environment::is_of_bitnami(environment) {
+        return Overrides::new();
+    }
+    bitnami::Script { variables, file, config_dirs: &bitnami::CONFIG_DIRS, errors, warnings }.run()
 }
 
 fn ignored(names: &[String]) -> String {

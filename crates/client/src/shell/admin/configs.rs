@@ -160,6 +160,36 @@ impl<T: Transport> Admin<T> {
         resource: &ConfigResource,
         keys: Option<&[&str]>,
     ) -> Result<Vec<ConfigEntry>, AdminError> {
+        Ok(self.configs(resource, keys, false).await?.iter().map(entry).collect())
+    }
+
+    /// All configs of a resource, each with its synonyms: the values of all sources, in order of precedence.
+    ///
+    /// # Errors
+    /// As for [`Admin::describe_configs`].
+    pub async fn describe_config_synonyms(
+        &self,
+        resource: &ConfigResource,
+    ) -> Result<Vec<(ConfigEntry, Vec<ConfigEntry>)>, AdminError> {
+        let with_synonyms = |config: &DescribeConfigsResourceResult| {
+            let own = entry(config);
+            let synonyms = Vec::from_iter(config.synonyms.iter().map(|synonym| ConfigEntry {
+                name: synonym.name.to_string(),
+                value: synonym.value.as_ref().map(ToString::to_string),
+                source: ConfigSource::from_wire(synonym.source),
+                ..own
+            }));
+            (own, synonyms)
+        };
+        Ok(self.configs(resource, None, true).await?.iter().map(with_synonyms).collect())
+    }
+
+    async fn configs(
+        &self,
+        resource: &ConfigResource,
+        keys: Option<&[&str]>,
+        include_synonyms: bool,
+    ) -> Result<Vec<DescribeConfigsResourceResult>, AdminError> {
         self.prepare(resource).await?;
         let request = DescribeConfigsRequest {
             resources: vec![DescribeConfigsResource {
@@ -168,6 +198,7 @@ impl<T: Transport> Admin<T> {
                 configuration_keys: keys.map(|keys| keys.iter().map(|key| (*key).into()).collect()),
                 ..DescribeConfigsResource::default()
             }],
+            include_synonyms,
             ..DescribeConfigsRequest::default()
         };
         let verdict = |r: &wire::describe_configs::DescribeConfigsResponse| {
@@ -176,9 +207,10 @@ impl<T: Transport> Admin<T> {
             if code == wire::ErrorCode::UnknownTopicOrPartition { wire::ErrorCode::None } else { code }
         };
         let response = self.call_until(resource.target(), 1..=4, request, verdict).await?;
-        let result = response.results.first().ok_or_else(|| AdminError::silent(&resource.name()))?;
+        let result =
+            response.results.into_iter().next().ok_or_else(|| AdminError::silent(&resource.name()))?;
         AdminError::check(result.error_code, &resource.name(), result.error_message.as_ref())?;
-        Ok(result.configs.iter().map(entry).collect())
+        Ok(result.configs)
     }
 
     /// Changes configs of a resource; keys not named stay as they are.

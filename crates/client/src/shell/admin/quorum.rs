@@ -56,6 +56,22 @@ impl<T: Transport> Admin<T> {
     /// # Errors
     /// When none answers, or the cluster has no quorum of its own (Kafka with ZooKeeper).
     pub async fn describe_quorum(&self) -> Result<QuorumDescription, AdminError> {
+        let response = self.quorum_response().await?;
+        let partition = of_metadata(&response).ok_or_else(|| AdminError::silent("quorum"))?;
+        Ok(QuorumDescription {
+            leader: Some(partition.leader_id).filter(|id| *id >= 0),
+            epoch: partition.leader_epoch,
+            high_watermark: partition.high_watermark,
+            voters: members(&partition.current_voters),
+            observers: members(&partition.observers),
+        })
+    }
+
+    /// The response behind [`Admin::describe_quorum`], which also has the voters' listeners and the times of fetches.
+    ///
+    /// # Errors
+    /// As for [`Admin::describe_quorum`].
+    pub async fn quorum_response(&self) -> Result<DescribeQuorumResponse, AdminError> {
         let partition = RequestPartitionData { partition_index: 0, ..RequestPartitionData::default() };
         let topic = RequestTopicData {
             topic_name: METADATA_TOPIC.into(),
@@ -67,13 +83,7 @@ impl<T: Transport> Admin<T> {
         AdminError::check(response.error_code, "quorum", response.error_message.as_ref())?;
         let partition = of_metadata(&response).ok_or_else(|| AdminError::silent("quorum"))?;
         AdminError::check(partition.error_code, "quorum", partition.error_message.as_ref())?;
-        Ok(QuorumDescription {
-            leader: Some(partition.leader_id).filter(|id| *id >= 0),
-            epoch: partition.leader_epoch,
-            high_watermark: partition.high_watermark,
-            voters: members(&partition.current_voters),
-            observers: members(&partition.observers),
-        })
+        Ok(response)
     }
 }
 

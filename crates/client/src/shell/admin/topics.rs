@@ -6,7 +6,9 @@ use crate::core::error::code_of;
 use crate::core::metadata::{Metadata, PartitionMetadata};
 use base::Uuid;
 use wire::create_partitions::{CreatePartitionsRequest, CreatePartitionsTopic};
-use wire::create_topics::{CreatableTopic, CreatableTopicConfig, CreateTopicsRequest};
+use wire::create_topics::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
+};
 use wire::delete_topics::DeleteTopicsRequest;
 use wire::metadata::{MetadataRequest, MetadataRequestTopic, MetadataResponse};
 use wire::{ErrorCode, Str};
@@ -79,6 +81,24 @@ impl<T: Transport> Admin<T> {
     /// # Errors
     /// `TOPIC_ALREADY_EXISTS`, `INVALID_PARTITIONS`, `INVALID_CONFIG` …
     pub async fn create_topic(&self, topic: NewTopic) -> Result<CreatedTopic, AdminError> {
+        self.create_topic_on(topic, &[]).await
+    }
+
+    /// Creates a topic with these replicas for each partition, the preferred leader first. If there are none, the
+    /// controller places them.
+    ///
+    /// # Errors
+    /// As for [`Admin::create_topic`], and `INVALID_REPLICA_ASSIGNMENT`.
+    pub async fn create_topic_on(
+        &self,
+        topic: NewTopic,
+        replicas: &[Vec<i32>],
+    ) -> Result<CreatedTopic, AdminError> {
+        let assignment = |(partition_index, brokers): (i32, &Vec<i32>)| CreatableReplicaAssignment {
+            partition_index,
+            broker_ids: brokers.clone(),
+            ..CreatableReplicaAssignment::default()
+        };
         let config = |(name, value): &(String, String)| CreatableTopicConfig {
             name: name.into(),
             value: Some(value.into()),
@@ -90,6 +110,7 @@ impl<T: Transport> Admin<T> {
                 num_partitions: topic.partitions.unwrap_or(-1),
                 replication_factor: topic.replication_factor.unwrap_or(-1),
                 configs: topic.configs.iter().map(config).collect(),
+                assignments: (0..).zip(replicas).map(assignment).collect(),
                 ..CreatableTopic::default()
             }],
             timeout_ms: self.timeout_ms(),

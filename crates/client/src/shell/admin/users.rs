@@ -57,17 +57,31 @@ impl<T: Transport> Admin<T> {
         mechanism: ScramMechanism,
         password: &Secret,
     ) -> Result<(), AdminError> {
+        self.set_scram_user_with_iterations(name, mechanism, password, ITERATIONS).await
+    }
+
+    /// As [`Admin::set_scram_user`], with the iterations of the key derivation.
+    ///
+    /// # Errors
+    /// `UNACCEPTABLE_CREDENTIAL` for too few or too many.
+    pub async fn set_scram_user_with_iterations(
+        &self,
+        name: &str,
+        mechanism: ScramMechanism,
+        password: &Secret,
+        iterations: u32,
+    ) -> Result<(), AdminError> {
         let no_salt = |error: tls::TlsError| AdminError::Refused {
             code: ErrorCode::UnknownServerError,
             subject: name.to_owned(),
             message: Some(error.0),
         };
         let salt = tls::nonce().map_err(no_salt)?.into_bytes();
-        let salted_password = salt_password(mechanism, password, &salt, ITERATIONS).expose().to_vec().into();
+        let salted_password = salt_password(mechanism, password, &salt, iterations).expose().to_vec().into();
         let upsertion = ScramCredentialUpsertion {
             name: name.into(),
             mechanism: mechanism as i8,
-            iterations: ITERATIONS.cast_signed(),
+            iterations: iterations.cast_signed(),
             salt: salt.into(),
             salted_password,
             ..ScramCredentialUpsertion::default()

@@ -1,0 +1,13 @@
+//! `kafka-cluster cluster-id`
+
+use super::connection::Connection;
+use super::flags::Flags;
+use super::report::say;
+use crate::connect::Done;
+
+pub(super) const FLAGS: &[&str] = &["bootstrap-server|b|bootstrap-controller|C= command-config|config|c="];
+
+pub(super) async fn run(mut flags: Flags) -> Done {
+    flags.subcommand(&["cluster-id"])?;
+    say(&format!("Cluster ID: {}", Connection::new(flags)?.wait_for(0).await?.cluster_id().await?))
+}
