@@ -9,16 +9,20 @@ use crate::client_settings::{resolve, warn, warn_of_security, warn_of_unused};
 use crate::connect::{Done, Failure, is_unanswered};
 use crate::profile::BROKERS;
 use base::Span;
-use client::core::parse_addresses;
-use client::{Admin, AdminError, CallError, ClusterSettings, Security};
+use client::core::{Target, parse_addresses};
+use client::{Admin, CallError, ClusterSettings, Security};
 use cluster::config::{Overrides, items};
 use std::fmt::Display;
 use std::str::FromStr;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
+use wire::metadata::MetadataRequest;
 
 pub(super) const FLAGS: &str = "bootstrap-server= command-config=";
 pub(super) const RETRY_BACKOFF: Duration = Duration::from_millis(250);
+/// A node that has just started may not have the SCRAM users yet. A JVM starts too slowly to see that.
+const LOGIN_ATTEMPTS: usize = 4;
+const LOGIN_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Settings that a tool takes one by one, so that it can report the rest.
 pub(super) struct Properties(pub(super) Overrides);
@@ -85,17 +89,29 @@ impl Connection {
         Ok(Self { cluster, properties, timeout })
     }
 
-    /// Waits until the cluster has this many brokers. A failed TLS handshake or authentication is final.
+    /// Waits until the cluster has this many brokers.
     pub(super) async fn wait_for(&self, brokers: usize) -> Done<Admin> {
         warn_of_unused(&self.properties.0, &[]);
         let deadline = Instant::now() + self.timeout;
         let mut cause = "no broker responds".to_owned();
+        let mut logins = 1..LOGIN_ATTEMPTS;
         while Instant::now() < deadline {
             let probe = Admin::new(ClusterSettings { fail_fast: true, ..self.cluster.clone() });
-            cause = match timeout_at(deadline, probe.brokers()).await {
-                Ok(Ok(found)) if found.len() >= brokers => return Ok(Admin::new(self.cluster.clone())),
-                Ok(Ok(found)) => format!("expected {brokers} brokers, but found {}", found.len()),
+            // The methods of `Admin` would retry by themselves, without a word about the cause.
+            let request = MetadataRequest { topics: Some(Vec::new()), ..MetadataRequest::default() };
+            cause = match timeout_at(deadline, probe.call(Target::Any, 4..=13, request)).await {
+                Ok(Ok(found)) if found.brokers.len() >= brokers => {
+                    return Ok(Admin::new(self.cluster.clone()));
+                }
+                Ok(Ok(found)) => format!("expected {brokers} brokers, but found {}", found.brokers.len()),
+                Ok(Err(error @ CallError::Disconnected { .. })) => {
+                    format!("{error}; a listener with TLS or SASL needs --command-config")
+                }
                 Ok(Err(error)) if is_temporary(&error) => error.to_string(),
+                Ok(Err(error)) if logins.next().is_some() => {
+                    sleep(LOGIN_BACKOFF).await;
+                    error.to_string()
+                }
                 Ok(Err(error)) => return Err(Failure::failed(error.to_string())),
                 Err(_elapsed) => break,
             };
@@ -115,9 +131,14 @@ pub(super) fn read_file(file: &str) -> Done<Overrides> {
     server::settings::read_java_file(file.as_ref()).map_err(|error| Failure::usage(error.0))
 }
 
-fn is_temporary(error: &AdminError) -> bool {
-    if let AdminError::Call(CallError::Unreachable { reason, .. }) = error {
-        return is_unanswered(reason);
+/// A node that is still joining its cluster closes the connections of clients, at any step.
+fn is_temporary(error: &CallError) -> bool {
+    if let CallError::Unreachable { reason, .. } = error {
+        is_unanswered(reason)
+            || ["closed the connection", "(os error", "handshake eof"]
+                .iter()
+                .any(|text| reason.contains(text))
+    } else {
+        error.is_retriable()
     }
-    error.code().is_retriable()
 }

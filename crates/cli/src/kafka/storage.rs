@@ -49,6 +49,7 @@ fn info(mut flags: Flags) -> Done {
 /// The first directory with a cluster id, and that id. The node prepares the other directories itself.
 fn first_formatted(dirs: &[String]) -> Done<Option<(&str, String)>> {
     for dir in dirs {
+        server::check_data_dir(dir.as_ref()).map_err(|error| Failure::failed(error.0))?;
         if let Some(id) = formatted::cluster_id(dir.as_ref()).map_err(Failure::failed)? {
             return Ok(Some((dir, id)));
         }

@@ -21,15 +21,14 @@ const FILE: &str = "ottla-format.properties";
 /// The cluster id of a directory that was formatted, or that a node has used.
 ///
 /// # Errors
-/// When the directory is Kafka's, or cannot be read.
+/// When the directory cannot be read.
 pub fn cluster_id(dir: &Path) -> Result<Option<String>, String> {
-    crate::check_data_dir(dir).map_err(|error| error.0)?;
-    if crate::data_dir::is_new(dir) {
-        return Ok(read(dir)?.remove(CLUSTER_ID_KEY));
+    if !dir.exists() {
+        return Ok(None);
     }
     let disk = RealDisk::open_root(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
     let identity = LogDir::read_identity(&disk).map_err(|error| format!("{}: {error}", dir.display()))?;
-    Ok(identity.map(|identity| identity.cluster_id))
+    Ok(identity.map(|identity| identity.cluster_id).or(read(dir)?.remove(CLUSTER_ID_KEY)))
 }
 
 /// Stores the settings atomically. Only the directory's owner can read them.

@@ -85,6 +85,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn written_settings_are_read_back() {
+        let settings = Overrides::from([("a.b".to_owned(), "=ä\r\n#RULE:\\u(\\w+)\\n\\".to_owned())]);
+        assert_eq!(parse(&to_java_properties(&settings)), Ok(settings));
+    }
+
+    #[test]
     fn lines_are_read_as_java_reads_them() {
         for (text, key, value) in [
             ("a = b c ", "a", "b c"),

@@ -45,8 +45,22 @@ fn a_standalone_node_gets_its_id_and_its_first_user_once() {
     node.stop();
     let _node = format_and_start("second");
     assert_eq!(shell.output("kafka-cluster cluster-id $B -c changed"), "Cluster ID: first\n");
-    assert!(!shell.output("! kafka-cluster cluster-id $B -c hunter2 2>&1").contains("trying again"));
+    assert!(!shell.output("! kafka-cluster cluster-id $B -c hunter2 2>&1").contains("Timed out"));
     assert_eq!(shell.output("cat data-1/ottla-format.properties"), "ottla.cluster.id=first\n");
+}
+
+#[test]
+fn a_tool_waits_for_a_broker_that_waits_for_its_controller() {
+    let [client, other, controller] = [(); 3].map(|()| free_address());
+    let shell = Shell::new(&client);
+    shell.write("controller", &settings(1, [&other, &controller], "PLAINTEXT", &controller));
+    let only_broker = format!("process.roles=broker\nlisteners=CLIENT://{client}");
+    shell.write("broker", &(settings(2, [&client, ""], "PLAINTEXT", &controller) + &only_broker));
+    let _broker = start(&shell, "broker");
+    let mut tool = NodeProcess::start(&mut shell.command("exec kafka-topics $B --create --topic t"));
+    tool.log_until("closed the connection; trying again");
+    let _controller = start(&shell, "controller");
+    assert_eq!(tool.printed("Created topic "), "t.");
 }
 
 #[test]
