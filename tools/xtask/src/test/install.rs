@@ -1,6 +1,7 @@
 //! The ways to install Ottla, each followed by producing and consuming. The checks are in `packaging/tests`.
 
 use super::packages;
+use crate::cargo::TestBinary;
 use crate::package;
 use crate::shell::{locate, root, run};
 
@@ -35,4 +36,19 @@ pub(crate) fn containers() -> Result<(), String> {
     ]
     .map(|path| path.display().to_string());
     run(&python, &["-B", "packaging/tests/containers.py", &binary, &helm])
+}
+
+/// Runs the transcripts of the front ends with Kafka's tools.
+pub(super) fn compare_tools() -> Result<(), String> {
+    let jars = packages::jars("../../../packaging/tests/kafka-tools.xml", "kafka-tools")?;
+    TestBinary::named("cli")?
+        .run(&[&format!("TOOLS_CLASS_PATH={jars}")], &["kafka_tools::with_deadlines::transcript"])
+}
+
+pub(super) fn images() -> Result<(), String> {
+    run("python3", &["-B", "packaging/tests/images.py", "target/debug", "target/tools/debian/bookworm"])
+}
+
+pub(super) fn chart() -> Result<(), String> {
+    run(&packages::environment("containers")?.to_string_lossy(), &["-B", "packaging/tests/chart.py"])
 }

@@ -101,6 +101,7 @@ const NEEDS: &[Need] = &[
         "which dpkg-shlibdeps xz mandb systemd-analyze",
         &[Apt("dpkg-dev xz-utils man-db systemd")],
     ),
+    probed("podman", "which podman buildah debootstrap", &[Apt("podman buildah crun debootstrap")]),
     probed("procps", "which kill ps", &[Apt("procps")]),
     program("aiosmtpd", &[Apt("python3-aiosmtpd")]),
     program("bindfs", &[Apt("bindfs")]),
@@ -115,13 +116,16 @@ const NEEDS: &[Need] = &[
     program("nft", &[Apt("nftables")]),
     program("openssl", &[Apt("openssl")]),
     program("pgbouncer", &[Apt("pgbouncer")]),
+    program("shellcheck", &[Apt("shellcheck")]),
     program("strace", &[Apt("strace")]),
     program(
         "actionlint",
         &[Conda("actionlint=1.7.12"), Go("github.com/rhysd/actionlint/cmd/actionlint@v1.7.12")],
     ),
     program("cargo-deny", &[Conda("cargo-deny"), Crate("cargo-deny")]),
+    program("etcd", &[Conda("etcd"), Manual("use --install, with micromamba")]),
     program("helm", &[Conda("kubernetes-helm=4.2.0"), Go("helm.sh/helm/v4/cmd/helm@v4.2.0")]),
+    program("kube-apiserver", &[Conda("kubernetes-server"), Manual("use --install, with micromamba")]),
     program("mdbook", &[Conda("mdbook=0.5.2"), Crate("mdbook@0.5.2")]),
 ];
 

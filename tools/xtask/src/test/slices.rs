@@ -292,6 +292,42 @@ pub(super) const SLICES: &[Slice] = &[
     },
     Slice {
         lane: Lane {
+            name: "containers-tools",
+            what: "the expected output of the Kafka tools against Kafka's own",
+            needs: "java procps",
+            minutes: 5,
+            stage: Some(Stage::Tests),
+            queue: Queue::Long,
+            run: install::compare_tools,
+        },
+        rounds: 1,
+    },
+    Slice {
+        lane: Lane {
+            name: "containers-images",
+            what: "both images, built and started as Compose files and Testcontainers start Kafka's",
+            needs: "root python ip openssl procps podman shellcheck",
+            minutes: 8,
+            stage: Some(Stage::Worker),
+            queue: Queue::Long,
+            run: install::images,
+        },
+        rounds: 1,
+    },
+    Slice {
+        lane: Lane {
+            name: "containers-chart",
+            what: "the Helm chart against a Kubernetes API server",
+            needs: "root python ip openssl helm etcd kube-apiserver",
+            minutes: 2,
+            stage: None,
+            queue: Queue::Long,
+            run: install::chart,
+        },
+        rounds: 1,
+    },
+    Slice {
+        lane: Lane {
             name: "install",
             what: "the tarball and the Debian package: installed, then produce, consume and a SQL job",
             needs: "root python ip packaging",
