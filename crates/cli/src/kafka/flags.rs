@@ -1,4 +1,4 @@
-//! The command line of Kafka's tools: long options with one or two dashes, which may be abbreviated.
+//! The command line of Kafka's tools: long options with one or two dashes.
 //!
 //! A tool takes each flag that it uses, and calls [`Flags::finish`] before it acts. That refuses the rest, so no flag can be
 //! accepted and then forgotten.
@@ -138,9 +138,7 @@ pub(super) fn help(known: &[&'static str]) -> String {
 
 fn find(known: &[&'static str], written: &str) -> Done<&'static str> {
     let wanted = written.trim_start_matches('-');
-    let exact = each(known).find(|flag| names(flag).any(|name| name == wanted));
-    let mut longer = each(known).filter(|flag| names(flag).any(|name| name.starts_with(wanted)));
-    let found = exact.or_else(|| longer.next().filter(|_| longer.next().is_none()));
+    let found = each(known).find(|flag| names(flag).any(|name| name == wanted));
     found.ok_or_else(|| Failure::usage(format!("{written} is not supported; --help lists the options")))
 }
 
