@@ -31,6 +31,13 @@ pub(super) fn parse(text: &str) -> Result<Overrides, String> {
     Ok(settings)
 }
 
+/// Settings as the lines of a node's file.
+#[must_use]
+pub fn to_java_properties(settings: &Overrides) -> String {
+    let escape = |text: &str| text.trim().replace('\\', r"\\").replace('\n', r"\n").replace('\r', r"\r");
+    settings.iter().map(|(key, value)| format!("{key}={}\n", escape(value))).collect()
+}
+
 /// The key ends at the first `=`, `:` or blank that is not escaped.
 fn split(line: &str) -> (&str, &str) {
     let mut is_escaped = false;
@@ -76,6 +83,12 @@ pub(super) fn unescape(text: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn written_settings_are_read_back() {
+        let settings = Overrides::from([("a.b".to_owned(), "=ä\r\n#RULE:\\u(\\w+)\\n\\".to_owned())]);
+        assert_eq!(parse(&to_java_properties(&settings)), Ok(settings));
+    }
 
     #[test]
     fn lines_are_read_as_java_reads_them() {
