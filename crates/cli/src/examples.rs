@@ -125,6 +125,7 @@ ottla cluster reinstate 3
 ottla cluster drain 3 --throttle 50M --wait
 ottla cluster remove 3 --wait
 ottla cluster unthrottle
+ottla cluster balance --dry-run
 ottla cluster upgrade --finalize --dry-run
 ottla cluster recover /var/lib/ottla --dry-run
 ottla cluster recover /var/lib/ottla --voters-stopped

@@ -12,7 +12,7 @@ use wire::api_versions::{ApiVersion, ApiVersionsRequest};
 pub(super) async fn run(flags: Flags) -> Done {
     let connection = Connection::new(flags)?;
     let brokers = connection.wait_for(1).await?.describe_cluster().await?.brokers;
-    let mut failures = Vec::new();
+    let (mut failures, mut has_answer) = (Vec::new(), false);
     for BrokerDescription { id, address, rack, .. } in brokers.into_iter().filter(|broker| !broker.is_fenced)
     {
         let name =
@@ -21,7 +21,8 @@ pub(super) async fn run(flags: Flags) -> Done {
             ClusterSettings { bootstrap: vec![address], fail_fast: true, ..connection.cluster.clone() };
         match versions(&Admin::new(settings)).await {
             Ok(versions) => {
-                say(&format!("{name} -> (\n{}\n)", joined(versions.iter().filter_map(line), ",\n")))?
+                has_answer = true;
+                say(&format!("{name} -> (\n{}\n)", joined(versions.iter().filter_map(line), ",\n")))?;
             }
             Err(cause) => {
                 say(&format!("{name} -> ERROR: {cause}"))?;
@@ -29,7 +30,8 @@ pub(super) async fn run(flags: Flags) -> Done {
             }
         }
     }
-    outcome(failures)
+    // Health checks call this through a listener at which only their own broker can be reached.
+    if has_answer { Ok(()) } else { outcome(failures) }
 }
 
 async fn versions(admin: &Admin) -> Result<Vec<ApiVersion>, String> {
