@@ -90,8 +90,9 @@ impl Leftover {
             kind: WarningKind::SlotLeft,
             cause: format!("its former source {} may still have its slot, which retains WAL ({detail})", inputs.join(" and ")),
             remedy: format!(
-                "The job keeps trying to drop that. If it cannot succeed, drop the inactive slot with pg_drop_replication_slot, \
-                 and the publications whose names begin with it, and run `ottla job forget-sources {name}`"
+                "The job keeps trying to drop that. If it cannot succeed, run `ottla job forget-sources {name}`. If the job \
+                 reads the same database at a new address, that is all. Otherwise drop the inactive slot there with \
+                 pg_drop_replication_slot, and the publications whose names begin with it"
             ),
         }));
     }

@@ -334,6 +334,17 @@ impl<'a, 'm> Attempt<'a, 'm> {
         Ok(of_target || of_topics || operation == Some(&Operation::Verify))
     }
 
+    fn note_loaded(&self) -> Result<(), Halt> {
+        let cx = self.cx;
+        let servers = [&cx.source].into_iter().chain(&cx.target).map(|own| own.server.to_string());
+        let loaded = (cx.generation, Vec::from_iter(servers));
+        if cx.books.borrow().head.loaded != loaded {
+            cx.books.borrow_mut().head.loaded = loaded;
+            cx.commit(Vec::new(), Vec::new())?;
+        }
+        Ok(())
+    }
+
     /// Exactly the transactions before the barrier are applied.
     fn pass(&mut self, Barrier { catalog, snapshot, .. }: &Barrier<'a>) -> Result<(), Halt> {
         self.target.iter_mut().try_for_each(|target| target.finish(catalog))?;
@@ -361,6 +372,7 @@ impl<'a, 'm> Attempt<'a, 'm> {
         };
         self.cx.monitor.borrow_mut().begin(None);
         self.commit()?;
+        self.note_loaded()?;
         if let Some((command, (summary, problems))) = self.cx.task.command.as_ref().zip(outcome) {
             self.cx.books.borrow_mut().head.receipt = Some(command.receipt(summary, &problems));
             self.cx.commit(Vec::new(), Vec::new())?;

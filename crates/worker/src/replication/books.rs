@@ -3,6 +3,7 @@
 use super::Job;
 use super::register::{Entry, Progress};
 use crate::cluster::Cluster;
+use crate::connector::postgres::server::Server;
 use crate::job::{Commit, Log, Reporter};
 use crate::stop::Stop;
 use client::ProducerRecord;
@@ -24,6 +25,8 @@ pub(super) struct Head {
     pub(super) checked_definition: Option<u64>,
     /// The generation of that. An earlier release stores only this.
     pub(super) checked: Option<u32>,
+    /// The generation and the addresses of the source and the target, once all tables are copied between them.
+    pub(super) loaded: (u32, Vec<String>),
     /// The prefix of the topics, and how far they are written.
     pub(super) topics: Option<(String, Progress)>,
     /// The ids of the changes that an operator has skipped.
@@ -33,6 +36,13 @@ pub(super) struct Head {
     pub(super) complete_ms: Option<i64>,
     pub(super) records_in: u64,
     pub(super) rows_out: u64,
+}
+
+impl Head {
+    /// Whether the database at an address has had the job's slot or position.
+    pub(super) fn has_loaded(&self, generation: u32, server: &Server) -> bool {
+        self.loaded.0 == generation && self.loaded.1.contains(&server.to_string())
+    }
 }
 
 pub(super) struct Books<'a> {

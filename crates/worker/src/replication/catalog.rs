@@ -53,6 +53,7 @@ const TYPES: &str = "
       'parts', ARRAY(SELECT part::int8 FROM parts WHERE id = t.oid ORDER BY 1),
       'base', CASE typtype WHEN 'd' THEN json_build_array(typbasetype::int8, format_type(typbasetype, typtypmod)) END,
       'labels', ARRAY(SELECT json_build_array(oid::int8, enumlabel) FROM pg_enum WHERE enumtypid = t.oid ORDER BY enumsortorder),
+      'label_versions', ARRAY(SELECT json_build_array(oid::int8, xmin::text) FROM pg_enum WHERE enumtypid = t.oid ORDER BY oid),
       'fields', fields, 'last_field', (SELECT relnatts FROM pg_class WHERE oid = typrelid),
       'equality', (SELECT min(format('OPERATOR(%s.=)', oprnamespace::regnamespace)) FROM pg_operator
                    WHERE (oprname, oprleft, oprright) = ('=', t.oid, t.oid)),

@@ -39,15 +39,22 @@ impl Feed {
             "connecting to its slot"
         });
         let (allowed, slot, publications) = (cx.source.clone(), cx.slot.clone(), cx.publications.clone());
-        let (mut session, confirmed) = cx.in_thread(move || {
+        let (mut session, confirmed, is_unknown) = cx.in_thread(move || {
             let mut session = Session::exclusive(&allowed, &format!("the source {}", allowed.server), &slot)?;
             let confirmed = if positions.is_empty() {
                 Ok(create(&mut session, &slot, &publications)?)
             } else {
                 check(&mut session, &slot, &publications, &positions)?
             };
-            Ok((session, confirmed))
+            let is_unknown = confirmed.is_err() && session.row::<0>(&traces(&slot))?.is_none();
+            Ok((session, confirmed, is_unknown))
         })?;
+        let server = &cx.source.server;
+        if is_unknown && cx.books.borrow().head.has_loaded(cx.generation, server) {
+            return Err(Halt::elsewhere(&format!(
+                "the source {server} lacks the job's slot and publications"
+            )));
+        }
         let confirmed = confirmed.map_err(|cause| Halt::lost(&cause))?;
         let ((sender, receiver), link) = (mpsc::channel(2), Arc::<Link>::default());
         let (own, slot, publications) = (link.clone(), cx.slot.clone(), cx.publications.clone());
@@ -103,6 +110,14 @@ fn create(session: &mut Session, slot: &str, publications: &[String; 2]) -> Resu
 pub(super) fn is_intact(publication: &str, at: usize) -> String {
     let condition = ["pubinsert AND pubtruncate", "pubupdate AND pubdelete"][at];
     format!("SELECT 1 FROM pg_publication WHERE pubname = {} AND {condition}", literal(publication))
+}
+
+/// A query that has a row if the database has the slot, or one of its publications.
+fn traces(slot: &str) -> String {
+    format!(
+        "SELECT 1 FROM pg_replication_slots WHERE slot_name = {0} UNION SELECT 1 FROM pg_publication WHERE strpos(pubname, {0}) > 0",
+        literal(slot)
+    )
 }
 
 pub(super) fn altered(publication: &str) -> String {

@@ -26,6 +26,13 @@ impl Halt {
         Self::Stop(Stop::fail(format!("{cause}. To copy all tables again, run its statement with --rebuild")))
     }
 
+    /// A database has no trace of the job, as when its address leads to another server for a while.
+    pub(super) fn elsewhere(cause: &str) -> Self {
+        Self::Wait(format!(
+            "{cause}, so its address may lead to another database. If this is the right one, run the job's statement with --rebuild"
+        ))
+    }
+
     /// A failure for which the worker need not end.
     pub(super) fn waiting(stop: Stop) -> Self {
         if let Stop::Retry(cause) = stop { Self::Wait(cause) } else { Self::Stop(stop) }

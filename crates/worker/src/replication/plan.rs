@@ -24,6 +24,7 @@ pub(super) fn needs_copy(old: &Shape, new: &Shape) -> bool {
         new.types.iter().find(|now| now.oid == own.oid).is_some_and(|now| {
             (&now.fields, now.last_field) != (&own.fields, own.last_field)
                 || !own.labels.iter().all(|label| now.labels.contains(label))
+                || !own.label_versions.iter().all(|version| now.label_versions.contains(version))
         })
     };
     !is_same_table(old, new)

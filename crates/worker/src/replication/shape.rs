@@ -85,6 +85,8 @@ pub(super) struct UserType {
     pub(super) definition: Option<String>,
     /// The oids and labels of an enum, in their order.
     pub(super) labels: Vec<(u32, String)>,
+    /// Their oids, and the transactions that have last altered them. A label can be renamed and renamed back.
+    pub(super) label_versions: Vec<(u32, String)>,
     /// The attributes of a composite type.
     pub(super) fields: Option<String>,
     /// The highest number that one of those has had.

@@ -68,7 +68,7 @@ impl Watch {
         needs_guard: bool,
     ) -> Result<Infallible, Stop> {
         let progress = format!(
-            "SELECT pg_current_wal_lsn() - restart_lsn, {IS_SYNCHRONOUS} FROM pg_replication_slots WHERE slot_name = {}",
+            "SELECT pg_current_wal_lsn() - restart_lsn, {IS_SYNCHRONOUS}, pg_current_wal_flush_lsn() FROM pg_replication_slots WHERE slot_name = {}",
             literal(slot)
         );
         let blocking = format!(
@@ -80,7 +80,8 @@ impl Watch {
             let millis = clock::now_millis();
             let (found, mut facts) = (session.row(&progress)?, self.facts());
             facts.has_slot = found.is_some();
-            let [retained, is_synchronous] = found.unwrap_or_default();
+            let [retained, is_synchronous, end] = found.unwrap_or_default();
+            facts.link.note_end(&end);
             (facts.retained_bytes, facts.checked_ms) = (retained.parse().ok(), Some(millis));
             facts.risks.is_synchronous = is_synchronous == "t";
             drop(facts);

@@ -16,7 +16,7 @@ pub(super) fn replicate() -> Result<(), String> {
     let outcomes = [
         python(&["differential", "--seeds=4"]),
         python(&["differential", "--seeds=4", "--on-18"]),
-        python(&["unittest", "--verbose", "test_scenarios", "test_limits"]),
+        python(&["unittest", "--verbose", "test_scenarios", "test_limits", "test_drift"]),
     ];
     outcomes.into_iter().collect()
 }

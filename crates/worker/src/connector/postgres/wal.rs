@@ -29,6 +29,8 @@ pub(crate) const IDLE_EVERY: Duration = Duration::from_secs(10);
 /// After this time without a response a job is waiting, and after the second it connects again.
 pub(crate) const SILENT_MILLIS: i64 = 10_000;
 const DEAD_MILLIS: i64 = 180_000;
+/// The flushed WAL of an idle server can end within a record for 15 seconds.
+const STALLED_MILLIS: i64 = 20_000;
 /// PostgreSQL takes a moment to notice that a worker has ended.
 const LOCK_ATTEMPTS: usize = 100;
 const LOCK_PAUSE: Duration = Duration::from_millis(50);
@@ -73,6 +75,10 @@ pub(crate) struct Link {
     confirmed: AtomicU64,
     /// When the stream last had a frame, or no room for one. 0 before it has begun.
     active_ms: AtomicI64,
+    /// The end of the flushed WAL at the last probe.
+    end: AtomicU64,
+    /// When the stream last advanced, was at that end, or had no room.
+    advanced_ms: AtomicI64,
     /// Ends the stream. A server does not shut down while it has sent changes that are not confirmed.
     pub(crate) closed: CancellationToken,
     /// Notified after each message.
@@ -123,10 +129,25 @@ impl Link {
         self.confirmed.store(lsn, Relaxed);
     }
 
+    /// Takes the result of `pg_current_wal_flush_lsn`.
+    pub(crate) fn note_end(&self, lsn: &str) {
+        self.end.store(parse_lsn(lsn).unwrap_or_default(), Relaxed);
+    }
+
     pub(crate) fn outage(&self) -> Option<String> {
-        let millis =
-            Some(self.active_ms.load(Relaxed)).filter(|at| *at > 0).map(|at| clock::now_millis() - at)?;
-        (millis > SILENT_MILLIS).then(|| format!("its WAL sender has not responded for {} s", millis / 1_000))
+        let seconds_beyond = |at: &AtomicI64, limit| {
+            let millis = clock::now_millis() - Some(at.load(Relaxed)).filter(|at| *at > 0)?;
+            (millis > limit).then_some(millis / 1_000)
+        };
+        if let Some(seconds) = seconds_beyond(&self.active_ms, SILENT_MILLIS) {
+            return Some(format!("its WAL sender has not responded for {seconds} s"));
+        }
+        seconds_beyond(&self.advanced_ms, STALLED_MILLIS).map(|seconds| {
+            format!(
+                "its WAL sender has not advanced for {seconds} s: a standby in synchronized_standby_slots may be down, \
+                 or it decodes a large transaction. See its wait_event in pg_stat_activity"
+            )
+        })
     }
 }
 
@@ -302,6 +323,7 @@ impl Session {
             .map_err(failed)?;
         runtime.block_on(async {
             let (mut ticks, never, mut has_frames) = (interval(PROBE_EVERY), CancellationToken::new(), false);
+            let (mut decoded, mut has_advanced) = (0, true);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
                 let (is_due, is_full) = (next.is_due(), next.is_full());
@@ -310,6 +332,9 @@ impl Session {
                     _ = ticks.tick() => {
                         if std::mem::take(&mut has_frames) || is_full {
                             note_activity();
+                        }
+                        if std::mem::take(&mut has_advanced) || is_full || decoded >= link.end.load(Relaxed) {
+                            link.advanced_ms.store(clock::now_millis(), Relaxed);
                         }
                         if link.closed.is_cancelled() || clock::now_millis() - link.active_ms.load(Relaxed) > DEAD_MILLIS {
                             return Err(Stop::Retry(format!("{subject}: PostgreSQL is shutting down, or does not respond")));
@@ -320,7 +345,12 @@ impl Session {
                     }
                     frame = connection.get_copy_data_async(&never), if !is_full => {
                         has_frames = true;
-                        next.add(frame.and_then(Frame::parse).map_err(failed)?)?;
+                        let frame = frame.and_then(Frame::parse).map_err(failed)?;
+                        has_advanced |= match frame {
+                            Frame::Message(_) => true,
+                            Frame::Keepalive { lsn, .. } => std::mem::replace(&mut decoded, lsn) != lsn,
+                        };
+                        next.add(frame)?;
                     }
                     permit = sender.reserve(), if is_due => {
                         permit.map_err(|_| ended())?.send(Ok(next.take()));

@@ -116,6 +116,7 @@ pub(super) fn of_family<'a>(
         if is_loose || parent.is_none() {
             let actions = columns(shape, known, own)?.into_iter();
             statements.extend(actions.map(|action| format!("ALTER TABLE {} {action}", shape.name.quoted())));
+            statements.extend(expression_checks(shape, own));
         }
         statements.extend(
             (is_rekeyed
@@ -222,8 +223,10 @@ fn add_key(shape: &Shape) -> String {
 fn columns(shape: &Shape, history: Option<History<'_>>, actual: &Shape) -> Result<Vec<String>, String> {
     let (mut actions, mut present) = (Vec::new(), actual.columns.clone());
     for column in &shape.columns {
-        let former =
-            history.and_then(|own| own.former(&column.name)).filter(|old| shape.column(&old.name).is_none());
+        let is_vacated = |old: &&Column| {
+            shape.column(&old.name).is_none_or(|new| new.generated.is_some() && old.generated.is_none())
+        };
+        let former = history.and_then(|own| own.former(&column.name)).filter(is_vacated);
         let renamed = former
             .filter(|_| actual.column(&column.name).is_none())
             .and_then(|old| present.iter_mut().find(|own| own.name == old.name));
@@ -233,6 +236,13 @@ fn columns(shape: &Shape, history: Option<History<'_>>, actual: &Shape) -> Resul
         }
     }
     let has_renames = !actions.is_empty();
+    let is_dropped = |own: &&Column| {
+        history.is_some_and(|known| known.old.column(&own.name).is_some())
+            && shape.column(&own.name).is_none()
+    };
+    // Its expression could fail for later rows.
+    let computed = present.iter().filter(|own| own.generated.is_some() && !own.is_virtual).filter(is_dropped);
+    actions.extend(computed.map(|own| format!("ALTER {} DROP EXPRESSION", quote(&own.name))));
     for column in &shape.columns {
         match present.iter().find(|own| own.name == column.name) {
             None => actions.push(format!("ADD IF NOT EXISTS {}", definition(column))),
@@ -248,13 +258,42 @@ fn columns(shape: &Shape, history: Option<History<'_>>, actual: &Shape) -> Resul
         present.iter().filter(is_relaxed).map(|own| format!("ALTER {} DROP NOT NULL", quote(&own.name))),
     );
     // NULL passes the constraints that the source has dropped with a column.
-    let is_dropped = |own: &&Column| {
-        history.is_some_and(|known| known.old.column(&own.name).is_some())
-            && shape.column(&own.name).is_none()
-    };
     let defaults = present.iter().filter(|own| own.has_default).filter(is_dropped);
     actions.extend(defaults.map(|own| format!("ALTER {} DROP DEFAULT", quote(&own.name))));
     Ok(actions)
+}
+
+fn redefinition(column: &Column) -> String {
+    format!(
+        "its column {} has to be {} (if you drop it, the job adds it again)",
+        column.name,
+        definition(column)
+    )
+}
+
+/// Statements that fail if the target generates a column by another expression. The target prints both, because the text
+/// depends on the version of PostgreSQL, and on the renames before.
+fn expression_checks<'a>(shape: &'a Shape, actual: &'a Shape) -> impl Iterator<Item = String> {
+    let has_expressions = actual.columns.iter().any(|own| own.generated.is_some());
+    let may_differ = move |column: &&Column| {
+        has_expressions
+            && column.generated.is_some()
+            && actual.column(&column.name).is_none_or(|own| own.generated != column.generated)
+    };
+    shape.columns.iter().filter(may_differ).map(|column| {
+        let (table, probe) = (shape.name.quoted(), Column { name: "_ottla".to_owned(), ..column.clone() });
+        let body = format!(
+            "BEGIN CREATE TEMPORARY TABLE _ottla (LIKE {table}, {});
+             IF count(DISTINCT pg_get_expr(adbin, adrelid)) > 1 FROM pg_attrdef JOIN pg_attribute ON (attrelid, attnum) = (adrelid, adnum)
+               WHERE adrelid = 'pg_temp._ottla'::regclass OR (adrelid = {}::regclass AND attname = {})
+             THEN RAISE USING MESSAGE = {}; END IF; DROP TABLE pg_temp._ottla; END",
+            definition(&probe),
+            literal(&table),
+            literal(&column.name),
+            literal(&redefinition(column))
+        );
+        format!("DO {}", literal(&body))
+    })
 }
 
 fn alter_column(
@@ -271,7 +310,7 @@ fn alter_column(
     if is_redefined && generated.is_none() {
         actions.push(format!("ALTER {quoted} DROP EXPRESSION"));
     } else if is_redefined || generated.is_some() != own.generated.is_some() {
-        return Err(format!("its column {name} has to be {}", definition(column)));
+        return Err(redefinition(column));
     }
     // A type that an operator has chosen stays for as long as it holds the values.
     let is_chosen = !history.is_some_and(|known| {

@@ -119,8 +119,11 @@ impl<'a> Stored<'a> {
         let (version, progress): (i64, Option<Progress>) = database.json(&claim)?.pop().unwrap_or_default();
         let mut entries: Vec<Entry> =
             database.json(&format!("SELECT entry FROM _ottla.tables WHERE replication = {id}"))?;
-        database.run("COMMIT")?;
         let progress = progress.filter(|own| own.generation == cx.generation);
+        if progress.is_none() && cx.books.borrow().head.has_loaded(cx.generation, &allowed.server) {
+            return Err(Halt::elsewhere(&format!("{} lacks the job's position", database.subject)));
+        }
+        database.run("COMMIT")?;
         // A rebuild takes its tables by name, because a restore gives them other oids.
         entries.iter_mut().filter(|_| progress.is_none()).for_each(|entry| entry.destination_id.clear());
         Ok(Self { database, version, progress, entries })

@@ -283,6 +283,7 @@ impl Reader {
         (facts.storage, facts.risks) =
             (Some(storage), Risks { is_synchronous: is_synchronous == "t", is_unguarded });
         facts.retained_bytes = retained.parse().ok();
+        self.shared.link.note_end(&end);
         facts.end = parse_lsn(&end).ok().map(|lsn| End { millis, lsn });
         Ok(hash(&shape))
     }

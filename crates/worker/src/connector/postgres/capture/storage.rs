@@ -19,7 +19,7 @@ pub(super) struct Storage {
     /// The oid of the job's own publication. A new snapshot replaces that, so another one shows that a snapshot was begun.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     publication: Option<String>,
-    /// The labels of the enums in the declared columns, by their oids.
+    /// The labels of the enums in the declared columns and their versions, by their oids.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     labels: BTreeMap<String, String>,
 }
@@ -42,7 +42,8 @@ impl Storage {
         let [json] = session.row(&format!(
             "SELECT json_build_object('files', (SELECT coalesce(json_object_agg(c.oid, relfilenode), '{{}}') FROM {}),
                'publication', (SELECT oid::text FROM pg_publication WHERE pubname = {2}),
-               'labels', (SELECT coalesce(json_object_agg(oid, enumlabel), '{{}}') FROM pg_enum WHERE enumtypid IN (
+               'labels', (SELECT coalesce(json_object_agg(key, value), '{{}}')
+                 FROM pg_enum e, LATERAL (VALUES (e.oid::text, enumlabel::text), (e.oid || ' xmin', e.xmin::text)) own(key, value) WHERE enumtypid IN (
                  WITH RECURSIVE used(id) AS (
                    SELECT atttypid FROM pg_attribute WHERE attrelid = {1} AND attname IN ({declared})
                    UNION SELECT part FROM used JOIN pg_type t ON t.oid = id, LATERAL (
