@@ -39,6 +39,8 @@ pub(crate) struct Record {
     pub(crate) is_filtered: bool,
     /// Whether a primary key that its value lacks comes from its key. In state format 1 that is NULL.
     pub(crate) fills_key: bool,
+    /// The partition and the key with which its row was inserted, if those may be others.
+    pub(crate) home: Option<Box<(i32, Bytes)>>,
 }
 
 impl Record {

@@ -191,6 +191,29 @@ fn the_id_of_another_registry_is_not_decoded_by_an_unrelated_schema() {
     assert_eq!(node.query(&format!("{}; SELECT * FROM p", table(""))), "7");
     node.say("schema register p-value s.avsc", "");
     assert_eq!(node.query(&format!("{named}; SELECT * FROM p")), "7");
+    crate::harness::eventually(
+        || {
+            node.say("produce p", "\0\0\0\0\u{1}\u{e}");
+            node.query("SELECT MAX(n) FROM o")
+        },
+        |found| found == "7",
+    );
+}
+
+#[test]
+fn milliseconds_that_are_taken_for_seconds_give_the_year_that_flink_gives() {
+    assert_eq!(Node::new(&[]).query("SELECT FROM_UNIXTIME(1798600000000, 'yyyy')"), "58965");
+}
+
+#[test]
+fn an_invalid_byte_or_a_repeated_key_leaves_the_rest_of_a_value() {
+    let node = Node::new(&[]);
+    node.say("produce p", r#"{"m":{"a":1,"b":3,"a":2}}"#);
+    let table = "CREATE TABLE p (m MAP<STRING, INT>)";
+    assert_eq!(node.query(&format!("{table}; SELECT CARDINALITY(m), m['a'] FROM p")), "2,2");
+    // Its bytes are `caf` and 0xE9.
+    node.start(&format!("{table}; CREATE TABLE o WITH ('format' = 'raw') AS SELECT 1667327721 AS n FROM p"));
+    node.shows("CREATE TABLE o (s STRING) WITH ('format' = 'raw'); SELECT s FROM o", "caf\u{fffd}");
 }
 
 #[test]

@@ -302,3 +302,20 @@ fn a_tombstone_leaves_the_past_of_a_versioned_table() {
     let first = node.records("priced", r"%T,%h\n");
     assert!(first.split_once(',').is_some_and(|(timestamp, rest)| timestamp.len() == 13 && rest.starts_with("ottla.rowtime=20000")), "{first}");
 }
+
+#[test]
+fn a_copy_keeps_the_first_spelling_and_partition_of_a_key() {
+    let mut node = Node::new(&[]);
+    node.say("topic create t -p 2 --config cleanup.policy=compact", "");
+    node.start(&format!("{TABLE}; CREATE TABLE copied AS SELECT * FROM t"));
+    for (record, rows) in [(r#"0|1|{"id": 1}|{"v":1}"#, "1,1"), (r#"1|2|{"id":1}|{"v":2}"#, "1,2")] {
+        node.write("t", &[record]);
+        node.shows("SELECT * FROM copied", rows);
+    }
+    node.restart(|_| ());
+    node.write("t", &[r#"1|3|{"id":"1"}|{"v":3}"#]);
+    node.shows("SELECT * FROM copied", "1,3");
+    assert_eq!(node.query("SELECT $partition, CHAR_LENGTH($key) FROM copied"), "0,9");
+    node.write("t", &[r#"1|4|{"id":1}|"#]);
+    node.shows("SELECT COUNT(*) FROM copied", "0");
+}

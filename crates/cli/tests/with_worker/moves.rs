@@ -16,7 +16,7 @@ const TABLES: &str = "
     CREATE TABLE z (id INT, user STRING, n INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '2' SECOND);
     CREATE TABLE d (user STRING PRIMARY KEY NOT ENFORCED, level INT, ts TIMESTAMP(3) METADATA FROM 'value.source.timestamp' VIRTUAL,
       WATERMARK FOR ts AS ts - INTERVAL '2' SECOND) WITH ('value.format' = 'debezium-json');
-    CREATE VIEW latest AS SELECT user, n, ts FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY user ORDER BY ts DESC) AS r FROM e) WHERE r = 1;
+    CREATE VIEW latest AS SELECT user, n, ts FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY user ORDER BY ts DESC) AS r FROM e WHERE user IS NOT NULL) WHERE r = 1;
     CREATE VIEW small (id, n) AS SELECT id, n FROM e WHERE n < 3;";
 
 /// What follows the name of a job, and whether Flink can continue its topic.
@@ -328,4 +328,31 @@ fn an_update_without_its_old_row_is_never_skipped_by_an_export() {
     node.say("produce t", r#"{"op":"u","before":null,"after":{"id":1}}"#);
     let (exit, _, said) = export();
     assert!(exit != 0 && said.contains("without `before`"), "{said}");
+}
+
+#[test]
+fn windows_and_versions_that_flink_gets_wrong_are_not_exported() {
+    let node = Node::new(&[]);
+    node.topics("t", 1);
+    let table = "CREATE TABLE t (id INT, ts TIMESTAMP_LTZ(3), WATERMARK FOR ts AS ts)";
+    let windows = "SELECT COUNT(*) AS n FROM TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' HOUR) GROUP BY window_start, window_end";
+    let join = "SELECT t.id FROM t JOIN v FOR SYSTEM_TIME AS OF t.ts ON t.id = v.id";
+    let zone = |name: &str| format!("SET 'table.local-time-zone' = '{name}'");
+    let view = |filter: &str| {
+        format!(
+            "CREATE VIEW v AS SELECT id, ts FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY id ORDER BY ts DESC) AS n FROM t {filter}) WHERE n = 1"
+        )
+    };
+    let cases = [
+        (zone("Asia/Kolkata"), windows, "offset of the time zone"),
+        (zone("Asia/Shanghai"), windows, ""),
+        (view(""), join, "NULL key"),
+        (view("WHERE id IS NOT NULL"), join, ""),
+    ];
+    for (at, (setup, query, cause)) in cases.iter().enumerate() {
+        node.start(&format!("{table}; {setup}; CREATE TABLE j{at} AS {query}"));
+        let (exit, _, said) =
+            run(&mut node.command(&["job", "export", &format!("j{at}"), "--timeout", "90"]), "");
+        assert!((exit == 0) == cause.is_empty() && said.contains(cause), "{at}: {said}");
+    }
 }

@@ -15,6 +15,7 @@ use dataflow::Zone;
 use std::sync::Arc;
 
 const DEFAULT_PATTERN: &str = "yyyy-MM-dd HH:mm:ss";
+const YEAR_MAX: i32 = 9_999;
 
 pub(super) const RULES: &[(&str, Rule)] = &[
     ("DATE_FORMAT,FROM_UNIXTIME", format),
@@ -42,7 +43,7 @@ fn format(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
     let Some((value, pattern)) = with_pattern(arguments)? else { return Ok(None) };
     let is_timestamp = matches!(value.data_type, DataType::Timestamp(..));
     let time = match name {
-        "FROM_UNIXTIME" if value.data_type.is_integer() => epoch(value, 1_000)?,
+        "FROM_UNIXTIME" if value.data_type.is_integer() => epoch_until(value, 1_000, i32::MAX)?,
         "DATE_FORMAT" if pattern.is_some() && is_timestamp => value,
         "DATE_FORMAT" if pattern.is_some() && value.data_type == DataType::Utf8 => {
             apply("TO_TIMESTAMP", vec![value])?
@@ -57,7 +58,13 @@ fn format(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
     }
     let zone = zone::of(&time.data_type);
     let call = Call::new(zone::label(&format!("FORMAT '{text}'"), zone), DataType::Utf8, move |arrays| {
-        let format = |time| zone::to_local(zone, time).and_then(|local| pattern.format(local, local - time));
+        let format = |time| {
+            let local = zone::to_local(zone, time)?;
+            let (text, year) = (pattern.format(local, local - time)?, local.year());
+            // SimpleDateFormat writes a longer year without a sign.
+            let is_signed = year > YEAR_MAX && !is_timestamp;
+            Some(if is_signed { text.replace(&format!("+{year}"), &year.to_string()) } else { text })
+        };
         Ok(Arc::new(times(&arrays[0])?.into_iter().map(|time| format(time?)).collect::<Text>()))
     });
     call.infallible().apply([time]).map(Some)
@@ -118,13 +125,17 @@ fn from_epoch(mut arguments: Vec<Typed>) -> Result<Option<Typed>> {
 
 /// The time of a count of units since 1970. It is NULL outside the years 0 to 9999.
 fn epoch(count: Typed, millis: i64) -> Result<Typed> {
+    epoch_until(count, millis, YEAR_MAX)
+}
+
+fn epoch_until(count: Typed, millis: i64, last_year: i32) -> Result<Typed> {
     let result = types::timestamp(TimeUnit::Millisecond, true);
     let call = Call::new(format!("EPOCH {millis}"), result.clone(), move |arrays| {
         let time = |count: i64| text::from_ticks(count.checked_mul(millis)?, TimeUnit::Millisecond);
         from_times(
             integers(&arrays[0])?
                 .iter()
-                .map(|count| time(count?).filter(|time| (0..=9_999).contains(&time.year()))),
+                .map(|count| time(count?).filter(|time| (0..=last_year).contains(&time.year()))),
             &result,
         )
     });

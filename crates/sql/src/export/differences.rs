@@ -75,6 +75,7 @@ pub(super) fn in_rows(export: &Export<'_>, job: &Job, relations: &Relations) -> 
     });
     let mut all: Vec<_> = versioned.chain(with_metadata).chain(resolved).chain(in_times(job)).collect();
     all.extend(job.inputs().filter_map(|table| in_events(export, table)));
+    all.extend(job.divergences.iter().map(|&text| text.to_owned()));
     all.dedup();
     if all.is_empty() || export.allows_differences {
         return Ok(all);

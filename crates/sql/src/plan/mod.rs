@@ -2,6 +2,7 @@
 
 mod calls;
 mod clock;
+mod divergence;
 mod expression;
 mod from;
 mod group_window;

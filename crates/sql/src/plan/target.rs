@@ -62,6 +62,8 @@ pub struct Job {
     pub(crate) metadata_readers: std::collections::BTreeSet<String>,
     /// A construct of its query that Flink lacks.
     pub(crate) unportable: Option<&'static str>,
+    /// Why Flink can give other rows for its plan.
+    pub(crate) divergences: Vec<&'static str>,
 }
 
 impl Job {
@@ -185,6 +187,7 @@ impl Planner<'_> {
         let names = keys.iter().flatten().map(|column| target.fields()[*column].name().clone());
         let mut deletions: Vec<_> = names.filter(|_| is_updating).collect();
         deletions.extend(if is_updating { deciding_steps(&plan, &key)? } else { Vec::new() });
+        let zone = if query.has_local_times { self.settings.zone } else { Zone::UTC };
         Ok(Job {
             plan: plan.display_indent().to_string(),
             zone: self.settings.zone,
@@ -196,6 +199,7 @@ impl Planner<'_> {
             wildcards: std::mem::take(&mut self.wildcards),
             metadata_readers: super::metadata::readers(&plan),
             unportable: self.unportable.take(),
+            divergences: super::divergence::of(&plan, zone)?,
             deletions,
             query,
             target,

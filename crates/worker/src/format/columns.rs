@@ -131,9 +131,8 @@ fn column<'a, V: Value<'a>>(
             Some(lists),
         )?)
     } else if let Some(value_type) = types::map_value(data_type) {
-        let (offsets, entries) = flatten(values, V::members);
-        let (keys, mapped): (Vec<_>, Vec<_>) =
-            entries.into_iter().map(|(key, value)| (key.text(), value)).unzip();
+        let (offsets, entries) = flatten(values, |object| entries(object, cx));
+        let (keys, mapped): (Vec<_>, Vec<_>) = entries.into_iter().unzip();
         map(
             data_type,
             offsets,
@@ -216,4 +215,19 @@ pub(super) fn map(
         return Ok(Arc::new(MapArray::try_new(entry.clone(), offsets, entries, nulls, false)?));
     }
     Err(Error::new(format!("{data_type} is not a MAP")))
+}
+
+/// The entries of a MAP. Of a repeated key the last counts, except in a job of an earlier release.
+fn entries<'a, V: Value<'a>>(
+    object: V,
+    cx: &Context<'_>,
+) -> Option<impl Iterator<Item = (Option<Cow<'a, str>>, Option<V>)> + use<'a, V>> {
+    let mut all = Vec::from_iter(object.members()?.map(|(key, value)| (key.text(), value)));
+    if all.len() > 1 && !cx.keeps_json {
+        let mut seen = foldhash::HashSet::default();
+        all.reverse();
+        all.retain(|(key, _)| seen.insert(key.clone()));
+        all.reverse();
+    }
+    Some(all.into_iter())
 }

@@ -7,11 +7,14 @@ use arrow::buffer::{Buffer, NullBuffer};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, FieldRef};
 use sql::{Error, Result, types};
+use std::borrow::Cow;
 use std::sync::Arc;
 
 pub(super) struct Raw {
     /// Whether the bytes of numbers are in the opposite order of this machine's.
     pub(super) is_reversed: bool,
+    /// Whether invalid UTF-8 becomes U+FFFD. Otherwise the whole text is hexadecimal.
+    pub(super) is_lossy: bool,
 }
 
 /// `0x` and hexadecimal digits if the bytes are not UTF-8.
@@ -24,6 +27,16 @@ fn stored(data_type: &DataType) -> DataType {
 }
 
 impl Raw {
+    /// Different keys have to stay different.
+    fn text<'a>(&self, payload: Payload<'a>) -> Option<Cow<'a, str>> {
+        let data = payload.data?;
+        Some(if self.is_lossy && !payload.is_key() {
+            String::from_utf8_lossy(data)
+        } else {
+            text(data).into()
+        })
+    }
+
     fn ordered(&self, number: &[u8]) -> Vec<u8> {
         if self.is_reversed { number.iter().rev().copied().collect() } else { number.to_vec() }
     }
@@ -38,7 +51,7 @@ impl Format for Raw {
         };
         let Some(width) = stored(of).primitive_width() else {
             return Ok(vec![if *of == DataType::Utf8 {
-                Arc::new(all.map(|data| data.map(text)).collect::<StringArray>())
+                Arc::new(payloads.iter().map(|one| self.text(*one)).collect::<StringArray>())
             } else {
                 Arc::new(all.collect::<BinaryArray>())
             }]);

@@ -13,7 +13,7 @@ use serde_json::Value;
 use sql::{Encoding, Error, Format, Result};
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
@@ -42,6 +42,10 @@ impl<'a> Payload<'a> {
         Self { data: record.value.as_deref(), record, header: VALUE_HEADER }
     }
 
+    pub(super) fn is_key(self) -> bool {
+        self.header == KEY_HEADER
+    }
+
     pub(super) const fn timestamp(self) -> Option<i64> {
         self.record.timestamp
     }
@@ -62,6 +66,8 @@ pub(crate) struct Schemas<'a> {
     known: RefCell<BTreeMap<SchemaRef, Result<Rc<Parsed>>>>,
     /// The subjects that have each schema, if the registry has named them.
     subjects: RefCell<BTreeMap<SchemaRef, Vec<String>>>,
+    /// The ids whose subjects were read again since missing schemas were last forgotten.
+    refreshed: RefCell<BTreeSet<SchemaRef>>,
     resolvers: RefCell<BTreeMap<SchemaRef, formats::avro::Resolver>>,
     /// When missing schemas were last forgotten.
     forgotten_at: Cell<Option<Instant>>,
@@ -73,6 +79,7 @@ impl<'a> Schemas<'a> {
             parent,
             known: RefCell::new(BTreeMap::new()),
             subjects: RefCell::new(BTreeMap::new()),
+            refreshed: RefCell::new(BTreeSet::new()),
             resolvers: RefCell::new(BTreeMap::new()),
             forgotten_at: Cell::new(None),
         }
@@ -85,6 +92,7 @@ impl<'a> Schemas<'a> {
             || self.forgotten_at.get().is_none_or(|at| clock::now() - at >= MISSING_FOR)
         {
             known.retain(|_, parsed| parsed.is_ok());
+            self.refreshed.borrow_mut().clear();
             self.forgotten_at.set(Some(clock::now()));
         }
     }
@@ -110,8 +118,7 @@ impl<'a> Schemas<'a> {
             };
             let parsed = match self.parent.schema(path)? {
                 SchemaReply::Found(found) => {
-                    let subjects = serde_json::from_value(found["subjects"].clone()).ok();
-                    self.subjects.borrow_mut().extend(subjects.map(|subjects| (schema, subjects)));
+                    self.note_subjects(schema, &found);
                     parse(&found).map(Rc::new)
                 }
                 SchemaReply::Missing(cause) => Err(cause),
@@ -124,6 +131,11 @@ impl<'a> Schemas<'a> {
         Ok(())
     }
 
+    fn note_subjects(&self, schema: SchemaRef, found: &Value) {
+        let subjects = serde_json::from_value(found["subjects"].clone()).ok();
+        self.subjects.borrow_mut().extend(subjects.map(|subjects| (schema, subjects)));
+    }
+
     /// Fails if a table names a registry, and a schema belongs to none of its topics here. Each registry assigns its own ids,
     /// so the record would probably be decoded by an unrelated schema.
     pub(super) fn check_origin(&self, schema: SchemaRef, topics: &str, encoding: &Encoding) -> Result<()> {
@@ -131,14 +143,24 @@ impl<'a> Schemas<'a> {
             let topic = subject.strip_suffix("-value").or_else(|| subject.strip_suffix("-key"));
             encoding.option("subject") == Some(subject) || topics.split(';').any(|own| Some(own) == topic)
         };
-        let (all, is_checked) = (self.subjects.borrow(), encoding.names_registry && !encoding.keeps_json);
-        match all.get(&schema).filter(|_| is_checked && matches!(schema, SchemaRef::Id(_))) {
-            Some(subjects) if !subjects.iter().any(is_own) => Err(Error::new(format!(
+        let is_foreign = || self.subjects.borrow().get(&schema).is_some_and(|all| !all.iter().any(is_own));
+        let SchemaRef::Id(id) = schema else { return Ok(()) };
+        if !encoding.names_registry || encoding.keeps_json || !is_foreign() {
+            return Ok(());
+        }
+        // A schema keeps its id when it is registered for another subject.
+        if self.refreshed.borrow_mut().insert(schema)
+            && let Ok(SchemaReply::Found(found)) = self.parent.schema(format!("ids/{id}"))
+        {
+            self.note_subjects(schema, &found);
+        }
+        if is_foreign() {
+            return Err(Error::new(format!(
                 "in this cluster's registry the schema {schema} is not one of the topic {topics}, so the id may be that of the registry \
                  that the table names. Import its schemas with their ids, or remove the option 'url' if this is the right schema"
-            ))),
-            Some(_) | None => Ok(()),
+            )));
         }
+        Ok(())
     }
 
     /// The value as JSON text, which is not checked unless a schema has produced it. Its schema has been fetched.

@@ -280,6 +280,14 @@ impl Layout {
         Row { value, ..row }
     }
 
+    /// The partition and the key that a row takes from its record.
+    fn place<'a>(&self, record: &'a Record) -> (i32, Option<&'a [u8]>) {
+        let home = record.home.as_deref().filter(|_| self.key == Key::OfRecord);
+        home.map_or((record.partition, record.key.as_deref()), |(partition, key)| {
+            (*partition, Some(&key[..]))
+        })
+    }
+
     /// The key of a row, and the headers of its record that still apply.
     fn key(
         &self,
@@ -288,7 +296,7 @@ impl Layout {
         record: Option<&Record>,
     ) -> Result<(Option<Bytes>, Vec<Header>)> {
         let own = record
-            .and_then(|record| record.key.as_deref())
+            .and_then(|record| self.place(record).1)
             .filter(|_| self.key == Key::OfRecord || (!self.has_key_columns && self.envelope.is_none()));
         let key = match own {
             Some(key) => Some(Bytes::copy_from_slice(key)),
@@ -377,8 +385,11 @@ impl Receiver for Output {
                     .flatten()
                     .map(Bytes::len)
                     .sum::<usize>();
-            let origin =
-                record.map(|record| Origin { topic, partition: record.partition, offset: record.offset });
+            let origin = record.map(|record| Origin {
+                topic,
+                partition: layout.place(record).0,
+                offset: record.offset,
+            });
             let row = Row { key, value, origin, timestamp, headers };
             if self.merges {
                 let identity = stable.map(Bytes::from).or_else(|| row.value.clone()).unwrap_or_default();

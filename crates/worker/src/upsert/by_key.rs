@@ -3,11 +3,12 @@
 //! A tombstone deletes the row that its record key last wrote. In a topic with several partitions the deletion is kept
 //! for a while, because an older record of the row may still be read from another partition.
 
+use super::homes::Homes;
 use super::identity::{Id, Identifier, Names, is_opaque, opaque};
 use super::stored::{Write, batch, deletion};
 use super::versions::Versions;
 use crate::clock;
-use crate::format::{Payload, Schemas};
+use crate::format::{KEY_HEADER, Payload, Schemas};
 use crate::record::{BATCH_RECORDS, CLEANUP_MILLIS, Record};
 use dataflow::{Space, State, Timers};
 use sql::{Error, Reading, Result, Table};
@@ -24,6 +25,8 @@ pub(super) struct ByKey {
     owners: Space,
     /// The entries of both that are deleted, by the time when that was read.
     deletions: Timers,
+    /// `None` if no job keeps the record keys of such a table.
+    homes: Option<Homes>,
 }
 
 /// Where writes go.
@@ -61,6 +64,7 @@ impl ByKey {
             rows,
             owners,
             deletions: Timers::new(deletions),
+            homes: table.envelope().is_none().then(|| Homes::new(number)),
         })
     }
 
@@ -102,7 +106,7 @@ impl ByKey {
         };
         let is_tombstone = record.value.is_none() && !is_event;
         if let Some((old, versions)) = moved.filter(|(_, versions)| is_event || versions.row().is_some()) {
-            self.replace(old, versions, vec![marker(&record)], to);
+            self.replace(old, versions, vec![marker(&record)], to)?;
         }
         let mut records = Vec::from_iter(
             (!is_tombstone
@@ -116,13 +120,19 @@ impl ByKey {
             records.extend(owner.latest().filter(|last| last.value.is_none() && !is_tombstone).cloned());
             self.store(place, &owner, had_owner, to);
         }
-        self.replace(key, versions, records, to);
+        self.replace(key, versions, records, to)?;
         Ok(None)
     }
 
-    fn replace(&mut self, key: Vec<u8>, mut versions: Versions, records: Vec<Record>, to: &mut Target<'_>) {
+    fn replace(
+        &mut self,
+        key: Vec<u8>,
+        mut versions: Versions,
+        records: Vec<Record>,
+        to: &mut Target<'_>,
+    ) -> Result<()> {
         let (was_stored, mut before) = (versions.latest().is_some(), versions.row().cloned());
-        let Some(first) = records.first().cloned() else { return };
+        let Some(first) = records.first().cloned() else { return Ok(()) };
         records.into_iter().for_each(|record| {
             versions.put(if record.value.is_none() || record.is_filtered { marker(&record) } else { record })
         });
@@ -140,11 +150,16 @@ impl ByKey {
                     .map(|(old, by)| deletion(old, by, self.reading)),
             );
         } else if before.as_ref().map(place) != after.map(place) {
-            to.changes.extend(
-                before.map(|old| deletion(old, &first, self.reading)).into_iter().chain(after.cloned()),
-            );
+            let mut after = after.cloned();
+            if let Some((homes, old)) = self.homes.as_mut().zip(before.as_mut()) {
+                let is_same =
+                    |old: &Record, new: &Record| has_same_key([old, new], &self.identifier, to.schemas);
+                homes.pass_on(&key, (old, after.as_mut()), is_same, to.state)?;
+            }
+            to.changes.extend(before.map(|old| deletion(old, &first, self.reading)).into_iter().chain(after));
         }
         self.store(key, &versions, was_stored, to);
+        Ok(())
     }
 
     fn store(&mut self, key: Vec<u8>, versions: &Versions, was_stored: bool, to: &mut Target<'_>) {
@@ -187,6 +202,13 @@ impl ByKey {
         }
         Ok(rows)
     }
+}
+
+/// Whether either record key can stand for the other. One whose schema is in a header cannot.
+fn has_same_key(records: [&Record; 2], identifier: &Identifier, schemas: &Schemas<'_>) -> bool {
+    let names = identifier.names(&records.map(|own| Write { record: own.clone(), event: None }), schemas);
+    matches!(&names[..], [one, other] if one.record_key == other.record_key)
+        && records.iter().flat_map(|own| &own.headers).all(|header| header.key != KEY_HEADER)
 }
 
 /// A tombstone with an opaque key spares a row that another key has written since, as compaction does.

@@ -4,6 +4,7 @@ mod by_content;
 mod by_key;
 mod by_record;
 mod content;
+mod homes;
 mod identity;
 mod index;
 mod lifetimes;

@@ -76,9 +76,11 @@ fn typed<'a>(values: &[Option<&'a Datum<'a>>], data_type: &DataType, cx: &Contex
                 (Datum::Float(number), _) if *data_type == DataType::Float32 || !cx.keeps_json => {
                     Some((*number).into())
                 }
+                (Datum::Long(number), _) => number.to_string().parse().ok(),
                 _ => None,
             }
-            .filter(|number| !number.is_nan())
+            // Rows are compared by their bits.
+            .map(|number: f64| if number.is_nan() { f64::NAN } else { number })
         }),
         DataType::Date32 | DataType::Time32(_) => all::<_, Int32Array>(values, |value| {
             match (value, data_type) {
