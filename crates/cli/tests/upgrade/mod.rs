@@ -11,6 +11,7 @@
 //! | 8 | 36dcbf19 | stateful jobs, a share and a streams group, two log directories, records that only the journals have |
 //! | 9 | release 0.2.0 | job state in format 2 |
 //! | 10 | c1d69349 | nothing; its jobs have checkpoints with the fields for kept rows and commands |
+//! | 11 | 324c1d7e | the origin of each preferred leader |
 //!
 //! No release has formed clusters at the levels 4 to 7.
 
