@@ -171,7 +171,7 @@ impl Fake {
                     elr: Vec::new(),
                     leader_epoch: LeaderEpoch(0),
                     partition_epoch: 0,
-                    preference: cluster::Preference::Count,
+                    preference: cluster::partition::Preference::Count,
                 };
                 let index = PartitionIndex(index);
                 image.replay(&Record::Partition { topic: id, index, state }, &mut delta);

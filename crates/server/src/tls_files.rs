@@ -18,6 +18,7 @@ use tls::{Certificates, ClientAuth, HostNames, Identity, Store, TlsError, Versio
 
 /// What to do about a certificate that expires.
 const RENEW: &str = "Replace its file; `ottla secure certificate` renews one of `ottla secure init`";
+const RENEW_CA: &str = "Renew it, and replace it in the key store and in all trust stores";
 /// How often files are looked at.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 /// From when on a certificate's end is worth a warning.
@@ -128,10 +129,16 @@ impl ListenerTls {
     /// A finding if the certificate has expired, or expires soon.
     fn expiry(&self, now: Timestamp) -> Option<Finding> {
         let days = (self.expires()? - now.0 / 1_000).div_euclid(24 * 3_600);
-        let subject = format!("The certificate of the listener {}", self.listener);
+        let (listener, issuer) = (&self.listener, self.current().stores.0.expiring_issuer());
+        let (subject, clients, remedy) = match issuer {
+            Some(name) => {
+                (format!("The CA certificate {name} of the listener {listener}"), "some clients", RENEW_CA)
+            }
+            None => (format!("The certificate of the listener {listener}"), "clients", RENEW),
+        };
         match days {
-            ..0 => Some(Finding::fault(format!("{subject} has expired: clients refuse it"), RENEW)),
-            0..WARN_DAYS => Some(Finding::warning(format!("{subject} expires soon, in {days} days"), RENEW)),
+            ..0 => Some(Finding::fault(format!("{subject} has expired: {clients} refuse it"), remedy)),
+            0..WARN_DAYS => Some(Finding::warning(format!("{subject} expires soon, in {days} days"), remedy)),
             WARN_DAYS.. => None,
         }
     }

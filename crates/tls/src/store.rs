@@ -132,6 +132,13 @@ impl Identity {
         self.chain.iter().filter_map(|certificate| crate::expires(certificate)).min()
     }
 
+    /// The distinguished name of the CA in its chain that expires first, if that is before its own certificate does.
+    #[must_use]
+    pub fn expiring_issuer(&self) -> Option<String> {
+        let at = self.chain.iter().position(|certificate| crate::expires(certificate) == self.expires())?;
+        crate::subject(&self.chain[at]).filter(|_| at > 0)
+    }
+
     /// Why peers refuse its certificate, whomever they trust, with the remedy.
     #[must_use]
     pub fn refusal(&self) -> Option<&'static str> {

@@ -21,6 +21,7 @@ pub(crate) mod logins;
 pub(crate) mod mail;
 pub(crate) mod mirrors;
 pub(crate) mod owner;
+mod producer_count;
 pub(crate) mod producer_limit;
 pub(crate) mod quotas;
 pub(crate) mod raft_store;

@@ -5,15 +5,12 @@
 
 use super::caller::Caller;
 use super::connected::label;
-use super::health::Finding;
-use super::shared::Shared;
-use super::view::Replicas;
-use base::{Instant, Now, ProducerId, Span};
+use base::{Instant, ProducerId, Span};
 use seglog::producer::CROWDED_FROM;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// A client churns if it has used this many new ids within the window.
@@ -26,7 +23,7 @@ const CLIENT_IDS_MAX: usize = 64;
 /// The clients that are named in findings and metrics.
 const NAMED_MAX: usize = 5;
 /// Three times the longest default of `delivery.timeout.ms`, within which a producer retries a batch.
-const IDLE_MIN: Span = Span::from_secs(900);
+pub(super) const IDLE_MIN: Span = Span::from_secs(900);
 /// At the limit, all churning clients together add a producer to a partition this often.
 const PACE: Span = Span::from_millis(50);
 /// A request that would wait longer is refused, because it occupies a connection and memory.
@@ -165,54 +162,6 @@ fn without_numbers(client_id: &str) -> String {
         [if text.contains(|c: char| c.is_ascii_digit()) { "*" } else { text }, end]
     });
     words.collect()
-}
-
-impl Shared {
-    /// The producers that the replicas of this node track. Each counts once per partition.
-    pub fn producer_count(&self) -> usize {
-        self.directories.online().map(|dir| dir.producers().count()).sum()
-    }
-
-    /// Whether the node has this percentage of its limit, or a partition is close to its own.
-    pub(crate) fn has_producers_over(&self, percent: usize) -> bool {
-        self.is_count_over(percent) || self.directories.online().any(|dir| dir.producers().has_crowded())
-    }
-
-    fn is_count_over(&self, percent: usize) -> bool {
-        self.producer_count() * 100 >= self.producer_limit.max.load(Ordering::Relaxed).saturating_mul(percent)
-    }
-
-    /// Evicts the producers that have been idle longest, until a tenth of the limit is free.
-    pub(crate) fn evict_producers(&self, replicas: &Replicas, now: Now) {
-        for doublings in (0..7).rev() {
-            let count_min = if self.is_count_over(90) { 0 } else { CROWDED_FROM / 10 * 9 };
-            for replica in replicas.values() {
-                let count = replica.evict_producers(now, IDLE_MIN * (1 << doublings), count_min);
-                self.producer_limit.evicted.fetch_add(count as u64, Ordering::Relaxed);
-            }
-        }
-    }
-
-    pub(crate) fn producer_finding(&self, now: Instant) -> Option<Finding> {
-        let (churning, is_full) = (self.producer_limit.churning(now), self.has_producers_over(100));
-        if !is_full && (churning.is_empty() || !self.has_producers_over(50)) {
-            return None;
-        }
-        let (count, max) = (self.producer_count(), self.producer_limit.max.load(Ordering::Relaxed));
-        let mut what = format!("It tracks {count} producer ids (ottla.producer.ids.max is {max})");
-        if is_full && count < max {
-            what += &format!(", {CROWDED_FROM} or more of them in one partition");
-        }
-        if !churning.is_empty() {
-            let named = churning.iter().map(|(client, count)| format!("{client} ({count} ids)"));
-            let verb =
-                if is_full { "It throttles the new producers of" } else { "New ones keep coming from" };
-            what += &format!(". {verb} {}", Vec::from_iter(named).join(", "));
-        }
-        let remedy =
-            "Reuse producers instead of creating one per request or task. If all are needed, raise that key";
-        Some(Finding::warning(what, remedy))
-    }
 }
 
 #[cfg(test)]

@@ -19,8 +19,9 @@ fn json(nodes: &Nodes, command: &str) -> Value {
 fn busy_leaders_move_on_request() {
     let nodes = Nodes::start();
     nodes.say(&["topic", "create", "t", "-p", "6", "-r", "3"]);
-    let leader = |index: usize| json(&nodes, "topic describe t")["partitions"][index]["leader"].clone();
-    let busy = Vec::from_iter((0..6).filter(|index| leader(*index) == 1));
+    let leader = |index: usize| json(&nodes, "topic describe t")[0]["partitions"][index]["leader"].clone();
+    let busy =
+        eventually(|| Vec::from_iter((0..6).filter(|index| leader(*index) == 1)), |all| all.len() == 2);
     for index in &busy {
         let lines = ("x".repeat(9_999) + "\n").repeat(300);
         assert_eq!(ottla(&nodes, &format!("produce t -p {index}"), &lines).0, 0);

@@ -119,6 +119,7 @@ impl Script<'_> {
                 let text = "Bitnami's default accounts are not created, because their password is public. Set KAFKA_CLIENT_USERS and \
                             KAFKA_CLIENT_PASSWORDS, and for SASL between nodes KAFKA_INTER_BROKER_PASSWORD or KAFKA_CONTROLLER_PASSWORD";
                 self.warnings.push(text.to_owned());
+                self.set("sasl.enabled.mechanisms", Some(MECHANISMS.to_owned()));
             }
             return;
         }

@@ -1,7 +1,7 @@
 //! The steps of a plan for which Flink can give other rows.
 
 use super::step::{Action, Step};
-use crate::Result;
+use crate::{Result, types};
 use dataflow::Zone;
 use datafusion_common::tree_node::TreeNode as _;
 use datafusion_expr::utils::split_conjunction;
@@ -12,11 +12,14 @@ const JANUARY_AND_JULY: [i64; 2] = [1_767_225_600_000, 1_782_864_000_000];
 const WINDOWS: &str = "Flink can lose rows of windows whose step does not divide the offset of the time zone";
 const NULL_KEYS: &str = "Flink joins NULL with the NULL key of a versioned view, unless that reads only rows whose key IS NOT NULL";
 
-/// `zone` is that of its windows.
 pub(super) fn of(plan: &LogicalPlan, zone: Zone) -> Result<Vec<&'static str>> {
     let [offset, in_july] = JANUARY_AND_JULY.map(|instant| zone.to_local(instant) - instant);
     // Without daylight saving time, Flink flushes its buffered rows at the ends of windows in UTC.
-    let is_misaligned = |step: &Step| matches!(step.action, Action::Windows(windows) if offset == in_july && offset % windows.step != 0);
+    let is_misaligned = |step: &Step| {
+        let Action::Windows(windows) = step.action else { return false };
+        let time = step.expressions[0].get_type(step.input.schema().as_ref());
+        time.is_ok_and(|time| types::has_instant(&time)) && offset == in_july && offset % windows.step != 0
+    };
     let has_null_keys = |step: &Step| {
         step.action == Action::Versions && step.expressions.iter().any(|key| may_be_null(key, &step.input))
     };

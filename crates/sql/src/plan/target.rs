@@ -187,7 +187,6 @@ impl Planner<'_> {
         let names = keys.iter().flatten().map(|column| target.fields()[*column].name().clone());
         let mut deletions: Vec<_> = names.filter(|_| is_updating).collect();
         deletions.extend(if is_updating { deciding_steps(&plan, &key)? } else { Vec::new() });
-        let zone = if query.has_local_times { self.settings.zone } else { Zone::UTC };
         Ok(Job {
             plan: plan.display_indent().to_string(),
             zone: self.settings.zone,
@@ -199,7 +198,7 @@ impl Planner<'_> {
             wildcards: std::mem::take(&mut self.wildcards),
             metadata_readers: super::metadata::readers(&plan),
             unportable: self.unportable.take(),
-            divergences: super::divergence::of(&plan, zone)?,
+            divergences: super::divergence::of(&plan, self.settings.zone)?,
             deletions,
             query,
             target,
