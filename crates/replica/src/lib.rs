@@ -28,6 +28,7 @@ mod scrub;
 mod settings;
 mod snapshot;
 mod unlinked;
+mod unwritten;
 mod verification;
 
 mod wait;
@@ -64,7 +65,7 @@ use settings::{log_config, rules};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use wait::Waiters;
 use wire::ErrorCode;
-use wire::record::{Batch, CheckedBatches};
+use wire::record::{Batch, BatchHeader, CheckedBatches};
 
 /// When a produce request is answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,6 +124,7 @@ struct Inner {
     waiters: Waiters,
     /// Transactions that are about to write to the partition.
     verifications: verification::Verifications,
+    unwritten: unwritten::Unwritten,
     /// True while the partition is part of the next flush.
     scheduled: bool,
     /// Bytes appended since the partition was opened, for fetches that wait for `fetch.min.bytes`.
@@ -272,6 +274,7 @@ impl Replica {
             replicas: 1,
             waiters: Waiters::default(),
             verifications: verification::Verifications::default(),
+            unwritten: unwritten::Unwritten::default(),
             scheduled: false,
             bytes: 0,
             committed_bytes: 0,
@@ -330,11 +333,13 @@ impl Replica {
             thinned = thin(&checked, dropped, &config)?;
             CheckedBatches::from_thinned(&thinned)?
         };
-        let mut inner = self.inner();
+        let (header, mut inner) = (BatchHeader::decode(records)?, self.inner());
         inner.check_isr(acks)?;
         inner.check_is_no_copy()?;
+        inner.unwritten.check(&header, now.mono)?;
         inner.check_transaction(&checked, verification).map_err(|error| error.with_log_start(log_start))?;
         let appended = inner.append(&checked, Origin::Client { strict: is_strict }, acks, now, waiter);
+        inner.unwritten.note(&header, appended.as_ref().err(), now.mono);
         appended.map_err(|error| error.with_log_start(log_start))
     }
 

@@ -132,7 +132,9 @@ fn may_use_reserve(frame: &Bytes) -> bool {
     match head.client_id.as_deref() {
         Some("ottla") => is_one_of([ApiKey::SaslHandshake, ApiKey::SaslAuthenticate, ApiKey::PeerHello]),
         Some("ottla-cli") => !is_one_of([ApiKey::Produce, ApiKey::Fetch, ApiKey::ShareFetch]),
-        Some(_) | None => false,
+        // The command line logs in without one.
+        None => is_one_of([ApiKey::ApiVersions, ApiKey::SaslHandshake, ApiKey::SaslAuthenticate]),
+        Some(_) => false,
     }
 }
 
@@ -285,6 +287,8 @@ mod tests {
         let frames = [metadata("ottla-cli"), fetch("ottla-cli"), metadata("ottla"), metadata("app")];
         assert_eq!(frames.map(|it| admit().unwrap().allows(&it, || false)), [true, false, false, false]);
         assert!(admit().unwrap().allows(&fetch("ottla"), || true));
+        let login = wire::encode_request(1, None, 1, &wire::sasl_handshake::SaslHandshakeRequest::default());
+        assert!(admit().unwrap().allows(&login.unwrap().bytes.slice(wire::frame::SIZE_BYTES..), || false));
         assert_eq!(admission.usage.refusals(Limit::Connections), 3);
         assert_eq!(admission.admit(blocked, &limits, false).unwrap_err(), Limit::ConnectionsPerIp);
         assert_eq!([(); 30].map(|()| admit()).iter().flatten().count(), RESERVE.0 as usize);

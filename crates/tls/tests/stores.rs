@@ -415,8 +415,8 @@ fn an_issuer_is_named_if_it_expires_first() {
     let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
     params.distinguished_name.push(DnType::CommonName, "old");
     params.not_after = rcgen::date_time_ymd(2001, 1, 1);
-    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
-    let authority = Authority(rcgen::CertifiedIssuer::self_signed(params, key).unwrap());
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let authority = Authority(CertifiedIssuer::self_signed(params, key).unwrap());
     let own = authority.issue("localhost", &[(DnType::CommonName, "node")]);
     let with_chain = Identity::read(&source((own.pem() + &authority.0.pem()).as_bytes())).unwrap();
     assert_eq!(

@@ -39,8 +39,13 @@ fn full_nodes_replicate_and_can_be_administered() {
     nodes.say(&["config", "set", "--brokers", "max.connections=1"]);
     let is_served = || {
         let mut socket = TcpStream::connect(nodes.brokers.split(',').next().unwrap()).unwrap();
-        let request =
-            wire::encode_request(1, None, 0, &wire::api_versions::ApiVersionsRequest::default()).unwrap();
+        let request = wire::encode_request(
+            1,
+            Some(&"app".into()),
+            0,
+            &wire::api_versions::ApiVersionsRequest::default(),
+        )
+        .unwrap();
         socket.write_all(&request.bytes).and_then(|()| socket.read_exact(&mut [0; 4])).is_ok()
     };
     eventually(is_served, |is_served| !is_served);

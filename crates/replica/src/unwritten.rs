@@ -1,0 +1,68 @@
+//! The batches of idempotent producers that the disk has just refused. Their pipelined successors get the same error.
+//!
+//! `OUT_OF_ORDER_SEQUENCE_NUMBER` would make librdkafka bump its epoch, which duplicates its unacknowledged batches in other
+//! partitions. And the second batch of a new producer could overtake its first.
+
+use crate::ProduceError;
+use base::{Instant, Span};
+use std::collections::BTreeMap;
+use wire::ErrorCode;
+use wire::record::BatchHeader;
+
+/// A producer may give up a batch, or write it to another leader.
+const KEPT_FOR: Span = Span::from_secs(5);
+const PRODUCERS_MAX: usize = 4_096;
+
+/// By producer id and epoch: the base sequence, and when it was refused.
+#[derive(Debug, Default)]
+pub(crate) struct Unwritten(BTreeMap<(i64, i16), (i32, Instant)>);
+
+impl Unwritten {
+    pub(crate) fn check(&self, header: &BatchHeader, now: Instant) -> Result<(), ProduceError> {
+        match self.0.get(&(header.producer_id, header.producer_epoch)) {
+            Some(&(sequence, at)) if header.base_sequence > sequence && now.since(at) < KEPT_FOR => {
+                let text = format!("the earlier batch with sequence {sequence} could not be written");
+                Err(ProduceError::new(ErrorCode::KafkaStorageError, text))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Takes the outcome of an append.
+    pub(crate) fn note(&mut self, header: &BatchHeader, error: Option<&ProduceError>, now: Instant) {
+        let producer = (header.producer_id, header.producer_epoch);
+        if !self.0.is_empty() {
+            let is_retried = |own, sequence| (own, sequence) == (producer, header.base_sequence);
+            self.0.retain(|own, (sequence, at)| now.since(*at) < KEPT_FOR && !is_retried(*own, *sequence));
+        }
+        if error.is_some_and(|error| error.code == ErrorCode::KafkaStorageError)
+            && header.producer_id >= 0
+            && self.0.len() < PRODUCERS_MAX
+        {
+            self.0.insert(producer, (header.base_sequence, now));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use wire::record::{BatchBuilder, BatchMeta};
+
+    fn header(producer_id: i64, base_sequence: i32) -> BatchHeader {
+        let meta = BatchMeta { producer_id, producer_epoch: 0, base_sequence, ..BatchMeta::default() };
+        BatchHeader::decode(&BatchBuilder::new(meta).finish()).unwrap()
+    }
+
+    #[test]
+    fn successors_are_refused_until_the_batch_is_written_or_given_up() {
+        let (mut unwritten, now) = (Unwritten::default(), Instant::ZERO);
+        unwritten.note(&header(1, 7), Some(&ProduceError::new(ErrorCode::KafkaStorageError, "")), now);
+        unwritten.note(&header(1, 6), None, now);
+        let passes = [header(1, 7), header(1, 8), header(2, 8)].map(|it| unwritten.check(&it, now).is_ok());
+        assert_eq!(passes, [true, false, true]);
+        assert!(unwritten.check(&header(1, 8), now + KEPT_FOR).is_ok());
+        unwritten.note(&header(1, 7), None, now);
+        assert!(unwritten.check(&header(1, 8), now).is_ok());
+    }
+}
