@@ -1,16 +1,33 @@
 //! The input that `--wait` waits for.
 
+use crate::clock;
 use crate::cluster::{Cluster, Offsets};
 use crate::source::stable_ends;
 use crate::stop::Stop;
+use client::OffsetSpec;
 use jobs::Status;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// A status can be so much older than the statement, by the clock of the job's node.
 const STATUS_AGE_MILLIS: i64 = 1_500;
 
 /// The rounds that a watermark takes to follow that of a job before it: up to two proposals, each with a status of that job.
 const UPSTREAM_ROUNDS: u64 = 12;
+
+/// Another producer of the output can keep a transaction open for longer.
+const MARKERS_TIMEOUT: Duration = Duration::from_secs(5);
+const MARKERS_POLL: Duration = Duration::from_millis(20);
+
+/// Waits until what is written to a topic can be read, if the user may describe it. The markers of a transaction follow its commit.
+pub(crate) fn await_markers(cluster: &Cluster, topic: &str) {
+    let Ok(written) = cluster.offsets(topic, OffsetSpec::Latest) else { return };
+    let is_behind = |stable: Offsets| written.iter().any(|(index, end)| stable.get(index) < Some(end));
+    let deadline = clock::now() + MARKERS_TIMEOUT;
+    while stable_ends(cluster, topic).is_ok_and(is_behind) && clock::now() < deadline {
+        cluster.sleep(MARKERS_POLL);
+    }
+}
 
 pub(crate) struct Goal {
     ends: Vec<(String, Offsets)>,

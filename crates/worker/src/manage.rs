@@ -439,7 +439,13 @@ impl Manager<'_> {
         let (deadline, mut goal, mut warned) = (clock::now() + START_TIMEOUT, None, BTreeSet::new());
         loop {
             let job = self.find(Some(name))?.pop().filter(|job| job.revision > before);
+            let output = job.as_ref().filter(|job| !job.is_connector && !job.is_replication());
+            let output = output.map(|job| job.output.clone());
             let (exists, status) = (job.is_some(), job.map(|job| job.status).unwrap_or_default());
+            let finish = || {
+                output.iter().for_each(|topic| crate::goal::await_markers(self.cluster, topic));
+                self.report_rejected(name, &status)
+            };
             let detail = status.detail.as_deref().unwrap_or("it has not reported yet");
             let is_late = clock::now() >= deadline;
             match status.state {
@@ -452,14 +458,14 @@ impl Manager<'_> {
                         .parent
                         .warn_once(format!("the job {name} is paused: ottla job resume {name}"));
                 }
-                State::Finished => return self.report_rejected(name, &status),
+                State::Finished => return finish(),
                 State::Running if !self.waits => return Ok(()),
                 State::Running => {
                     if goal.is_none() {
                         goal = Goal::now(self.cluster, inputs.clone(), &status)?;
                     }
                     if goal.as_mut().is_some_and(|goal| goal.is_reached(&status)) {
-                        return self.report_rejected(name, &status);
+                        return finish();
                     }
                 }
                 State::Starting | State::Waiting | State::Unknown if is_late && !exists => {
