@@ -290,6 +290,11 @@ fn explained(error: &io::Error) -> String {
     if let Some(rustls::Error::InvalidMessage(_)) = found {
         return "the client does not use TLS; set security.protocol=SSL in its configuration, or listener.security.protocol.map if it is a node".to_owned();
     }
+    if let Some(rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer)) = found {
+        return format!(
+            "{error}; add its CA to the trust store, or the certificate itself if it has the same subject as its CA"
+        );
+    }
     tls::explained(error)
 }
 

@@ -130,9 +130,11 @@ impl<'a, 'f> Pass<'a, 'f> {
     }
 
     fn plain(&mut self, lines: &mut Lines<impl Read>) -> Result<(), String> {
+        // In Kafka's console producer, a lone carriage return ends a line too.
+        let ends_at_return = self.flags.syntax.is_some();
         while let Some(line) = self.first_line(lines)? {
-            if let Some(record) = self.records.of_line(without_line_end(line))? {
-                self.chunk.push(record);
+            for part in without_line_end(line).split(|byte| ends_at_return && *byte == b'\r') {
+                self.chunk.extend(self.records.of_line(part)?);
             }
         }
         Ok(())

@@ -337,10 +337,10 @@ impl Plan<'_> {
         state: &PartitionState,
         here: &mut TopicCounts,
     ) -> Option<Vec<BrokerId>> {
-        let movable = state.replicas.iter().skip(self.keeps_leader(key, state).into());
-        let known = movable.copied().filter(|id| self.replicas.knows(*id));
+        let known = state.replicas.iter().copied().filter(|id| self.replicas.knows(*id));
         let from = known.max_by_key(|id| (self.replicas.of(*id), *id))?;
-        if !self.replicas.is_too_many(self.replicas.of(from)) {
+        let is_kept = state.replicas[0] == from && self.keeps_leader(key, state);
+        if is_kept || !self.replicas.is_too_many(self.replicas.of(from)) {
             return None;
         }
         if self.moving >= MOVING_MAX {
