@@ -29,7 +29,7 @@ pub(super) fn of(plan: &LogicalPlan, zone: Zone) -> Result<Vec<&'static str>> {
 }
 
 fn may_be_null(key: &Expr, input: &LogicalPlan) -> bool {
-    let condition = key.clone().is_not_null();
+    let condition = Expr::Not(Box::new(key.clone().is_null()));
     let is_filtered = input.exists(|node| {
         Ok(matches!(node, LogicalPlan::Filter(filter) if split_conjunction(&filter.predicate).contains(&&condition)))
     });

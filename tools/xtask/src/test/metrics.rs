@@ -21,6 +21,8 @@ pub(crate) fn run() -> Result<(), String> {
     let queries = [queries::of_the_docs()?, queries::of_the_dashboard()?].concat();
     let alerts = queries::of_the_alerts()?;
     capture("promtool", &["check", "rules", queries::ALERTS])?;
+    // Quantiles count from the first scrape, and that of Prometheus may follow the traffic.
+    page(&node).map_err(|error| format!("{}: {error}", node.http))?;
     // Rates need traffic between two scrapes.
     for round in 0..3 {
         write_and_read(&node, round)?;
