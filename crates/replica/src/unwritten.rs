@@ -28,7 +28,7 @@ impl Unwritten {
         }
     }
 
-    /// Takes the outcome of an append.
+    /// Records the outcome of an append.
     pub(crate) fn note(&mut self, header: &BatchHeader, error: Option<&ProduceError>, now: Instant) {
         let producer = (header.producer_id, header.producer_epoch);
         if !self.0.is_empty() {

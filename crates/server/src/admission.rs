@@ -132,7 +132,7 @@ fn may_use_reserve(frame: &Bytes) -> bool {
     match head.client_id.as_deref() {
         Some("ottla") => is_one_of([ApiKey::SaslHandshake, ApiKey::SaslAuthenticate, ApiKey::PeerHello]),
         Some("ottla-cli") => !is_one_of([ApiKey::Produce, ApiKey::Fetch, ApiKey::ShareFetch]),
-        // The command line logs in without one.
+        // The command line sends its SASL requests without a client id.
         None => is_one_of([ApiKey::ApiVersions, ApiKey::SaslHandshake, ApiKey::SaslAuthenticate]),
         Some(_) => false,
     }

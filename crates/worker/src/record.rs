@@ -39,7 +39,7 @@ pub(crate) struct Record {
     pub(crate) is_filtered: bool,
     /// Whether a primary key that its value lacks comes from its key. In state format 1 that is NULL.
     pub(crate) fills_key: bool,
-    /// The partition and the key with which its row was inserted, if those may be others.
+    /// The original partition and record key of its row, if an update has changed either.
     pub(crate) home: Option<Box<(i32, Bytes)>>,
 }
 

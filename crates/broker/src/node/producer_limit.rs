@@ -16,9 +16,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 /// A client churns if it has used this many new ids within the window.
 const CHURN_IDS: usize = 100;
 const CHURN_WINDOW: Span = Span::from_secs(600);
-/// The clients that are told apart. Further ones count as one.
+/// The maximum number of tracked clients. Any others share one overflow entry.
 const CLIENTS_MAX: usize = 4_096;
-/// The same for one user and host, whose client ids may be random.
+/// The maximum number of tracked client ids per user and host, because they may be random.
 const CLIENT_IDS_MAX: usize = 64;
 /// The clients that are named in findings and metrics.
 const NAMED_MAX: usize = 5;
