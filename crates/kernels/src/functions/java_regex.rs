@@ -1,34 +1,71 @@
-//! Rewrites a regular expression of Java 17 in the syntax of the crate `regex`.
+//! Rewrites a regular expression of Java 17 in the syntax of the crates `regex` and `fancy-regex`.
 //!
 //! Java's classes and case folding are ASCII by default, and it has more line terminators, so flags are applied
-//! here. What the crate lacks, such as lookaround, is rejected.
+//! here.
 
-/// The names of the groups that stand for `$` and for a multiline `^` begin with these. Java allows no such names.
-pub(super) const END_MARK: &str = "_end";
-pub(super) const START_MARK: &str = "_start";
 const TERMINATORS: &str = r"\n\r\x{85}\x{2028}\x{2029}";
+/// No line begins or ends between CR and LF.
+const OUTSIDE_CRLF: &str = r"(?!(?<=\r)\n)";
 const POSIX: &str = "Lower Upper ASCII Alpha Digit Alnum Punct Graph Print Blank Cntrl XDigit Space";
 
 /// Why a pattern has no translation.
 pub(super) type Unsupported = &'static str;
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Dialect {
+    /// For `regex`. It is right for the texts that the pattern's [`Anchors`] name.
+    Plain,
+    /// For `regex`, with [`Anchors::FinalEnd`]. An additional last group consumes the text's final line terminator.
+    Marked,
+    /// For `fancy-regex`. It is right for any text.
+    Backtracking,
+}
+
+/// The anchors of a pattern that depend on line terminators.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Anchors {
+    #[default]
+    None,
+    /// One `$`, as the last element. It also matches before the text's final terminator.
+    FinalEnd,
+    /// The same in other places.
+    Ends,
+    /// Those of the flag `m`. Java has further terminators, and begins no line at the end of the text.
+    Lines,
+}
+
+#[derive(Default)]
+pub(super) struct Translated {
+    pub(super) text: String,
+    pub(super) anchors: Anchors,
+    /// Whether it has lookaround, backreferences, atomic groups or possessive quantifiers.
+    pub(super) needs_backtracking: bool,
+}
+
 struct Translation<'a> {
     rest: &'a str,
-    out: String,
+    dialect: Dialect,
+    out: Translated,
     /// The letters of the flags that are set.
     flags: String,
     /// The same for the enclosing groups.
     outer: Vec<String>,
-    has_marks: bool,
+    /// The name of each capturing group so far.
+    groups: Vec<&'a str>,
 }
 
-/// Without marks, the result is only right for text that is not empty and does not end with a line terminator.
-pub(super) fn translate(pattern: &str, has_marks: bool) -> Result<String, Unsupported> {
-    let (pattern, flags) = (unquoted(pattern), String::new());
-    let mut it = Translation { rest: &pattern, out: String::new(), flags, outer: Vec::new(), has_marks };
+pub(super) fn translate(pattern: &str, dialect: Dialect) -> Result<Translated, Unsupported> {
+    let mut it = Translation {
+        rest: &unquoted(pattern),
+        dialect,
+        out: Translated::default(),
+        flags: String::new(),
+        outer: Vec::new(),
+        groups: Vec::new(),
+    };
     while let Some(c) = it.token() {
         let part = it.element(c)?;
-        it.out += &part;
+        it.out.text += &part;
     }
     Ok(it.out)
 }
@@ -55,22 +92,22 @@ fn unquoted(pattern: &str) -> String {
 
 impl<'a> Translation<'a> {
     fn element(&mut self, c: char) -> Result<String, Unsupported> {
-        let (is_multiline, number) = (self.has('m'), self.out.len());
         Ok(match c {
             '(' => self.group()?,
             ')' => {
                 self.flags = self.outer.pop().unwrap_or_default();
-                ")".into()
+                // `fancy-regex` would pass a loop without lookaround to `regex`, which skips empty iterations.
+                let is_repeated = self.rest.trim_ascii_start().starts_with(['*', '+', '{']);
+                if is_repeated && self.dialect == Dialect::Backtracking { "(?=))" } else { ")" }.into()
             }
             '|' => "|".into(),
             '*' | '+' | '?' | '{' => {
                 let quantifier = if c == '{' { format!("{{{}}}", self.until('}')?) } else { c.into() };
-                Some(quantifier).filter(|_| !self.eat("+")).ok_or("a possessive quantifier")?
+                if self.eat("+") { self.backtracking(quantifier + "+") } else { quantifier }
             }
             '.' if self.has('s') => "(?s:.)".into(),
             '.' => format!("[^{TERMINATORS}]"),
-            '^' if is_multiline && self.has_marks => format!("(?<{START_MARK}{number}>(?mR:^))"),
-            '^' | '$' if is_multiline => format!("(?mR:{c})"),
+            '^' | '$' if self.has('m') => self.line_anchor(c),
             '^' => "^".into(),
             '$' => self.end(),
             '\\' if self.eat("Z") => self.end(),
@@ -78,6 +115,7 @@ impl<'a> Translation<'a> {
             '\\' if self.rest.starts_with(['A', 'z', 'b', 'B']) => {
                 format!(r"\{}", self.next().unwrap_or('A'))
             }
+            '\\' if self.rest.starts_with(|c| matches!(c, '1'..='9' | 'k')) => self.backreference()?,
             _ => {
                 let flag = if self.has('i') && (self.has('u') || self.has('U')) { "i" } else { "" };
                 format!("(?{flag}:[{}])", self.member(c, false)?)
@@ -85,25 +123,62 @@ impl<'a> Translation<'a> {
         })
     }
 
-    /// It also matches before a final terminator, which its mark then consumes.
-    fn end(&self) -> String {
-        match self.has_marks {
-            true => format!(
-                r"(?<{END_MARK}{}>(?:(?mR:$)\r?\n?|[\x{{85}}\x{{2028}}\x{{2029}}])\z)",
-                self.out.len()
-            ),
-            false => "$".into(),
+    fn backtracking(&mut self, element: String) -> String {
+        self.out.needs_backtracking = true;
+        element
+    }
+
+    fn line_anchor(&mut self, anchor: char) -> String {
+        self.out.anchors = Anchors::Lines;
+        match self.dialect {
+            Dialect::Plain | Dialect::Marked => format!("(?mR:{anchor})"),
+            Dialect::Backtracking if anchor == '^' => {
+                format!(r"(?:(?<![^{TERMINATORS}])(?!\z){OUTSIDE_CRLF})")
+            }
+            Dialect::Backtracking => format!("(?:(?![^{TERMINATORS}]){OUTSIDE_CRLF})"),
         }
+    }
+
+    fn end(&mut self) -> String {
+        let is_final = self.out.anchors == Anchors::None && self.rest.chars().all(|c| c == ')');
+        self.out.anchors = self.out.anchors.max(if is_final { Anchors::FinalEnd } else { Anchors::Ends });
+        match self.dialect {
+            Dialect::Plain => "$".into(),
+            Dialect::Marked => r"((?:(?mR:$)\r?\n?|[\x{85}\x{2028}\x{2029}])\z)".into(),
+            Dialect::Backtracking => format!(r"(?:(?=(?:\r\n|[{TERMINATORS}])?\z){OUTSIDE_CRLF})"),
+        }
+    }
+
+    /// As in Java, further digits belong to the number for as long as there is such a group.
+    fn backreference(&mut self) -> Result<String, Unsupported> {
+        let mut number = if self.eat("k<") {
+            let name = self.until('>')?;
+            self.groups.iter().position(|own| *own == name).map(|at| at + 1)
+        } else {
+            let has_group = |digits: &usize| self.number(*digits).is_some_and(|it| it <= self.groups.len());
+            let digits = (1..).take_while(has_group).last().unwrap_or(0);
+            self.number(digits).filter(|_| self.take(digits).is_some())
+        };
+        number.take_if(|_| self.has('i'));
+        let number = number.ok_or("a backreference with the flag i, or to no earlier group")?;
+        Ok(self.backtracking(format!(r"(?:\{number})")))
+    }
+
+    fn number(&self, digits: usize) -> Option<usize> {
+        self.rest.get(..digits)?.parse().ok()
     }
 
     fn group(&mut self) -> Result<String, Unsupported> {
         self.outer.push(self.flags.clone());
         if !self.eat("?") {
+            self.groups.push("");
             return Ok("(".into());
-        } else if ["=", "!", "<=", "<!", ">"].iter().any(|start| self.rest.starts_with(start)) {
-            return Err("lookaround and atomic groups");
+        } else if let Some(kind) = ["=", "!", "<=", "<!", ">"].into_iter().find(|kind| self.eat(kind)) {
+            return Ok(self.backtracking(format!("(?{kind}")));
         } else if self.eat("<") || self.eat("P<") {
-            return self.until('>').map(|_| "(".into());
+            let name = self.until('>')?;
+            self.groups.push(name);
+            return Ok("(".into());
         }
         let mut is_set = true;
         loop {
@@ -184,7 +259,7 @@ impl<'a> Translation<'a> {
     }
 
     fn literal(&mut self, c: char) -> Result<char, Unsupported> {
-        const UNKNOWN: Unsupported = "a backreference or an unknown escape sequence";
+        const UNKNOWN: Unsupported = "an unknown escape sequence";
         if c != '\\' {
             return Ok(c);
         }

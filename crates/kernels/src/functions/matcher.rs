@@ -1,15 +1,30 @@
-//! A regular expression that matches as in Java, in linear time.
+//! A regular expression that matches as in Java. It backtracks only where an automaton would give another result.
 
-use super::java_regex::{END_MARK, START_MARK, translate};
+use super::java_regex::{Anchors, Dialect, translate};
 use crate::{Error, Result};
+use regex_syntax::hir::{Hir, HirKind};
 use std::fmt;
 use std::ops::Range;
 
+/// For one match.
+const BACKTRACKS_MAX: usize = 10_000_000;
+const RARE_TERMINATORS: [char; 3] = ['\u{85}', '\u{2028}', '\u{2029}'];
+
 pub(super) struct Regex {
     pattern: String,
-    plain: regex::Regex,
-    /// For text that is empty or ends with a line terminator, if the pattern has anchors that this affects.
-    marked: Option<regex::Regex>,
+    usual: Engine,
+    anchors: Anchors,
+    /// Java ends a loop after an empty iteration, and an automaton skips that. So positions differ, but the same texts match.
+    has_empty_loop: bool,
+    /// For these two cases, if the usual engine is an automaton.
+    exact: Option<Engine>,
+}
+
+/// One for each [`Dialect`].
+enum Engine {
+    Plain(regex::Regex),
+    Marked(regex::Regex),
+    Backtracking(fancy_regex::Regex),
 }
 
 impl Regex {
@@ -17,70 +32,120 @@ impl Regex {
         let unsupported = |cause: &str| {
             Error::new(format!("the regular expression '{pattern}' is invalid or not supported: {cause}"))
         };
-        // The other lines of an error show the translation.
-        let compile = |text: &str| {
-            regex::Regex::new(text)
-                .map_err(|error| unsupported(error.to_string().rsplit("error: ").next().unwrap_or("")))
+        let compile = |dialect| Engine::new(pattern, dialect).map_err(|cause| unsupported(&cause));
+        let plain = translate(pattern, Dialect::Plain).map_err(unsupported)?;
+        let has_empty_loop = regex_syntax::parse(&plain.text).is_ok_and(|tree| has_empty_loop(&tree));
+        let (usual, exact) = match plain.anchors {
+            _ if plain.needs_backtracking => (Dialect::Backtracking, None),
+            Anchors::None if !has_empty_loop => (Dialect::Plain, None),
+            Anchors::FinalEnd if !has_empty_loop => (Dialect::Plain, Some(Dialect::Marked)),
+            Anchors::None | Anchors::FinalEnd | Anchors::Ends | Anchors::Lines => {
+                (Dialect::Plain, Some(Dialect::Backtracking))
+            }
         };
-        let [plain, marked] =
-            [false, true].map(|has_marks| translate(pattern, has_marks).map_err(unsupported));
-        let (plain, marked) = (plain?, marked?);
-        let marked = (marked != plain).then(|| compile(&marked)).transpose()?;
-        Ok(Self { pattern: pattern.into(), plain: compile(&plain)?, marked })
+        let (usual, exact) = (compile(usual)?, exact.map(compile).transpose()?);
+        Ok(Self { pattern: pattern.into(), usual, anchors: plain.anchors, has_empty_loop, exact })
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.pattern.is_empty()
     }
 
-    pub(super) fn is_match(&self, text: &str) -> bool {
-        if self.marked_for(text).is_some() {
-            self.find(text, 0, 0).is_some()
-        } else {
-            self.plain.is_match(text)
+    pub(super) fn is_match(&self, text: &str) -> Result<bool> {
+        match self.engine(self.is_affected(text)) {
+            Engine::Plain(regex) | Engine::Marked(regex) => Ok(regex.is_match(text)),
+            Engine::Backtracking(regex) => regex.is_match(text).map_err(|_| self.too_expensive()),
         }
     }
 
-    /// A group of the first match from an offset on.
-    pub(super) fn find(&self, text: &str, from: usize, group: usize) -> Option<Range<usize>> {
-        let Some(marked) = self.marked_for(text) else {
-            let found = match group {
-                0 => self.plain.find_at(text, from),
-                _ => self.plain.captures_at(text, from)?.get(group),
-            };
-            return Some(found?.range());
-        };
-        let captures = marked.captures_at(text, from)?;
-        let all = || marked.capture_names().zip(captures.iter());
-        let marks =
-            |kind| all().filter_map(move |(name, found)| name?.starts_with(kind).then_some(found?.start()));
-        // No line begins at the end of the text.
-        if marks(START_MARK).any(|at| at == text.len()) {
-            return None;
-        }
-        let (found, end) = (all().filter(|(name, _)| name.is_none()).nth(group)?.1?, marks(END_MARK).min());
-        let [start, end] = [found.start(), found.end()].map(|at| at.min(end.unwrap_or(at)));
-        Some(start..end)
+    /// A group of the first match.
+    pub(super) fn find(&self, text: &str, group: usize) -> Result<Option<Range<usize>>> {
+        self.locator(text).find(text, 0, group).map_err(|_| self.too_expensive())
     }
 
     /// The text around the matches. As in Java, an empty match can directly follow another match.
-    pub(super) fn split<'a>(&self, text: &'a str) -> Vec<&'a str> {
-        let (mut parts, mut start, mut from) = (Vec::new(), 0, 0);
-        while let Some(found) = (from <= text.len()).then(|| self.find(text, from, 0)).flatten() {
+    pub(super) fn split<'a>(&self, text: &'a str) -> Result<Vec<&'a str>> {
+        let (engine, mut parts, mut start, mut from) = (self.locator(text), Vec::new(), 0, 0);
+        while from <= text.len()
+            && let Some(found) = engine.find(text, from, 0).map_err(|_| self.too_expensive())?
+        {
             parts.push(&text[start..found.start]);
             start = found.end;
             from = start
                 + if found.is_empty() { text[start..].chars().next().map_or(1, char::len_utf8) } else { 0 };
         }
         parts.push(&text[start..]);
-        parts
+        Ok(parts)
     }
 
-    fn marked_for(&self, text: &str) -> Option<&regex::Regex> {
-        let is_affected =
-            |_: &_| text.is_empty() || text.ends_with(['\n', '\r', '\u{85}', '\u{2028}', '\u{2029}']);
-        self.marked.as_ref().filter(is_affected)
+    fn locator(&self, text: &str) -> &Engine {
+        self.engine(self.has_empty_loop || self.is_affected(text))
     }
+
+    fn engine(&self, is_exact: bool) -> &Engine {
+        self.exact.as_ref().filter(|_| is_exact).unwrap_or(&self.usual)
+    }
+
+    /// Whether the anchors of an automaton would match in other places of a text.
+    fn is_affected(&self, text: &str) -> bool {
+        let ends_line = || text.ends_with(['\n', '\r']) || text.ends_with(RARE_TERMINATORS);
+        match self.anchors {
+            Anchors::None => false,
+            Anchors::FinalEnd | Anchors::Ends => ends_line(),
+            Anchors::Lines => text.is_empty() || ends_line() || text.contains(RARE_TERMINATORS),
+        }
+    }
+
+    fn too_expensive(&self) -> Error {
+        Error::new(format!(
+            "the regular expression '{self}' backtracks too much for this text: remove its nested repetitions, or shorten the text"
+        ))
+    }
+}
+
+impl Engine {
+    fn new(pattern: &str, dialect: Dialect) -> Result<Self, String> {
+        let text = translate(pattern, dialect)?.text;
+        // The other lines of an error show the translation.
+        let automaton = || {
+            regex::Regex::new(&text)
+                .map_err(|error| error.to_string().rsplit("error: ").next().unwrap_or_default().to_owned())
+        };
+        match dialect {
+            Dialect::Plain => automaton().map(Self::Plain),
+            Dialect::Marked => automaton().map(Self::Marked),
+            // Its optimizer would merge nested loops, which changes their groups.
+            Dialect::Backtracking => fancy_regex::RegexBuilder::new(&text)
+                .optimize(false)
+                .backtrack_limit(BACKTRACKS_MAX)
+                .build()
+                .map(Self::Backtracking)
+                .map_err(|error| error.to_string().split_once(": ").unwrap_or_default().1.to_owned()),
+        }
+    }
+
+    /// A group of the first match from an offset on.
+    fn find(&self, text: &str, from: usize, group: usize) -> fancy_regex::Result<Option<Range<usize>>> {
+        Ok(match self {
+            Self::Plain(regex) if group == 0 => regex.find_at(text, from).map(|found| found.range()),
+            Self::Plain(regex) => regex.captures_at(text, from).and_then(|all| Some(all.get(group)?.range())),
+            Self::Marked(regex) => regex.captures_at(text, from).and_then(|all| {
+                let mark = all.len() - 1;
+                let (found, end) = (all.get(group).filter(|_| group < mark)?, all.get(mark));
+                let end = end.map_or(text.len(), |terminator| terminator.start());
+                Some(found.start().min(end)..found.end().min(end))
+            }),
+            Self::Backtracking(regex) => {
+                regex.captures_from_pos(text, from)?.and_then(|all| Some(all.get(group)?.range()))
+            }
+        })
+    }
+}
+
+fn has_empty_loop(tree: &Hir) -> bool {
+    let is_one = matches!(tree.kind(), HirKind::Repetition(repetition)
+        if repetition.max != Some(1) && repetition.sub.properties().minimum_len() == Some(0));
+    is_one || tree.kind().subs().iter().any(has_empty_loop)
 }
 
 impl fmt::Display for Regex {
@@ -110,13 +175,28 @@ mod tests {
             (r"[\w-.]+\Q+(\E\h\R", "a-b.c+( \r\n", "#"),
             (r"\p{L}+|\p{Punct}", "中é!¡", "##¡"),
             (r"(?x) [a-z&&[^b]] # (", "a b", "# b"),
+            ("(?m)^|$", "a\u{2028}b\r\nc", "#a#\u{2028}#b#\r\n#c#"),
+            ("(a*|b)*", "ab", "##b#"),
+            (r"(?<=a)b(?!c)", "abc ab", "abc a#"),
+            (r"(?<x>.)\1\k<x>0", "aaa0 aab0", "# aab0"),
+            ("a++a|(?>b+)", "aabb", "aa#"),
             (r"[\u4e00-\u9fa5]{2}", "中文字", "#字"),
         ] {
-            assert_eq!(Regex::new(pattern).unwrap().split(text).join("#"), replaced, "{pattern}");
+            assert_eq!(Regex::new(pattern).unwrap().split(text).unwrap().join("#"), replaced, "{pattern}");
         }
-        assert_eq!(Regex::new("x$|(?<name>b$)").unwrap().find("ab\n", 0, 1), Some(1..2));
-        for pattern in ["a++", r"(a)\1", "(?=a)", "[a", "(", "a{", r"\p{Nothing}"] {
+        assert_eq!(Regex::new("x|(?<name>b$)").unwrap().find("ab\n", 1).unwrap(), Some(1..2));
+        assert_eq!(Regex::new("(a*)+").unwrap().find("aa", 1).unwrap(), Some(2..2));
+        for pattern in [r"(a)\2", r"(?i)(a)\1", "[a", "(", "a{", r"\p{Nothing}"] {
             assert!(Regex::new(pattern).is_err(), "{pattern}");
         }
+    }
+
+    #[test]
+    fn backtracking_is_limited_and_avoided_where_an_automaton_is_exact() {
+        let text = "a".repeat(40) + "!\n";
+        assert!(!Regex::new("^(a*)*$").unwrap().is_match(text.trim_end()).unwrap());
+        assert_eq!(Regex::new("^(a+)+$").unwrap().find(&text, 1).unwrap(), None);
+        let error = Regex::new(r"^(a+)+\1$").unwrap().is_match(&text).unwrap_err();
+        assert!(error.to_string().contains("backtracks too much"), "{error}");
     }
 }

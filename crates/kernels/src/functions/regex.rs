@@ -4,10 +4,10 @@ use super::Rule;
 use super::call::{Call, Typed};
 use super::collection::map;
 use super::matcher::Regex;
-use super::rows::{Bool, Text, each_row};
+use super::rows::{Bool, Text};
 use super::string::texts;
 use crate::{Error, Result, types};
-use arrow::array::{ArrayRef, AsArray as _, Scalar};
+use arrow::array::{Array, ArrayRef, AsArray as _, Scalar};
 use arrow::buffer::OffsetBuffer;
 use arrow::compute::kernels::comparison::like;
 use arrow::datatypes::DataType;
@@ -75,16 +75,30 @@ fn regexp(name: &str, mut arguments: Vec<Typed>) -> Result<Option<Typed>> {
     let call = match name {
         // In Flink, the empty expression matches nothing.
         "REGEXP" => Call::new(label, DataType::Boolean, move |arrays| {
-            Ok(each_row!(arrays, (text: Text) -> Bool, Some(!regex.is_empty() && regex.is_match(text))))
+            each_text::<Bool, _>(arrays, |_, text| Ok(Some(!regex.is_empty() && regex.is_match(text)?)))
         }),
         "REGEXP_EXTRACT" => Call::new(label, DataType::Utf8, move |arrays| {
-            Ok(each_row!(arrays, (text: Text) -> Text, text.get(regex.find(text, 0, group)?)))
+            each_text::<Text, _>(arrays, |_, text| Ok(regex.find(text, group)?.map(|found| &text[found])))
         }),
         _ => Call::new(label, DataType::Utf8, move |arrays| {
-            Ok(each_row!(arrays, (text: Text, new: Text) -> Text, Some(regex.split(text).join(new))))
+            let new = arrays[1].as_string::<i32>();
+            each_text::<Text, _>(arrays, |row, text| {
+                new.is_valid(row).then(|| Ok(regex.split(text)?.join(new.value(row)))).transpose()
+            })
         }),
     };
+    // The limit on backtracking does not count as a failure, because that would change the plans of existing jobs.
     call.infallible().apply(arguments).map(Some)
+}
+
+/// Evaluates each row whose first argument is not NULL.
+pub(super) fn each_text<'a, A: Array + FromIterator<Option<T>> + 'static, T>(
+    arrays: &'a [ArrayRef],
+    evaluate: impl Fn(usize, &'a str) -> Result<Option<T>>,
+) -> Result<ArrayRef> {
+    let texts = arrays[0].as_string::<i32>().iter().enumerate();
+    let rows = texts.map(|(row, text)| text.map_or(Ok(None), |text| evaluate(row, text)));
+    Ok(Arc::new(rows.collect::<Result<A>>()?))
 }
 
 fn text_to_map(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
@@ -95,14 +109,15 @@ fn text_to_map(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
         _ => return Ok(None),
     };
     let (outer, inner) = (Regex::new(outer)?, Regex::new(inner)?);
-    if outer.is_match("") || inner.is_match("") {
+    if outer.is_match("")? || inner.is_match("")? {
         return Err(Error::new(
             "a delimiter is a regular expression that must not match empty text: write \\| for |",
         ));
     }
     let call = Call::new(format!("{name}/{outer}/{inner}/"), types::map(DataType::Utf8), move |arrays| {
         let texts = arrays[0].as_string::<i32>().iter();
-        let rows: Vec<_> = texts.map(|text| entries(text.unwrap_or_default(), &outer, &inner)).collect();
+        let rows = texts.map(|text| entries(text.unwrap_or_default(), &outer, &inner));
+        let rows = rows.collect::<Result<Vec<_>>>()?;
         let keys: Text = rows.iter().flatten().map(|(key, _)| Some(*key)).collect();
         let values: Text = rows.iter().flatten().map(|(_, value)| *value).collect();
         let offsets = OffsetBuffer::from_lengths(rows.iter().map(BTreeMap::len));
@@ -112,11 +127,12 @@ fn text_to_map(name: &str, arguments: Vec<Typed>) -> Result<Option<Typed>> {
 }
 
 /// Java drops empty pairs at the end.
-fn entries<'a>(text: &'a str, outer: &Regex, inner: &Regex) -> BTreeMap<&'a str, Option<&'a str>> {
-    let mut pairs = outer.split(text);
+fn entries<'a>(text: &'a str, outer: &Regex, inner: &Regex) -> Result<BTreeMap<&'a str, Option<&'a str>>> {
+    let mut pairs = outer.split(text)?;
     while pairs.pop_if(|pair| pair.is_empty()).is_some() {}
     let entry = |pair: &'a str| {
-        inner.find(pair, 0, 0).map_or((pair, None), |found| (&pair[..found.start], Some(&pair[found.end..])))
+        let found = inner.find(pair, 0)?;
+        Ok(found.map_or((pair, None), |found| (&pair[..found.start], Some(&pair[found.end..]))))
     };
     pairs.into_iter().map(entry).collect()
 }

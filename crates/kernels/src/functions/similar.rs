@@ -3,8 +3,8 @@
 use super::Rule;
 use super::call::Call;
 use super::matcher::Regex;
-use super::regex::escape_character;
-use super::rows::{Bool, Text, each_row};
+use super::regex::{each_text, escape_character};
+use super::rows::Bool;
 use super::string::texts;
 use crate::Error;
 use arrow::datatypes::DataType;
@@ -32,7 +32,7 @@ pub(super) const RULES: &[(&str, Rule)] = &[("SIMILAR TO", |name, arguments| {
     let translated = translate(pattern, escape_character(&arguments)?).ok_or_else(invalid)?;
     let regex = Regex::new(&format!(r"\A(?:{translated})\z"))?;
     let call = Call::new(format!("{name}/{regex}/"), DataType::Boolean, move |arrays| {
-        Ok(each_row!(arrays, (text: Text) -> Bool, Some(regex.is_match(text))))
+        each_text::<Bool, _>(arrays, |_, text| regex.is_match(text).map(Some))
     });
     call.infallible().apply([arguments.remove(0)]).map(Some)
 })];

@@ -16,6 +16,8 @@ CREATE TABLE texts (id INT, s STRING, u STRING, n INT, k INT, y BYTES);
 
 CREATE TABLE patterns (id INT, s STRING, p STRING);
 
+CREATE TABLE lines (id INT, s STRING);
+
 -- Text to be cast or parsed.
 CREATE TABLE numerals (id INT, s STRING);
 
