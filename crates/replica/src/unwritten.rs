@@ -4,7 +4,7 @@
 //! partitions. And the second batch of a new producer could overtake its first.
 
 use crate::ProduceError;
-use base::{Instant, Span};
+use base::{Instant, Span, planted};
 use std::collections::BTreeMap;
 use wire::ErrorCode;
 use wire::record::BatchHeader;
@@ -13,14 +13,20 @@ use wire::record::BatchHeader;
 const KEPT_FOR: Span = Span::from_secs(5);
 const PRODUCERS_MAX: usize = 4_096;
 
-/// By producer id and epoch: the base sequence, and when it was refused.
 #[derive(Debug, Default)]
-pub(crate) struct Unwritten(BTreeMap<(i64, i16), (i32, Instant)>);
+pub(crate) struct Unwritten {
+    /// By producer id and epoch: the base sequence, and when it was refused.
+    batches: BTreeMap<(i64, i16), (i32, Instant)>,
+    /// When the outdated ones were last removed.
+    swept_at: Instant,
+}
 
 impl Unwritten {
     pub(crate) fn check(&self, header: &BatchHeader, now: Instant) -> Result<(), ProduceError> {
-        match self.0.get(&(header.producer_id, header.producer_epoch)) {
-            Some(&(sequence, at)) if header.base_sequence > sequence && now.since(at) < KEPT_FOR => {
+        match self.batches.get(&(header.producer_id, header.producer_epoch)) {
+            Some(&(sequence, at))
+                if header.base_sequence > sequence && now.since(at) < KEPT_FOR && !planted!(C18) =>
+            {
                 let text = format!("the earlier batch with sequence {sequence} could not be written");
                 Err(ProduceError::new(ErrorCode::KafkaStorageError, text))
             }
@@ -31,15 +37,18 @@ impl Unwritten {
     /// Records the outcome of an append.
     pub(crate) fn note(&mut self, header: &BatchHeader, error: Option<&ProduceError>, now: Instant) {
         let producer = (header.producer_id, header.producer_epoch);
-        if !self.0.is_empty() {
-            let is_retried = |own, sequence| (own, sequence) == (producer, header.base_sequence);
-            self.0.retain(|own, (sequence, at)| now.since(*at) < KEPT_FOR && !is_retried(*own, *sequence));
+        if self.batches.get(&producer).is_some_and(|(sequence, _)| *sequence == header.base_sequence) {
+            self.batches.remove(&producer);
+        }
+        if now.since(self.swept_at) >= KEPT_FOR {
+            self.batches.retain(|_, (_, at)| now.since(*at) < KEPT_FOR);
+            self.swept_at = now;
         }
         if error.is_some_and(|error| error.code == ErrorCode::KafkaStorageError)
             && header.producer_id >= 0
-            && self.0.len() < PRODUCERS_MAX
+            && self.batches.len() < PRODUCERS_MAX
         {
-            self.0.insert(producer, (header.base_sequence, now));
+            self.batches.insert(producer, (header.base_sequence, now));
         }
     }
 }

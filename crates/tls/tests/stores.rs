@@ -411,6 +411,23 @@ fn a_certificate_in_the_trust_store_needs_no_issuer() {
 }
 
 #[test]
+fn a_certificate_that_looks_self_signed_is_accepted_once_it_is_in_the_trust_store() {
+    let (authority, key) = (Authority::new(), KeyPair::generate().unwrap());
+    let mut params = CertificateParams::new(["localhost".to_owned()]).unwrap();
+    params.distinguished_name.push(DnType::CommonName, "test CA");
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    let own = Issued { certificate: params.signed_by(&key, &authority.0).unwrap(), key };
+    let connect = |trusted: String| {
+        let trusted = Certificates::read(&source(trusted.as_bytes())).unwrap();
+        let client = client(Some(own.identity()), Some(&trusted), HostNames::Checked, &Versions::default());
+        let server = listener(own.identity(), Some(&trusted), ClientAuth::Required);
+        shake_hands(server, client.unwrap(), "localhost").map(drop)
+    };
+    assert_eq!(connect(authority.0.pem()), Err(rustls::CertificateError::UnknownIssuer.into()));
+    assert_eq!(connect(authority.0.pem() + &own.certificate.pem()), Ok(()));
+}
+
+#[test]
 fn an_issuer_is_named_if_it_expires_first() {
     let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
     params.distinguished_name.push(DnType::CommonName, "old");

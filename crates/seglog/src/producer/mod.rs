@@ -377,8 +377,9 @@ impl ProducerStates {
 
     /// Removes producers that were inactive for `expiration` and have no open transaction.
     pub fn expire(&mut self, now: Timestamp, expiration: Span) {
-        self.producers
-            .retain(|_, state| state.txn_first_offset.is_some() || now.since(state.seen) < expiration);
+        self.producers.retain(|_, state| {
+            (state.txn_first_offset.is_some() && !planted!(C19)) || now.since(state.seen) < expiration
+        });
     }
 
     /// Forgets everything.

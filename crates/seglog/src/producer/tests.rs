@@ -180,6 +180,11 @@ fn time_and_nothing_else_expires_producers() {
 }
 
 #[test]
+fn the_planted_bug_of_expiration_is_caught() {
+    base::plant::assert_caught(base::plant::Bug::C19, time_and_nothing_else_expires_producers);
+}
+
+#[test]
 fn snapshots_read_back_with_the_last_batch_of_each_window() {
     let mut states =
         applied(&[batch(1, 2, 0, 3, 0), batch(1, 2, 3, 2, 3), transactional(batch(5, 0, 0, 4, 5))]);

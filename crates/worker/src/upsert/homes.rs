@@ -46,7 +46,41 @@ impl Homes {
             state.set(space.key(&[id]), [&old.partition.to_be_bytes()[..], &key[..]].concat(), false);
             (old.home, self.is_used) = (Some(Box::new((old.partition, key.clone()))), Some(true));
         }
-        new.home.clone_from(&old.home);
+        new.home = old.home.clone().filter(|_| !base::planted!(G28));
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_row_keeps_its_first_record_key_until_it_is_deleted() {
+        let mut state = State::default();
+        let record = |(partition, key): (i32, &'static str)| Record {
+            partition,
+            key: Some(key.into()),
+            ..Record::default()
+        };
+        // Each step has a new worker.
+        let mut replace = |old, new: Option<(i32, &'static str)>| {
+            let (mut old, mut new) = (record(old), new.map(record));
+            Homes::new(0).pass_on(b"id", (&mut old, new.as_mut()), |_, _| true, &mut state).unwrap();
+            [old.home, new.and_then(|new| new.home)].map(|home| home.map(|home| *home))
+        };
+        let first = Some((0, Bytes::from("a")));
+        assert_eq!(replace((0, "a"), Some((1, "b"))), [first.clone(), first.clone()]);
+        assert_eq!(replace((1, "b"), Some((2, "c"))), [first.clone(), first.clone()]);
+        assert_eq!(replace((2, "c"), None), [first, None]);
+        assert_eq!(replace((2, "c"), Some((2, "c"))), [None, None]);
+    }
+
+    #[test]
+    fn its_planted_bug_is_caught() {
+        base::plant::assert_caught(
+            base::plant::Bug::G28,
+            a_row_keeps_its_first_record_key_until_it_is_deleted,
+        );
     }
 }
