@@ -156,6 +156,8 @@ pub enum WarningKind {
     UnguardedSource,
     /// A former source still has a replication slot of the job.
     SlotLeft,
+    /// Its worker has crashed, and has not caught up since.
+    Crashed,
     /// One of a later release.
     #[serde(other)]
     Other,
@@ -163,7 +165,7 @@ pub enum WarningKind {
 
 impl WarningKind {
     /// Those of this release.
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::DeadLetters,
         Self::LateRecords,
         Self::DroppedFields,
@@ -175,6 +177,7 @@ impl WarningKind {
         Self::SlowsSource,
         Self::UnguardedSource,
         Self::SlotLeft,
+        Self::Crashed,
     ];
 
     /// Whether the rows that a job has written may be wrong or incomplete, which only a rebuild corrects.
@@ -192,6 +195,7 @@ impl WarningKind {
             | Self::SlowsSource
             | Self::UnguardedSource
             | Self::SlotLeft
+            | Self::Crashed
             | Self::Other => false,
         }
     }

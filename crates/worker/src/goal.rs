@@ -2,6 +2,7 @@
 
 use crate::clock;
 use crate::cluster::{Cluster, Offsets};
+use crate::parent::Parent;
 use crate::source::stable_ends;
 use crate::stop::Stop;
 use client::OffsetSpec;
@@ -15,16 +16,24 @@ const STATUS_AGE_MILLIS: i64 = 1_500;
 /// The rounds that a watermark takes to follow that of a job before it: up to two proposals, each with a status of that job.
 const UPSTREAM_ROUNDS: u64 = 12;
 
-/// Another producer of the output can keep a transaction open for longer.
-const MARKERS_TIMEOUT: Duration = Duration::from_secs(5);
+/// A longer wait for markers is reported. Another producer of the output can keep a transaction open for minutes.
+const MARKERS_PATIENCE: Duration = Duration::from_secs(5);
 const MARKERS_POLL: Duration = Duration::from_millis(20);
 
-/// Waits until what is written to a topic can be read, if the user may describe it. The markers of a transaction follow its commit.
-pub(crate) fn await_markers(cluster: &Cluster, topic: &str) {
-    let Ok(written) = cluster.offsets(topic, OffsetSpec::Latest) else { return };
-    let is_behind = |stable: Offsets| written.iter().any(|(index, end)| stable.get(index) < Some(end));
-    let deadline = clock::now() + MARKERS_TIMEOUT;
-    while stable_ends(cluster, topic).is_ok_and(is_behind) && clock::now() < deadline {
+/// Waits until what is written to a topic can be read. The markers of a transaction follow its commit.
+pub(crate) fn await_markers(cluster: &Cluster, topic: &str, parent: &Parent) -> Result<(), Stop> {
+    let (written, start) = (cluster.offsets(topic, OffsetSpec::Latest)?, clock::now());
+    loop {
+        let stable = stable_ends(cluster, topic)?;
+        let Some((index, _)) = written.iter().find(|(index, end)| stable.get(index) < Some(end)) else {
+            return Ok(());
+        };
+        if clock::now() - start >= MARKERS_PATIENCE {
+            parent.warn_once(format!(
+                "the result can be read when an open transaction in {topic}-{index} ends or times out"
+            ))?;
+            parent.flush()?;
+        }
         cluster.sleep(MARKERS_POLL);
     }
 }

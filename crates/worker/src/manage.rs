@@ -439,11 +439,13 @@ impl Manager<'_> {
         let (deadline, mut goal, mut warned) = (clock::now() + START_TIMEOUT, None, BTreeSet::new());
         loop {
             let job = self.find(Some(name))?.pop().filter(|job| job.revision > before);
-            let output = job.as_ref().filter(|job| !job.is_connector && !job.is_replication());
+            let output = job.as_ref().filter(|job| self.waits && !job.is_connector && !job.is_replication());
             let output = output.map(|job| job.output.clone());
             let (exists, status) = (job.is_some(), job.map(|job| job.status).unwrap_or_default());
             let finish = || {
-                output.iter().for_each(|topic| crate::goal::await_markers(self.cluster, topic));
+                output
+                    .iter()
+                    .try_for_each(|topic| crate::goal::await_markers(self.cluster, topic, self.parent))?;
                 self.report_rejected(name, &status)
             };
             let detail = status.detail.as_deref().unwrap_or("it has not reported yet");

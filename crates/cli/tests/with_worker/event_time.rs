@@ -5,6 +5,8 @@ use super::recovery::workers;
 use crate::harness::{eventually, run, signal};
 use client::core::parse_addresses;
 use client::{ProducerRecord, ProducerSettings, TransactionSettings, TransactionalProducer};
+use std::io::{BufRead as _, BufReader};
+use std::process::{Command, Stdio};
 
 const TIMED: &str = "(ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '5' SECOND)";
 
@@ -223,23 +225,67 @@ fn an_open_transaction_is_named_by_a_job_without_windows_and_by_its_readers() {
          INSERT INTO kept SELECT * FROM t WHERE MINUTE(ts) < 9; INSERT INTO copied SELECT * FROM kept;
          CREATE TABLE counts AS SELECT COUNT(*) AS n FROM copied GROUP BY TUMBLE(ts, INTERVAL '1' MINUTE)"
     ));
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let mut producer = runtime.block_on(async {
-        let settings = ProducerSettings::new(parse_addresses(&node.kafka).unwrap());
-        let mut producer =
-            TransactionalProducer::init(settings, TransactionSettings::new("t")).await.unwrap();
-        let value = Some(r#"{"ts":"2026-01-01 00:02:00"}"#.into());
-        let record = ProducerRecord { topic: "t".into(), value, ..Default::default() };
-        producer.send(record).await.unwrap().await.unwrap();
-        producer
-    });
+    let commit = open_transaction(&node, "t");
     node.becomes("kept", "running", "it waits for t-0, which has an open transaction");
     node.becomes(
         "counts",
         "running",
         "the job copied, which writes copied and waits for an open transaction",
     );
-    runtime.block_on(producer.commit()).unwrap();
+    commit();
     node.shows("SELECT n FROM counts", "1");
     eventually(|| node.job("kept")["detail"].clone(), serde_json::Value::is_null);
+}
+
+#[test]
+fn wait_returns_only_when_the_result_can_be_read() {
+    let node = Node::new(&[]);
+    node.topics("t o", 1);
+    node.say("produce t", r#"{"ts":"2026-01-01 00:00:01"}"#);
+    let commit = open_transaction(&node, "o");
+    let script = format!("CREATE TABLE t {TIMED}; CREATE TABLE o {TIMED}; INSERT INTO o SELECT * FROM t");
+    let mut command = node.command(&["sql", &script, "--wait", "--timeout", "90"]);
+    let mut waiting = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let mut said = BufReader::new(waiting.stderr.take().unwrap()).lines();
+    assert!(said.any(|line| line.unwrap().contains("an open transaction in o-0")));
+    assert!(waiting.try_wait().unwrap().is_none());
+    commit();
+    assert!(waiting.wait().unwrap().success());
+    assert_eq!(node.query("SELECT COUNT(*) FROM o"), "2");
+}
+
+#[test]
+fn a_crash_is_reported_until_the_job_has_caught_up() {
+    let node = Node::new(&[]);
+    node.topics("t", 1);
+    node.start(&format!("CREATE TABLE t {TIMED}; CREATE TABLE o AS SELECT * FROM t"));
+    // The job cannot catch up while the one before it is paused, and a transaction leaves it a lag.
+    node.start(&format!("CREATE TABLE o {TIMED}; CREATE TABLE reader AS SELECT * FROM o"));
+    node.say("job pause o", "");
+    let commit = open_transaction(&node, "o");
+    eventually(|| node.job("reader"), |job| job["is_current"] == false && job["lag"] == 1);
+    let worker = eventually(|| workers(&node), |all| all.len() == 1);
+    assert!(Command::new("kill").arg("-9").args(worker).status().unwrap().success());
+    node.warns("reader", "crashed", "SIGKILL");
+    eventually(|| run(&mut node.command(&["doctor"]), "").1, |said| said.contains("has not caught up"));
+    commit();
+    eventually(
+        || node.job("reader"),
+        |job| job["state"] == "running" && job["warnings"] == serde_json::json!([]),
+    );
+}
+
+/// Writes a record in a transaction, which the result commits.
+fn open_transaction(node: &Node, topic: &str) -> impl FnOnce() + use<> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    let mut producer = runtime.block_on(async {
+        let settings = ProducerSettings::new(parse_addresses(&node.kafka).unwrap());
+        let mut producer =
+            TransactionalProducer::init(settings, TransactionSettings::new("t")).await.unwrap();
+        let value = Some(r#"{"ts":"2026-01-01 00:02:00"}"#.into());
+        let record = ProducerRecord { topic: topic.into(), value, ..Default::default() };
+        producer.send(record).await.unwrap().await.unwrap();
+        producer
+    });
+    move || runtime.block_on(producer.commit()).unwrap()
 }

@@ -7,7 +7,7 @@ use broker::{Action, CLUSTER_NAME, Caller, Operation, Principal, ResourceType};
 use cluster::config::{JobOwner, SqlJob};
 use cluster::controller::OTTLA_VERSION;
 use jobs::protocol::{Event, Request, Task};
-use jobs::{FORMAT_2_LEVEL, State, Status, Upstream};
+use jobs::{FORMAT_2_LEVEL, State, Status, Upstream, Warning, WarningKind};
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -45,6 +45,8 @@ pub(super) struct Runner {
     pub(super) directory: PathBuf,
     status: Status,
     has_committed: bool,
+    /// The cause of the last crash, until the job has caught up. A job that crashes between commits is mostly `running`.
+    crash: Option<String>,
     /// The `ottla.version` when its worker was started.
     level: i16,
 }
@@ -57,6 +59,7 @@ impl Runner {
             job,
             status: Status::default(),
             has_committed: false,
+            crash: None,
             level: 0,
         }
     }
@@ -104,7 +107,7 @@ impl Runner {
                 End::Done => return,
                 End::Retry(cause) => cause,
                 End::Crash(cause) if crashes + 1 < CRASHES_MAX => {
-                    crashes += 1;
+                    (crashes, self.crash) = (crashes + 1, Some(cause.clone()));
                     // The local store is only a cache, and may be the cause.
                     if crashes == CRASHES_MAX - 1 {
                         let directory = self.directory.clone();
@@ -139,7 +142,20 @@ impl Runner {
         self.publish(self.status.clone().stopped(state, detail));
     }
 
-    fn publish(&mut self, status: Status) {
+    fn publish(&mut self, mut status: Status) {
+        let has_stopped = matches!(status.state, State::Paused | State::Finished | State::Failed);
+        self.crash.take_if(|_| status.is_current || status.lag == Some(0) || has_stopped);
+        status.warnings.retain(|warning| warning.kind != WarningKind::Crashed);
+        status.warnings.extend(self.crash.iter().filter(|_| status.state != State::Waiting).map(|cause| {
+            Warning {
+                kind: WarningKind::Crashed,
+                cause: format!("its worker has crashed, and has not caught up since: {cause}"),
+                remedy: format!(
+                    "No record is lost. If `ottla job describe {}` shows further restarts, remove that cause",
+                    self.job.name
+                ),
+            }
+        }));
         if status.records_in > Some(0) && !std::mem::replace(&mut self.has_committed, true) {
             let node = self.node.clone();
             tokio::spawn(first_commit::record(node.admin(), move || node.view(), self.job.clone()));

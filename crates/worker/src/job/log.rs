@@ -26,7 +26,7 @@ use jobs::protocol::Task;
 
 /// Half of the `delete.retention.ms` of state topics. A store that is further behind may miss a deletion.
 const STALE_AFTER_MILLIS: i64 = 12 * 3_600_000;
-const WAITS: &str = "its transaction: a leader or the transaction coordinator is unavailable, a disk is full, or too few replicas are in sync (see `ottla doctor`)";
+const WAITS: &str = "its transaction: a leader or the transaction coordinator is unavailable, a disk is full, too few replicas are in sync, or an output topic was deleted (see `ottla doctor`)";
 
 pub(crate) struct Log<'a> {
     cluster: &'a Cluster,
