@@ -113,11 +113,12 @@ impl Catalog for Tables<'_> {
         } else {
             Format::Json
         };
+        let reader_id = infer::reader_id(&sample, name, &self.schemas);
         Ok(Some(sql::Topic::Inferred {
-            columns: infer::columns(&sample, &self.schemas),
+            columns: infer::columns(&sample, reader_id, &self.schemas),
             is_compacted,
             format,
-            reader_id: infer::reader_id(&sample, &self.schemas),
+            reader_id,
         }))
     }
 }

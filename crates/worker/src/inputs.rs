@@ -47,7 +47,7 @@ impl Input {
             let Some(table) = table else { continue };
             let upserts = table
                 .is_updating()
-                .then(|| Upserts::new(number, &table, reading, storage == Storage::Format1))
+                .then(|| Upserts::new(number, &table, &schema, reading, storage == Storage::Format1))
                 .transpose()?;
             let (decoder, has_watermark) = (
                 Decoder::new(&schema, &table, storage == Storage::Files)?.wanting(wanted),
@@ -72,13 +72,13 @@ impl Input {
 
     /// Where its records have not matched its table since the last call.
     pub(crate) fn take_findings(&mut self) -> impl Iterator<Item = crate::format::Finding> {
-        let of_keys = self.upserts.as_mut().and_then(|upserts| upserts.finding.take());
+        let of_updates = self.upserts.as_mut().map(|upserts| std::mem::take(&mut upserts.findings));
         self.shared
             .as_deref()
             .into_iter()
             .chain([&self.decoder])
             .flat_map(Decoder::take_findings)
-            .chain(of_keys)
+            .chain(of_updates.into_iter().flatten())
     }
 
     /// Its columns, if it shares a decoder with others and no record fails in that.

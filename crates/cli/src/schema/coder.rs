@@ -99,9 +99,9 @@ impl Schemas {
         self.source_in(&self.registry.get(&format!("/schemas/{path}"))?)
     }
 
-    /// The subjects that have the schema at such a path, also deleted ones.
-    pub(crate) fn subjects(&self, path: &str) -> Done<Value> {
-        self.registry.get(&format!("/schemas/{path}/subjects?deleted=true"))
+    /// The subjects and versions that have the schema at such a path, also deleted ones.
+    pub(crate) fn versions(&self, path: &str) -> Done<Value> {
+        self.registry.get(&format!("/schemas/{path}/versions?deleted=true"))
     }
 
     fn source_in(&self, found: &Value) -> Done<Source> {

@@ -187,14 +187,16 @@ fn opened<'a>(
 
 fn schema(registry: Done<&Schemas>, path: &str) -> SchemaReply {
     // If its subjects cannot be read, a table that names a registry has to reject the schema.
-    let subjects = |registry: &Schemas| registry.subjects(path).unwrap_or_else(|_| json!([]));
-    match registry.and_then(|registry| Ok((registry.source(path)?, subjects(registry)))) {
-        Ok(((schema_type, text, references), subjects)) => {
+    let versions = |registry: &Schemas| registry.versions(path).unwrap_or_else(|_| json!([]));
+    match registry.and_then(|registry| Ok((registry.source(path)?, versions(registry)))) {
+        Ok(((schema_type, text, references), versions)) => {
             let references: Vec<_> =
                 references.into_iter().map(|one| json!({ "name": one.name, "schema": one.text })).collect();
-            SchemaReply::Found(
-                json!({ "schemaType": schema_type, "schema": text, "references": references, "subjects": subjects }),
-            )
+            let subjects =
+                Vec::from_iter(versions.as_array().into_iter().flatten().map(|one| &one["subject"]));
+            SchemaReply::Found(json!({
+                "schemaType": schema_type, "schema": text, "references": references, "subjects": subjects, "versions": versions,
+            }))
         }
         Err(failure) if failure.is_not_found() => SchemaReply::Missing(failure.to_string()),
         Err(failure) => SchemaReply::Failed(failure.to_string()),

@@ -177,3 +177,18 @@ fn a_migration_that_is_killed_at_any_step_retracts_duplicates_without_the_input(
     });
     assert!(job.output().ends_with("{\"s\":21,\"ids\":6}\n{\"s\":22,\"ids\":6}\n"), "{}", job.output());
 }
+
+#[test]
+fn a_migrated_copy_deletes_a_row_under_the_record_key_that_it_has_kept() {
+    let mut job = Job::new("(id INT PRIMARY KEY NOT ENFORCED, v INT)", "SELECT * FROM t", "");
+    job.node.say("produce t -K |", "{\"id\": 1}|{\"id\":1,\"v\":10}\n{\"id\":1}|{\"id\":1,\"v\":20}\n");
+    job.task.level = 8;
+    job.start("a", None).until(|seen| seen.has_read(2));
+    job.task.level = 9;
+    job.node.say("produce t -Z -K |", "{\"id\":1}|\n");
+    job.start("a", None).until(|seen| seen.has_read(3));
+    let records = job.node.records("out", r"%k|%v\n");
+    let latest =
+        std::collections::BTreeMap::from_iter(records.lines().filter_map(|line| line.split_once('|')));
+    assert!(latest.len() == 2 && latest.values().all(|value| !value.contains('v')), "{records}");
+}

@@ -165,6 +165,25 @@ fn avro_times_keep_their_units_and_a_later_version_may_have_a_lower_id() {
 }
 
 #[test]
+fn the_newest_schema_is_the_highest_version_in_any_order_of_records() {
+    let node = Node::new(&[]);
+    let kind = |symbols: &str| {
+        format!(r#"{{"name":"e","type":{{"type":"enum","name":"E","symbols":[{symbols}],"default":"A"}}}}"#)
+    };
+    for fields in [kind(r#""A""#) + r#",{"name":"gone","type":"int","default":0}"#, kind(r#""A","B""#)] {
+        let schema = format!(r#"{{"type":"record","name":"R","fields":[{fields}]}}"#);
+        std::fs::write(node.data.path().join("s.avsc"), schema).unwrap();
+        node.say("schema register p-value s.avsc", "");
+    }
+    node.topics("p", 1);
+    // Version 2 with `B`, and then version 1 with `A`.
+    node.write("p", &["0|1|k|\0\0\0\0\x02\x02", "0|2|k|\0\0\0\0\x01\0\x02"]);
+    assert_eq!(node.query("SELECT e FROM p"), "B A");
+    let said = node.start("CREATE TABLE p (gone INT); CREATE TABLE o AS SELECT gone FROM p");
+    assert!(said.contains("the column `gone` has gone"), "{said}");
+}
+
+#[test]
 fn match_rowtime_gives_a_point_in_time_in_utc() {
     let node = Node::new(&[]);
     node.say("produce p", r#"{"s":0}"#);
@@ -214,6 +233,39 @@ fn an_invalid_byte_or_a_repeated_key_leaves_the_rest_of_a_value() {
     // Its bytes are `caf` and 0xE9.
     node.start(&format!("{table}; CREATE TABLE o WITH ('format' = 'raw') AS SELECT 1667327721 AS n FROM p"));
     node.shows("CREATE TABLE o (s STRING) WITH ('format' = 'raw'); SELECT s FROM o", "caf\u{fffd}");
+}
+
+#[test]
+fn json_may_have_raw_control_characters_and_integers_with_exponents() {
+    let node = Node::new(&[]);
+    let rows = ["{\"s\":\"\\\"\t\\\\\",\t\"n\":1.7E9}", r#"{"s":"","n":-9.007199254740993e15}"#];
+    node.say("produce plain", &rows.join("\n"));
+    node.say("produce events", &rows.map(|row| format!(r#"{{"op":"c","after":{row}}}"#)).join("\n"));
+    let query = |name: &str, format: &str| {
+        node.query(&format!(
+            "CREATE TABLE {name} (s STRING, n BIGINT) WITH ('format' = '{format}');
+             SELECT ASCII(SUBSTRING(s, 2)), n FROM {name} ORDER BY n"
+        ))
+    };
+    assert_eq!(
+        [query("plain", "json"), query("events", "debezium-json")],
+        ["0,-9007199254740993 9,1700000000"; 2]
+    );
+    node.say("produce plain", r#"{"n":1.75E1}"#);
+    assert!(query("plain", "json").contains("1.75E1 is not a valid BIGINT"));
+}
+
+#[test]
+fn a_nan_in_avro_leaves_the_other_values_of_its_batch() {
+    let node = Node::new(&[]);
+    let schema = r#"{"type":"record","name":"P","fields":[{"name":"x","type":"float"}]}"#;
+    std::fs::write(node.data.path().join("s.avsc"), schema).unwrap();
+    node.say("schema register p-value s.avsc", "");
+    node.say("produce p --schema", "{\"x\":0.1}\n{\"x\":\"NaN\"}");
+    assert_eq!(
+        node.query("CREATE TABLE p (x DOUBLE); SELECT x FROM p ORDER BY x"),
+        "0.10000000149011612 NaN"
+    );
 }
 
 #[test]

@@ -169,6 +169,56 @@ fn an_event_is_rejected_if_its_meaning_depends_on_whether_record_keys_are_unique
 }
 
 #[test]
+fn earlier_events_show_whether_the_zeros_of_a_deletion_are_placeholders() {
+    let node = Node::new(&[]);
+    let (full, partial) = (r#""op":"u","before":{"k":7,"v":1}"#, r#""op":"u""#);
+    for (name, first, connector, rows, warning) in [
+        ("full_rows", full, "postgresql", "7,2", "is not the row with its record key"),
+        ("mysql_rows", r#""op":"c""#, "mysql", "7,2", "is not the row with its record key"),
+        ("only_keys", partial, "postgresql", "", ""),
+        ("unknown_rows", r#""op":"c""#, "postgresql", "", "only zeros and nulls"),
+    ] {
+        node.topics(name, 1);
+        let deletion =
+            format!(r#"{{"op":"d","before":{{"k":7,"v":0}},"source":{{"connector":"{connector}"}}}}"#);
+        let events = [format!(r#"{{{first},"after":{{"k":7,"v":2}}}}"#), deletion, String::new()];
+        node.write(name, &events.map(|event| format!(r#"0|1|{{"k":7}}|{event}"#)));
+        let said = node.start(&format!(
+            "CREATE TABLE {name} (k INT, v INT) WITH ('format' = 'debezium-json');
+             CREATE TABLE {name}_copy (PRIMARY KEY (k) NOT ENFORCED) AS SELECT * FROM {name}"
+        ));
+        assert_eq!(node.query(&format!("SELECT * FROM {name}_copy")), rows, "{name}");
+        let is_warned = said.contains("only zeros and nulls") || said.contains("rejected");
+        assert!(said.contains(warning) && is_warned != warning.is_empty(), "{name}: {said}");
+    }
+}
+
+#[test]
+fn a_column_that_change_events_have_lost_is_reported() {
+    let node = Node::new(&[]);
+    node.topics("t", 2);
+    let table = "CREATE TABLE t (id INT PRIMARY KEY NOT ENFORCED, v INT, unused INT) WITH ('format' = 'debezium-json')";
+    let write =
+        |place: &str, row: &str| node.write("t", &[format!(r#"{place}|k|{{"op":"c","after":{row}}}"#)]);
+    // The source has added the column, whichever partition is read last.
+    write("0|1", r#"{"id":1}"#);
+    write("1|2", r#"{"id":2,"v":null}"#);
+    write("0|1", r#"{"id":3}"#);
+    node.start(&format!("{table}; CREATE TABLE o AS SELECT id, v FROM t"));
+    let is_warned =
+        || node.script(&format!("{table}; SELECT id, v FROM t"), &[]).1.contains("lacks the column");
+    let has_no_warning =
+        || eventually(|| node.job("o")["warnings"].clone(), |all| *all == serde_json::json!([]));
+    assert!(!is_warned());
+    has_no_warning();
+    write("0|3", r#"{"id":4,"renamed":4}"#);
+    node.warns("o", "schema-change", "lacks the column `v`");
+    assert!(is_warned());
+    write("1|4", r#"{"id":5,"v":5}"#);
+    has_no_warning();
+}
+
+#[test]
 fn events_find_their_rows_after_the_source_has_dropped_a_column() {
     let node = Node::new(&[]);
     node.topics("t", 1);

@@ -228,11 +228,14 @@ impl Call<'_> {
         let references = resolve(self.state, &names::join(&context, ""), &content.references);
         let references = references.map_err(|error| Failure::invalid_schema(error.to_string()))?;
         let shown = references.iter().map(|other| json!({"name": other.name, "schema": other.text}));
+        let versions = self.state.schema(&context, id).into_iter().flat_map(|(_, versions)| versions);
+        let versions = versions.map(|(subject, version)| json!({"subject": subject, "version": version}));
         text(&json!({
             "schemaType": content.schema_type,
             "schema": content.text,
             "references": shown.collect::<Vec<_>>(),
             "subjects": self.subjects,
+            "versions": versions.collect::<Vec<_>>(),
         }))
     }
 

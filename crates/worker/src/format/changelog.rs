@@ -3,6 +3,7 @@
 pub(crate) use super::debezium::Event;
 
 use super::debezium::{self, member};
+use super::json::read::with_escaped_controls;
 use super::schemas::{Payload, Schemas};
 use crate::record::Record;
 use arrow::datatypes::TimeUnit;
@@ -76,7 +77,10 @@ impl Changelog {
             schemas.check_origin(schema, &self.topic, &self.encoding)?;
         }
         let json = schemas.json(Payload::value(record))?;
-        let whole = JsonText::parse(&json).map_err(|error| Error::new(format!("invalid JSON: {error}")))?;
+        let mut escaped = None;
+        let whole = JsonText::parse(&json)
+            .or_else(|_| JsonText::parse(escaped.insert(with_escaped_controls(&json))))
+            .map_err(|error| Error::new(format!("invalid JSON: {error}")))?;
         let is_included = self.included.iter().all(|(name, regex)| {
             member(whole, name).and_then(JsonText::string).is_some_and(|value| regex.is_match(&value))
         });
@@ -125,6 +129,7 @@ impl Changelog {
         let event = |before: Option<String>, after| Event {
             has_predecessor: before.is_some(),
             is_creation: false,
+            logs_whole_rows: false,
             before,
             after,
         };

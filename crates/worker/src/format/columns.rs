@@ -179,7 +179,7 @@ pub(super) fn parse<'a>(
             data_type,
         )?
     } else if data_type.is_integer() {
-        cast(&texts.map(|text| integer(&text?)).collect::<Int64Array>(), data_type)?
+        cast(&texts.map(|text| integer(&text?, cx)).collect::<Int64Array>(), data_type)?
     } else {
         let rounds = |text: &str| matches!(data_type, DataType::Decimal128(_, scale) if cx.is_inferred && scale_of(text) > i64::from(*scale));
         let texts: StringArray = texts.map(|text| text.filter(|text| !rounds(text))).collect();
@@ -188,10 +188,15 @@ pub(super) fn parse<'a>(
 }
 
 /// Unlike a cast, this drops no fraction but zeros.
-fn integer(text: &str) -> Option<i64> {
+fn integer(text: &str, cx: &Context<'_>) -> Option<i64> {
     text.parse().ok().or_else(|| {
-        let (whole, fraction) = text.split_once('.')?;
-        whole.parse().ok().filter(|_| fraction.bytes().all(|digit| digit == b'0'))
+        // A job of an earlier release has rejected exponents.
+        let (digits, exponent) =
+            text.split_once(['e', 'E']).filter(|_| !cx.keeps_json).unwrap_or((text, "0"));
+        let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
+        let (fraction, exponent) = (fraction.trim_end_matches('0'), exponent.parse::<u8>().ok()?.into());
+        let is_whole = fraction.len() <= exponent && whole.ends_with(|last: char| last.is_ascii_digit());
+        format!("{whole}{fraction:0<exponent$}").parse().ok().filter(|_| is_whole)
     })
 }
 

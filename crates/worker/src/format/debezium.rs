@@ -14,6 +14,9 @@ use sql::{Error, Result, Table};
 pub(crate) const UNCHANGED: [&str; 2] =
     ["\"__debezium_unavailable_value\"", "\"X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==\""];
 
+/// The connectors whose `before` never has placeholders.
+const WHOLE_ROWS: [&str; 4] = ["mysql", "mariadb", "sqlserver", "db2"];
+
 /// The row before and after a change, as JSON objects.
 pub(crate) struct Event {
     pub(crate) before: Option<String>,
@@ -22,6 +25,8 @@ pub(crate) struct Event {
     pub(crate) has_predecessor: bool,
     /// Whether it inserts one that no earlier event has.
     pub(crate) is_creation: bool,
+    /// Whether it is a deletion from a database that always logs the whole old row.
+    pub(crate) logs_whole_rows: bool,
 }
 
 /// The columns of a table with change events.
@@ -74,18 +79,27 @@ pub(crate) fn parse(whole: JsonText<'_>, columns: &Columns) -> Result<Event> {
     let event = payload.unwrap_or(whole);
     let row =
         |name: &str| member(event, name).map(|row| with_logical_types(row, field(&schema, name), columns));
+    let change = |after| Event {
+        before: row("before"),
+        after,
+        has_predecessor: true,
+        is_creation: false,
+        logs_whole_rows: false,
+    };
     match (member(event, "op").and_then(JsonText::string).as_deref(), row("after")) {
         (Some(op @ ("c" | "r")), after @ Some(_)) => {
             // A replication, whose events have no version, repeats a row in a snapshot to replace it.
             let is_copy =
                 op == "r" && member(event, "source").is_some_and(|own| member(own, "version").is_none());
-            Ok(Event { before: None, after, has_predecessor: false, is_creation: !is_copy })
+            Ok(Event { before: None, has_predecessor: false, is_creation: !is_copy, ..change(after) })
         }
-        (Some("u"), after @ Some(_)) => {
-            Ok(Event { before: row("before"), after, has_predecessor: true, is_creation: false })
-        }
+        (Some("u"), after @ Some(_)) => Ok(change(after)),
         (Some("d"), _) => {
-            Ok(Event { before: row("before"), after: None, has_predecessor: true, is_creation: false })
+            let connector = member(event, "source").and_then(|source| member(source, "connector")?.string());
+            Ok(Event {
+                logs_whole_rows: connector.is_some_and(|name| WHOLE_ROWS.contains(&&*name)),
+                ..change(None)
+            })
         }
         (Some("t"), _) => Err(Error::new("the source table was truncated, and its rows stay here")),
         _ => Err(Error::new("expected a change event of Debezium, with `op` and `after`")),

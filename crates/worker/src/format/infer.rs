@@ -14,11 +14,9 @@ const FIELDS_MAX: usize = 1_000;
 const DEPTH_MAX: usize = 20;
 
 /// The columns in the order in which they first occur. A record that is no object has none.
-pub(crate) fn columns(records: &[Record], schemas: &Schemas<'_>) -> Vec<Field> {
-    let (reader, mut seen) = (
-        reader_id(records, schemas).and_then(|id| schemas.get(SchemaRef::Id(id)).ok()),
-        std::collections::BTreeSet::new(),
-    );
+pub(crate) fn columns(records: &[Record], reader_id: Option<i32>, schemas: &Schemas<'_>) -> Vec<Field> {
+    let (reader, mut seen) =
+        (reader_id.and_then(|id| schemas.get(SchemaRef::Id(id)).ok()), std::collections::BTreeSet::new());
     let resolved = |record: Payload<'_>| match (&*schemas.get(record.framed()?.0).ok()?, reader.as_deref()) {
         (Parsed::Avro(writer), Some(Parsed::Avro(reader))) => Some(writer.resolver(Some(reader)).row_type()),
         _ => schemas.row_type(record),
@@ -41,8 +39,8 @@ pub(crate) fn columns(records: &[Record], schemas: &Schemas<'_>) -> Vec<Field> {
     columns.into_iter().map(|column| Field::new(column.name(), settle(column.data_type()), true)).collect()
 }
 
-/// The Avro schema that some records have begun to use last. Older ones are resolved against it.
-pub(crate) fn reader_id(records: &[Record], schemas: &Schemas<'_>) -> Option<i32> {
+/// The newest Avro schema of some records of a topic. Older ones are resolved against it.
+pub(crate) fn reader_id(records: &[Record], topic: &str, schemas: &Schemas<'_>) -> Option<i32> {
     let avro = records
         .iter()
         .map(Payload::value)
@@ -54,7 +52,11 @@ pub(crate) fn reader_id(records: &[Record], schemas: &Schemas<'_>) -> Option<i32
             *first = value.timestamp().min(*first);
         }
     }
-    since.into_iter().max_by_key(|(id, first)| (*first, *id)).map(|(id, _)| id)
+    let rank = |(id, first): &(i32, Option<i64>)| (*first, SchemaRef::Id(*id));
+    since
+        .into_iter()
+        .max_by(|first, second| schemas.order([first, second].map(rank), topic))
+        .map(|(id, _)| id)
 }
 
 pub(super) fn of_schema(row_type: &RowType) -> DataType {

@@ -13,6 +13,7 @@ use serde_json::Value;
 use sql::{Encoding, Error, Format, Result};
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
@@ -66,6 +67,8 @@ pub(crate) struct Schemas<'a> {
     known: RefCell<BTreeMap<SchemaRef, Result<Rc<Parsed>>>>,
     /// The subjects that have each schema, if the registry has named them.
     subjects: RefCell<BTreeMap<SchemaRef, Vec<String>>>,
+    /// The version of each schema by its subjects, likewise.
+    versions: RefCell<BTreeMap<SchemaRef, BTreeMap<String, i64>>>,
     /// The ids whose subjects were read again since missing schemas were last forgotten.
     refreshed: RefCell<BTreeSet<SchemaRef>>,
     resolvers: RefCell<BTreeMap<SchemaRef, formats::avro::Resolver>>,
@@ -79,6 +82,7 @@ impl<'a> Schemas<'a> {
             parent,
             known: RefCell::new(BTreeMap::new()),
             subjects: RefCell::new(BTreeMap::new()),
+            versions: RefCell::new(BTreeMap::new()),
             refreshed: RefCell::new(BTreeSet::new()),
             resolvers: RefCell::new(BTreeMap::new()),
             forgotten_at: Cell::new(None),
@@ -134,15 +138,29 @@ impl<'a> Schemas<'a> {
     fn note_subjects(&self, schema: SchemaRef, found: &Value) {
         let subjects = serde_json::from_value(found["subjects"].clone()).ok();
         self.subjects.borrow_mut().extend(subjects.map(|subjects| (schema, subjects)));
+        let versions = found["versions"].as_array().into_iter().flatten();
+        let versions =
+            versions.filter_map(|one| Some((one["subject"].as_str()?.to_owned(), one["version"].as_i64()?)));
+        self.versions.borrow_mut().insert(schema, versions.collect());
+    }
+
+    /// Orders two schemas of some topics by their versions, because a later version can have a lower id. Without a common
+    /// subject, the timestamps of their first records decide.
+    pub(super) fn order(&self, [first, second]: [(Option<i64>, SchemaRef); 2], topics: &str) -> Ordering {
+        let all = self.versions.borrow();
+        let by_version = all.get(&first.1).zip(all.get(&second.1)).and_then(|(own, other)| {
+            let common = own.iter().filter(|(subject, _)| other.contains_key(*subject));
+            let (subject, version) = common.max_by_key(|(subject, _)| is_of_topic(subject, topics))?;
+            Some(version.cmp(&other[subject]))
+        });
+        by_version.unwrap_or_else(|| first.cmp(&second))
     }
 
     /// Fails if a table names a registry, and a schema belongs to none of its topics here. Each registry assigns its own ids,
     /// so the record would probably be decoded by an unrelated schema.
     pub(super) fn check_origin(&self, schema: SchemaRef, topics: &str, encoding: &Encoding) -> Result<()> {
-        let is_own = |subject: &String| {
-            let topic = subject.strip_suffix("-value").or_else(|| subject.strip_suffix("-key"));
-            encoding.option("subject") == Some(subject) || topics.split(';').any(|own| Some(own) == topic)
-        };
+        let is_own =
+            |subject: &String| encoding.option("subject") == Some(subject) || is_of_topic(subject, topics);
         let is_foreign = || self.subjects.borrow().get(&schema).is_some_and(|all| !all.iter().any(is_own));
         let SchemaRef::Id(id) = schema else { return Ok(()) };
         if !encoding.names_registry || encoding.keeps_json || !is_foreign() {
@@ -219,6 +237,11 @@ impl<'a> Schemas<'a> {
             .cloned()
             .unwrap_or_else(|| Err(Error::new(format!("the schema {schema} was not fetched"))))
     }
+}
+
+fn is_of_topic(subject: &str, topics: &str) -> bool {
+    let topic = subject.strip_suffix("-value").or_else(|| subject.strip_suffix("-key"));
+    topics.split(';').any(|own| Some(own) == topic)
 }
 
 fn parse(found: &Value) -> Result<Parsed, String> {

@@ -124,6 +124,14 @@ impl ByKey {
         Ok(None)
     }
 
+    /// Applies a record that state format 1 has passed on with its own record key.
+    pub(super) fn adopt(&mut self, write: Write, names: Names, to: &mut Target<'_>) -> Result<()> {
+        let homes = self.homes.take();
+        let applied = self.apply(write, names, to);
+        self.homes = homes;
+        applied.map(drop)
+    }
+
     fn replace(
         &mut self,
         key: Vec<u8>,

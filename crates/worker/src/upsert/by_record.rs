@@ -24,7 +24,7 @@ const NO_KEY: &str = "a record of an upsert table needs a key; only with one par
 
 pub(crate) struct ByRecord {
     space: Space,
-    /// The record keys whose next tombstone belongs to a rejected deletion.
+    /// The record keys whose next tombstone belongs to a rejected deletion, and without a key the table's replica identity.
     spared: Space,
     /// The primary key, which stands in for the key of a record that has none.
     key: Vec<String>,
@@ -115,6 +115,7 @@ impl ByRecord {
             only: self.space.key(&[&partition, BY_KEY, &bounded(key)]),
             scope: self.space.key(&[&partition, BY_SHARED_KEY, &digest(key)]),
             spared: self.spared.key(&[&partition, &digest(key)]),
+            identity: self.spared.key(&[]),
             index: &self.by_content.as_ref()?.index,
         })
     }

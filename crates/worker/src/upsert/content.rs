@@ -33,7 +33,7 @@ impl Content {
             || self.0.iter().all(|text| text.as_deref().is_some_and(|text| !is_placeholder(text)))
     }
 
-    /// Whether an old row is not this one.
+    /// Whether an old row that may have placeholders is not this one.
     pub(super) fn contradicts(
         &self,
         old: &Self,

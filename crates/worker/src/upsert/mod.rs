@@ -8,6 +8,7 @@ mod homes;
 mod identity;
 mod index;
 mod lifetimes;
+mod lost_columns;
 mod shared_keys;
 pub(crate) mod stand_in;
 mod stored;
@@ -17,13 +18,16 @@ pub(crate) use by_key::Retention;
 pub(crate) use by_record::ByRecord;
 
 use crate::format::changelog::Changelog;
-use crate::format::{Finding, Schemas, VALUE_HEADER};
+use crate::format::{Schemas, VALUE_HEADER};
 use crate::record::{CLEANUP_MILLIS, Record};
 use crate::stop::Stop;
+use arrow::datatypes::Schema;
 use by_key::{ByKey, Target};
 use dataflow::State;
 use jobs::{Warning, WarningKind};
+use lost_columns::LostColumns;
 use sql::{Error, Reading, Result, Table};
+use std::collections::BTreeMap;
 use stored::{Surprise, Write};
 
 /// The subjects of its warnings. Only the second is withdrawn.
@@ -38,7 +42,9 @@ pub(crate) struct Upserts {
     reading: Reading,
     table: String,
     pub(crate) retention: Retention,
-    pub(crate) finding: Option<Finding>,
+    lost_columns: LostColumns,
+    /// By subject.
+    pub(crate) findings: BTreeMap<String, Option<Warning>>,
 }
 
 /// What some records mean.
@@ -55,8 +61,14 @@ pub(crate) fn has_decoded_keys(table: &Table) -> bool {
 }
 
 impl Upserts {
-    /// Those of the source with a number.
-    pub(crate) fn new(number: u16, table: &Table, reading: Reading, has_format_1: bool) -> Result<Self> {
+    /// Those of the source with a number, which needs some of the table's columns.
+    pub(crate) fn new(
+        number: u16,
+        table: &Table,
+        needed: &Schema,
+        reading: Reading,
+        has_format_1: bool,
+    ) -> Result<Self> {
         let by_key = (has_decoded_keys(table) && !has_format_1)
             .then(|| ByKey::new(number, table, reading))
             .transpose()?;
@@ -67,7 +79,8 @@ impl Upserts {
             reading,
             table: table.name.clone(),
             retention: Retention::Expiring,
-            finding: None,
+            lost_columns: LostColumns::new(table, needed),
+            findings: BTreeMap::new(),
         })
     }
 
@@ -84,6 +97,7 @@ impl Upserts {
             rejected.extend(self.add_writes(record, schemas, &mut writes).err().map(|error| (at, error)));
             origins.resize(writes.len(), at);
         }
+        self.findings.extend(self.lost_columns.check(&writes));
         if let Some(by_key) = &mut self.by_key {
             let (names, mut target) = (
                 by_key.identifier.names(&writes, schemas),
@@ -112,6 +126,10 @@ impl Upserts {
                 Some(Surprise::SharedKey) => {
                     self.warn(KEYS, "an insertion has the record key of another row, and both are kept")
                 }
+                Some(Surprise::BlankRow) => self.warn(
+                    KEYS,
+                    "a deletion has only zeros and nulls beside its record key, and has deleted the row with that key, which may be another",
+                ),
                 Some(Surprise::UnknownRow) => self.warn(
                     UNKNOWN_ROWS,
                     "an event changes a row whose insertion has not been read: that is missing, has other values, or is in another partition",
@@ -119,7 +137,7 @@ impl Upserts {
                 None => {}
             }
             if self.by_record.has_settled(state) {
-                self.finding = Some((format!("{} {UNKNOWN_ROWS}", self.table), None));
+                self.findings.insert(format!("{} {UNKNOWN_ROWS}", self.table), None);
             }
         }
         rejected.dedup_by_key(|(at, _)| *at);
@@ -129,10 +147,10 @@ impl Upserts {
     fn warn(&mut self, subject: &str, what: &str) {
         let cause = format!("in `{}`, {what}", self.table);
         let remedy = "If some columns identify its rows, declare a PRIMARY KEY".to_owned();
-        self.finding = Some((
+        self.findings.insert(
             format!("{} {subject}", self.table),
             Some(Warning { kind: WarningKind::DroppedFields, cause, remedy }),
-        ));
+        );
     }
 
     fn add_writes(&self, record: &Record, schemas: &Schemas<'_>, writes: &mut Vec<Write>) -> Result<()> {
@@ -190,7 +208,7 @@ impl Upserts {
         for (((write, names), before), old) in writes(true).into_iter().zip(names).zip(before).zip(&records) {
             let (is_unchanged, mut changes) = (before.row == names.row, Vec::new());
             migrated.is_doubtful |= !is_unchanged || by_key.identifier.has_other_key(old, &names, schemas);
-            by_key.apply(
+            by_key.adopt(
                 write,
                 names,
                 &mut Target { state, schemas, changes: &mut changes, retention: Retention::Expiring },

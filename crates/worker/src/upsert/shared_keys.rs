@@ -4,6 +4,9 @@
 //! meets another row there, both are stored under the key and their content, and an event finds its row by `before`.
 //!
 //! An event is rejected if its meaning depends on whether the key is unique, or whether it is delivered twice, because the topic cannot tell.
+//!
+//! The old row of a deletion can consist of its key and of zeros and nulls. These are values if the database logs whole
+//! rows, and placeholders otherwise. Earlier events show which applies.
 
 use super::index::Index;
 use super::stored::{Change, Surprise, Write, decode};
@@ -27,7 +30,16 @@ pub(super) struct Rows<'a> {
     pub(super) scope: Vec<u8>,
     /// It is set between a rejected deletion and its tombstone.
     pub(super) spared: Vec<u8>,
+    /// It has the [`Identity`] that the table's latest update or deletion has shown.
+    pub(super) identity: Vec<u8>,
     pub(super) index: &'a Index,
+}
+
+/// What a database logs of old rows. The numbers are stored.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Identity {
+    Key = 0,
+    Full = 1,
 }
 
 type Outcome = Result<(Change, Option<Surprise>), Error>;
@@ -46,13 +58,36 @@ impl Rows<'_> {
             state.delete(self.spared.clone());
             return Ok(Ok(((None, None), None)));
         };
+        let identity = self.identity((record, event), state)?;
         if let Some(stored) = state.get(&self.only)? {
-            self.change_only((record, event), stored, state)
+            self.change_only((record, event), stored, identity, state)
         } else if state.prefixed(&self.scope).next().is_some() {
             self.change_one_of_several((record, event), state)
         } else {
             Ok(Ok(self.single()))
         }
+    }
+
+    /// Stores what an event shows. `None` if no event has shown it.
+    fn identity(&self, (record, event): (&Record, &Event), state: &mut State) -> Result<Option<Identity>> {
+        if !event.has_predecessor {
+            return Ok(None);
+        }
+        let known = state.get(&self.identity)?;
+        let known =
+            known.map(|stored| if stored == [Identity::Full as u8] { Identity::Full } else { Identity::Key });
+        let shown = match &event.before {
+            None => Identity::Key,
+            Some(_) if known == Some(Identity::Full) => return Ok(known),
+            Some(row) if event.logs_whole_rows || self.index.content(row).is_whole(self.is_value(record)) => {
+                Identity::Full
+            }
+            Some(_) => return Ok(known),
+        };
+        if known != Some(shown) {
+            state.put(self.identity.clone(), vec![shown as u8]);
+        }
+        Ok(Some(shown))
     }
 
     /// Whether a column is known not to be in the key of a record.
@@ -65,6 +100,7 @@ impl Rows<'_> {
         &self,
         (record, event): (&Record, &Event),
         stored: Vec<u8>,
+        identity: Option<Identity>,
         state: &mut State,
     ) -> Result<Outcome> {
         if !event.is_creation && event.before.is_none() {
@@ -77,11 +113,17 @@ impl Rows<'_> {
             (None, Some(new)) if new.digests(&[]) == row.digests(&[]) => {
                 return Ok(Err(Error::new(EQUAL_ROW)));
             }
-            (Some(old), new) if row.contradicts(&old, new.is_none(), self.is_value(record)) => {
+            (Some(old), new)
+                if row.contradicts(&old, new.is_none(), self.is_value(record))
+                    || (identity == Some(Identity::Full) && !row.agrees(&old)) =>
+            {
                 if new.is_none() {
                     state.put(self.spared.clone(), vec![1]);
                 }
                 return Ok(Err(Error::new(OTHER_ROW)));
+            }
+            (Some(old), None) if identity.is_none() && !row.agrees(&old) => {
+                return Ok(Ok((self.single().0, Some(Surprise::BlankRow))));
             }
             (None, Some(new)) => {
                 let place = self.index.add(&self.scope, &row, state)?;

@@ -8,6 +8,8 @@ SELECT * FROM ragged;
 CREATE TABLE nulls (id INT, s ARRAY<STRING>, a ARRAY<INT>, r ROW<x STRING, y INT>) WITH ('format' = 'csv', 'csv.null-literal' = 'n/a',
   'csv.ignore-parse-errors' = 'true');
 SELECT * FROM nulls;
+CREATE TABLE lenient (id INT, s STRING, n BIGINT) WITH ('format' = 'json');
+SELECT * FROM lenient;
 
 SET 'execution.runtime-mode' = 'streaming';
 CREATE TABLE canal (id INT, v STRING, n DECIMAL(5, 2)) WITH ('format' = 'canal-json', 'canal-json.table.include' = 't');

@@ -14,9 +14,33 @@ pub(crate) fn rows(
     fields: &[FieldRef],
     cx: &Context<'_>,
 ) -> Result<Vec<ArrayRef>> {
-    let objects =
-        texts.iter().map(|text| text.as_deref().map(object).transpose()).collect::<Result<Vec<_>>>()?;
-    columns::members(&objects, fields, cx)
+    let read = |texts: &[Option<Cow<'_, str>>]| -> Result<_> {
+        let objects = texts.iter().map(|text| text.as_deref().map(object).transpose());
+        Ok(columns::members(&objects.collect::<Result<Vec<_>>>()?, fields, cx))
+    };
+    // A job of an earlier release has rejected such records.
+    read(texts).or_else(|error| {
+        let escaped = Vec::from_iter(texts.iter().map(|text| text.as_deref().map(with_escaped_controls)));
+        if cx.keeps_json || escaped == texts { Err(error) } else { read(&escaped) }
+    })?
+}
+
+/// Like Flink, the formats accept control characters within strings.
+pub(crate) fn with_escaped_controls(json: &str) -> Cow<'_, str> {
+    if json.bytes().all(|byte| byte >= b' ') {
+        return json.into();
+    }
+    let (mut escaped, mut in_string, mut follows_backslash) = (String::new(), false, false);
+    for c in json.chars() {
+        if in_string && !follows_backslash && c < ' ' {
+            escaped += &format!("\\u{:04x}", u32::from(c));
+        } else {
+            escaped.push(c);
+        }
+        in_string ^= c == '"' && !follows_backslash;
+        follows_backslash = c == '\\' && !follows_backslash;
+    }
+    escaped.into()
 }
 
 fn object(text: &str) -> Result<JsonText<'_>> {

@@ -31,7 +31,7 @@ pub(super) struct Registered {
 }
 
 struct Written {
-    /// The timestamp of its first record. That orders the schemas, because a later version can have a lower id.
+    /// The timestamp of its first record.
     since: Option<i64>,
     /// For Avro.
     resolver: Option<Resolver>,
@@ -93,9 +93,10 @@ impl Registered {
         if let Some(id) = id {
             let rank = (writers.get(&id).map_or_else(|| payloads[0].timestamp(), |own| own.since), id);
             let ranks = || writers.iter().map(|(id, written)| (written.since, *id));
-            let is_newest = ranks().all(|other| other <= rank);
-            let previous =
-                ranks().filter(|other| *other < rank).max().and_then(|(_, id)| writers[&id].row.clone());
+            let order = |first: &_, second: &_| cx.schemas.order([*first, *second], cx.topic);
+            let is_newest = ranks().all(|other| order(&other, &rank).is_le());
+            let previous = ranks().filter(|other| order(other, &rank).is_lt()).max_by(order);
+            let previous = previous.and_then(|(_, id)| writers[&id].row.clone());
             let Written { resolver, difference, .. } = match writers.entry(id) {
                 Entry::Occupied(known) => known.into_mut(),
                 Entry::Vacant(new) => {
