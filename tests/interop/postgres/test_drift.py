@@ -1,5 +1,9 @@
 """Sources and targets that differ from what a job has known, although no statement fails."""
 
+import time
+
+import servers
+from faults import job
 from replication_case import ReplicationCase
 
 
@@ -44,3 +48,35 @@ class Drift(ReplicationCase):
         self.shows("waiting", "may lead to another database")
         self.target.sql("ALTER SCHEMA away RENAME TO _ottla")
         self.assert_equal_everywhere()
+
+    def test_collations_of_columns_and_domains_are_created(self):
+        blind = "CREATE COLLATION \"it's\" (provider = icu, locale = 'und-u-ks-level2', deterministic = false)"
+        self.on(self.source, f'{blind}; CREATE DOMAIN code AS text COLLATE "und-x-icu"')
+        self.start('v text COLLATE "it\'s", c code, g text GENERATED ALWAYS AS (upper(c)) STORED', "'a', 'ß'")
+        self.assertEqual(self.on(self.target, "SELECT g FROM t WHERE v = 'A'"), ["SS"])
+
+    def test_a_wider_partition_key_in_the_target_detaches_nothing(self):
+        for server, key in ((self.source, "int"), (self.target, "bigint")):
+            self.on(server, f"CREATE TABLE t (id {key} PRIMARY KEY) PARTITION BY RANGE (id)")
+            self.on(server, "CREATE TABLE p PARTITION OF t FOR VALUES FROM (1) TO (9) PARTITION BY RANGE (id)")
+            self.on(server, "CREATE TABLE leaf PARTITION OF p DEFAULT")
+        attachment = "SELECT xmin FROM pg_inherits WHERE inhrelid = 'p'::regclass"
+        before = self.on(self.target, attachment)
+        self.catch_up()
+        self.on(self.source, "INSERT INTO t VALUES (1); CREATE TABLE later (id int PRIMARY KEY)")
+        self.assert_equal_everywhere()
+        self.assertEqual(self.on(self.target, attachment), before)
+
+    def test_a_long_statement_under_a_default_role_is_no_lost_connection(self):
+        self.target.sql(f"""CREATE ROLE owner; CREATE USER rotated PASSWORD 'example' IN ROLE owner;
+            ALTER ROLE rotated SET role = owner; GRANT shop TO owner""")
+        self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY)")
+        self.node.cli("sql", "--wait", self.statement(**{"target.username": "rotated"}))
+        with servers.connect(self.target, "postgres") as blocker:
+            blocker.execute(f"BEGIN; LOCK {self.name}.t")
+            self.on(self.source, "INSERT INTO t VALUES (1)")
+            self.shows("waiting", "the target")
+            # Two inquiries would have ended the worker.
+            time.sleep(35)
+            self.assertEqual(job(self.node, self.name)["restarts"], 0)
+        self.node.cli("job", "verify", self.name)

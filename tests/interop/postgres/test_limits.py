@@ -205,6 +205,15 @@ class LimitTest(ReplicationCase):
         self.on(self.source, 'ALTER TABLE t REPLICA IDENTITY FULL; DROP INDEX CONCURRENTLY "My key"; UPDATE t SET n = 3')
         self.assert_equal_everywhere()
 
+    def test_the_guard_lets_no_update_fail_after_drop_owned_has_removed_a_key(self):
+        self.source.sql(f"CREATE ROLE leaver; CREATE DOMAIN {self.name}.id int; ALTER DOMAIN {self.name}.id OWNER TO leaver")
+        self.on(self.source, "CREATE TABLE t (id id PRIMARY KEY, n int); INSERT INTO t VALUES (1, 1)")
+        servers.guard(self.source)
+        self.addCleanup(self.source.sql, "DROP SCHEMA _ottla_guard CASCADE")
+        self.catch_up()
+        self.source.sql(f"BEGIN; DROP OWNED BY leaver CASCADE; UPDATE {self.name}.t SET n = 2; COMMIT")
+        self.assertEqual(self.on(self.source, "TABLE t"), ["2"])
+
     def test_concurrent_migrations_neither_fail_nor_wait_for_the_job(self):
         tables = "; ".join(f"CREATE TABLE {name} (id int PRIMARY KEY, v int)" for name in "ab")
         self.on(self.source, f"{tables}; INSERT INTO b VALUES (1, 1)")

@@ -166,6 +166,22 @@ class TableJobTest(Scenario):
         self.await_equal()
         await_job(self.node, JOB, "running")
 
+    def test_a_wal_sender_that_withholds_changes_shows_as_waiting(self) -> None:
+        self.start(servers.programs_of_18(self.stack))
+        self.source.sql("SELECT pg_create_physical_replication_slot('absent', true)")
+        self.source.sql("ALTER SYSTEM SET synchronized_standby_slots = absent; SELECT pg_reload_conf()")
+
+        def is_reported() -> bool:
+            self.source.sql(UPDATE)
+            status = job(self.node, JOB)
+            return bool(status["state"] == "waiting" and "has not advanced" in status["detail"])
+
+        await_result(self.node, JOB, "the state waiting", is_reported)
+        self.assertFalse(self.is_equal())
+        self.source.sql("ALTER SYSTEM RESET synchronized_standby_slots; SELECT pg_reload_conf()")
+        self.await_equal()
+        await_job(self.node, JOB, "running")
+
     def test_the_job_of_a_frozen_node_continues_on_another(self) -> None:
         self.source, self.target = self.database("source"), self.database("target")
         self.node = Node(self.stack, brokers=3)
@@ -218,6 +234,25 @@ class TableJobTest(Scenario):
 
 class ReplicationTest(TableJobTest):
     statement = staticmethod(servers.replication)
+
+    def test_it_waits_while_the_address_of_its_source_leads_to_another_server(self) -> None:
+        def serve(data: Path) -> None:
+            self.source.process.stop(signal.SIGQUIT)
+            self.source.process.command += ["-D", str(data)]
+            recover(self.source)
+
+        self.start()
+        self.node.cli("job", "verify", JOB)
+        other = self.database("other")
+        other.process.stop(signal.SIGQUIT)
+        serve(other.data)
+        await_result(self.node, JOB, "the wait", lambda: "another database" in (job(self.node, JOB)["detail"] or ""))
+        self.assertEqual(job(self.node, JOB)["state"], "waiting")
+        self.assertEqual(self.source.sql("SELECT 1 FROM pg_replication_slots UNION SELECT 1 FROM pg_publication"), [])
+        self.assertEqual(self.target.sql("SELECT count(*) FROM t"), ["10"])
+        serve(self.source.data)
+        self.source.sql(UPDATE)
+        self.await_equal()
 
 
 class WebTest(Scenario):

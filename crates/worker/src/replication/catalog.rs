@@ -63,12 +63,27 @@ const TYPES: &str = "
         CASE typtype
           WHEN 'e' THEN format('CREATE TYPE %s AS ENUM (%s)', t.oid::regtype,
             (SELECT string_agg(quote_literal(enumlabel), ', ' ORDER BY enumsortorder) FROM pg_enum WHERE enumtypid = t.oid))
-          WHEN 'd' THEN format('CREATE DOMAIN %s AS %s', t.oid::regtype, format_type(typbasetype, typtypmod))
+          WHEN 'd' THEN concat(own.definition || '; ',
+            format('CREATE DOMAIN %s AS %s', t.oid::regtype, format_type(typbasetype, typtypmod)), ' COLLATE ' || own.name)
           WHEN 'r' THEN (SELECT format('CREATE TYPE %s AS RANGE (subtype = %s)', t.oid::regtype, rngsubtype::regtype)
                          FROM pg_range WHERE rngtypid = t.oid)
           WHEN 'c' THEN (SELECT format('CREATE TYPE %s AS (%s)', t.oid::regtype, fields)
                          FROM pg_class WHERE oid = typrelid AND relkind = 'c') END))
-    FROM used JOIN pg_type t ON t.oid = id JOIN pg_namespace n ON n.oid = typnamespace";
+    FROM used JOIN pg_type t ON t.oid = id JOIN pg_namespace n ON n.oid = typnamespace
+      LEFT JOIN collations own ON own.oid = t.typcollation";
+
+/// The name of each collation but the default, and a statement that creates a user's if it is missing. The column with ICU's
+/// locale has another name in each of several releases.
+const COLLATIONS: &str = "
+    collations AS NOT MATERIALIZED (
+      SELECT k.oid, name, CASE WHEN k.oid >= 16384 THEN format('DO %L', format(
+        'BEGIN IF to_regcollation(%L) IS NULL THEN CREATE SCHEMA IF NOT EXISTS %s; CREATE COLLATION %s (%s, deterministic = %s%s); END IF; END',
+        name, collnamespace::regnamespace, name,
+        CASE collprovider WHEN 'c' THEN format('lc_collate = %L, lc_ctype = %L', collcollate, collctype)
+          ELSE format('provider = %s, locale = %L', CASE collprovider WHEN 'i' THEN 'icu' ELSE 'builtin' END,
+            coalesce(to_jsonb(k) ->> 'colllocale', to_jsonb(k) ->> 'colliculocale', collcollate::text)) END,
+        collisdeterministic::text, ', rules = ' || quote_literal(to_jsonb(k) ->> 'collicurules'))) END AS definition
+      FROM pg_collation k, format('%s.%I', collnamespace::regnamespace, collname) name WHERE collprovider <> 'd')";
 
 const COLUMNS: &str = "
     ARRAY(SELECT json_build_object('number', attnum, 'name', attname, 'type_oid', atttypid::int8,
@@ -76,6 +91,7 @@ const COLUMNS: &str = "
       'has_default', atthasdef AND attgenerated = '',
       'collation', (SELECT format('%s.%I', collnamespace::regnamespace, collname) FROM pg_collation k
         WHERE k.oid = attcollation AND k.oid <> (SELECT typcollation FROM pg_type t WHERE t.oid = atttypid)),
+      'collation_definition', (SELECT definition FROM collations WHERE oid = attcollation AND attcollation >= 16384),
       'is_required', attnotnull, 'is_always', attidentity = 'a', 'is_virtual', attgenerated = 'v',
       'generated', CASE WHEN attgenerated <> '' THEN (
         SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE (adrelid, adnum) = (attrelid, attnum)) END)
@@ -136,7 +152,7 @@ pub(super) fn named<'a>(names: impl IntoIterator<Item = &'a Name>) -> String {
 
 /// The shapes of the tables whose oids a query gives.
 pub(super) fn read(database: &Database<'_>, chosen: &str) -> Result<Catalog, Halt> {
-    let with = format!("WITH RECURSIVE chosen(id) AS ({chosen})");
+    let with = format!("WITH RECURSIVE chosen(id) AS ({chosen}), {COLLATIONS}");
     let [inserts, updates] = database.cx.publications.each_ref().map(|name| {
         format!(
             "(SELECT r.oid || ' ' || p.xmin FROM pg_publication p JOIN pg_publication_rel r ON prpubid = p.oid
@@ -181,10 +197,12 @@ pub(super) fn read(database: &Database<'_>, chosen: &str) -> Result<Catalog, Hal
 
 /// Adds the types and the ancestors above the parents.
 fn complete(shapes: Vec<Shape>, types: &HashMap<u32, UserType>) -> Catalog {
-    let parent = |shape: &Shape| Some((shape.name.clone(), shape.ancestors.first()?.clone()));
+    let parent =
+        |shape: &Shape| Some((shape.name.clone(), (shape.ancestors.first()?.clone(), shape.bound.clone())));
     let parents: std::collections::BTreeMap<_, _> = shapes.iter().filter_map(parent).collect();
     let complete = |mut shape: Shape| {
-        while let Some(above) = shape.ancestors.last().and_then(|last| parents.get(last)) {
+        while let Some((above, bound)) = shape.ancestors.last().and_then(|last| parents.get(last)) {
+            shape.ancestor_bounds.push(bound.clone());
             shape.ancestors.push(above.clone());
         }
         shape.columns.iter().for_each(|column| add_type(column.type_oid, types, &mut shape.types));

@@ -12,8 +12,9 @@ use tokio_postgres::{Client, SimpleQueryMessage};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 /// While a response is missing, another connection looks this often whether the server works on it.
 const INQUIRE_EVERY: Duration = Duration::from_secs(15);
-/// Behind a pooler the backend is unknown, so any long statement of the user counts.
-const LONG_STATEMENTS: &str = "SELECT FROM pg_stat_activity WHERE usename = session_user AND backend_type = 'client backend'
+/// Behind a pooler the backend is unknown, so any long statement of the user counts. Its default role may not see them.
+const LONG_STATEMENTS: &str = "SET LOCAL ROLE NONE;
+    SELECT FROM pg_stat_activity WHERE usename = session_user AND backend_type = 'client backend'
     AND (state = 'disabled' OR state = 'active' AND wait_event_type IS DISTINCT FROM 'Client' AND query_start < now() - interval '5 s')";
 
 pub(super) struct Database<'a> {

@@ -31,6 +31,9 @@ pub(super) struct Shape {
     pub(super) ancestors: Vec<Name>,
     /// `FOR VALUES …` of a partition.
     pub(super) bound: Option<String>,
+    /// The same for each ancestor but the root.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) ancestor_bounds: Vec<Option<String>>,
     /// What follows `PARTITION BY`.
     pub(super) partition_key: Option<String>,
     /// Its memberships in the publications of insertions and of updates. Changes may be missing between two memberships.
@@ -57,6 +60,9 @@ pub(super) struct Column {
     /// As SQL, unless it is that of its type.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) collation: Option<String>,
+    /// Creates that collation if it is missing, unless it is built in.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) collation_definition: Option<String>,
     /// The transaction that has last altered it.
     pub(super) version: String,
     /// Whether it was added with a default, which existing rows got without a rewrite.

@@ -62,9 +62,10 @@ pub(super) fn departures<'a>(
     actual: &'a Catalog,
 ) -> impl Iterator<Item = String> {
     let children = [&old.name].into_iter().chain(&old.ancestors);
-    children.zip(&old.ancestors).filter_map(move |(child, parent)| {
+    // A target with a wider type prints the same bounds differently, so they are compared with the source's earlier ones.
+    let bounds = [&old.bound].into_iter().chain(&old.ancestor_bounds);
+    children.zip(&old.ancestors).zip(bounds).filter_map(move |((child, parent), bound)| {
         let (new, present) = (catalog.get(child)?, actual.get(child)?);
-        let bound = if *child == old.name { &old.bound } else { &present.bound };
         let is_moved = (Some(parent), bound) != (new.ancestors.first(), &new.bound);
         (is_moved && present.ancestors.first() == Some(parent)).then(|| detach(parent, child))
     })
@@ -134,7 +135,18 @@ pub(super) fn of_family<'a>(
             ));
         }
     }
+    statements.splice(0..0, collations(family, &statements));
     Ok(statements)
+}
+
+/// Creates the collations that some statements name.
+fn collations(family: &[&Shape], statements: &[String]) -> BTreeSet<String> {
+    let is_named = |column: &&Column| {
+        let clause = column.collation.as_ref().map(|name| format!("COLLATE {name}"));
+        clause.is_some_and(|clause| statements.iter().any(|statement| statement.contains(&clause)))
+    };
+    let columns = family.iter().take(1).flat_map(|root| &root.columns);
+    columns.filter(is_named).filter_map(|column| column.collation_definition.clone()).collect()
 }
 
 /// A partition needs the columns of its root, and the reverse. So each gets those that the other has kept after the source dropped them.

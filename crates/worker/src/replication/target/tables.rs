@@ -225,7 +225,9 @@ impl Target<'_> {
         let depends = |shape: &&Shape| {
             let is_text = |column: &&Column| {
                 column.collation.is_none()
-                    && ["text", "character"].iter().any(|name| shape.base_type(column).0.starts_with(name))
+                    && ["text", "character", "json"]
+                        .iter()
+                        .any(|name| shape.base_type(column).0.contains(name))
             };
             let mut expressions = shape.columns.iter().filter_map(|column| column.generated.as_ref());
             expressions.any(|expression| {
