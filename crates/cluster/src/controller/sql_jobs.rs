@@ -5,7 +5,9 @@ use super::configs::{check_name, difference};
 use super::settings::Settings;
 use super::{NewTopic, OTTLA_VERSION, Outcome, Refusal, Reply, VolatileState, next_broker_epoch, topics};
 use crate::TRANSACTIONS_TOPIC;
-use crate::config::{Overrides, ResourceKind, SQL_COMMANDS_LEVEL, SQL_JOBS_LEVEL, SqlJob};
+use crate::config::{
+    FORMER_SOURCES_LEVEL, Overrides, ResourceKind, SQL_COMMANDS_LEVEL, SQL_JOBS_LEVEL, SqlJob,
+};
 use crate::image::Image;
 use crate::record::{Record, Resource};
 use alloc::boxed::Box;
@@ -161,7 +163,7 @@ pub(super) fn alter(
 
 /// The revisions whose slots have to be dropped after a replacement.
 fn former(image: &Image, old: &SqlJob, new: &SqlJob) -> Outcome<Vec<SqlJob>> {
-    let own = (image.feature_level(OTTLA_VERSION) >= SQL_COMMANDS_LEVEL).then_some(old);
+    let own = (image.feature_level(OTTLA_VERSION) >= FORMER_SOURCES_LEVEL).then_some(old);
     let all: Vec<_> = old.former.iter().chain(own).filter_map(|job| job.released_by(Some(new))).collect();
     if all.len() > FORMER_MAX {
         let message = format!(

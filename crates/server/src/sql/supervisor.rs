@@ -7,7 +7,7 @@ use crate::router::End;
 use crate::thread;
 use base::PartitionIndex;
 use broker::View;
-use cluster::config::{SQL_COMMANDS_LEVEL, SqlJob};
+use cluster::config::{FORMER_SOURCES_LEVEL, SqlJob};
 use cluster::controller::OTTLA_VERSION;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -51,7 +51,7 @@ struct Supervisor {
 /// A former revision of a running job, whose slots are being dropped.
 struct Release {
     job: SqlJob,
-    /// Whether the metadata has it. Below `SQL_COMMANDS_LEVEL` only this node knows it.
+    /// Whether the metadata has it. Below `FORMER_SOURCES_LEVEL` only this node knows it.
     is_stored: bool,
     task: JoinHandle<()>,
 }
@@ -119,7 +119,7 @@ impl Supervisor {
         let (name, released) = (&old.name, old.released_by(successor));
         if successor.is_some() {
             self.node.shared.sql_jobs.remove(name);
-            let is_lost = view.image.feature_level(OTTLA_VERSION) < SQL_COMMANDS_LEVEL;
+            let is_lost = view.image.feature_level(OTTLA_VERSION) < FORMER_SOURCES_LEVEL;
             released.filter(|_| is_lost).into_iter().for_each(|job| self.release(job, false));
             return;
         }
