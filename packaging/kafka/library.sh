@@ -9,9 +9,9 @@ is_bitnami() {
         [[ -f /bitnami/kafka/config/server.properties ]]
 }
 
-# Succeeds if the user has mounted the path $1, alone or with its directory.
+# Succeeds if the user has mounted the path $1, alone or with its directory. An earlier start may have written to such a directory.
 is_mounted() {
-    [[ -e $1 ]] && { mountpoint -q "$1" || mountpoint -q "${1%/*}"; } && ! grep -qsxF "$GENERATED" "$1"
+    [[ -e $1 ]] && { mountpoint -q "$1" || { mountpoint -q "${1%/*}" && ! grep -qsxF "$GENERATED" "$1"; }; }
 }
 
 # Prints where the settings for the file $1 are written. A file of the user is never overwritten.

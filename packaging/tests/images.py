@@ -219,7 +219,8 @@ def the_data_is_in_the_mounted_volume() -> None:
 
 
 def a_mounted_file_is_read_and_not_overwritten() -> None:
-    node = Container(NODE, {"/opt/kafka/config/server.properties": "num.partitions=2"}).start()
+    edited_copy = "# Generated from the variables at each start.\nnum.partitions=2"
+    node = Container(NODE, {"/opt/kafka/config/server.properties": edited_copy}).start()
     assert "PartitionCount: 2" in node.shell(
         f"kafka-topics {SERVER} --create --topic t; kafka-topics {SERVER} --describe"
     )

@@ -12,10 +12,9 @@ use client::{
     Admin, ClusterSettings, Consumer, ConsumerRecord, ConsumerSettings, GroupProtocol, GroupSettings,
     Isolation, OffsetReset, Seek, Str, TopicPartition,
 };
-use std::cell::Cell;
 use std::io::Write as _;
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::sync::Notify;
 use wire::record::TimestampType;
 
 pub(super) const FLAGS: &[&str] = &[
@@ -143,29 +142,28 @@ async fn print(
     count: Option<u64>,
     idle: Option<Duration>,
 ) -> Done {
-    let (mut total, last, mut signals) = (0_u64, Cell::new(Instant::now()), Signals::new()?);
+    let (mut total, printed_one, mut signals) = (0_u64, Notify::new(), Signals::new()?);
     let print = |out: &mut Out, record: &ConsumerRecord| {
         formatter.write(out, record)?;
         total += 1;
-        last.set(Instant::now());
+        printed_one.notify_one();
         Ok(())
     };
     let printed = tokio::select! {
         biased;
         interrupted = signals.next() => Err(interrupted),
         printed = print_records(consumer, count, false, print) => printed,
-        ended = time_out(consumer, &last, idle) => ended,
+        ended = time_out(consumer, &printed_one, idle) => ended,
     };
     note(&format!("Processed a total of {total} messages"));
     printed
 }
 
 /// Ends when no record has arrived for a while. That is a success only if the partitions could be read.
-async fn time_out(consumer: &Consumer, last: &Cell<Instant>, idle: Option<Duration>) -> Done {
+async fn time_out(consumer: &Consumer, printed_one: &Notify, idle: Option<Duration>) -> Done {
     let Some(idle) = idle else { return std::future::pending().await };
-    while last.get().elapsed() < idle {
-        tokio::time::sleep_until(last.get() + idle).await;
-    }
+    // This is polled only after the output is flushed, so the wait for a slow reader is no idle time.
+    while tokio::time::timeout(idle, printed_one.notified()).await.is_ok() {}
     let partitions = consumer.assignment();
     match partitions.iter().find(|partition| consumer.fetched(partition).is_none()) {
         Some(partition) => {
