@@ -55,7 +55,7 @@ pub struct Plan {
     /// The busy partitions that stay because they were assigned manually.
     pub manual: u32,
     /// Those that stay because they have one replica or an incomplete ISR, are being reassigned, or wait for a
-    /// demoted broker.
+    /// demoted or cordoned broker.
     pub immovable: u32,
 }
 

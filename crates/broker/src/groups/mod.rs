@@ -109,7 +109,7 @@ impl Groups {
             Input::Mail(Mail::Request(raw)) if raw.head.api_key == ApiKey::TxnOffsetCommit as i16 => {
                 let token = raw.token;
                 if let Err(malformed) = self.commit_in_transaction(raw, now, fx) {
-                    fx.disconnect(token, format!("{malformed:?}"));
+                    fx.reject(token, malformed);
                 }
             }
             Input::Mail(_)

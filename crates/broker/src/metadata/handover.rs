@@ -9,12 +9,14 @@
 use super::Metadata;
 use super::forwarding::Requester;
 use crate::node::effects::{Effects, Level};
+use crate::node::limits::Limit;
 use crate::node::mail::{Change, StorageMail, StorageProgress, Update};
 use crate::node::view::View;
 use base::{Instant, Now, Span, hit};
-use cluster::controller::{Reply, Token};
+use cluster::controller::{Refusal, Reply, Token};
 use std::collections::VecDeque;
 use std::sync::Arc;
+use wire::ErrorCode;
 
 /// The storage owner has stalled if it publishes no update for this long. Well below `broker.session.timeout.ms`.
 const STALL: Span = Span::from_secs(3);
@@ -84,6 +86,9 @@ impl Metadata {
     pub(super) fn deliver_replies(&mut self, now: Now, replies: Vec<(Token, Reply)>, fx: &mut Effects) {
         for (token, reply) in replies {
             let Some((requester, _)) = self.controller.requesters.remove(&token) else { continue };
+            if violates_policy(&reply) {
+                self.shared.limits.note(Limit::ControllerPolicy);
+            }
             let Handover { sent, until_published, until_opened, .. } = &mut self.handover;
             let makes_partitions = matches!(reply, Reply::Created(_) | Reply::Changed(_));
             if makes_partitions { until_opened } else { until_published }
@@ -195,4 +200,11 @@ mod tests {
             cluster.wait("it is unfenced", |cluster| serving(cluster).len() == 3);
         }
     }
+}
+
+fn violates_policy(reply: &Reply) -> bool {
+    let is_one = |refusal: Option<&Refusal>| refusal.is_some_and(|it| it.code == ErrorCode::PolicyViolation);
+    matches!(reply, Reply::Created(all) if all.iter().any(|one| is_one(one.as_ref().err())))
+        || matches!(reply, Reply::Changed(all) if all.iter().any(|one| is_one(one.as_ref().err())))
+        || matches!(reply, Reply::Done(one) if is_one(one.as_ref().err()))
 }

@@ -248,7 +248,7 @@ impl Metadata {
         let handle = (self.handlers)(raw.head.api_key).expect("the table has the handlers of its rows");
         let token = raw.token;
         if let Err(malformed) = handle(self, raw, now, fx) {
-            fx.disconnect(token, format!("{malformed:?}"));
+            fx.reject(token, malformed);
         }
     }
 

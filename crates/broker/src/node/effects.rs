@@ -7,7 +7,7 @@
 use super::job::{Job, JobDone};
 use super::mail::{Addressed, Mail, ReactorMail, ReplicationMail};
 use super::owner::Owner;
-use super::request::{ConnId, EncodedFrame, Token};
+use super::request::{ConnId, EncodedFrame, Malformed, Token};
 use crate::node::mail::StorageMail;
 use base::{Instant, Now};
 use bytes::Bytes;
@@ -206,6 +206,11 @@ impl Effects {
     /// Closes the connection of a request that cannot be answered. Clients then retry.
     pub(crate) fn disconnect(&mut self, token: Token, reason: String) {
         self.send_to_reactor(token.reactor, ReactorMail::Disconnect { token, reason });
+    }
+
+    /// Closes the connection of a request that cannot be decoded or answered.
+    pub(crate) fn reject(&mut self, token: Token, malformed: Malformed) {
+        self.send_to_reactor(token.reactor, ReactorMail::Malformed { token, malformed });
     }
 
     /// Calls a replica or the data directory, and adds its effects to these.

@@ -29,6 +29,10 @@ pub enum Limit {
     BatchSize,
     /// The slots for fetch sessions.
     FetchSessions,
+    /// `group.share.max.share.sessions`.
+    ShareSessions,
+    /// A fixed limit of the controller, such as the partitions per request.
+    ControllerPolicy,
     /// The members of a group.
     GroupSize,
     /// `ottla.producer.ids.max`. Delayed requests count too.
@@ -57,7 +61,7 @@ struct Refused {
 
 impl Limit {
     /// All of them, with their labels in the metrics.
-    pub const ALL: [(Self, &str); 11] = [
+    pub const ALL: [(Self, &str); 13] = [
         (Self::Connections, "connections"),
         (Self::ConnectionsPerIp, "connections_per_ip"),
         (Self::OpenFiles, "open_files"),
@@ -67,6 +71,8 @@ impl Limit {
         (Self::RequestSize, "request_size"),
         (Self::BatchSize, "batch_size"),
         (Self::FetchSessions, "fetch_sessions"),
+        (Self::ShareSessions, "share_sessions"),
+        (Self::ControllerPolicy, "controller_policy"),
         (Self::GroupSize, "group_size"),
         (Self::ProducerIds, "producer_ids"),
     ];
@@ -93,6 +99,8 @@ impl Limit {
             Self::RequestSize
             | Self::BatchSize
             | Self::FetchSessions
+            | Self::ShareSessions
+            | Self::ControllerPolicy
             | Self::GroupSize
             | Self::ProducerIds => {
                 return None;

@@ -159,7 +159,9 @@ impl fmt::Display for ProducerClient {
 fn without_numbers(client_id: &str) -> String {
     let words = client_id.split_inclusive(|c: char| !c.is_alphanumeric()).flat_map(|word| {
         let (text, end) = word.split_at(word.trim_end_matches(|c: char| !c.is_alphanumeric()).len());
-        [if text.contains(|c: char| c.is_ascii_digit()) { "*" } else { text }, end]
+        // A part of a UUID can lack digits.
+        let is_hexadecimal = text.len() >= 4 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+        [if is_hexadecimal || text.contains(|c: char| c.is_ascii_digit()) { "*" } else { text }, end]
     });
     words.collect()
 }
@@ -187,6 +189,16 @@ mod tests {
         assert_eq!(named, ["client \"producer-*\" of User:ANONYMOUS at 10.0.0.7 206"]);
         limit.forget_quiet_clients(now + CHURN_WINDOW);
         assert!(limit.clients().all.is_empty());
+    }
+
+    #[test]
+    fn a_client_with_uuids_leaves_its_neighbours_unthrottled() {
+        let (limit, mut rng) = (ProducerLimit::default(), base::Rng::new(1));
+        for id in 0..5_000 {
+            let parts = [(); 5].map(|()| format!("{:04x}", rng.index(1 << 16)));
+            limit.admit(&caller(&parts.join("-")), &[ProducerId(id)], true, Instant::ZERO);
+        }
+        assert_eq!(limit.admit(&caller("orders"), &[ProducerId(-2)], true, Instant::ZERO), Some(Span::ZERO));
     }
 
     #[test]

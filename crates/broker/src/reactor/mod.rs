@@ -383,8 +383,16 @@ impl Reactor {
             }
         };
         if let Err(malformed) = done {
-            self.refuse(conn, &format!("{} cannot be answered: {malformed:?}", row.key.name()), fx);
+            self.reject(conn, row.key.name(), &malformed, fx);
         }
+    }
+
+    fn reject(&mut self, conn: ConnId, request: &str, malformed: &Malformed, fx: &mut Effects) {
+        if matches!(malformed, Malformed::Request(error) if error.reason == wire::DecodeReason::TooManyElements)
+        {
+            self.shared.limits.note(Limit::RequestSize);
+        }
+        self.refuse(conn, &format!("{request} cannot be answered: {malformed:?}"), fx);
     }
 
     fn received_at(&self, token: Token) -> Instant {
@@ -430,6 +438,9 @@ impl Reactor {
     fn mail(&mut self, now: Now, mail: ReactorMail, fx: &mut Effects) {
         match mail {
             ReactorMail::Response { token, response } => self.complete(token, response, fx),
+            ReactorMail::Malformed { token, malformed } => {
+                self.reject(token.conn, "a request", &malformed, fx)
+            }
             ReactorMail::Disconnect { token, reason } => self.refuse(token.conn, &reason, fx),
             ReactorMail::DisconnectClients => self.disconnect_clients(fx),
             ReactorMail::SchemasFound { ticket } => self.handle_again(ticket, now, fx),

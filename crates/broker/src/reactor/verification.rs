@@ -123,7 +123,7 @@ impl Reactor {
         let Some(conn) = self.verifying.connections.remove(&ticket) else { return };
         let Some(Waiting { raw, verdicts, later, .. }) = self.verifying.waiting.remove(&conn) else { return };
         if let Err(malformed) = continue_produce(self, raw, (verdicts, is_written), now, fx) {
-            return self.refuse(conn, &format!("Produce cannot be answered: {malformed:?}"), fx);
+            return self.reject(conn, "Produce", &malformed, fx);
         }
         for raw in later {
             self.run_again(now, raw, false, fx);
@@ -141,7 +141,7 @@ impl Reactor {
             |(it, code): (UnverifiedPartition, &ErrorCode)| ((it.topic, it.index), (it.guard, *code));
         let responses: VerificationResults = partitions.into_iter().zip(codes).map(response).collect();
         if let Err(malformed) = resume_produce(self, raw, (&responses, verdicts), now, fx) {
-            return self.refuse(conn, &format!("Produce cannot be answered: {malformed:?}"), fx);
+            return self.reject(conn, "Produce", &malformed, fx);
         }
         for raw in later {
             self.run_again(now, raw, false, fx);

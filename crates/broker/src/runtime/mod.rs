@@ -207,7 +207,7 @@ impl<C: Coordinator> Runtime<C> {
             return;
         };
         if let Err(malformed) = handle(self, raw, now, fx) {
-            fx.disconnect(token, format!("{malformed:?}"));
+            fx.reject(token, malformed);
         }
     }
 

@@ -261,7 +261,8 @@ fn second_session_is_refused(trial: &Trial) -> bool {
     let mut site = Worker::new(ready(trial, "group.share.max.size=1"), "").site;
     let request = fetch_request(&site, ("t", "b"), 0, None);
     let ShareFetchResponse { error_code, .. } = site.ask(2, &request);
-    error_code == ErrorCode::ShareSessionLimitReached as i16
+    let refusals = site.node(1).unwrap().shared.limits.refusals(crate::Limit::ShareSessions);
+    error_code == ErrorCode::ShareSessionLimitReached as i16 && refusals == 1
 }
 
 fn reads_old_records(trial: &Trial, minutes: i64) -> bool {

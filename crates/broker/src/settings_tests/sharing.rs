@@ -1,10 +1,12 @@
-//! Clients that share a cluster: balancing by traffic, and the limit of producer ids.
+//! Clients that share a cluster: balancing by traffic, the limit of producer ids, and a disk that others have filled.
 
 use super::requests::{batch, create_request, produce_request};
 use super::{Case, Site, Trial, case, check};
 use crate::Limit;
 use crate::test_node::TestNode;
+use seglog::disk::{Fault, Operation};
 use std::sync::atomic::Ordering;
+use wire::ErrorCode;
 use wire::incremental_alter_configs::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
@@ -47,6 +49,36 @@ fn at_the_limit_idle_producers_are_evicted_and_an_active_one_stays_idempotent() 
     assert_eq!((counts, node.shared().producer_limit.evicted.load(Ordering::Relaxed)), ([20, 20, 1], 19));
     let retried = node.call(9, &idempotent(0, 1, node.now.wall.0));
     assert_eq!(retried.responses[0].partition_responses[0].base_offset, 20);
+}
+
+#[test]
+fn a_topic_with_too_many_partitions_counts_as_a_refusal() {
+    let (mut node, mut request) = (TestNode::new(), create_request("wide", &[], ""));
+    request.topics[0].num_partitions = 10_001;
+    assert_eq!(node.call(7, &request).topics[0].error_code, ErrorCode::PolicyViolation.code());
+    assert_eq!(node.shared().limits.refusals(Limit::ControllerPolicy), 1);
+}
+
+#[test]
+fn no_batch_overtakes_one_that_a_full_disk_has_refused() {
+    let mut node = TestNode::new();
+    let write = |node: &mut TestNode, id, sequence| {
+        let response = node.call(9, &idempotent(id, sequence, node.now.wall.0));
+        let partition = &response.responses[0].partition_responses[0];
+        (ErrorCode::from_code(partition.error_code), partition.base_offset)
+    };
+    assert_eq!(write(&mut node, 1, 0), (ErrorCode::None, 0));
+    node.disk.inject(Operation::Write, 0, Fault::NoSpace);
+    assert_eq!(write(&mut node, 2, 0).0, ErrorCode::KafkaStorageError);
+    node.disk.clear_faults();
+    assert_eq!(write(&mut node, 2, 1).0, ErrorCode::KafkaStorageError);
+    let retried = [(1, 1), (2, 0), (2, 1)].map(|(id, sequence)| write(&mut node, id, sequence));
+    assert_eq!(retried, [1, 2, 3].map(|offset| (ErrorCode::None, offset)));
+}
+
+#[test]
+fn the_planted_bug_of_refused_batches_is_caught() {
+    base::plant::assert_caught(base::plant::Bug::C18, no_batch_overtakes_one_that_a_full_disk_has_refused);
 }
 
 fn idempotent(producer_id: i64, base_sequence: i32, now: i64) -> ProduceRequest {

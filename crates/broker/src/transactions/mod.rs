@@ -157,7 +157,7 @@ impl Transactions {
         };
         let token = raw.token;
         if let Err(malformed) = handle(self, raw, now, fx) {
-            fx.disconnect(token, format!("{malformed:?}"));
+            fx.reject(token, malformed);
         }
     }
 

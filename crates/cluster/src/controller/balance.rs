@@ -177,6 +177,8 @@ struct Plan<'a> {
     loads: Loads,
     /// The busy partitions, if any leader was placed by traffic.
     busy: Option<BTreeMap<Key, u64>>,
+    /// Whether a broker has not reported its traffic, so that any partition may be busy.
+    lacks_report: bool,
     moving: usize,
     reordered: usize,
     is_more: bool,
@@ -197,14 +199,16 @@ impl<'a> Plan<'a> {
         }
         let [replicas, preferred] = [&replicas, &preferred].map(|counts| Ranking::new(counts, &available));
         let (loads, busy) = (soft.loads.clone(), follows_traffic.then(|| partition_rates(image, soft)));
-        Self { image, replicas, preferred, loads, busy, moving, reordered: 0, is_more: false }
+        let lacks_report =
+            image.brokers().any(|it| image.serves(it.id) && !soft.traffic.contains_key(&it.id));
+        Self { image, replicas, preferred, loads, busy, lacks_report, moving, reordered: 0, is_more: false }
     }
 
     /// Once leaders follow the traffic, only idle partitions without a chosen leader even out the counts.
     fn keeps_leader(&self, key: Key, state: &PartitionState) -> bool {
-        self.busy
-            .as_ref()
-            .is_some_and(|busy| state.preference != Preference::Count || busy.contains_key(&key))
+        self.busy.as_ref().is_some_and(|busy| {
+            self.lacks_report || state.preference != Preference::Count || busy.contains_key(&key)
+        })
     }
 
     fn grow_all(&mut self, soft: &VolatileState, records: &mut Vec<Record>) {

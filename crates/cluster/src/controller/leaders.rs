@@ -68,6 +68,7 @@ pub(super) fn balance(
         if !super::balance::is_whole(state)
             || state.replicas.len() == 1
             || demotions.contains(state.replicas[0])
+            || (state.replicas[0] != *leader && !layout.targets.contains(&state.replicas[0]))
         {
             plan.immovable += 1;
         } else if state.preference == Preference::Manual && !options.includes_manual {

@@ -122,7 +122,7 @@ impl Queues {
                 };
                 let token = raw.token;
                 if let Err(malformed) = handle(self, raw, cx) {
-                    cx.fx.disconnect(token, format!("{malformed:?}"));
+                    cx.fx.reject(token, malformed);
                 }
             }
             Input::Mail(Mail::View(view)) => {

@@ -3,6 +3,7 @@
 use super::sessions::{CLOSING, Connection, OPENING, Part, SessionKey};
 use super::{Context, Queues};
 use crate::node::authorizer::{Operation, ResourceType};
+use crate::node::limits::Limit;
 use crate::node::request::{EncodedFrame, RawRequest};
 use crate::node::view::View;
 use crate::protocol::{Access, Malformed, Need};
@@ -139,7 +140,10 @@ impl Queues {
             ((request.group.clone(), request.member.clone()), (raw.token.reactor, raw.token.conn));
         let session = match request.epoch {
             OPENING if !request.acknowledgements.is_empty() => return Err(ErrorCode::InvalidRequest),
-            OPENING => self.sessions.open(&key, connection, cx.view.node.config.share.sessions_max)?,
+            OPENING => {
+                let opened = self.sessions.open(&key, connection, cx.view.node.config.share.sessions_max);
+                opened.inspect_err(|_| cx.shared.limits.note(Limit::ShareSessions))?
+            }
             epoch => self.sessions.next(&key, connection, epoch)?,
         };
         let new: BTreeSet<Part> =

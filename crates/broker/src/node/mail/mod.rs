@@ -120,7 +120,14 @@ pub enum ReactorMail {
         /// The frame.
         response: EncodedFrame,
     },
-    /// The request cannot be answered: its connection is closed.
+    /// The request cannot be decoded, or its response cannot be encoded: its connection is closed.
+    Malformed {
+        /// The request.
+        token: Token,
+        /// What is wrong.
+        malformed: super::request::Malformed,
+    },
+    /// The request cannot be answered for another reason: its connection is closed.
     Disconnect {
         /// The request.
         token: Token,

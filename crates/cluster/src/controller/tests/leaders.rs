@@ -99,6 +99,33 @@ fn demoted_and_cordoned_brokers_get_no_leaders() {
 }
 
 #[test]
+fn a_cordoned_broker_does_not_get_its_preferred_partitions_back() {
+    let mut world = cluster(3, 12, 1);
+    let rates = on_first_broker(&world);
+    for (&(topic, index), state) in states(&world).iter().filter(|(key, _)| rates.contains_key(key)) {
+        let state = PartitionState { leader: Some(state.replicas[1]), ..state.clone() }.counted(state);
+        Controller::replay(&mut world.image, &Record::Partition { topic, index, state });
+    }
+    set(&mut world, 0, CORDON_KEY, "*");
+    balance(&mut world, &rates, APPLY);
+    assert!(!leaders(&world, &rates).contains(&0));
+}
+
+#[test]
+fn the_balancer_by_counts_moves_no_leader_while_traffic_is_unknown() {
+    let mut world = cluster(3, 12, 1);
+    let rates = on_first_broker(&world);
+    balance(&mut world, &rates, APPLY);
+    world.defaults.traffic.clear();
+    let before = states(&world);
+    rebalance(&mut world);
+    assert_eq!(states(&world), before);
+    balance(&mut world, &rates, APPLY);
+    rebalance(&mut world);
+    assert_ne!(states(&world), before, "idle partitions even out the counts");
+}
+
+#[test]
 fn manual_assignments_move_only_on_request_and_a_drain_is_none() {
     let mut world = cluster(4, 2, 1);
     let replicas = |ids: [i32; 3]| Vec::from(ids.map(BrokerId));
