@@ -189,7 +189,7 @@ fn what_is_not_supported_is_rejected_by_name_and_position() {
         ("SELECT s ILIKE 'X' FROM t", "1:8 s ILIKE 'X' is not supported"),
         ("SELECT a::INT FROM t", "a::INT is not supported"),
         ("SELECT CAST(a AS MULTISET) FROM t", "1:18 expected BOOLEAN"),
-        ("SELECT REGEXP(s, 'x(?=y)') FROM t", "1:8 the regular expression 'x(?=y)'"),
+        ("SELECT REGEXP(s, '(?d)x') FROM t", "1:8 the regular expression '(?d)x'"),
         ("SELECT DATE_FORMAT(NOW(), 'GGGG') FROM t", "1:8 'GGGG' in a pattern"),
         ("SELECT * FROM t /*+ OPTIONS('a' = 'b') */", "1:17 the hint OPTIONS needs"),
         ("SELECT * FROM t LIMIT -1", "expected a number of rows"),

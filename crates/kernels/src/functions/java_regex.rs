@@ -18,7 +18,10 @@ pub(super) enum Dialect {
     /// For `regex`, with [`Anchors::FinalEnd`]. An additional last group consumes the text's final line terminator.
     Marked,
     /// For `fancy-regex`. It is right for any text.
-    Backtracking,
+    Backtracking {
+        /// Whether a loop of the pattern can have an empty iteration.
+        has_empty_loop: bool,
+    },
 }
 
 /// The anchors of a pattern that depend on line terminators.
@@ -98,7 +101,8 @@ impl<'a> Translation<'a> {
                 self.flags = self.outer.pop().unwrap_or_default();
                 // `fancy-regex` would pass a loop without lookaround to `regex`, which skips empty iterations.
                 let is_repeated = self.rest.trim_ascii_start().starts_with(['*', '+', '{']);
-                if is_repeated && self.dialect == Dialect::Backtracking { "(?=))" } else { ")" }.into()
+                let may_be_empty = self.dialect == Dialect::Backtracking { has_empty_loop: true };
+                if is_repeated && may_be_empty { "(?=))" } else { ")" }.into()
             }
             '|' => "|".into(),
             '*' | '+' | '?' | '{' => {
@@ -132,10 +136,10 @@ impl<'a> Translation<'a> {
         self.out.anchors = Anchors::Lines;
         match self.dialect {
             Dialect::Plain | Dialect::Marked => format!("(?mR:{anchor})"),
-            Dialect::Backtracking if anchor == '^' => {
+            Dialect::Backtracking { .. } if anchor == '^' => {
                 format!(r"(?:(?<![^{TERMINATORS}])(?!\z){OUTSIDE_CRLF})")
             }
-            Dialect::Backtracking => format!("(?:(?![^{TERMINATORS}]){OUTSIDE_CRLF})"),
+            Dialect::Backtracking { .. } => format!("(?:(?![^{TERMINATORS}]){OUTSIDE_CRLF})"),
         }
     }
 
@@ -145,7 +149,7 @@ impl<'a> Translation<'a> {
         match self.dialect {
             Dialect::Plain => "$".into(),
             Dialect::Marked => r"((?:(?mR:$)\r?\n?|[\x{85}\x{2028}\x{2029}])\z)".into(),
-            Dialect::Backtracking => format!(r"(?:(?=(?:\r\n|[{TERMINATORS}])?\z){OUTSIDE_CRLF})"),
+            Dialect::Backtracking { .. } => format!(r"(?:(?=(?:\r\n|[{TERMINATORS}])?\z){OUTSIDE_CRLF})"),
         }
     }
 

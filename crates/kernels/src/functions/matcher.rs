@@ -2,12 +2,12 @@
 
 use super::java_regex::{Anchors, Dialect, translate};
 use crate::{Error, Result};
-use regex_syntax::hir::{Hir, HirKind};
+use fancy_regex::Expr;
 use std::fmt;
 use std::ops::Range;
 
 /// For one match.
-const BACKTRACKS_MAX: usize = 10_000_000;
+const BACKTRACKS_MAX: usize = if cfg!(test) { 100_000 } else { 10_000_000 };
 const RARE_TERMINATORS: [char; 3] = ['\u{85}', '\u{2028}', '\u{2029}'];
 
 pub(super) struct Regex {
@@ -34,13 +34,15 @@ impl Regex {
         };
         let compile = |dialect| Engine::new(pattern, dialect).map_err(|cause| unsupported(&cause));
         let plain = translate(pattern, Dialect::Plain).map_err(unsupported)?;
-        let has_empty_loop = regex_syntax::parse(&plain.text).is_ok_and(|tree| has_empty_loop(&tree));
+        let has_empty_loop =
+            Expr::parse_tree(&plain.text).is_ok_and(|tree| tree.expr.has_descendant_or_self(is_empty_loop));
+        let backtracking = Dialect::Backtracking { has_empty_loop };
         let (usual, exact) = match plain.anchors {
-            _ if plain.needs_backtracking => (Dialect::Backtracking, None),
+            _ if plain.needs_backtracking => (backtracking, None),
             Anchors::None if !has_empty_loop => (Dialect::Plain, None),
             Anchors::FinalEnd if !has_empty_loop => (Dialect::Plain, Some(Dialect::Marked)),
             Anchors::None | Anchors::FinalEnd | Anchors::Ends | Anchors::Lines => {
-                (Dialect::Plain, Some(Dialect::Backtracking))
+                (Dialect::Plain, Some(backtracking))
             }
         };
         let (usual, exact) = (compile(usual)?, exact.map(compile).transpose()?);
@@ -114,9 +116,9 @@ impl Engine {
         match dialect {
             Dialect::Plain => automaton().map(Self::Plain),
             Dialect::Marked => automaton().map(Self::Marked),
-            // Its optimizer would merge nested loops, which changes their groups.
-            Dialect::Backtracking => fancy_regex::RegexBuilder::new(&text)
-                .optimize(false)
+            // Its optimizer merges nested loops. That avoids exponential backtracking, but drops an empty iteration.
+            Dialect::Backtracking { has_empty_loop } => fancy_regex::RegexBuilder::new(&text)
+                .optimize(!has_empty_loop)
                 .backtrack_limit(BACKTRACKS_MAX)
                 .build()
                 .map(Self::Backtracking)
@@ -142,10 +144,23 @@ impl Engine {
     }
 }
 
-fn has_empty_loop(tree: &Hir) -> bool {
-    let is_one = matches!(tree.kind(), HirKind::Repetition(repetition)
-        if repetition.max != Some(1) && repetition.sub.properties().minimum_len() == Some(0));
-    is_one || tree.kind().subs().iter().any(has_empty_loop)
+fn is_empty_loop(expression: &Expr) -> bool {
+    matches!(expression, Expr::Repeat { child, hi: 2.., .. } if may_be_empty(child))
+}
+
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "a translation has no other element that takes a character"
+)]
+fn may_be_empty(expression: &Expr) -> bool {
+    match expression {
+        Expr::Any { .. } | Expr::Literal { .. } | Expr::Delegate { .. } => false,
+        Expr::Alt(all) => all.iter().any(may_be_empty),
+        Expr::Concat(_) | Expr::Group(_) | Expr::AtomicGroup(_) | Expr::Repeat { lo: 1.., .. } => {
+            expression.children_iter().all(may_be_empty)
+        }
+        _ => true,
+    }
 }
 
 impl fmt::Display for Regex {
@@ -196,6 +211,8 @@ mod tests {
         let text = "a".repeat(40) + "!\n";
         assert!(!Regex::new("^(a*)*$").unwrap().is_match(text.trim_end()).unwrap());
         assert_eq!(Regex::new("^(a+)+$").unwrap().find(&text, 1).unwrap(), None);
+        let scheme = Regex::new(r"([a-z]([a-z0-9]+)+)://(?<!\d)").unwrap();
+        assert_eq!(scheme.find(&(text.clone() + "http://a"), 1).unwrap(), Some(42..46));
         let error = Regex::new(r"^(a+)+\1$").unwrap().is_match(&text).unwrap_err();
         assert!(error.to_string().contains("backtracks too much"), "{error}");
     }
