@@ -1,10 +1,13 @@
 """Sources and targets that differ from what a job has known, although no statement fails."""
 
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import servers
 from faults import job
 from replication_case import ReplicationCase
+
+from examples.stack import wait_for
 
 
 class Drift(ReplicationCase):
@@ -80,3 +83,47 @@ class Drift(ReplicationCase):
             time.sleep(35)
             self.assertEqual(job(self.node, self.name)["restarts"], 0)
         self.node.cli("job", "verify", self.name)
+
+    def test_a_wider_target_column_takes_the_values_of_a_domain(self):
+        self.on(self.source, "CREATE DOMAIN amount AS numeric(15, 4)")
+        self.on(self.target, "CREATE TABLE t (id int PRIMARY KEY, v numeric(30, 4))")
+        self.start("v amount", 1.5)
+        self.on(self.source, "INSERT INTO t VALUES (2, 2.25)")
+        self.assert_equal_everywhere()
+
+    def test_all_columns_that_have_become_generated_are_named_at_once(self):
+        self.start("v int, g int, h int", "1, 0, 0")
+        additions = ", ".join(f"DROP {name}, ADD {name} int GENERATED ALWAYS AS (v) STORED" for name in "gh")
+        self.on(self.source, f"ALTER TABLE t {additions}")
+        self.shows("waiting", 'these columns differ too: \\"h')
+        self.on(self.target, "ALTER TABLE t DROP g, DROP h")
+        self.assert_equal_everywhere()
+
+    def test_a_partition_gains_and_loses_partitions_of_its_own(self):
+        partition = "CREATE TABLE p PARTITION OF t FOR VALUES FROM (0) TO (9)"
+        self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY) PARTITION BY RANGE (id)")
+        self.on(self.source, f"{partition}; INSERT INTO t VALUES (1)")
+        self.catch_up()
+        for departure, rest in (
+            (
+                "ALTER TABLE t DETACH PARTITION p; ALTER TABLE p RENAME TO former",
+                "PARTITION BY RANGE (id); CREATE TABLE leaf PARTITION OF p DEFAULT",
+            ),
+            ("DROP TABLE p", ""),
+        ):
+            self.on(self.source, f"BEGIN; {departure}; {partition} {rest}; INSERT INTO t VALUES (2); COMMIT")
+            self.assert_equal_everywhere()
+            self.assertEqual(self.on(self.target, "TABLE t"), ["2"])
+
+    def test_a_topic_that_is_deleted_under_writes_is_filled_again(self):
+        self.start("v int", 0)
+        self.on(self.source, "CREATE PROCEDURE busy() LANGUAGE plpgsql AS $$ BEGIN FOR n IN 2..200 LOOP "
+            "INSERT INTO t VALUES (n, n); COMMIT; PERFORM pg_sleep(0.02); END LOOP; END $$")
+        with servers.connect(self.source) as connection, ThreadPoolExecutor() as pool:
+            connection.execute(f"SET search_path = {self.name}")
+            writes = pool.submit(connection.execute, "CALL busy()")
+            wait_for("some writes", lambda: self.on(self.target, "SELECT 1 FROM t WHERE id = 2"))
+            self.node.cli("topic", "delete", f"{self.name}.{self.name}.t")
+            writes.result()
+        self.assert_equal_everywhere()
+        self.assertEqual(self.query("SELECT COUNT(*) FROM `TOPIC.t`"), ["200"])

@@ -2,6 +2,7 @@
 //!
 //! [`Protocol`] decides the order of its operations.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::load::Load;
@@ -16,7 +17,7 @@ use crate::stop::Stop;
 use base::Span;
 use bytes::Bytes;
 use client::{
-    ErrorCode, OffsetSpec, ProduceError, ProducerRecord, ProducerSettings, TransactionError,
+    Admin, ErrorCode, OffsetSpec, ProduceError, ProducerRecord, ProducerSettings, TransactionError,
     TransactionSettings, TransactionalProducer,
 };
 use datafusion_common::DataFusionError;
@@ -26,7 +27,9 @@ use jobs::protocol::Task;
 
 /// Half of the `delete.retention.ms` of state topics. A store that is further behind may miss a deletion.
 const STALE_AFTER_MILLIS: i64 = 12 * 3_600_000;
-const WAITS: &str = "its transaction: a leader or the transaction coordinator is unavailable, a disk is full, too few replicas are in sync, or an output topic was deleted (see `ottla doctor`)";
+/// While a transaction waits.
+const CHECK_TOPICS_EVERY: Duration = Duration::from_secs(5);
+const WAITS: &str = "its transaction: a leader or the transaction coordinator is unavailable, a disk is full, or too few replicas are in sync (see `ottla doctor`)";
 
 pub(crate) struct Log<'a> {
     cluster: &'a Cluster,
@@ -93,6 +96,9 @@ impl<'a> Log<'a> {
             value: value.clone(),
             ..ProducerRecord::default()
         });
+        let outputs = BTreeSet::from_iter(
+            records.chunk_by(|a, b| a.topic == b.topic).map(|run| run[0].topic.to_string()),
+        );
         let transaction = async {
             let last = of_state.next_back();
             self.producer.send_all(records.into_iter().chain(of_state)).await?;
@@ -104,7 +110,14 @@ impl<'a> Log<'a> {
             let Some(last) = last else { return Ok(None) };
             Ok(last.await.ok().and_then(|delivered| delivered.offset))
         };
-        let last = reporter.during(self.cluster, WAITS, transaction)?.map_err(failed)?;
+        let watched = async {
+            tokio::select! {
+                biased;
+                last = transaction => last.map_err(failed),
+                topic = first_deleted(self.cluster, &outputs) => Err(Stop::Retry(format!("its output {topic} was deleted"))),
+            }
+        };
+        let last = reporter.during(self.cluster, WAITS, watched)??;
         let last = last.ok_or_else(|| Stop::Retry("the offset of its checkpoint is unknown".to_owned()))?;
         commit.mark = Some(Mark { offset: last.0 + 1, millis });
         Ok(())
@@ -117,6 +130,19 @@ impl<'a> Log<'a> {
             changes.iter().map(|(key, value)| (key, value.as_ref())),
             mark.unwrap_or(Mark { offset: 0, millis: clock::now_millis() }),
         )?)
+    }
+}
+
+/// A producer would wait for a deleted topic until its records expire.
+async fn first_deleted<'t>(cluster: &Cluster, topics: &'t BTreeSet<String>) -> &'t str {
+    loop {
+        tokio::time::sleep(CHECK_TOPICS_EVERY).await;
+        let admin = Admin::new(cluster.settings.clone());
+        for topic in topics {
+            if admin.describe_topics(&[topic]).await.is_err_and(|error| error.is_not_found()) {
+                return topic;
+            }
+        }
     }
 }
 

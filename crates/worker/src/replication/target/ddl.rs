@@ -71,7 +71,7 @@ pub(super) fn departures<'a>(
     })
 }
 
-fn detach(parent: &Name, child: &Name) -> String {
+pub(super) fn detach(parent: &Name, child: &Name) -> String {
     format!("ALTER TABLE {} DETACH PARTITION {}", parent.quoted(), child.quoted())
 }
 
@@ -255,11 +255,22 @@ fn columns(shape: &Shape, history: Option<History<'_>>, actual: &Shape) -> Resul
     // Its expression could fail for later rows.
     let computed = present.iter().filter(|own| own.generated.is_some() && !own.is_virtual).filter(is_dropped);
     actions.extend(computed.map(|own| format!("ALTER {} DROP EXPRESSION", quote(&own.name))));
+    let mut refused = Vec::new();
     for column in &shape.columns {
-        match present.iter().find(|own| own.name == column.name) {
+        let own = present.iter().find(|own| own.name == column.name);
+        match own.map(|own| alter_column((column, shape.base_type(column).0), history, own, has_renames)) {
             None => actions.push(format!("ADD IF NOT EXISTS {}", definition(column))),
-            Some(own) => actions.extend(alter_column(column, history, own, has_renames)?),
+            Some(Ok(own)) => actions.extend(own),
+            Some(Err(cause)) => refused.push((&column.name, cause)),
         }
+    }
+    if let [(_, cause), others @ ..] = &refused[..] {
+        let others = joined(others.iter().map(|(name, _)| quote(name)), ", ");
+        return Err(if others.is_empty() {
+            cause.clone()
+        } else {
+            format!("{cause}; these columns differ too: {others}")
+        });
     }
     let is_relaxed = |own: &&Column| {
         let was_required =
@@ -308,8 +319,9 @@ fn expression_checks<'a>(shape: &'a Shape, actual: &'a Shape) -> impl Iterator<I
     })
 }
 
+/// The column of the source comes with its type below all domains.
 fn alter_column(
-    column: &Column,
+    (column, base_type): (&Column, &str),
     history: Option<History<'_>>,
     own: &Column,
     has_renames: bool,
@@ -333,7 +345,7 @@ fn alter_column(
     let follows = old.is_some_and(|old| old.collation == own.collation && old.collation != column.collation);
     let collation = if follows { &column.collation } else { &own.collation }.as_ref();
     let new_type = collated(type_name, collation);
-    if own.type_name == *type_name || (is_chosen && holds(&own.type_name, type_name)) {
+    if own.type_name == *type_name || (is_chosen && holds(&own.type_name, base_type)) {
         actions
             .extend(follows.then(|| format!("ALTER {quoted} TYPE {}", collated(&own.type_name, collation))));
     } else if holds(type_name, &own.type_name) {

@@ -76,7 +76,7 @@ impl Target<'_> {
 
     /// Renames the job's tables whose names now belong to a partitioned table, or no longer do.
     fn set_aside(&mut self, catalog: &Catalog) -> Result<(), Halt> {
-        let mut renames = Vec::new();
+        let (mut renames, mut detachments) = (Vec::new(), Vec::new());
         for (shape, own) in catalog.values().filter_map(|shape| Some((shape, self.actual.get(&shape.name)?)))
         {
             let entry =
@@ -92,8 +92,14 @@ impl Target<'_> {
                     .filter(|other| other.name.0 == shape.name.0 && !self.actual.contains_key(&other.name));
                 let kept =
                     || format!("{}_{}", &shape.name.1[..shape.name.1.floor_char_boundary(50)], own.oid);
+                // Its bounds may overlap those of the table that takes its name.
+                detachments.extend(own.ancestors.first().map(|parent| ddl::detach(parent, &own.name)));
                 renames.push((shape.name.clone(), successor.map_or_else(kept, |other| other.name.1.clone())));
             }
+        }
+        for statement in &detachments {
+            self.begin()?;
+            self.database.run(statement)?;
         }
         for (name, new) in &renames {
             self.register.update(name, |entry| entry.snapshot_lsn = None);
