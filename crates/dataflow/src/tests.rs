@@ -171,6 +171,15 @@ fn a_partition_is_idle_after_five_seconds_at_its_end_and_never_while_it_is_unrea
 }
 
 #[test]
+fn a_burst_wakes_idle_partitions_also_if_its_first_one_has_shown_a_backlog_before() {
+    let mut watermarks = two_partitions(false);
+    seconds(&mut watermarks, 6, [Observed::AtEnd; 2]);
+    seconds(&mut watermarks, 9, [Observed::AtEnd, Observed::Busy]);
+    watermarks.advance((1, 0), 5_000);
+    assert_eq!(seconds(&mut watermarks, 5, [Observed::AtEnd, Observed::Busy]), [900, 900, 900, 900, 5_000]);
+}
+
+#[test]
 fn the_watermark_follows_the_clock_only_if_all_are_idle_and_allow_it() {
     for (advances, expected) in [(true, [900, 1_900, 2_900]), (false, [900; 3])] {
         assert_eq!(seconds(&mut two_partitions(advances), 7, [Observed::AtEnd; 2])[4..], expected);

@@ -57,6 +57,8 @@ pub struct Watermarks {
     limit: i64,
     /// Whether it stays where it is, whatever the partitions and the limit allow.
     is_held: bool,
+    /// Whether all partitions were idle since the last records. One can look busy before its records are read.
+    has_been_idle: bool,
     idleness: BTreeMap<usize, Idleness>,
     lanes: BTreeMap<Lane, Partition>,
     /// The lowest watermark that the partitions of a source count with.
@@ -74,6 +76,7 @@ impl Watermarks {
             unlimited: current,
             limit: END,
             is_held: false,
+            has_been_idle: false,
             idleness: BTreeMap::new(),
             lanes: BTreeMap::new(),
             floors: BTreeMap::new(),
@@ -168,7 +171,8 @@ impl Watermarks {
     pub fn advance(&mut self, lane: Lane, watermark: i64) {
         let before = self.lanes.get(&lane).map_or(START, |partition| partition.watermark);
         // While partitions get their first records, the empty ones are likely to be next.
-        let (was_idle, is_first) = (self.is_idle(), before == START && watermark > START);
+        let was_idle = std::mem::take(&mut self.has_been_idle) || self.is_idle();
+        let is_first = before == START && watermark > START;
         if (was_idle || is_first) && !base::planted!(G16) {
             let woken = self.lanes.values_mut().filter(|partition| was_idle || partition.watermark == START);
             woken.for_each(|partition| partition.awake_millis = WAKE_MILLIS);
@@ -183,6 +187,7 @@ impl Watermarks {
     pub fn observe(&mut self, elapsed_millis: i64, observe: impl Fn(Lane) -> Observed) {
         let (elapsed, was_idle) = (elapsed_millis.clamp(0, OBSERVED_MILLIS_MAX), self.is_idle());
         let mut are_finished = !self.lanes.is_empty();
+        self.has_been_idle |= was_idle;
         let begun = self.lanes.iter().filter(|(_, partition)| partition.watermark > START);
         let begun = BTreeSet::from_iter(begun.map(|((source, _), _)| *source));
         let has_one_source =
