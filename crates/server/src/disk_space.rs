@@ -11,7 +11,7 @@ use std::time::Duration;
 const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// With less than this beside the reserve, a batch may find no space.
 const FULL: u64 = 1 << 20;
-const REMEDY: &str = "Delete topics, lower their retention, or enlarge the disk";
+const REMEDY: &str = "Delete topics, or enlarge the disk. A lower retention takes effect within log.retention.check.interval.ms";
 /// With more than this there is time, however large the disk is.
 const ENOUGH: u64 = 64 << 30;
 

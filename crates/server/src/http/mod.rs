@@ -94,7 +94,7 @@ impl HttpState {
         if self.node.get().is_some_and(|node| node.shared.refusals.is_shut_out.load(Ordering::Relaxed)) {
             return plain(
                 StatusCode::SERVICE_UNAVAILABLE,
-                "rejected by the other brokers: see `ottla doctor`\n",
+                "rejected by the other brokers, or rejects their certificates: see `ottla doctor`\n",
             );
         }
         match *self.phase.lock().unwrap_or_else(PoisonError::into_inner) {
