@@ -71,7 +71,7 @@ class Drift(ReplicationCase):
         self.assertEqual(self.on(self.target, attachment), before)
 
     def test_a_long_statement_under_a_default_role_is_no_lost_connection(self):
-        self.target.sql(f"""CREATE ROLE owner; CREATE USER rotated PASSWORD 'example' IN ROLE owner;
+        self.target.sql("""CREATE ROLE owner; CREATE USER rotated PASSWORD 'example' IN ROLE owner;
             ALTER ROLE rotated SET role = owner; GRANT shop TO owner""")
         self.on(self.source, "CREATE TABLE t (id int PRIMARY KEY)")
         self.node.cli("sql", "--wait", self.statement(**{"target.username": "rotated"}))
@@ -117,8 +117,11 @@ class Drift(ReplicationCase):
 
     def test_a_topic_that_is_deleted_under_writes_is_filled_again(self):
         self.start("v int", 0)
-        self.on(self.source, "CREATE PROCEDURE busy() LANGUAGE plpgsql AS $$ BEGIN FOR n IN 2..200 LOOP "
-            "INSERT INTO t VALUES (n, n); COMMIT; PERFORM pg_sleep(0.02); END LOOP; END $$")
+        self.on(
+            self.source,
+            "CREATE PROCEDURE busy() LANGUAGE plpgsql AS $$ BEGIN FOR n IN 2..200 LOOP "
+            "INSERT INTO t VALUES (n, n); COMMIT; PERFORM pg_sleep(0.02); END LOOP; END $$",
+        )
         with servers.connect(self.source) as connection, ThreadPoolExecutor() as pool:
             connection.execute(f"SET search_path = {self.name}")
             writes = pool.submit(connection.execute, "CALL busy()")
