@@ -8,14 +8,18 @@ use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 
+/// A slow machine needs longer than the default idle timeout to start Flink's jobs, which would then drop a part of the next burst.
 const TABLES: &str = "
-    CREATE TABLE e (id INT, user STRING, n INT, tags ARRAY<STRING>, ts TIMESTAMP(3), twice AS 2 * n, WATERMARK FOR ts AS ts - INTERVAL '2' SECOND);
-    CREATE TABLE u (user STRING PRIMARY KEY NOT ENFORCED, level INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '2' SECOND);
+    CREATE TABLE e (id INT, user STRING, n INT, tags ARRAY<STRING>, ts TIMESTAMP(3), twice AS 2 * n, WATERMARK FOR ts AS ts - INTERVAL '2' SECOND)
+      WITH ('scan.watermark.idle-timeout' = '1 h');
+    CREATE TABLE u (user STRING PRIMARY KEY NOT ENFORCED, level INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '2' SECOND)
+      WITH ('scan.watermark.idle-timeout' = '1 h');
     CREATE TABLE c (user STRING, id INT) WITH ('format' = 'csv', 'key.format' = 'raw', 'key.fields' = 'user', 'value.fields-include' = 'EXCEPT_KEY');
-    CREATE TABLE prompt (id INT, user STRING, ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH ('topic' = 'z');
-    CREATE TABLE z (id INT, user STRING, n INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '2' SECOND);
+    CREATE TABLE prompt (id INT, user STRING, ts TIMESTAMP(3), WATERMARK FOR ts AS ts) WITH ('topic' = 'z', 'scan.watermark.idle-timeout' = '1 h');
+    CREATE TABLE z (id INT, user STRING, n INT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '2' SECOND)
+      WITH ('scan.watermark.idle-timeout' = '1 h');
     CREATE TABLE d (user STRING PRIMARY KEY NOT ENFORCED, level INT, ts TIMESTAMP(3) METADATA FROM 'value.source.timestamp' VIRTUAL,
-      WATERMARK FOR ts AS ts - INTERVAL '2' SECOND) WITH ('value.format' = 'debezium-json');
+      WATERMARK FOR ts AS ts - INTERVAL '2' SECOND) WITH ('value.format' = 'debezium-json', 'scan.watermark.idle-timeout' = '1 h');
     CREATE VIEW latest AS SELECT user, n, ts FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY user ORDER BY ts DESC) AS r FROM e WHERE user IS NOT NULL) WHERE r = 1;
     CREATE VIEW small (id, n) AS SELECT id, n FROM e WHERE n < 3;";
 
