@@ -135,6 +135,13 @@ impl Metadata {
     }
 }
 
+fn violates_policy(reply: &Reply) -> bool {
+    let is_one = |refusal: Option<&Refusal>| refusal.is_some_and(|it| it.code == ErrorCode::PolicyViolation);
+    matches!(reply, Reply::Created(all) if all.iter().any(|one| is_one(one.as_ref().err())))
+        || matches!(reply, Reply::Changed(all) if all.iter().any(|one| is_one(one.as_ref().err())))
+        || matches!(reply, Reply::Done(one) if is_one(one.as_ref().err()))
+}
+
 #[cfg(test)]
 mod tests {
     use crate::metadata::tests::create;
@@ -200,11 +207,4 @@ mod tests {
             cluster.wait("it is unfenced", |cluster| serving(cluster).len() == 3);
         }
     }
-}
-
-fn violates_policy(reply: &Reply) -> bool {
-    let is_one = |refusal: Option<&Refusal>| refusal.is_some_and(|it| it.code == ErrorCode::PolicyViolation);
-    matches!(reply, Reply::Created(all) if all.iter().any(|one| is_one(one.as_ref().err())))
-        || matches!(reply, Reply::Changed(all) if all.iter().any(|one| is_one(one.as_ref().err())))
-        || matches!(reply, Reply::Done(one) if is_one(one.as_ref().err()))
 }
