@@ -7,6 +7,7 @@ import re
 import shutil
 import signal
 import ssl
+import subprocess
 import threading
 import time
 import unittest
@@ -185,6 +186,9 @@ class TableJobTest(Scenario):
     def test_the_job_of_a_frozen_node_continues_on_another(self) -> None:
         self.source, self.target = self.database("source"), self.database("target")
         self.node = Node(self.stack, brokers=3)
+        # A job's state gets no more replicas than there are brokers when it is created.
+        probe = [self.node.program, "topic", "create", "probe", "-r", "3", "-b", str(self.node.kafka)]
+        wait_for("all brokers", lambda: subprocess.run(probe, capture_output=True).returncode == 0)
         self.node.sql(self.statement(JOB, self.source.address, self.target.address))
         self.await_equal()
         nodes = children(self.node.process.child.pid)
