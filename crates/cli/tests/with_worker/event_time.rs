@@ -6,7 +6,7 @@ use crate::harness::{eventually, run, signal};
 use client::core::parse_addresses;
 use client::{ProducerRecord, ProducerSettings, TransactionSettings, TransactionalProducer};
 use std::io::{BufRead as _, BufReader};
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 const TIMED: &str = "(ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '5' SECOND)";
 
@@ -252,27 +252,6 @@ fn wait_returns_only_when_the_result_can_be_read() {
     commit();
     assert!(waiting.wait().unwrap().success());
     assert_eq!(node.query("SELECT COUNT(*) FROM o"), "2");
-}
-
-#[test]
-fn a_crash_is_reported_until_the_job_has_caught_up() {
-    let node = Node::new(&[]);
-    node.topics("t", 1);
-    node.start(&format!("CREATE TABLE t {TIMED}; CREATE TABLE o AS SELECT * FROM t"));
-    // The job cannot catch up while the one before it is paused, and a transaction leaves it a lag.
-    node.start(&format!("CREATE TABLE o {TIMED}; CREATE TABLE reader AS SELECT * FROM o"));
-    node.say("job pause o", "");
-    let commit = open_transaction(&node, "o");
-    eventually(|| node.job("reader"), |job| job["is_current"] == false && job["lag"] == 1);
-    let worker = eventually(|| workers(&node), |all| all.len() == 1);
-    assert!(Command::new("kill").arg("-9").args(worker).status().unwrap().success());
-    node.warns("reader", "crashed", "SIGKILL");
-    eventually(|| run(&mut node.command(&["doctor"]), "").1, |said| said.contains("has not caught up"));
-    commit();
-    eventually(
-        || node.job("reader"),
-        |job| job["state"] == "running" && job["warnings"] == serde_json::json!([]),
-    );
 }
 
 /// Writes a record in a transaction, which the result commits.

@@ -143,19 +143,7 @@ impl Runner {
     }
 
     fn publish(&mut self, mut status: Status) {
-        let has_stopped = matches!(status.state, State::Paused | State::Finished | State::Failed);
-        self.crash.take_if(|_| status.is_current || status.lag == Some(0) || has_stopped);
-        status.warnings.retain(|warning| warning.kind != WarningKind::Crashed);
-        status.warnings.extend(self.crash.iter().filter(|_| status.state != State::Waiting).map(|cause| {
-            Warning {
-                kind: WarningKind::Crashed,
-                cause: format!("its worker has crashed, and has not caught up since: {cause}"),
-                remedy: format!(
-                    "No record is lost. If `ottla job describe {}` shows further restarts, remove that cause",
-                    self.job.name
-                ),
-            }
-        }));
+        report_crash(&mut self.crash, &self.job.name, &mut status);
         if status.records_in > Some(0) && !std::mem::replace(&mut self.has_committed, true) {
             let node = self.node.clone();
             tokio::spawn(first_commit::record(node.admin(), move || node.view(), self.job.clone()));
@@ -328,6 +316,20 @@ impl Runner {
     }
 }
 
+/// Adds the warning of a crash to a status, or forgets the crash. A waiting job has a cause of its own.
+fn report_crash(crash: &mut Option<String>, job: &str, status: &mut Status) {
+    let has_stopped = matches!(status.state, State::Paused | State::Finished | State::Failed);
+    crash.take_if(|_| status.is_current || status.lag == Some(0) || has_stopped);
+    status.warnings.retain(|warning| warning.kind != WarningKind::Crashed);
+    status.warnings.extend(crash.iter().filter(|_| status.state != State::Waiting).map(|cause| Warning {
+        kind: WarningKind::Crashed,
+        cause: format!("its worker has crashed, and has not caught up since: {cause}"),
+        remedy: format!(
+            "No record is lost. If `ottla job describe {job}` shows further restarts, remove that cause"
+        ),
+    }));
+}
+
 async fn watch_upstream(node: &Node, job: &SqlJob, behind: &Mutex<Upstream>) -> Infallible {
     loop {
         let set = |topics| *behind.lock().unwrap_or_else(PoisonError::into_inner) = topics;
@@ -345,4 +347,23 @@ pub(super) async fn end_transaction(node: &Node, job: &str) {
 fn principal(JobOwner { principal, groups, .. }: &JobOwner) -> Principal {
     let (kind, name) = principal.split_once(':').unwrap_or(("User", principal));
     Principal { kind: kind.into(), ..Principal::with_groups(name, groups.clone()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_crash_is_reported_until_the_job_has_caught_up() {
+        use State::{Running, Starting, Waiting};
+        let (mut crash, mut status) = (Some("out of memory".to_owned()), Status::default());
+        let steps =
+            [(Waiting, None), (Starting, None), (Running, Some(9)), (Running, Some(0)), (Running, Some(9))];
+        let counts = steps.map(|step| {
+            (status.state, status.lag) = step;
+            report_crash(&mut crash, "j", &mut status);
+            status.warnings.iter().filter(|warning| warning.cause.contains("out of memory")).count()
+        });
+        assert_eq!(counts, [0, 1, 1, 0, 0]);
+    }
 }
