@@ -93,6 +93,9 @@ bugs! {
     B32 Node "Repair a log with the records of a divergent copy.",
     B33 Node "Leave missing segments unnoticed until the scrubber reaches them.",
     B34 Node "Skip a log at shutdown because an earlier flush is in flight.",
+    B35 Node "Let two threads flush one file at once.",
+    B36 Node "Journal the tail of a log whose earlier bytes are not durable.",
+    B37 Node "Add entries to the journal while it is being drained.",
     C1 Node "Let a transaction begin in a partition without its coordinator.",
     C2 Node "Let a late request end a later transaction.",
     C3 Node "Accept a late marker of an earlier transaction.",
@@ -170,6 +173,9 @@ bugs! {
     G26 Node "Count a partition as idle whose records wait above its high watermark.",
     G27 Node "Retract a row of a temporal join with another version than it got.",
     G28 Node "Write the versions of one primary key to different partitions.",
+    G29 Node "Delete the row of a record key although the deletion may mean another row.",
+    G30 Node "Apply the tombstone of a rejected deletion.",
+    G31 Node "Leave partitions idle if the first of a burst has looked busy before its records.",
     H1 Node "Confirm a share group's acknowledgements before they are committed.",
     H2 Cluster "Store the share state that an earlier leader of the partition sends.",
     H3 Cluster "Confirm the renewal of a record lock without extending it.",
@@ -195,6 +201,9 @@ bugs! {
     I17 Node "Leave the flush points of a round to a later one.",
     I18 Cluster "Wait for the markers of a former leader until the request times out.",
     I19 Node "Skip the deleted records of a queue without a finding.",
+    I20 Cluster "Leave a broker with a full disk its leaderships.",
+    I21 Cluster "Let the count balancer undo a leader move by traffic.",
+    I22 Cluster "Move leaders by traffic for any gain, however small.",
 }
 
 #[cfg(feature = "sim")]
