@@ -3,14 +3,14 @@
 use broker::health::{Check, Finding};
 use broker::loggers::NODE;
 use broker::{Directory, Shared};
-use seglog::dir::reserve_bytes;
+use seglog::dir::full_below;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// How often the free space is looked at.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// With less than this beside the reserve, a batch may find no space.
-const FULL: u64 = 1 << 20;
+/// A disk that was full has space again with this much more.
+const MARGIN: u64 = 1 << 20;
 const REMEDY: &str = "Delete topics, or enlarge the disk. A lower retention takes effect within log.retention.check.interval.ms";
 /// With more than this there is time, however large the disk is.
 const ENOUGH: u64 = 64 << 30;
@@ -27,7 +27,7 @@ enum Room {
 impl Room {
     /// There has to be some more than before until a warning is repeated.
     fn of(free: u64, total: u64, before: Self) -> Self {
-        let full = reserve_bytes(total) + if before == Self::None { 2 * FULL } else { FULL };
+        let full = full_below(total) + if before == Self::None { MARGIN } else { 0 };
         let little = if before == Self::Enough { total / 10 } else { total / 8 };
         if free < full {
             Self::None
@@ -105,9 +105,9 @@ mod tests {
         assert_eq!(Room::of(GIB - 1, 10 * GIB, Room::Enough), Room::Little);
         assert_eq!(Room::of(GIB + 1, 10 * GIB, Room::Little), Room::Little);
         assert_eq!(Room::of(2 * GIB, 10 * GIB, Room::Little), Room::Enough);
-        let full = (256 << 20) + FULL;
+        let full = 257 << 20;
         assert_eq!(Room::of(full - 1, 10 * GIB, Room::Little), Room::None);
         assert_eq!(Room::of(full + 1, 10 * GIB, Room::None), Room::None);
-        assert_eq!(Room::of(full + FULL, 10 * GIB, Room::None), Room::Little);
+        assert_eq!(Room::of(full + MARGIN, 10 * GIB, Room::None), Room::Little);
     }
 }

@@ -46,7 +46,8 @@ pub struct NodeFinding {
 
 impl Report {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let Vitals { flush_latency, flush_age, pauses, unreachable, clock_offset } = &self.vitals;
+        let Vitals { flush_latency, flush_age, pauses, unreachable, clock_offset, is_disk_full } =
+            &self.vitals;
         let mut out = Vec::new();
         out.put_i64(self.wall.0);
         out.put_u64(flush_latency.unwrap_or(Span::MAX).as_nanos());
@@ -58,13 +59,14 @@ impl Report {
         out.put_u64(self.index);
         put_list(&mut out, &self.sidelined, |id, out| out.put_i32(id.0));
         put_list(&mut out, &self.findings, NodeFinding::put);
+        out.put_u8((*is_disk_full).into());
         out
     }
 
     pub(crate) fn decode(mut bytes: &[u8]) -> Option<Self> {
         let bytes = &mut bytes;
         let span = |bytes: &mut &[u8]| bytes.try_get_u64().ok().map(Span::from_nanos);
-        Some(Self {
+        let mut report = Self {
             wall: Timestamp(bytes.try_get_i64().ok()?),
             vitals: Vitals {
                 flush_latency: Some(span(bytes)?).filter(|span| *span != Span::MAX),
@@ -72,13 +74,17 @@ impl Report {
                 pauses: bytes.try_get_u8().ok()?,
                 unreachable: get_list(bytes, get_id)?,
                 clock_offset: Some(bytes.try_get_i64().ok()?).filter(|millis| *millis != i64::MIN),
+                is_disk_full: false,
             },
             has_controller: get_bool(bytes)?,
             is_superseded: get_bool(bytes)?,
             index: bytes.try_get_u64().ok()?,
             sidelined: get_list(bytes, get_id)?,
             findings: get_list(bytes, NodeFinding::get)?,
-        })
+        };
+        // Earlier builds end here.
+        report.vitals.is_disk_full = get_bool(bytes).unwrap_or(false);
+        Some(report)
     }
 }
 
@@ -148,6 +154,7 @@ mod tests {
                 pauses: 2,
                 unreachable: vec![BrokerId(3)],
                 clock_offset: Some(-5),
+                is_disk_full: true,
             },
             has_controller: true,
             is_superseded: false,
@@ -157,7 +164,7 @@ mod tests {
         };
         for report in [report, Report::default()] {
             let bytes = report.encode();
-            assert!((0..bytes.len()).all(|end| Report::decode(&bytes[..end]).is_none()));
+            assert!((0..bytes.len() - 1).all(|end| Report::decode(&bytes[..end]).is_none()));
             assert_eq!(Report::decode(&[bytes, vec![0; 9]].concat()), Some(report));
         }
     }

@@ -37,6 +37,8 @@ pub struct Shared {
     pub(crate) load: Mutex<Option<Load>>,
     /// The same for the traffic of its leaders.
     pub(crate) traffic: Mutex<Option<Traffic>>,
+    /// Whether the last survey has found a directory without space for records.
+    pub(crate) is_disk_full: AtomicBool,
     pub(crate) data_dir: DataDir,
     /// `None` only in tests of single owners.
     pub(crate) raft_store: Option<Arc<super::raft_store::RaftStore>>,
@@ -98,6 +100,7 @@ impl Shared {
             directories,
             load: Mutex::default(),
             traffic: Mutex::default(),
+            is_disk_full: false.into(),
             raft_store: None,
             producer_ids: ProducerIds::default(),
             producer_limit: Default::default(),

@@ -89,6 +89,30 @@ fn a_degraded_broker_stays_out_of_the_isr_until_it_is_needed_or_has_recovered() 
 }
 
 #[test]
+fn a_broker_with_a_full_disk_hands_its_leaderships_over_until_it_has_space() {
+    depends_on(Bug::I20, || {
+        let mut site = Site::start(&[""; 3]);
+        site.create("t", &[2, 1, 3], "min.insync.replicas=2");
+        site.via = 2;
+        site.disk(2).set_capacity(Some(4 << 20));
+        let write = |site: &mut Site| site.write_aged(0, b"k", Some(&vec![7; 500_000]));
+        assert!((0..9).any(|_| write(&mut site) == ErrorCode::KafkaStorageError.code()));
+        site.run(12_000);
+        if site.leader() != Some(1) {
+            return false;
+        }
+        site.via = 1;
+        assert!(site.timed(|site| assert_eq!(write(site), 0)) < 1_000, "the full follower delays no write");
+        assert_eq!(site.node(2).unwrap().shared.health.board.status().standing, Standing::Connected);
+        site.run(60_000);
+        assert_eq!(site.partition().isr, [1, 3].map(BrokerId));
+        site.disk(2).set_capacity(None);
+        site.run(40_000);
+        (site.leader(), site.replica(2).end) == (Some(2), site.replica(1).end)
+    });
+}
+
+#[test]
 fn a_follower_that_has_stopped_fetching_stays_out_of_the_isr() {
     depends_on(Bug::I2, || {
         let mut site = Site::start(&["replica.lag.time.max.ms=2000"; 2]);

@@ -9,6 +9,7 @@ use cluster::config::{JOURNAL_LEVEL, STORAGE_LEVEL, is_balanced};
 use cluster::controller::OTTLA_VERSION;
 use seglog::dir::JournalPlan;
 use std::sync::PoisonError;
+use std::sync::atomic::Ordering;
 
 const SURVEY_EVERY: Span = Span::from_secs(5);
 
@@ -120,8 +121,9 @@ impl Storage {
         fx.jobs.push(Upkeep::Survey(survey).into());
     }
 
-    pub(super) fn surveyed(&mut self, Surveyed { load, traffic, relief }: Surveyed) {
+    pub(super) fn surveyed(&mut self, Surveyed { load, traffic, is_full, relief }: Surveyed) {
         self.disks.is_surveying = false;
+        self.shared.is_disk_full.store(is_full, Ordering::Relaxed);
         *self.shared.load.lock().unwrap_or_else(PoisonError::into_inner) = load;
         *self.shared.traffic.lock().unwrap_or_else(PoisonError::into_inner) = Some(traffic);
         let (own, directories) = (self.node.config.node_id, &self.shared.directories);

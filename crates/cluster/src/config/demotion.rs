@@ -22,6 +22,8 @@ pub enum Cause {
     Pauses,
     /// It cannot reach other brokers.
     Partitioned,
+    /// Its disk has no space for records, while another broker's has.
+    FullDisk,
     /// A flush does not return.
     StalledDisk,
 }
@@ -37,10 +39,17 @@ pub struct Demotion {
 
 impl Cause {
     /// All causes.
-    pub const ALL: [Self; 6] =
-        [Self::Clock, Self::Unreachable, Self::SlowDisk, Self::Pauses, Self::Partitioned, Self::StalledDisk];
-    pub(super) const NAMES: [&str; 6] =
-        ["clock", "unreachable", "slow-disk", "pauses", "partitioned", "stalled-disk"];
+    pub const ALL: [Self; 7] = [
+        Self::Clock,
+        Self::Unreachable,
+        Self::SlowDisk,
+        Self::Pauses,
+        Self::Partitioned,
+        Self::FullDisk,
+        Self::StalledDisk,
+    ];
+    pub(super) const NAMES: [&str; 7] =
+        ["clock", "unreachable", "slow-disk", "pauses", "partitioned", "full-disk", "stalled-disk"];
 
     /// The value of [`DEGRADED_KEY`].
     #[must_use]

@@ -39,8 +39,8 @@ impl Demotions {
     /// Whether a replica that has caught up may join an ISR of `members`. A slow one does if it is needed.
     #[must_use]
     pub fn admits(&self, id: BrokerId, members: usize, min_isr: usize) -> bool {
-        (self.cause(id) != Some(Cause::StalledDisk) && !self.excludes(id, members, min_isr))
-            || members < min_isr
+        let can_append = !matches!(self.cause(id), Some(Cause::FullDisk | Cause::StalledDisk));
+        (can_append && !self.excludes(id, members, min_isr)) || members < min_isr
     }
 
     /// Whether an ISR that has `others` members without a replica can spare it, and should.

@@ -74,7 +74,7 @@ impl Diagnosis {
 const fn confirmed_after(cause: Cause) -> Span {
     match cause {
         Cause::Pauses => Span::ZERO,
-        Cause::StalledDisk | Cause::Clock => Span::from_secs(2),
+        Cause::FullDisk | Cause::StalledDisk | Cause::Clock => Span::from_secs(2),
         Cause::SlowDisk | Cause::Unreachable | Cause::Partitioned => Span::from_secs(10),
     }
 }

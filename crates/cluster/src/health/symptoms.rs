@@ -43,6 +43,10 @@ impl Nodes<'_> {
                 let is_fast = |other: Span| other < SLOW_FLUSH && other * SLOW_RATIO <= delay;
                 delay >= SLOW_FLUSH && self.most_others(id, |it| it.flush_delay().map(is_fast))
             }
+            Cause::FullDisk => {
+                let has_space = |id| self.vitals.get(id).is_some_and(|it| !it.is_disk_full);
+                own?.is_disk_full && self.live.iter().any(has_space) && !planted!(I20)
+            }
             Cause::StalledDisk => {
                 let age = own?.flush_age;
                 let works = |other: Span| other * SLOW_RATIO < STALLED_FLUSH || other * STALLED_RATIO <= age;

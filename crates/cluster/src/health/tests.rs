@@ -57,6 +57,14 @@ fn only_a_node_that_is_much_slower_than_most_is_degraded() {
 }
 
 #[test]
+fn a_full_disk_counts_while_another_broker_has_space() {
+    let full = || Some(Vitals { is_disk_full: true, ..flushes(1)? });
+    assert_eq!(diagnosed(&[full(), full(), flushes(1)]), [(1, Cause::FullDisk), (2, Cause::FullDisk)]);
+    assert_eq!(diagnosed(&[full(), full(), full()]), []);
+    assert_eq!(diagnosed(&[full(), None]), []);
+}
+
+#[test]
 fn a_node_without_vitals_is_neither_slow_nor_fast_nor_recovered() {
     assert_eq!(diagnosed(&[None, flushes(1), flushes(1)]), []);
     assert_eq!(diagnosed(&[flushes(900), None, None]), []);

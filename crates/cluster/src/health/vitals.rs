@@ -25,6 +25,8 @@ pub struct Vitals {
     pub unreachable: Vec<BrokerId>,
     /// How many milliseconds its clock is ahead of the majority; `None` unless a majority agrees.
     pub clock_offset: Option<i64>,
+    /// Whether one of its log directories has no space for records.
+    pub is_disk_full: bool,
 }
 
 impl Vitals {

@@ -26,7 +26,7 @@ pub(crate) use partition::{FUTURE, marked_name, topic_in};
 pub(crate) use points::FlushPoints;
 pub use points::{FlushPoint, Indexed, PartitionKey};
 pub(crate) use reserve::Priority;
-pub use reserve::reserve_bytes;
+pub use reserve::{full_below, reserve_bytes};
 pub use round::{FlushJob, FlushOutcome, Flushed};
 
 use crate::disk::{Consequence, Disk, DiskError, DiskErrorKind, DiskFile, OpenMode};

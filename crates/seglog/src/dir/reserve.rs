@@ -37,6 +37,12 @@ pub fn reserve_bytes(total: u64) -> u64 {
     (total / SHARE).min(BYTES_MAX)
 }
 
+/// With less free space than this, a batch of the default maximum size may be refused.
+#[must_use]
+pub fn full_below(total: u64) -> u64 {
+    reserve_bytes(total) + (1 << 20)
+}
+
 /// Sets space aside against other programs, if the reserve stays free.
 pub(super) fn hold_space(disk: &dyn Disk) {
     let Ok(space) = disk.space() else { return };

@@ -184,6 +184,7 @@ fn of_demotion(id: BrokerId, demotion: Demotion) -> Finding {
         Some(Cause::SlowDisk) => ("a slow disk", CHECK_DISK),
         Some(Cause::Pauses) => ("repeated pauses", CHECK_HOST),
         Some(Cause::Partitioned) => ("broken links to other brokers", CHECK_NETWORK),
+        Some(Cause::FullDisk) => ("a full disk", "Delete topics, or enlarge the disk"),
         Some(Cause::StalledDisk) => ("a stalled disk", CHECK_DISK),
     };
     let remedy = format!("{remedy}. It is reinstated automatically once it has stayed healthy");

@@ -26,6 +26,7 @@ use pauses::Pauses;
 use prober::{Port, Prober, Target, Unreachable};
 use replica::FlushTimes;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
 
 const MEASURE_EVERY: Span = Span::from_secs(1);
 /// A log directory without a flush for this long gets one, so that idle and demoted nodes are measured too.
@@ -159,6 +160,7 @@ impl Metadata {
             pauses: self.monitor.pauses.count(now.mono),
             unreachable: brokers.map(|it| it.target.0).collect(),
             clock_offset: clocks.offset,
+            is_disk_full: self.shared.is_disk_full.load(Ordering::Relaxed),
         };
         Measured { vitals, flushes, unreachable, clocks, reports, demotions: Demotions::of(&self.committed) }
     }

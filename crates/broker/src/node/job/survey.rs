@@ -6,7 +6,7 @@ use crate::node::view::View;
 use base::{Instant, Uuid};
 use cluster::load::{LARGEST_MAX, Load, Room};
 use cluster::traffic::Traffic;
-use seglog::dir::LogDir;
+use seglog::dir::{LogDir, full_below};
 use std::cmp::Reverse;
 use std::sync::Arc;
 
@@ -25,6 +25,8 @@ pub struct Surveyed {
     /// `None` if the space of no directory is known.
     pub(crate) load: Option<Load>,
     pub(crate) traffic: Traffic,
+    /// A directory with replicas has no space for records.
+    pub(crate) is_full: bool,
     /// A replica in a crowded directory, and the directory that has room for it.
     pub(crate) relief: Option<(Key, Uuid)>,
 }
@@ -56,11 +58,16 @@ impl Survey {
             is_crowded(&self.view.replicas.get(key)?.dir()).then_some((*key, *target))
         });
         sizes.truncate(LARGEST_MAX);
+        // A node whose only directory has lost all replicas must not get leaders either.
+        let is_used =
+            |dir| rooms.len() == 1 || self.view.replicas.values().any(|it| Arc::ptr_eq(&it.dir(), dir));
+        let is_full = rooms.iter().any(|((_, dir), room)| room.free < full_below(room.total) && is_used(dir));
         let rates =
             self.view.replicas.iter().map(|(key, replica)| (*key, replica.meter.leader_rate(self.now)));
         Surveyed {
             traffic: Traffic::of(rates, |(topic, index)| self.view.led_replica(topic, index).is_some()),
             load: usable().map(|(_, room)| *room).reduce(sum).map(|room| Load { room, largest: sizes }),
+            is_full,
             relief,
         }
     }
