@@ -5,7 +5,7 @@
 
 use super::caller::Caller;
 use super::connected::label;
-use base::{Instant, ProducerId, Span};
+use base::{Instant, ProducerId, Span, TopicId};
 use seglog::producer::CROWDED_FROM;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -20,6 +20,11 @@ const CHURN_WINDOW: Span = Span::from_secs(600);
 const CLIENTS_MAX: usize = 4_096;
 /// The maximum number of tracked client ids per user and host, because they may be random.
 const CLIENT_IDS_MAX: usize = 64;
+/// A churning client may add so many ids to a topic unthrottled. Applications whose client ids look alike usually
+/// differ in their topics.
+const TOPIC_IDS_FREE: usize = 10;
+/// The maximum number of tracked topics per churning client. Any others are throttled.
+const TOPICS_MAX: usize = 64;
 /// The clients that are named in findings and metrics.
 const NAMED_MAX: usize = 5;
 /// Three times the longest default of `delivery.timeout.ms`, within which a producer retries a batch.
@@ -66,6 +71,8 @@ struct Churn {
     /// The latest new ids, oldest first.
     latest: VecDeque<(ProducerId, Instant)>,
     count: u64,
+    /// While it churns: the first new ids of each topic, and when the topic got its latest one.
+    topics: BTreeMap<TopicId, (Vec<ProducerId>, Instant)>,
 }
 
 impl Default for ProducerLimit {
@@ -88,14 +95,15 @@ impl ProducerLimit {
     pub(crate) fn admit(
         &self,
         caller: &Caller,
-        ids: &[ProducerId],
+        ids: &[(TopicId, ProducerId)],
         is_full: bool,
         now: Instant,
     ) -> Option<Span> {
         let mut clients = self.clients();
         let churn = clients.of(caller);
-        ids.iter().for_each(|id| churn.note(*id, now));
-        if !is_full || !churn.is_high(now) {
+        ids.iter().for_each(|(_, id)| churn.note(*id, now));
+        let is_throttled = churn.is_high(now) && !churn.are_among_first(ids, now);
+        if !is_full || !is_throttled {
             return Some(Span::ZERO);
         }
         let delay = Some(clients.next_turn.since(now)).filter(|delay| *delay <= DELAY_MAX)?;
@@ -105,7 +113,10 @@ impl ProducerLimit {
 
     pub(crate) fn forget_quiet_clients(&self, now: Instant) {
         let is_recent = |(_, at): &(ProducerId, Instant)| now.since(*at) < CHURN_WINDOW;
-        self.clients().all.retain(|_, churn| churn.latest.back().is_some_and(is_recent));
+        self.clients().all.retain(|_, churn| {
+            churn.topics.retain(|_, (_, at)| now.since(*at) < CHURN_WINDOW);
+            churn.latest.back().is_some_and(is_recent)
+        });
     }
 
     fn clients(&self) -> MutexGuard<'_, Clients> {
@@ -142,6 +153,23 @@ impl Churn {
         }
     }
 
+    /// Notes the ids for their topics, and returns whether each is one of its topic's first.
+    fn are_among_first(&mut self, ids: &[(TopicId, ProducerId)], now: Instant) -> bool {
+        let mut are_first = true;
+        for (topic, id) in ids {
+            if self.topics.len() == TOPICS_MAX && !self.topics.contains_key(topic) {
+                return false;
+            }
+            let (first, at) = self.topics.entry(*topic).or_default();
+            if first.len() < TOPIC_IDS_FREE && !first.contains(id) {
+                first.push(*id);
+            }
+            *at = now;
+            are_first &= first.contains(id);
+        }
+        are_first
+    }
+
     fn is_high(&self, now: Instant) -> bool {
         self.latest.len() == CHURN_IDS && now.since(self.latest[0].1) < CHURN_WINDOW
     }
@@ -157,13 +185,27 @@ impl fmt::Display for ProducerClient {
 }
 
 fn without_numbers(client_id: &str) -> String {
+    let client_id = without_uuids(client_id);
     let words = client_id.split_inclusive(|c: char| !c.is_alphanumeric()).flat_map(|word| {
         let (text, end) = word.split_at(word.trim_end_matches(|c: char| !c.is_alphanumeric()).len());
-        // A part of a UUID can lack digits.
-        let is_hexadecimal = text.len() >= 4 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let is_hexadecimal = text.len() >= 8 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
         [if is_hexadecimal || text.contains(|c: char| c.is_ascii_digit()) { "*" } else { text }, end]
     });
     words.collect()
+}
+
+/// The short groups of a UUID can lack digits, and would then pass for words like `feed`.
+fn without_uuids(mut rest: &str) -> String {
+    const SHAPE: &[u8] = b"00000000-0000-0000-0000-000000000000";
+    let fits =
+        |(byte, shape): (u8, &u8)| if *shape == b'-' { byte == b'-' } else { byte.is_ascii_hexdigit() };
+    let mut text = String::new();
+    while let Some(next) = rest.chars().next() {
+        let is_uuid = rest.len() >= SHAPE.len() && rest.bytes().zip(SHAPE).all(fits);
+        text.push(if is_uuid { '0' } else { next });
+        rest = &rest[if is_uuid { SHAPE.len() } else { next.len_utf8() }..];
+    }
+    text
 }
 
 #[cfg(test)]
@@ -174,16 +216,24 @@ mod tests {
         Caller { client_id: Some(client_id.into()), ..Caller::new([10, 0, 0, 7].into(), "PLAINTEXT".into()) }
     }
 
+    fn ids(topic: u8, id: i64, partitions: usize) -> Vec<(TopicId, ProducerId)> {
+        vec![(TopicId(base::Uuid([topic; 16])), ProducerId(id)); partitions]
+    }
+
+    fn uuid(rng: &mut base::Rng) -> String {
+        let [a, b, c, d, e, f, g, h] = [(); 8].map(|()| format!("{:04x}", rng.index(1 << 16)));
+        format!("{a}{b}-{c}-{d}-{e}-{f}{g}{h}")
+    }
+
     #[test]
     fn only_a_client_with_many_ids_waits_and_its_queue_is_bounded() {
         let (limit, now) = (ProducerLimit::default(), Instant::ZERO);
-        let flood = |id, is_full| {
-            limit.admit(&caller(&format!("producer-{id}")), &[ProducerId(id); 50], is_full, now)
-        };
+        let flood =
+            |id, is_full| limit.admit(&caller(&format!("producer-{id}")), &ids(0, id, 50), is_full, now);
         assert!((0..200).all(|id| flood(id, false) == Some(Span::ZERO)));
         let delays = Vec::from_iter((200..206).map(|id| flood(id, true).map(Span::as_millis)));
         assert_eq!(delays, [Some(0), Some(2_500), Some(5_000), Some(7_500), Some(10_000), None]);
-        assert_eq!(limit.admit(&caller("orders"), &[ProducerId(999); 5_000], true, now), Some(Span::ZERO));
+        assert_eq!(limit.admit(&caller("orders"), &ids(0, 999, 5_000), true, now), Some(Span::ZERO));
         let named =
             Vec::from_iter(limit.churning(now).iter().map(|(client, count)| format!("{client} {count}")));
         assert_eq!(named, ["client \"producer-*\" of User:ANONYMOUS at 10.0.0.7 206"]);
@@ -194,18 +244,32 @@ mod tests {
     #[test]
     fn a_client_with_uuids_leaves_its_neighbours_unthrottled() {
         let (limit, mut rng) = (ProducerLimit::default(), base::Rng::new(1));
+        let admit =
+            |name: &str, topic, id| limit.admit(&caller(name), &ids(topic, id, 6), true, Instant::ZERO);
         for id in 0..5_000 {
-            let parts = [(); 5].map(|()| format!("{:04x}", rng.index(1 << 16)));
-            limit.admit(&caller(&parts.join("-")), &[ProducerId(id)], true, Instant::ZERO);
+            admit(&uuid(&mut rng), 0, id);
+            admit(&format!("feed-{}", uuid(&mut rng)), 0, 5_000 + id);
         }
-        assert_eq!(limit.admit(&caller("orders"), &[ProducerId(-2)], true, Instant::ZERO), Some(Span::ZERO));
+        assert_eq!(admit(&uuid(&mut rng), 0, -1), None);
+        assert_eq!(admit("orders", 0, -2), Some(Span::ZERO));
+        assert_eq!(admit(&format!("cafe-{}", uuid(&mut rng)), 0, -3), Some(Span::ZERO));
+        let of_another_topic = Vec::from_iter((-20..-9).map(|id| admit(&uuid(&mut rng), 1, id).is_some()));
+        assert_eq!(of_another_topic, [&[true; 10][..], &[false]].concat());
+    }
+
+    #[test]
+    fn many_topics_do_not_get_a_client_past_the_limit() {
+        let limit = ProducerLimit::default();
+        let admit = |(id, topic)| limit.admit(&caller("app"), &ids(topic, id, 1), true, Instant::ZERO);
+        let free = (0..10_000).zip((0..=255).cycle()).map(admit).filter(|delay| *delay == Some(Span::ZERO));
+        assert_eq!(free.count(), CHURN_IDS + TOPICS_MAX * TOPIC_IDS_FREE);
     }
 
     #[test]
     fn random_client_ids_count_as_one_client() {
         let limit = ProducerLimit::default();
         for id in 0..200_u8 {
-            limit.admit(&caller(&"x".repeat(id.into())), &[ProducerId(id.into())], false, Instant::ZERO);
+            limit.admit(&caller(&"x".repeat(id.into())), &ids(0, id.into(), 1), false, Instant::ZERO);
         }
         assert_eq!(limit.churning(Instant::ZERO)[0].0.client_id, "*");
     }

@@ -10,7 +10,7 @@ use crate::node::limits::Limit;
 use crate::node::request::RawRequest;
 use crate::protocol::Access;
 use crate::protocol::produce::Produce;
-use base::{Instant, Now, PartitionIndex, ProducerId, Span};
+use base::{Instant, Now, PartitionIndex, ProducerId, Span, TopicId};
 use std::collections::BTreeSet;
 use wire::Records;
 use wire::produce::ProduceRequest;
@@ -61,8 +61,8 @@ impl Reactor {
         }
     }
 
-    /// The producer of each batch whose partition does not track it yet.
-    fn new_producers(&self, raw: &RawRequest, request: &ProduceRequest) -> Vec<ProducerId> {
+    /// The topic and the producer of each batch whose partition does not track that producer yet.
+    fn new_producers(&self, raw: &RawRequest, request: &ProduceRequest) -> Vec<(TopicId, ProducerId)> {
         let (access, mut ids) = (Access::of::<Produce>(&self.view, &raw.caller).silent(), Vec::new());
         for data in &request.topic_data {
             let Ok(topic) = access.find_topic(&data.name, data.topic_id) else { continue };
@@ -70,7 +70,7 @@ impl Reactor {
                 let Some(Records::Bytes(records)) = &part.records else { return None };
                 let header = BatchHeader::decode(records).ok().filter(BatchHeader::has_producer)?;
                 let replica = self.view.replica(topic.id, PartitionIndex(part.index))?;
-                Some(ProducerId(header.producer_id)).filter(|id| !replica.has_producer(*id))
+                Some((topic.id, ProducerId(header.producer_id))).filter(|(_, id)| !replica.has_producer(*id))
             }));
         }
         ids
