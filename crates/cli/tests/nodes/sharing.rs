@@ -5,6 +5,7 @@ use crate::nodes::Nodes;
 use serde_json::Value;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
+use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
 fn ottla(nodes: &Nodes, command: &str, input: &str) -> (i32, String, String) {
@@ -30,6 +31,26 @@ fn busy_leaders_move_on_request() {
     assert_eq!([leader(busy[0]), leader(busy[1])], [1, 1]);
     assert!(nodes.say(&["cluster", "balance"]).ends_with("1 leaders have moved\n"));
     eventually(|| [leader(busy[0]), leader(busy[1])], |[first, second]| first != second);
+}
+
+#[test]
+fn manually_assigned_leaders_move_only_with_their_flag() {
+    let nodes = Nodes::start();
+    let create = ["--create", "--topic", "t", "--replica-assignment", "1:2:3,1:2:3", "--bootstrap-server"];
+    assert_eq!(run(Command::new(OTTLA).arg0("kafka-topics").args(create).arg(&nodes.brokers), "").0, 0);
+    let leader = |index: usize| json(&nodes, "topic describe t")[0]["partitions"][index]["leader"].clone();
+    for index in 0..2 {
+        let lines = ("x".repeat(9_999) + "\n").repeat(300);
+        assert_eq!(ottla(&nodes, &format!("produce t -p {index}"), &lines).0, 0);
+    }
+    eventually(
+        || json(&nodes, "cluster balance --dry-run --include-manual"),
+        |plan| plan["moves"][0]["from"] == 1,
+    );
+    assert!(nodes.say(&["cluster", "balance"]).contains("2 busy partitions stay as they were assigned"));
+    assert_eq!([leader(0), leader(1)], [1, 1]);
+    nodes.say(&["cluster", "balance", "--include-manual"]);
+    eventually(|| [leader(0), leader(1)], |[first, second]| first != second);
 }
 
 #[test]

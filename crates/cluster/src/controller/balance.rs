@@ -206,7 +206,7 @@ impl<'a> Plan<'a> {
 
     /// Once leaders follow the traffic, only idle partitions without a chosen leader even out the counts.
     fn keeps_leader(&self, key: Key, state: &PartitionState) -> bool {
-        self.busy.as_ref().is_some_and(|busy| {
+        self.busy.as_ref().filter(|_| !base::planted!(I21)).is_some_and(|busy| {
             self.lacks_report || state.preference != Preference::Count || busy.contains_key(&key)
         })
     }

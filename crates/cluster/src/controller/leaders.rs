@@ -14,7 +14,7 @@ use crate::traffic::{Key, LeaderMove, Options, Plan, TRAFFIC_LEVEL};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::vec::Vec;
-use base::{BrokerId, PartitionIndex};
+use base::{BrokerId, PartitionIndex, planted};
 use core::cmp::Reverse;
 use wire::ErrorCode;
 
@@ -163,7 +163,7 @@ impl Layout<'_> {
     /// The position of a partition among those of a broker, and its new leader.
     fn best_move(&self, from: BrokerId, margin: u64) -> Option<(usize, BrokerId)> {
         let own = self.rates[&from];
-        let gain_min = (own / 100 * margin).max(GAIN_MIN);
+        let gain_min = if planted!(I22) { 1 } else { (own / 100 * margin).max(GAIN_MIN) };
         let moves = self.by_leader[&from].iter().enumerate().flat_map(|(at, busy)| {
             busy.state.replicas.iter().filter(|to| self.targets.contains(to)).filter_map(move |to| {
                 let gain =

@@ -6,6 +6,7 @@ use crate::config::{CORDON_KEY, DEMOTED_KEY};
 use crate::partition::Preference;
 use crate::traffic::{Key, Options, Plan, TRAFFIC_LEVEL};
 use alloc::format;
+use base::plant::{Bug, assert_caught};
 
 const APPLY: Options = Options { is_dry_run: false, includes_manual: false };
 type Rates = BTreeMap<Key, u64>;
@@ -173,4 +174,10 @@ fn a_hundred_brokers_settle_under_noisy_traffic() {
         let brokers = |state: &PartitionState| BTreeSet::from_iter(state.replicas.clone());
         assert!(states(&world).values().map(brokers).eq(before.values().map(brokers)), "no replica moves");
     }
+}
+
+#[test]
+fn without_their_rules_leaders_would_flap() {
+    assert_caught(Bug::I21, four_busy_topics_spread_over_three_brokers_and_stay_there);
+    assert_caught(Bug::I22, a_hundred_brokers_settle_under_noisy_traffic);
 }
