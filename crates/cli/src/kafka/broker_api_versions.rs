@@ -4,6 +4,7 @@ use super::connection::Connection;
 use super::flags::Flags;
 use super::report::{joined, outcome, say};
 use crate::connect::{Done, Failure};
+use crate::output::note;
 use client::core::Target;
 use client::{Admin, BrokerDescription, ClusterSettings, ErrorCode};
 use wire::ApiKey;
@@ -30,8 +31,12 @@ pub(super) async fn run(flags: Flags) -> Done {
             }
         }
     }
-    // Health checks call this through a listener at which only their own broker can be reached.
-    if has_answer { Ok(()) } else { outcome(failures) }
+    if !has_answer {
+        return outcome(failures);
+    }
+    // Kafka's tool exits with 0 too, and health checks call it where only their own broker can be reached.
+    failures.iter().for_each(|failure| note(&format!("warning: {failure}")));
+    Ok(())
 }
 
 async fn versions(admin: &Admin) -> Result<Vec<ApiVersion>, String> {
