@@ -1,76 +1,34 @@
-//! Rewrites a regular expression of Java 17 in the syntax of the crates `regex` and `fancy-regex`.
+//! Parses a regular expression of Java 17.
 //!
 //! Java's classes and case folding are ASCII by default, and it has more line terminators, so flags are applied
 //! here.
 
-const TERMINATORS: &str = r"\n\r\x{85}\x{2028}\x{2029}";
-/// No line begins or ends between CR and LF.
-const OUTSIDE_CRLF: &str = r"(?!(?<=\r)\n)";
-const POSIX: &str = "Lower Upper ASCII Alpha Digit Alnum Punct Graph Print Blank Cntrl XDigit Space";
+use super::regex_tree::{Anchor, Greed, Look, Node, Quantifier, TERMINATORS, UNBOUNDED};
 
-/// Why a pattern has no translation.
+const POSIX: &str = "Lower Upper ASCII Alpha Digit Alnum Punct Graph Print Blank Cntrl XDigit Space";
+/// Parsing and matching recurse for each level of groups.
+const DEPTH_MAX: usize = 100;
+
+/// Why a pattern is refused.
 pub(super) type Unsupported = &'static str;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Dialect {
-    /// For `regex`. It is right for the texts that the pattern's [`Anchors`] name.
-    Plain,
-    /// For `regex`, with [`Anchors::FinalEnd`]. An additional last group consumes the text's final line terminator.
-    Marked,
-    /// For `fancy-regex`. It is right for any text.
-    Backtracking {
-        /// Whether a loop of the pattern can have an empty iteration.
-        has_empty_loop: bool,
-    },
-}
+const TOO_DEEP: Unsupported =
+    "its groups are nested too deeply: remove parentheses, so that fewer than 100 levels remain";
 
-/// The anchors of a pattern that depend on line terminators.
-#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Anchors {
-    #[default]
-    None,
-    /// One `$`, as the last element. It also matches before the text's final terminator.
-    FinalEnd,
-    /// The same in other places.
-    Ends,
-    /// Those of the flag `m`. Java has further terminators, and begins no line at the end of the text.
-    Lines,
-}
-
-#[derive(Default)]
-pub(super) struct Translated {
-    pub(super) text: String,
-    pub(super) anchors: Anchors,
-    /// Whether it has lookaround, backreferences, atomic groups or possessive quantifiers.
-    pub(super) needs_backtracking: bool,
-}
-
-struct Translation<'a> {
+struct Parser<'a> {
     rest: &'a str,
-    dialect: Dialect,
-    out: Translated,
     /// The letters of the flags that are set.
     flags: String,
-    /// The same for the enclosing groups.
-    outer: Vec<String>,
+    /// The number of enclosing groups.
+    depth: usize,
     /// The name of each capturing group so far.
     groups: Vec<&'a str>,
 }
 
-pub(super) fn translate(pattern: &str, dialect: Dialect) -> Result<Translated, Unsupported> {
-    let mut it = Translation {
-        rest: &unquoted(pattern),
-        dialect,
-        out: Translated::default(),
-        flags: String::new(),
-        outer: Vec::new(),
-        groups: Vec::new(),
-    };
-    while let Some(c) = it.token() {
-        let part = it.element(c)?;
-        it.out.text += &part;
-    }
-    Ok(it.out)
+pub(super) fn parse(pattern: &str) -> Result<Node, Unsupported> {
+    let mut parser = Parser { rest: &unquoted(pattern), flags: String::new(), depth: 0, groups: Vec::new() };
+    let tree = parser.alternatives()?;
+    if parser.rest.is_empty() { Ok(tree) } else { Err("a ) without its (") }
 }
 
 fn escaped(c: char) -> String {
@@ -93,69 +51,101 @@ fn unquoted(pattern: &str) -> String {
     out
 }
 
-impl<'a> Translation<'a> {
-    fn element(&mut self, c: char) -> Result<String, Unsupported> {
-        Ok(match c {
-            '(' => self.group()?,
-            ')' => {
-                self.flags = self.outer.pop().unwrap_or_default();
-                // `fancy-regex` would pass a loop without lookaround to `regex`, which skips empty iterations.
-                let is_repeated = self.rest.trim_ascii_start().starts_with(['*', '+', '{']);
-                let may_be_empty = self.dialect == Dialect::Backtracking { has_empty_loop: true };
-                if is_repeated && may_be_empty { "(?=))" } else { ")" }.into()
+/// Java adds the lengths in a lookbehind in 32 bits. After an overflow it misses matches, unless only one part varies.
+fn has_usable_length(behind: &Node) -> bool {
+    let (min, max) = behind.lengths();
+    max <= UNBOUNDED || (max - min <= UNBOUNDED && !behind.has(|node| matches!(node, Node::Alternatives(_))))
+}
+
+impl<'a> Parser<'a> {
+    fn alternatives(&mut self) -> Result<Node, Unsupported> {
+        let mut all = vec![self.sequence()?];
+        while self.eat("|") {
+            all.push(self.sequence()?);
+        }
+        Ok(if all.len() == 1 { all.remove(0) } else { Node::Alternatives(all) })
+    }
+
+    fn sequence(&mut self) -> Result<Node, Unsupported> {
+        let mut all = Vec::new();
+        while let Some(c) = self.peek().filter(|c| !"|)".contains(*c)) {
+            // In Java, a count that follows no element repeats the empty text. So `a{2}{3}` is `a{2}`.
+            let element = if c == '{' { Some(Node::Sequence(Vec::new())) } else { self.element()? };
+            all.extend(element.map(|element| self.repeated(element)).transpose()?);
+        }
+        Ok(Node::Sequence(all))
+    }
+
+    /// `None` if it only sets flags.
+    fn element(&mut self) -> Result<Option<Node>, Unsupported> {
+        let Some(c) = self.next() else { return Ok(None) };
+        let is_unicode = self.has('U');
+        Ok(Some(match c {
+            '(' => return self.group(),
+            '*' | '+' | '?' => {
+                return Err("a quantifier follows no element: write \\ before it to match the character");
             }
-            '|' => "|".into(),
-            '*' | '+' | '?' | '{' => {
-                let quantifier = if c == '{' { format!("{{{}}}", self.until('}')?) } else { c.into() };
-                if self.eat("+") { self.backtracking(quantifier + "+") } else { quantifier }
-            }
-            '.' if self.has('s') => "(?s:.)".into(),
-            '.' => format!("[^{TERMINATORS}]"),
-            '^' | '$' if self.has('m') => self.line_anchor(c),
-            '^' => "^".into(),
-            '$' => self.end(),
-            '\\' if self.eat("Z") => self.end(),
-            '\\' if self.eat("R") => format!(r"(?:\r\n|[\v\f{TERMINATORS}])"),
-            '\\' if self.rest.starts_with(['A', 'z', 'b', 'B']) => {
-                format!(r"\{}", self.next().unwrap_or('A'))
-            }
+            '.' if self.has('s') => Node::Class("(?s:.)".into()),
+            '.' => Node::Class(format!("[^{TERMINATORS}]")),
+            '^' => Node::Anchor(if self.has('m') { Anchor::LineStart } else { Anchor::Start }),
+            '$' => Node::Anchor(if self.has('m') { Anchor::LineEnd } else { Anchor::LastLineEnd }),
+            '\\' if self.eat("A") => Node::Anchor(Anchor::Start),
+            '\\' if self.eat("z") => Node::Anchor(Anchor::End),
+            '\\' if self.eat("Z") => Node::Anchor(Anchor::LastLineEnd),
+            '\\' if self.eat("b") => Node::Anchor(Anchor::Boundary { is_negated: false, is_unicode }),
+            '\\' if self.eat("B") => Node::Anchor(Anchor::Boundary { is_negated: true, is_unicode }),
+            '\\' if self.eat("R") => Node::LineBreak,
             '\\' if self.rest.starts_with(|c| matches!(c, '1'..='9' | 'k')) => self.backreference()?,
             _ => {
-                let flag = if self.has('i') && (self.has('u') || self.has('U')) { "i" } else { "" };
-                format!("(?{flag}:[{}])", self.member(c, false)?)
+                let flag = if self.has('i') && (self.has('u') || is_unicode) { "i" } else { "" };
+                Node::Class(format!("(?{flag}:[{}])", self.member(c, false)?))
             }
-        })
+        }))
     }
 
-    fn backtracking(&mut self, element: String) -> String {
-        self.out.needs_backtracking = true;
-        element
-    }
-
-    fn line_anchor(&mut self, anchor: char) -> String {
-        self.out.anchors = Anchors::Lines;
-        match self.dialect {
-            Dialect::Plain | Dialect::Marked => format!("(?mR:{anchor})"),
-            Dialect::Backtracking { .. } if anchor == '^' => {
-                format!(r"(?:(?<![^{TERMINATORS}])(?!\z){OUTSIDE_CRLF})")
+    /// An element with the quantifier that follows it. Java refuses a second one, as in `a**`, but stored jobs may have that.
+    fn repeated(&mut self, mut element: Node) -> Result<Node, Unsupported> {
+        for count in 0..DEPTH_MAX.saturating_sub(self.depth) {
+            let (min, max) = match self.peek() {
+                Some('{') if count == 0 => self.counts()?,
+                Some('*') => (0, UNBOUNDED),
+                Some('+') => (1, UNBOUNDED),
+                Some('?') => (0, 1),
+                Some(_) | None => return Ok(element),
+            };
+            self.next();
+            let greed = match self.peek() {
+                Some('?') if self.eat("?") => Greed::Reluctant,
+                Some('+') if self.eat("+") => Greed::Possessive,
+                Some(_) | None => Greed::Greedy,
+            };
+            if count > 0 {
+                // The group counts for the rest of the pattern, so that the depth of the tree has a bound.
+                self.depth += 1;
+                element = Node::Group(None, element.into());
             }
-            Dialect::Backtracking { .. } => format!("(?:(?![^{TERMINATORS}]){OUTSIDE_CRLF})"),
+            element = Node::Repeat(Quantifier { min, max, greed }, element.into());
         }
+        Err(TOO_DEEP)
     }
 
-    fn end(&mut self) -> String {
-        let is_final = self.out.anchors == Anchors::None && self.rest.chars().all(|c| c == ')');
-        self.out.anchors = self.out.anchors.max(if is_final { Anchors::FinalEnd } else { Anchors::Ends });
-        match self.dialect {
-            Dialect::Plain => "$".into(),
-            Dialect::Marked => r"((?:(?mR:$)\r?\n?|[\x{85}\x{2028}\x{2029}])\z)".into(),
-            Dialect::Backtracking { .. } => format!(r"(?:(?=(?:\r\n|[{TERMINATORS}])?\z){OUTSIDE_CRLF})"),
-        }
+    /// Reads `{n}`, `{n,}` or `{n,m}` up to the closing brace.
+    fn counts(&mut self) -> Result<(usize, usize), Unsupported> {
+        const INVALID: Unsupported =
+            r"a count is not {n}, {n,} or {n,m} with n up to m: write \{ to match a brace";
+        let counts = self.rest.find('}').and_then(|end| self.take(end)).ok_or(INVALID)?;
+        let (min, max) = counts[1..].split_once(',').unwrap_or((&counts[1..], &counts[1..]));
+        let max = if max.trim().is_empty() { Ok(UNBOUNDED) } else { max.trim().parse() };
+        let counts = min.trim().parse().ok().zip(max.ok());
+        counts.filter(|(min, max)| min <= max && *max <= UNBOUNDED).ok_or(INVALID)
     }
 
     /// As in Java, further digits belong to the number for as long as there is such a group.
-    fn backreference(&mut self) -> Result<String, Unsupported> {
-        let mut number = if self.eat("k<") {
+    fn backreference(&mut self) -> Result<Node, Unsupported> {
+        if self.has('i') {
+            return Err("a backreference has the flag i: remove the flag, and match the LOWER of the text");
+        }
+        let number = if self.eat("k<") {
             let name = self.until('>')?;
             self.groups.iter().position(|own| *own == name).map(|at| at + 1)
         } else {
@@ -163,35 +153,61 @@ impl<'a> Translation<'a> {
             let digits = (1..).take_while(has_group).last().unwrap_or(0);
             self.number(digits).filter(|_| self.take(digits).is_some())
         };
-        number.take_if(|_| self.has('i'));
-        let number = number.ok_or("a backreference with the flag i, or to no earlier group")?;
-        Ok(self.backtracking(format!(r"(?:\{number})")))
+        number
+            .map(Node::Backreference)
+            .ok_or("a backreference names no earlier group: write it after its group")
     }
 
     fn number(&self, digits: usize) -> Option<usize> {
         self.rest.get(..digits)?.parse().ok()
     }
 
-    fn group(&mut self) -> Result<String, Unsupported> {
-        self.outer.push(self.flags.clone());
+    fn group(&mut self) -> Result<Option<Node>, Unsupported> {
+        let outer = self.flags.clone();
         if !self.eat("?") {
-            self.groups.push("");
-            return Ok("(".into());
-        } else if let Some(kind) = ["=", "!", "<=", "<!", ">"].into_iter().find(|kind| self.eat(kind)) {
-            return Ok(self.backtracking(format!("(?{kind}")));
-        } else if self.eat("<") || self.eat("P<") {
-            let name = self.until('>')?;
-            self.groups.push(name);
-            return Ok("(".into());
+            return self.capturing("", outer).map(Some);
         }
+        let kind = ["=", "!", "<=", "<!", ">"].into_iter().find(|kind| self.eat(kind));
+        Ok(Some(match kind {
+            Some(">") => Node::Atomic(self.enclosed(outer)?),
+            Some(kind) => {
+                let look = Look { is_behind: kind.starts_with('<'), is_negated: kind.ends_with('!') };
+                let inner = self.enclosed(outer)?;
+                if look.is_behind && !has_usable_length(&inner) {
+                    return Err(
+                        "a lookbehind has no maximum length: write a count such as {0,100} for * and +, and no backreference",
+                    );
+                }
+                Node::Look(look, inner)
+            }
+            None if self.eat("<") || self.eat("P<") => {
+                let name = self.until('>')?;
+                self.capturing(name, outer)?
+            }
+            None if self.set_flags()? == ':' => Node::Group(None, self.enclosed(outer)?),
+            None => return Ok(None),
+        }))
+    }
+
+    fn capturing(&mut self, name: &'a str, outer_flags: String) -> Result<Node, Unsupported> {
+        self.groups.push(name);
+        Ok(Node::Group(Some(self.groups.len()), self.enclosed(outer_flags)?))
+    }
+
+    /// The content of a group, with its closing parenthesis.
+    fn enclosed(&mut self, outer_flags: String) -> Result<Box<Node>, Unsupported> {
+        self.depth += 1;
+        let inner = if self.depth < DEPTH_MAX { self.alternatives()? } else { return Err(TOO_DEEP) };
+        (self.depth, self.flags) = (self.depth - 1, outer_flags);
+        if self.eat(")") { Ok(inner.into()) } else { Err("a ( without its )") }
+    }
+
+    /// Returns the character that ends the flags.
+    fn set_flags(&mut self) -> Result<char, Unsupported> {
         let mut is_set = true;
         loop {
             match self.next() {
-                Some(':') => return Ok("(?:".into()),
-                Some(')') => {
-                    self.outer.pop();
-                    return Ok(String::new());
-                }
+                Some(end @ (':' | ')')) => return Ok(end),
                 Some('-') => is_set = false,
                 Some(flag) if "imsuxUR".contains(flag) && is_set => self.flags.push(flag),
                 Some(flag) if "imsuxUR".contains(flag) => self.flags.retain(|other| other != flag),
@@ -286,10 +302,15 @@ impl<'a> Translation<'a> {
 
     /// The next character after the spaces and comments that the flag `x` allows.
     fn token(&mut self) -> Option<char> {
+        self.peek().and_then(|_| self.next())
+    }
+
+    /// Skips the same, and leaves the character.
+    fn peek(&mut self) -> Option<char> {
         loop {
-            match self.next()? {
-                '#' if self.has('x') => self.rest = self.rest.split_once('\n')?.1,
-                c if self.has('x') && c.is_ascii_whitespace() => {}
+            match self.rest.chars().next()? {
+                '#' if self.has('x') => self.rest = self.rest.split_once('\n').unwrap_or_default().1,
+                c if self.has('x') && c.is_ascii_whitespace() => self.rest = &self.rest[1..],
                 c => return Some(c),
             }
         }

@@ -5,6 +5,7 @@
 pub mod aggregate;
 mod arithmetic;
 mod array;
+mod backtracking;
 mod call;
 pub mod cast;
 pub mod clock;
@@ -22,6 +23,7 @@ mod number;
 pub mod pattern;
 pub mod random;
 mod regex;
+mod regex_tree;
 mod rows;
 mod similar;
 mod string;

@@ -16,3 +16,9 @@ SELECT id, REGEXP_EXTRACT(s, '(a*)+', 1) AS a, REGEXP_REPLACE(s, '(a*|b)*', '#')
   REGEXP_REPLACE(s, '\d(?=\d)', '*') AS d, REGEXP_REPLACE(s, '(?<![a-z])[a-z](?!a)', '#') AS e,
   REGEXP_EXTRACT(s, '(?<x>\d)\1\k<x>', 0) AS f, REGEXP(s, 'a++ab') AS g, REGEXP(s, '(?>a|aa)b') AS h
 FROM lines;
+
+-- Java keeps the groups of some failed attempts, and ends a loop after an empty iteration.
+SELECT id, REGEXP_EXTRACT(s, 'c.*|(b)*+x', 1) AS a, REGEXP_EXTRACT(s, '(?=(a))ax|c', 1) AS b, REGEXP_EXTRACT(s, '(?:(\w)\w)*\w\w', 1) AS c,
+  REGEXP_EXTRACT(s, '(?:(\w)*\W)+', 1) AS d, REGEXP_REPLACE(s, '(?:^|a){2}b', '#') AS e, REGEXP_EXTRACT(s, '(\b)?+', 1) AS f,
+  REGEXP_REPLACE(s, '(a|ab){2}+', '#') AS g, REGEXP_REPLACE(s, '\R+\n', '#') AS h
+FROM lines;
