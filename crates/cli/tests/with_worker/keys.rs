@@ -172,11 +172,19 @@ fn an_event_is_rejected_if_its_meaning_depends_on_whether_record_keys_are_unique
 fn earlier_events_show_whether_the_zeros_of_a_deletion_are_placeholders() {
     let node = Node::new(&[]);
     let (full, partial) = (r#""op":"u","before":{"k":7,"v":1}"#, r#""op":"u""#);
-    for (name, first, connector, rows, warning) in [
-        ("full_rows", full, "postgresql", "7,2", "is not the row with its record key"),
-        ("mysql_rows", r#""op":"c""#, "mysql", "7,2", "is not the row with its record key"),
-        ("only_keys", partial, "postgresql", "", ""),
-        ("unknown_rows", r#""op":"c""#, "postgresql", "", "only zeros and nulls"),
+    for (name, key, first, connector, rows, warning) in [
+        ("full_rows", "", full, "postgresql", "7,2", "is not the row with its record key"),
+        ("mysql_rows", "", r#""op":"c""#, "mysql", "7,2", "is not the row with its record key"),
+        ("only_keys", "", partial, "postgresql", "", ""),
+        (
+            "unknown_rows",
+            "",
+            r#""op":"c""#,
+            "postgresql",
+            "7,2",
+            "default replica identity, declare a PRIMARY KEY",
+        ),
+        ("keyed_rows", "PRIMARY KEY NOT ENFORCED", r#""op":"c""#, "postgresql", "", ""),
     ] {
         node.topics(name, 1);
         let deletion =
@@ -184,12 +192,16 @@ fn earlier_events_show_whether_the_zeros_of_a_deletion_are_placeholders() {
         let events = [format!(r#"{{{first},"after":{{"k":7,"v":2}}}}"#), deletion, String::new()];
         node.write(name, &events.map(|event| format!(r#"0|1|{{"k":7}}|{event}"#)));
         let said = node.start(&format!(
-            "CREATE TABLE {name} (k INT, v INT) WITH ('format' = 'debezium-json');
+            "CREATE TABLE {name} (k INT {key}, v INT) WITH ('format' = 'debezium-json');
              CREATE TABLE {name}_copy (PRIMARY KEY (k) NOT ENFORCED) AS SELECT * FROM {name}"
         ));
         assert_eq!(node.query(&format!("SELECT * FROM {name}_copy")), rows, "{name}");
-        let is_warned = said.contains("only zeros and nulls") || said.contains("rejected");
-        assert!(said.contains(warning) && is_warned != warning.is_empty(), "{name}: {said}");
+        assert!(said.contains(warning) && said.contains("rejected") != warning.is_empty(), "{name}: {said}");
+        assert_eq!(
+            node.job(&format!("{name}_copy"))["dead_letters"],
+            u8::from(!warning.is_empty()),
+            "{name}"
+        );
     }
 }
 

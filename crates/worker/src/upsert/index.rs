@@ -96,6 +96,22 @@ impl Index {
         Ok(Ok(None))
     }
 
+    /// Whether a scope has a row besides the one at a place for which `is_candidate` may hold.
+    pub(super) fn has_other(
+        &self,
+        (scope, place): (&[u8], &[u8]),
+        state: &State,
+        is_candidate: impl Fn(&Content) -> bool,
+    ) -> Result<bool> {
+        for (count, entry) in state.prefixed(scope).enumerate() {
+            let (own, stored) = entry?;
+            if count == SCAN_MAX || (own != place && is_candidate(&self.content_of(&decode(0, &stored)?))) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Why an event is rejected whose old row has no match, if other rows have had other columns.
     pub(super) fn unmatched(&self, row: &Content, state: &State) -> Result<Option<Error>> {
         let own = row.absences();

@@ -126,10 +126,6 @@ impl Upserts {
                 Some(Surprise::SharedKey) => {
                     self.warn(KEYS, "an insertion has the record key of another row, and both are kept")
                 }
-                Some(Surprise::BlankRow) => self.warn(
-                    KEYS,
-                    "a deletion has only zeros and nulls beside its record key, and has deleted the row with that key, which may be another",
-                ),
                 Some(Surprise::UnknownRow) => self.warn(
                     UNKNOWN_ROWS,
                     "an event changes a row whose insertion has not been read: that is missing, has other values, or is in another partition",

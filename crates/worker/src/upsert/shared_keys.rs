@@ -6,7 +6,8 @@
 //! An event is rejected if its meaning depends on whether the key is unique, or whether it is delivered twice, because the topic cannot tell.
 //!
 //! The old row of a deletion can consist of its key and of zeros and nulls. These are values if the database logs whole
-//! rows, and placeholders otherwise. Earlier events show which applies.
+//! rows, and placeholders otherwise. Earlier events show which applies. Until they have, such a deletion is rejected
+//! unless it deletes the same row either way.
 
 use super::index::Index;
 use super::stored::{Change, Surprise, Write, decode};
@@ -19,6 +20,9 @@ const OTHER_ROW: &str = "its `before` is not the row with its record key. If tha
     declare a PRIMARY KEY. If rows share it, set the format's option 'ignore-record-key' to 'true'";
 const EQUAL_ROW: &str = "an equal row has its record key. If that key identifies a row, the event is repeated: declare a PRIMARY KEY. \
     If rows share it, set the format's option 'ignore-record-key' to 'true'";
+const BLANK_ROW: &str = "its `before` has zeros or nulls where a row with its record key has other values. If they are placeholders, \
+    as with PostgreSQL's default replica identity, declare a PRIMARY KEY. If they are the values of another row, set the format's \
+    option 'ignore-record-key' to 'true'";
 const SEVERAL_ROWS: &str =
     "it has no complete `before`, and several rows have its record key: declare a PRIMARY KEY";
 
@@ -50,9 +54,9 @@ impl Rows<'_> {
     }
 
     pub(super) fn change(&self, Write { record, event }: &Write, state: &mut State) -> Result<Outcome> {
-        // A tombstone follows the deletion of one row.
+        // A tombstone follows the deletion of one row, and must not apply one that was rejected (G30).
         let Some(event) = event else {
-            if state.get(&self.spared)?.is_none() {
+            if state.get(&self.spared)?.is_none() || base::planted!(G30) {
                 return Ok(Ok(self.single()));
             }
             state.delete(self.spared.clone());
@@ -60,9 +64,13 @@ impl Rows<'_> {
         };
         let identity = self.identity((record, event), state)?;
         if let Some(stored) = state.get(&self.only)? {
-            self.change_only((record, event), stored, identity, state)
+            let outcome = self.change_only((record, event), stored, identity, state)?;
+            if outcome.is_err() && event.after.is_none() {
+                state.put(self.spared.clone(), vec![1]);
+            }
+            Ok(outcome)
         } else if state.prefixed(&self.scope).next().is_some() {
-            self.change_one_of_several((record, event), state)
+            self.change_one_of_several((record, event), identity, state)
         } else {
             Ok(Ok(self.single()))
         }
@@ -117,13 +125,11 @@ impl Rows<'_> {
                 if row.contradicts(&old, new.is_none(), self.is_value(record))
                     || (identity == Some(Identity::Full) && !row.agrees(&old)) =>
             {
-                if new.is_none() {
-                    state.put(self.spared.clone(), vec![1]);
-                }
                 return Ok(Err(Error::new(OTHER_ROW)));
             }
-            (Some(old), None) if identity.is_none() && !row.agrees(&old) => {
-                return Ok(Ok((self.single().0, Some(Surprise::BlankRow))));
+            // With placeholders it means this row, and with values one whose insertion has not been read (G29).
+            (Some(old), None) if identity.is_none() && !row.agrees(&old) && !base::planted!(G29) => {
+                return Ok(Err(Error::new(BLANK_ROW)));
             }
             (None, Some(new)) => {
                 let place = self.index.add(&self.scope, &row, state)?;
@@ -142,6 +148,7 @@ impl Rows<'_> {
     fn change_one_of_several(
         &self,
         (record, event): (&Record, &Event),
+        identity: Option<Identity>,
         state: &mut State,
     ) -> Result<Outcome> {
         let [before, after] =
@@ -155,6 +162,16 @@ impl Rows<'_> {
                 Ok(None) if let Some(rejection) = self.index.unmatched(row, state)? => {
                     return Ok(Err(rejection));
                 }
+                // Placeholders fit the other rows as well as the one that has them as values.
+                Ok(Some(place))
+                    if after.is_none()
+                        && identity != Some(Identity::Full)
+                        && self.index.has_other((&self.scope, &place), state, |other| {
+                            !other.contradicts(row, true, self.is_value(record))
+                        })? =>
+                {
+                    return Ok(Err(Error::new(if identity.is_none() { BLANK_ROW } else { SEVERAL_ROWS })));
+                }
                 Ok(found) => found,
                 Err(rejection) => return Ok(Err(rejection)),
             },
@@ -165,5 +182,69 @@ impl Rows<'_> {
             return Ok(Err(Error::new(EQUAL_ROW)));
         }
         Ok(Ok(((old, after.map(|row| self.index.add(&self.scope, &row, state)).transpose()?), None)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::stored::encode;
+    use super::*;
+    use arrow::datatypes::{DataType, Field};
+    use base::plant::{Bug, assert_caught};
+
+    /// A value before and after an event. Without either, it is a tombstone.
+    type Values = (Option<i32>, Option<i32>);
+
+    /// The values of the rows that some events with one record key leave, and the number of rejected events.
+    fn apply(events: &[Values]) -> (Vec<i32>, usize) {
+        let (mut state, mut rejected) = (State::default(), 0);
+        let index = Index::new(0, vec![Field::new("v", DataType::Int32, true).into()]);
+        let space = dataflow::Space::of_caller(1, 0);
+        let [only, scope, spared, identity] = [b"r0", b"r1", b"sp", b"id"].map(|name| space.key(&[name]));
+        let rows = Rows { only, scope, spared, identity, index: &index };
+        for (old, new) in events {
+            let [before, after] = [old, new].map(|value| value.map(|value| format!(r#"{{"v":{value}}}"#)));
+            let (key, value) = (Some(r#"{"k":7}"#.into()), after.clone().map(Into::into));
+            let (has_predecessor, is_creation) = (old.is_some(), old.is_none());
+            let event = Event { before, after, has_predecessor, is_creation, logs_whole_rows: false };
+            let write = Write {
+                record: Record { key, value, ..Record::default() },
+                event: old.or(*new).map(|_| event),
+            };
+            let Ok(((old_place, new_place), _)) = rows.change(&write, &mut state).unwrap() else {
+                rejected += 1;
+                continue;
+            };
+            old_place.into_iter().for_each(|place| state.delete(place));
+            if let (Some(place), Some(_)) = (new_place, new) {
+                state.put(place, encode(&write.record));
+            }
+        }
+        let value = |entry: Result<dataflow::Entry, _>| {
+            let row = decode(0, &entry.unwrap().1).unwrap().value.unwrap();
+            serde_json::from_slice::<std::collections::BTreeMap<String, i32>>(&row).unwrap()["v"]
+        };
+        let mut values = Vec::from_iter(state.prefixed(&space.key(&[b"r"])).map(value));
+        values.sort_unstable();
+        (values, rejected)
+    }
+
+    #[test]
+    fn a_deletion_with_only_zeros_is_applied_if_it_has_one_meaning() {
+        let insert = |value| (None, Some(value));
+        let (blank, tombstone) = ((Some(0), None), (None, None));
+        assert_eq!(apply(&[insert(5), blank, tombstone]), (vec![5], 1));
+        assert_eq!(apply(&[insert(5), blank, tombstone, tombstone]), (vec![], 1));
+        assert_eq!(apply(&[insert(0), blank, tombstone]), (vec![], 0));
+        assert_eq!(apply(&[insert(0), insert(5), blank, tombstone]), (vec![0, 5], 1));
+        // The update shows that events have whole rows.
+        assert_eq!(apply(&[insert(0), insert(5), (Some(5), Some(6)), blank, tombstone]), (vec![6], 0));
+    }
+
+    #[test]
+    fn its_planted_bugs_are_caught() {
+        for bug in [Bug::G29, Bug::G30] {
+            assert_caught(bug, a_deletion_with_only_zeros_is_applied_if_it_has_one_meaning);
+        }
     }
 }

@@ -68,8 +68,6 @@ pub(super) enum Surprise {
     SharedKey,
     /// It changes a row that is not stored.
     UnknownRow,
-    /// It deletes a row by its record key, with an old row that may be placeholders or another row.
-    BlankRow,
 }
 
 /// The keys in the state that a record replaces and writes.
