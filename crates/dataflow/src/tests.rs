@@ -198,3 +198,11 @@ fn the_planted_bug_of_empty_inputs_is_caught() {
         an_empty_input_beside_another_gets_the_whole_idle_timeout,
     );
 }
+
+#[test]
+fn the_planted_bug_of_waking_is_caught() {
+    base::plant::assert_caught(
+        base::plant::Bug::G31,
+        a_burst_wakes_idle_partitions_also_if_its_first_one_has_shown_a_backlog_before,
+    );
+}

@@ -57,7 +57,7 @@ pub struct Watermarks {
     limit: i64,
     /// Whether it stays where it is, whatever the partitions and the limit allow.
     is_held: bool,
-    /// Whether all partitions were idle since the last records. One can look busy before its records are read.
+    /// Whether all partitions were idle since the last records. One can look busy before its records are read (G31).
     has_been_idle: bool,
     idleness: BTreeMap<usize, Idleness>,
     lanes: BTreeMap<Lane, Partition>,
@@ -187,7 +187,7 @@ impl Watermarks {
     pub fn observe(&mut self, elapsed_millis: i64, observe: impl Fn(Lane) -> Observed) {
         let (elapsed, was_idle) = (elapsed_millis.clamp(0, OBSERVED_MILLIS_MAX), self.is_idle());
         let mut are_finished = !self.lanes.is_empty();
-        self.has_been_idle |= was_idle;
+        self.has_been_idle |= was_idle && !base::planted!(G31);
         let begun = self.lanes.iter().filter(|(_, partition)| partition.watermark > START);
         let begun = BTreeSet::from_iter(begun.map(|((source, _), _)| *source));
         let has_one_source =
