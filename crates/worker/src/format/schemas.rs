@@ -61,14 +61,15 @@ impl<'a> Payload<'a> {
     }
 }
 
+/// The subjects that have a schema, each with the schema's version there. The registry of an earlier release sends no versions.
+type Subjects = BTreeMap<String, Option<i64>>;
+
 /// The schemas that records have named so far.
 pub(crate) struct Schemas<'a> {
     parent: &'a Parent,
     known: RefCell<BTreeMap<SchemaRef, Result<Rc<Parsed>>>>,
-    /// The subjects that have each schema, if the registry has named them.
-    subjects: RefCell<BTreeMap<SchemaRef, Vec<String>>>,
-    /// The version of each schema by its subjects, likewise.
-    versions: RefCell<BTreeMap<SchemaRef, BTreeMap<String, i64>>>,
+    /// It has an entry if the registry has named the subjects.
+    subjects: RefCell<BTreeMap<SchemaRef, Subjects>>,
     /// The ids whose subjects were read again since missing schemas were last forgotten.
     refreshed: RefCell<BTreeSet<SchemaRef>>,
     resolvers: RefCell<BTreeMap<SchemaRef, formats::avro::Resolver>>,
@@ -82,7 +83,6 @@ impl<'a> Schemas<'a> {
             parent,
             known: RefCell::new(BTreeMap::new()),
             subjects: RefCell::new(BTreeMap::new()),
-            versions: RefCell::new(BTreeMap::new()),
             refreshed: RefCell::new(BTreeSet::new()),
             resolvers: RefCell::new(BTreeMap::new()),
             forgotten_at: Cell::new(None),
@@ -136,22 +136,24 @@ impl<'a> Schemas<'a> {
     }
 
     fn note_subjects(&self, schema: SchemaRef, found: &Value) {
-        let subjects = serde_json::from_value(found["subjects"].clone()).ok();
-        self.subjects.borrow_mut().extend(subjects.map(|subjects| (schema, subjects)));
+        let Some(names) = found["subjects"].as_array() else { return };
+        let mut subjects =
+            Subjects::from_iter(names.iter().filter_map(|name| Some((name.as_str()?.to_owned(), None))));
         let versions = found["versions"].as_array().into_iter().flatten();
-        let versions =
-            versions.filter_map(|one| Some((one["subject"].as_str()?.to_owned(), one["version"].as_i64()?)));
-        self.versions.borrow_mut().insert(schema, versions.collect());
+        subjects.extend(
+            versions.filter_map(|one| Some((one["subject"].as_str()?.to_owned(), one["version"].as_i64()))),
+        );
+        self.subjects.borrow_mut().insert(schema, subjects);
     }
 
     /// Orders two schemas of some topics by their versions, because a later version can have a lower id. Without a common
     /// subject, the timestamps of their first records decide.
     pub(super) fn order(&self, [first, second]: [(Option<i64>, SchemaRef); 2], topics: &str) -> Ordering {
-        let all = self.versions.borrow();
+        let all = self.subjects.borrow();
         let by_version = all.get(&first.1).zip(all.get(&second.1)).and_then(|(own, other)| {
             let common = own.iter().filter(|(subject, _)| other.contains_key(*subject));
             let (subject, version) = common.max_by_key(|(subject, _)| is_of_topic(subject, topics))?;
-            Some(version.cmp(&other[subject]))
+            Some((*version)?.cmp(&other[subject]?))
         });
         by_version.unwrap_or_else(|| first.cmp(&second))
     }
@@ -161,7 +163,7 @@ impl<'a> Schemas<'a> {
     pub(super) fn check_origin(&self, schema: SchemaRef, topics: &str, encoding: &Encoding) -> Result<()> {
         let is_own =
             |subject: &String| encoding.option("subject") == Some(subject) || is_of_topic(subject, topics);
-        let is_foreign = || self.subjects.borrow().get(&schema).is_some_and(|all| !all.iter().any(is_own));
+        let is_foreign = || self.subjects.borrow().get(&schema).is_some_and(|all| !all.keys().any(is_own));
         let SchemaRef::Id(id) = schema else { return Ok(()) };
         if !encoding.names_registry || encoding.keeps_json || !is_foreign() {
             return Ok(());
