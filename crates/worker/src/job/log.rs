@@ -17,8 +17,8 @@ use crate::stop::Stop;
 use base::Span;
 use bytes::Bytes;
 use client::{
-    Admin, ErrorCode, OffsetSpec, ProduceError, ProducerRecord, ProducerSettings, TransactionError,
-    TransactionSettings, TransactionalProducer,
+    Admin, AdminError, ErrorCode, OffsetSpec, ProduceError, ProducerRecord, ProducerSettings,
+    TransactionError, TransactionSettings, TransactionalProducer,
 };
 use datafusion_common::DataFusionError;
 use jobs::State;
@@ -134,14 +134,19 @@ impl<'a> Log<'a> {
 }
 
 /// A producer would wait for a deleted topic until its records expire.
-async fn first_deleted<'t>(cluster: &Cluster, topics: &'t BTreeSet<String>) -> &'t str {
+async fn first_deleted(cluster: &Cluster, topics: &BTreeSet<String>) -> String {
+    // Most transactions end before the first check, and need no connection.
+    let (names, mut admin) = (Vec::from_iter(topics.iter().map(String::as_str)), None);
     loop {
         tokio::time::sleep(CHECK_TOPICS_EVERY).await;
-        let admin = Admin::new(cluster.settings.clone());
-        for topic in topics {
-            if admin.describe_topics(&[topic]).await.is_err_and(|error| error.is_not_found()) {
-                return topic;
+        let own = admin.get_or_insert_with(|| Admin::new(cluster.settings.clone()));
+        match own.describe_topics(&names).await {
+            Err(AdminError::Refused { code: ErrorCode::UnknownTopicOrPartition, subject, .. }) => {
+                return subject;
             }
+            // A client that has reached no broker may have given up for good.
+            Err(AdminError::Call(_)) => admin = None,
+            Ok(_) | Err(AdminError::Refused { .. }) => {}
         }
     }
 }
