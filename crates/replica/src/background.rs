@@ -131,9 +131,7 @@ impl Replica {
             Ok(done) => inner.log.checkpointed(done),
             Err(_) => inner.log.checkpoint_failed(),
         }
-        let flushes = !inner.role.is_gone() && !inner.scheduled && inner.log.is_dirty();
-        inner.scheduled |= flushes;
-        flushes
+        !inner.role.is_gone() && inner.log.is_dirty() && inner.flush.request()
     }
 
     /// Compacts closed segments, if enough of them is new, and replaces them. Waits for the disk, without the lock.

@@ -237,9 +237,8 @@ impl Inner {
         let appended = self.log.append_copy(batches, leader.epoch, now);
         let appended = appended.map_err(|error| refusal(error, committed))?;
         let moved = leader.appended(self.log.end());
-        let needs_flush = leader.durability() == Durability::Flushed && !self.scheduled;
+        let needs_flush = leader.durability() == Durability::Flushed && self.flush.request();
         self.bytes += appended.bytes;
-        self.scheduled |= needs_flush;
         let maintenance = self.note_write();
         let notices = if moved { self.notices_if(true) } else { self.waiters.followers(self.bytes) };
         let records = (appended.end.0 - appended.base.0).unsigned_abs();

@@ -1,8 +1,7 @@
 //! The log directories of a node, as its partitions need them: a flusher for each, and checkpoints and compactions for all.
 
 use crate::effects::{Effects, Level, LogLine};
-use crate::flush_timer::FlushTimes;
-use crate::flusher::Flusher;
+use crate::flusher::{FlushTimes, Flusher};
 use crate::jobs::{Job, JobDone};
 use crate::maintenance::Maintenance;
 use crate::{Appended, Copied, Replica};
@@ -47,7 +46,7 @@ impl DataDir {
         flusher.expect("a log is in one of the node's directories")
     }
 
-    /// Adds a partition to the next round of its directory.
+    /// Queues a partition for a round of its directory.
     pub(crate) fn flush(&self, replica: &Arc<Replica>, now: Now, fx: &mut Effects) {
         match &self.flushers[..] {
             [only] => only.schedule(replica, now.mono, fx),

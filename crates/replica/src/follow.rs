@@ -239,8 +239,7 @@ impl Inner {
         let is_flushed = self.config.durability == Durability::Flushed;
         let reports = is_flushed && follows.follower.report() != follows.reported;
         self.bytes += bytes;
-        let needs_flush = is_flushed && bytes > 0 && !self.scheduled;
-        self.scheduled |= needs_flush;
+        let needs_flush = is_flushed && bytes > 0 && self.flush.request();
         let maintenance = if bytes > 0 { self.note_write() } else { Need::Nothing };
         let moved = self.high_watermark() > known;
         let notices = self.notices_if(moved);

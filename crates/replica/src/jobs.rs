@@ -1,7 +1,7 @@
 //! Work on partitions that waits for the disk, and runs on job threads.
 
 use crate::effects::{Effects, Event, Level, LogLine};
-use crate::flusher::{FlushDone, Flusher};
+use crate::flusher::{FlushDone, FlushTurn, Flusher};
 use crate::{Compaction, DataDir, Replica};
 use base::{EndOffset, Now, Timestamp};
 use seglog::disk::DiskError;
@@ -11,8 +11,8 @@ use std::sync::Arc;
 /// What to do on a job thread.
 #[derive(Debug)]
 pub enum Job {
-    /// Flushes all partitions with new data in the directory with this number.
-    Flush(usize),
+    /// Flushes the partitions that wait for a track of a directory.
+    Flush(FlushTurn),
     /// Deletes segments of a follower that its leader has deleted.
     Delete {
         /// The partition.
@@ -96,7 +96,7 @@ impl Job {
         bounds: impl Fn(Now) -> Option<(Timestamp, Timestamp)>,
     ) -> JobDone {
         match self {
-            Self::Flush(number) => JobDone::Flushed(flushers[number].run()),
+            Self::Flush(turn) => JobDone::Flushed(flushers[turn.dir].run(turn)),
             Self::Delete { replica, segments } => {
                 JobDone::Deleted { outcome: replica.delete_segments(segments), replica }
             }
@@ -126,7 +126,7 @@ impl Job {
 impl JobDone {
     pub(crate) fn finish(self, dir: &DataDir, now: Now, fx: &mut Effects) {
         match self {
-            Self::Flushed(done) => dir.flushers[done.flusher].finish(done, now, fx),
+            Self::Flushed(done) => dir.flushers[done.turn.dir].finish(done, now, fx),
             Self::Deleted { replica, outcome: Ok(()) } => {
                 if replica.dir().has_retired_segments() {
                     fx.events.push(Event::NewDeadline);

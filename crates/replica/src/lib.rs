@@ -11,7 +11,6 @@ mod coordinator;
 mod copy;
 mod data_dir;
 mod effects;
-mod flush_timer;
 mod flusher;
 mod follow;
 mod jobs;
@@ -37,8 +36,7 @@ pub use accept::{Accepted, Validated, Validator, codec_of, plain_records};
 pub use background::Compaction;
 pub use data_dir::DataDir;
 pub use effects::{Effects, Event, Level, LogLine, Notice};
-pub use flush_timer::FlushTimes;
-pub use flusher::FlushDone;
+pub use flusher::{FLUSH_TRACKS, FlushDone, FlushTimes, FlushTurn};
 pub use follow::{Copied, Fetched, FetchedError, FollowerPosition, Stored, Truncation};
 pub use jobs::{Job, JobDone};
 pub use lead::FollowerFetch;
@@ -59,7 +57,7 @@ use read::Bounds;
 use refusal::{refusal, refused_batch};
 use role::Role;
 pub use seglog::AbortedTransaction;
-use seglog::dir::{FlushJob, FlushOutcome, Flushed, LogDir};
+use seglog::dir::LogDir;
 use seglog::{Log, OpenLogError, Origin, PartitionName, Unsettled};
 use settings::{log_config, rules};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -125,8 +123,7 @@ struct Inner {
     /// Transactions that are about to write to the partition.
     verifications: verification::Verifications,
     unwritten: unwritten::Unwritten,
-    /// True while the partition is part of the next flush.
-    scheduled: bool,
+    flush: flusher::FlushPhase,
     /// Bytes appended since the partition was opened, for fetches that wait for `fetch.min.bytes`.
     bytes: u64,
     /// Those of them that are committed: exact when all are, otherwise as if all records had the same size.
@@ -158,15 +155,6 @@ pub struct Appended {
     needs_flush: bool,
     maintenance: Need,
     notices: Vec<(Waiter, Notice)>,
-}
-
-/// What follows a flush.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct AfterFlush {
-    /// There is more to flush already.
-    pub(crate) needs_flush: bool,
-    /// The leader has to be informed.
-    pub(crate) reports: bool,
 }
 
 /// Why records were not appended.
@@ -275,7 +263,7 @@ impl Replica {
             waiters: Waiters::default(),
             verifications: verification::Verifications::default(),
             unwritten: unwritten::Unwritten::default(),
-            scheduled: false,
+            flush: flusher::FlushPhase::Idle,
             bytes: 0,
             committed_bytes: 0,
             committed_to: high_watermark,
@@ -358,14 +346,6 @@ impl Replica {
         inner.append(batch, Origin::Broker, Acks::All, now, waiter)
     }
 
-    /// True if there is data to flush and no flush is scheduled. The caller schedules it.
-    pub(crate) fn needs_flush(&self) -> bool {
-        let mut inner = self.inner();
-        let needs_flush = !inner.scheduled && inner.log.is_dirty();
-        inner.scheduled |= needs_flush;
-        needs_flush
-    }
-
     /// The log directory that the replica is in.
     #[must_use]
     pub fn dir(&self) -> Arc<LogDir> {
@@ -375,39 +355,6 @@ impl Replica {
     /// The lock, unless the replica has moved to another directory.
     fn inner_in(&self, dir: &Arc<LogDir>) -> Option<MutexGuard<'_, Inner>> {
         Some(self.inner()).filter(|inner| Arc::ptr_eq(inner.log.dir(), dir))
-    }
-
-    /// What is to be flushed in a directory.
-    pub(crate) fn begin_flush(&self, dir: &Arc<LogDir>) -> Option<FlushJob> {
-        let mut inner = self.inner_in(dir)?;
-        inner.scheduled = false;
-        // A deleted partition need not be durable.
-        if inner.role.is_gone() {
-            return None;
-        }
-        inner.log.flush_job()
-    }
-
-    /// Updates the replica after a flush.
-    pub(crate) fn flushed(&self, dir: &Arc<LogDir>, outcome: FlushOutcome, fx: &mut Effects) -> AfterFlush {
-        let Some(mut inner) = self.inner_in(dir) else {
-            return AfterFlush { needs_flush: false, reports: false };
-        };
-        let postponed = matches!(outcome.flushed, Flushed::Postponed);
-        inner.log.flushed_to(&outcome);
-        let (notices, reports) = inner.note_flushed();
-        let needs_flush = postponed && !inner.scheduled;
-        inner.scheduled |= needs_flush;
-        drop(inner);
-        fx.notify(notices);
-        AfterFlush { needs_flush, reports }
-    }
-
-    /// A flush failed: the data has to be flushed again.
-    pub(crate) fn flush_failed(&self) {
-        let mut inner = self.inner();
-        inner.log.flush_failed();
-        inner.scheduled = true;
     }
 
     /// Applies the topic's settings.
@@ -542,8 +489,7 @@ impl Inner {
             self.acknowledged_to = self.log.end();
         }
         let is_flushed = leader.durability() == Durability::Flushed;
-        let needs_flush = is_flushed && !appended.duplicate && !self.scheduled;
-        self.scheduled |= needs_flush;
+        let needs_flush = is_flushed && !appended.duplicate && self.flush.request();
         let maintenance = if appended.duplicate { Need::Nothing } else { self.note_write() };
         Ok(Appended {
             base: appended.base,

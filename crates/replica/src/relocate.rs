@@ -105,7 +105,8 @@ impl Inner {
             None => log.forget_unwritten_epoch(),
         }
         log.replicated_to(self.high_watermark());
-        (self.scheduled, self.background.is_moving, self.durable_start) = (false, false, log.start());
+        self.flush = crate::flusher::FlushPhase::Idle;
+        (self.background.is_moving, self.durable_start) = (false, log.start());
         std::mem::replace(&mut self.log, log)
     }
 }

@@ -1,10 +1,11 @@
 //! The threads that run jobs, in lanes: a flush or a write of the metadata log never waits behind reads and deletions.
 
 use crate::clock::Clock;
+use crate::flush_pool::{self, FlushPool};
 use crate::router::Router;
-use broker::{Effects, Input, Job, Lane, Owner, Shared};
+use broker::{Effects, FLUSH_TRACKS, Input, Job, Lane, Owner, Shared};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 /// The threads of a lane.
 struct Threads {
@@ -15,9 +16,8 @@ struct Threads {
     nice: i32,
 }
 
-/// Flushes run one at a time in each log directory, and so do writes of the metadata log.
-const LANES: [Threads; 5] = [
-    Threads { lane: Lane::Flush, name: "flush", count: 1, nice: 0 },
+/// Writes of the metadata log run one at a time. [`Lane::Flush`] has a thread for each track of each log directory.
+const LANES: [Threads; 4] = [
     Threads { lane: Lane::Metadata, name: "raft", count: 1, nice: 0 },
     Threads { lane: Lane::Requests, name: "job", count: 3, nice: 5 },
     Threads { lane: Lane::Validation, name: "validate", count: 2, nice: 5 },
@@ -29,22 +29,29 @@ type Started = (Owner, Job);
 /// Where jobs are handed in. The queues are bounded by what can be under way: every job belongs to a request, to a partition,
 /// or to an owner that starts one of its kind at a time.
 #[derive(Clone, Debug)]
-pub(crate) struct Jobs([Sender<Started>; 5]);
+pub(crate) struct Jobs {
+    lanes: [Sender<Started>; 4],
+    /// A track's next round usually follows at once, and then needs no wake-up on a thread of its own.
+    flushes: Arc<OnceLock<Vec<Sender<Started>>>>,
+}
 
 /// Where the threads take them.
-pub(crate) struct Queues([Receiver<Started>; 5]);
+pub(crate) struct Queues([Receiver<Started>; 4]);
 
 pub(crate) fn queues() -> (Jobs, Queues) {
-    let [flush, metadata, requests, validation, background] = [(); 5].map(|()| channel());
-    let jobs = Jobs([flush.0, metadata.0, requests.0, validation.0, background.0]);
-    (jobs, Queues([flush.1, metadata.1, requests.1, validation.1, background.1]))
+    let [metadata, requests, validation, background] = [(); 4].map(|()| channel());
+    let jobs = Jobs { lanes: [metadata.0, requests.0, validation.0, background.0], flushes: Arc::default() };
+    (jobs, Queues([metadata.1, requests.1, validation.1, background.1]))
 }
 
 impl Jobs {
     /// False if the job threads have ended.
     pub(crate) fn start(&self, owner: Owner, job: Job) -> bool {
-        let lane = LANES.iter().position(|threads| threads.lane == job.lane());
-        lane.and_then(|at| self.0.get(at)).is_some_and(|queue| queue.send((owner, job)).is_ok())
+        let queue = match job.flush_thread() {
+            Some(number) => self.flushes.get().and_then(|queues| queues.get(number)),
+            None => LANES.iter().position(|threads| threads.lane == job.lane()).map(|at| &self.lanes[at]),
+        };
+        queue.is_some_and(|queue| queue.send((owner, job)).is_ok())
     }
 }
 
@@ -55,19 +62,31 @@ pub(crate) fn run(
     router: &Router,
     clock: Clock,
 ) -> std::io::Result<()> {
-    for (Threads { lane, name, count, nice }, queue) in LANES.into_iter().zip(queues.0) {
-        let queue = Arc::new(Mutex::new(queue));
-        let count = if lane == Lane::Flush { count * shared.directories.all().len() } else { count };
-        for number in 0..count {
-            let (queue, shared, end) = (queue.clone(), shared.clone(), router.end.clone());
-            let router = router.clone();
-            let work = move || {
-                // Where this is not allowed all threads are equal.
-                let _equal = rustix::process::setpriority_process(Some(rustix::thread::gettid()), nice);
-                run_lane(&queue, &shared, &router, clock);
-            };
-            crate::thread::start(&format!("{name}-{number}"), end, work)?;
+    let start = |name: String, nice, queue: Arc<Mutex<Receiver<Started>>>| {
+        let (shared, router, end) = (shared.clone(), router.clone(), router.end.clone());
+        let work = move || {
+            // Where this is not allowed all threads are equal.
+            let _equal = rustix::process::setpriority_process(Some(rustix::thread::gettid()), nice);
+            run_lane(&queue, &shared, &router, clock);
+        };
+        crate::thread::start(&name, end, work).map(drop)
+    };
+    let directories = shared.directories.all();
+    for directory in directories {
+        let pool = Arc::new(FlushPool::default());
+        for (number, pool) in std::iter::repeat_n(pool.clone(), flush_pool::THREADS).enumerate() {
+            crate::thread::start_shallow(&format!("sync-{number}"), router.end.clone(), || pool.serve())?;
         }
+        directory.use_threads(pool);
+    }
+    let (senders, flushes): (_, Vec<_>) = (0..directories.len() * FLUSH_TRACKS).map(|_| channel()).unzip();
+    router.jobs.flushes.get_or_init(|| senders);
+    for (number, queue) in flushes.into_iter().enumerate() {
+        start(format!("flush-{number}"), 0, Arc::new(queue.into()))?;
+    }
+    for (Threads { name, count, nice, .. }, queue) in LANES.into_iter().zip(queues.0) {
+        let queue = Arc::new(Mutex::new(queue));
+        (0..count).try_for_each(|number| start(format!("{name}-{number}"), nice, queue.clone()))?;
     }
     Ok(())
 }

@@ -12,6 +12,7 @@ mod data_dir;
 mod descriptors;
 pub mod dev;
 mod disk_space;
+mod flush_pool;
 mod forming;
 mod free_memory;
 mod gateway;

@@ -16,11 +16,12 @@ mod round;
 mod settle;
 #[cfg(test)]
 mod tests;
+mod track;
 
 pub use foreign::find_kafka_file;
 pub(crate) use gaps::GapRule;
 pub use journal::{JOURNAL_BYTES, JournalFault, JournalPlan};
-pub(crate) use journal::{Journaled, TAIL_BYTES_MAX, Tail};
+pub(crate) use journal::{Journaled, TAIL_BYTES_MAX, Tail, entry_bytes};
 pub use partition::RemoveDirJob;
 pub(crate) use partition::{FUTURE, marked_name, topic_in};
 pub(crate) use points::FlushPoints;
@@ -28,6 +29,7 @@ pub use points::{FlushPoint, Indexed, PartitionKey};
 pub(crate) use reserve::Priority;
 pub use reserve::{full_below, reserve_bytes};
 pub use round::{FlushJob, FlushOutcome, Flushed};
+pub use track::{FlushKind, FlushNeed, FlushThreads, Track};
 
 use crate::disk::{Consequence, Disk, DiskError, DiskErrorKind, DiskFile, OpenMode};
 use crate::durable::{read_small, remove_if_there, seal, sync_parent, unseal, write_small};
@@ -37,8 +39,8 @@ use base::{EndOffset, planted};
 use fence::Fence;
 use reserve::Reserve;
 use std::fmt;
-use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 const FORMAT_MAGIC: [u8; 4] = *b"OTLD";
 const FORMAT_VERSION: u32 = 1;
@@ -56,8 +58,9 @@ pub struct LogDir {
     disk: Arc<dyn Disk>,
     boot: Box<str>,
     fence: Fence,
-    /// Counts the steps of rounds that have waited for the device.
-    flushes: AtomicU64,
+    threads: OnceLock<Arc<dyn FlushThreads>>,
+    /// Held while a round flushes the names of new partitions, until the fence has the result (rule B35).
+    flushing_names: Mutex<()>,
     is_slow: AtomicBool,
     reserve: Reserve,
     producers: Arc<crate::producer::Tally>,
@@ -154,7 +157,8 @@ impl LogDir {
             disk,
             boot: boot.into(),
             fence: Fence::default(),
-            flushes: AtomicU64::new(0),
+            threads: OnceLock::new(),
+            flushing_names: Mutex::default(),
             is_slow: AtomicBool::new(false),
             reserve: Reserve::default(),
             producers: Arc::default(),
@@ -304,8 +308,8 @@ impl LogDir {
     /// # Errors
     /// As the disk. The directory is fenced if that is the [`Consequence`] of the error.
     pub fn set_start(&self, key: PartitionKey, start: EndOffset) -> Result<(), DiskError> {
-        let result = self.points().set_start(key, start);
-        self.fence_on_error(result)
+        let written = self.points().set_start(key, start);
+        self.fence_on_error(written.and_then(|file| file.sync_data()))
     }
 
     /// Durably lowers a flush point before its log is cut or replaced (rule B8), and returns the log's new generation. Waits for the

@@ -32,22 +32,31 @@ pub struct RemoveDirJob {
     sets_aside: bool,
 }
 
+/// Runs a write in a partition's directory, which is created again if another program has removed it. To stop the node instead
+/// would lose the open segments before they are written back.
+pub(super) fn in_partition<T>(
+    disk: &dyn Disk,
+    dir: &str,
+    mut write: impl FnMut() -> Result<T, DiskError>,
+) -> Result<T, DiskError> {
+    match write() {
+        Err(error) if error.kind == DiskErrorKind::NotFound => {
+            // Another thread may have created it.
+            let _reported_by_the_write = disk.create_dir(dir);
+            write()
+        }
+        outcome => outcome,
+    }
+}
+
 impl LogDir {
-    /// Runs a write in a partition's directory, which is created again if another program has removed it. To stop the node instead
-    /// would lose the open segments before they are written back.
+    /// [`in_partition`] on this directory's disk.
     pub(crate) fn in_partition<T>(
         &self,
         dir: &str,
-        mut write: impl FnMut() -> Result<T, DiskError>,
+        write: impl FnMut() -> Result<T, DiskError>,
     ) -> Result<T, DiskError> {
-        match write() {
-            Err(error) if error.kind == DiskErrorKind::NotFound => {
-                // Another thread may have created it.
-                let _reported_by_the_write = self.disk.create_dir(dir);
-                write()
-            }
-            outcome => outcome,
-        }
+        in_partition(&*self.disk, dir, write)
     }
 
     /// The partitions that have a directory here.

@@ -253,16 +253,23 @@ impl FlushPoints {
         self.generations.remove(&key);
     }
 
-    /// Durably moves a log's start before the data in front of it is deleted (rule B15). Waits for the device.
-    pub(crate) fn set_start(&mut self, key: PartitionKey, start: EndOffset) -> Result<(), DiskError> {
+    /// Moves a log's start. The caller flushes the returned file, without the lock that rounds need, before the data in
+    /// front of the start is deleted (rule B15). That includes a start that a round has recorded and may still be flushing.
+    pub(crate) fn set_start(
+        &mut self,
+        key: PartitionKey,
+        start: EndOffset,
+    ) -> Result<Arc<dyn DiskFile>, DiskError> {
         let recorded = self.get(key).unwrap_or_default();
         // No later round may come to record what the last one has reached.
         let point = self.unrecorded.get(&key).copied().unwrap_or(recorded);
-        if recorded.start >= start {
-            return Ok(());
+        let file = Arc::clone(&self.file);
+        if recorded.start < start {
+            self.unrecorded.remove(&key);
+            self.append(&[(key, FlushPoint { start: start.max(point.start), ..point })])?;
+            self.rewrite_if_large().or_else(DiskError::unless_retriable)?;
         }
-        self.set(key, FlushPoint { start: start.max(point.start), ..point })?;
-        self.rewrite_if_large().or_else(DiskError::unless_retriable)
+        Ok(file)
     }
 
     /// Records at once that everything from `start` to `end` is durable. Waits for the device.

@@ -1,6 +1,8 @@
-//! A flush round: everything that is dirty in a directory, made durable together.
+//! A flush round: some logs of a directory, made durable together.
 
+use super::partition::in_partition;
 use super::points::{FlushPoint, PartitionKey};
+use super::track::{Flush, Track};
 use super::{LogDir, Tail, uses_sync_fs};
 use crate::disk::{DiskError, DiskFile};
 use crate::durable::Replacement;
@@ -8,8 +10,8 @@ use crate::log::Lease;
 use crate::segment::IndexWrite;
 use base::{EndOffset, hit, planted};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError};
 
 /// A new leader epoch takes a flush of its file, of the segment and of their directory.
 const FLUSHES_PER_EPOCH: usize = 3;
@@ -84,14 +86,25 @@ impl FlushJob {
 }
 
 impl LogDir {
-    /// Makes everything in `jobs` durable, and at times records what the rounds before reached. Waits for the device;
-    /// one round at a time. An empty round records what is left to record.
+    /// A round for a caller without tracks: it waits for the upkeep of the journal instead of bypassing it. An empty
+    /// round records what is left to record.
+    ///
+    /// # Errors
+    /// As [`LogDir::flush_on`].
+    pub fn flush_round(&self, jobs: Vec<FlushJob>) -> Result<Vec<FlushOutcome>, DiskError> {
+        let track = Track::default();
+        while jobs.iter().any(|job| job.tail.is_some()) && !self.tend_journal(&track)? {}
+        self.flush_on(&track, jobs)
+    }
+
+    /// Makes everything in `jobs` durable, and at times records what the rounds before reached. Waits for the device.
+    /// Rounds on different tracks may overlap, because a log has one job at a time.
     ///
     /// # Errors
     /// As the disk, or the error that fenced the directory. After an error the directory is fenced and nothing
     /// of the round may be acknowledged.
-    pub fn flush_round(&self, jobs: Vec<FlushJob>) -> Result<Vec<FlushOutcome>, DiskError> {
-        let outcomes = self.flush_jobs(jobs)?;
+    pub fn flush_on(&self, track: &Track, jobs: Vec<FlushJob>) -> Result<Vec<FlushOutcome>, DiskError> {
+        let outcomes = self.flush_jobs(track, jobs)?;
         if !planted!(I17) {
             let written = self.points().write_early(outcomes.iter().map(|outcome| outcome.key));
             self.fence_on_error(written)?;
@@ -100,13 +113,17 @@ impl LogDir {
     }
 
     /// A round up to the moment before it writes its own flush points.
-    pub(crate) fn flush_jobs(&self, mut jobs: Vec<FlushJob>) -> Result<Vec<FlushOutcome>, DiskError> {
+    pub(crate) fn flush_jobs(
+        &self,
+        track: &Track,
+        mut jobs: Vec<FlushJob>,
+    ) -> Result<Vec<FlushOutcome>, DiskError> {
         if let Some(cause) = self.fenced() {
             return Err(cause.clone());
         }
-        let flushed = match self.journal_tails(&mut jobs) {
+        let flushed = match self.journal_tails(track, &mut jobs) {
             Ok(true) => Ok(jobs.iter().map(FlushJob::done).collect()),
-            Ok(false) => self.counted(self.flush_all(&jobs)),
+            Ok(false) => track.counted(self.flush_all(track, &jobs)),
             Err(error) => Err(error),
         };
         let outcomes = match flushed {
@@ -122,6 +139,8 @@ impl LogDir {
                 return Err(error);
             }
         };
+        // A concurrent flush may have got the error of one of these files.
+        self.fenced().map_or(Ok(()), |cause| Err(cause.clone()))?;
         let mut points = self.points();
         for (job, outcome) in jobs.iter().zip(&outcomes) {
             if matches!(outcome.flushed, Flushed::To(_)) {
@@ -135,16 +154,10 @@ impl LogDir {
     /// call. False if it has to be called again. Waits for the device.
     ///
     /// # Errors
-    /// As [`LogDir::flush_round`].
-    pub fn tidy(&self) -> Result<bool, DiskError> {
-        self.flush_round(Vec::new())?;
-        Ok(self.drain_idle_journal()? && !self.points().has_unrecorded())
-    }
-
-    /// A number that grows while a round makes progress, which tells a slow device from a stalled one.
-    #[must_use]
-    pub fn flush_progress(&self) -> u64 {
-        self.flushes.load(Ordering::Relaxed)
+    /// As [`LogDir::flush_on`].
+    pub fn tidy(&self, track: &Track) -> Result<bool, DiskError> {
+        self.flush_on(track, Vec::new())?;
+        Ok(self.drain_idle_journal(track)? && !self.points().has_unrecorded())
     }
 
     /// While the device is slow, the number of flushes decides how long a round takes, so fewer files are flushed one by one.
@@ -159,60 +172,42 @@ impl LogDir {
         )
     }
 
-    pub(super) fn counted<T>(&self, result: T) -> T {
-        self.flushes.fetch_add(1, Ordering::Relaxed);
-        result
-    }
-
-    /// Makes a few files durable. The device gets all of them to work at before the first is waited for: six files of 200 B
-    /// or of 128 KiB take 0.36 and 0.95 ms instead of 0.62 and 1.75. Threads that each wait for one take longer.
-    pub(super) fn sync_each<'f>(
-        &self,
-        mut files: impl Iterator<Item = &'f Arc<dyn DiskFile>> + Clone,
-    ) -> Result<(), DiskError> {
-        if files.clone().nth(1).is_some() {
-            files.clone().for_each(|file| file.write_behind(0, 0));
+    fn flush_all(&self, track: &Track, jobs: &[FlushJob]) -> Result<Vec<FlushOutcome>, DiskError> {
+        let mut written: Vec<Arc<dyn DiskFile>> = Vec::new();
+        if track.records_points() {
+            // With nothing else to flush, this is what the round is for.
+            written.extend(self.points().record(jobs.is_empty())?);
         }
-        files.try_for_each(|file| self.counted(file.sync_data()))
-    }
-
-    fn flush_all(&self, jobs: &[FlushJob]) -> Result<Vec<FlushOutcome>, DiskError> {
-        // With nothing else to flush, this is what the round is for.
-        let recorded = self.points().record(jobs.is_empty())?;
-        let mut written: Vec<Arc<dyn DiskFile>> = recorded.into_iter().collect();
         let mut outcomes: Vec<FlushOutcome> = jobs.iter().map(FlushJob::done).collect();
         let mut epochs = Vec::new();
         for (job, outcome) in jobs.iter().zip(&mut outcomes) {
             epochs.extend(self.write_side_files(job, outcome, &mut written)?);
         }
-        self.replace_epochs(&epochs)?;
+        self.replace_epochs(track, &epochs)?;
         for (job, outcome) in jobs.iter().zip(&mut outcomes) {
             let is_written = outcome.flushed != Flushed::Postponed;
             outcome.epochs = job.epochs.as_ref().filter(|_| is_written).map(|(.., change)| *change);
         }
-        let files: usize = jobs.iter().map(|job| job.files.len()).sum();
-        if self.prefers_sync_fs((files + changed_dirs(jobs).len()).max(epochs.len() * FLUSHES_PER_EPOCH)) {
+        let (files, dirs) = (jobs.iter().map(|job| job.files.len()).sum::<usize>(), changed_dirs(jobs));
+        if self.prefers_sync_fs((files + dirs.len()).max(epochs.len() * FLUSHES_PER_EPOCH)) {
             hit!(round_flushed_file_system);
             self.sync_fs()?;
             return Ok(outcomes);
         }
-        self.sync_each(jobs.iter().flat_map(|job| &job.files).chain(&written))?;
-        self.sync_dirs(jobs)?;
+        let dirs = dirs.into_iter().filter(|_| !planted!(B3)).map(|(dir, lease)| self.dir_flush(dir, lease));
+        self.sync_each(track, jobs.iter().flat_map(|job| &job.files).chain(&written), dirs.collect())?;
+        if jobs.iter().any(|job| job.is_new) && !planted!(B3) {
+            let _alone = self.flushing_names.lock().unwrap_or_else(PoisonError::into_inner);
+            self.fence_on_error(track.counted(self.disk.sync_dir("")))?;
+        }
         Ok(outcomes)
     }
 
-    fn sync_dirs(&self, jobs: &[FlushJob]) -> Result<(), DiskError> {
-        if planted!(B3) {
-            return Ok(());
-        }
-        if jobs.iter().any(|job| job.is_new) {
-            self.counted(self.disk.sync_dir(""))?;
-        }
-        changed_dirs(jobs).into_iter().try_for_each(|(dir, lease)| {
-            // The directory of a partition that was deleted meanwhile is not there any more.
-            lease
-                .hold_if_there(|| self.counted(self.in_partition(dir, || self.disk.sync_dir(dir))))
-                .map(|_| ())
+    fn dir_flush(&self, dir: &str, lease: &Lease) -> Flush {
+        let (disk, dir, lease) = (Arc::clone(&self.disk), dir.to_owned(), lease.clone());
+        // The directory of a partition that was deleted meanwhile is not there any more.
+        Box::new(move || {
+            lease.hold_if_there(|| in_partition(&*disk, &dir, || disk.sync_dir(&dir))).map(|_| ())
         })
     }
 
@@ -246,11 +241,11 @@ impl LogDir {
 
     /// Puts new files of leader epochs in the place of the old ones. Their content is durable first (rule B4), all of it
     /// at once: many partitions are written to for the first time together. The names follow with the directories.
-    fn replace_epochs(&self, epochs: &[NewEpochs<'_>]) -> Result<(), DiskError> {
+    fn replace_epochs(&self, track: &Track, epochs: &[NewEpochs<'_>]) -> Result<(), DiskError> {
         if self.prefers_sync_fs(epochs.len() * FLUSHES_PER_EPOCH) {
-            self.counted(self.sync_fs())?;
+            track.counted(self.sync_fs())?;
         } else if !planted!(B4) {
-            self.sync_each(epochs.iter().map(|epochs| epochs.replacement.file()))?;
+            self.sync_each(track, epochs.iter().map(|epochs| epochs.replacement.file()), Vec::new())?;
         }
         epochs.iter().try_for_each(|NewEpochs { replacement, lease }| {
             lease.hold(|| replacement.put_in_place(&*self.disk)).map(|_| ())

@@ -55,7 +55,7 @@ impl LogDir {
             // program.
             return files.try_for_each(|file| file.check_written());
         }
-        self.sync_each(files)?;
+        self.sync_each(&super::Track::default(), files, Vec::new())?;
         let mut paths = logs.iter().filter(|log| log.is_in_doubt()).map(Unsettled::path);
         paths.try_for_each(|path| sync_parent(&**self.disk(), &format!("{path}/")))
     }

@@ -73,7 +73,7 @@ struct CachedFile {
     /// Since the clock's hand last passed.
     was_used: AtomicBool,
     state: Mutex<State>,
-    /// Locked during a flush. The kernel reports an error to only one of the threads that share a descriptor (rule B1).
+    /// Locked during a flush. The kernel reports an error to only one of the threads that share a descriptor (rule B35).
     failure: Mutex<Option<DiskError>>,
 }
 
@@ -315,6 +315,9 @@ impl CachedFile {
 
     /// Runs a call that reports failed writes, unless an earlier one has reported some.
     fn remembering_failure(&self, flush: impl FnOnce() -> Result<(), DiskError>) -> Result<(), DiskError> {
+        if planted!(B35) {
+            return flush();
+        }
         let mut failure = lock(&self.failure);
         if failure.is_none() || planted!(B1) {
             *failure = flush().err();

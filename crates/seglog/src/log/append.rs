@@ -227,6 +227,7 @@ impl Log {
             return Err(self.give_up(error));
         }
         self.active.size += bytes;
+        self.flush.new_bytes += bytes;
         self.active.modified = now.wall;
         self.checkpoint.note_appended(bytes);
         if planted!(A18) {

@@ -2,7 +2,10 @@
 
 use super::Log;
 use super::closed::{Closed, OPEN_MAX};
-use crate::dir::{FlushJob, FlushOutcome, FlushPoint, Flushed, Indexed, TAIL_BYTES_MAX, Tail};
+use crate::dir::{
+    FlushJob, FlushKind, FlushNeed, FlushOutcome, FlushPoint, Flushed, Indexed, TAIL_BYTES_MAX, Tail,
+    entry_bytes,
+};
 use crate::disk::DiskFile;
 use crate::names::{LEADER_EPOCHS, METADATA_TOPIC};
 use crate::segment::{IndexWrite, Segment};
@@ -32,7 +35,10 @@ pub(super) struct FlushState {
     index_wanted: bool,
     /// The base offset of a segment, and up to which position it is durable. `None` if its file itself has to be flushed next.
     durable_to: Option<(i64, u64)>,
+    /// A log has one job at a time, so that its flushed offset advances over a contiguous prefix.
     in_flight: Option<InFlight>,
+    /// The bytes that were appended since the last job began.
+    pub(super) new_bytes: u64,
     /// The leader epoch of the log's last batch, for the next flush point.
     pub(super) last_epoch: Option<LeaderEpoch>,
     /// No flush would follow another append.
@@ -64,6 +70,7 @@ impl FlushState {
             index_wanted: false,
             durable_to: None,
             in_flight: None,
+            new_bytes: 0,
             last_epoch: None,
             is_shutting_down: false,
         }
@@ -144,9 +151,25 @@ impl Log {
     /// True if a flush would do something.
     #[must_use]
     pub fn is_dirty(&self) -> bool {
+        self.end > self.flushed || self.has_dirty_side_files()
+    }
+
+    /// What a job would have to do now.
+    #[must_use]
+    pub fn flush_need(&self) -> FlushNeed {
+        let bytes = self.flush.new_bytes;
+        match self.tail().filter(|_| !self.has_dirty_side_files() && !self.flush.dir_in_doubt) {
+            Some(tail) => {
+                FlushNeed { kind: FlushKind::Tail, bytes: entry_bytes(&self.path, tail.length) as u64 }
+            }
+            None if bytes > TAIL_BYTES_MAX.into() => FlushNeed { kind: FlushKind::Bulk, bytes },
+            None => FlushNeed { kind: FlushKind::Files, bytes },
+        }
+    }
+
+    fn has_dirty_side_files(&self) -> bool {
         let state = &self.flush;
-        self.end > self.flushed
-            || !state.rolled.is_empty()
+        !state.rolled.is_empty()
             || !state.unsealed.is_empty()
             || state.dir_dirty
             || state.index_wanted
@@ -159,6 +182,7 @@ impl Log {
         if self.flush.in_flight.is_some() || !self.is_dirty() {
             return None;
         }
+        self.flush.new_bytes = 0;
         let mut files: Vec<_> = self.flush.rolled().cloned().collect();
         let rolled = files.len();
         let mut durable_to = self.flush.durable_to;
@@ -202,6 +226,9 @@ impl Log {
     /// What the journal would get of the active segment. The metadata log is complete in its own files, which recovery commands copy.
     fn tail(&self) -> Option<Tail> {
         let (base, position) = self.flush.durable_to.filter(|(base, _)| *base == self.active.base)?;
+        // Rule B36: a tail begins where the durable bytes end.
+        let skipped = if planted!(B36) { self.active.size.saturating_sub(1_000) } else { 0 };
+        let position = position.max(skipped);
         let length = u32::try_from(self.active.size.checked_sub(position)?).ok()?;
         let is_small = (1..=TAIL_BYTES_MAX).contains(&length) && self.end > self.flushed;
         (is_small && self.name.topic() != METADATA_TOPIC).then_some(Tail { base, position, length })

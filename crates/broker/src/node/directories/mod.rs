@@ -61,6 +61,13 @@ impl Directory {
         Some(Room { free: space.free, total: space.total })
     }
 
+    /// Lets its rounds flush their files concurrently.
+    pub fn use_threads(&self, threads: Arc<dyn seglog::dir::FlushThreads>) {
+        if let Some((_, dir)) = self.opened() {
+            dir.use_threads(threads);
+        }
+    }
+
     /// Its id and its files, unless it is offline.
     pub(crate) fn online(&self) -> Option<(Uuid, &Arc<LogDir>)> {
         self.opened().filter(|(_, dir)| dir.fenced().is_none())

@@ -281,6 +281,13 @@ impl Job {
         }
     }
 
+    /// For a job of [`Lane::Flush`], the number of its thread. Each log directory has [`replica::FLUSH_TRACKS`].
+    #[must_use]
+    pub const fn flush_thread(&self) -> Option<usize> {
+        let Self::Partition(replica::Job::Flush(turn)) = self else { return None };
+        Some(turn.dir * replica::FLUSH_TRACKS + turn.track)
+    }
+
     /// Runs the job; waits for the device.
     #[must_use]
     pub fn run(self, shared: &Shared) -> JobDone {

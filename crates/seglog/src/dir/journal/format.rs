@@ -44,7 +44,7 @@ impl Block {
 
     /// The size of a block with entries for these directories and lengths.
     pub(super) fn size<'a>(entries: impl Iterator<Item = (&'a str, u32)>) -> usize {
-        BLOCK_HEAD_BYTES + entries.map(|(dir, length)| 38 + dir.len() + length as usize).sum::<usize>()
+        BLOCK_HEAD_BYTES + entries.map(|(dir, length)| entry_bytes(dir, length)).sum::<usize>()
     }
 
     /// Adds an entry, and returns the room for its bytes.
@@ -134,4 +134,9 @@ fn take_entry<'a>(rest: &mut &'a [u8]) -> Option<(Place<'a>, &'a [u8])> {
     let dir = std::str::from_utf8(rest.split_off(..dir_length)?).ok()?;
     PartitionName::parse(dir)?;
     Some((Place { dir, topic, base, position }, rest.split_off(..length as usize)?))
+}
+
+/// The size of an entry with `length` bytes of a partition.
+pub(crate) const fn entry_bytes(dir: &str, length: u32) -> usize {
+    38 + dir.len() + length as usize
 }

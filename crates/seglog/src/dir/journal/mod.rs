@@ -4,16 +4,19 @@
 //! journal is *drained* when it is full or idle: the segments are flushed, and then it gets a new stamp. After a crash, its entries
 //! are written to the segments again before any log is opened. An entry names a position in a file, so the journal is also drained
 //! before a segment that it has entries for is truncated, replaced or renamed.
+//!
+//! No round waits for a drain, or for the creation of the journal. It flushes its segments instead (ADR 0040).
 
 mod format;
 mod overlay;
 mod replay;
 mod saved;
 
+pub(crate) use format::entry_bytes;
 pub(crate) use replay::Journaled;
 pub use saved::JournalFault;
 
-use super::{FlushJob, LogDir, PartitionKey, Priority};
+use super::{FlushJob, LogDir, PartitionKey, Priority, SYNC_FS_FILES, Track};
 use crate::disk::{Disk, DiskError, DiskErrorKind, DiskFile, OpenMode};
 use crate::durable::{Replacement, remove_if_there, sync_parent};
 use crate::names::{FileKind, JOURNAL, Stage};
@@ -22,14 +25,16 @@ use base::{hit, planted};
 use format::{BLOCKS_AT, Block, Place};
 use std::collections::BTreeMap;
 use std::io::IoSlice;
-use std::sync::{Arc, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, MutexGuard, PoisonError, TryLockError, Weak};
 
-/// The size of a node's journals. Rounds wait while this much is flushed in a drain.
+/// The size of a node's journals.
 pub const JOURNAL_BYTES: u64 = 4 << 20;
 /// The most new bytes of a segment that are journaled. Writing more of them twice costs more than flushing the segment.
 pub(crate) const TAIL_BYTES_MAX: u32 = 48 << 10;
 /// A journal is created after one round for each so many of its bytes. A node with a few writes never needs it.
 const BYTES_PER_ROUND: u64 = 256 << 10;
+/// A block should take at most one part in so many of the journal, which is drained when less than that is left.
+const BLOCK_SHARE: u64 = 8;
 /// A journal takes at most one part in so many of its file system.
 const SHARE: u64 = 256;
 /// Zeros are written by the page. Larger writes get larger folios, which make every later flush more expensive.
@@ -64,6 +69,17 @@ pub(super) struct Journal {
     segments: BTreeMap<(PartitionKey, i64), JournaledSegment>,
     /// A block was written since the last call of [`LogDir::drain_idle_journal`].
     was_used: bool,
+    phase: Phase,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Phase {
+    #[default]
+    Open,
+    /// It takes entries that fit, and has to be drained.
+    Filled,
+    /// Its segments are flushed. The new stamp would invalidate any further entry, so it takes none (rule B37).
+    Flushed,
 }
 
 #[derive(Debug)]
@@ -92,13 +108,55 @@ impl LogDir {
         self.journal.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// `None` while another thread has the lock, and perhaps waits for the device.
+    fn free_journal(&self) -> Option<MutexGuard<'_, Journal>> {
+        match self.journal.try_lock() {
+            Ok(journal) => Some(journal),
+            Err(TryLockError::Poisoned(poisoned)) => Some(poisoned.into_inner()),
+            Err(TryLockError::WouldBlock) => None,
+        }
+    }
+
+    /// How many tails with these sizes, from the first on, a round can flush in the time of one flush.
+    pub fn tails_per_round(&self, sizes: impl ExactSizeIterator<Item = u64>) -> usize {
+        let (count, mut room) = (sizes.len(), self.free_journal().map_or(0, |journal| journal.block_room()));
+        let fits = |size: &u64| room.checked_sub(*size).map(|left| room = left).is_some();
+        match sizes.take_while(fits).count() {
+            0 => count.min(SYNC_FS_FILES - 1),
+            fitting => fitting,
+        }
+    }
+
+    /// Whether [`LogDir::tend_journal`] has something to do.
+    #[must_use]
+    pub fn is_journal_due(&self) -> bool {
+        self.free_journal().is_some_and(|journal| journal.phase != Phase::Open || journal.is_wanted())
+    }
+
+    /// Creates the journal if rounds have missed it, or takes one step of its drain if it is filled. False if another
+    /// step has to follow. Waits for the device.
+    ///
+    /// # Errors
+    /// As [`LogDir::flush_on`].
+    pub fn tend_journal(&self, track: &Track) -> Result<bool, DiskError> {
+        let mut journal = self.journal();
+        self.fenced().map_or(Ok(()), |cause| Err(cause.clone()))?;
+        let tended = match journal.phase {
+            Phase::Open => journal.create_if_wanted(self, track),
+            Phase::Filled => journal.sync_segments(self, track),
+            Phase::Flushed => journal.forget_entries(self),
+        };
+        tended.or_else(DiskError::unless_retriable).inspect_err(|error| self.fence(error))?;
+        Ok(journal.phase != Phase::Flushed)
+    }
+
     /// Makes the tails of `jobs` durable in the journal, if that saves time, and takes their files out of them. True if
     /// nothing else is left to flush. Waits for the device.
-    pub(super) fn journal_tails(&self, jobs: &mut [FlushJob]) -> Result<bool, DiskError> {
-        if jobs.iter().all(|job| job.tail.is_none()) {
+    pub(super) fn journal_tails(&self, track: &Track, jobs: &mut [FlushJob]) -> Result<bool, DiskError> {
+        if !track.uses_journal() || jobs.iter().all(|job| job.tail.is_none()) {
             return Ok(false);
         }
-        let mut journal = self.journal();
+        let Some(mut journal) = self.free_journal() else { return Ok(false) };
         let points = self.points();
         // A truncation or deletion since the job was made has drained the journal already.
         let is_current = |job: &FlushJob| points.generation(job.key) == job.generation;
@@ -109,7 +167,7 @@ impl LogDir {
         if small.len() <= usize::from(!others.is_empty()) || self.prefers_sync_fs(other_files) {
             return Ok(false);
         }
-        match journal.append(self, &small) {
+        match journal.append(track, &small) {
             Ok(true) => small.iter_mut().for_each(|job| job.files.clear()),
             Ok(false) => return Ok(false),
             Err(error) if error.is_retriable() => return Ok(false),
@@ -125,14 +183,14 @@ impl LogDir {
             return Ok(());
         }
         hit!(journal_drained_for_a_partition);
-        self.fence_on_error(journal.drain(self))
+        self.fence_on_error(journal.drain(self, &Track::default()))
     }
 
     /// Drains the journal if no round has used it since the last call. True if it is empty. Waits for the device.
-    pub(super) fn drain_idle_journal(&self) -> Result<bool, DiskError> {
+    pub(super) fn drain_idle_journal(&self, track: &Track) -> Result<bool, DiskError> {
         let mut journal = self.journal();
         if !std::mem::take(&mut journal.was_used) {
-            match journal.drain(self) {
+            match journal.drain(self, track) {
                 Err(error) if error.is_retriable() => {}
                 drained => drained.inspect_err(|error| self.fence(error))?,
             }
@@ -144,17 +202,17 @@ impl LogDir {
     pub(super) fn close_journal(&self) -> Result<(), DiskError> {
         let mut journal = self.journal();
         journal.plan = None;
-        self.fence_on_error(journal.drain(self))?;
+        self.fence_on_error(journal.drain(self, &Track::default()))?;
         journal.file.take().map_or(Ok(()), |_| remove(&*self.disk))
     }
 }
 
 impl Journal {
     /// False if the segments have to be flushed instead.
-    fn append(&mut self, dir: &LogDir, jobs: &[&mut FlushJob]) -> Result<bool, DiskError> {
+    fn append(&mut self, track: &Track, jobs: &[&mut FlushJob]) -> Result<bool, DiskError> {
         let tails = || jobs.iter().filter_map(|job| Some((&**job, job.tail?, job.files.first()?)));
         let size = Block::size(tails().map(|(job, tail, _)| (&*job.dir, tail.length)));
-        if !self.make_room(dir, size as u64)? {
+        if !self.takes(size as u64) {
             return Ok(false);
         }
         let Some(file) = &mut self.file else { return Ok(false) };
@@ -171,48 +229,99 @@ impl Journal {
         self.was_used = true;
         file.file.write_at(&mut [IoSlice::new(&block.finish(file.stamp))], file.position)?;
         if !planted!(B21) {
-            dir.counted(file.file.sync_data())?;
+            track.counted(file.file.sync_data())?;
         }
         file.position += size as u64;
+        if file.position + file.block_bytes_max() > file.size {
+            self.note_filled();
+        }
         hit!(round_journaled);
         Ok(true)
     }
 
-    /// Creates or drains the journal if a block needs that. False if it should not get the block.
-    fn make_room(&mut self, dir: &LogDir, bytes: u64) -> Result<bool, DiskError> {
-        let Some(plan) = self.plan else { return Ok(false) };
-        if self.file.is_none() {
+    /// The bytes that the entries of the next block should have at most.
+    fn block_room(&self) -> u64 {
+        let file = self.file.as_ref().filter(|_| self.phase != Phase::Flushed);
+        let room = file.map_or(0, |file| file.block_bytes_max().min(file.size - file.position));
+        room.saturating_sub(Block::size(std::iter::empty()) as u64)
+    }
+
+    /// Whether it can take a block now. If not, notes what it needs for later ones.
+    fn takes(&mut self, bytes: u64) -> bool {
+        let Some(file) = self.file.as_ref().filter(|_| self.plan.is_some()) else {
             self.missed_rounds += 1;
-            if self.missed_rounds <= plan.bytes / BYTES_PER_ROUND {
-                return Ok(false);
-            }
-            self.missed_rounds = 0;
-            // An earlier journal that could not be removed may still have entries.
-            self.drain(dir)?;
-            self.file = Some(JournalFile::create(dir, plan)?);
+            return false;
+        };
+        if self.phase == Phase::Flushed && !planted!(B37) {
+            hit!(journal_bypassed);
+            return false;
         }
-        match &self.file {
-            // A few such rounds would fill it.
-            Some(file) if bytes > (file.size - BLOCKS_AT) / 4 => return Ok(false),
-            Some(file) if file.position + bytes > file.size => {
-                hit!(journal_filled);
-                self.drain(dir)?;
-            }
-            Some(_) | None => {}
+        // A few such rounds would fill it.
+        if bytes > 2 * file.block_bytes_max() {
+            return false;
         }
-        Ok(true)
+        let fits = file.position + bytes <= file.size;
+        if !fits {
+            self.note_filled();
+        }
+        fits
+    }
+
+    fn note_filled(&mut self) {
+        if self.phase == Phase::Open {
+            hit!(journal_filled);
+            self.phase = Phase::Filled;
+        }
+    }
+
+    fn is_wanted(&self) -> bool {
+        self.file.is_none()
+            && self.plan.is_some_and(|plan| self.missed_rounds >= plan.bytes / BYTES_PER_ROUND)
+    }
+
+    fn create_if_wanted(&mut self, dir: &LogDir, track: &Track) -> Result<(), DiskError> {
+        let Some(plan) = self.plan.filter(|_| self.is_wanted()) else { return Ok(()) };
+        self.missed_rounds = 0;
+        // An earlier journal that could not be removed may still have entries.
+        self.drain(dir, track)?;
+        self.file = Some(JournalFile::create(dir, track, plan)?);
+        Ok(())
     }
 
     /// Flushes the segments, and then durably forgets their entries.
-    fn drain(&mut self, dir: &LogDir) -> Result<(), DiskError> {
+    fn drain(&mut self, dir: &LogDir, track: &Track) -> Result<(), DiskError> {
         if self.segments.is_empty() {
             return Ok(());
         }
+        self.sync_segments(dir, track)?;
+        self.forget_entries(dir)
+    }
+
+    fn sync_segments(&mut self, dir: &LogDir, track: &Track) -> Result<(), DiskError> {
         if !planted!(B22) {
-            self.sync_segments(dir)?;
+            if dir.prefers_sync_fs(self.segments.len()) {
+                track.counted(dir.sync_fs())?;
+            } else {
+                dir.sync_each(track, self.open_segments(dir)?.iter(), Vec::new())?;
+            }
         }
+        self.phase = Phase::Flushed;
+        Ok(())
+    }
+
+    fn open_segments(&self, dir: &LogDir) -> Result<Vec<Arc<dyn DiskFile>>, DiskError> {
+        let mut files = Vec::new();
+        for ((_, base), segment) in &self.segments {
+            let reopen = || open_segment(&*dir.disk, &segment.dir, *base, OpenMode::Read);
+            files.extend(segment.file.upgrade().map_or_else(reopen, |file| Ok(Some(file)))?);
+        }
+        Ok(files)
+    }
+
+    fn forget_entries(&mut self, dir: &LogDir) -> Result<(), DiskError> {
         // Another flush may have got the error of one of the segments.
         dir.fenced().map_or(Ok(()), |cause| Err(cause.clone()))?;
+        self.phase = Phase::Open;
         match self.file.as_mut().map(JournalFile::restart) {
             Some(Ok(())) => {}
             Some(Err(error)) if !error.is_retriable() => return Err(error),
@@ -225,27 +334,19 @@ impl Journal {
         self.segments.clear();
         Ok(())
     }
-
-    fn sync_segments(&self, dir: &LogDir) -> Result<(), DiskError> {
-        if dir.prefers_sync_fs(self.segments.len()) {
-            return dir.counted(dir.sync_fs());
-        }
-        let mut files = Vec::new();
-        for ((_, base), segment) in &self.segments {
-            let reopen = || open_segment(&*dir.disk, &segment.dir, *base, OpenMode::Read);
-            files.extend(segment.file.upgrade().map_or_else(reopen, |file| Ok(Some(file)))?);
-        }
-        dir.sync_each(files.iter())
-    }
 }
 
 impl JournalFile {
-    fn create(dir: &LogDir, JournalPlan { bytes, stamp }: JournalPlan) -> Result<Self, DiskError> {
+    fn create(
+        dir: &LogDir,
+        track: &Track,
+        JournalPlan { bytes, stamp }: JournalPlan,
+    ) -> Result<Self, DiskError> {
         let disk = &*dir.disk;
         let bytes = disk.space().map_or(bytes, |space| bytes.min(space.total / SHARE));
         let size = BLOCKS_AT + bytes.next_multiple_of(PAGE.len() as u64);
         dir.admit(JOURNAL, size, Priority::Records)?;
-        dir.counted(dir.require_journal_support())?;
+        track.counted(dir.require_journal_support())?;
         let new = Replacement::write(disk, JOURNAL, &PAGE)?;
         let file = Arc::clone(new.file());
         let fill = || {
@@ -256,8 +357,12 @@ impl JournalFile {
         };
         fill().inspect_err(|_| new.drop_file(disk))?;
         new.put_in_place(disk)?;
-        dir.counted(sync_parent(disk, JOURNAL))?;
+        track.counted(sync_parent(disk, JOURNAL))?;
         Ok(Self { file, stamp, position: BLOCKS_AT, size })
+    }
+
+    const fn block_bytes_max(&self) -> u64 {
+        (self.size - BLOCKS_AT) / BLOCK_SHARE
     }
 
     fn restart(&mut self) -> Result<(), DiskError> {

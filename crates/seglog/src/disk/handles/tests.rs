@@ -278,3 +278,19 @@ fn it_reads_what_a_disk_without_a_bound_reads() {
         }
     }
 }
+
+#[test]
+fn of_two_threads_that_flush_one_file_both_get_its_error() {
+    let failures = |bug| {
+        let (disk, cache) = cached(4);
+        let file = unflushed(&cache, 1).remove(0);
+        disk.inject(Operation::Sync, 0, Fault::LostSync);
+        let fails = || {
+            base::plant::arm(bug);
+            file.sync_data().is_err()
+        };
+        std::thread::scope(|scope| [scope.spawn(fails), scope.spawn(fails)].map(|it| it.join().unwrap()))
+    };
+    assert_eq!(failures(None), [true; 2]);
+    assert_ne!(failures(Some(base::plant::Bug::B35)), [true; 2]);
+}

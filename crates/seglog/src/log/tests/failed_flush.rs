@@ -146,7 +146,7 @@ fn rounds_drains_replays_and_recovery_flush_each_file_where_syncfs_is_not_enough
                 flush_all(&mut logs);
             }
             match step {
-                "drain" => while !logs[0].dir().tidy().unwrap() {},
+                "drain" => while !logs[0].dir().tidy(&Track::default()).unwrap() {},
                 "replay" => {
                     disk = after_power_failure(&disk);
                     open_dir(&disk);

@@ -1,13 +1,13 @@
 //! Small appends that are durable only in the journal.
 
 use super::*;
-use crate::dir::{JournalFault, JournalPlan, OpenDirError};
+use crate::dir::{FlushKind, JournalFault, JournalPlan, OpenDirError};
 use crate::disk::{Fault, Operation};
 use crate::durable::{read_small, unseal, write_small};
 use crate::stopped::StoppedDir;
 use crate::text::DirIdentity;
 use base::Rng;
-use base::plant::{Bug, arm};
+use base::plant::{Bug, arm, assert_caught};
 
 const SEGMENT: &str = "t-0/00000000000000000000.log";
 
@@ -88,6 +88,34 @@ fn nothing_is_lost_when_the_journal_is_reused_or_large_appends_pass_it_by() {
     assert!(base::marks::take().contains_key("journal_filled"));
 }
 
+/// Unlike [`round`], it leaves the upkeep of the journal to others.
+fn small_round(log: &mut Log) {
+    append(log, &plain(1)).unwrap();
+    assert_eq!(log.flush_need().kind, FlushKind::Tail);
+    let jobs = Vec::from_iter(log.flush_job());
+    log.flushed_to(&log.dir().flush_on(&Track::of(FlushKind::Tail), jobs).unwrap()[0]);
+}
+
+#[test]
+fn a_small_append_costs_one_flush_at_each_step_of_the_creation_and_the_drain() {
+    let disk = MemDisk::new();
+    let (mut log, mut steps) = (logs(&disk, 1).remove(0), Vec::new());
+    for end in 2..300 {
+        assert_eq!(flushes(&disk, || small_round(&mut log)), 1);
+        if log.dir().is_journal_due() {
+            steps.push(log.dir().tend_journal(&Track::default()).unwrap());
+        }
+        assert_eq!(ends(&power_failure(&disk), 1), [end]);
+    }
+    assert_eq!(steps, [true, false, true]);
+}
+
+#[test]
+fn without_their_rules_the_journal_would_lose_acknowledged_records() {
+    assert_caught(Bug::B36, nothing_is_lost_when_the_journal_is_reused_or_large_appends_pass_it_by);
+    assert_caught(Bug::B37, a_small_append_costs_one_flush_at_each_step_of_the_creation_and_the_drain);
+}
+
 #[test]
 fn a_replay_that_is_interrupted_at_any_point_is_repeated() {
     for count in [2, 13] {
@@ -161,7 +189,7 @@ fn an_idle_journal_is_drained_and_a_closed_directory_has_none() {
     let mut logs = logs(&disk, 1);
     round(&mut logs, &plain(1));
     let dir = Arc::clone(logs[0].dir());
-    assert_eq!([dir.tidy(), dir.tidy()], [Ok(false), Ok(true)]);
+    assert_eq!([dir.tidy(&Track::default()), dir.tidy(&Track::default())], [Ok(false), Ok(true)]);
     assert_eq!(length(&power_failure(&disk), SEGMENT), 2 * plain(1).len() as u64);
     round(&mut logs, &plain(1));
     dir.close(&crate::text::Offsets::new(), &crate::text::Offsets::new(), 1).unwrap();
@@ -189,7 +217,7 @@ fn without_room_for_the_journal_segments_are_flushed() {
     assert!(disk.length("journal").is_err() && disk.length("journal.tmp").is_err());
     disk.set_capacity(None);
     round(&mut logs, &plain(1));
-    assert_eq!(logs[0].dir().tidy(), Ok(false));
+    assert_eq!(logs[0].dir().tidy(&Track::default()), Ok(false));
     // The block, and then the new stamp that the truncation needs.
     append(&mut logs[0], &plain(1)).unwrap();
     disk.inject(Operation::Write, 0, Fault::NoSpace);
@@ -206,9 +234,9 @@ fn a_failed_flush_of_a_segment_fences_the_directory_and_keeps_the_journal() {
     let disk = MemDisk::new();
     let mut logs = logs(&disk, 1);
     round(&mut logs, &plain(1));
-    assert_eq!(logs[0].dir().tidy(), Ok(false));
+    assert_eq!(logs[0].dir().tidy(&Track::default()), Ok(false));
     disk.inject(Operation::Sync, 0, Fault::LostSync);
-    assert!(logs[0].dir().tidy().is_err());
+    assert!(logs[0].dir().tidy(&Track::default()).is_err());
     let after = power_failure(&disk);
     assert_eq!(LogDir::open(Arc::new(disk.restart_clone()), "boot").err(), Some(OpenDirError::Fenced));
     drop(LogDir::open(Arc::new(after.clone()), "next boot").unwrap());
@@ -220,7 +248,7 @@ fn records_that_a_damaged_journal_has_lost_are_missed() {
     let disk = MemDisk::new();
     let mut logs = logs(&disk, 1);
     round(&mut logs, &plain(1));
-    assert_eq!(logs[0].dir().tidy(), Ok(false));
+    assert_eq!(logs[0].dir().tidy(&Track::default()), Ok(false));
     let after = power_failure(&disk);
     after.flip_bit("journal", (4096 + 100) * 8).unwrap();
     let missing = LogDamage::Short { end: EndOffset(1), flushed: EndOffset(2) };
@@ -298,7 +326,7 @@ fn a_stopped_directory_is_read_with_its_journal_and_changed_only_by_a_replay() {
     for bytes in [100, 100, 60_000, 700, 700] {
         round(&mut logs, &batch(BatchMeta::default(), 1, bytes, 1_000_000, b'x'));
     }
-    assert_eq!(logs[0].dir().tidy(), Ok(false));
+    assert_eq!(logs[0].dir().tidy(&Track::default()), Ok(false));
     for survive in [0, 30, 60, 100] {
         let after = disk.crash_clone(&mut rng, survive);
         let before = read_small(&after, SEGMENT).unwrap();

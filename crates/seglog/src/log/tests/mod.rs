@@ -15,6 +15,7 @@ mod transactions;
 mod untimed;
 
 use super::*;
+use crate::dir::Track;
 use crate::disk::{Disk, HandleCache, MemDisk, OpenMode};
 use base::{Instant, PartitionIndex, Span, Timestamp, Uuid};
 use wire::record::{
@@ -94,7 +95,7 @@ pub(super) fn flush(log: &mut Log) {
 /// Flushes without writing the flush point, as if the node crashed in between.
 pub(super) fn flush_without_point(log: &mut Log) {
     let job = log.flush_job().unwrap();
-    let outcomes = log.dir().flush_jobs(vec![job]).unwrap();
+    let outcomes = log.dir().flush_jobs(&Track::default(), vec![job]).unwrap();
     log.flushed_to(&outcomes[0]);
 }
 

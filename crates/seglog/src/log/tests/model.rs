@@ -145,7 +145,7 @@ impl Rig {
             }
             80..81 => self.start_over(),
             81..83 => self.reopen(),
-            83..85 => self.log().dir().tidy().map(drop).map_err(drop),
+            83..85 => self.log().dir().tidy(&Track::default()).map(drop).map_err(drop),
             85..91 => self.append().and_then(|()| self.flush()).and_then(|()| self.flush()),
             _ => self.check_reads(),
         }
