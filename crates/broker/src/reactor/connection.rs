@@ -130,9 +130,9 @@ impl Connection {
         self.weight < IN_FLIGHT_MAX * WEIGHT_MAX && self.deferred.is_empty() && !self.is_validating
     }
 
-    /// The API key of the oldest request without a reply.
-    pub(crate) fn oldest_api(&self) -> Option<i16> {
-        self.waiting.front().map(|waiting| waiting.arrival.api_key)
+    /// The API keys of the requests without a reply, oldest first.
+    pub(crate) fn apis_in_flight(&self) -> impl Iterator<Item = i16> {
+        self.waiting.iter().map(|waiting| waiting.arrival.api_key)
     }
 
     /// The position of a request among those in flight.

@@ -13,6 +13,12 @@ use wire::ApiKey;
 
 /// Consecutive requests of one of these APIs begin at once, and so share a flush. Their handlers keep the order.
 const PIPELINED: [i16; 2] = [ApiKey::Produce.code(), ApiKey::OffsetCommit.code()];
+/// One request of the first API begins beside those of the second, and the other way round, because their effects
+/// commute until the transaction ends. librdkafka sends each pair on one connection.
+const COMMUTING: [[i16; 2]; 2] = [
+    [ApiKey::AddOffsetsToTxn.code(), ApiKey::AddPartitionsToTxn.code()],
+    [ApiKey::TxnOffsetCommit.code(), ApiKey::Produce.code()],
+];
 
 impl Reactor {
     /// Handles a frame from a socket, now or after the earlier ones.
@@ -40,8 +46,13 @@ impl Reactor {
 }
 
 fn may_begin(connection: &Connection, frame: &[u8]) -> bool {
-    let Some(running) = connection.oldest_api() else { return true };
-    let is_pipelined = PIPELINED.contains(&running) && frame.starts_with(&running.to_be_bytes());
+    let Some(oldest) = connection.apis_in_flight().next() else { return true };
+    // The requests in flight are all of the oldest one's API, or of its pair.
+    let is_pipelined = frame.first_chunk().map(|key| i16::from_be_bytes(*key)).is_some_and(|next| {
+        let is_paired = COMMUTING.contains(&[oldest, next]) || COMMUTING.contains(&[next, oldest]);
+        (oldest == next || is_paired)
+            && (PIPELINED.contains(&next) || connection.apis_in_flight().all(|api| api != next))
+    });
     // A client that does not wait for its login is disconnected.
     let is_logging_in = connection.session.as_ref().is_some_and(|session| !session.is_open());
     is_pipelined || is_logging_in || connection.caller().node.is_some() || planted!(I14)

@@ -1,5 +1,6 @@
 //! What clients observe of a partition's log: compaction, timestamps, fetch limits and offsets.
 
+mod flushing;
 mod validation;
 
 use crate::test_node::{Hold, TestNode};
