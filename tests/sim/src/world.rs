@@ -308,6 +308,7 @@ impl World {
         for node in 0..self.nodes.len() {
             self.at(Span::ZERO, Event::Start(node));
         }
+        self.refuse_first_partition();
         self.at(Span::from_millis(200), Event::Fault);
         self.at(Span::from_millis(300), Event::RegisterSchema);
         self.begin_with_outsider();

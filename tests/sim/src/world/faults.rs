@@ -54,6 +54,15 @@ impl World {
         Ok(())
     }
 
+    /// Partitions are created too seldom for random faults to meet that, so one in a hundred lone nodes lacks the space.
+    pub(super) fn refuse_first_partition(&mut self) {
+        if !self.is_cluster() && self.options.seed % 100 == 99 {
+            self.nodes[0].is_starved = true;
+            // The first directory is that of the metadata log.
+            self.nodes[0].disk.inject(Operation::CreateDir, 1, Fault::NoSpace);
+        }
+    }
+
     /// Any node; where there is one, nothing is drawn.
     pub(super) fn some_node(&mut self) -> usize {
         if self.nodes.len() == 1 { 0 } else { self.rng.index(self.nodes.len()) }

@@ -178,6 +178,6 @@ fn a_hundred_brokers_settle_under_noisy_traffic() {
 
 #[test]
 fn without_their_rules_leaders_would_flap() {
-    assert_caught(Bug::I21, four_busy_topics_spread_over_three_brokers_and_stay_there);
+    assert_caught(Bug::I21, a_hundred_brokers_settle_under_noisy_traffic);
     assert_caught(Bug::I22, a_hundred_brokers_settle_under_noisy_traffic);
 }
