@@ -8,6 +8,7 @@
 //! waits for a node of a cluster to come back, `load elect` moves leaders to where they should be.
 //! `load transactions` commits small transactions, `load commits` offsets, and `load rebalance` forms a group.
 //! `load offsets-loop` commits small transactions with an offset each.
+//! `load lone` times single records beside a bulk writer.
 //! `load members` is a group of very many, and `load failover` waits for the coordinators of very many groups.
 //! `load churn` creates and removes topics, groups, producer ids and connections; `load keys` writes a log to be compacted.
 //! `load sql` writes the inputs of SQL jobs and reads their results.
@@ -19,6 +20,7 @@ mod failover;
 mod first;
 mod groups;
 mod keys;
+mod lone;
 mod members;
 mod process;
 mod producer;
@@ -52,6 +54,7 @@ const USAGE: &str = "usage: load produce KEY=VALUE...
   load sync FILE
   load transactions TOPIC PARTITIONS SECONDS KEY=VALUE...
   load offsets-loop SERVERS TOPIC PARTITIONS SECONDS
+  load lone SERVERS TOPIC BUSY_PARTITIONS PARTITION SECONDS
   load commits HOST:PORT TOPIC SECONDS
   load rebalance TOPIC PARTITIONS MEMBERS KEY=VALUE...
   load members HOST:PORT TOPIC PARTITIONS MEMBERS
@@ -80,6 +83,9 @@ pub fn run() -> Done {
         }
         ["offsets-loop", servers, topic, partitions, seconds] => {
             transactions::commit_with_offsets(servers, topic, partitions.parse()?, seconds.parse()?)
+        }
+        ["lone", servers, topic, busy, last, seconds] => {
+            lone::measure(servers, topic, [busy.parse()?, last.parse()?], seconds.parse()?)
         }
         ["commits", node, topic, seconds] => groups::commits(node, topic, seconds.parse()?),
         ["rebalance", topic, partitions, members, settings @ ..] => {

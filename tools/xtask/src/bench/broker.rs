@@ -81,14 +81,33 @@ pub(crate) fn class_path(name: &str) -> String {
 impl Broker {
     /// Starts a broker on a directory; `settings` are Kafka's keys.
     pub(crate) fn start(on: On, data: &Path, settings: &[&str]) -> Result<Self, String> {
-        let port = free_port()?;
-        let mut broker = Self::spawn(on, data, port, settings)?;
+        Self::start_with_flush_delay(on, data, settings, 0)
+    }
+
+    /// The same with so many milliseconds added to each flush.
+    pub(crate) fn start_with_flush_delay(
+        on: On,
+        data: &Path,
+        settings: &[&str],
+        millis: u32,
+    ) -> Result<Self, String> {
+        let mut broker = Self::spawn_with_flush_delay(on, data, free_port()?, settings, millis)?;
         broker.wait()?;
         Ok(broker)
     }
 
-    /// The same without waiting for it to listen.
+    /// Starts it without waiting for it to listen.
     pub(crate) fn spawn(on: On, data: &Path, port: u16, settings: &[&str]) -> Result<Self, String> {
+        Self::spawn_with_flush_delay(on, data, port, settings, 0)
+    }
+
+    fn spawn_with_flush_delay(
+        on: On,
+        data: &Path,
+        port: u16,
+        settings: &[&str],
+        millis: u32,
+    ) -> Result<Self, String> {
         std::fs::create_dir_all(data).map_err(|error| error.to_string())?;
         let log = File::options().create(true).append(true).open(data.with_extension("log"));
         let log = log.map_err(|error| error.to_string())?;
@@ -101,6 +120,9 @@ impl Broker {
             },
             On::Floor => floor(data, port),
         };
+        if millis > 0 {
+            command = with_flush_delay(&command, millis);
+        }
         let output = log.try_clone().map_err(|error| error.to_string())?;
         let child = command.stdin(Stdio::null()).stdout(output).stderr(log).spawn();
         let child = child.map_err(|error| format!("{on:?} cannot be started: {error}"))?;
@@ -233,6 +255,16 @@ fn dev(ottla: &Path, data: &Path, address: &str, settings: &[&str]) -> Command {
         command.args(["--set", setting]);
     });
     command
+}
+
+/// Neither broker uses `O_DSYNC` or io_uring. With `-D`, the broker stays our child.
+fn with_flush_delay(command: &Command, millis: u32) -> Command {
+    const FLUSHES: &str = "fsync,fdatasync,syncfs,msync";
+    let mut traced = Command::new("strace");
+    traced.args(["-D", "-f", "--seccomp-bpf", "-o", "/dev/null"]);
+    traced.args([format!("--trace={FLUSHES}"), format!("--inject={FLUSHES}:delay_exit={millis}ms")]);
+    traced.arg(command.get_program()).args(command.get_args());
+    traced
 }
 
 fn floor(data: &Path, port: u16) -> Command {

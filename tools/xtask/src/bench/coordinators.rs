@@ -3,15 +3,13 @@
 use super::Bench;
 use super::broker::On;
 use super::load::after;
+use super::produce::BROKER_DEFAULTS;
 use super::program;
 use super::rounds::rounds;
 use super::series::{Sample, Series};
 use crate::shell::capture;
 
 const SECONDS: &str = "5";
-/// Kafka does not flush its internal topics. Ours does by default.
-const SIDES: [(&str, On, &str); 3] =
-    [("ours", On::Ours, "flushed"), ("ours replicated", On::Ours, "replicated"), ("kafka", On::Kafka, "")];
 const MEMBERS: &str = "10";
 const PARTITIONS: u32 = 900;
 /// The side, its broker, and the setting that chooses the protocol of the group.
@@ -64,17 +62,14 @@ fn each_side(
     figures: &[&'static str],
     run: impl Fn(&str, &str) -> Result<String, String>,
 ) -> Result<Series, String> {
-    let labels = SIDES.map(|(label, _, _)| label);
-    let mut side = |bench: &mut Bench, at: usize| {
-        let (_, on, durability) = SIDES[at];
-        if on == On::Ours {
-            bench.broker(on)?.set(&format!("ottla.durability={durability}"))?;
-        }
-        measure(bench, on, partitions, figures, &run)
+    let side = |bench: &mut Bench, at: usize| {
+        let (_, on, settings) = BROKER_DEFAULTS[at];
+        settings.map_or(Ok(()), |[changed, _]| bench.broker(on)?.set(changed))?;
+        let sample = measure(bench, on, partitions, figures, &run)?;
+        settings.map_or(Ok(()), |[_, default]| bench.broker(on)?.set(default))?;
+        Ok(sample)
     };
-    let series = rounds(bench, &labels, |_| false, &mut side)?;
-    bench.broker(On::Ours)?.set("ottla.durability=flushed")?;
-    Ok(series)
+    rounds(bench, &BROKER_DEFAULTS.map(|(label, _, _)| label), |_| false, side)
 }
 
 /// Runs a load on a new topic; `figures` are the names under which it prints its results.

@@ -6,6 +6,7 @@ pub(super) type Figure = (&'static str, &'static str);
 pub(super) const CPU: Figure = ("cpu_per_gb", "CPU-s/GB");
 pub(super) const CLIENT_CPU: Figure = ("client_cpu_per_gb", "client CPU-s/GB");
 pub(super) const MB: Figure = ("mb_per_s", "MB/s");
+pub(super) const BULK_MB: Figure = ("bulk_mb_per_s", "MB/s of the bulk writer");
 pub(super) const RECORDS: Figure = ("records_per_s", "records/s");
 pub(super) const READ: Figure = ("read_gb", "GB read");
 pub(super) const OLD_CACHED: Figure = ("old_percent", "% of old records cached");

@@ -10,6 +10,7 @@ mod churn;
 mod cluster;
 mod compaction;
 mod coordinators;
+mod disks;
 mod fetching;
 mod figures;
 mod goals;

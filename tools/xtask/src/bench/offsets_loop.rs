@@ -3,6 +3,7 @@
 
 use super::broker::{On, class_path};
 use super::load::{Target, after};
+use super::produce::BROKER_DEFAULTS;
 use super::rounds::rounds;
 use super::series::{Sample, Series};
 use super::{Bench, program};
@@ -11,9 +12,6 @@ use crate::shell::capture;
 /// Each gets ten records of 1 KiB per transaction.
 pub(super) const PARTITIONS: u32 = 3;
 const SECONDS: &str = "4";
-/// The side, its broker, and the `ottla.durability` of all topics if it is not the default.
-const SIDES: [(&str, On, Option<&str>); 3] =
-    [("ours", On::Ours, None), ("ours replicated", On::Ours, Some("replicated")), ("kafka", On::Kafka, None)];
 
 /// The brokers that a row measures.
 pub(super) trait Brokers {
@@ -56,21 +54,17 @@ pub(super) fn java(bench: &mut Bench) -> Result<Series, String> {
 
 fn each_side<B: Brokers>(bench: &mut Bench, client: &str, options: &[&str]) -> Result<Series, String> {
     let side = |bench: &mut Bench, at: usize| -> Result<Sample, String> {
-        let (_, on, durability) = SIDES[at];
+        let (_, on, settings) = BROKER_DEFAULTS[at];
         let topic = bench.topic_name(PARTITIONS);
         let brokers = B::prepare(bench, on, &topic)?;
-        if let Some(durability) = durability {
-            B::set(bench, on, &format!("ottla.durability={durability}"))?;
-        }
+        settings.map_or(Ok(()), |[changed, _]| B::set(bench, on, changed))?;
         let before = brokers.cpu()?;
         let printed = capture(
             client,
             &[options, &[&brokers.servers, &topic, &PARTITIONS.to_string(), SECONDS]].concat(),
         )?;
         let cpu = brokers.cpu()? - before;
-        if durability.is_some() {
-            B::set(bench, on, "ottla.durability=flushed")?;
-        }
+        settings.map_or(Ok(()), |[_, default]| B::set(bench, on, default))?;
         B::delete(bench, on, &topic)?;
         let figure = |name| Ok((name, after(&printed, &format!("{name}="))?));
         let mut sample = ["transactions_per_s", "p50", "p99"]
@@ -80,5 +74,5 @@ fn each_side<B: Brokers>(bench: &mut Bench, client: &str, options: &[&str]) -> R
         sample.insert("cpu_per_operation", cpu / sample["transactions_per_s"]);
         Ok(sample)
     };
-    rounds(bench, &SIDES.map(|(label, _, _)| label), |_| false, side)
+    rounds(bench, &BROKER_DEFAULTS.map(|(label, _, _)| label), |_| false, side)
 }

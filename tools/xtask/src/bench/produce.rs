@@ -1,10 +1,10 @@
 //! Benchmarks of producers that send as fast as they get acknowledgements.
 
+use super::Bench;
 use super::broker::On;
 use super::load::{self, Shape};
 use super::rounds::rounds;
 use super::series::{Sample, Series};
-use super::{BEFORE, Bench};
 
 /// One side of a row.
 #[derive(Clone, Copy, Debug)]
@@ -26,9 +26,23 @@ enum Client {
 pub(crate) const REPLICATED: &[&str] = &["flush.messages=9223372036854775807"];
 /// One whose acknowledgements wait for the disk.
 pub(crate) const FLUSHED: &[&str] = &["flush.messages=1"];
-/// Both brokers at their defaults, and ours with Kafka's durability: the label, the broker and the settings of the topic.
-pub(crate) const DEFAULTS: [(&str, On, &[&str]); 3] =
-    [("ours", On::Ours, &[]), ("ours replicated", On::Ours, REPLICATED), ("kafka", On::Kafka, &[])];
+/// The same for all topics of a broker, including its internal ones, and Kafka's default.
+pub(crate) const KAFKA_FLUSHES: &str = "log.flush.interval.messages=1";
+const KAFKA_DOES_NOT_FLUSH: &str = "log.flush.interval.messages=9223372036854775807";
+/// Both brokers at their defaults, and each with the other's durability: the label, the broker and the settings of the topic.
+pub(crate) const DEFAULTS: [(&str, On, &[&str]); 4] = [
+    ("ours", On::Ours, &[]),
+    ("ours replicated", On::Ours, REPLICATED),
+    ("kafka", On::Kafka, &[]),
+    ("kafka flushed", On::Kafka, FLUSHED),
+];
+/// The same sides for loads on coordinators, with the broker setting that a side needs and the one that restores the default.
+pub(crate) const BROKER_DEFAULTS: [(&str, On, Option<[&str; 2]>); 4] = [
+    ("ours", On::Ours, None),
+    ("ours replicated", On::Ours, Some(["ottla.durability=replicated", "ottla.durability=flushed"])),
+    ("kafka", On::Kafka, None),
+    ("kafka flushed", On::Kafka, Some([KAFKA_FLUSHES, KAFKA_DOES_NOT_FLUSH])),
+];
 /// A rule for which the broker has to look at every record's timestamp.
 const RULE: &[&str] = &["flush.messages=9223372036854775807", "message.timestamp.before.max.ms=86400000"];
 
@@ -39,8 +53,8 @@ pub(super) const SMALL: Shape = Shape { record: 100, batch: 16 << 10, bytes: 500
 const SLOW: Shape = Shape { bytes: 600_000_000, ..LARGE };
 const LZ4: Shape = Shape { codec: "lz4", bytes: 1_200_000_000, ..LARGE };
 const ZSTD: Shape = Shape { codec: "zstd", ..LZ4 };
-/// If the floor costs more than this, the machine is disturbed (CPU seconds per GB, first row).
-const FLOOR_MAX: f64 = 0.9;
+/// If the floor costs so many times more than in its cheapest block, the machine is disturbed.
+const FLOOR_RATIO_MAX: f64 = 4.0 / 3.0;
 
 const fn side(label: &'static str, on: On, shape: Shape, configs: &'static [&'static str]) -> Side {
     Side { label, on, client: Client::Librdkafka, shape, configs }
@@ -49,8 +63,8 @@ const fn side(label: &'static str, on: On, shape: Shape, configs: &'static [&'st
 const FLOOR: Side = side("floor", On::Floor, LARGE, &[]);
 
 pub(super) fn large(bench: &mut Bench) -> Result<Series, String> {
-    let [ours, replicated, kafka] = DEFAULTS.map(|(label, on, configs)| side(label, on, LARGE, configs));
-    interleave(bench, &[FLOOR, ours, replicated, kafka])
+    let sides = DEFAULTS.map(|(label, on, configs)| side(label, on, LARGE, configs));
+    interleave(bench, &[&[FLOOR], &sides[..]].concat())
 }
 
 /// What idempotence and transactions cost a producer.
@@ -113,11 +127,13 @@ pub(super) fn codecs_with_rule(bench: &mut Bench) -> Result<Series, String> {
 /// A B B A …; the first round is a warm-up and is dropped, and so is a block whose floor costs too much.
 fn interleave(bench: &mut Bench, sides: &[Side]) -> Result<Series, String> {
     let labels: Vec<_> = sides.iter().map(|side| side.label).collect();
+    let cheapest = std::cell::Cell::new(f64::INFINITY);
     let void = |block: &[(&str, Sample)]| {
         let floor = block.iter().find(|(label, _)| *label == FLOOR.label).map(|(_, sample)| sample);
-        // The limit is that of the published figures. Two builds can be compared on a slower machine too.
-        floor.filter(|_| BEFORE.get().is_none()).is_some_and(|floor| floor["cpu_per_gb"] > FLOOR_MAX)
-            && sides[0].shape.record == LARGE.record
+        floor.map(|floor| floor["cpu_per_gb"]).is_some_and(|cost| {
+            cheapest.set(cost.min(cheapest.get()));
+            cost > FLOOR_RATIO_MAX * cheapest.get()
+        })
     };
     rounds(bench, &labels, void, |bench, at| measure(bench, &sides[at]))
 }

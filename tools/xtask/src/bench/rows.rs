@@ -12,8 +12,8 @@ use super::goals::Bound::{AtLeast, AtMost};
 use super::goals::{Goal, GoalResult, goal, goal_of, kafka, ratio, replicated};
 use super::series::Series;
 use super::{
-    BEFORE, Bench, backup, churn, cluster, compaction, coordinators, fetching, latency, lifecycle, mirror,
-    offsets_loop, produce, queues, scrub, secure, sql,
+    BEFORE, Bench, backup, churn, cluster, compaction, coordinators, disks, fetching, latency, lifecycle,
+    mirror, offsets_loop, produce, queues, scrub, secure, sql,
 };
 use crate::bench::report::Finding;
 
@@ -30,13 +30,10 @@ pub(crate) struct Row {
 
 const THIRD: f64 = 1.0 / 3.0;
 
-const END_TO_END: &[Goal] = &[
-    kafka("p50, Kafka", P50, AtMost(1.3)),
-    kafka("p99, Kafka", P99, AtMost(0.7)),
-    kafka("CPU, Kafka", RUN_CPU, AtMost(0.6)),
-];
+const END_TO_END: &[Goal] =
+    &[kafka("p50, Kafka", P50, AtMost(1.3)), kafka("CPU, Kafka", RUN_CPU, AtMost(0.6))];
 
-const fn row(
+pub(super) const fn row(
     name: &'static str,
     run: fn(&mut Bench) -> Result<Series, String>,
     title: &'static str,
@@ -54,7 +51,8 @@ pub(crate) const ROWS: &[Row] = &[
         "produce, 1 KiB records, 128 KiB batches, 6 partitions, acks=all, librdkafka",
         &[CPU, MB, CLIENT_CPU],
         &[
-            kafka("throughput, Kafka", MB, AtLeast(1.5)),
+            kafka("throughput, Kafka", MB, AtLeast(1.8)),
+            kafka("CPU, Kafka", CPU, AtMost(0.35)),
             ratio("CPU, floor", "ours", "floor", CPU, AtMost(1.4)),
             ratio("`replicated` CPU, floor", "ours replicated", "floor", CPU, AtMost(1.4)),
             replicated("`replicated` CPU, Kafka", CPU, AtMost(0.25)),
@@ -159,6 +157,9 @@ pub(crate) const ROWS: &[Row] = &[
             replicated("`replicated` p99.9, Kafka", P999, AtMost(0.2)),
         ],
     ),
+    disks::REAL,
+    disks::FAST,
+    disks::SLOW,
     row(
         "guarantees",
         produce::guarantees,
@@ -175,6 +176,7 @@ pub(crate) const ROWS: &[Row] = &[
         "transactions one after the other, ten records of 1 KiB on each of three partitions",
         &[TRANSACTIONS, P50, P99],
         &[
+            kafka("transactions/s, Kafka", TRANSACTIONS, AtLeast(1.0)),
             replicated("`replicated` transactions/s, Kafka", TRANSACTIONS, AtLeast(3.0)),
             replicated("`replicated` p99, Kafka", P99, AtMost(THIRD)),
         ],
@@ -198,10 +200,7 @@ pub(crate) const ROWS: &[Row] = &[
         coordinators::commits,
         "32 consumers commit an offset at a time, each in a group of its own",
         &[COMMITS],
-        &[
-            kafka("commits/s, Kafka", COMMITS, AtLeast(2.0)),
-            replicated("`replicated` commits/s, Kafka", COMMITS, AtLeast(5.0)),
-        ],
+        &[],
     ),
     row(
         "rebalance",

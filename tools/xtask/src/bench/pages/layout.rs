@@ -12,7 +12,7 @@ pub(super) struct Table {
 
 #[derive(Clone, Copy)]
 pub(super) enum Columns {
-    /// Headings and sides. Each figure has a line, with the ratio of the first side to the last.
+    /// Headings and sides. Each figure has a line, with the ratios of the first side to its [`peers`].
     Sides(&'static [(&'static str, &'static str)]),
     /// Headings, sides and figures. Each workload has a line.
     Figures(&'static [(&'static str, &'static str, &'static str)]),
@@ -31,7 +31,9 @@ use Better::{Higher, Lower, Neither};
 use Columns::{Figures, Sides};
 
 pub(super) const DEFAULTS: &[(&str, &str)] =
-    &[("Ottla", "ours"), ("Ottla `replicated`", "ours replicated"), ("Kafka", "kafka")];
+    &[("Ottla", "ours"), ("Ottla `replicated`", "ours replicated"), ("Kafka", "kafka"), FLUSHING_KAFKA];
+const FLUSHING_KAFKA: (&str, &str) = ("Kafka `flush.messages=1`", "kafka flushed");
+const DISKS: Columns = Sides(&[("Ottla", "ours"), FLUSHING_KAFKA]);
 const KAFKA: Columns = Sides(&[("Ottla", "ours"), ("Kafka", "kafka")]);
 const ALONE: Columns = Sides(&[("result", "")]);
 
@@ -58,6 +60,26 @@ const fn table(name: &'static str, columns: Columns, workloads: &'static [Worklo
 
 const fn query(name: &'static str) -> Workload {
     ("sql-nexmark", name, name)
+}
+
+const fn on_disk(row: &'static str) -> [Workload; 4] {
+    [
+        (row, ", alone", "one record"),
+        (row, ", 9 busy", "beside 9 busy partitions"),
+        (row, ", 200 busy", "beside 200 busy partitions"),
+        (row, ", transaction", "transaction with offsets"),
+    ]
+}
+
+/// The sides that the first one is compared with, each with the heading of that ratio: the last, or both of Kafka.
+pub(super) fn peers<'a>(sides: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
+    match sides {
+        [_, .., (_, "kafka"), FLUSHING_KAFKA] => {
+            vec![("ratio of the defaults", "kafka"), ("ratio with fsync in both", FLUSHING_KAFKA.1)]
+        }
+        [_, .., (_, last)] => vec![("ratio", last)],
+        [] | [_] => Vec::new(),
+    }
 }
 
 /// The tables of `benchmarks.md`.
@@ -89,6 +111,9 @@ pub(super) const TABLES: &[Table] = &[
         ("offsets-loop-java", "", "with offsets, Java client"),
         ("cluster-offsets-loop", "", "with offsets, three replicas"),
     ]),
+    table("disk", DISKS, &on_disk("disk")),
+    table("disk-1ms", DISKS, &on_disk("disk-1ms")),
+    table("disk-20ms", DISKS, &on_disk("disk-20ms")),
     table("rebalance", KAFKA, &[
         ("rebalance", ", consumer protocol", "consumer protocol"), ("rebalance", ", classic", "classic protocol"),
     ]),

@@ -81,6 +81,8 @@ impl Results {
     /// A line for each figure that is not in an earlier table.
     fn comparison(&mut self, sides: &[(&str, &str)], workload: Workload, figures: &[&'static str]) -> String {
         let (row, suffix, label) = workload;
+        let peers =
+            Vec::from_iter(layout::peers(sides).into_iter().map(|(_, side)| format!("{side}{suffix}")));
         let sides: Vec<_> = sides.iter().map(|(_, side)| format!("{side}{suffix}")).collect();
         let (mut text, mut label) = (String::new(), format!("{label} (`{row}`)"));
         for figure in figures {
@@ -88,8 +90,8 @@ impl Results {
             if cells.iter().all(|cell| cell == MISSING) {
                 continue;
             }
-            if let [first, .., last] = &sides[..] {
-                cells.push(match self.ratio(row, [first, last], figure) {
+            for peer in &peers {
+                cells.push(match self.ratio(row, [&sides[0], peer], figure) {
                     Some((ratio, advantage)) if advantage < 1.0 => format!("**{}**", with_range(ratio, "×")),
                     Some((ratio, _)) => with_range(ratio, "×"),
                     None => MISSING.to_owned(),
@@ -180,8 +182,7 @@ fn unit(row: &str, figure: &'static str) -> &'static str {
 }
 
 fn comparison_head(sides: &[(&str, &str)]) -> String {
-    let ratio = (sides.len() > 1).then_some("ratio");
-    head(&["workload", "figure"], sides.iter().map(|(heading, _)| *heading).chain(ratio))
+    head(&["workload", "figure"], sides.iter().chain(&layout::peers(sides)).map(|(heading, _)| *heading))
 }
 
 fn head<'a>(texts: &[&str], numbers: impl IntoIterator<Item = &'a str>) -> String {
