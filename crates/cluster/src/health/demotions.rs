@@ -61,9 +61,12 @@ impl Demotions {
         let mut ranked: Vec<BrokerId> = state.isr.iter().copied().filter(|id| is_alive(*id)).collect();
         ranked.sort_by_key(|id| (self.0.get(id), *id != current));
         let leader = *ranked.first()?;
+        let is_full = |id| self.cause(id) == Some(Cause::FullDisk);
         let mut isr = state.isr.clone();
         for (better, id) in ranked.iter().enumerate().skip(1) {
-            if self.excludes(*id, better, min_isr) {
+            // A full follower makes no second copy of anything new, so only the minimum keeps it.
+            let only_blocks = is_full(*id) && !is_full(leader) && better >= min_isr;
+            if only_blocks || self.excludes(*id, better, min_isr) {
                 isr.retain(|other| other != id);
             }
         }

@@ -108,6 +108,10 @@ fn a_demotion_keeps_two_replicas_and_the_minimum_in_sync() {
     assert_eq!(steered(&[1, 2, 3], 1, &[(1, slow)]), (2, [2, 3].into()));
     assert_eq!(steered(&[1, 2, 3], 3, &[(1, slow)]), (2, [1, 2, 3].into()));
     assert_eq!(steered(&[1, 2], 1, &[(1, slow)]), (2, [1, 2].into()));
+    let full = Some(Cause::FullDisk);
+    assert_eq!(steered(&[1, 2], 1, &[(1, full)]), (2, [2].into()));
+    assert_eq!(steered(&[1, 2], 2, &[(1, full)]), (2, [1, 2].into()));
+    assert_eq!(steered(&[1, 2], 1, &[(1, full), (2, full)]), (1, [1, 2].into()));
     assert_eq!(steered(&[1], 1, &[(1, hung)]), (1, [1].into()));
     assert_eq!(steered(&[1, 2, 3], 1, &[(1, hung), (2, slow)]), (3, [2, 3].into()));
     assert_eq!(steered(&[1, 2, 3], 1, &[(1, None)]), (2, [1, 2, 3].into()));
