@@ -322,9 +322,10 @@ impl Replica {
             CheckedBatches::from_thinned(&thinned)?
         };
         let (header, mut inner) = (BatchHeader::decode(records)?, self.inner());
-        inner.check_isr(acks)?;
-        inner.check_is_no_copy()?;
+        inner.role.leader().ok_or_else(not_leader)?;
         inner.unwritten.check(&header, now.mono)?;
+        inner.check_isr(acks).inspect_err(|error| inner.unwritten.note(&header, Some(error), now.mono))?;
+        inner.check_is_no_copy()?;
         inner.check_transaction(&checked, verification).map_err(|error| error.with_log_start(log_start))?;
         let appended = inner.append(&checked, Origin::Client { strict: is_strict }, acks, now, waiter);
         inner.unwritten.note(&header, appended.as_ref().err(), now.mono);

@@ -1,4 +1,5 @@
-//! The batches of idempotent producers that the disk has just refused. Their pipelined successors get the same error.
+//! The batches of idempotent producers that were just refused for a full disk or a small ISR. Their pipelined successors get
+//! the same error, even if its cause has ended meanwhile.
 //!
 //! `OUT_OF_ORDER_SEQUENCE_NUMBER` would make librdkafka bump its epoch, which duplicates its unacknowledged batches in other
 //! partitions. And the second batch of a new producer could overtake its first.
@@ -15,8 +16,8 @@ const PRODUCERS_MAX: usize = 4_096;
 
 #[derive(Debug, Default)]
 pub(crate) struct Unwritten {
-    /// By producer id and epoch: the base sequence, and when it was refused.
-    batches: BTreeMap<(i64, i16), (i32, Instant)>,
+    /// By producer id and epoch: the base sequence, when it was refused, and why.
+    batches: BTreeMap<(i64, i16), (i32, Instant, ErrorCode)>,
     /// When the outdated ones were last removed.
     swept_at: Instant,
 }
@@ -24,11 +25,11 @@ pub(crate) struct Unwritten {
 impl Unwritten {
     pub(crate) fn check(&self, header: &BatchHeader, now: Instant) -> Result<(), ProduceError> {
         match self.batches.get(&(header.producer_id, header.producer_epoch)) {
-            Some(&(sequence, at))
+            Some(&(sequence, at, code))
                 if header.base_sequence > sequence && now.since(at) < KEPT_FOR && !planted!(C18) =>
             {
                 let text = format!("the earlier batch with sequence {sequence} could not be written");
-                Err(ProduceError::new(ErrorCode::KafkaStorageError, text))
+                Err(ProduceError::new(code, text))
             }
             Some(_) | None => Ok(()),
         }
@@ -37,18 +38,19 @@ impl Unwritten {
     /// Records the outcome of an append.
     pub(crate) fn note(&mut self, header: &BatchHeader, error: Option<&ProduceError>, now: Instant) {
         let producer = (header.producer_id, header.producer_epoch);
-        if self.batches.get(&producer).is_some_and(|(sequence, _)| *sequence == header.base_sequence) {
+        if self.batches.get(&producer).is_some_and(|(sequence, ..)| *sequence == header.base_sequence) {
             self.batches.remove(&producer);
         }
         if now.since(self.swept_at) >= KEPT_FOR {
-            self.batches.retain(|_, (_, at)| now.since(*at) < KEPT_FOR);
+            self.batches.retain(|_, (_, at, _)| now.since(*at) < KEPT_FOR);
             self.swept_at = now;
         }
-        if error.is_some_and(|error| error.code == ErrorCode::KafkaStorageError)
+        if let Some(code @ (ErrorCode::KafkaStorageError | ErrorCode::NotEnoughReplicas)) =
+            error.map(|it| it.code)
             && header.producer_id >= 0
             && self.batches.len() < PRODUCERS_MAX
         {
-            self.batches.insert(producer, (header.base_sequence, now));
+            self.batches.insert(producer, (header.base_sequence, now, code));
         }
     }
 }

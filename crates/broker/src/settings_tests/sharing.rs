@@ -77,6 +77,22 @@ fn no_batch_overtakes_one_that_a_full_disk_has_refused() {
 }
 
 #[test]
+fn no_batch_overtakes_one_that_a_small_isr_has_refused() {
+    let mut site = Site::start(&[""; 2]);
+    site.create("t", &[1, 2], "min.insync.replicas=2");
+    let write = |site: &mut Site, sequence| {
+        let response = site.ask(9, &idempotent(1, sequence, site.now()));
+        ErrorCode::from_code(response.responses[0].partition_responses[0].error_code)
+    };
+    assert_eq!(write(&mut site, 0), ErrorCode::None);
+    site.take_down(2);
+    assert_eq!([1, 2].map(|sequence| write(&mut site, sequence)), [ErrorCode::NotEnoughReplicas; 2]);
+    site.set(cluster::config::ResourceKind::Topic, "t", "min.insync.replicas=1");
+    assert_eq!(write(&mut site, 2), ErrorCode::NotEnoughReplicas);
+    assert_eq!([1, 2].map(|sequence| write(&mut site, sequence)), [ErrorCode::None; 2]);
+}
+
+#[test]
 fn the_planted_bug_of_refused_batches_is_caught() {
     base::plant::assert_caught(base::plant::Bug::C18, no_batch_overtakes_one_that_a_full_disk_has_refused);
 }
