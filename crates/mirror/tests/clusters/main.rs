@@ -75,11 +75,11 @@ fn clients_move_between_clusters_and_lose_nothing() {
     }
 }
 
-/// Bugs with the first seed in which each is noticed. If runs have changed since, one of the next seeds notices it, and
-/// `BUG=F4 SEEDS=1-50` finds the first one again.
+/// Bugs with a seed in which each is noticed. If runs have changed since, one of the next seeds notices it, and
+/// `BUG=F4 SEEDS=1-50` finds another.
 const PLANTED: [(Bug, u64); 8] = [
     (Bug::F1, 3),
-    (Bug::F3, 36),
+    (Bug::F3, 70),
     (Bug::F4, 4),
     (Bug::F5, 1),
     (Bug::F6, 3),
