@@ -1,7 +1,7 @@
 //! Decides which track flushes a partition, and when a track takes its next turn (ADR 0040).
 //!
-//! A queue is served by its own tracks, so a small append never waits for a large one. At most one turn per queue is
-//! started and has not taken its partitions yet; later partitions join that turn.
+//! A queue is served by its own tracks, so a small append does not wait for another partition's large one. At most
+//! one turn per queue is started and has not taken its partitions yet; later partitions join that turn.
 
 use base::{Span, hit};
 use seglog::dir::FlushKind;
