@@ -10,8 +10,13 @@ const CAUSE_CHARS_MAX: usize = 300;
 const STATUS: &str = "non-2xx status code: ";
 
 /// With these codes, S3 responds 400 to an upload that was slow or damaged on its way.
-const BROKEN_UPLOADS: [&str; 4] =
-    ["<Code>RequestTimeout<", "<Code>IncompleteBody<", "<Code>BadDigest<", "SHA256Mismatch<"];
+const BROKEN_UPLOADS: [&str; 5] = [
+    "<Code>RequestTimeout<",
+    "<Code>IncompleteBody<",
+    "<Code>BadDigest<",
+    "SHA256Mismatch<",
+    "ChecksumMismatch<",
+];
 
 /// A failed request, or settings that cannot work.
 #[derive(Clone, Debug, PartialEq, Eq)]

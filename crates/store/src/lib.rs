@@ -4,6 +4,7 @@
 //! remedy and no credentials, and no request to an instance metadata service unless that is allowed.
 #![forbid(unsafe_code)]
 
+mod checksums;
 mod directory;
 mod error;
 mod location;

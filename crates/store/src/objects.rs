@@ -1,5 +1,6 @@
 //! Reads, writes, lists and deletes objects.
 
+use crate::checksums::{Checksums, PROBED_BYTES_MIN};
 use crate::error::{ErrorKind, StoreError};
 use crate::location::{Location, Provider};
 use crate::providers::{PAUSE_MAX, RETRY_FOR, Settings, client};
@@ -31,8 +32,10 @@ type Outcome<T = ()> = Result<T, StoreError>;
 #[derive(Clone)]
 pub struct Store(Arc<Shared>);
 
+#[derive(Clone)]
 struct Shared {
     client: Arc<dyn ObjectStore>,
+    checksums: Option<Arc<Checksums>>,
     location: Location,
     secrets: Vec<String>,
 }
@@ -60,6 +63,7 @@ impl Store {
     pub fn new(location: Location, settings: &Settings) -> Outcome<Self> {
         Ok(Self(Arc::new(Shared {
             client: client(&location, settings)?,
+            checksums: Checksums::new(&location, settings).map(Arc::new),
             location,
             secrets: settings.secrets(),
         })))
@@ -69,7 +73,7 @@ impl Store {
     #[must_use]
     pub fn in_memory(location: Location) -> Self {
         let client = Arc::new(object_store::memory::InMemory::new());
-        Self(Arc::new(Shared { client, location, secrets: Vec::new() }))
+        Self(Arc::new(Shared { client, checksums: None, location, secrets: Vec::new() }))
     }
 
     /// A whole object. `None` if it does not exist.
@@ -161,7 +165,7 @@ impl Store {
 
     fn at(&self, prefix: object_store::path::Path) -> Self {
         let location = Location { prefix, ..self.0.location.clone() };
-        Self(Arc::new(Shared { client: self.0.client.clone(), location, secrets: self.0.secrets.clone() }))
+        Self(Arc::new(Shared { location, ..Shared::clone(&self.0) }))
     }
 
     /// The names of the folders directly below the prefix that have objects.
@@ -302,7 +306,13 @@ impl Store {
 
     async fn write(&self, name: &str, payload: PutPayload, mode: PutMode) -> Outcome<Version> {
         let (path, subject) = (self.path(name)?, format!("cannot write {self}/{name}"));
-        let request = || self.0.client.put_opts(&path, payload.clone(), mode.clone().into());
+        let with_crc =
+            match self.0.checksums.as_ref().filter(|_| payload.content_length() >= PROBED_BYTES_MIN) {
+                Some(checksums) => checksums.client(&path).await,
+                None => None,
+            };
+        let request =
+            || with_crc.unwrap_or(&self.0.client).put_opts(&path, payload.clone(), mode.clone().into());
         Ok(Version(self.request(&subject, payload.content_length() as u64, request).await?.into()))
     }
 

@@ -46,6 +46,20 @@ impl Settings {
         self.named(prefix).filter_map(|(name, value)| Some((name.to_ascii_lowercase().parse().ok()?, value)))
     }
 
+    /// The same with another variable.
+    pub(crate) fn with(&self, name: &str, value: &str) -> Self {
+        let mut settings = self.clone();
+        settings.variables.insert(name.to_owned(), value.to_owned());
+        settings
+    }
+
+    /// Whether they name another S3 server than Amazon's, and say nothing about the checksums of uploads.
+    pub(crate) fn leaves_checksum_open(&self) -> bool {
+        use AmazonS3ConfigKey as Key;
+        let has = |wanted: [Key; 2]| self.keys::<Key>("AWS_").any(|(key, _)| wanted.contains(&key));
+        has([Key::Endpoint, Key::S3Endpoint]) && !has([Key::Checksum, Key::UnsignedPayload])
+    }
+
     /// The values that no message may have.
     pub(crate) fn secrets(&self) -> Vec<String> {
         let own = ["AWS_", "GOOGLE_", "AZURE_"].into_iter().flat_map(|prefix| self.named(prefix));
@@ -82,7 +96,15 @@ pub(crate) fn client(location: &Location, settings: &Settings) -> Result<Arc<dyn
     let backoff = BackoffConfig { max_backoff: PAUSE_MAX, ..BackoffConfig::default() };
     let retry = RetryConfig { backoff, max_retries: usize::MAX, retry_timeout: RETRY_FOR };
     // The deadline of a request depends on its size.
-    let options = ClientOptions::new().with_timeout_disabled();
+    client_with(location, settings, ClientOptions::new().with_timeout_disabled(), retry)
+}
+
+pub(crate) fn client_with(
+    location: &Location,
+    settings: &Settings,
+    options: ClientOptions,
+    retry: RetryConfig,
+) -> Result<Arc<dyn ObjectStore>, StoreError> {
     let built = match location.provider {
         Provider::Amazon => {
             shared(amazon(settings, options)?.with_bucket_name(&location.bucket).with_retry(retry).build())
@@ -138,8 +160,7 @@ fn amazon(settings: &Settings, mut options: ClientOptions) -> Result<AmazonS3Bui
     Ok(builder.with_allow_http(true).with_config(certificates, has_keys.to_string()))
 }
 
-/// A signature over the payload lets every store reject a corrupt upload, but its SHA-256 costs more CPU than all the rest. A CRC
-/// replaces it where the store is known to check one: on Amazon S3, or if the variables ask for it.
+/// A CRC replaces the signed hash of the payload on Amazon S3, or if the variables ask for it. Other servers are probed later.
 fn with_checksum(builder: AmazonS3Builder, settings: &Settings) -> AmazonS3Builder {
     use AmazonS3ConfigKey as Key;
     let is_amazon =

@@ -59,14 +59,14 @@ pub(in crate::bench) fn catch_up(bench: &mut Bench) -> Result<Series, String> {
     empty(&dir).map(|()| series)
 }
 
-/// With the CRC that Amazon S3 gets by default, and with the signed SHA-256 that other stores get.
+/// With the CRC that MinIO gets by default, and with the signed SHA-256 of a server that does not check one.
 pub(in crate::bench) fn upload(bench: &mut Bench) -> Result<Series, String> {
     bench.stop_all();
     let (dir, server) = (bench.fresh_dir("upload")?, format!("127.0.0.1:{}", free_port()?));
     let (minio, endpoint) = (start_minio(&dir.join("minio"), &server)?, format!("http://{server}"));
     let brokers = [
-        start_broker(&dir.join("crc"), &endpoint, &["AWS_CHECKSUM_ALGORITHM=crc64nvme"])?,
-        start_broker(&dir.join("signed"), &endpoint, &[])?,
+        start_broker(&dir.join("crc"), &endpoint, &[])?,
+        start_broker(&dir.join("signed"), &endpoint, &["AWS_UNSIGNED_PAYLOAD=false"])?,
     ];
     let measure = |bench: &mut Bench, at: usize| {
         let (broker, topic) = (&brokers[at], bench.topic_name(1));
