@@ -55,6 +55,7 @@ pub use retention::{Candidate, DeleteJob, Limits, RemoveJob, believable, may_del
 pub use scrub::SegmentScrub;
 pub use search::{TimeHit, batch_times};
 pub(crate) use search::{read_batch, read_records};
+pub(crate) use tier::write_tier;
 pub use unlinked::WriteBack;
 pub use unsettled::Unsettled;
 pub use untimed::is_untimed;

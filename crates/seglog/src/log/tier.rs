@@ -1,10 +1,15 @@
 //! What tiered storage needs of a log: the mark that it relies on a tier, and the sizes and ages of its segments.
 
 use super::{Candidate, Log, ReadError};
-use crate::disk::DiskError;
+use crate::disk::{Disk, DiskError};
 use crate::durable::{read_small, write_small};
 use crate::names::TIER;
 use base::{EndOffset, Timestamp, Uuid};
+
+/// Marks the log in a directory as relying on a tier. Waits for the device.
+pub(crate) fn write_tier(disk: &dyn Disk, dir: &str, tier: Uuid) -> Result<(), DiskError> {
+    write_small(disk, &format!("{dir}/{TIER}"), format!("{tier}\n").as_bytes())
+}
 
 impl Log {
     /// The tier that has the records before the start, if any were deleted in reliance on one.
@@ -19,13 +24,7 @@ impl Log {
     /// As the disk.
     pub fn rely_on(&mut self, tier: Uuid) -> Result<(), DiskError> {
         if self.tier != Some(tier) {
-            let write = || {
-                write_small(
-                    &**self.dir.disk(),
-                    &format!("{}/{TIER}", self.path),
-                    format!("{tier}\n").as_bytes(),
-                )
-            };
+            let write = || write_tier(&**self.dir.disk(), &self.path, tier);
             self.dir.fence_on_error(self.checkpoint.lease().hold_if_there(write))?;
             self.tier = Some(tier);
         }

@@ -6,9 +6,10 @@ use super::{Loss, StoppedDir, StoppedError, Verified};
 use crate::dir::{FlushPoint, FlushPoints, Indexed, PartitionKey};
 use crate::disk::{DiskError, DiskErrorKind, DiskFile, OpenMode};
 use crate::durable::{read_small, remove_if_there, write_small};
+use crate::log::write_tier;
 use crate::names::{DAMAGED, FileKind, PartitionName, Stage, segment_file};
 use crate::segment::path;
-use base::{EndOffset, Timestamp, TopicId, planted};
+use base::{EndOffset, Timestamp, TopicId, Uuid, planted};
 use std::collections::BTreeMap;
 use std::io::IoSlice;
 use std::ops::Range;
@@ -66,13 +67,33 @@ impl StoppedDir {
                 }
                 (Some(damage), _) => damaged.entry(damage.segment).or_default().push(loss),
                 (None, Some(before)) => self.fill(&dir, loss, *before, notice)?,
-                (None, None) => {
-                    self.set_point(log, |point| FlushPoint { start: EndOffset(loss.offsets.end), ..point })?
-                }
+                (None, None) => self.set_point(log, |point| FlushPoint {
+                    start: point.start.max(EndOffset(loss.offsets.end)),
+                    ..point
+                })?,
             }
         }
         damaged.iter().try_for_each(|(base, losses)| self.rewrite(&log.name, *base, losses, notice))?;
         Ok(())
+    }
+
+    /// The same for a log whose tier has the records before `start`, where the log then begins. Its earlier segments are copied
+    /// aside, because nothing here shows that the store still has them.
+    ///
+    /// # Errors
+    /// [`StoppedError::Directory`].
+    pub fn repair_from_tier(
+        &mut self,
+        log: &Verified,
+        tier: Uuid,
+        start: EndOffset,
+    ) -> Result<(), StoppedError> {
+        self.replay_journal()?;
+        self.save_segments(&log.name, start.0)?;
+        write_tier(&*self.disk, &log.name.to_string(), tier)?;
+        // In the other order, an interrupted repair would leave empty batches in front of the tier's records.
+        self.set_point(log, |point| FlushPoint { start: point.start.max(start), ..point })?;
+        self.repair(log)
     }
 
     /// Sets all segments of a log aside. It continues at its end. Waits for the device.
@@ -81,7 +102,7 @@ impl StoppedDir {
     /// [`StoppedError::Directory`].
     pub fn set_aside(&mut self, log: &Verified) -> Result<(), StoppedError> {
         self.replay_journal()?;
-        let (dir, bases) = (log.name.to_string(), self.save_segments(&log.name)?);
+        let (dir, bases) = (log.name.to_string(), self.save_segments(&log.name, i64::MAX)?);
         let end = EndOffset(log.offsets.end);
         self.set_point(log, |_| FlushPoint { start: end, end, ..FlushPoint::default() })?;
         for base in bases {
@@ -97,7 +118,7 @@ impl StoppedDir {
     /// [`StoppedError::Directory`].
     pub fn discard(&mut self, name: &PartitionName, topic: TopicId) -> Result<(), StoppedError> {
         self.replay_journal()?;
-        self.save_segments(name)?;
+        self.save_segments(name, i64::MAX)?;
         self.forget(PartitionKey { topic, partition: name.partition() })?;
         let dir = name.to_string();
         self.disk
@@ -128,11 +149,11 @@ impl StoppedDir {
         Ok(write_small(&*self.disk, &copy, &content)?)
     }
 
-    /// Returns their base offsets.
-    fn save_segments(&self, name: &PartitionName) -> Result<Vec<i64>, StoppedError> {
+    /// Saves those that begin before an offset, and returns the base offsets of all.
+    fn save_segments(&self, name: &PartitionName, before: i64) -> Result<Vec<i64>, StoppedError> {
         let dir = name.to_string();
         let bases = self.segments(&dir)?;
-        for base in &bases {
+        for base in bases.iter().filter(|base| **base < before) {
             let file = self.disk.open(&path(&dir, *base, FileKind::Log, Stage::Live), OpenMode::Read)?;
             self.save(name, *base, &*file, 0..file.length()?)?;
         }

@@ -9,6 +9,7 @@ mod patch;
 mod recover;
 mod renumber;
 mod repair;
+mod tiered;
 
 pub use broker::health::shell_word;
 pub use examination::{Examination, Progress};

@@ -1,6 +1,7 @@
 //! Decides which damage can be repaired on this node, and repairs it.
 
 use super::examination::Elsewhere;
+use super::tiered::Replacement;
 use super::{Examination, StoppedNode, dependents, shell_word};
 use crate::ServerError;
 use base::BrokerId;
@@ -76,23 +77,7 @@ impl StoppedNode {
                 tell(Step::Leaves(format!("{name} is not repaired: {remedy}")));
                 continue;
             }
-            let is_covered = StoppedMetadata::is_log(&log.name);
-            let covered =
-                if is_covered { "\nthe snapshot has these entries, so no metadata are lost" } else { "" };
-            tell(Step::Repairs(self.losses(log, at).join("\n") + covered));
-            if !is_covered && log.losses.last().is_some_and(|loss| loss.offsets.end == log.offsets.end) {
-                tell(Step::Warning(format!(
-                    "{name} loses its end. If the machine has also lost power, the last second may have had offsets from {} on, which are used again",
-                    log.offsets.end
-                )));
-            }
-            transaction_warning(&metadata, log).into_iter().for_each(|text| tell(Step::Warning(text)));
-            dependents::warning(&metadata.image, &name)
-                .into_iter()
-                .for_each(|text| tell(Step::Warning(text)));
-            if !how.is_dry_run {
-                self.repair_log(log, at, &metadata.image)?;
-            }
+            self.repair_partition((log, at), &metadata, how, &mut tell)?;
         }
         if !is_damaged {
             return Ok(());
@@ -107,6 +92,42 @@ impl StoppedNode {
             tell(Step::Warning(LOST_CHANGES.to_owned()));
         }
         if how.is_dry_run { Ok(()) } else { plan.apply(&mut self.dir).map_err(|error| self.failure(error)) }
+    }
+
+    fn repair_partition(
+        &mut self,
+        (log, at): (&Verified, usize),
+        metadata: &StoppedMetadata,
+        how: Repair<'_>,
+        mut tell: impl FnMut(Step),
+    ) -> Result<(), ServerError> {
+        let (name, replacement) = (log.name.to_string(), Replacement::of(&metadata.image, log));
+        let lost = replacement.as_ref().map_or_else(|| log.clone(), |replacement| replacement.rest(log));
+        let mut lines = Vec::from_iter(replacement.as_ref().map(|Replacement { start, .. }| {
+let aside = self.nth(at).0.join(StoppedDir::damaged_dir(&log.name));
+format!("{name} reads the records before offset {start} from its tier. Their local copies go to {}: delete them once `ottla storage verify` has passed for the store", aside.display())
+}));
+        lines.extend(self.losses(&lost, at));
+        let is_covered = StoppedMetadata::is_log(&log.name);
+        lines
+            .extend(is_covered.then(|| "the snapshot has these entries, so no metadata are lost".to_owned()));
+        tell(Step::Repairs(lines.join("\n")));
+        if !is_covered && log.losses.last().is_some_and(|loss| loss.offsets.end == log.offsets.end) {
+            tell(Step::Warning(format!(
+                "{name} loses its end. If the machine has also lost power, the last second may have had offsets from {} on, which are used again",
+                log.offsets.end
+            )));
+        }
+        let warnings =
+            transaction_warning(metadata, log).into_iter().chain(dependents::warning(&metadata.image, &name));
+        warnings.for_each(|text| tell(Step::Warning(text)));
+        match replacement {
+            _ if how.is_dry_run => Ok(()),
+            Some(Replacement { tier, start }) => {
+                self.nth_mut(at).repair_from_tier(log, tier.0, start).map_err(|error| self.failure(error))
+            }
+            None => self.repair_log(log, at, &metadata.image),
+        }
     }
 
     /// Completes the segments from the journals, so that other programs can read them. Fails if a directory must not be changed.
