@@ -46,8 +46,6 @@ struct Common {
     /// The log start offset and the high watermark of the source.
     source: (i64, i64),
     start_here: i64,
-    /// See [`LinkNote::AbortedThere`].
-    aborted_there: String,
 }
 
 /// What a failback does with the log here.
@@ -140,10 +138,8 @@ pub(crate) async fn follow<N: Node>(link: &Link<N>, topics: watch::Receiver<Arc<
         }
         let theirs = topics.borrow().clone();
         let (before, mut found) = (std::mem::take(&mut known), BTreeMap::new());
-        let mut notes = BTreeMap::from(
-            [LinkNote::CopyAgain, LinkNote::CutAt, LinkNote::AbortedThere]
-                .map(|kind| (kind, BTreeMap::new())),
-        );
+        let mut notes =
+            BTreeMap::from([LinkNote::CopyAgain, LinkNote::CutAt].map(|kind| (kind, BTreeMap::new())));
         for wanted in wanted(&view, &link.name) {
             let key = (wanted.topic.id, wanted.index);
             let mut common_end = match before.get(&key) {
@@ -166,9 +162,6 @@ pub(crate) async fn follow<N: Node>(link: &Link<N>, topics: watch::Receiver<Arc<
                     Ok(Plan::CutTier(offset)) => drop(note(LinkNote::CutAt, offset.to_string())),
                     Ok(Plan::CopyAgain(why)) => drop(note(LinkNote::CopyAgain, why.to_owned())),
                     Err(error) => common_end = Err(error),
-                }
-                if !common.aborted_there.is_empty() {
-                    note(LinkNote::AbortedThere, common.aborted_there.clone());
                 }
             }
             known.extend(common_end.as_ref().ok().map(|end| (key, end.clone())));
@@ -241,7 +234,7 @@ async fn compare<N: Node>(
             local => Ok(local),
         }
     };
-    let mut common = common_end(shared, |offset| {
+    let end_of_same = |offset| {
         let (link, part) = (&link, &part);
         async move {
             let own = own_batch(offset).await?;
@@ -249,13 +242,18 @@ async fn compare<N: Node>(
             let same = own.zip(theirs).filter(|(own, theirs)| own.is_copy_of(theirs));
             Ok(same.map(|(own, _)| own.end_offset().0))
         }
-    })
-    .await?;
+    };
+    let searched = common_end(shared, end_of_same).await;
     let own = view.image.overrides(ResourceKind::Topic, &wanted.topic.name);
-    let promoted = promotion::ends_there(link, &wanted.source, &wanted.topic).await?;
-    let promoted =
-        promoted.or_else(|| promotion::ends(own?, theirs.id)).and_then(|ends| ends.get(index).copied());
-    if let Some(promoted) = promoted.filter(|promoted| *promoted > common && *promoted <= shared.1) {
+    let there = promotion::ends_there(link, &wanted.source, &wanted.topic).await?;
+    let [there, here] =
+        [there, own.and_then(|own| promotion::ends(own, theirs.id))].map(|ends| ends?.get(index).copied());
+    let mut common = match there.max(here).filter(|latest| *latest < shared.1) {
+        // Nothing was mirrored after the latest promotion, so an unreadable batch there does not matter.
+        Some(latest) if searched.is_err() => common_end((shared.0, latest), end_of_same).await?,
+        Some(_) | None => searched?,
+    };
+    if let Some(promoted) = there.or(here).filter(|promoted| *promoted > common && *promoted <= shared.1) {
         // A cluster that has lost mirrored records has used their offsets again.
         let is_rewritten = promoted > shared.0 && {
             let theirs = source::batch(&link.source, leader, &part, promoted - 1).await?;
@@ -269,13 +267,7 @@ async fn compare<N: Node>(
             common = promoted;
         }
     }
-    let aborted = match (start_there..end_there).contains(&common) {
-        true => source::aborted_at(&link.source, leader, &part, common).await?,
-        false => BTreeMap::new(),
-    };
-    let aborted_there =
-        aborted.iter().map(|(producer, first)| format!("{producer}:{first}")).collect::<Vec<_>>().join(",");
-    Ok(Common { end: common, source: (start_there, end_there), start_here: start.0, aborted_there })
+    Ok(Common { end: common, source: (start_there, end_there), start_here: start.0 })
 }
 
 /// The end of the last batch that both logs have. `end_of_same` returns the end of the batch at an offset if both have it.
@@ -334,7 +326,7 @@ mod tests {
     #[test]
     fn a_tier_is_cut_only_where_the_source_has_the_common_records_after_the_cut() {
         let plan = |start_here, source_start, kept, follows_start| {
-            let common = Common { end: 100, source: (source_start, 200), start_here, ..Common::default() };
+            let common = Common { end: 100, source: (source_start, 200), start_here };
             common.copy_from(kept, follows_start).ok()
         };
         assert_eq!(plan(0, 80, 80, false), Some(Plan::CutTier(80)));

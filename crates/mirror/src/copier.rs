@@ -8,6 +8,7 @@ mod log_start;
 mod markers;
 mod pause;
 mod quota;
+mod stalls;
 mod store;
 
 pub(crate) use log_start::deleted_here;
@@ -26,6 +27,7 @@ use client::{Admin, ErrorCode, TopicPartition};
 use cluster::Topic;
 use fetches::{Positions, SentFetch};
 use quota::Quota;
+use stalls::Stall;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -58,6 +60,7 @@ struct Part {
     is_matched: bool,
     /// It had all records at the latest response.
     is_caught_up: bool,
+    stall: Option<Stall>,
 }
 
 struct Copier<N> {
@@ -161,6 +164,7 @@ impl<N: Node> Copier<N> {
                 first_start: -1,
                 is_matched: false,
                 is_caught_up: false,
+                stall: None,
             };
             self.parts.entry(part.clone()).or_insert_with(new);
         }
@@ -192,6 +196,9 @@ impl<N: Node> Copier<N> {
         let waits = |part: &Part| part.next.is_none() || part.not_before.is_some() || !part.is_caught_up;
         self.is_idle = records.is_empty() && !self.parts.values().any(waits);
         let bytes: usize = records.iter().map(|fetched| fetched.records.len()).sum();
+        let has_room = throttled == Span::ZERO
+            && i32::try_from(bytes).is_ok_and(|bytes| bytes <= self.quota.fetch_bytes() / 2);
+        self.note_stalls(&records, has_room);
         if !records.is_empty() {
             self.fetch_ahead(&records);
             self.store(records).await?;
@@ -321,9 +328,10 @@ impl<N: Node> Copier<N> {
     fn note(&mut self, part: &TopicPartition, end: i64, source_end: i64, bytes: u64) {
         let Some(known) = self.parts.get_mut(part) else { return };
         known.is_caught_up = end >= source_end;
+        let error = known.stall.filter(|_| !known.is_caught_up).and_then(Stall::error);
         let deleted = self.lost_start(part);
         self.show(part, |copy| {
-            (copy.end, copy.source_end, copy.error, copy.lag_ms) = (end, source_end, None, 0);
+            (copy.end, copy.source_end, copy.error, copy.lag_ms) = (end, source_end, error, 0);
             copy.deleted = deleted;
             copy.behind_since = (end < source_end).then(|| copy.behind_since.unwrap_or(self.responded_at));
             copy.bytes += bytes;
@@ -377,7 +385,7 @@ impl<N: Node> Copier<N> {
         let Some(known) = self.parts.get_mut(part) else { return false };
         let now = self.link.node.now();
         known.not_before = Some(now + pause);
-        (known.is_matched, known.is_caught_up) = (false, false);
+        (known.is_matched, known.is_caught_up, known.stall) = (false, false, None);
         let mut is_new = false;
         self.show(part, |copy| {
             if copy.lag_ms >= 0 {

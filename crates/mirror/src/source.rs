@@ -3,19 +3,19 @@
 use crate::offsets;
 use bytes::Bytes;
 use client::core::Target;
-use client::{Admin, ErrorCode, Isolation, OffsetSpec, TopicPartition, Transport};
-use std::collections::BTreeMap;
-use std::ops::{Range, RangeInclusive};
+use client::{Admin, ErrorCode, OffsetSpec, TopicPartition, Transport};
+use std::ops::RangeInclusive;
+use std::time::Duration;
+use tokio::time::Instant;
 use wire::Records;
 use wire::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
-use wire::record::{BatchHeader, parse_batches};
+use wire::record::BatchHeader;
 
 /// The versions of Fetch that have record batches and name topics. Before version 7 no fetch session begins.
 pub(crate) const FETCH_VERSIONS: RangeInclusive<i16> = 4..=12;
-/// How often a fetch is sent for records that exist, and how long it waits from the second time on.
-const EMPTY_FETCHES_MAX: usize = 20;
-pub(crate) const DOWNLOAD_WAIT_MS: i32 = 500;
-const MARKER_BYTES_MAX: i32 = 64 << 10;
+/// How long fetches are repeated for records that exist, and how long each waits from the second on.
+const PATIENCE: Duration = Duration::from_secs(10);
+const DOWNLOAD_WAIT_MS: i32 = 500;
 
 /// The offsets of a partition's first record and after its last one.
 pub(crate) async fn extent(source: &Admin, broker: i32, part: &TopicPartition) -> Result<(i64, i64), String> {
@@ -45,29 +45,7 @@ pub(crate) async fn records(
     part: &TopicPartition,
     from: (i64, i32),
 ) -> Result<Bytes, String> {
-    Ok(batches_of(&fetch(source, broker, part, from, Isolation::ReadUncommitted).await?))
-}
-
-/// The producers and first offsets of the transactions before an offset that the markers at that offset abort.
-pub(crate) async fn aborted_at(
-    source: &Admin,
-    broker: i32,
-    part: &TopicPartition,
-    offset: i64,
-) -> Result<BTreeMap<i64, i64>, String> {
-    let (mut found, mut next) = (BTreeMap::new(), Some(offset));
-    while let Some(from) = next {
-        let data = fetch(source, broker, part, (from, MARKER_BYTES_MAX), Isolation::ReadCommitted).await?;
-        let aborted = data.aborted_transactions.iter().flatten().filter(|it| it.first_offset < offset);
-        found.extend(aborted.map(|it| (it.producer_id, it.first_offset)));
-        let records = batches_of(&data);
-        let last = parse_batches(&records).map_while(Result::ok).map(|batch| *batch.header()).last();
-        next = last
-            .filter(|last| last.attributes.is_control())
-            .map(|last| last.end_offset().0)
-            .filter(|end| *end > from);
-    }
-    Ok(found)
+    records_within(PATIENCE, source, broker, part, from).await
 }
 
 fn batches_of(data: &PartitionData) -> Bytes {
@@ -77,19 +55,15 @@ fn batches_of(data: &PartitionData) -> Bytes {
     }
 }
 
-/// Whether a response has none of these offsets, as long as the broker downloads them from a tier.
-pub(crate) fn awaits_download(data: &PartitionData, offsets: Range<i64>) -> bool {
-    data.error_code == 0 && !offsets.is_empty() && batches_of(data).is_empty()
-}
-
-/// The result is empty only at the end of the log.
-async fn fetch(
+/// [`records`], with a limit for the time that a download from a tier or a quota may take. The result is empty only at the
+/// end of the log.
+pub(crate) async fn records_within(
+    patience: Duration,
     source: &Admin<impl Transport>,
     broker: i32,
     part: &TopicPartition,
     (offset, max_bytes): (i64, i32),
-    isolation: Isolation,
-) -> Result<PartitionData, String> {
+) -> Result<Bytes, String> {
     let partition = FetchPartition {
         partition: part.partition,
         fetch_offset: offset,
@@ -98,31 +72,38 @@ async fn fetch(
     };
     let topic =
         FetchTopic { topic: part.topic.clone(), partitions: vec![partition], ..FetchTopic::default() };
-    let is_committed = isolation == Isolation::ReadCommitted;
-    let mut request = FetchRequest {
-        max_bytes,
-        isolation_level: is_committed.into(),
-        topics: vec![topic],
-        ..FetchRequest::default()
-    };
-    for _ in 0..EMPTY_FETCHES_MAX {
+    let mut request = FetchRequest { max_bytes, topics: vec![topic], ..FetchRequest::default() };
+    let until = Instant::now() + patience;
+    loop {
         let response = source.call(Target::Broker(broker), FETCH_VERSIONS, request.clone()).await;
         let mut response = response.map_err(|error| error.to_string())?;
         check(response.error_code)?;
-        let topic = response.responses.first_mut();
-        let data = topic.and_then(|topic| topic.partitions.pop());
-        let data = data.ok_or("the source cluster does not know the partition")?;
-        check(data.error_code)?;
-        let end = if is_committed { data.last_stable_offset } else { data.high_watermark };
-        if !awaits_download(&data, offset..end) {
-            return Ok(data);
+        let obstacle = match response.responses.pop().and_then(|mut topic| topic.partitions.pop()) {
+            Some(data) => {
+                check(data.error_code)?;
+                let batches = batches_of(&data);
+                if !batches.is_empty() || offset >= data.high_watermark {
+                    return Ok(batches);
+                }
+                (request.min_bytes, request.max_wait_ms) = (1, DOWNLOAD_WAIT_MS);
+                "its tiered storage"
+            }
+            None if response.throttle_time_ms > 0 => {
+                request.max_bytes = (request.max_bytes / 4).max(1);
+                request.topics[0].partitions[0].partition_max_bytes = request.max_bytes;
+                let throttled = Duration::from_millis(response.throttle_time_ms.unsigned_abs().into());
+                tokio::time::sleep(throttled.min(patience)).await;
+                "the client's quota"
+            }
+            None => return Err(format!("broker {broker} does not know the partition")),
+        };
+        if Instant::now() > until {
+            return Err(format!("broker {broker} returns no batch at offset {offset}. Check {obstacle}"));
         }
-        (request.min_bytes, request.max_wait_ms) = (1, DOWNLOAD_WAIT_MS);
     }
-    Err(format!("broker {broker} returns no batch at offset {offset}. Check its tiered storage"))
 }
 
 fn check(code: i16) -> Result<(), String> {
     let code = ErrorCode::from_code(code);
-    if code.is_none() { Ok(()) } else { Err(format!("the source cluster returns {code}")) }
+    if code.is_none() { Ok(()) } else { Err(format!("the fetch returns {code}")) }
 }

@@ -62,21 +62,12 @@ pub enum LinkNote {
     CopyAgain = 4,
     /// A failback has to cut a tiered partition at this offset, and copy the common records after it again. The same subject.
     CutAt = 5,
-    /// The transactions that begin among the common records and that the source has aborted, as `PRODUCER:FIRST_OFFSET,…`. The same subject.
-    AbortedThere = 6,
 }
 
 impl LinkNote {
     /// All kinds.
-    pub const ALL: [Self; 7] = [
-        Self::Omitted,
-        Self::Settings,
-        Self::Groups,
-        Self::Throttled,
-        Self::CopyAgain,
-        Self::CutAt,
-        Self::AbortedThere,
-    ];
+    pub const ALL: [Self; 6] =
+        [Self::Omitted, Self::Settings, Self::Groups, Self::Throttled, Self::CopyAgain, Self::CutAt];
 
     pub(crate) fn write(self, notes: &[MirrorConflict], link: &mut DescribedMirrorLink) {
         let mut writer = Writer::default();

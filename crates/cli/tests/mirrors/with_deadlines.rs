@@ -2,7 +2,37 @@
 
 use crate::mirrors::node::{Node, eventually};
 use crate::mirrors::relay::Relay;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::sync::atomic::Ordering;
+
+const TIERED: &str = "remote.storage.enable=true local.retention.ms=1 segment.ms=1";
+const PROMPT_UPLOADS: &str = "remote.log.manager.task.interval.ms=100";
+
+/// Waits until the records before an offset are only in the store.
+fn is_remote(node: &Node, topic: &str, end: i64) {
+    node.shows(&format!("topic describe {topic} --output json"), &format!("\"local_start_offset\":{end}"));
+}
+
+/// A source with five records of `orders` in a directory store, which has its data objects in the order of their upload.
+fn tiered_source() -> (Node, impl Fn() -> Vec<PathBuf> + use<>) {
+    let store = tempfile::tempdir().unwrap();
+    let url = format!("ottla.remote.storage.url=file://{}", store.path().display());
+    let east = Node::source(&[PROMPT_UPLOADS, &url]);
+    east.ok(&format!("topic create orders -c {}", TIERED.replace(' ', " -c ")));
+    east.write("orders", 0..5);
+    is_remote(&east, "orders", 5);
+    let objects = move || {
+        let inner =
+            |dir: PathBuf| std::fs::read_dir(dir).into_iter().flatten().map(|entry| entry.unwrap().path());
+        let files =
+            inner(store.path().to_owned()).flat_map(inner).flat_map(inner).flat_map(inner).flat_map(inner);
+        let data: BTreeSet<_> =
+            files.filter(|path| path.extension().is_some_and(|it| it == "data")).collect();
+        Vec::from_iter(data)
+    };
+    (east, objects)
+}
 
 /// A source with `count` old records in each topic. A topic's name may be followed by options.
 fn source(topics: &[&str], count: i64) -> Node {
@@ -89,17 +119,20 @@ fn a_failback_sets_large_records_aside_and_no_aborted_ones() {
 
 #[test]
 fn a_failback_sets_all_of_a_transaction_aside_that_the_failover_has_aborted() {
-    let east = source(&["orders"], 5);
-    let producer = east.open_transaction("orders");
-    east.write("orders", 6..8);
-    let west = Node::target(&east.address, "");
-    west.holds("orders", 0..8);
-    west.ok("mirror failover orders");
-    east.commit_transaction(producer);
-    east.write("orders", 9..10);
-    east.ok(&format!("mirror link create west --from {}", west.address));
-    east.says("mirror failback --link west", true, &["2 records that only this cluster has"]);
-    assert_eq!(east.run("consume orders.diverged -e -f %k,", "").1, "open,9,");
+    for has_marker in [true, false] {
+        let east = source(&["orders"], 5);
+        let producer = east.open_transaction("orders");
+        east.write("orders", 6..8);
+        let west = Node::target(&east.address, "");
+        west.holds("orders", 0..8);
+        west.ok("mirror failover orders");
+        west.trim("orders", if has_marker { 0 } else { 10 });
+        east.commit_transaction(producer);
+        east.write("orders", 9..10);
+        east.ok(&format!("mirror link create west --from {}", west.address));
+        east.says("mirror failback --link west", true, &["2 records that only this cluster has"]);
+        assert_eq!(east.run("consume orders.diverged -e -f %k,", "").1, "open,9,");
+    }
 }
 
 #[test]
@@ -367,14 +400,7 @@ fn a_failback_recognizes_mirrored_records_that_the_source_has_deleted() {
 /// The transaction is committed here and aborted by the failover, so its object must not be kept.
 #[test]
 fn a_failback_cuts_a_tier_before_the_diverged_records_and_their_transactions() {
-    const TIERED: &str = "remote.storage.enable=true local.retention.ms=1 segment.ms=1";
-    let east = Node::source(&["remote.log.manager.task.interval.ms=100"]);
-    let is_remote = |node: &Node, topic: &str, end: i64| {
-        node.shows(
-            &format!("topic describe {topic} --output json"),
-            &format!("\"local_start_offset\":{end}"),
-        );
-    };
+    let east = Node::source(&[PROMPT_UPLOADS]);
     for topic in ["orders", "table -c cleanup.policy=compact,delete"] {
         east.ok(&format!("topic create {topic} -c {}", TIERED.replace(' ', " -c ")));
     }
@@ -413,6 +439,34 @@ fn a_failback_cuts_a_tier_before_the_diverged_records_and_their_transactions() {
 }
 
 #[test]
+fn a_failback_discards_diverged_records_whose_object_is_lost() {
+    let (east, objects) = tiered_source();
+    let west = Node::target(&east.address, "");
+    west.holds("orders", 0..5);
+    west.ok("mirror failover orders");
+    west.write("orders", 20..24);
+    east.write("orders", 10..13);
+    is_remote(&east, "orders", 8);
+    std::fs::remove_file(objects().pop().unwrap()).unwrap();
+    east.ok(&format!("mirror link create west --from {}", west.address));
+    east.says("mirror failback --link west", false, &["cannot be read"]);
+    east.says("mirror failback --link west --discard", true, &["orders 0 5 8 3"]);
+    east.shows("consume orders -e -f %k,", "0,1,2,3,4,20,21,22,23,");
+}
+
+/// The quota lets the source's broker download nothing after its first block.
+#[test]
+fn a_mirror_reports_a_source_that_responds_without_its_records() {
+    let (east, _objects) = tiered_source();
+    east.write("orders", 5..10);
+    is_remote(&east, "orders", 10);
+    east.ok("config set --brokers remote.log.manager.fetch.max.bytes.per.second=1");
+    let west = Node::target(&east.address, "");
+    west.shows("mirror list", "responds without the next records");
+    west.says("mirror link list", true, &["partly"]);
+}
+
+#[test]
 fn a_tiered_mirror_follows_a_retention_below_its_local_one() {
     let east = source(&["orders"], 5);
     let west = Node::target(&east.address, "");
@@ -420,6 +474,9 @@ fn a_tiered_mirror_follows_a_retention_below_its_local_one() {
     west.ok("config set --topic orders remote.storage.enable=true local.retention.ms=9999999999999");
     east.ok("config set --topic orders retention.ms=7777777777777");
     west.shows("topic describe orders", "7777777777777");
+    west.ok("config set --topic orders remote.log.copy.disable=true local.retention.ms=-2");
+    east.ok("config set --topic orders cleanup.policy=compact");
+    west.shows("mirror link describe east", "is compacted in the store");
 }
 
 #[test]

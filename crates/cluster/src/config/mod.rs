@@ -84,7 +84,7 @@ pub use throttle::{
     Throttled,
 };
 pub use tiering::{Limit, TIERING_KEY, TierUpkeep, Tiering, is_tiering_key, is_tiering_requested};
-pub(crate) use tiering::{check_disabling, check_tiering, is_purge_suspended};
+pub(crate) use tiering::{check_disabling, check_tier_compaction, check_tiering, is_purge_suspended};
 pub use topic::{Cleanup, Compression, Durability, TimestampType, TopicConfig};
 
 use alloc::format;

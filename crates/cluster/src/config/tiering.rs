@@ -140,8 +140,13 @@ pub(crate) fn check_tiering(layers: &Layers<'_>, topic: &Overrides) -> Result<()
             )));
         }
     }
+    check_tier_compaction(layers, topic)
+}
+
+/// The one of them that does not involve the retention.
+pub(crate) fn check_tier_compaction(layers: &Layers<'_>, topic: &Overrides) -> Result<(), ConfigError> {
     let policy = layers.topic_value(topic, "cleanup.policy").0.unwrap_or_default();
-    if is_copy_disabled && items(&policy).any(|item| item == "compact") {
+    if is_set(topic, COPY_DISABLE_KEY) && items(&policy).any(|item| item == "compact") {
         return Err(ConfigError(format!(
             "A tiered topic is compacted in the store, so it cannot have {COPY_DISABLE_KEY}=true"
         )));

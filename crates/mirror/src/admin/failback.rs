@@ -279,7 +279,7 @@ async fn set_aside(
         if !records.is_empty() {
             read_at = Instant::now();
         } else if read_at.elapsed() > READ_TIMEOUT {
-            let text = "the records that only this cluster has cannot be read at the moment";
+            let text = "the records that only this cluster has cannot be read: see `ottla doctor`. If they are lost, add --discard";
             return Err(MirrorError::Unready(text.to_owned()));
         }
         let mut sent = Vec::new();

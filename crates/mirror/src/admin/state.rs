@@ -77,8 +77,7 @@ pub struct Compared {
     pub copy_again: Option<String>,
     /// Where its tier allows a cut, if it has uploaded records. The common records after that are copied again.
     pub tier_cut: Option<i64>,
-    /// The transactions that begin before `common` and that the source has aborted: the first offset of each producer.
-    pub aborted_there: BTreeMap<i64, i64>,
+
     /// Why they are not compared.
     pub error: Option<String>,
 }
@@ -316,9 +315,6 @@ impl LinkState {
         let ends = link.source_ends.into_iter();
         self.source_ends
             .extend(ends.map(|end| ((end.topic.to_string(), end.partition_index), end.end_offset)));
-        let pair = |item: &str| {
-            item.split_once(':').and_then(|(one, other)| one.parse().ok().zip(other.parse().ok()))
-        };
         for part in link.compared {
             let note = |kind| self.notes.get(&(kind, format!("{}-{}", part.topic, part.partition_index)));
             let state = Compared {
@@ -326,11 +322,7 @@ impl LinkState {
                 common: part.common_end_offset,
                 is_stopped: part.is_stopped,
                 copy_again: note(LinkNote::CopyAgain).cloned(),
-                aborted_there: note(LinkNote::AbortedThere)
-                    .into_iter()
-                    .flat_map(|list| items(list))
-                    .filter_map(pair)
-                    .collect(),
+
                 tier_cut: note(LinkNote::CutAt).and_then(|offset| offset.parse().ok()),
                 error: part.error_message.map(|error| error.to_string()),
             };

@@ -6,15 +6,11 @@ mod keys;
 
 use super::{LOOK_EVERY, MirrorError, Outcome};
 use crate::copier::deleted_here;
-use crate::source::{DOWNLOAD_WAIT_MS, FETCH_VERSIONS, awaits_download};
+use crate::source;
 use base::EndOffset;
-use client::core::Target;
-use client::{Admin, ClusterSettings, ConfigResource, ErrorCode, OffsetSpec};
+use client::{Admin, ClusterSettings, ConfigResource, OffsetSpec, TopicPartition};
 use std::collections::BTreeMap;
 use std::time::Duration;
-use tokio::time::Instant;
-use wire::Records;
-use wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
 use wire::record::{BatchHeader, CheckedBatches};
 
 /// Bytes of one fetch.
@@ -200,44 +196,10 @@ impl<'a> Side<'a> {
     /// The headers of at least one batch from an offset on. Their checksums are right.
     async fn batches(&self, partition: i32, offset: i64) -> Outcome<Vec<BatchHeader>> {
         let unreadable = |why: String| self.failure(&format!("cannot be read at offset {offset}: {why}"));
-        let (until, mut max_bytes) = (Instant::now() + self.patience, FETCH_BYTES);
-        let mut response = loop {
-            let part = FetchPartition {
-                partition,
-                fetch_offset: offset,
-                partition_max_bytes: max_bytes,
-                ..Default::default()
-            };
-            let topic = FetchTopic { topic: self.topic.into(), partitions: vec![part], ..Default::default() };
-            let request = FetchRequest {
-                max_bytes,
-                min_bytes: 1,
-                max_wait_ms: DOWNLOAD_WAIT_MS,
-                topics: vec![topic],
-                ..Default::default()
-            };
-            let response =
-                self.admin.call(Target::Broker(self.leader(partition)?), FETCH_VERSIONS, request).await?;
-            let mut parts = response.responses.iter().flat_map(|topic| &topic.partitions);
-            if parts.any(|data| awaits_download(data, offset..data.high_watermark)) && Instant::now() <= until
-            {
-                continue;
-            }
-            if response.throttle_time_ms <= 0 || !response.responses.is_empty() || Instant::now() > until {
-                break response;
-            }
-            // The fetch exceeds a quota.
-            max_bytes = (max_bytes / 4).max(1);
-            tokio::time::sleep(
-                Duration::from_millis(response.throttle_time_ms.unsigned_abs().into()).min(self.patience),
-            )
-            .await;
-        };
-        let data = response.responses.pop().and_then(|mut topic| topic.partitions.pop()).unwrap_or_default();
-        if let Some(code) = [response.error_code, data.error_code].into_iter().find(|code| *code != 0) {
-            return Err(unreadable(ErrorCode::from_code(code).to_string()));
-        }
-        let bytes = if let Some(Records::Bytes(bytes)) = data.records { bytes } else { bytes::Bytes::new() };
+        let (leader, part) =
+            (self.leader(partition)?, TopicPartition { topic: self.topic.into(), partition });
+        let bytes = source::records_within(self.patience, self.admin, leader, &part, (offset, FETCH_BYTES));
+        let bytes = bytes.await.map_err(unreadable)?;
         let batches = CheckedBatches::from_leader(&bytes, EndOffset::ZERO)
             .map_err(|error| unreadable(error.to_string()))?;
         let batches = batches.ok_or_else(|| unreadable("the response is empty".to_owned()))?;
