@@ -80,6 +80,7 @@ fn a_recovered_cluster_has_all_uploaded_records() {
         "recovered with old metadata",
         "no in-sync replica survived",
         "store loses a response",
+        "tiered topic restored",
         "follower_sent_to_tier",
         "tier_committed",
         "tier_continued",

@@ -231,7 +231,7 @@ impl Disaster {
             .map(|response| BrokerId(response.node_id)))
     }
 
-    fn some_broker(&mut self) -> Option<BrokerId> {
+    pub(super) fn some_broker(&mut self) -> Option<BrokerId> {
         let view = self.latest_view()?;
         let serving: Vec<_> =
             view.image.brokers().filter(|broker| !broker.fenced && Some(broker.id) != self.avoided).collect();
@@ -239,7 +239,7 @@ impl Disaster {
     }
 
     /// Sends a request over a new connection, and waits for the response.
-    fn ask<R: Request<Response: Debug>>(
+    pub(super) fn ask<R: Request<Response: Debug>>(
         &mut self,
         broker: Option<BrokerId>,
         version: i16,

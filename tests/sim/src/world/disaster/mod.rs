@@ -8,6 +8,7 @@ mod lasting;
 mod ledger;
 mod lost_quorum;
 mod repair;
+mod undelete;
 
 use super::queue::Event;
 use super::{Options, Outcome, Span, World};
@@ -65,6 +66,9 @@ impl Disaster {
         self.insist("a first topic", Self::create_topic)?;
         self.use_coordinators()?;
         self.until(|world| world.unsettled())?;
+        if self.world.options.has_tier && self.world.options.seed.is_multiple_of(3) {
+            self.delete_and_restore()?;
+        }
         self.work_with_faults(8_000)?;
         if self.world.is_cluster() { self.lose_quorum() } else { self.damage_and_repair() }
     }
