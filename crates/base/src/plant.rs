@@ -233,6 +233,9 @@ bugs! {
     T16 Node "Compact the local segments of a tiered partition.",
     T17 Node "Continue a tier whose store is ahead of the metadata.",
     T18 Node "Purge the tier of a deleted topic before its delay is over.",
+    T19 Node "Commit uploads while a failback chooses its cuts.",
+    T20 Node "Lower the tier end for a failback without truncating the manifest.",
+    T21 Node "Cut a tier in a failback after the first records of a transaction whose marker is removed.",
 }
 
 #[cfg(feature = "sim")]

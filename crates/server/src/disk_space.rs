@@ -12,6 +12,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// A disk that was full has space again with this much more.
 const MARGIN: u64 = 1 << 20;
 const REMEDY: &str = "Delete topics, or enlarge the disk. A lower retention takes effect within log.retention.check.interval.ms";
+const REMEDY_WITH_STORE: &str = "Resolve the finding about tiered storage first: the node frees space as soon as it can upload. Otherwise enlarge the disk";
 /// With more than this there is time, however large the disk is.
 const ENOUGH: u64 = 64 << 30;
 
@@ -38,16 +39,16 @@ impl Room {
         }
     }
 
-    fn finding(self, disk: &str, free: u64, total: u64) -> Option<Finding> {
+    fn finding(self, disk: &str, free: u64, total: u64, remedy: &str) -> Option<Finding> {
         match self {
             Self::Enough => None,
             Self::Little => Some(Finding::warning(
                 format!("{disk} has {} of {} MiB left", free >> 20, total >> 20),
-                REMEDY,
+                remedy,
             )),
             Self::None => Some(Finding::fault(
                 format!("{disk} is full: producers get errors until there is space again"),
-                REMEDY,
+                remedy,
             )),
         }
     }
@@ -58,14 +59,15 @@ pub(crate) async fn watch(shared: Arc<Shared>) {
     let all = shared.directories.all();
     let mut rooms = vec![Room::Enough; all.len()];
     loop {
-        let check = |(directory, before)| look_at(directory, all.len() > 1, before);
+        let remedy = if shared.health.is_store_failing() { REMEDY_WITH_STORE } else { REMEDY };
+        let check = |(directory, before)| look_at(directory, all.len() > 1, remedy, before);
         shared.health.set(Check::Disk, all.iter().zip(&mut rooms).filter_map(check));
         tokio::time::sleep(LOOK_EVERY).await;
         shared.keep_disk_reserve();
     }
 }
 
-fn look_at(directory: &Directory, has_others: bool, before: &mut Room) -> Option<Finding> {
+fn look_at(directory: &Directory, has_others: bool, remedy: &str, before: &mut Room) -> Option<Finding> {
     if let Some(why) = directory.failure() {
         return Some(Finding::fault(
             format!("The log directory {} is offline: {why}", directory.path),
@@ -76,7 +78,7 @@ fn look_at(directory: &Directory, has_others: bool, before: &mut Room) -> Option
     let disk = if directory.look_for_quota() { format!("{disk}, or a quota on it,") } else { disk };
     let cluster::load::Room { free, total } = directory.room()?;
     let room = Room::of(free, total, *before);
-    let finding = room.finding(&disk, free, total);
+    let finding = room.finding(&disk, free, total, remedy);
     tell(&disk, room, std::mem::replace(before, room), finding.as_ref());
     finding
 }

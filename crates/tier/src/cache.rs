@@ -314,6 +314,11 @@ impl<W: Copy + Ord> Cache<W> {
         });
     }
 
+    /// The store responds again, so its errors are no longer reported.
+    pub fn end_outage(&mut self) {
+        self.failures.retain(|_, (failure, _)| failure.kind != FailureKind::Store);
+    }
+
     /// The downloads that have failed.
     pub fn failures(&self) -> impl Iterator<Item = (Place, &Failure)> {
         self.failures.iter().map(|(key, (failure, _))| (key.0, failure))

@@ -138,8 +138,9 @@ impl<W: Copy + Ord> Lookup<'_, W> {
     /// Until the pages around that offset are in memory.
     pub fn cut_for(&mut self, diverges_at: EndOffset) -> Result<EndOffset, Stop> {
         let manifest = self.manifest()?;
+        let last = self.last_before(&manifest, diverges_at)?;
         let settled_to =
-            self.last_before(&manifest, diverges_at)?.map_or(EndOffset::ZERO, |last| last.settled_to);
+            last.map_or(EndOffset::ZERO, |last| if planted!(T21) { last.end } else { last.settled_to });
         if settled_to >= self.point.end {
             return Ok(diverges_at);
         }

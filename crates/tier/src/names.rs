@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! marker
+//! catalog
 //! TIER/PARTITION/manifests/TERM-SEQUENCE-RANDOM-GENERATION
 //! TIER/PARTITION/objects/TERM-SEQUENCE-RANDOM.data
 //! TIER/PARTITION/objects/TERM-SEQUENCE-RANDOM.page
@@ -12,6 +13,8 @@ use cluster::tier::{ManifestName, ObjectName, TierId};
 
 /// The object that shows a folder to be that of a cluster.
 pub const MARKER: &str = "marker";
+/// The object that lists the partitions with records.
+pub const CATALOG: &str = "catalog";
 pub(crate) const MANIFESTS: &str = "manifests";
 
 /// A partition of a tier.
@@ -24,6 +27,9 @@ pub struct Place {
 }
 
 impl Place {
+    /// For requests that are about no partition.
+    pub const NONE: Self = Self { tier: TierId(Uuid::ZERO), partition: PartitionIndex(0) };
+
     /// Its folder.
     #[must_use]
     pub fn folder(self) -> String {

@@ -1,7 +1,8 @@
 //! Object store requests. The I/O thread encodes them and verifies the responses, which keeps that work off the storage owner.
 
+use crate::catalog::Catalog;
 use crate::manifest::{Entry, Manifest, sealed, unsealed};
-use crate::names::{MANIFESTS, MARKER, Place, tier_folder};
+use crate::names::{CATALOG, MANIFESTS, MARKER, Place, tier_folder};
 use crate::object::{Block, Downloaded, Footer, Object, part};
 use base::EndOffset;
 use bytes::Bytes;
@@ -12,6 +13,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 const MANIFEST_MAGIC: [u8; 4] = *b"OTTM";
+const CATALOG_MAGIC: [u8; 4] = *b"OTTC";
 const PAGE_MAGIC: [u8; 4] = *b"OTTP";
 const MARKER_TEXT: &str = "Ottla's tiered storage, format 1. Without this object the brokers stop tiering.\n";
 
@@ -24,6 +26,10 @@ pub enum Task {
     MeasureMarker,
     /// Make it that.
     WriteMarker,
+    /// Get the catalog.
+    ReadCatalog,
+    /// Put it.
+    WriteCatalog(Arc<Catalog>),
     /// Get a manifest.
     ReadManifest(ManifestName),
     /// Get the entries of a page.
@@ -98,6 +104,8 @@ pub enum Response {
 pub enum Answer {
     /// It has no content.
     Done,
+    /// The catalog.
+    Catalog(Catalog),
     /// A manifest.
     Manifest(Arc<Manifest>),
     /// The entries of a page.
@@ -200,6 +208,7 @@ impl Request {
         let place = self.place;
         match &self.task {
             Task::ReadMarker | Task::MeasureMarker | Task::WriteMarker => MARKER.into(),
+            Task::ReadCatalog | Task::WriteCatalog(_) => CATALOG.into(),
             Task::ReadManifest(name) | Task::WriteManifest(name, _) => place.manifest(*name),
             Task::ReadPage(Entry { name, .. }) | Task::WritePage(name, _) => place.page(*name),
             Task::ReadFooter(entry) | Task::ReadBlocks(entry, _) | Task::ReadObject(entry) => {
@@ -218,9 +227,11 @@ impl Request {
         let full = |path: &String| format!("{}/{path}", self.cluster);
         let path = full(&self.path());
         match &self.task {
-            Task::ReadMarker | Task::ReadManifest(_) | Task::ReadPage(_) | Task::ReadObject(_) => {
-                Operation::Get(path, None)
-            }
+            Task::ReadMarker
+            | Task::ReadCatalog
+            | Task::ReadManifest(_)
+            | Task::ReadPage(_)
+            | Task::ReadObject(_) => Operation::Get(path, None),
             Task::ReadFooter(entry) => Operation::Get(path, Some(entry.bytes..entry.size())),
             Task::ReadBlocks(_, blocks) => Operation::Get(path, span(blocks)),
             Task::CheckSizes(entries) => {
@@ -228,6 +239,7 @@ impl Request {
             }
             Task::MeasureMarker => Operation::Sizes(vec![path]),
             Task::WriteMarker => Operation::Put(path, vec![MARKER_TEXT.into()]),
+            Task::WriteCatalog(catalog) => Operation::Put(path, vec![sealed(CATALOG_MAGIC, &**catalog)]),
             Task::WriteManifest(_, manifest) => {
                 Operation::Put(path, vec![sealed(MANIFEST_MAGIC, &**manifest)])
             }
@@ -272,6 +284,7 @@ impl Request {
         match &self.task {
             // An operator marks a replaced store with an empty one.
             Task::ReadMarker => (content == MARKER_TEXT || content.is_empty()).then_some(Answer::Done),
+            Task::ReadCatalog => unsealed(CATALOG_MAGIC, &content).map(Answer::Catalog),
             Task::ReadManifest(name) => {
                 let manifest: Manifest = unsealed(MANIFEST_MAGIC, &content)?;
                 (manifest.name == Some(*name)).then(|| Answer::Manifest(Arc::new(manifest)))
@@ -299,6 +312,7 @@ impl Request {
             Task::ReadObject(entry) => Downloaded::decode(&content, entry).map(Answer::Object),
             Task::MeasureMarker
             | Task::WriteMarker
+            | Task::WriteCatalog(_)
             | Task::CheckSizes(_)
             | Task::WriteManifest(..)
             | Task::WritePage(..)

@@ -6,7 +6,7 @@ use crate::run::{Progress, Selection, each, listed};
 use base::PartitionIndex;
 use bytes::Bytes;
 use cluster::tier::TierId;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use store::Store;
 use tier::{
@@ -59,7 +59,7 @@ pub struct TierReport {
 }
 
 impl TierReport {
-    /// The partitions of its topics that are not in the store, because they never had an upload or have lost all objects.
+    /// The partitions of its topics that are not in the store. Those that had an upload are also among the damage.
     #[must_use]
     pub fn absent(&self) -> Vec<String> {
         let absent = |found: &[TieredPartition]| {
@@ -139,9 +139,11 @@ impl Tiers {
     /// If the store fails, or lacks a topic that is named.
     pub async fn read(&self, selection: &Selection, progress: &dyn Fn(Progress)) -> Outcome<TierReport> {
         progress(Progress::Stage("verifying", None));
-        let mut report = TierReport::default();
         let read = async |place: Place| Ok((place.tier, self.settled(place, selection, progress).await?));
-        let found = each(self.places().await?, read).await?;
+        let (expected, places) = (self.cataloged(selection).await?, self.places().await?);
+        let lost = self.lost(expected, &places, selection).await?;
+        let found = each(places, read).await?;
+        let mut report = TierReport { damage: lost, ..TierReport::default() };
         // A partition without a readable manifest has no known topic.
         let selected: BTreeSet<_> =
             found.iter().filter(|(_, one)| !one.partitions.is_empty()).map(|(tier, _)| *tier).collect();
@@ -160,15 +162,65 @@ impl Tiers {
         Ok(report)
     }
 
-    /// What is wrong with the marker, which only the brokers need.
+    /// What is wrong with the objects that an import does not need.
     ///
     /// # Errors
     /// If the store fails.
-    pub async fn marker_damage(&self) -> Outcome<Option<String>> {
-        let place = Place { tier: TierId(base::Uuid::ZERO), partition: PartitionIndex(0) };
-        let damage =
-            |_| format!("{self}/{} is missing or corrupt, so the brokers stop tiering", tier::MARKER);
-        Ok(self.ask(place, Task::ReadMarker).await?.err().map(damage))
+    pub async fn damage_of_cluster(&self) -> Outcome<Vec<String>> {
+        let mut damage = Vec::new();
+        for (task, name, effect) in [
+            (Task::ReadMarker, tier::MARKER, "the brokers stop tiering"),
+            (
+                Task::ReadCatalog,
+                tier::CATALOG,
+                "the loss of a whole partition would not be noticed. The cluster writes it again within an hour",
+            ),
+        ] {
+            if self.ask(Place::NONE, task).await?.is_err() {
+                damage.push(format!("{self}/{name} is missing or corrupt, so {effect}"));
+            }
+        }
+        Ok(damage)
+    }
+
+    /// The selected partitions that have records according to the catalog, with their topics.
+    async fn cataloged(&self, selection: &Selection) -> Outcome<BTreeMap<Place, String>> {
+        let Ok(Answer::Catalog(catalog)) = self.ask(Place::NONE, Task::ReadCatalog).await? else {
+            return Ok(BTreeMap::new());
+        };
+        let selected = catalog.0.iter().filter(|entry| {
+            self.only.is_none_or(|only| only == entry.tier) && selection.has_topic(&entry.topic)
+        });
+        let places = selected.flat_map(|entry| {
+            entry
+                .partitions
+                .iter()
+                .map(|&partition| (Place { tier: entry.tier, partition }, entry.topic.clone()))
+        });
+        Ok(places.collect())
+    }
+
+    /// Those of them that have no folder, in words.
+    async fn lost(
+        &self,
+        mut expected: BTreeMap<Place, String>,
+        found: &[Place],
+        selection: &Selection,
+    ) -> Outcome<Vec<String>> {
+        found.iter().for_each(|place| drop(expected.remove(place)));
+        if !expected.is_empty() {
+            // A topic may have been deleted meanwhile.
+            let later = self.cataloged(selection).await?;
+            expected.retain(|place, _| later.contains_key(place));
+        }
+        let text = |(place, topic): (Place, String)| {
+            format!(
+                "{topic}-{}: {self}/{} is missing, with all records of the partition",
+                place.partition,
+                place.folder()
+            )
+        };
+        Ok(expected.into_iter().map(text).collect())
     }
 
     async fn places(&self) -> Outcome<Vec<Place>> {

@@ -4,6 +4,7 @@ pub use super::report::NodeFinding;
 pub use super::status::{Standing, Status, StatusBoard};
 use base::BrokerId;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 /// What a finding is about.
@@ -65,6 +66,7 @@ pub struct Health {
     findings: Mutex<BTreeMap<(Check, &'static str), Vec<Finding>>>,
     /// Losses that are not saved yet, by check and subject, such as a group.
     losses: Mutex<BTreeMap<(Check, String), Finding>>,
+    is_store_failing: AtomicBool,
     /// The measurements behind them.
     pub board: StatusBoard,
 }
@@ -132,6 +134,16 @@ impl Health {
     pub fn set_part(&self, check: Check, part: &'static str, findings: impl IntoIterator<Item = Finding>) {
         let findings = findings.into_iter().collect();
         self.findings.lock().unwrap_or_else(PoisonError::into_inner).insert((check, part), findings);
+    }
+
+    pub(crate) fn set_store_failing(&self, is_failing: bool) {
+        self.is_store_failing.store(is_failing, Ordering::Relaxed);
+    }
+
+    /// Whether a finding about tiered storage may keep records on the disks.
+    #[must_use]
+    pub fn is_store_failing(&self) -> bool {
+        self.is_store_failing.load(Ordering::Relaxed)
     }
 
     /// Keeps a loss reported after its check no longer sees it. It replaces the last one of its subject.

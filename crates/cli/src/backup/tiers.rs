@@ -50,7 +50,7 @@ pub(super) async fn source(store: Store, how: &backup::Import, meter: &Meter) ->
 pub(crate) async fn verify(store: Store, output: Output) -> Done {
     let (tiers, meter) = (Tiers::open(store).await?, Meter::new());
     let mut report = tiers.read(&Selection::default(), &|step| meter.show(step)).await?;
-    report.damage.extend(tiers.marker_damage().await?);
+    report.damage.extend(tiers.damage_of_cluster().await?);
     drop(meter);
     let (partitions, damage, absent) = (&report.partitions, &report.damage, report.absent());
     let bytes: u64 = partitions.iter().map(|one| one.bytes).sum();
@@ -59,9 +59,8 @@ pub(crate) async fn verify(store: Store, output: Output) -> Done {
         let summary =
             format!("{} partitions checked, {bytes} bytes; damage: {}", partitions.len(), damage.len());
         let mut errors = damage.iter().map(|text| format!("error: {text}\n")).collect::<Vec<_>>();
-        errors.extend((!absent.is_empty()).then(|| {
-            format!("note: not in the store, as before their first upload: {}\n", absent.join(", "))
-        }));
+        errors
+            .extend((!absent.is_empty()).then(|| format!("note: not in the store: {}\n", absent.join(", "))));
         format!("{}\n{}{summary}", table(&header, partitions.iter().map(row)), errors.concat())
     };
     let json = || {

@@ -4,8 +4,8 @@ use super::brokers::check_level;
 use super::{Outcome, Refusal, VolatileState, lifecycle};
 use crate::config::{
     Cut, EPOCH_MARGIN, MIRROR_LINK_KEY, Mirroring, Overrides, PURGE_SUSPENDED_KEY, REMOTE_URL_KEY,
-    ResourceKind, TIERING_KEY, TopicConfig, check_disabling, check_tiering, is_purge_suspended,
-    is_tiering_requested,
+    ResourceKind, TIERING_KEY, TopicConfig, check_disabling, check_tier_compaction, check_tiering,
+    is_purge_suspended, is_tiering_requested,
 };
 use crate::image::{Delta, Image, SCHEMAS_TOPIC, Topic, is_internal};
 use crate::partition::PartitionState;
@@ -37,12 +37,10 @@ pub(super) fn configure(
     topic: &Reconfigured<'_>,
 ) -> Outcome<Option<Record>> {
     let invalid = |message| Refusal::new(ErrorCode::InvalidConfig, message);
-    let check = || {
-        with_layers(image, soft, |layers| check_tiering(layers, topic.after))
-            .map_err(|error| invalid(error.0))
-    };
+    let rules = if topic.is_from_link { check_tier_compaction } else { check_tiering };
+    let check =
+        || with_layers(image, soft, |layers| rules(layers, topic.after)).map_err(|error| invalid(error.0));
     let tier = match (image.tiers.active(topic.id), is_tiering_requested(topic.after)) {
-        (Some(_), true) if topic.is_from_link => return Ok(None),
         (Some(_), true) => return check().map(|()| None),
         (Some(tier), false) => {
             check_disabling(topic.after).map_err(|error| invalid(error.0))?;
@@ -155,7 +153,7 @@ pub(super) fn cut(image: &Image, topic: &Topic, cut: &Cut) -> Outcome<Vec<Record
             end,
             last_epoch: LeaderEpoch::UNKNOWN,
             cleaned_to: old.cleaned_to.min(end),
-            is_unverified: is_active,
+            is_unverified: is_active && !planted!(T20),
             ..old
         };
         Ok(Record::Tier(TierRecord::Point((tier.id, index), point)))
@@ -253,7 +251,10 @@ fn of_leader(
             TierPoint { term: old.term.max(above).saturating_add(1), claim: token, ..old }
         }
         (TierAction::Commit { next, .. }, Some(old))
-            if next.end > old.end && !old.is_unverified && is_failing_back(image, topic) =>
+            if next.end > old.end
+                && !old.is_unverified
+                && is_failing_back(image, topic)
+                && !planted!(T19) =>
         {
             return None;
         }

@@ -1,6 +1,7 @@
 //! A failback cuts a partition below its tier end.
 
 use super::{REMOTE, Site, TIERED, tiered};
+use base::plant::{Bug, assert_caught};
 use base::{EndOffset, PartitionIndex};
 use cluster::config::ResourceKind;
 
@@ -149,4 +150,21 @@ fn the_tier_end_stays_while_a_failback_chooses_its_cuts() {
     site.set(ResourceKind::Topic, "t", "ottla.mirror.state=comparing");
     site.run(3_000);
     assert!(site.usage(1).tier_end > 20);
+}
+
+#[test]
+fn a_cut_lies_before_a_transaction_whose_marker_it_removes() {
+    let mut site = tiered(1, &[1], REMOTE).with_coordinators();
+    let abort = site.stream(20).open_transaction();
+    assert_eq!(site.stream(30).ask(5, &abort).error_code, 0);
+    site.stream(20).set(ResourceKind::Topic, "t", STOP);
+    assert!((13..=20).contains(&site.cut_for(45)));
+    assert!((58..=65).contains(&site.cut_for(65)));
+}
+
+#[test]
+fn without_their_rules_a_failback_would_keep_diverged_records() {
+    assert_caught(Bug::T19, the_tier_end_stays_while_a_failback_chooses_its_cuts);
+    assert_caught(Bug::T20, the_records_before_a_cut_stay_and_the_objects_after_it_go);
+    assert_caught(Bug::T21, a_cut_lies_before_a_transaction_whose_marker_it_removes);
 }

@@ -23,6 +23,27 @@ fn an_outage_fails_old_reads_and_deletes_nothing() {
 }
 
 #[test]
+fn an_outage_is_reported_for_as_long_as_it_lasts_also_without_traffic() {
+    let mut site = tiered(1, &[1], REMOTE);
+    site.stream(30).run(10_000);
+    site.store.fails = Some(|_| true);
+    site.run(70_000);
+    for _ in 0..100 {
+        assert!(site.findings(1).contains("The store fails for t-0"), "{}", site.findings(1));
+        site.run(1_000);
+    }
+    assert_eq!(site.read_all(), Err(ErrorCode::KafkaStorageError));
+    site.run(1_000);
+    assert!(
+        site.findings(1).contains("Consumers cannot read")
+            && site.node(1).unwrap().shared.health.is_store_failing()
+    );
+    site.store.fails = None;
+    site.run(7_000);
+    assert_eq!((&*site.findings(1), site.node(1).unwrap().shared.health.is_store_failing()), ("[]", false));
+}
+
+#[test]
 fn a_missing_or_corrupt_object_is_named_with_its_offsets() {
     for (is_missing, word) in [(true, "missing"), (false, "corrupt")] {
         let mut site = tiered(1, &[1], REMOTE);

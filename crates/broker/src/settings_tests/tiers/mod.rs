@@ -6,13 +6,17 @@ mod failures;
 mod reads;
 mod retention;
 
+use super::coordinators::init;
+use super::requests::{batch, produce_request};
 use super::{Case, Site, Trial, case, check};
 use cluster::config::ResourceKind;
 use cluster::tier::TierUsage;
 use wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
+use wire::end_txn::EndTxnRequest;
 use wire::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
 use wire::list_offsets::{ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic};
-use wire::record::parse_batches;
+use wire::produce::ProduceRequest;
+use wire::record::{BatchMeta, parse_batches};
 use wire::{ErrorCode, Records};
 
 const STORE: &str =
@@ -69,6 +73,23 @@ impl Site {
         (0..count).for_each(|_| self.fill(1, 230).run(30));
         self.run(2_000);
         self
+    }
+
+    /// Writes the first record of a transaction, and returns the request that aborts it.
+    fn open_transaction(&mut self) -> EndTxnRequest {
+        let producer = init(self, "x");
+        let (producer_id, producer_epoch) = (producer.producer_id, producer.producer_epoch);
+        let meta = BatchMeta {
+            transactional: true,
+            producer_id,
+            producer_epoch,
+            base_sequence: 0,
+            ..Default::default()
+        };
+        let request = produce_request(batch(meta, self.now(), b"aborted", None).finish());
+        let written = self.ask(12, &ProduceRequest { transactional_id: Some("x".into()), ..request });
+        assert_eq!(written.responses[0].partition_responses[0].error_code, 0);
+        EndTxnRequest { transactional_id: "x".into(), producer_id, producer_epoch, ..Default::default() }
     }
 
     fn usage(&self, id: usize) -> TierUsage {

@@ -1,13 +1,12 @@
 //! Clients read across both tiers.
 
-use super::super::coordinators::init;
 use super::super::requests::{batch, produce_request};
 use super::{REMOTE, TIERED, fetch_request, records, tiered};
 use base::plant::{Bug, assert_caught};
 use cluster::config::ResourceKind;
-use wire::end_txn::EndTxnRequest;
+
 use wire::fetch::FetchRequest;
-use wire::produce::ProduceRequest;
+
 use wire::record::{BatchMeta, parse_batches};
 
 #[test]
@@ -40,28 +39,16 @@ fn searches_by_time_cover_the_store() {
 #[test]
 fn an_object_lists_an_aborted_transaction_whose_marker_follows_it() {
     let mut site = tiered(1, &[1], REMOTE).with_coordinators();
-    let producer = init(&mut site, "x");
-    let (producer_id, producer_epoch) = (producer.producer_id, producer.producer_epoch);
-    let meta = BatchMeta {
-        transactional: true,
-        producer_id,
-        producer_epoch,
-        base_sequence: 0,
-        ..Default::default()
-    };
-    let request = produce_request(batch(meta, site.now(), b"aborted", None).finish());
-    let written = site.ask(12, &ProduceRequest { transactional_id: Some("x".into()), ..request });
-    assert_eq!(written.responses[0].partition_responses[0].error_code, 0);
+    let abort = site.open_transaction();
     assert_eq!(site.stream(30).usage(1).tier_end, 0, "an open transaction is not uploaded");
-    let abort =
-        EndTxnRequest { transactional_id: "x".into(), producer_id, producer_epoch, ..Default::default() };
+
     assert_eq!(site.ask(5, &abort).error_code, 0);
     assert!(site.stream(10).usage(1).local_start > 31);
     for offset in [0, 31] {
         let aborted = site.poll(offset).aborted_transactions.unwrap();
         assert_eq!(
             Vec::from_iter(aborted.iter().map(|it| (it.producer_id, it.first_offset))),
-            [(producer_id, 0)]
+            [(abort.producer_id, 0)]
         );
     }
 }

@@ -98,7 +98,8 @@ fn a_deleted_topic_is_restored_with_its_tier_or_purged() {
     site.stream(10).has_exactly(0..50);
     site.delete("t");
     site.run(60_000);
-    assert_eq!((site.store.objects.0.len(), site.image().tiers.iter().count()), (1, 0));
+    let left = Vec::from_iter(site.store.objects.0.keys().filter_map(|path| path.rsplit('/').next()));
+    assert_eq!((left, site.image().tiers.iter().count()), (vec![tier::CATALOG, tier::MARKER], 0));
 }
 
 #[test]

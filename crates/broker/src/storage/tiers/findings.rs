@@ -121,6 +121,7 @@ impl Storage {
         findings.extend(
             self.of_delays(now.mono).filter(|delay| findings.iter().all(|it| delay.is_fault && !it.is_fault)),
         );
+        self.shared.health.set_store_failing(!findings.is_empty());
         findings.extend(self.of_cluster().into_iter().filter(|_| self.is_purger()));
         for finding in findings.iter().filter(|finding| !self.tiers.watch.logged.contains(&finding.remedy)) {
             fx.log(if finding.is_fault { Level::Error } else { Level::Warn }, finding.to_string());
@@ -176,12 +177,16 @@ impl Storage {
                 .filter(|_| self.is_purger())
                 .map(|it| ("the removal of unused objects".into(), it.clone(), false)),
         );
-        let marker = self.tiers.requests.marker.found;
-        let tiered =
-            self.tiers.parts.values().filter(|part| part.place.is_some() && marker == Marker::Missing);
-        failures.extend(
-            tiered.map(|part| (name_of(part), Failure::new(FailureKind::NoMarker, tier::MARKER), false)),
-        );
+        let (marker, outage) = (self.tiers.requests.marker.found, self.tiers.requests.marker.outage());
+        let of_all = outage
+            .cloned()
+            .or((marker == Marker::Missing).then(|| Failure::new(FailureKind::NoMarker, tier::MARKER)));
+        let tiered = self.tiers.parts.values().filter(|part| part.place.is_some());
+        failures.extend(tiered.filter_map(|part| Some((name_of(part), of_all.clone()?, false))));
+        let of_catalog = self.tiers.catalog.failure().filter(|_| failures.is_empty() && self.is_purger());
+        failures.extend(of_catalog.map(|it| ("the catalog".into(), it.clone(), false)));
+        // A group is reported with the failure of its first partition.
+        failures.sort_by(|one, other| one.0.cmp(&other.0));
         // A lost object is named. Other failures have one cause for many partitions.
         let mut groups: BTreeMap<_, (Failure, BTreeSet<String>, bool)> = BTreeMap::new();
         for (name, mut failure, is_read) in failures {

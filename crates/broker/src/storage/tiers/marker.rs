@@ -1,4 +1,4 @@
-//! Watches the cluster's marker, so that a store that is lost or replaced is noticed even if nothing is uploaded or read.
+//! Watches the cluster's marker, so that a store that is down, lost or replaced is noticed even if nothing is uploaded or read.
 
 use base::{Instant, Span};
 use tier::{Answer, Failure};
@@ -18,12 +18,14 @@ pub(super) enum Marker {
 pub(super) struct MarkerWatch {
     /// The last response of the store.
     pub(super) found: Marker,
+    /// The failure of the last check, and whether the one before has failed too.
+    failure: Option<(Failure, bool)>,
     next_at: Instant,
     is_checking: bool,
 }
 
 impl MarkerWatch {
-    /// True if a check is to be sent. It is urgent after an object was missing.
+    /// True if a check is to be sent. It is urgent after another request has failed.
     pub(super) fn begin(&mut self, is_urgent: bool, now: Instant) -> bool {
         let is_due = !self.is_checking && (is_urgent || now >= self.next_at);
         self.is_checking |= is_due;
@@ -33,11 +35,21 @@ impl MarkerWatch {
     /// True if the marker is back or has been replaced, so that other objects may be missing.
     pub(super) fn checked(&mut self, result: Result<Answer, Failure>, now: Instant) -> bool {
         let before = self.found;
+        self.failure = result.as_ref().err().map(|failure| (failure.clone(), self.is_failing()));
         if let Ok(Answer::Listing(sizes)) = result {
             self.found = sizes.into_values().next().map_or(Marker::Missing, Marker::Size);
         }
-        let is_there = matches!(self.found, Marker::Size(_));
+        let is_there = matches!(self.found, Marker::Size(_)) && !self.is_failing();
         (self.is_checking, self.next_at) = (false, now + if is_there { CHECK_EVERY } else { RECHECK_AFTER });
         is_there && before != Marker::Unknown && before != self.found
+    }
+
+    pub(super) const fn is_failing(&self) -> bool {
+        self.failure.is_some()
+    }
+
+    /// Why several checks in a row have failed.
+    pub(super) fn outage(&self) -> Option<&Failure> {
+        self.failure.as_ref().filter(|(_, is_repeated)| *is_repeated).map(|(failure, _)| failure)
     }
 }

@@ -22,7 +22,7 @@ use replica::{Hold, Replica};
 use requests::{Purpose, Requests};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};
-use tier::{Facts, Partition, Place, Purger, Sizes};
+use tier::{CatalogWriter, Facts, Partition, Place, Purger, Sizes};
 
 /// The ticket of proposals to the controller.
 pub(super) const PROPOSALS: u64 = 1;
@@ -70,6 +70,7 @@ pub(super) struct Tiers {
     proposals: BTreeMap<(TierId, Option<PartitionIndex>, u32), TierChange>,
     is_proposing: bool,
     purger: Purger,
+    catalog: CatalogWriter,
     watch: Watch,
 }
 
@@ -89,6 +90,7 @@ impl Tiers {
             proposals: BTreeMap::new(),
             is_proposing: false,
             purger: Purger::default(),
+            catalog: CatalogWriter::default(),
             watch: Watch::default(),
         }
     }
@@ -172,6 +174,7 @@ impl Storage {
         if self.tiers.parts.is_empty()
             && self.image.tiers.iter().next().is_none()
             && self.tiers.watch.is_quiet()
+            && !(self.image.tiers.has_marker && self.is_purger() && self.tiers.catalog.may_list_tiers())
         {
             return;
         }
@@ -208,6 +211,7 @@ impl Storage {
                 self.tiers.requests.check_marker(false, now.mono);
             }
             self.step_purger(now);
+            self.step_catalog(now.mono);
             self.report_tiers(now, fx);
         }
         let tiers = &mut self.tiers;
@@ -244,6 +248,15 @@ impl Storage {
         }
         if !self.local.settings.tiers.is_purge_suspended {
             proposals.into_iter().for_each(|change| self.tiers.propose(change));
+        }
+    }
+
+    fn step_catalog(&mut self, now: Instant) {
+        if !self.is_purger() {
+            return self.tiers.catalog.forget();
+        }
+        if let Some(task) = self.tiers.catalog.step(&self.image, now) {
+            self.tiers.requests.queue(Purpose::Catalog, Place::NONE, task);
         }
     }
 

@@ -4,8 +4,7 @@ use super::marker::MarkerWatch;
 use super::{Key, Storage};
 use crate::node::effects::{Effects, ObjectRequest};
 use crate::node::job::Addressee;
-use base::{Instant, Now, PartitionIndex, Span, Uuid};
-use cluster::tier::TierId;
+use base::{Instant, Now, Span};
 use replica::{Event, Notice};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::Ordering;
@@ -21,6 +20,7 @@ const IN_FLIGHT_MAX: usize = 32;
 pub(super) enum Purpose {
     Machine(Addressee, Asker),
     Purger,
+    Catalog,
     /// Checks the marker.
     Probe,
 }
@@ -87,8 +87,7 @@ impl Requests {
 
     pub(super) fn check_marker(&mut self, is_urgent: bool, now: Instant) {
         if self.marker.begin(is_urgent, now) {
-            let anywhere = Place { tier: TierId(Uuid::ZERO), partition: PartitionIndex(0) };
-            self.queue(Purpose::Probe, anywhere, Task::MeasureMarker);
+            self.queue(Purpose::Probe, Place::NONE, Task::MeasureMarker);
         }
     }
 
@@ -169,12 +168,16 @@ impl Storage {
         self.shared.counters.failed_store_requests.fetch_add(has_failed.into(), Ordering::Relaxed);
         let kind = result.as_ref().err().map(|failure| failure.kind);
         let requests = &mut self.tiers.requests;
-        if matches!(kind, Some(FailureKind::Missing | FailureKind::NoMarker)) {
+        if matches!(kind, Some(FailureKind::Store | FailureKind::Missing | FailureKind::NoMarker)) {
             requests.check_marker(true, now.mono);
         }
         match requests.in_flight.remove(&ticket) {
             Some((Purpose::Probe, ..)) => {
+                if requests.marker.is_failing() && !has_failed {
+                    self.shared.downloads.lock().unwrap_or_else(PoisonError::into_inner).end_outage();
+                }
                 if requests.marker.checked(result, now.mono) {
+                    self.tiers.catalog.forget();
                     self.tiers.parts.values_mut().for_each(|part| part.machine.suspect_store());
                 }
             }
@@ -187,6 +190,10 @@ impl Storage {
                 if let Some(part) = self.tiers.wake(addressee) {
                     part.machine.answered(asker, result, now.mono);
                 }
+            }
+            Some((Purpose::Catalog, ..)) => {
+                self.tiers.catalog.answered(result, now.mono);
+                self.step_catalog(now.mono);
             }
             Some((Purpose::Purger, ..)) => {
                 self.tiers.purger.answered(result, &self.image.tiers, now.mono);

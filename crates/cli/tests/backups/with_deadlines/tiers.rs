@@ -37,11 +37,9 @@ fn a_bucket_serves_old_records_and_survives_its_cluster() {
         --set ottla.store.access.key.id=test --set ottla.store.secret.access.key={SECRET}",
         minio.endpoint
     );
-    site.export("AWS_CHECKSUM_ALGORITHM", "crc64nvme");
-    minio.misbehave(|head, forward| {
-        let has_checksum = !head.starts_with("PUT") || head.contains("x-amz-checksum-crc64nvme");
-        if head.contains("/eu-west-3/") && has_checksum { forward() } else { response("400 Bad Request") }
-    });
+    minio.misbehave(
+        |head, forward| if head.contains("/eu-west-3/") { forward() } else { response("400 Bad Request") },
+    );
     let node = site.start_with("old", &[FAST, &store]);
     let records = fill(&node);
     assert!(
@@ -68,6 +66,34 @@ fn a_bucket_serves_old_records_and_survives_its_cluster() {
     let new = site.start("new");
     new.says(&format!("storage import {URL}"), 0, "t-0 ends at offset 34, as of");
     new.continues("t", &records);
+}
+
+#[test]
+fn uploads_have_a_crc_only_if_the_store_rejects_a_wrong_one() {
+    for checks_crc in [true, false] {
+        let site = Site::new();
+        let (minio, uploads) = (Minio::start(&site), Arc::new(Mutex::new(Vec::new())));
+        let seen = uploads.clone();
+        minio.misbehave(move |head, forward| {
+            let line = head.lines().next().unwrap_or_default();
+            if line.starts_with("PUT") && line.contains(".data ") {
+                seen.lock()
+                    .unwrap()
+                    .push((head.contains("x-amz-checksum-crc64nvme"), head.contains("UNSIGNED-PAYLOAD")));
+            }
+            if line.starts_with("PUT") && line.contains(".probe ") && !checks_crc {
+                response("200 OK")
+            } else {
+                forward()
+            }
+        });
+        let node = site.start_with("data", &[FAST, &format!("--set ottla.remote.storage.url={URL}")]);
+        node.ok("topic create t -p 1");
+        node.write("t", 0..30, &"x".repeat(100_000));
+        node.ok("topic alter t -c remote.storage.enable=true");
+        eventually(|| described(&node), |tier| tier["end_offset"] == 30);
+        assert_eq!(*uploads.lock().unwrap(), [(checks_crc, checks_crc)]);
+    }
 }
 
 /// The relay stands in for the instance metadata service.
@@ -123,6 +149,63 @@ fn damage_in_a_store_is_named_and_left_out_only_on_request() {
     std::fs::remove_dir_all(std::path::Path::new(&object).parent().unwrap().with_file_name("manifests"))
         .unwrap();
     site.says(&format!("storage verify {url}"), 4, "has objects but no manifest");
+}
+
+#[test]
+fn verify_notices_a_lost_folder_and_no_deleted_topic_or_empty_partition() {
+    let site = Site::new();
+    let node = site.start_with("old", &[FAST]);
+    let verify = format!("storage verify file://{}", site.path("old/tier").display());
+    let find = |is_wanted: &dyn Fn(&str) -> bool| {
+        site.files("old/tier").into_iter().find(|(path, _)| is_wanted(&path.to_string_lossy()))
+    };
+    let lists = |topic: &[u8]| {
+        find(&|path| path.ends_with("/catalog"))
+            .is_some_and(|(_, content)| content.windows(topic.len()).any(|it| it == topic))
+    };
+    node.ok(&format!("topic create doomed -p 1 {TIERED} --config file.delete.delay.ms=0"));
+    node.write("doomed", 0..1, "x");
+    eventually(|| lists(b"doomed"), |is_listed| *is_listed);
+    node.ok("topic delete doomed");
+    eventually(
+        || (lists(b"doomed"), find(&|path| path.ends_with(".data")).is_some()),
+        |left| *left == (false, false),
+    );
+    node.ok(&format!("topic create orders -p 2 {TIERED}"));
+    node.write("orders", 0..1, "x");
+    eventually(|| lists(b"orders"), |is_listed| *is_listed);
+    node.stop();
+    site.says(&verify, 0, "1 partitions checked");
+
+    let object = site.path("").join(find(&|path| path.ends_with(".data")).unwrap().0);
+    std::fs::remove_dir_all(object.ancestors().nth(3).unwrap()).unwrap();
+    assert!(site.says(&verify, 4, "is missing, with all records").contains("error: orders-"));
+    std::fs::remove_file(object.ancestors().nth(4).unwrap().join("catalog")).unwrap();
+    site.says(&verify, 4, "catalog is missing");
+}
+
+#[test]
+fn a_repair_takes_damaged_records_from_the_tier() {
+    let site = Site::new();
+    let node = site.start_with("data", &[FAST]);
+    node.ok("topic create t -p 1 --config remote.storage.enable=true --config segment.ms=1");
+    for key in 0..4 {
+        node.write("t", key..key + 1, "uploaded");
+    }
+    eventually(|| described(&node), |tier| tier["end_offset"] == 4);
+    node.ok("topic alter t -c remote.log.copy.disable=true");
+    node.write("t", 4..5, "local");
+    let records = node.records("t");
+    node.stop();
+    site.edit("data/t-0/00000000000000000002.log", |bytes| bytes[70] ^= 1);
+    let said = site.says("storage repair data", 0, "reads the records before offset 3 from its tier");
+    assert!(!said.contains("loses"), "{said}");
+    assert!(
+        site.files("data/damaged")
+            .keys()
+            .any(|path| path.to_string_lossy().contains("/00000000000000000000."))
+    );
+    site.start_with("data", &[FAST]).continues("t", &records);
 }
 
 #[test]
