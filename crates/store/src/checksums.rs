@@ -1,7 +1,7 @@
 //! Chooses how uploads to an S3 server are protected on their way.
 //!
-//! Every server checks a signed SHA-256, but that costs more CPU than all the rest. A CRC replaces it once the server has
-//! rejected a wrong one: some accept the header and ignore it.
+//! A CRC is enough once the server has rejected a wrong one. Some servers ignore it, and the signed SHA-256 too, so uploads to
+//! the others are read back.
 
 use crate::location::Location;
 use crate::providers::{Settings, client, client_with};
@@ -11,8 +11,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OnceCell;
 
-/// Smaller uploads are not worth a probe.
-pub(crate) const PROBED_BYTES_MIN: usize = 1 << 20;
 const PROBE_TIME: Duration = Duration::from_secs(5);
 /// The error codes of S3 and of MinIO for a wrong CRC.
 const REJECTIONS: [&str; 2] = ["<Code>BadDigest<", "ChecksumMismatch<"];

@@ -90,7 +90,7 @@ impl StoreError {
             )
         } else if status == 413 {
             (ErrorKind::Refused, "Let the store and its proxy accept requests of at least 32 MiB")
-        } else if matches!(status, 405 | 501) && whole.contains("?delete") {
+        } else if matches!(status, 400 | 405 | 501) && whole.contains("?delete") && !has(&BROKEN_UPLOADS) {
             (ErrorKind::Refused, "Set AWS_DISABLE_BULK_DELETE=true")
         } else if matches!(status, 408 | 429 | 500 | 502..)
             || has(&BROKEN_UPLOADS)

@@ -1,6 +1,6 @@
 //! Reads, writes, lists and deletes objects.
 
-use crate::checksums::{Checksums, PROBED_BYTES_MIN};
+use crate::checksums::Checksums;
 use crate::error::{ErrorKind, StoreError};
 use crate::location::{Location, Provider};
 use crate::providers::{PAUSE_MAX, RETRY_FOR, Settings, client};
@@ -204,12 +204,30 @@ impl Store {
         }
     }
 
-    /// Writes an object with one request.
+    /// Writes an object with one request, and reads it back unless the store is known to check its checksum.
     ///
     /// # Errors
     /// If the store fails.
     pub async fn put(&self, name: &str, parts: Vec<Bytes>) -> Outcome {
-        self.write(name, parts.into_iter().collect(), PutMode::Overwrite).await.map(drop)
+        let payload: PutPayload = parts.into_iter().collect();
+        let write = |client| self.write_with(client, name, payload.clone(), PutMode::Overwrite);
+        let Some(checksums) = &self.0.checksums else { return write(&self.0.client).await.map(drop) };
+        if let Some(with_crc) = checksums.client(&self.path(name)?).await {
+            return write(with_crc).await.map(drop);
+        }
+        for _ in 0..ATTEMPTS {
+            write(&self.0.client).await?;
+            let stored = self.get_sized(name, payload.content_length() as u64).await?;
+            if matches!(stored, Download::Whole(content) if is_content_of(&payload, &content)) {
+                return Ok(());
+            }
+        }
+        Err(StoreError::new(
+            ErrorKind::Unavailable,
+            format!(
+                "cannot write {self}/{name}: the store returns other bytes than were sent. Check it, and the network to it"
+            ),
+        ))
     }
 
     /// Writes an object if it has a version, or without one if it does not exist. `None` if it has other content now, which may also
@@ -305,14 +323,18 @@ impl Store {
     }
 
     async fn write(&self, name: &str, payload: PutPayload, mode: PutMode) -> Outcome<Version> {
+        self.write_with(&self.0.client, name, payload, mode).await
+    }
+
+    async fn write_with(
+        &self,
+        client: &Arc<dyn ObjectStore>,
+        name: &str,
+        payload: PutPayload,
+        mode: PutMode,
+    ) -> Outcome<Version> {
         let (path, subject) = (self.path(name)?, format!("cannot write {self}/{name}"));
-        let with_crc =
-            match self.0.checksums.as_ref().filter(|_| payload.content_length() >= PROBED_BYTES_MIN) {
-                Some(checksums) => checksums.client(&path).await,
-                None => None,
-            };
-        let request =
-            || with_crc.unwrap_or(&self.0.client).put_opts(&path, payload.clone(), mode.clone().into());
+        let request = || client.put_opts(&path, payload.clone(), mode.clone().into());
         Ok(Version(self.request(&subject, payload.content_length() as u64, request).await?.into()))
     }
 
@@ -400,6 +422,10 @@ pub fn unique_token() -> Outcome<String> {
     let mut bytes = [0; 16];
     aws_lc_rs::rand::fill(&mut bytes).map_err(|_| StoreError::refused("the system has no random numbers"))?;
     Ok(hex::encode(bytes))
+}
+
+fn is_content_of(payload: &PutPayload, content: &[u8]) -> bool {
+    payload.iter().try_fold(content, |rest, part| rest.strip_prefix(&part[..])).is_some_and(<[u8]>::is_empty)
 }
 
 fn mode(expected: Option<&Version>) -> PutMode {
