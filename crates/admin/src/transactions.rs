@@ -1,7 +1,8 @@
 //! Ends hanging transactions (KIP-664). [`Admin::list_producers`] decides which ones hang; it is in `client`, because
 //! that crate publishes it.
 
-use client::{ActiveProducer, Admin, AdminError, OpenTransaction, ProducerListing, Transport};
+use client::{ActiveProducer, Admin, AdminError, ErrorCode, OpenTransaction, ProducerListing, Transport};
+use std::collections::BTreeSet;
 
 /// Open transactions that no coordinator will end.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,8 +31,10 @@ impl Plan {
     /// # Errors
     /// The first marker that is rejected.
     pub async fn commit<T: Transport>(&self, admin: &Admin<T>) -> Result<(), AdminError> {
+        let mut checked = BTreeSet::new();
         for transaction in &self.hanging {
             admin.commit_hanging(transaction).await?;
+            check_ended(admin, transaction, &mut checked).await?;
         }
         Ok(())
     }
@@ -45,10 +48,31 @@ impl Plan {
         admin: &Admin<T>,
         mut done: impl FnMut(&'a OpenTransaction),
     ) -> Result<(), AdminError> {
+        let mut checked = BTreeSet::new();
         for transaction in &self.hanging {
             admin.abort_hanging(transaction).await?;
+            check_ended(admin, transaction, &mut checked).await?;
             done(transaction);
         }
         Ok(())
     }
+}
+
+/// A mirror topic acknowledges a marker without storing it, so the first transaction of each topic is looked up again.
+async fn check_ended<'a, T: Transport>(
+    admin: &Admin<T>,
+    transaction: &'a OpenTransaction,
+    checked: &mut BTreeSet<&'a str>,
+) -> Result<(), AdminError> {
+    let topic = &transaction.topic;
+    if !checked.insert(topic) || !admin.hanging_transactions(Some(topic)).await?.contains(transaction) {
+        return Ok(());
+    }
+    Err(AdminError::Refused {
+        code: ErrorCode::InvalidRequest,
+        subject: format!("{topic}-{}", transaction.partition),
+        message: Some(format!(
+            "The transaction is still open: {topic} takes markers only from its source while it is mirrored. See `ottla mirror list`"
+        )),
+    })
 }
