@@ -89,7 +89,7 @@ impl Common {
         } else {
             Err(format!(
                 "it has to be copied again from offset {}, and the source has deleted the records before offset {}. Back the topic \
-                 up, and delete them here too with kafka-delete-records",
+                 up, and delete them here too with kafka-delete-records. They are then only in the backup, also those of a transaction that only this cluster has committed",
                 lost.start, lost.end
             ))
         }

@@ -265,6 +265,9 @@ impl<N: Node> Copier<N> {
                 return None;
             }
             code => {
+                if code == ErrorCode::KafkaStorageError {
+                    known.stall = Some(Stall::after_storage_error(self.responded_at));
+                }
                 self.fail(part, format!("the source cluster returns {code}"), LONG_PAUSE);
                 return None;
             }
@@ -385,7 +388,7 @@ impl<N: Node> Copier<N> {
         let Some(known) = self.parts.get_mut(part) else { return false };
         let now = self.link.node.now();
         known.not_before = Some(now + pause);
-        (known.is_matched, known.is_caught_up, known.stall) = (false, false, None);
+        (known.is_matched, known.is_caught_up) = (false, false);
         let mut is_new = false;
         self.show(part, |copy| {
             if copy.lag_ms >= 0 {

@@ -86,7 +86,7 @@ pub(crate) async fn records_within(
                     return Ok(batches);
                 }
                 (request.min_bytes, request.max_wait_ms) = (1, DOWNLOAD_WAIT_MS);
-                "its tiered storage"
+                "its tiered storage and its download quota"
             }
             None if response.throttle_time_ms > 0 => {
                 request.max_bytes = (request.max_bytes / 4).max(1);

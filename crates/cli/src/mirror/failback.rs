@@ -35,6 +35,16 @@ impl Failback {
         let report = |step: Step| match step {
             Step::Compared(found) => {
                 for ((topic, index), part) in found {
+                    match part.torn {
+                        Some(count @ 1..) => note(&format!(
+                            "{topic}-{index}: {count} of the diverged records precede offset {}, in transactions that only this cluster has committed",
+                            part.common
+                        )),
+                        None if part.only_here() > 0 => note(&format!(
+                            "warning: {topic}-{index} may have more diverged records: its transactions could not be read"
+                        )),
+                        Some(_) | None => {}
+                    }
                     if let Some(why) = &part.copy_again {
                         note(&format!("{topic}-{index} is copied again from its start: {why}"));
                     } else if let Some(cut) = part.tier_cut.filter(|cut| *cut < part.common) {

@@ -130,6 +130,11 @@ fn a_failback_sets_all_of_a_transaction_aside_that_the_failover_has_aborted() {
         east.commit_transaction(producer);
         east.write("orders", 9..10);
         east.ok(&format!("mirror link create west --from {}", west.address));
+        east.says(
+            "mirror failback --link west --dry-run",
+            true,
+            &["orders 0 8 10 3", "1 of the diverged records precede offset 8"],
+        );
         east.says("mirror failback --link west", true, &["2 records that only this cluster has"]);
         assert_eq!(east.run("consume orders.diverged -e -f %k,", "").1, "open,9,");
     }
@@ -450,8 +455,13 @@ fn a_failback_discards_diverged_records_whose_object_is_lost() {
     std::fs::remove_file(objects().pop().unwrap()).unwrap();
     east.ok(&format!("mirror link create west --from {}", west.address));
     east.says("mirror failback --link west", false, &["cannot be read"]);
-    east.says("mirror failback --link west --discard", true, &["orders 0 5 8 3"]);
+    east.says(
+        "mirror failback --link west --discard",
+        true,
+        &["orders 0 5 8 3", "may have more diverged records"],
+    );
     east.shows("consume orders -e -f %k,", "0,1,2,3,4,20,21,22,23,");
+    eventually(|| east.run("doctor", "").1, |said| !said.contains("is missing"));
 }
 
 /// The quota lets the source's broker download nothing after its first block.
@@ -464,6 +474,30 @@ fn a_mirror_reports_a_source_that_responds_without_its_records() {
     let west = Node::target(&east.address, "");
     west.shows("mirror list", "responds without the next records");
     west.says("mirror link list", true, &["partly"]);
+}
+
+#[test]
+fn a_storage_error_of_the_source_is_shown_until_records_arrive() {
+    let (east, objects) = tiered_source();
+    let object = objects().remove(0);
+    let content = std::fs::read(&object).unwrap();
+    std::fs::write(&object, [&[!content[0]], &content[1..]].concat()).unwrap();
+    // The second download waits for the quota.
+    east.ok("config set --brokers remote.log.manager.fetch.max.bytes.per.second=1");
+    let west = Node::target(&east.address, "");
+    west.shows("mirror list", "KAFKA_STORAGE_ERROR");
+    let next = eventually(|| west.run("mirror list", "").1, |listed| !listed.contains("KAFKA_STORAGE_ERROR"));
+    assert!(next.contains("responds without the next records"), "{next}");
+}
+
+#[test]
+fn a_transaction_of_the_source_cannot_be_ended_in_its_mirror() {
+    let east = source(&["orders"], 5);
+    let (producer, _) = east.open_transaction("orders");
+    let west = Node::target(&east.address, "");
+    west.holds("orders", 0..6);
+    west.says(&format!("txn commit --hanging orders --producer {producer}"), false, &["is still open"]);
+    west.says("txn abort --hanging orders", false, &["is still open"]);
 }
 
 #[test]

@@ -9,8 +9,8 @@ use crate::topics::{BOTH_EMPTY, PROMOTED};
 use base::{EndOffset, LeaderEpoch, PartitionIndex};
 use broker::LinkNote;
 use client::{
-    Admin, AdminError, AlterOp, ConfigResource, ConsumerRecord, ErrorCode, Header, NewTopic, OffsetSpec,
-    ProducerRecord, Seek, TopicPartition,
+    Admin, AdminError, AlterOp, ConfigResource, ConsumerRecord, ErrorCode, Header, NewTopic, ProducerRecord,
+    Seek, TopicPartition,
 };
 use client::{Consumer, Producer};
 use cluster::config::{
@@ -140,10 +140,11 @@ impl Failback {
         report: &mut impl FnMut(Step),
     ) -> Outcome {
         let topics = not_copied.clone();
-        let found = self.compared(admin, &topics, |_| true).await?;
+        let mut found = self.compared(admin, &topics, |_| true).await?;
+        torn::count(admin, &mut found).await;
         report(Step::Compared(&found));
         let Some(clients) = clients else { return Ok(()) };
-        groups::check(admin, &found).await?;
+        groups::check(admin, &found, self.patience).await?;
         for topic in &topics {
             alter(admin, topic, &[set(MIRROR_STATE_KEY, MIRROR_STOPPED)]).await?;
         }
@@ -251,11 +252,9 @@ async fn set_aside(
     };
     let (mut starts, mut torn) = (Vec::new(), BTreeMap::new());
     for (key, part) in only_here {
-        // From an offset that retention has deleted, the consumer would jump to the end.
-        let earliest = admin.list_offsets(&key.0, Some(&[key.1]), OffsetSpec::Earliest).await?;
-        let earliest = earliest.iter().find_map(|at| at.offset).unwrap_or_default().0;
-        let batches = torn::batches(admin, (&name(key), part), earliest).await?;
+        let (batches, earliest) = torn::batches(admin, &name(key), part).await?;
         let first = batches.first().map_or(part.common, |batch| batch.start);
+        // From an offset that retention has deleted, the consumer would jump to the end.
         starts.push((
             name(key),
             if earliest >= first { Seek::Beginning } else { Seek::Offset(EndOffset(first)) },
@@ -332,13 +331,11 @@ async fn create_aside(admin: &Admin, topic: &str) -> Outcome {
         ("message.timestamp.after.max.ms", i64::MAX.to_string()),
     ];
     let configs = configs.map(|(key, value)| (key.to_owned(), value)).into();
-    // It gets the only copy of its records.
+    // It gets the only copy of its records. A replication factor would be refused while a broker is down.
     let described = admin.describe_topics(&[topic]).await?;
-    let replicas = described.iter().flat_map(|topic| &topic.partitions).map(|part| part.replicas.len()).max();
-    let replication_factor = replicas.unwrap_or(1).min(admin.brokers().await?.len()).try_into().ok();
-    match admin
-        .create_topic(NewTopic { name: name_aside(topic), partitions: Some(1), replication_factor, configs })
-        .await
+    let partitions = described.iter().flat_map(|topic| &topic.partitions);
+    let replicas = Vec::from_iter(partitions.map(|part| part.replicas.clone()).max_by_key(Vec::len));
+    match admin.create_topic_on(NewTopic { configs, ..NewTopic::named(&name_aside(topic)) }, &replicas).await
     {
         Err(AdminError::Refused { code: ErrorCode::TopicAlreadyExists, .. }) | Ok(_) => Ok(()),
         Err(error) => Err(error.into()),

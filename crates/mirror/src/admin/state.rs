@@ -78,15 +78,17 @@ pub struct Compared {
     /// Where its tier allows a cut, if it has uploaded records. The common records after that are copied again.
     pub tier_cut: Option<i64>,
 
+    /// The records before `common` in transactions that only this cluster has committed. `None` if that is unknown.
+    pub torn: Option<i64>,
     /// Why they are not compared.
     pub error: Option<String>,
 }
 
 impl Compared {
-    /// How many records only this cluster has.
+    /// How many offsets only this cluster has, with those of markers and aborted records.
     #[must_use]
     pub fn only_here(&self) -> i64 {
-        (self.end - self.common).max(0)
+        (self.end - self.common).max(0) + self.torn.unwrap_or(0)
     }
 
     /// Where a failback truncates the log, if it does.
@@ -323,6 +325,7 @@ impl LinkState {
                 is_stopped: part.is_stopped,
                 copy_again: note(LinkNote::CopyAgain).cloned(),
 
+                torn: None,
                 tier_cut: note(LinkNote::CutAt).and_then(|offset| offset.parse().ok()),
                 error: part.error_message.map(|error| error.to_string()),
             };

@@ -9,9 +9,9 @@ use std::collections::BTreeSet;
 /// A partition is stalled after so long and so many fetches without records. One fetch may only begin a download.
 const STALLED_AFTER: (Span, u32) = (Span::from_secs(10), 3);
 const STALLED: &str =
-    "the source broker responds without the next records. Check its tiered storage and its disks";
+    "the source broker responds without the next records. Check its tiered storage and its download quota";
 
-/// The latest responses that had room for the records of a lagging partition, and none of them.
+/// The latest responses that had room for the records of a lagging partition, and none of them. Only records end it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stall {
     since: Instant,
@@ -20,6 +20,11 @@ pub(super) struct Stall {
 }
 
 impl Stall {
+    /// The source has failed to read the records. Its empty responses during the next attempt are no recovery.
+    pub(super) const fn after_storage_error(now: Instant) -> Self {
+        Self { since: now, fetches: 0, is_reported: true }
+    }
+
     pub(super) fn error(self) -> Option<String> {
         self.is_reported.then(|| STALLED.to_owned())
     }
@@ -32,9 +37,9 @@ impl<N: Node> Copier<N> {
         let (now, mut stalled) = (self.responded_at, Vec::new());
         for (part, known) in &mut self.parts {
             let is_asked = known.next.is_some() && known.not_before.is_none();
-            if !is_asked || known.is_caught_up || served.contains(part) {
+            if known.is_caught_up || served.contains(part) {
                 known.stall = None;
-            } else if has_room {
+            } else if has_room && is_asked {
                 let stall = known.stall.get_or_insert(Stall { since: now, fetches: 0, is_reported: false });
                 stall.fetches = stall.fetches.saturating_add(1);
                 let is_due = now.since(stall.since) >= STALLED_AFTER.0 && stall.fetches >= STALLED_AFTER.1;

@@ -3,7 +3,7 @@
 use super::{Found, LOOK_EVERY, MirrorError, Outcome};
 use crate::groups::{is_accepted, list_all, mirrored};
 use client::core::Target;
-use client::{Admin, AdminError, ErrorCode, GroupOffset, SHARE_PROTOCOL};
+use client::{Admin, AdminError, ErrorCode, GroupOffset, SHARE_PROTOCOL, Transport as _};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -11,8 +11,19 @@ use wire::find_coordinator::FindCoordinatorRequest;
 use wire::offset_commit::{OffsetCommitRequest, OffsetCommitRequestTopic};
 
 /// Members of a group would go on with offsets of records that are gone.
-pub(super) async fn check(admin: &Admin, found: &Found) -> Outcome {
-    for group in list_all(admin).await? {
+pub(super) async fn check(admin: &Admin, found: &Found, patience: Duration) -> Outcome {
+    let until = Instant::now() + patience;
+    let groups = loop {
+        match list_all(admin).await {
+            // A broker that has stopped is listed until it is fenced.
+            Err(error) if error.code().is_retriable() && Instant::now() < until => {
+                admin.transport().refresh();
+                tokio::time::sleep(LOOK_EVERY).await;
+            }
+            groups => break groups?,
+        }
+    };
+    for group in groups {
         let is_affected = match group.protocol_type.as_str() {
             SHARE_PROTOCOL => !share_offsets_after_cut(admin, &group.id, found).await?.is_empty(),
             _ => is_beyond_cut(&admin.group_offsets(&group.id).await?, found),

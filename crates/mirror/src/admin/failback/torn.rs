@@ -3,9 +3,10 @@
 //!
 //! They are found in this cluster's log alone: the other cluster may have deleted or compacted its abort markers.
 
+use super::Found;
 use crate::admin::{Compared, MirrorError, Outcome};
 use crate::source;
-use client::{Admin, TopicPartition};
+use client::{Admin, OffsetSpec, TopicPartition};
 use std::collections::BTreeSet;
 use std::ops::Range;
 use wire::record::{Batch, EndTxn, EndTxnMarker, Records, parse_batches};
@@ -47,12 +48,24 @@ impl Piece {
     }
 }
 
-/// The offsets of such transactions' batches between the log start and the common end, in order.
+/// Counts the records of such transactions. After a partition that cannot be read, the counts stay unknown: a failback that
+/// discards records does not need them.
+pub(super) async fn count(admin: &Admin, found: &mut Found) {
+    for ((topic, partition), compared) in found.iter_mut().filter(|(_, part)| part.only_here() > 0) {
+        let part = TopicPartition { topic: topic.as_str().into(), partition: *partition };
+        let Ok((batches, _)) = batches(admin, &part, compared).await else { return };
+        compared.torn = Some(batches.iter().map(|batch| batch.end - batch.start).sum());
+    }
+}
+
+/// The offsets of their batches before the common end, in order, and the log start offset.
 pub(super) async fn batches(
     admin: &Admin,
-    (part, compared): (&TopicPartition, &Compared),
-    log_start: i64,
-) -> Outcome<Vec<Range<i64>>> {
+    part: &TopicPartition,
+    compared: &Compared,
+) -> Outcome<(Vec<Range<i64>>, i64)> {
+    let earliest = admin.list_offsets(&part.topic, Some(&[part.partition]), OffsetSpec::Earliest).await?;
+    let log_start = earliest.iter().find_map(|at| at.offset).unwrap_or_default().0;
     let unready = |why: String| MirrorError::Unready(format!("{}-{}: {why}", part.topic, part.partition));
     let described = admin.describe_topics(&[part.topic.as_str()]).await?;
     let state = described.iter().flat_map(|topic| &topic.partitions).find(|it| it.index == part.partition);
@@ -63,7 +76,7 @@ pub(super) async fn batches(
         let next = batches.last().map(|last| last.header().end_offset().0).filter(|next| *next > from);
         Ok((batches.iter().filter_map(Piece::of).collect(), next.ok_or("the response has no batch")?))
     };
-    search(log_start..compared.common, compared.end, read).await.map_err(unready)
+    Ok((search(log_start..compared.common, compared.end, read).await.map_err(unready)?, log_start))
 }
 
 /// `read` returns some pieces from an offset on, and the offset to continue at.
