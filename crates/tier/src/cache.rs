@@ -319,6 +319,11 @@ impl<W: Copy + Ord> Cache<W> {
         self.failures.retain(|_, (failure, _)| failure.kind != FailureKind::Store);
     }
 
+    /// After a failback or a recovery, the offsets of a partition may be in other objects.
+    pub fn forget_failures(&mut self, place: Place) {
+        self.failures.retain(|key, _| key.0 != place);
+    }
+
     /// The downloads that have failed.
     pub fn failures(&self) -> impl Iterator<Item = (Place, &Failure)> {
         self.failures.iter().map(|(key, (failure, _))| (key.0, failure))

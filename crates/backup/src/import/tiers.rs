@@ -139,9 +139,12 @@ impl Tiers {
     /// If the store fails, or lacks a topic that is named.
     pub async fn read(&self, selection: &Selection, progress: &dyn Fn(Progress)) -> Outcome<TierReport> {
         progress(Progress::Stage("verifying", None));
-        let read = async |place: Place| Ok((place.tier, self.settled(place, selection, progress).await?));
         let (expected, places) = (self.cataloged(selection).await?, self.places().await?);
-        let lost = self.lost(expected, &places, selection).await?;
+        let read = async |place: Place| {
+            let is_expected = expected.as_ref().is_none_or(|expected| expected.contains_key(&place));
+            Ok((place.tier, self.settled((place, is_expected), selection, progress).await?))
+        };
+        let lost = self.lost(expected.clone().unwrap_or_default(), &places, selection).await?;
         let found = each(places, read).await?;
         let mut report = TierReport { damage: lost, ..TierReport::default() };
         // A partition without a readable manifest has no known topic.
@@ -183,10 +186,10 @@ impl Tiers {
         Ok(damage)
     }
 
-    /// The selected partitions that have records according to the catalog, with their topics.
-    async fn cataloged(&self, selection: &Selection) -> Outcome<BTreeMap<Place, String>> {
+    /// The selected partitions that have records according to the catalog, with their topics. `None` without a catalog.
+    async fn cataloged(&self, selection: &Selection) -> Outcome<Option<BTreeMap<Place, String>>> {
         let Ok(Answer::Catalog(catalog)) = self.ask(Place::NONE, Task::ReadCatalog).await? else {
-            return Ok(BTreeMap::new());
+            return Ok(None);
         };
         let selected = catalog.0.iter().filter(|entry| {
             self.only.is_none_or(|only| only == entry.tier) && selection.has_topic(&entry.topic)
@@ -197,7 +200,7 @@ impl Tiers {
                 .iter()
                 .map(|&partition| (Place { tier: entry.tier, partition }, entry.topic.clone()))
         });
-        Ok(places.collect())
+        Ok(Some(places.collect()))
     }
 
     /// Those of them that have no folder, in words.
@@ -211,7 +214,7 @@ impl Tiers {
         if !expected.is_empty() {
             // A topic may have been deleted meanwhile.
             let later = self.cataloged(selection).await?;
-            expected.retain(|place, _| later.contains_key(place));
+            expected.retain(|place, _| later.as_ref().is_none_or(|later| later.contains_key(place)));
         }
         let text = |(place, topic): (Place, String)| {
             format!(
@@ -255,7 +258,7 @@ impl Tiers {
     /// A running cluster deletes what a later manifest no longer lists, which is not damage.
     async fn settled(
         &self,
-        place: Place,
+        (place, is_expected): (Place, bool),
         selection: &Selection,
         progress: &dyn Fn(Progress),
     ) -> Outcome<TierReport> {
@@ -279,9 +282,10 @@ impl Tiers {
             }
         }
         if read.is_none()
+            && is_expected
             && matches!(self.ask(place, Task::ListPartition).await?, Ok(Answer::Listing(all)) if !all.is_empty())
         {
-            report.damage.push(format!("{self}/{} has objects but no manifest: it is lost, unless the first upload is still under way", place.folder()));
+            report.damage.push(format!("{self}/{} has objects but no manifest", place.folder()));
         }
         Ok(report)
     }

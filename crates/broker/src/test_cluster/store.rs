@@ -28,7 +28,9 @@ impl TestCluster {
 
     pub(super) fn arrive_at_store(&mut self, at: usize, request: ObjectRequest) {
         let (store, operation) = (&mut self.store, request.operation());
-        if let Operation::Put(path, parts) = &operation {
+        if let Operation::Put(path, parts) = &operation
+            && !path.ends_with(tier::CATALOG)
+        {
             assert!(
                 store.objects.0.get(path).is_none_or(|old| *old == parts.concat()),
                 "{path} is overwritten"

@@ -11,7 +11,7 @@ use seglog::disk::DiskError;
 use tier::{Manifest, Place, Tail};
 
 impl Replica {
-    /// Deletes the local records before an offset. Waits for the disk.
+    /// Deletes the local records before an offset, and returns whether that has removed the last known damage. Waits for the disk.
     ///
     /// # Errors
     /// As the disk.
@@ -20,7 +20,7 @@ impl Replica {
         place: Place,
         (to, manifest): (EndOffset, &Manifest),
         now: Now,
-    ) -> Result<(), DiskError> {
+    ) -> Result<bool, DiskError> {
         let mut inner = self.inner();
         let high_watermark = inner.high_watermark();
         let to = to.min(high_watermark).min(inner.tier_end());
@@ -29,16 +29,21 @@ impl Replica {
         let epochs = inner.log.epochs().epoch_of(last).zip(manifest.tail.epoch_cache().epoch_of(last));
         let diverges = inner.role.leader().is_none() && epochs.is_some_and(|(own, uploaded)| own != uploaded);
         if inner.place() != Some(place) || to <= inner.log.start() || diverges {
-            return Ok(());
+            return Ok(false);
         }
+        let is_damaged = |inner: &Inner| inner.log.flawed_to(EndOffset(i64::MAX)).is_some();
+        let was_damaged = is_damaged(&inner);
         inner.log.rely_on(place.tier.0)?;
         if to == inner.log.end() {
             let _stays_until_the_next_roll = inner.log.roll(now);
         }
         let segments = inner.log.delete_records(to, high_watermark).ok().flatten();
+        let is_repaired = was_damaged && !is_damaged(&inner);
         drop(inner);
         hit!(tier_local_dropped);
-        segments.map_or(Ok(()), |segments| self.delete_segments_after(segments, Span::ZERO))
+        segments
+            .map_or(Ok(()), |segments| self.delete_segments_after(segments, Span::ZERO))
+            .map(|()| is_repaired)
     }
 
     /// Starts the log over at the tier end, if it still has to. Waits for the disk with the lock held.

@@ -53,6 +53,14 @@ impl Log {
 
     /// What is wrong with a suspect of an [`Inventory`], if anything. Waits for the device.
     pub fn examine_segment(&mut self, base: i64) -> Option<String> {
+        let damage = self.damage_of_segment(base)?;
+        let mut later = self.closed.keys().copied().chain([self.active.base]);
+        self.incomplete_to =
+            self.incomplete_to.max(EndOffset(later.find(|next| *next > base).unwrap_or(i64::MAX)));
+        Some(damage)
+    }
+
+    fn damage_of_segment(&mut self, base: i64) -> Option<String> {
         if self.floor_base(base.max(self.start.0)) != base || self.compact.is_swapping() || self.is_half_cut {
             return None;
         }

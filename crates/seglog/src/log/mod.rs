@@ -117,6 +117,8 @@ pub struct Log {
     tier: Option<base::Uuid>,
     /// An inventory has compared the ends of the segments that the log was opened with.
     are_ends_checked: bool,
+    /// The end of the last segment that an inventory has found missing or truncated.
+    incomplete_to: EndOffset,
     unlinked: Option<unlinked::Unlinked>,
     /// A truncation has failed, and may have removed the files of segments that are still here.
     is_half_cut: bool,

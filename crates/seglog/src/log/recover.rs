@@ -406,6 +406,7 @@ impl<'d> Recovery<'d> {
             flaws: Vec::new(),
             tier: None,
             are_ends_checked: false,
+            incomplete_to: EndOffset::ZERO,
             unlinked: None,
             stream: super::stream::Stream::default(),
             is_half_cut: false,

@@ -74,7 +74,7 @@ impl Log {
     /// The end of the last known damage that lies wholly between the start and `end`.
     #[must_use]
     pub fn flawed_to(&self, end: EndOffset) -> Option<EndOffset> {
-        let ends = self.flaws.iter().map(|flaw| EndOffset(flaw.offsets.end));
+        let ends = self.flaws.iter().map(|flaw| EndOffset(flaw.offsets.end)).chain([self.incomplete_to]);
         ends.filter(|own| self.start < *own && *own <= end).max()
     }
 

@@ -7,9 +7,9 @@ use crate::dir::{FlushPoint, FlushPoints, Indexed, PartitionKey};
 use crate::disk::{DiskError, DiskErrorKind, DiskFile, OpenMode};
 use crate::durable::{read_small, remove_if_there, write_small};
 use crate::log::write_tier;
-use crate::names::{DAMAGED, FileKind, PartitionName, Stage, segment_file};
+use crate::names::{DAMAGED, FileKind, PARTITION_METADATA, PartitionName, Stage, segment_file};
 use crate::segment::path;
-use base::{EndOffset, Timestamp, TopicId, Uuid, planted};
+use base::{EndOffset, LeaderEpoch, Timestamp, TopicId, Uuid, planted};
 use std::collections::BTreeMap;
 use std::io::IoSlice;
 use std::ops::Range;
@@ -66,34 +66,53 @@ impl StoppedDir {
                     self.set_point(log, |point| FlushPoint { end: EndOffset(loss.offsets.start), ..point })?
                 }
                 (Some(damage), _) => damaged.entry(damage.segment).or_default().push(loss),
-                (None, Some(before)) => self.fill(&dir, loss, *before, notice)?,
-                (None, None) => self.set_point(log, |point| FlushPoint {
-                    start: point.start.max(EndOffset(loss.offsets.end)),
-                    ..point
-                })?,
+                (None, Some(before)) => {
+                    self.fill(&dir, loss, &path(&dir, *before, FileKind::Log, Stage::Live), notice)?
+                }
+                (None, None) => {
+                    self.set_point(log, |point| FlushPoint { start: EndOffset(loss.offsets.end), ..point })?
+                }
             }
         }
         damaged.iter().try_for_each(|(base, losses)| self.rewrite(&log.name, *base, losses, notice))?;
         Ok(())
     }
 
-    /// The same for a log whose tier has the records before `start`, where the log then begins. Its earlier segments are copied
-    /// aside, because nothing here shows that the store still has them.
+    /// The same for a tiered log, which then begins at `start`: its tier has the records before that, and ends in `epoch`.
+    /// Earlier segments are copied aside, because nothing here shows that the store still has their records.
     ///
     /// # Errors
     /// [`StoppedError::Directory`].
-    pub fn repair_from_tier(
+    pub fn repair_tiered(
         &mut self,
         log: &Verified,
         tier: Uuid,
-        start: EndOffset,
+        (start, epoch): (EndOffset, LeaderEpoch),
     ) -> Result<(), StoppedError> {
         self.replay_journal()?;
-        self.save_segments(&log.name, start.0)?;
-        write_tier(&*self.disk, &log.name.to_string(), tier)?;
-        // In the other order, an interrupted repair would leave empty batches in front of the tier's records.
-        self.set_point(log, |point| FlushPoint { start: point.start.max(start), ..point })?;
-        self.repair(log)
+        let dir = log.name.to_string();
+        let bases = self.segments(&dir)?;
+        if start.0 > log.offsets.start {
+            self.save_segments(&log.name, start.0)?;
+            write_tier(&*self.disk, &dir, tier)?;
+            // In the other order, an interrupted repair would leave empty batches in front of the tier's records.
+            self.set_point(log, |point| FlushPoint { start, ..point })?;
+        }
+        let mut rest = log.clone();
+        for loss in rest.losses.iter_mut().filter(|loss| loss.offsets.end > start.0) {
+            loss.epoch = loss.epoch.max(epoch.0);
+        }
+        // A later start would leave offsets that are neither in the tier nor in the log.
+        let is_first = |loss: &mut Loss| {
+            loss.damage.is_none() && bases.first().is_none_or(|base| *base > loss.offsets.start)
+        };
+        let first = Vec::from_iter(rest.losses.extract_if(.., is_first));
+        self.repair(&rest)?;
+        for loss in first {
+            let loss = Loss { offsets: loss.offsets.start.max(start.0)..loss.offsets.end, ..loss };
+            self.fill(&dir, &loss, &format!("{dir}/{PARTITION_METADATA}"), None)?;
+        }
+        Ok(())
     }
 
     /// Sets all segments of a log aside. It continues at its end. Waits for the device.
@@ -183,10 +202,9 @@ impl StoppedDir {
         FlushPoints::open(self.disk.clone())?.set(key, *point)
     }
 
-    /// New segments for missing offsets. Retention takes them for as old as the one before.
-    fn fill(&self, dir: &str, loss: &Loss, before: i64, notice: Notice<'_>) -> Result<(), DiskError> {
-        let modified =
-            self.disk.open(&path(dir, before, FileKind::Log, Stage::Live), OpenMode::Read)?.modified()?;
+    /// New segments for missing offsets. Retention takes them for as old as the file `before`.
+    fn fill(&self, dir: &str, loss: &Loss, before: &str, notice: Notice<'_>) -> Result<(), DiskError> {
+        let modified = self.disk.open(before, OpenMode::Read)?.modified()?;
         let mut base = loss.offsets.start;
         while base < loss.offsets.end {
             let end = loss.offsets.end.min(base.saturating_add(OFFSETS_MAX));

@@ -1,7 +1,7 @@
 //! Decides which damage can be repaired on this node, and repairs it.
 
 use super::examination::Elsewhere;
-use super::tiered::Replacement;
+use super::tiered::Tiered;
 use super::{Examination, StoppedNode, dependents, shell_word};
 use crate::ServerError;
 use base::BrokerId;
@@ -101,9 +101,9 @@ impl StoppedNode {
         how: Repair<'_>,
         mut tell: impl FnMut(Step),
     ) -> Result<(), ServerError> {
-        let (name, replacement) = (log.name.to_string(), Replacement::of(&metadata.image, log));
-        let lost = replacement.as_ref().map_or_else(|| log.clone(), |replacement| replacement.rest(log));
-        let mut lines = Vec::from_iter(replacement.as_ref().map(|Replacement { start, .. }| {
+        let (name, tiered) = (log.name.to_string(), Tiered::of(&metadata.image, log));
+        let lost = tiered.as_ref().map_or_else(|| log.clone(), |tiered| tiered.rest(log));
+        let mut lines = Vec::from_iter(tiered.as_ref().filter(|tiered| tiered.start.0 > log.offsets.start).map(|Tiered { start, .. }| {
 let aside = self.nth(at).0.join(StoppedDir::damaged_dir(&log.name));
 format!("{name} reads the records before offset {start} from its tier. Their local copies go to {}: delete them once `ottla storage verify` has passed for the store", aside.display())
 }));
@@ -121,11 +121,12 @@ format!("{name} reads the records before offset {start} from its tier. Their loc
         let warnings =
             transaction_warning(metadata, log).into_iter().chain(dependents::warning(&metadata.image, &name));
         warnings.for_each(|text| tell(Step::Warning(text)));
-        match replacement {
+        match tiered {
             _ if how.is_dry_run => Ok(()),
-            Some(Replacement { tier, start }) => {
-                self.nth_mut(at).repair_from_tier(log, tier.0, start).map_err(|error| self.failure(error))
-            }
+            Some(Tiered { tier, start, epoch }) => self
+                .nth_mut(at)
+                .repair_tiered(log, tier.0, (start, epoch))
+                .map_err(|error| self.failure(error)),
             None => self.repair_log(log, at, &metadata.image),
         }
     }

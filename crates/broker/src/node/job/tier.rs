@@ -55,7 +55,8 @@ pub enum TierOutcome {
     /// The next state of the compaction.
     Compacted(CompactionDone),
     /// Whether the records are deleted.
-    Dropped(Result<(), DiskError>),
+    /// True if that has repaired the replica.
+    Dropped(Result<bool, DiskError>),
     /// Whether the log can be used, and whom to notify.
     Restarted(Result<(), OpenLogError>, replica::Effects),
 }

@@ -3,6 +3,7 @@
 use super::{FILE, REMOTE, Site, TIERED, tiered};
 use base::plant::{Bug, assert_caught};
 use seglog::disk::Disk as _;
+use std::collections::BTreeSet;
 use wire::ErrorCode;
 
 #[test]
@@ -151,6 +152,23 @@ fn damage_below_the_tier_end_is_repaired_without_another_replica() {
     site.run(30_000);
     site.has_exactly(0..30);
     assert_eq!(site.findings(1), "[]");
+}
+
+#[test]
+fn a_missing_segment_is_a_fault_only_above_the_tier_end() {
+    for is_uploaded in [true, false] {
+        let mut site = tiered(1, &[1], &format!("{TIERED} remote.log.copy.disable={}", !is_uploaded));
+        site.stream(30).kill(1, 100);
+        let files = site.disk(1).list("t-0").unwrap().into_iter().map(|file| file.name);
+        let segment =
+            BTreeSet::from_iter(files.filter(|name| name.ends_with(".log"))).into_iter().nth(2).unwrap();
+        site.disk(1).remove(&format!("t-0/{segment}")).unwrap();
+        site.bring_up(1);
+        let _early = site.read_all();
+        site.run(30_000);
+        assert_eq!(site.findings(1).contains("is damaged"), !is_uploaded, "{}", site.findings(1));
+        assert_eq!(site.read_all().map(|records| records.len()).ok(), is_uploaded.then_some(30));
+    }
 }
 
 #[test]

@@ -128,7 +128,10 @@ impl Storage {
                 return;
             }
             TierOutcome::Dropped(result) => {
-                result.map_err(|error| format!("local segments cannot be deleted: {error}"))
+                if matches!(result, Ok(true)) {
+                    self.found_whole(&replica, fx);
+                }
+                result.map(drop).map_err(|error| format!("local segments cannot be deleted: {error}"))
             }
             TierOutcome::Restarted(result, effects) => {
                 fx.add_of_replica(effects);

@@ -177,7 +177,8 @@ impl Storage {
                 .filter(|_| self.is_purger())
                 .map(|it| ("the removal of unused objects".into(), it.clone(), false)),
         );
-        let (marker, outage) = (self.tiers.requests.marker.found, self.tiers.requests.marker.outage());
+        let (marker, outage) =
+            (self.tiers.requests.marker.found, self.tiers.requests.marker.failure.as_ref());
         let of_all = outage
             .cloned()
             .or((marker == Marker::Missing).then(|| Failure::new(FailureKind::NoMarker, tier::MARKER)));
@@ -223,7 +224,7 @@ impl Storage {
             }
             FailureKind::NoMarker => Finding::fault(
                 format!("{stopped}, {folder}/marker. {}", self.lag()),
-                format!("Check that {REMOTE_URL_KEY} names the same store on all brokers, and that a shared directory is mounted. Only if its content is lost for good, create an empty object named marker there, and run `ottla doctor` again for the records that are lost"),
+                format!("Check that {REMOTE_URL_KEY} names the same store on all brokers, and that a shared directory is mounted. Only if its content is lost for good, create an empty object named marker there, and run `ottla doctor` a minute later for the records that are lost"),
             ),
             FailureKind::Missing | FailureKind::Damaged => Finding::fault(
                 format!("Remote records of {name} cannot be read: in {folder}, {failure}"),

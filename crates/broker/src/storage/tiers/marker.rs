@@ -18,8 +18,8 @@ pub(super) enum Marker {
 pub(super) struct MarkerWatch {
     /// The last response of the store.
     pub(super) found: Marker,
-    /// The failure of the last check, and whether the one before has failed too.
-    failure: Option<(Failure, bool)>,
+    /// Why the last check has failed.
+    pub(super) failure: Option<Failure>,
     next_at: Instant,
     is_checking: bool,
 }
@@ -35,21 +35,12 @@ impl MarkerWatch {
     /// True if the marker is back or has been replaced, so that other objects may be missing.
     pub(super) fn checked(&mut self, result: Result<Answer, Failure>, now: Instant) -> bool {
         let before = self.found;
-        self.failure = result.as_ref().err().map(|failure| (failure.clone(), self.is_failing()));
+        self.failure = result.as_ref().err().cloned();
         if let Ok(Answer::Listing(sizes)) = result {
             self.found = sizes.into_values().next().map_or(Marker::Missing, Marker::Size);
         }
-        let is_there = matches!(self.found, Marker::Size(_)) && !self.is_failing();
+        let is_there = matches!(self.found, Marker::Size(_)) && self.failure.is_none();
         (self.is_checking, self.next_at) = (false, now + if is_there { CHECK_EVERY } else { RECHECK_AFTER });
         is_there && before != Marker::Unknown && before != self.found
-    }
-
-    pub(super) const fn is_failing(&self) -> bool {
-        self.failure.is_some()
-    }
-
-    /// Why several checks in a row have failed.
-    pub(super) fn outage(&self) -> Option<&Failure> {
-        self.failure.as_ref().filter(|(_, is_repeated)| *is_repeated).map(|(failure, _)| failure)
     }
 }

@@ -137,7 +137,8 @@ impl Storage {
             return tiers.urgent.extend(part.hold.map(|_| key));
         }
         place.into_iter().for_each(|place| replica.hold_manifest(place, None));
-        let nowhere = Place { tier: TierId(base::Uuid::ZERO), partition: key.1 };
+
+        let nowhere = Place { partition: key.1, ..Place::NONE };
         let machine =
             Partition::new(place.unwrap_or(nowhere), leads_in.filter(|_| place.is_some()), &mut tiers.rng);
         tiers.last_number += 1;
@@ -165,6 +166,15 @@ impl Storage {
         let tiered: Vec<_> = configured.filter(|(id, _)| self.image.tiers.active(*id).is_some()).collect();
         for (topic, index) in delta.tiers.iter().chain(&tiered) {
             view.replicas.range(keys_of(*topic, *index)).for_each(|(key, _)| self.track_tier(*key));
+        }
+        let tiers = &self.image.tiers;
+        let places = delta.tiers.iter().filter_map(|(topic, index)| {
+            Some(Place { tier: tiers.active(*topic)?.id, partition: (*index)? })
+        });
+        for place in places
+            .filter(|place| tiers.point(place.tier, place.partition).is_some_and(|point| point.is_unverified))
+        {
+            self.shared.downloads.lock().unwrap_or_else(PoisonError::into_inner).forget_failures(place);
         }
         self.note_tiering_requests(delta);
     }

@@ -173,7 +173,7 @@ impl Storage {
         }
         match requests.in_flight.remove(&ticket) {
             Some((Purpose::Probe, ..)) => {
-                if requests.marker.is_failing() && !has_failed {
+                if requests.marker.failure.is_some() && !has_failed {
                     self.shared.downloads.lock().unwrap_or_else(PoisonError::into_inner).end_outage();
                 }
                 if requests.marker.checked(result, now.mono) {

@@ -69,30 +69,36 @@ fn a_bucket_serves_old_records_and_survives_its_cluster() {
 }
 
 #[test]
-fn uploads_have_a_crc_only_if_the_store_rejects_a_wrong_one() {
+fn uploads_are_read_back_unless_the_store_rejects_a_wrong_crc() {
     for checks_crc in [true, false] {
         let site = Site::new();
         let (minio, uploads) = (Minio::start(&site), Arc::new(Mutex::new(Vec::new())));
         let seen = uploads.clone();
         minio.misbehave(move |head, forward| {
             let line = head.lines().next().unwrap_or_default();
-            if line.starts_with("PUT") && line.contains(".data ") {
-                seen.lock()
-                    .unwrap()
-                    .push((head.contains("x-amz-checksum-crc64nvme"), head.contains("UNSIGNED-PAYLOAD")));
-            }
+            let is_upload = line.starts_with("PUT") && line.contains(".data ");
+            let mut seen = seen.lock().unwrap();
+            seen.extend(
+                is_upload
+                    .then(|| head.contains("x-amz-checksum-crc64nvme") && head.contains("UNSIGNED-PAYLOAD")),
+            );
+            // This store accepts a wrong CRC, and returns other bytes than the first upload had.
+            let is_corrupt =
+                !checks_crc && seen.len() == 1 && line.starts_with("GET") && line.contains(".data ");
+            drop(seen);
             if line.starts_with("PUT") && line.contains(".probe ") && !checks_crc {
-                response("200 OK")
-            } else {
-                forward()
+                return response("200 OK");
             }
+            let mut forwarded = forward();
+            forwarded.last_mut().into_iter().for_each(|byte| *byte ^= u8::from(is_corrupt));
+            forwarded
         });
         let node = site.start_with("data", &[FAST, &format!("--set ottla.remote.storage.url={URL}")]);
         node.ok("topic create t -p 1");
-        node.write("t", 0..30, &"x".repeat(100_000));
+        node.write("t", 0..30, "x");
         node.ok("topic alter t -c remote.storage.enable=true");
         eventually(|| described(&node), |tier| tier["end_offset"] == 30);
-        assert_eq!(*uploads.lock().unwrap(), [(checks_crc, checks_crc)]);
+        assert_eq!(*uploads.lock().unwrap(), if checks_crc { vec![true] } else { vec![false, false] });
     }
 }
 
@@ -132,6 +138,11 @@ fn damage_in_a_store_is_named_and_left_out_only_on_request() {
     fill(&node);
     node.write("t", 0..1, "in a later object");
     eventually(|| described(&node), |tier| tier["local_start_offset"] == 35);
+    // The catalog lists the topic.
+    eventually(
+        || site.files("old/tier"),
+        |files| files.iter().any(|(path, content)| path.ends_with("catalog") && content.len() > 32),
+    );
     node.stop();
     let url = format!("file://{}", site.path("old/tier").display());
     let object =
@@ -175,9 +186,13 @@ fn verify_notices_a_lost_folder_and_no_deleted_topic_or_empty_partition() {
     node.write("orders", 0..1, "x");
     eventually(|| lists(b"orders"), |is_listed| *is_listed);
     node.stop();
+    let object = site.path("").join(find(&|path| path.ends_with(".data")).unwrap().0);
+    // The first upload of another partition is under way.
+    let uploading = object.ancestors().nth(3).unwrap().join("7/objects");
+    std::fs::create_dir_all(&uploading).unwrap();
+    std::fs::copy(&object, uploading.join(object.file_name().unwrap())).unwrap();
     site.says(&verify, 0, "1 partitions checked");
 
-    let object = site.path("").join(find(&|path| path.ends_with(".data")).unwrap().0);
     std::fs::remove_dir_all(object.ancestors().nth(3).unwrap()).unwrap();
     assert!(site.says(&verify, 4, "is missing, with all records").contains("error: orders-"));
     std::fs::remove_file(object.ancestors().nth(4).unwrap().join("catalog")).unwrap();
@@ -206,6 +221,29 @@ fn a_repair_takes_damaged_records_from_the_tier() {
             .any(|path| path.to_string_lossy().contains("/00000000000000000000."))
     );
     site.start_with("data", &[FAST]).continues("t", &records);
+}
+
+#[test]
+fn the_tier_continues_after_the_loss_of_all_segments() {
+    let site = Site::new();
+    let node = site.start_with("data", &[FAST]);
+    let records = fill(&node);
+    node.ok("topic alter t -c remote.copy.lag.ms=3600000 -c local.retention.ms=3600000");
+    node.write("t", 0..5, "lost");
+    node.stop();
+    for (file, _) in site.files("data/t-0").iter().filter(|(file, _)| file.to_string_lossy().contains("/000"))
+    {
+        std::fs::remove_file(site.path("").join(file)).unwrap();
+    }
+    site.says("storage repair data", 0, "t-0 loses offsets 34 to 38");
+    let node = site.start_with("data", &[FAST]);
+    node.write("t", 0..1, "after the repair");
+    let before = node.records("t");
+    let (new, old): (Vec<_>, Vec<_>) = before.iter().cloned().partition(|record| record.starts_with("0/39/"));
+    assert!(old == records && new.len() == 1, "{new:?}");
+    node.ok("topic alter t -c remote.copy.lag.ms=0 -c local.retention.ms=100");
+    eventually(|| described(&node), |tier| tier["local_start_offset"] == 40);
+    assert!(node.records("t") == before);
 }
 
 #[test]
