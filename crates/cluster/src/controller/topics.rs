@@ -136,7 +136,7 @@ fn create_one(
     }];
     let preference =
         if topic.assignments.is_empty() { Preference::Count } else { super::leaders::manual(image) };
-    records.extend(partition_records(id, 0, replicas, preference));
+    records.extend(partition_records(image, id, 0, replicas, preference));
     records.extend(config_records);
     let (before, after) = (&BTreeMap::new(), &created.configs.iter().cloned().collect());
     records.extend(tiers::configure(
@@ -152,16 +152,20 @@ fn set_by(record: &Record) -> Option<(String, String)> {
     Some((key.clone(), value.clone()?))
 }
 
+/// As in Kafka, the fenced brokers of a manual assignment are not in sync.
 fn partition_records(
+    image: &Image,
     topic: TopicId,
     first: i32,
     replicas: Vec<Vec<BrokerId>>,
     preference: Preference,
 ) -> impl Iterator<Item = Record> {
-    let record = move |(index, replicas)| Record::Partition {
-        topic,
-        index: PartitionIndex(index),
-        state: PartitionState { preference, ..PartitionState::new(replicas) },
+    let record = move |(index, replicas): (i32, Vec<BrokerId>)| {
+        let serving: Vec<_> = replicas.iter().copied().filter(|id| image.serves(*id)).collect();
+        let isr = if serving.is_empty() { replicas.clone() } else { serving };
+        let state =
+            PartitionState { preference, leader: isr.first().copied(), isr, ..PartitionState::new(replicas) };
+        Record::Partition { topic, index: PartitionIndex(index), state }
     };
     (first..).zip(replicas).map(record)
 }
@@ -424,7 +428,7 @@ fn grow_one(image: &Image, placement: &mut Placement<'_>, wanted: &GrowTopic) ->
         }
     };
     let preference = wanted.assignments.as_ref().map_or(Preference::Count, |_| super::leaders::manual(image));
-    Ok(partition_records(topic.id, current, replicas, preference).collect())
+    Ok(partition_records(image, topic.id, current, replicas, preference).collect())
 }
 
 fn check_growth(topic: &Topic, current: i32, total: i32) -> Outcome<i32> {

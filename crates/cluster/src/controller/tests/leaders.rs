@@ -181,3 +181,16 @@ fn without_their_rules_leaders_would_flap() {
     assert_caught(Bug::I21, a_hundred_brokers_settle_under_noisy_traffic);
     assert_caught(Bug::I22, a_hundred_brokers_settle_under_noisy_traffic);
 }
+
+#[test]
+fn a_fenced_broker_of_a_manual_assignment_is_not_in_sync() {
+    let mut world = World::new(2);
+    world.register(BrokerId(2));
+    let assignments = vec![(0, [2, 1, 0].map(BrokerId).into())];
+    world.create(NewTopic { assignments, ..topic("a", -1, -1) }).unwrap();
+    let state = world.partition("a");
+    assert_eq!(
+        (state.leader, state.isr, state.replicas.len()),
+        (Some(BrokerId(1)), vec![BrokerId(1), BrokerId(0)], 3)
+    );
+}
