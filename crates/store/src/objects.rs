@@ -222,12 +222,7 @@ impl Store {
                 return Ok(());
             }
         }
-        Err(StoreError::new(
-            ErrorKind::Unavailable,
-            format!(
-                "cannot write {self}/{name}: the store returns other bytes than were sent. Check it, and the network to it"
-            ),
-        ))
+        Err(self.corrupted(name))
     }
 
     /// Writes an object if it has a version, or without one if it does not exist. `None` if it has other content now, which may also
@@ -236,6 +231,37 @@ impl Store {
     /// # Errors
     /// If the store fails. The write may then be applied, also later.
     pub async fn replace(
+        &self,
+        name: &str,
+        expected: Option<&Version>,
+        content: Bytes,
+    ) -> Outcome<Option<Version>> {
+        let mut version = self.replace_once(name, expected, content.clone()).await?;
+        let Some(checksums) = &self.0.checksums else { return Ok(version) };
+        if checksums.client(&self.path(name)?).await.is_some() {
+            return Ok(version);
+        }
+        for _ in 0..=ATTEMPTS {
+            // Other content under the version of this write was corrupted on its way.
+            let stored = if version.is_some() { self.get(name).await? } else { None };
+            if !stored.is_some_and(|(found, own)| Some(own) == version && found != content) {
+                return Ok(version);
+            }
+            version = self.replace_once(name, version.as_ref(), content.clone()).await?;
+        }
+        Err(self.corrupted(name))
+    }
+
+    fn corrupted(&self, name: &str) -> StoreError {
+        StoreError::new(
+            ErrorKind::Unavailable,
+            format!(
+                "cannot write {self}/{name}: the store returns other bytes than were sent. Check it, and the network to it"
+            ),
+        )
+    }
+
+    async fn replace_once(
         &self,
         name: &str,
         expected: Option<&Version>,
