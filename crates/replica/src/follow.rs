@@ -8,7 +8,8 @@ use base::{BrokerId, EndOffset, LeaderEpoch, Now, hit, planted};
 use cluster::config::Durability;
 use cluster::partition::{EpochEnd, Follower, LeaderResponse, Position, Step};
 use seglog::{AppendError, DeleteJob, OpenLogError};
-use wire::record::{BatchError, CheckedBatches};
+use std::ops::Range;
+use wire::record::{BatchError, BatchHeader, CheckedBatches};
 
 /// What a follower puts into its next fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -117,6 +118,11 @@ impl Replica {
                 Ok(Stored::Nothing)
             }
             Step::Append => {
+                let gap = repaired_gap(fetched);
+                if let Some(gap) = gap.as_ref().filter(|_| inner.is_tiered()) {
+                    inner.log.note_repair(gap.end).map_err(|error| FetchedError::Append(error.into()))?;
+                }
+                let log = &inner.log;
                 let batches = match batches {
                     // The leader's log starts within a batch, which the follower has to copy as a whole. Its own records are not
                     // needed any more: there are none, or the leader has deleted them.
@@ -125,7 +131,17 @@ impl Replica {
                             && found < fetched.requested.offset.0 =>
                     {
                         hit!(follower_begins_with_the_batch);
+
                         return Ok(Stored::Truncate(Truncation::StartOver(EndOffset(found))));
+                    }
+                    // A repair of the leader has given up the last records here.
+                    Err(BatchError::OffsetsNotIncreasing { .. }) if let Some(gap) = gap => {
+                        let is_within = gap.start >= log.start();
+                        return Ok(Stored::Truncate(if is_within {
+                            Truncation::To(gap.start)
+                        } else {
+                            Truncation::StartOver(gap.start)
+                        }));
                     }
                     other => other.map_err(FetchedError::Damaged)?,
                 };
@@ -212,6 +228,14 @@ impl Replica {
         let epoch = follows.follower.epoch();
         (has_committed && leader_start != inner.log.end()).then_some((epoch, leader_start))
     }
+}
+
+/// The offsets of the first batch, if a repair has written it in the place of lost records and the request lies within it.
+fn repaired_gap(fetched: &Fetched<'_>) -> Option<Range<EndOffset>> {
+    let header =
+        BatchHeader::decode(fetched.records).ok().filter(|it| it.record_count == 0 && !it.has_producer())?;
+    let gap = EndOffset(header.base_offset)..header.end_offset();
+    (gap.start < fetched.requested.offset && fetched.requested.offset < gap.end).then_some(gap)
 }
 
 impl Inner {

@@ -284,6 +284,8 @@ impl Tiers {
         if read.is_none()
             && is_expected
             && matches!(self.ask(place, Task::ListPartition).await?, Ok(Answer::Listing(all)) if !all.is_empty())
+// A purge removes the manifests first.
+&& self.cataloged(selection).await?.is_none_or(|later| later.contains_key(&place))
         {
             report.damage.push(format!("{self}/{} has objects but no manifest", place.folder()));
         }

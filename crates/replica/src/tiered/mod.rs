@@ -177,7 +177,13 @@ impl Inner {
 
     /// The records before this offset are read from the store.
     pub(crate) fn remote_end(&self) -> EndOffset {
-        self.point().map_or(EndOffset::ZERO, |point| self.log.start().max(point.cleaned_to))
+        self.point()
+            .map_or(EndOffset::ZERO, |point| self.log.start().max(point.cleaned_to).max(self.repaired_end()))
+    }
+
+    /// Before this offset, the store has records that a repair may have removed from the log.
+    pub(crate) fn repaired_end(&self) -> EndOffset {
+        self.point().map_or(EndOffset::ZERO, |point| self.log.repaired_to().min(point.end))
     }
 
     /// Whether compaction must leave the local segments alone: it would drop a tombstone whose old value is in the store.
@@ -255,7 +261,9 @@ impl Inner {
         else {
             return false;
         };
-        (is_empty && from <= point.start) || (from < self.log.start() && from < self.first_batch())
+        (is_empty && from <= point.start)
+            || from < self.repaired_end()
+            || (from < self.log.start() && from < self.first_batch())
     }
 
     /// Whether an empty follower at this offset has the tier's history.

@@ -156,7 +156,7 @@ impl Inner {
             due_end: EndOffset::ZERO,
             expired_to: EndOffset::ZERO,
             wanted_start: self.tier.as_ref().map_or(EndOffset::ZERO, |tier| tier.duty.wanted_start),
-            droppable_to: replaced.unwrap_or_default(),
+            droppable_to: replaced.unwrap_or_default().max(self.repaired_end()),
             must_restart: self.must_restart(),
             relies: self.relies(),
             is_pressed: pressure != Pressure::None,

@@ -55,7 +55,7 @@ pub use retention::{Candidate, DeleteJob, Limits, RemoveJob, believable, may_del
 pub use scrub::SegmentScrub;
 pub use search::{TimeHit, batch_times};
 pub(crate) use search::{read_batch, read_records};
-pub(crate) use tier::write_tier;
+pub(crate) use tier::raise_repaired_to;
 pub use unlinked::WriteBack;
 pub use unsettled::Unsettled;
 pub use untimed::is_untimed;
@@ -119,6 +119,7 @@ pub struct Log {
     are_ends_checked: bool,
     /// The end of the last segment that an inventory has found missing or truncated.
     incomplete_to: EndOffset,
+    repaired_to: EndOffset,
     unlinked: Option<unlinked::Unlinked>,
     /// A truncation has failed, and may have removed the files of segments that are still here.
     is_half_cut: bool,

@@ -12,7 +12,9 @@ use crate::dir::{FlushPoint, LogDir, PartitionKey, topic_in};
 use crate::disk::{Disk, DiskErrorKind};
 use crate::durable::{read_small, remove_if_there, sync_parent};
 use crate::epochs::EpochCache;
-use crate::names::{FileKind, LEADER_EPOCHS, PartitionName, QUARANTINE, Stage, TIER, parse_segment_file};
+use crate::names::{
+    FileKind, LEADER_EPOCHS, PartitionName, QUARANTINE, REPAIRED_TO, Stage, TIER, parse_segment_file,
+};
 use crate::producer::{self, ProducerStates};
 use crate::scan::{HeaderScan, read_marker};
 use crate::segment::path;
@@ -351,7 +353,7 @@ impl Listing {
                 Some((_, FileKind::Log, Stage::Swap)) => listing.has_swaps = true,
                 Some(_) => listing.leftovers.push(path()),
                 None if entry.name.ends_with(".tmp") => listing.leftovers.push(path()),
-                None if entry.name == TIER => listing.has_tier = true,
+                None if entry.name == TIER || entry.name == REPAIRED_TO => listing.has_tier = true,
                 None => listing.has_quarantine |= entry.name == QUARANTINE,
             }
         }

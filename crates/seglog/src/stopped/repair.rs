@@ -6,10 +6,10 @@ use super::{Loss, StoppedDir, StoppedError, Verified};
 use crate::dir::{FlushPoint, FlushPoints, Indexed, PartitionKey};
 use crate::disk::{DiskError, DiskErrorKind, DiskFile, OpenMode};
 use crate::durable::{read_small, remove_if_there, write_small};
-use crate::log::write_tier;
+use crate::log::raise_repaired_to;
 use crate::names::{DAMAGED, FileKind, PARTITION_METADATA, PartitionName, Stage, segment_file};
 use crate::segment::path;
-use base::{EndOffset, LeaderEpoch, Timestamp, TopicId, Uuid, planted};
+use base::{EndOffset, LeaderEpoch, Timestamp, TopicId, planted};
 use std::collections::BTreeMap;
 use std::io::IoSlice;
 use std::ops::Range;
@@ -78,41 +78,45 @@ impl StoppedDir {
         Ok(())
     }
 
-    /// The same for a tiered log, which then begins at `start`: its tier has the records before that, and ends in `epoch`.
-    /// Earlier segments are copied aside, because nothing here shows that the store still has their records.
+    /// The same for a tiered log, whose tier then takes precedence up to the last loss. The tier ends at `tier_end`, in `epoch`.
     ///
     /// # Errors
     /// [`StoppedError::Directory`].
     pub fn repair_tiered(
         &mut self,
         log: &Verified,
-        tier: Uuid,
-        (start, epoch): (EndOffset, LeaderEpoch),
+        (tier_end, epoch): (EndOffset, LeaderEpoch),
     ) -> Result<(), StoppedError> {
         self.replay_journal()?;
         let dir = log.name.to_string();
-        let bases = self.segments(&dir)?;
-        if start.0 > log.offsets.start {
-            self.save_segments(&log.name, start.0)?;
-            write_tier(&*self.disk, &dir, tier)?;
-            // In the other order, an interrupted repair would leave empty batches in front of the tier's records.
-            self.set_point(log, |point| FlushPoint { start, ..point })?;
-        }
-        let mut rest = log.clone();
-        for loss in rest.losses.iter_mut().filter(|loss| loss.offsets.end > start.0) {
+        // In the other order, an interrupted repair would leave empty batches that hide the tier's records.
+        raise_repaired_to(
+            &*self.disk,
+            &dir,
+            EndOffset(log.losses.last().map_or(0, |loss| loss.offsets.end)),
+        )?;
+        let (mut rest, bases) = (log.clone(), self.segments(&dir)?);
+        for loss in rest.losses.iter_mut().filter(|loss| loss.offsets.end >= tier_end.0) {
             loss.epoch = loss.epoch.max(epoch.0);
         }
-        // A later start would leave offsets that are neither in the tier nor in the log.
+        // A later start could leave offsets that are neither in the tier nor in the log.
         let is_first = |loss: &mut Loss| {
             loss.damage.is_none() && bases.first().is_none_or(|base| *base > loss.offsets.start)
         };
         let first = Vec::from_iter(rest.losses.extract_if(.., is_first));
         self.repair(&rest)?;
-        for loss in first {
-            let loss = Loss { offsets: loss.offsets.start.max(start.0)..loss.offsets.end, ..loss };
-            self.fill(&dir, &loss, &format!("{dir}/{PARTITION_METADATA}"), None)?;
-        }
-        Ok(())
+        Ok(first
+            .iter()
+            .try_for_each(|loss| self.fill(&dir, loss, &format!("{dir}/{PARTITION_METADATA}"), None))?)
+    }
+
+    /// Whether a log has transactions, or may have had some among its losses.
+    #[must_use]
+    pub fn may_have_transactions(&self, log: &Verified) -> bool {
+        let point = log
+            .topic
+            .and_then(|topic| self.points.get(&PartitionKey { topic, partition: log.name.partition() }));
+        log.has_transactions || point.is_none_or(|point| !point.no_transactions)
     }
 
     /// Sets all segments of a log aside. It continues at its end. Waits for the device.
@@ -121,7 +125,7 @@ impl StoppedDir {
     /// [`StoppedError::Directory`].
     pub fn set_aside(&mut self, log: &Verified) -> Result<(), StoppedError> {
         self.replay_journal()?;
-        let (dir, bases) = (log.name.to_string(), self.save_segments(&log.name, i64::MAX)?);
+        let (dir, bases) = (log.name.to_string(), self.save_segments(&log.name)?);
         let end = EndOffset(log.offsets.end);
         self.set_point(log, |_| FlushPoint { start: end, end, ..FlushPoint::default() })?;
         for base in bases {
@@ -137,7 +141,7 @@ impl StoppedDir {
     /// [`StoppedError::Directory`].
     pub fn discard(&mut self, name: &PartitionName, topic: TopicId) -> Result<(), StoppedError> {
         self.replay_journal()?;
-        self.save_segments(name, i64::MAX)?;
+        self.save_segments(name)?;
         self.forget(PartitionKey { topic, partition: name.partition() })?;
         let dir = name.to_string();
         self.disk
@@ -168,11 +172,11 @@ impl StoppedDir {
         Ok(write_small(&*self.disk, &copy, &content)?)
     }
 
-    /// Saves those that begin before an offset, and returns the base offsets of all.
-    fn save_segments(&self, name: &PartitionName, before: i64) -> Result<Vec<i64>, StoppedError> {
+    /// Returns their base offsets.
+    fn save_segments(&self, name: &PartitionName) -> Result<Vec<i64>, StoppedError> {
         let dir = name.to_string();
         let bases = self.segments(&dir)?;
-        for base in bases.iter().filter(|base| **base < before) {
+        for base in &bases {
             let file = self.disk.open(&path(&dir, *base, FileKind::Log, Stage::Live), OpenMode::Read)?;
             self.save(name, *base, &*file, 0..file.length()?)?;
         }
@@ -208,7 +212,7 @@ impl StoppedDir {
         let mut base = loss.offsets.start;
         while base < loss.offsets.end {
             let end = loss.offsets.end.min(base.saturating_add(OFFSETS_MAX));
-            self.remove_indexes(dir, base)?;
+            self.remove_all_indexes(dir, base)?;
             self.write(
                 dir,
                 &segment_file(base, FileKind::Log, Stage::Live),
@@ -239,7 +243,7 @@ impl StoppedDir {
             position = damage.bytes.end;
         }
         parts.push(Part::Copy(&*file, position..file.length()?));
-        self.remove_indexes(&dir, base)?;
+        self.remove_all_indexes(&dir, base)?;
         self.write(&dir, &segment_file(base, FileKind::Log, Stage::Live), &parts, file.modified()?)
     }
 
@@ -264,6 +268,12 @@ impl StoppedDir {
             }
         }
         Ok(dir)
+    }
+
+    /// An abort whose marker is lost would hide its producer's later records. The audit lists the others again.
+    fn remove_all_indexes(&self, dir: &str, base: i64) -> Result<(), DiskError> {
+        remove_if_there(&*self.disk, &path(dir, base, FileKind::TxnIndex, Stage::Live))?;
+        self.remove_indexes(dir, base)
     }
 
     pub(super) fn remove_indexes(&self, dir: &str, base: i64) -> Result<(), DiskError> {

@@ -1,15 +1,15 @@
 //! Decides which damage can be repaired on this node, and repairs it.
 
 use super::examination::Elsewhere;
-use super::tiered::Tiered;
+use super::tiered::tier_of;
 use super::{Examination, StoppedNode, dependents, shell_word};
 use crate::ServerError;
 use base::BrokerId;
 use broker::{MetadataRepair, StoppedCatalog, StoppedMetadata};
 use cluster::config::PRODUCER_ID_FLOOR_KEY;
-use seglog::LogDamage;
 use seglog::dir::JournalFault;
 use seglog::stopped::{StoppedDir, StoppedError, Verified};
+use seglog::{LogDamage, PartitionName};
 use std::path::PathBuf;
 
 const REJOIN: &str = "Move the data directory away, and start the node with an empty one: it copies the metadata and its replicas from the \
@@ -101,34 +101,31 @@ impl StoppedNode {
         how: Repair<'_>,
         mut tell: impl FnMut(Step),
     ) -> Result<(), ServerError> {
-        let (name, tiered) = (log.name.to_string(), Tiered::of(&metadata.image, log));
-        let lost = tiered.as_ref().map_or_else(|| log.clone(), |tiered| tiered.rest(log));
-        let mut lines = Vec::from_iter(tiered.as_ref().filter(|tiered| tiered.start.0 > log.offsets.start).map(|Tiered { start, .. }| {
-let aside = self.nth(at).0.join(StoppedDir::damaged_dir(&log.name));
-format!("{name} reads the records before offset {start} from its tier. Their local copies go to {}: delete them once `ottla storage verify` has passed for the store", aside.display())
-}));
-        lines.extend(self.losses(&lost, at));
-        let is_covered = StoppedMetadata::is_log(&log.name);
-        lines
-            .extend(is_covered.then(|| "the snapshot has these entries, so no metadata are lost".to_owned()));
-        tell(Step::Repairs(lines.join("\n")));
+        let (name, is_covered) = (log.name.to_string(), StoppedMetadata::is_log(&log.name));
         if !is_covered && log.losses.last().is_some_and(|loss| loss.offsets.end == log.offsets.end) {
             tell(Step::Warning(format!(
                 "{name} loses its end. If the machine has also lost power, the last second may have had offsets from {} on, which are used again",
                 log.offsets.end
             )));
         }
+        if let Some(others) =
+            other_brokers(metadata, self.dir.identity().node_id, log).filter(|_| !log.losses.is_empty())
+        {
+            tell(Step::Warning(format!(
+                "before the brokers {others} start again, move their directories {name} away. Otherwise they keep the lost records, and serve them whenever they lead"
+            )));
+        }
+        if let Some(tier) = tier_of(&metadata.image, log) {
+            return self.repair_tiered((log, at), (&metadata.image, tier), how, tell);
+        }
+        let covered =
+            if is_covered { "\nthe snapshot has these entries, so no metadata are lost" } else { "" };
+        tell(Step::Repairs(self.losses(log, at).join("\n") + covered));
+
         let warnings =
             transaction_warning(metadata, log).into_iter().chain(dependents::warning(&metadata.image, &name));
         warnings.for_each(|text| tell(Step::Warning(text)));
-        match tiered {
-            _ if how.is_dry_run => Ok(()),
-            Some(Tiered { tier, start, epoch }) => self
-                .nth_mut(at)
-                .repair_tiered(log, tier.0, (start, epoch))
-                .map_err(|error| self.failure(error)),
-            None => self.repair_log(log, at, &metadata.image),
-        }
+        if how.is_dry_run { Ok(()) } else { self.repair_log(log, at, &metadata.image) }
     }
 
     /// Completes the segments from the journals, so that other programs can read them. Fails if a directory must not be changed.
@@ -219,7 +216,7 @@ format!("{name} reads the records before offset {start} from its tier. Their loc
         files.chain(self.losses(&metadata.log, 0)).collect()
     }
 
-    fn losses(&self, log: &Verified, at: usize) -> Vec<String> {
+    pub(super) fn losses(&self, log: &Verified, at: usize) -> Vec<String> {
         let has_bytes = log.losses.iter().any(|loss| loss.damage.is_some());
         let aside = has_bytes.then(|| {
             format!(
@@ -258,17 +255,21 @@ fn divergence(log: &Verified) -> Option<String> {
     ))
 }
 
+/// The other replicas of a partition, in words.
+fn other_brokers(metadata: &StoppedMetadata, node: i32, log: &Verified) -> Option<String> {
+    let state = metadata.image.topic_by_id(log.topic?)?.partition(log.name.partition())?;
+    let others: Vec<_> = state.replicas.iter().filter(|id| id.0 != node).map(ToString::to_string).collect();
+    (!others.is_empty()).then(|| others.join(", "))
+}
+
 /// Empty batches in one replica would hide records that another has.
 fn other_replicas(metadata: &StoppedMetadata, node: BrokerId, log: &Verified) -> Option<String> {
-    let state = metadata.image.topic_by_id(log.topic?)?.partition(log.name.partition())?;
-    let others: Vec<_> = state.replicas.iter().filter(|id| **id != node).map(ToString::to_string).collect();
-    (!others.is_empty()).then(|| {
+    other_brokers(metadata, node.0, log).map(|others| {
         format!(
             "it has replicas on the brokers {}. If one of them is in sync, move the directory {1} away and start the node, which copies \
              it again. Otherwise copy their directories {1} and {1}.*-replaced to this machine, and repair with --from each of them. \
              Only then add --last-replica {1}, which can delete the lost offsets on all brokers",
-            others.join(", "),
-            log.name
+            others, log.name
         )
     })
 }
@@ -282,7 +283,11 @@ fn transaction_warning(metadata: &StoppedMetadata, log: &Verified) -> Option<Str
             metadata.image.next_producer_id.0
         ));
     }
-    log.has_transactions.then(|| format!(
+    log.has_transactions.then(|| marker_warning(name))
+}
+
+pub(super) fn marker_warning(name: &PartitionName) -> String {
+    format!(
         "{name} has transactions. If a marker is lost, consumers may get aborted records, skip committed ones, or stall: see `ottla txn list --hanging`"
-    ))
+    )
 }

@@ -186,6 +186,20 @@ fn a_repair_names_the_partitions_whose_topic_it_cannot_recover() {
 }
 
 #[test]
+fn a_repair_forgets_the_aborts_of_an_emptied_segment() {
+    let site = Site::new();
+    let node = site.start("data");
+    node.ok("topic create t -p 1");
+    node.transact("t", &[Some(false)]);
+    node.stop();
+    let index = site.path("data/t-0/00000000000000000000.txnindex");
+    assert!(index.exists());
+    site.edit("data/t-0/00000000000000000000.log", Vec::clear);
+    site.says("storage repair data", 0, "t-0 loses offsets 0 to 1");
+    assert!(!index.exists());
+}
+
+#[test]
 fn missing_and_truncated_segments_are_taken_from_a_copy() {
     let site = Site::new();
     let node = site.start("data");

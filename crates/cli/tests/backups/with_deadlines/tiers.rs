@@ -213,14 +213,16 @@ fn a_repair_takes_damaged_records_from_the_tier() {
     let records = node.records("t");
     node.stop();
     site.edit("data/t-0/00000000000000000002.log", |bytes| bytes[70] ^= 1);
-    let said = site.says("storage repair data", 0, "reads the records before offset 3 from its tier");
+    let said = site.says("storage repair data", 0, "reads the damaged records before offset 4 from its tier");
     assert!(!said.contains("loses"), "{said}");
-    assert!(
-        site.files("data/damaged")
-            .keys()
-            .any(|path| path.to_string_lossy().contains("/00000000000000000000."))
-    );
+
     site.start_with("data", &[FAST]).continues("t", &records);
+}
+
+fn remove_segments(site: &Site) {
+    for file in site.files("data/t-0").into_keys().filter(|file| file.to_string_lossy().contains("/000")) {
+        std::fs::remove_file(site.path("").join(file)).unwrap();
+    }
 }
 
 #[test]
@@ -231,10 +233,7 @@ fn the_tier_continues_after_the_loss_of_all_segments() {
     node.ok("topic alter t -c remote.copy.lag.ms=3600000 -c local.retention.ms=3600000");
     node.write("t", 0..5, "lost");
     node.stop();
-    for (file, _) in site.files("data/t-0").iter().filter(|(file, _)| file.to_string_lossy().contains("/000"))
-    {
-        std::fs::remove_file(site.path("").join(file)).unwrap();
-    }
+    remove_segments(&site);
     site.says("storage repair data", 0, "t-0 loses offsets 34 to 38");
     let node = site.start_with("data", &[FAST]);
     node.write("t", 0..1, "after the repair");
@@ -244,6 +243,21 @@ fn the_tier_continues_after_the_loss_of_all_segments() {
     node.ok("topic alter t -c remote.copy.lag.ms=0 -c local.retention.ms=100");
     eventually(|| described(&node), |tier| tier["local_start_offset"] == 40);
     assert!(node.records("t") == before);
+}
+
+#[test]
+fn a_partition_with_transactions_starts_over_at_the_tier_end_after_the_loss_of_all_segments() {
+    let site = Site::new();
+    let node = site.start_with("data", &[FAST]);
+    let records = fill(&node);
+    node.ok("topic alter t -c remote.copy.lag.ms=3600000 -c local.retention.ms=3600000");
+    node.transact("t", &[Some(false)]);
+    node.stop();
+    remove_segments(&site);
+    assert!(site.says("storage repair data", 0, "loses any from offset 34 on").contains("has transactions"));
+    let node = site.start_with("data", &[FAST]);
+    eventually(|| node.extent("t"), Option::is_some);
+    node.continues("t", &records);
 }
 
 #[test]
