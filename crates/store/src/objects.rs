@@ -210,10 +210,9 @@ impl Store {
     /// If the store fails.
     pub async fn put(&self, name: &str, parts: Vec<Bytes>) -> Outcome {
         let payload: PutPayload = parts.into_iter().collect();
-        let write = |client| self.write_with(client, name, payload.clone(), PutMode::Overwrite);
-        let Some(checksums) = &self.0.checksums else { return write(&self.0.client).await.map(drop) };
-        if let Some(with_crc) = checksums.client(&self.path(name)?).await {
-            return write(with_crc).await.map(drop);
+        let write = |client| self.write(client, name, payload.clone(), PutMode::Overwrite);
+        if let Some(client) = self.checked_client(name).await? {
+            return write(client).await.map(drop);
         }
         for _ in 0..ATTEMPTS {
             write(&self.0.client).await?;
@@ -236,20 +235,25 @@ impl Store {
         expected: Option<&Version>,
         content: Bytes,
     ) -> Outcome<Option<Version>> {
-        let mut version = self.replace_once(name, expected, content.clone()).await?;
-        let Some(checksums) = &self.0.checksums else { return Ok(version) };
-        if checksums.client(&self.path(name)?).await.is_some() {
-            return Ok(version);
+        if let Some(client) = self.checked_client(name).await? {
+            return self.replace_once(client, name, expected, content).await;
         }
+        let mut version = self.replace_once(&self.0.client, name, expected, content.clone()).await?;
         for _ in 0..=ATTEMPTS {
             // Other content under the version of this write was corrupted on its way.
             let stored = if version.is_some() { self.get(name).await? } else { None };
             if !stored.is_some_and(|(found, own)| Some(own) == version && found != content) {
                 return Ok(version);
             }
-            version = self.replace_once(name, version.as_ref(), content.clone()).await?;
+            version = self.replace_once(&self.0.client, name, version.as_ref(), content.clone()).await?;
         }
         Err(self.corrupted(name))
+    }
+
+    /// A client whose writes the store checks. Without one, they have to be read back.
+    async fn checked_client(&self, name: &str) -> Outcome<Option<&Arc<dyn ObjectStore>>> {
+        let Some(checksums) = &self.0.checksums else { return Ok(Some(&self.0.client)) };
+        Ok(checksums.client(&self.path(name)?).await)
     }
 
     fn corrupted(&self, name: &str) -> StoreError {
@@ -263,11 +267,12 @@ impl Store {
 
     async fn replace_once(
         &self,
+        client: &Arc<dyn ObjectStore>,
         name: &str,
         expected: Option<&Version>,
         content: Bytes,
     ) -> Outcome<Option<Version>> {
-        let error = match self.write(name, content.clone().into(), mode(expected)).await {
+        let error = match self.write(client, name, content.clone().into(), mode(expected)).await {
             Err(error) if matches!(error.kind, ErrorKind::Conflict | ErrorKind::Unavailable) => error,
             written => return written.map(Some),
         };
@@ -284,10 +289,11 @@ impl Store {
     /// # Errors
     /// If it does not, or fails.
     pub async fn require_conditions(&self, name: &str) -> Outcome {
-        let is_refused = async |expected| match self.write(name, "stale".into(), mode(expected)).await {
-            Err(error) if error.kind == ErrorKind::Conflict => Ok(true),
-            written => written.map(|_| false),
-        };
+        let is_refused =
+            async |expected| match self.write(&self.0.client, name, "stale".into(), mode(expected)).await {
+                Err(error) if error.kind == ErrorKind::Conflict => Ok(true),
+                written => written.map(|_| false),
+            };
         let first = self.replace(name, None, "first".into()).await?;
         let second = self.replace(name, first.as_ref(), "second".into()).await?;
         let are_enforced = second.is_some() && is_refused(first.as_ref()).await? && is_refused(None).await?;
@@ -348,11 +354,7 @@ impl Store {
         Ok(())
     }
 
-    async fn write(&self, name: &str, payload: PutPayload, mode: PutMode) -> Outcome<Version> {
-        self.write_with(&self.0.client, name, payload, mode).await
-    }
-
-    async fn write_with(
+    async fn write(
         &self,
         client: &Arc<dyn ObjectStore>,
         name: &str,
