@@ -131,7 +131,6 @@ impl Replica {
                             && found < fetched.requested.offset.0 =>
                     {
                         hit!(follower_begins_with_the_batch);
-
                         return Ok(Stored::Truncate(Truncation::StartOver(EndOffset(found))));
                     }
                     // A repair of the leader has given up the last records here.

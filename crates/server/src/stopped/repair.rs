@@ -121,7 +121,6 @@ impl StoppedNode {
         let covered =
             if is_covered { "\nthe snapshot has these entries, so no metadata are lost" } else { "" };
         tell(Step::Repairs(self.losses(log, at).join("\n") + covered));
-
         let warnings =
             transaction_warning(metadata, log).into_iter().chain(dependents::warning(&metadata.image, &name));
         warnings.for_each(|text| tell(Step::Warning(text)));

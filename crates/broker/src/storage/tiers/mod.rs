@@ -137,7 +137,6 @@ impl Storage {
             return tiers.urgent.extend(part.hold.map(|_| key));
         }
         place.into_iter().for_each(|place| replica.hold_manifest(place, None));
-
         let nowhere = Place { partition: key.1, ..Place::NONE };
         let machine =
             Partition::new(place.unwrap_or(nowhere), leads_in.filter(|_| place.is_some()), &mut tiers.rng);
