@@ -148,7 +148,8 @@ mod tests {
     /// Producer 7 has an open transaction in partition 0 of `orders`, and producer 8 has none.
     fn fake(coordinator_knows: i64) -> Fake {
         let fake = Fake::new();
-        report(&fake, -1);
+        report(&fake, [40, -1]);
+        fake.after("WritableTxnMarker", |fake| report(fake, [-1, -1]));
         let state = TransactionState {
             transactional_id: "ledger".into(),
             producer_id: coordinator_knows,
@@ -163,7 +164,8 @@ mod tests {
         fake
     }
 
-    fn report(fake: &Fake, first_offset_of_8: i64) {
+    /// `first_offsets` are those of the open transactions of producers 7 and 8.
+    fn report(fake: &Fake, first_offsets: [i64; 2]) {
         let producer = |producer_id, from| ProducerState {
             producer_id,
             last_timestamp: 5,
@@ -171,7 +173,7 @@ mod tests {
             ..Default::default()
         };
         let part = PartitionResponse {
-            active_producers: vec![producer(8, first_offset_of_8), producer(7, 40)],
+            active_producers: vec![producer(8, first_offsets[1]), producer(7, first_offsets[0])],
             ..Default::default()
         };
         let topic = TopicResponse { name: "orders".into(), partitions: vec![part], ..Default::default() };
@@ -182,7 +184,7 @@ mod tests {
     #[test]
     fn a_transaction_that_begins_after_the_coordinators_are_listed_does_not_hang() {
         let fake = fake(7);
-        fake.after("ListTransactionsRequest", |fake| report(fake, 41));
+        fake.after("ListTransactionsRequest", |fake| report(fake, [40, 41]));
         let list = get(&fake.console(ACCESS), "topics/orders/producers");
         assert_eq!((&list["rows"][1]["open_from"], &list["hanging"]), (&json!(41), &json!(0)), "{list}");
     }
@@ -236,5 +238,7 @@ mod tests {
         assert_eq!(plan["transactions"], 1, "both brokers of the fake report it, and it counts once");
         assert_eq!(aborted(&fake(7), &plan), (409, 0), "a coordinator ends it by now");
         assert_eq!(aborted(&hanging, &plan), (200, 1));
+        report(&hanging, [40, -1]);
+        assert_eq!(aborted(&hanging, &plan), (400, 1), "a mirror topic does not store the marker");
     }
 }
