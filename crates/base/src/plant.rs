@@ -67,6 +67,7 @@ bugs! {
     A23 Cluster "Truncate a compacted log after an unclean election instead of copying it again.",
     A24 Cluster "Delete the former files of a damaged replica after its unclean election.",
     A25 Cluster "Let a returning follower keep a log whose divergence is hidden by deleted records.",
+    A26 Cluster "Let a returning follower keep records that a repair of its leader has given up.",
     B1 Node "Continue after a failed fsync.",
     B3 Node "Forget to fsync the directory after a create or rename.",
     B4 Node "Rename a checkpoint that was not flushed.",
@@ -98,6 +99,7 @@ bugs! {
     B37 Node "Add entries to the journal while it is being drained.",
     B38 Node "Stage an append whose response does not wait for a flush.",
     B39 Node "Flush the file system without writing the staged appends.",
+    B40 Node "Repair a log without restoring the transaction markers among its losses.",
     C1 Node "Let a transaction begin in a partition without its coordinator.",
     C2 Node "Let a late request end a later transaction.",
     C3 Node "Accept a late marker of an earlier transaction.",
@@ -236,6 +238,7 @@ bugs! {
     T19 Node "Commit uploads while a failback chooses its cuts.",
     T20 Node "Lower the tier end for a failback without truncating the manifest.",
     T21 Node "Cut a tier in a failback after the first records of a transaction whose marker is removed.",
+    T22 Node "Lead without the lost markers of transactions that span the tier end.",
 }
 
 #[cfg(feature = "sim")]

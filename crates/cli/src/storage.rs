@@ -70,6 +70,9 @@ pub(crate) struct Repair {
     /// Take damaged or missing batches from this copy of a partition's directory. May be repeated, for other partitions.
     #[arg(long, value_name = "COPY")]
     from: Vec<PathBuf>,
+    /// Commit this producer's transaction instead of aborting it, if its outcome is lost. May be repeated.
+    #[arg(long, value_name = "PRODUCER_ID")]
+    commit: Vec<i64>,
 }
 
 const ALL_DIRECTORIES: &str = "give all of log.dirs, separated by commas";
@@ -175,6 +178,7 @@ impl Repair {
             is_dry_run: self.dry_run,
             last_replicas: &self.last_replica,
             copies: &self.from,
+            commits: &self.commit,
         };
         let (found, mut repaired, mut left) = (examine(&node)?, 0, 0);
         if let Some(name) = self.last_replica.iter().find(|name| !found.has(name)) {

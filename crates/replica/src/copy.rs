@@ -46,6 +46,7 @@ impl Replica {
         let mut inner = self.inner();
         inner.check_isr(Acks::All)?;
         inner.check_mirroring(Mirroring::Ends)?;
+        inner.check_settled()?;
         if inner.log.producers().is_empty() || planted!(F3) {
             return Ok(Appended { base: LastOffset(inner.copied_end().0), ..inner.append_nothing(waiter) });
         }

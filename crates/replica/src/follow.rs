@@ -7,9 +7,8 @@ use crate::{Inner, Notice, Replica, Waiter};
 use base::{BrokerId, EndOffset, LeaderEpoch, Now, hit, planted};
 use cluster::config::Durability;
 use cluster::partition::{EpochEnd, Follower, LeaderResponse, Position, Step};
-use seglog::{AppendError, DeleteJob, OpenLogError};
-use std::ops::Range;
-use wire::record::{BatchError, BatchHeader, CheckedBatches};
+use seglog::{AppendError, DeleteJob, OpenLogError, Repairs};
+use wire::record::{BatchError, CheckedBatches};
 
 /// What a follower puts into its next fetch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +32,8 @@ pub struct Fetched<'a> {
     pub high_watermark: EndOffset,
     /// The start of the leader's log.
     pub log_start: EndOffset,
+    /// The gaps that repairs have left in it.
+    pub repairs: Repairs,
     /// Record batches.
     pub records: &'a [u8],
 }
@@ -67,6 +68,8 @@ pub struct Copied {
 pub enum FetchedError {
     /// The batches are damaged, and have to be fetched again (B9).
     Damaged(BatchError),
+    /// A repair has changed one of the two logs at offsets that the follower has, so it has to be copied again (A26).
+    Repaired,
     /// The append failed.
     Append(AppendError),
 }
@@ -118,10 +121,7 @@ impl Replica {
                 Ok(Stored::Nothing)
             }
             Step::Append => {
-                let gap = repaired_gap(fetched);
-                if let Some(gap) = gap.as_ref().filter(|_| inner.is_tiered()) {
-                    inner.log.note_repair(gap.end).map_err(|error| FetchedError::Append(error.into()))?;
-                }
+                inner.compare_repairs(fetched.repairs)?;
                 let log = &inner.log;
                 let batches = match batches {
                     // The leader's log starts within a batch, which the follower has to copy as a whole. Its own records are not
@@ -132,15 +132,6 @@ impl Replica {
                     {
                         hit!(follower_begins_with_the_batch);
                         return Ok(Stored::Truncate(Truncation::StartOver(EndOffset(found))));
-                    }
-                    // A repair of the leader has given up the last records here.
-                    Err(BatchError::OffsetsNotIncreasing { .. }) if let Some(gap) = gap => {
-                        let is_within = gap.start >= log.start();
-                        return Ok(Stored::Truncate(if is_within {
-                            Truncation::To(gap.start)
-                        } else {
-                            Truncation::StartOver(gap.start)
-                        }));
                     }
                     other => other.map_err(FetchedError::Damaged)?,
                 };
@@ -229,15 +220,19 @@ impl Replica {
     }
 }
 
-/// The offsets of the first batch, if a repair has written it in the place of lost records and the request lies within it.
-fn repaired_gap(fetched: &Fetched<'_>) -> Option<Range<EndOffset>> {
-    let header =
-        BatchHeader::decode(fetched.records).ok().filter(|it| it.record_count == 0 && !it.has_producer())?;
-    let gap = EndOffset(header.base_offset)..header.end_offset();
-    (gap.start < fetched.requested.offset && fetched.requested.offset < gap.end).then_some(gap)
-}
-
 impl Inner {
+    /// Adopts the leader's record of repairs before the log reaches their gaps. That waits for the device, once for each repair.
+    fn compare_repairs(&mut self, leaders: Repairs) -> Result<(), FetchedError> {
+        let (own, offsets) = (self.log.repairs(), self.log.start()..self.log.end());
+        if own == leaders || planted!(A26) {
+            return Ok(());
+        }
+        if own.overlaps(&offsets) || leaders.overlaps(&offsets) {
+            return Err(FetchedError::Repaired);
+        }
+        self.log.adopt_repairs(leaders).map_err(|error| FetchedError::Append(error.into()))
+    }
+
     fn copy(
         &mut self,
         batches: Option<&CheckedBatches<'_>>,

@@ -178,6 +178,12 @@ impl Replica {
         read
     }
 
+    /// The gaps that repairs have left in the log.
+    #[must_use]
+    pub fn repairs(&self) -> seglog::Repairs {
+        self.inner().log.repairs()
+    }
+
     /// Where a follower starts over that is behind the start of this log.
     #[must_use]
     pub fn first_batch(&self) -> EndOffset {
@@ -309,6 +315,7 @@ impl Inner {
             is_throttled: false,
             look_up: None,
             needs_download: false,
+            repairs: self.log.repairs(),
         };
         // Such a fetch does not show the follower's progress (A6).
         if read.diverges.is_some() {

@@ -335,7 +335,11 @@ impl Replica {
         let (header, mut inner) = (BatchHeader::decode(records)?, self.inner());
         inner.role.leader().ok_or_else(not_leader)?;
         inner.unwritten.check(&header, now.mono)?;
-        inner.check_isr(acks).inspect_err(|error| inner.unwritten.note(&header, Some(error), now.mono))?;
+        let settled = if header.attributes.is_transactional() { inner.check_settled() } else { Ok(()) };
+        inner
+            .check_isr(acks)
+            .and(settled)
+            .inspect_err(|error| inner.unwritten.note(&header, Some(error), now.mono))?;
         inner.check_is_no_copy()?;
         inner.check_transaction(&checked, verification).map_err(|error| error.with_log_start(log_start))?;
         let appended = inner.append(&checked, Origin::Client { strict: is_strict }, acks, now, waiter);

@@ -89,6 +89,8 @@ pub struct Read {
     pub look_up: Option<LookUp>,
     /// The storage owner has to be told that the read has left downloads for it.
     pub needs_download: bool,
+    /// The gaps that repairs have left in the log.
+    pub repairs: seglog::Repairs,
 }
 
 /// A position in the log.
@@ -176,6 +178,7 @@ impl Replica {
             is_throttled: false,
             look_up: None,
             needs_download: false,
+            repairs: inner.log.repairs(),
         };
         if diverges.is_some() {
             return Ok(read);

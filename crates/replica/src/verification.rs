@@ -165,6 +165,7 @@ impl Replica {
         let batch = CheckedBatches::from_broker(&batch)?;
         let mut inner = self.inner();
         inner.check_isr(Acks::All)?;
+        inner.check_settled()?;
         if !inner.takes_marker(id) {
             return Ok(inner.append_nothing(waiter));
         }

@@ -30,7 +30,7 @@ pub use index::TimePoint;
 pub use log::{
     AppendError, Appended, Candidate, CheckpointDone, CheckpointJob, CopyBound, DeleteJob, Flaw, Inventory,
     Limits, Log, LogConfig, LogCopy, LogDamage, LookUp, LookedUp, MeasureJob, Measured, NonEmpty,
-    OpenLogError, OpenReport, Origin, ReadError, ReadSlice, RecordCodec, RemoveJob, ScannedTimes,
+    OpenLogError, OpenReport, Origin, ReadError, ReadSlice, RecordCodec, RemoveJob, Repairs, ScannedTimes,
     SegmentScrub, SliceEnd, SwapJob, TimeHit, TimeQuery, TimeScan, Truncation, Unsettled, WriteBack,
     batch_times, believable, is_untimed, may_delete, without_empty_in,
 };

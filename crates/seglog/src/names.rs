@@ -37,8 +37,8 @@ pub(crate) const LEADER_EPOCHS: &str = "leader-epoch-checkpoint";
 pub(crate) const QUARANTINE: &str = "damaged-batches";
 /// The id of the tier that has the earlier records of a partition.
 pub const TIER: &str = "remote-tier";
-/// In the directory of a tiered partition: the end of the last gap that a repair has filled.
-pub(crate) const REPAIRED_TO: &str = "repaired-to";
+/// The gaps that repairs have filled in a partition.
+pub(crate) const REPAIRS: &str = "repairs";
 
 /// Kafka's name for the metadata log.
 pub(crate) const METADATA_TOPIC: &str = "__cluster_metadata";

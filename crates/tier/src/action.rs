@@ -5,6 +5,7 @@ use crate::line::Line;
 use crate::manifest::{Manifest, Tail};
 use crate::object::Object;
 use crate::request::Task;
+use crate::settler::Outcome;
 use base::{EndOffset, LeaderEpoch};
 use cluster::tier::{ObjectName, TierAction};
 use std::sync::Arc;
@@ -14,6 +15,8 @@ use std::sync::Arc;
 pub enum Asker {
     /// Deletes local segments, and starts the log over.
     Keeper,
+    /// Finds the outcomes of transactions whose markers are lost.
+    Settler,
     /// Writes manifests.
     Writer,
     /// Reads pages for the writer.
@@ -61,6 +64,9 @@ pub enum Action {
     Drop(EndOffset, Arc<Manifest>),
     /// Start the log over with this state, and call [`Partition::kept`](crate::Partition::kept).
     Restart(Tail),
+    /// Write the lost markers of the transactions that are open at this tier end, and call
+    /// [`Partition::settled`](crate::Partition::settled).
+    Settle(EndOffset, Vec<Outcome>),
     /// Give the replica the committed manifest.
     Publish(Arc<Manifest>),
     /// Step again when the node has room for a data object.

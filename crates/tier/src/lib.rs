@@ -23,6 +23,7 @@ mod object;
 mod partition;
 mod purger;
 mod request;
+mod settler;
 mod situation;
 mod writer;
 
@@ -40,4 +41,5 @@ pub use object::{Block, Downloaded, Footer, Object};
 pub use partition::Partition;
 pub use purger::Purger;
 pub use request::{Answer, Failure, FailureKind, Operation, Request, Response, Task};
+pub use settler::Outcome;
 pub use situation::{Facts, Settings, Situation, Sizes};

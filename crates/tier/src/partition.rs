@@ -5,6 +5,7 @@ use crate::compaction_step::CompactionDone;
 use crate::keeper::Keeper;
 use crate::names::Place;
 use crate::request::{Answer, Failure};
+use crate::settler::Settler;
 use crate::situation::Situation;
 use crate::writer::Writer;
 use base::{Instant, LeaderEpoch, Rng};
@@ -13,6 +14,7 @@ use base::{Instant, LeaderEpoch, Rng};
 #[derive(Debug)]
 pub struct Partition {
     keeper: Keeper,
+    settler: Settler,
     writer: Option<Box<Writer>>,
 }
 
@@ -22,6 +24,7 @@ impl Partition {
     pub fn new(place: Place, leads_in: Option<LeaderEpoch>, rng: &mut Rng) -> Self {
         Self {
             keeper: Keeper::default(),
+            settler: Settler::default(),
             writer: leads_in.map(|epoch| Box::new(Writer::new(place, epoch, rng.next_u64()))),
         }
     }
@@ -30,6 +33,7 @@ impl Partition {
     pub fn step(&mut self, situation: &Situation<'_>) -> Vec<Action> {
         let mut actions = Vec::new();
         self.keeper.step(situation, &mut Outbox(&mut actions));
+        self.settler.step(situation, &mut Outbox(&mut actions));
         if let Some(writer) = &mut self.writer {
             writer.step(situation, &mut Outbox(&mut actions));
         }
@@ -40,6 +44,7 @@ impl Partition {
     pub fn answered(&mut self, asker: Asker, result: Result<Answer, Failure>, now: Instant) {
         match (asker, &mut self.writer) {
             (Asker::Keeper, _) => self.keeper.answered(result, now),
+            (Asker::Settler, _) => self.settler.answered(result, now),
             (_, Some(writer)) => writer.answered(asker, result, now),
             (_, None) => {}
         }
@@ -62,6 +67,11 @@ impl Partition {
         self.keeper.kept(result, now);
     }
 
+    /// Lost markers have been written.
+    pub fn settled(&mut self, result: Result<(), Failure>, now: Instant) {
+        self.settler.settled(result, now);
+    }
+
     /// The store may have lost objects, which the leader has to find out.
     pub fn suspect_store(&mut self) {
         self.writer.iter_mut().for_each(|writer| writer.collector.sweep_soon());
@@ -81,6 +91,11 @@ impl Partition {
 
     /// What fails at present.
     pub fn failures(&self) -> impl Iterator<Item = &Failure> {
-        self.keeper.line.failure.iter().chain(self.writer.iter().flat_map(|writer| writer.failures()))
+        self.keeper
+            .line
+            .failure
+            .iter()
+            .chain(&self.settler.line.failure)
+            .chain(self.writer.iter().flat_map(|writer| writer.failures()))
     }
 }

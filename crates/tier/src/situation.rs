@@ -66,6 +66,8 @@ pub struct Facts {
     pub droppable_to: EndOffset,
     /// The log has to start over at the tier end.
     pub must_restart: bool,
+    /// The leader may have lost the markers of uploaded transactions.
+    pub must_settle: bool,
     /// The replica has deleted records because this tier has them.
     pub relies: bool,
     /// Its disk is filling.

@@ -5,6 +5,7 @@ use base::{BrokerId, PartitionIndex, TopicId, Uuid};
 use bytes::{Buf as _, BufMut as _, Bytes};
 use cluster::load::{LARGEST_MAX, Load, Room};
 use cluster::traffic::{BUSIEST_MAX, Key, Traffic};
+use seglog::Repairs;
 use wire::UnknownTags;
 
 /// In a PeerHello request, without content: the link only tries whether the node is accepted.
@@ -25,6 +26,8 @@ const UNVERIFIED: u32 = 10_002;
 const LOAD: u32 = 10_003;
 /// Likewise: the rate of the unlisted partitions, then the topic id, partition and rate of the busiest.
 const TRAFFIC: u32 = 10_007;
+/// In a partition of a Fetch response to a follower: the gaps that repairs have left in the leader's log, if any.
+const REPAIRS: u32 = 10_008;
 
 /// The size of a health probe and of its response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,6 +105,14 @@ pub(crate) fn traffic(tags: &UnknownTags) -> Option<Traffic> {
     let mut content = &find(tags, TRAFFIC)?[..];
     let rest = content.try_get_u64().ok()?;
     Some(Traffic { rest, busiest: decode_figures(content).take(BUSIEST_MAX).collect() })
+}
+
+pub(crate) fn of_repairs(repairs: Repairs) -> UnknownTags {
+    with(UnknownTags::default(), REPAIRS, (repairs != Repairs::default()).then(|| repairs.encode().into()))
+}
+
+pub(crate) fn repairs(tags: &UnknownTags) -> Repairs {
+    find(tags, REPAIRS).map(|content| Repairs::decode(content)).unwrap_or_default()
 }
 
 fn encode_figures(head: &[u64], by_partition: &[(Key, u64)]) -> Vec<u8> {

@@ -8,6 +8,7 @@ use crate::node::job::ColdRange;
 use crate::node::mail::StorageMail;
 use crate::node::request::{EncodedFrame, Fragment};
 use crate::node::view::{BrokerEndpoint, View};
+use crate::peer::tags;
 use crate::protocol::fetch::Fetch;
 use crate::protocol::{Access, Api, Malformed, frame};
 use base::{BrokerId, EndOffset, LeaderEpoch, Now, PartitionIndex, hit};
@@ -93,7 +94,10 @@ pub(crate) fn read_partitions(
         if reader.is_due(*part) {
             read_partition(view, reader, waiting, *part, &mut found, (now, is_held, fx));
         } else if let Some(place) = reader.partition(*part) {
-            let data = data(&place.wanted, waiting.isolation, place.last_read, None, Vec::new());
+            let mut data = data(&place.wanted, waiting.isolation, place.last_read, None, Vec::new());
+            if let Some(replica) = waiting.follower.and_then(|_| place.replica.upgrade()) {
+                data.unknown_tags = tags::of_repairs(replica.repairs());
+            }
             found.parts.push(PartitionResult { part: *part, data, slice: None, is_throttled: false });
         }
     }
@@ -160,7 +164,10 @@ fn read_partition(
         None if !read.waits && !request.whole_batch => found.available += request.bytes_max,
         None => {}
     }
-    let data = data(wanted, waiting.isolation, offsets, slice.as_ref(), read.aborted);
+    let mut data = data(wanted, waiting.isolation, offsets, slice.as_ref(), read.aborted);
+    if follower.is_some() {
+        data.unknown_tags = tags::of_repairs(read.repairs);
+    }
     reader.found(part, &replica);
     reader.was_read(part, offsets, read.seen_bytes, read.waits);
     found.sources.extend(slice.as_ref().filter(|_| follower.is_none()).map(|slice| (replica, slice.length)));

@@ -449,6 +449,7 @@ impl Fetcher {
             diverging: (diverging.end >= EndOffset::ZERO).then_some(diverging),
             high_watermark: EndOffset(data.high_watermark),
             log_start: EndOffset(data.log_start_offset),
+            repairs: crate::peer::tags::repairs(&data.unknown_tags),
             records,
         };
         match partition.replica.store_fetched(&fetched, cx.now) {
@@ -547,7 +548,7 @@ impl Context<'_> {
         self.fx.with_replica(|fx| self.shared.data_dir.copied(replica, copied, self.now, fx));
     }
 
-    fn failed(&mut self, replica: &Replica, error: &FetchedError) {
+    fn failed(&mut self, replica: &Arc<Replica>, error: &FetchedError) {
         let (name, index) = (&replica.name, replica.index);
         match error {
             FetchedError::Damaged(error) => {
@@ -556,6 +557,7 @@ impl Context<'_> {
                     format!("Replica {name}-{index}: the leader sent a damaged batch: {error}"),
                 );
             }
+            FetchedError::Repaired => self.fx.send(crate::node::mail::StorageMail::Repaired(replica.clone())),
             FetchedError::Append(seglog::AppendError::ShuttingDown) => {}
             FetchedError::Append(error) => {
                 self.fx.log(Level::Warn, format!("Replica {name}-{index}: append failed: {error}"));

@@ -239,3 +239,41 @@ fn without_their_rules_replicas_would_differ_after_an_unclean_election() {
     assert_caught(Bug::A22, a_deletion_before_an_unclean_election_does_not_apply_to_later_records);
     assert_caught(Bug::A23, a_compaction_before_an_unclean_election_costs_no_key);
 }
+
+#[test]
+fn replicas_agree_after_a_repair_whichever_returns_first() {
+    for (order, expected) in [([2, 3, 4], 9), ([3, 2, 4], 10)] {
+        let mut site = Site::start(&[
+            "process.roles=controller",
+            "process.roles=broker",
+            "process.roles=broker",
+            "process.roles=broker",
+        ]);
+        site.via = 2;
+        assert_eq!(
+            site.create("t", &[2, 3, 4], &format!("{UNCLEAN} min.insync.replicas=1 segment.ms=100")),
+            0
+        );
+        (0..10).for_each(|_| site.fill(1, 10).run(2_000));
+        [4, 3, 2].into_iter().for_each(|id| site.take_down(id));
+        site.lose_and_repair(2, 4..5);
+        // The last one copies from a replica that was not repaired itself.
+        site.bring_up(order[0]);
+        site.run(5_000);
+        site.bring_up(order[1]);
+        site.run(15_000);
+        site.take_down(order[0]);
+        site.via = order[1];
+        assert_eq!(site.count(), expected, "{order:?}");
+        site.bring_up(order[2]);
+        site.run(15_000);
+        site.take_down(order[1]);
+        site.via = order[2];
+        assert_eq!((site.count(), site.has_logged("has left a gap")), (expected, true), "{order:?}");
+    }
+}
+
+#[test]
+fn without_the_rule_replicas_would_differ_after_a_repair() {
+    base::plant::assert_caught(base::plant::Bug::A26, replicas_agree_after_a_repair_whichever_returns_first);
+}

@@ -49,6 +49,21 @@ impl Site {
         self.run(11_000);
     }
 
+    /// Removes the segments of `t-0` with these base offsets and all files beside them, and repairs the log.
+    pub(super) fn lose_and_repair(&self, id: usize, bases: impl std::ops::RangeBounds<i64>) {
+        let disk = self.disk(id);
+        let is_lost = |name: &String| {
+            name.get(..20).and_then(|base| base.parse().ok()).is_some_and(|base| bases.contains(&base))
+        };
+        for file in disk.list("t-0").unwrap().into_iter().map(|file| file.name).filter(is_lost) {
+            disk.remove(&format!("t-0/{file}")).unwrap();
+        }
+        let mut dir = seglog::stopped::StoppedDir::open(std::sync::Arc::new(disk.clone())).unwrap();
+        let log = dir.verify(&seglog::PartitionName::parse("t-0").unwrap(), |_| {}).unwrap();
+        assert!(!log.losses.is_empty());
+        dir.repair(&log).unwrap();
+    }
+
     pub(super) fn bring_up(&mut self, id: usize) {
         self.cluster.start(id);
         self.all_serve();

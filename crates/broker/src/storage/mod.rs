@@ -168,6 +168,7 @@ impl Storage {
             StorageMail::Reopen(replica) => self.reopen(&replica, Fate::Reopen, now, fx),
             StorageMail::CopyAgain(replica, epoch) => self.copy_again(&replica, epoch, now, fx),
             StorageMail::Damaged(replica) => self.damaged(&replica, fx),
+            StorageMail::Repaired(replica) => self.differs_after_repair(&replica, fx),
             StorageMail::Tier(replica) => self.tiers.hurry((replica.topic, replica.index)),
             StorageMail::Object(ticket, result) => self.object_answered(ticket, result, now, fx),
         }

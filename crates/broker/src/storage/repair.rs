@@ -85,6 +85,19 @@ impl Storage {
         }
     }
 
+    /// The follower may be in the ISR, so the controller has to remove it before it is replaced (rule A26).
+    pub(super) fn differs_after_repair(&mut self, replica: &Arc<Replica>, fx: &mut Effects) {
+        let key = (replica.topic, replica.index);
+        if self.is_open(replica) && self.damage.open.insert(key) {
+            let name = self.name_of(key);
+            let text = format!(
+                "Replica {name} is copied again: `ottla storage repair` has left a gap in its log or in its leader's"
+            );
+            fx.log(Level::Warn, text);
+            self.damage.add(key);
+        }
+    }
+
     /// The scrubber has found no damage in a partition. Retention may have deleted the damaged batch.
     pub(super) fn found_whole(&mut self, replica: &Arc<Replica>, fx: &mut Effects) {
         let key = (replica.topic, replica.index);

@@ -1,6 +1,7 @@
 //! A replica of a tiered partition has two starts. Its local start is that of its files, and its log start is in the metadata.
 
 mod local;
+mod markers;
 mod reads;
 mod survey;
 mod upload;
@@ -65,6 +66,8 @@ struct Duty {
     leader_start: EndOffset,
     /// The leader has sent this follower to the tier.
     is_sent_to_tier: bool,
+    /// The end of the log when the leader had written the markers that it lacked.
+    settled_at: Option<EndOffset>,
     /// Records before this offset may be uploaded.
     stable_end: EndOffset,
     /// A last stable offset, which counts once the high watermark beside it is flushed.
@@ -183,7 +186,7 @@ impl Inner {
 
     /// Before this offset, the store has records that a repair may have removed from the log.
     pub(crate) fn repaired_end(&self) -> EndOffset {
-        self.point().map_or(EndOffset::ZERO, |point| self.log.repaired_to().min(point.end))
+        self.point().map_or(EndOffset::ZERO, |point| self.log.repairs().end.min(point.end))
     }
 
     /// Whether compaction must leave the local segments alone: it would drop a tombstone whose old value is in the store.

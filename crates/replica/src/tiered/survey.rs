@@ -158,6 +158,7 @@ impl Inner {
             wanted_start: self.tier.as_ref().map_or(EndOffset::ZERO, |tier| tier.duty.wanted_start),
             droppable_to: replaced.unwrap_or_default().max(self.repaired_end()),
             must_restart: self.must_restart(),
+            must_settle: self.must_settle(),
             relies: self.relies(),
             is_pressed: pressure != Pressure::None,
         })
@@ -166,15 +167,17 @@ impl Inner {
     /// A transaction is uploaded only after its marker is committed and flushed.
     fn stable_end(&mut self) -> EndOffset {
         let (flushed, latest) = (self.log.flushed(), (self.last_stable_offset(), self.high_watermark()));
-        let leads = self.role.leader().is_some() && !self.log.is_compacting();
+        let leads = self.role.leader().is_some() && !self.log.is_compacting() && !self.must_settle();
         let Some(duty) = self.tier.as_mut().filter(|_| leads).map(|tier| &mut tier.duty) else {
             return EndOffset::ZERO;
         };
-        let flushed = [Some(latest), duty.unflushed].into_iter().flatten().find(|(_, end)| *end <= flushed);
+        let is_durable = duty.settled_at.unwrap_or_default()..=flushed;
+        let flushed =
+            [Some(latest), duty.unflushed].into_iter().flatten().find(|(_, end)| is_durable.contains(end));
         if let Some((stable, _)) = flushed {
             (duty.stable_end, duty.unflushed) = (duty.stable_end.max(stable), None);
         }
-        duty.unflushed.get_or_insert(latest);
+        duty.unflushed = duty.unflushed.filter(|(_, end)| end >= is_durable.start()).or(Some(latest));
         duty.stable_end
     }
 }

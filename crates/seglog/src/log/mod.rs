@@ -22,6 +22,7 @@ mod quarantine;
 mod read;
 mod recover;
 mod relocate;
+mod repairs;
 mod retention;
 mod scrub;
 mod search;
@@ -51,11 +52,11 @@ pub use open::{OpenReport, Truncation};
 pub use quarantine::Flaw;
 pub use read::{ReadSlice, SliceEnd};
 pub use relocate::{CopyBound, LogCopy};
+pub use repairs::Repairs;
 pub use retention::{Candidate, DeleteJob, Limits, RemoveJob, believable, may_delete};
 pub use scrub::SegmentScrub;
 pub use search::{TimeHit, batch_times};
 pub(crate) use search::{read_batch, read_records};
-pub(crate) use tier::raise_repaired_to;
 pub use unlinked::WriteBack;
 pub use unsettled::Unsettled;
 pub use untimed::is_untimed;
@@ -119,7 +120,7 @@ pub struct Log {
     are_ends_checked: bool,
     /// The end of the last segment that an inventory has found missing or truncated.
     incomplete_to: EndOffset,
-    repaired_to: EndOffset,
+    repairs: Repairs,
     unlinked: Option<unlinked::Unlinked>,
     /// A truncation has failed, and may have removed the files of segments that are still here.
     is_half_cut: bool,

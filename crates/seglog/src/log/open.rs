@@ -13,7 +13,7 @@ use crate::disk::{Disk, DiskErrorKind};
 use crate::durable::{read_small, remove_if_there, sync_parent};
 use crate::epochs::EpochCache;
 use crate::names::{
-    FileKind, LEADER_EPOCHS, PartitionName, QUARANTINE, REPAIRED_TO, Stage, TIER, parse_segment_file,
+    FileKind, LEADER_EPOCHS, PartitionName, QUARANTINE, REPAIRS, Stage, TIER, parse_segment_file,
 };
 use crate::producer::{self, ProducerStates};
 use crate::scan::{HeaderScan, read_marker};
@@ -59,6 +59,7 @@ pub(super) struct Listing {
     has_swaps: bool,
     has_quarantine: bool,
     has_tier: bool,
+    has_repairs: bool,
 }
 
 impl Log {
@@ -154,6 +155,9 @@ impl Log {
         }
         if listing.has_tier {
             log.load_tier()?;
+        }
+        if listing.has_repairs {
+            log.repairs = super::Repairs::read(&**log.dir.disk(), &log.path)?;
         }
         log.load_epochs(&epochs)?;
         log.check_last_epoch(point.unwrap_or_default())?;
@@ -353,7 +357,8 @@ impl Listing {
                 Some((_, FileKind::Log, Stage::Swap)) => listing.has_swaps = true,
                 Some(_) => listing.leftovers.push(path()),
                 None if entry.name.ends_with(".tmp") => listing.leftovers.push(path()),
-                None if entry.name == TIER || entry.name == REPAIRED_TO => listing.has_tier = true,
+                None if entry.name == TIER => listing.has_tier = true,
+                None if entry.name == REPAIRS => listing.has_repairs = true,
                 None => listing.has_quarantine |= entry.name == QUARANTINE,
             }
         }

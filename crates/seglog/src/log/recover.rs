@@ -407,7 +407,7 @@ impl<'d> Recovery<'d> {
             tier: None,
             are_ends_checked: false,
             incomplete_to: EndOffset::ZERO,
-            repaired_to: EndOffset::ZERO,
+            repairs: super::Repairs::default(),
             unlinked: None,
             stream: super::stream::Stream::default(),
             is_half_cut: false,

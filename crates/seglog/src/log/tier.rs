@@ -1,44 +1,12 @@
 //! What tiered storage needs of a log: the mark that it relies on a tier, and the sizes and ages of its segments.
 
 use super::{Candidate, Log, ReadError};
-use crate::disk::{Disk, DiskError};
+use crate::disk::DiskError;
 use crate::durable::{read_small, write_small};
-use crate::names::{REPAIRED_TO, TIER};
+use crate::names::TIER;
 use base::{EndOffset, Timestamp, Uuid};
 
-/// A damaged file makes the whole tier take precedence.
-fn read_repaired_to(disk: &dyn Disk, dir: &str) -> Result<EndOffset, DiskError> {
-    let content = read_small(disk, &format!("{dir}/{REPAIRED_TO}"))?;
-    Ok(EndOffset(
-        content.map_or(0, |bytes| String::from_utf8_lossy(&bytes).trim().parse().unwrap_or(i64::MAX)),
-    ))
-}
-
-/// Raises [`Log::repaired_to`] of the log in a directory. Waits for the device.
-pub(crate) fn raise_repaired_to(disk: &dyn Disk, dir: &str, end: EndOffset) -> Result<(), DiskError> {
-    let end = end.max(read_repaired_to(disk, dir)?);
-    write_small(disk, &format!("{dir}/{REPAIRED_TO}"), format!("{end}\n").as_bytes())
-}
-
 impl Log {
-    /// Before this offset, the log may have empty batches in the place of uploaded records, or lack transaction markers. Its tier
-    /// takes precedence there.
-    #[must_use]
-    pub const fn repaired_to(&self) -> EndOffset {
-        self.repaired_to
-    }
-
-    /// Raises it. Waits for the device.
-    ///
-    /// # Errors
-    /// As the disk.
-    pub fn note_repair(&mut self, end: EndOffset) -> Result<(), DiskError> {
-        let write = || raise_repaired_to(&**self.dir.disk(), &self.path, end);
-        self.dir.fence_on_error(self.checkpoint.lease().hold_if_there(write))?;
-        self.repaired_to = self.repaired_to.max(end);
-        Ok(())
-    }
-
     /// The tier that has the records before the start, if any were deleted in reliance on one.
     #[must_use]
     pub const fn tier(&self) -> Option<Uuid> {
@@ -68,7 +36,7 @@ impl Log {
     pub(super) fn load_tier(&mut self) -> Result<(), DiskError> {
         let content = read_small(&**self.dir.disk(), &format!("{}/{TIER}", self.path))?;
         self.tier = content.map(|bytes| String::from_utf8_lossy(&bytes).trim().parse().unwrap_or(Uuid::ZERO));
-        self.repaired_to = read_repaired_to(&**self.dir.disk(), &self.path)?;
+
         Ok(())
     }
 

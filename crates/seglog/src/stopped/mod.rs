@@ -2,6 +2,9 @@
 
 mod journal;
 mod lineage;
+#[cfg(test)]
+mod marker_tests;
+mod markers;
 mod patch;
 mod refill;
 mod repair;
@@ -10,7 +13,9 @@ mod tests;
 mod walk;
 
 pub use lineage::Lineage;
+pub use markers::LostMarker;
 pub use refill::Refill;
+pub use repair::Filling;
 
 use crate::dir::{
     FlushPoint, FlushPoints, Journaled, LogDir, OpenDirError, PartitionKey, check_format, topic_in,

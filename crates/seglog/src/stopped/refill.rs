@@ -101,7 +101,10 @@ impl StoppedDir {
             let file = copy.open(file, OpenMode::Read)?;
             remove_if_there(&*self.disk, &path(&dir, offsets.start, FileKind::TxnIndex, Stage::Live))?;
             self.remove_indexes(&dir, offsets.start)?;
-            let parts = [Part::Copy(&*file, bytes.clone()), Part::Empty(*end..offsets.end, *epoch, None)];
+            let parts = [
+                Part::Copy(&*file, bytes.clone()),
+                Part::Gap(*end..offsets.end, *epoch, super::Filling::default()),
+            ];
             self.write(
                 &dir,
                 &segment_file(offsets.start, FileKind::Log, Stage::Live),

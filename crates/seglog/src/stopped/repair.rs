@@ -2,15 +2,17 @@
 //!
 //! Each step replaces one file, and damaged bytes are copied aside before it. An interrupted repair can be run again.
 
-use super::{Loss, StoppedDir, StoppedError, Verified};
+use super::{Loss, LostMarker, StoppedDir, StoppedError, Verified};
 use crate::dir::{FlushPoint, FlushPoints, Indexed, PartitionKey};
 use crate::disk::{DiskError, DiskErrorKind, DiskFile, OpenMode};
 use crate::durable::{read_small, remove_if_there, write_small};
-use crate::log::raise_repaired_to;
-use crate::names::{DAMAGED, FileKind, PARTITION_METADATA, PartitionName, Stage, segment_file};
+use crate::log::Repairs;
+use crate::names::{
+    DAMAGED, FileKind, PARTITION_METADATA, PartitionName, Stage, parse_segment_file, segment_file,
+};
 use crate::segment::path;
 use base::{EndOffset, LeaderEpoch, Timestamp, TopicId, planted};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::IoSlice;
 use std::ops::Range;
 use wire::record::{BatchBuilder, BatchMeta, RecordFields, crc32c};
@@ -19,13 +21,21 @@ const COPY_BYTES: usize = 1 << 20;
 /// The most offsets of an empty batch and of its segment.
 const OFFSETS_MAX: i64 = 1 << 30;
 
-/// A record that takes the first offset of each loss, for readers that must not mistake the gap for compaction.
-type Notice<'a> = Option<&'a RecordFields<'a>>;
+/// What a repair puts into the gaps, besides empty batches.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Filling<'a> {
+    /// The result of [`StoppedDir::lost_markers`].
+    pub markers: &'a [LostMarker],
+    /// A record for each gap, for readers that must not mistake it for compaction.
+    pub notice: Option<&'a RecordFields<'a>>,
+    /// The end of the log's tier, and the leader epoch there.
+    pub tier_end: Option<(EndOffset, LeaderEpoch)>,
+}
 
 /// A part of a new file.
 pub(super) enum Part<'f> {
     Copy(&'f dyn DiskFile, Range<u64>),
-    Empty(Range<i64>, i32, Notice<'f>),
+    Gap(Range<i64>, i32, Filling<'f>),
 }
 
 impl StoppedDir {
@@ -40,17 +50,23 @@ impl StoppedDir {
     /// # Errors
     /// [`StoppedError::Directory`].
     pub fn repair(&mut self, log: &Verified) -> Result<(), StoppedError> {
-        self.repair_with_notice(log, None)
+        self.repair_with(log, Filling { markers: &self.lost_markers(log)?, ..Filling::default() })
     }
 
-    /// The same, with a record at the first offset of each gap.
+    /// The same with what the caller has chosen for the gaps.
     ///
     /// # Errors
     /// [`StoppedError::Directory`].
-    pub fn repair_with_notice(&mut self, log: &Verified, notice: Notice<'_>) -> Result<(), StoppedError> {
+    pub fn repair_with(&mut self, log: &Verified, filling: Filling<'_>) -> Result<(), StoppedError> {
         self.replay_journal()?;
         let (dir, mut damaged) = (log.name.to_string(), BTreeMap::<i64, Vec<&Loss>>::new());
         let bases = self.segments(&dir)?;
+        // First, so that an interrupted repair leaves no gap that hides the records of a tier or of another replica.
+        let repairs = Repairs::read(&*self.disk, &dir)?;
+        let gaps = log.losses.iter().map(|loss| &loss.offsets).filter(|offsets| !offsets.is_empty());
+        Some(gaps.fold(repairs, Repairs::with))
+            .filter(|new| *new != repairs)
+            .map_or(Ok(()), |new| new.write(&*self.disk, &dir))?;
         // Indexes are built again from the new segments.
         self.set_point(log, |point| FlushPoint {
             indexed: Indexed::default(),
@@ -67,47 +83,36 @@ impl StoppedDir {
                 }
                 (Some(damage), _) => damaged.entry(damage.segment).or_default().push(loss),
                 (None, Some(before)) => {
-                    self.fill(&dir, loss, &path(&dir, *before, FileKind::Log, Stage::Live), notice)?
+                    self.fill(&dir, loss, &path(&dir, *before, FileKind::Log, Stage::Live), filling)?
+                }
+                // A later start could leave offsets that are neither in the tier nor in the log.
+                (None, None) if filling.tier_end.is_some() => {
+                    self.fill(&dir, loss, &format!("{dir}/{PARTITION_METADATA}"), filling)?
                 }
                 (None, None) => {
                     self.set_point(log, |point| FlushPoint { start: EndOffset(loss.offsets.end), ..point })?
                 }
             }
         }
-        damaged.iter().try_for_each(|(base, losses)| self.rewrite(&log.name, *base, losses, notice))?;
+        damaged.iter().try_for_each(|(base, losses)| self.rewrite(&log.name, *base, losses, filling))?;
         Ok(())
     }
 
-    /// The same for a tiered log, whose tier then takes precedence up to the last loss. The tier ends at `tier_end`, in `epoch`.
+    /// Removes the producer snapshots after an offset, so that the next start takes the open transactions from the log. Waits for the
+    /// device.
     ///
     /// # Errors
     /// [`StoppedError::Directory`].
-    pub fn repair_tiered(
-        &mut self,
-        log: &Verified,
-        (tier_end, epoch): (EndOffset, LeaderEpoch),
-    ) -> Result<(), StoppedError> {
-        self.replay_journal()?;
-        let dir = log.name.to_string();
-        // In the other order, an interrupted repair would leave empty batches that hide the tier's records.
-        raise_repaired_to(
-            &*self.disk,
-            &dir,
-            EndOffset(log.losses.last().map_or(0, |loss| loss.offsets.end)),
-        )?;
-        let (mut rest, bases) = (log.clone(), self.segments(&dir)?);
-        for loss in rest.losses.iter_mut().filter(|loss| loss.offsets.end >= tier_end.0) {
-            loss.epoch = loss.epoch.max(epoch.0);
+    pub fn remove_snapshots_after(&self, name: &PartitionName, offset: i64) -> Result<(), StoppedError> {
+        let dir = name.to_string();
+        for entry in self.disk.list(&dir)? {
+            if parse_segment_file(&entry.name)
+                .is_some_and(|(at, kind, _)| kind == FileKind::Snapshot && at > offset)
+            {
+                self.disk.remove(&format!("{dir}/{}", entry.name))?;
+            }
         }
-        // A later start could leave offsets that are neither in the tier nor in the log.
-        let is_first = |loss: &mut Loss| {
-            loss.damage.is_none() && bases.first().is_none_or(|base| *base > loss.offsets.start)
-        };
-        let first = Vec::from_iter(rest.losses.extract_if(.., is_first));
-        self.repair(&rest)?;
-        Ok(first
-            .iter()
-            .try_for_each(|loss| self.fill(&dir, loss, &format!("{dir}/{PARTITION_METADATA}"), None))?)
+        Ok(self.disk.sync_dir(&dir)?)
     }
 
     /// Whether a log has transactions, or may have had some among its losses.
@@ -207,7 +212,7 @@ impl StoppedDir {
     }
 
     /// New segments for missing offsets. Retention takes them for as old as the file `before`.
-    fn fill(&self, dir: &str, loss: &Loss, before: &str, notice: Notice<'_>) -> Result<(), DiskError> {
+    fn fill(&self, dir: &str, loss: &Loss, before: &str, filling: Filling<'_>) -> Result<(), DiskError> {
         let modified = self.disk.open(before, OpenMode::Read)?.modified()?;
         let mut base = loss.offsets.start;
         while base < loss.offsets.end {
@@ -216,7 +221,7 @@ impl StoppedDir {
             self.write(
                 dir,
                 &segment_file(base, FileKind::Log, Stage::Live),
-                &[Part::Empty(base..end, loss.epoch, notice)],
+                &[Part::Gap(base..end, loss.epoch, filling)],
                 modified,
             )?;
             base = end;
@@ -229,7 +234,7 @@ impl StoppedDir {
         name: &PartitionName,
         base: i64,
         losses: &[&Loss],
-        notice: Notice<'_>,
+        filling: Filling<'_>,
     ) -> Result<(), DiskError> {
         let dir = name.to_string();
         let file = self.disk.open(&path(&dir, base, FileKind::Log, Stage::Live), OpenMode::Read)?;
@@ -238,7 +243,7 @@ impl StoppedDir {
             self.save(name, loss.offsets.start, &*file, damage.bytes.clone())?;
             parts.extend([
                 Part::Copy(&*file, position..damage.bytes.start),
-                Part::Empty(loss.offsets.clone(), loss.epoch, notice),
+                Part::Gap(loss.offsets.clone(), loss.epoch, filling),
             ]);
             position = damage.bytes.end;
         }
@@ -270,10 +275,12 @@ impl StoppedDir {
         Ok(dir)
     }
 
-    /// An abort whose marker is lost would hide its producer's later records. The audit lists the others again.
+    /// An abort that is lost with all of its records would hide its producer's later ones. The audit lists the others again.
+    /// The transaction index goes last: beside an offset index, its absence means that there were no aborts.
     fn remove_all_indexes(&self, dir: &str, base: i64) -> Result<(), DiskError> {
+        self.remove_indexes(dir, base)?;
         remove_if_there(&*self.disk, &path(dir, base, FileKind::TxnIndex, Stage::Live))?;
-        self.remove_indexes(dir, base)
+        self.disk.sync_dir(dir)
     }
 
     pub(super) fn remove_indexes(&self, dir: &str, base: i64) -> Result<(), DiskError> {
@@ -318,19 +325,34 @@ impl Part<'_> {
                     put(&buffer[..read])?;
                 }
             }
-            Self::Empty(offsets, ..) if offsets.is_empty() => {}
-            Self::Empty(offsets, epoch, notice) => {
-                let meta = BatchMeta {
-                    base_offset: offsets.start,
-                    partition_leader_epoch: *epoch,
-                    ..BatchMeta::default()
-                };
-                let mut batch = BatchBuilder::new(meta);
-                notice.iter().for_each(|record| batch.push(record));
-                batch.extend_to(i32::try_from(offsets.end - 1 - offsets.start).unwrap_or(i32::MAX));
-                put(&batch.finish())?;
-            }
+            Self::Gap(offsets, epoch, filling) => put(&filling.batches(offsets, *epoch))?,
         }
         Ok(at)
+    }
+}
+
+impl Filling<'_> {
+    /// No batch spans the tier end, because a new replica begins there.
+    fn batches(&self, gap: &Range<i64>, epoch: i32) -> Vec<u8> {
+        let markers = self.markers.iter().filter_map(|marker| Some((marker.offset?, marker)));
+        let markers: BTreeMap<_, _> = markers.filter(|(at, _)| gap.contains(at) && !planted!(B40)).collect();
+        let mut bounds = BTreeSet::from([gap.start, gap.end.max(gap.start)]);
+        bounds.extend(markers.keys().flat_map(|at| [*at, at + 1]));
+        bounds.extend(self.tier_end.map(|(end, _)| end.0).filter(|end| gap.contains(end)));
+        let (mut bytes, mut notice) = (Vec::new(), self.notice);
+        for (base, end) in bounds.iter().zip(bounds.iter().skip(1)) {
+            let mut batch = markers.get(base).map(|marker| marker.batch()).unwrap_or_else(|| {
+                let mut batch = BatchBuilder::new(BatchMeta::default());
+                notice.take().iter().for_each(|record| batch.push(record));
+                batch.extend_to(i32::try_from(end - 1 - base).unwrap_or(i32::MAX));
+                batch.finish()
+            });
+            let of_tier =
+                self.tier_end.filter(|(tier_end, _)| gap.end >= tier_end.0).map(|(_, epoch)| epoch.0);
+            batch[..8].copy_from_slice(&base.to_be_bytes());
+            batch[12..16].copy_from_slice(&of_tier.unwrap_or(epoch).max(epoch).to_be_bytes());
+            bytes.extend(batch);
+        }
+        bytes
     }
 }

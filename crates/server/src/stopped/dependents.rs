@@ -5,13 +5,18 @@ use crate::ServerError;
 use broker::health::Finding;
 use cluster::config::{SCHEMA_IDS_KEY, SchemaIds, SqlJob};
 use cluster::{Image, SCHEMAS_TOPIC};
-use seglog::stopped::Verified;
+use seglog::stopped::{Filling, Verified};
 use std::io::ErrorKind;
 use wire::record::RecordFields;
 
 impl StoppedNode {
     /// Repairs a log in the directory `at`. The gaps in a job's state get a record that makes the job fail until it is rebuilt.
-    pub(super) fn repair_log(&mut self, log: &Verified, at: usize, image: &Image) -> Result<(), ServerError> {
+    pub(super) fn repair_log(
+        &mut self,
+        (log, at): (&Verified, usize),
+        filling: Filling<'_>,
+        image: &Image,
+    ) -> Result<(), ServerError> {
         if log.name.topic() == SCHEMAS_TOPIC {
             // The ids show only the loss of the newest schemas.
             let finding = Finding::warning(
@@ -21,7 +26,7 @@ impl StoppedNode {
             crate::past_losses::record(self.path.clone(), SCHEMAS_TOPIC, finding).map_err(ServerError)?;
         }
         let Some(job) = job_of(image, &log.name.to_string()) else {
-            return self.nth_mut(at).repair(log).map_err(|error| self.failure(error));
+            return self.nth_mut(at).repair_with(log, filling).map_err(|error| self.failure(error));
         };
         // With its cache, the job would not read that record.
         let cache = self.path.join(crate::sql::STORES).join(&job.state_topic_id);
@@ -34,7 +39,9 @@ impl StoppedNode {
         let value = jobs::state_gap::value(&job.definition);
         let notice =
             RecordFields { key: Some(&jobs::state_gap::KEY), value: Some(&value), ..Default::default() };
-        self.nth_mut(at).repair_with_notice(log, Some(&notice)).map_err(|error| self.failure(error))
+        self.nth_mut(at)
+            .repair_with(log, Filling { notice: Some(&notice), ..filling })
+            .map_err(|error| self.failure(error))
     }
 }
 

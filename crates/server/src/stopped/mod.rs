@@ -4,6 +4,7 @@ mod dependents;
 mod dump;
 mod examination;
 mod journals;
+mod markers;
 mod missing;
 mod patch;
 mod recover;

@@ -1,15 +1,15 @@
 //! Decides which damage can be repaired on this node, and repairs it.
 
 use super::examination::Elsewhere;
-use super::tiered::tier_of;
+use super::tiered::{marker_warning, tier_of};
 use super::{Examination, StoppedNode, dependents, shell_word};
 use crate::ServerError;
 use base::BrokerId;
 use broker::{MetadataRepair, StoppedCatalog, StoppedMetadata};
 use cluster::config::PRODUCER_ID_FLOOR_KEY;
+use seglog::LogDamage;
 use seglog::dir::JournalFault;
-use seglog::stopped::{StoppedDir, StoppedError, Verified};
-use seglog::{LogDamage, PartitionName};
+use seglog::stopped::{Filling, StoppedDir, StoppedError, Verified};
 use std::path::PathBuf;
 
 const REJOIN: &str = "Move the data directory away, and start the node with an empty one: it copies the metadata and its replicas from the \
@@ -26,6 +26,8 @@ pub struct Repair<'a> {
     pub last_replicas: &'a [String],
     /// Other copies of the directories of damaged partitions.
     pub copies: &'a [PathBuf],
+    /// The producers whose transactions are committed if their outcome is lost.
+    pub commits: &'a [i64],
 }
 
 /// What a repair tells the operator, before it does so.
@@ -69,6 +71,7 @@ impl StoppedNode {
         for Elsewhere { name, .. } in elsewhere.iter().filter(|lost| how.last_replicas.contains(&lost.name)) {
             dependents::warning(&metadata.image, name).into_iter().for_each(|text| tell(Step::Warning(text)));
         }
+        let mut committed = Vec::new();
         let all = logs.iter().zip(places).chain((!is_damaged).then_some((&metadata.log, 0)));
         for (log, at) in all.filter(|(log, _)| !log.losses.is_empty() || log.diverged.is_some()) {
             let name = log.name.to_string();
@@ -77,7 +80,12 @@ impl StoppedNode {
                 tell(Step::Leaves(format!("{name} is not repaired: {remedy}")));
                 continue;
             }
-            self.repair_partition((log, at), &metadata, how, &mut tell)?;
+            committed.extend(self.repair_partition((log, at), &metadata, how, &mut tell)?);
+        }
+        for id in how.commits.iter().filter(|id| !committed.contains(id)) {
+            tell(Step::Warning(format!(
+                "--commit {id} has no effect: no transaction of that producer has lost its outcome"
+            )));
         }
         if !is_damaged {
             return Ok(());
@@ -94,13 +102,14 @@ impl StoppedNode {
         if how.is_dry_run { Ok(()) } else { plan.apply(&mut self.dir).map_err(|error| self.failure(error)) }
     }
 
+    /// Returns the producers whose transactions `--commit` has decided.
     fn repair_partition(
         &mut self,
         (log, at): (&Verified, usize),
         metadata: &StoppedMetadata,
         how: Repair<'_>,
         mut tell: impl FnMut(Step),
-    ) -> Result<(), ServerError> {
+    ) -> Result<Vec<i64>, ServerError> {
         let (name, is_covered) = (log.name.to_string(), StoppedMetadata::is_log(&log.name));
         if !is_covered && log.losses.last().is_some_and(|loss| loss.offsets.end == log.offsets.end) {
             tell(Step::Warning(format!(
@@ -112,19 +121,34 @@ impl StoppedNode {
             other_brokers(metadata, self.dir.identity().node_id, log).filter(|_| !log.losses.is_empty())
         {
             tell(Step::Warning(format!(
-                "before the brokers {others} start again, move their directories {name} away. Otherwise they keep the lost records, and serve them whenever they lead"
+                "if the brokers {others} return, they copy {name} again and delete the lost records. To keep those, save their directories {name} first"
             )));
         }
-        if let Some(tier) = tier_of(&metadata.image, log) {
-            return self.repair_tiered((log, at), (&metadata.image, tier), how, tell);
+        let tier = tier_of(&metadata.image, log);
+        let mut lines =
+            tier.map_or_else(|| self.losses(log, at), |tier| self.losses_above((log, at), tier.end));
+        lines
+            .extend(is_covered.then(|| "the snapshot has these entries, so no metadata are lost".to_owned()));
+        tell(Step::Repairs(lines.join("\n")));
+        let warnings = [
+            transaction_warning(metadata, log),
+            dependents::warning(&metadata.image, &name),
+            tier.and_then(|tier| marker_warning(log, tier.end)),
+        ];
+        warnings.into_iter().flatten().for_each(|text| tell(Step::Warning(text)));
+        let markers = self.decide_markers((log, at), tier.map_or(0, |tier| tier.end.0), how, &mut tell)?;
+        if !how.is_dry_run {
+            let tier_end = tier.map(|tier| (tier.end, tier.last_epoch));
+            self.repair_log(
+                (log, at),
+                Filling { markers: &markers.restored, notice: None, tier_end },
+                &metadata.image,
+            )?;
+            let removed =
+                markers.deferred_from.map(|offset| self.nth(at).1.remove_snapshots_after(&log.name, offset));
+            removed.transpose().map_err(|error| self.failure(error))?;
         }
-        let covered =
-            if is_covered { "\nthe snapshot has these entries, so no metadata are lost" } else { "" };
-        tell(Step::Repairs(self.losses(log, at).join("\n") + covered));
-        let warnings =
-            transaction_warning(metadata, log).into_iter().chain(dependents::warning(&metadata.image, &name));
-        warnings.for_each(|text| tell(Step::Warning(text)));
-        if how.is_dry_run { Ok(()) } else { self.repair_log(log, at, &metadata.image) }
+        Ok(markers.committed)
     }
 
     /// Completes the segments from the journals, so that other programs can read them. Fails if a directory must not be changed.
@@ -273,20 +297,12 @@ fn other_replicas(metadata: &StoppedMetadata, node: BrokerId, log: &Verified) ->
     })
 }
 
-/// What the losses of a log may do to transactions.
+/// What the losses of the transaction coordinators' log may do.
 fn transaction_warning(metadata: &StoppedMetadata, log: &Verified) -> Option<String> {
-    let name = &log.name;
-    if name.topic() == cluster::TRANSACTIONS_TOPIC {
-        return Some(format!(
-            "{name} may have lost producer epochs. After the start, run `ottla config set --brokers {PRODUCER_ID_FLOOR_KEY}={}` and `ottla txn list --hanging`",
-            metadata.image.next_producer_id.0
-        ));
-    }
-    log.has_transactions.then(|| marker_warning(name))
-}
-
-pub(super) fn marker_warning(name: &PartitionName) -> String {
-    format!(
-        "{name} has transactions. If a marker is lost, consumers may get aborted records, skip committed ones, or stall: see `ottla txn list --hanging`"
-    )
+    (log.name.topic() == cluster::TRANSACTIONS_TOPIC).then(|| {
+        format!(
+            "{} may have lost producer epochs. After the start, run `ottla config set --brokers {PRODUCER_ID_FLOOR_KEY}={}` and `ottla txn list --hanging`",
+            log.name, metadata.image.next_producer_id.0
+        )
+    })
 }

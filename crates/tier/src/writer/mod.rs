@@ -204,7 +204,7 @@ impl Writer {
                     self.pager.succeed();
                 }
             }
-            Asker::Writer | Asker::Keeper => match self.line.end(result, now) {
+            Asker::Writer | Asker::Keeper | Asker::Settler => match self.line.end(result, now) {
                 answer if self.takeover == Takeover::Complete => self.round_answered(answer.is_some()),
                 answer => self.takeover_answered(answer),
             },

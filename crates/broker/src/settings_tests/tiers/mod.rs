@@ -3,6 +3,7 @@
 mod compaction;
 mod failback;
 mod failures;
+mod markers;
 mod reads;
 mod retention;
 
@@ -75,9 +76,24 @@ impl Site {
         self
     }
 
+    fn at_coordinator<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
+        let leader = self.image().topic(cluster::TRANSACTIONS_TOPIC).unwrap().partitions[0].leader.unwrap();
+        let via = std::mem::replace(&mut self.via, usize::try_from(leader.0).unwrap());
+        let result = work(self);
+        self.via = via;
+        result
+    }
+
     /// Writes the first record of a transaction, and returns the request that aborts it.
     fn open_transaction(&mut self) -> EndTxnRequest {
-        let producer = init(self, "x");
+        let (code, abort) = self.try_transaction();
+        assert_eq!(code, 0);
+        abort
+    }
+
+    /// The same, with the error code of the record.
+    fn try_transaction(&mut self) -> (i16, EndTxnRequest) {
+        let producer = self.at_coordinator(|site| init(site, "x"));
         let (producer_id, producer_epoch) = (producer.producer_id, producer.producer_epoch);
         let meta = BatchMeta {
             transactional: true,
@@ -88,8 +104,9 @@ impl Site {
         };
         let request = produce_request(batch(meta, self.now(), b"aborted", None).finish());
         let written = self.ask(12, &ProduceRequest { transactional_id: Some("x".into()), ..request });
-        assert_eq!(written.responses[0].partition_responses[0].error_code, 0);
-        EndTxnRequest { transactional_id: "x".into(), producer_id, producer_epoch, ..Default::default() }
+        let abort =
+            EndTxnRequest { transactional_id: "x".into(), producer_id, producer_epoch, ..Default::default() };
+        (written.responses[0].partition_responses[0].error_code, abort)
     }
 
     fn usage(&self, id: usize) -> TierUsage {

@@ -10,10 +10,10 @@ use base::{EndOffset, Now};
 use cluster::Image;
 use cluster::config::ResourceKind;
 use cluster::tier::TierChange;
-use replica::{Replica, UploadError};
+use replica::{ProduceError, Replica, UploadError};
 use std::ops::Range;
 use std::sync::Arc;
-use tier::{Action, Asker, Built, Description, Failure, FailureKind, Settings, Situation};
+use tier::{Action, Asker, Built, Description, Failure, FailureKind, Outcome, Settings, Situation};
 
 impl Tiers {
     /// The partition that a result belongs to, which is then stepped.
@@ -87,6 +87,9 @@ impl Storage {
                 });
             }
             (Action::Publish(manifest), Some(place)) => return replica.hold_manifest(place, Some(manifest)),
+            (Action::Settle(tier_end, outcomes), _) => {
+                return self.settle(addressee, &replica, (tier_end, &outcomes), now, fx);
+            }
             (Action::AwaitRoom, _) => return tiers.requests.await_room(key),
             (Action::Build(plan), _) => {
                 tiers.requests.uploads += 1;
@@ -144,6 +147,34 @@ impl Storage {
             part.facts
                 .iter_mut()
                 .for_each(|facts| (facts.droppable_to, facts.must_restart) = (EndOffset::ZERO, false));
+        }
+    }
+
+    fn settle(
+        &mut self,
+        addressee: Addressee,
+        replica: &Arc<Replica>,
+        (tier_end, outcomes): (EndOffset, &[Outcome]),
+        now: Now,
+        fx: &mut Effects,
+    ) {
+        let mut result = replica.settle(tier_end, outcomes, self.shared.clock.for_timestamps(now));
+        if let Ok(Some(appended)) = &mut result {
+            let (name, index, count) = (&replica.name, replica.index, appended.records);
+            fx.log(
+                Level::Warn,
+                format!("{name}-{index} gets {count} lost transaction markers from its tier"),
+            );
+            self.shared.appended(replica, appended, now, fx);
+        }
+        self.shared.end_if_fenced(fx);
+        let failure = |error: ProduceError| {
+            let cause = error.message.unwrap_or_else(|| error.code.to_string());
+            Failure::new(FailureKind::Local, format!("lost transaction markers cannot be written: {cause}"))
+        };
+        if let Some(part) = self.tiers.wake(addressee) {
+            part.machine.settled(result.map(drop).map_err(failure), now.mono);
+            part.facts.iter_mut().for_each(|facts| facts.must_settle = false);
         }
     }
 

@@ -200,6 +200,27 @@ fn a_repair_forgets_the_aborts_of_an_emptied_segment() {
 }
 
 #[test]
+fn a_transaction_whose_outcome_is_lost_is_aborted_unless_the_operator_commits_it() {
+    for (option, said, read) in
+        [("", "its outcome is unknown", ""), ("--commit 0", "is committed", "Some(true)")]
+    {
+        let site = Site::new();
+        let node = site.start("data");
+        node.ok("topic create t -p 1");
+        node.transact("t", &[Some(true)]);
+        node.stop();
+        site.edit("data/t-0/00000000000000000000.log", |bytes| *bytes.last_mut().unwrap() ^= 1);
+        let known = site.says("storage repair data --dry-run --commit 0", 0, "--commit 0 has no effect");
+        assert!(!known.contains("unknown"), "{known}");
+        std::fs::remove_file(site.path("data/t-0/00000000000000000000.index")).unwrap();
+        site.says(&format!("storage repair data {option}"), 0, said);
+        let node = site.start("data");
+        eventually(|| node.extent("t"), Option::is_some);
+        assert_eq!(node.run("consume t -e -f %s", "").1.trim(), read);
+    }
+}
+
+#[test]
 fn missing_and_truncated_segments_are_taken_from_a_copy() {
     let site = Site::new();
     let node = site.start("data");

@@ -246,7 +246,7 @@ fn the_tier_continues_after_the_loss_of_all_segments() {
 }
 
 #[test]
-fn a_partition_with_transactions_starts_over_at_the_tier_end_after_the_loss_of_all_segments() {
+fn a_partition_with_transactions_keeps_its_offsets_after_the_loss_of_all_segments() {
     let site = Site::new();
     let node = site.start_with("data", &[FAST]);
     let records = fill(&node);
@@ -254,10 +254,12 @@ fn a_partition_with_transactions_starts_over_at_the_tier_end_after_the_loss_of_a
     node.transact("t", &[Some(false)]);
     node.stop();
     remove_segments(&site);
-    assert!(site.says("storage repair data", 0, "loses any from offset 34 on").contains("has transactions"));
+    site.says("storage repair data", 0, "t-0 loses offsets 34 to 35");
     let node = site.start_with("data", &[FAST]);
-    eventually(|| node.extent("t"), Option::is_some);
-    node.continues("t", &records);
+    node.transact("t", &[Some(true)]);
+    let (new, old): (Vec<_>, Vec<_>) =
+        node.records("t").into_iter().partition(|record| record.starts_with("0/36/"));
+    assert!(old == records && new.len() == 1, "{new:?}");
 }
 
 #[test]

@@ -1,0 +1,154 @@
+//! A repair leaves each remaining record of a transaction its outcome, or says that it is unknown.
+
+use super::*;
+use crate::disk::MemDisk;
+use crate::scan::marker_of;
+use crate::{Log, LogConfig, Origin};
+use base::plant::{Bug, assert_caught};
+use base::{LeaderEpoch, Now, PartitionIndex, Rng, Timestamp, Uuid};
+use wire::record::{Batch, BatchBuilder, BatchMeta, CheckedBatches, EndTxn, EndTxnMarker, RecordFields};
+
+/// Whether the record at an offset is aborted. `None` while its transaction is open.
+type Outcomes = BTreeMap<i64, Option<bool>>;
+
+fn name() -> PartitionName {
+    PartitionName::new("t", PartitionIndex(0)).unwrap()
+}
+
+fn open(disk: &MemDisk) -> (Arc<LogDir>, Log) {
+    let dir = LogDir::open(Arc::new(disk.clone()), "boot").unwrap();
+    let config = LogConfig { segment_bytes: 400, index_interval_bytes: 1, ..LogConfig::default() };
+    let log = Log::create(&dir, &name(), TopicId(Uuid([7; 16])), config, Now::default()).unwrap();
+    (dir, log)
+}
+
+/// Three producers write transactions that overlap. With an odd seed, each marker raises the epoch.
+fn written(seed: u64) -> MemDisk {
+    let (disk, mut rng) = (MemDisk::new(), Rng::new(seed));
+    let (dir, mut log) = open(&disk);
+    dir.write_identity(&DirIdentity { cluster_id: "c".into(), node_id: 1, directory_id: Uuid([1; 16]) })
+        .unwrap();
+    let mut producers = [(0, false); 3];
+    for step in 0..33 {
+        let (at, is_last) = if step < 30 { (rng.index(3), false) } else { (step - 30, true) };
+        let (id, (epoch, is_open)) = (i64::try_from(at).unwrap(), &mut producers[at]);
+        *is_open = !(is_last || (*is_open && rng.chance(1, 2)));
+        let bytes = if *is_open {
+            let meta = BatchMeta {
+                transactional: true,
+                producer_id: id,
+                producer_epoch: *epoch,
+                ..BatchMeta::default()
+            };
+            let mut batch = BatchBuilder::new(meta);
+            batch.push(&RecordFields { value: Some(b"v"), ..RecordFields::default() });
+            batch.finish()
+        } else {
+            *epoch += i16::from(seed % 2 == 1);
+            let end = if rng.chance(1, 2) { EndTxn::Abort } else { EndTxn::Commit };
+            EndTxnMarker { end, coordinator_epoch: 0 }.batch(id, *epoch, Timestamp(0))
+        };
+        log.append(
+            &CheckedBatches::from_broker(&bytes).unwrap(),
+            Origin::Broker,
+            LeaderEpoch(1),
+            Now::default(),
+        )
+        .unwrap();
+    }
+    let done = log.checkpoint_job(Now::default()).unwrap().run().unwrap();
+    log.checkpointed(done);
+    dir.flush_round(Vec::from_iter(log.flush_job())).unwrap();
+    dir.flush_round(Vec::new()).unwrap();
+    disk
+}
+
+/// As a mirror sees them, which has only the markers. Also returns the segment and the position of each batch.
+fn by_markers(disk: &MemDisk) -> (Outcomes, Vec<(i64, u64)>) {
+    let (mut outcomes, mut open, mut places) =
+        (Outcomes::new(), BTreeMap::<i64, Vec<i64>>::new(), Vec::new());
+    let visit = |piece: Piece<'_>| {
+        let Piece::Batch(batch) = piece else { panic!("{piece:?}") };
+        places.push((batch.segment, batch.position));
+        let records = open.entry(batch.header.producer_id).or_default();
+        if let Some(marker) = marker_of(&Batch::parse(&batch.read().unwrap()).unwrap()) {
+            outcomes.extend(records.drain(..).map(|offset| (offset, Some(marker.end == EndTxn::Abort))));
+        } else if batch.header.record_count > 0 {
+            records.push(batch.header.base_offset);
+            outcomes.insert(batch.header.base_offset, None);
+        }
+    };
+    StoppedDir::open(Arc::new(disk.clone())).unwrap().verify(&name(), visit).unwrap();
+    (outcomes, places)
+}
+
+/// Repairs the log, and compares what is left. Returns how many markers have an unknown outcome.
+#[track_caller]
+fn repair_keeps(disk: &MemDisk, before: &Outcomes, case: &str) -> usize {
+    let mut dir = StoppedDir::open(Arc::new(disk.clone())).unwrap();
+    let log = dir.verify(&name(), |_| {}).unwrap();
+    let markers = dir.lost_markers(&log).unwrap();
+    dir.repair(&log).unwrap();
+    drop(dir);
+    assert!(markers.iter().all(|marker| marker.offset.is_some()), "{case}: {markers:?}");
+    let (after, unknown) = (by_markers(disk).0, Vec::from_iter(markers.iter().filter(|it| it.end.is_none())));
+    let (_dir, mut log) = open(disk);
+    assert_eq!(log.last_stable_offset(log.end()), log.end(), "{case}");
+    for (offset, is_aborted) in after {
+        let is_reported = unknown.iter().any(|it| it.first <= offset && Some(offset) < it.offset);
+        assert!(
+            is_aborted == before[&offset] || (is_reported && is_aborted == Some(true)),
+            "{case}: offset {offset}"
+        );
+        let slice = std::iter::repeat_n((), 50).find_map(|()| {
+            let slice = log.read(EndOffset(offset), 1, log.end(), true).unwrap().unwrap();
+            log.audited_part(slice, EndOffset(offset)).unwrap()
+        });
+        let header = log.header_at(EndOffset(offset)).unwrap().unwrap();
+        let aborted = log.aborted_transactions(&slice.unwrap(), log.end()).unwrap();
+        assert_eq!(
+            Some(aborted.iter().any(|it| it.has(&header))),
+            is_aborted,
+            "{case}: a consumer at {offset}"
+        );
+    }
+    unknown.len()
+}
+
+#[test]
+fn a_corrupt_batch_changes_no_outcome() {
+    for seed in 0..12 {
+        let whole = written(seed);
+        let (before, places) = by_markers(&whole);
+        for (base, position) in places {
+            let disk = whole.crash_clone(&mut Rng::new(1), 100);
+            disk.flip_bit(&format!("t-0/{base:020}.log"), (position + 65) * 8).unwrap();
+            assert_eq!(repair_keeps(&disk, &before, &format!("seed {seed}, byte {position} of {base}")), 0);
+        }
+    }
+}
+
+#[test]
+fn a_lost_segment_changes_no_outcome_unless_its_indexes_are_lost_too() {
+    let mut unknown = 0;
+    for (seed, suffix) in (0..20).flat_map(|seed| [(seed, "log"), (seed, "")]) {
+        let whole = written(seed);
+        let (before, places) = by_markers(&whole);
+        for (base, _) in places.into_iter().filter(|(_, position)| *position == 0) {
+            let disk = whole.crash_clone(&mut Rng::new(1), 100);
+            let is_lost = |name: &String| name.starts_with(&format!("{base:020}.{suffix}"));
+            for file in disk.list("t-0").unwrap().into_iter().map(|file| file.name).filter(is_lost) {
+                disk.remove(&format!("t-0/{file}")).unwrap();
+            }
+            let found = repair_keeps(&disk, &before, &format!("seed {seed}, {base}.{suffix}"));
+            assert!(found == 0 || suffix.is_empty());
+            unknown += found;
+        }
+    }
+    assert!(unknown > 0);
+}
+
+#[test]
+fn without_the_rule_a_repair_would_expose_aborted_records() {
+    assert_caught(Bug::B40, a_corrupt_batch_changes_no_outcome);
+}
