@@ -6,7 +6,7 @@ use crate::output::{Json, Output, note, say, show};
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
 use server::ServerError;
-use server::stopped::{self, Examination, Progress, Step, StoppedNode};
+use server::stopped::{self, Examination, Progress, Step, StoppedNode, TierAccess, TierStore};
 use std::path::PathBuf;
 
 /// `ottla storage …`
@@ -73,6 +73,15 @@ pub(crate) struct Repair {
     /// Commit this producer's transaction instead of aborting it, if its outcome is lost. May be repeated.
     #[arg(long, value_name = "PRODUCER_ID")]
     commit: Vec<i64>,
+    /// Read the outcomes of uploaded transactions from this store (ottla.remote.storage.url). The repair says when it needs them.
+    #[arg(long, value_name = "URL")]
+    tier: Option<PathBuf>,
+    /// Repair a partition that needs --tier without it, because the store is lost.
+    #[arg(long, conflicts_with = "tier")]
+    without_tier: bool,
+    /// Ask the instance metadata service for the credentials of that bucket, if the environment has none.
+    #[arg(long, requires = "tier")]
+    instance_credentials: bool,
 }
 
 const ALL_DIRECTORIES: &str = "give all of log.dirs, separated by commas";
@@ -173,12 +182,21 @@ impl Dump {
 
 impl Repair {
     fn run(self) -> Done {
+        let store = tiers::store_among(self.tier.as_slice(), self.instance_credentials)?;
+        if self.tier.is_some() && store.is_none() {
+            return Err(Failure::usage(
+                "--tier takes a URL, such as s3://BUCKET/PREFIX or file:///DIRECTORY",
+            ));
+        }
+        let store = store.map(TierStore::new).transpose()?;
+        let without = if self.without_tier { TierAccess::Waived } else { TierAccess::None };
         let mut node = StoppedNode::open(&self.directory.path)?;
         let how = stopped::Repair {
             is_dry_run: self.dry_run,
             last_replicas: &self.last_replica,
             copies: &self.from,
             commits: &self.commit,
+            tier: store.as_ref().map_or(without, TierAccess::Store),
         };
         let (found, mut repaired, mut left) = (examine(&node)?, 0, 0);
         if let Some(name) = self.last_replica.iter().find(|name| !found.has(name)) {

@@ -7,6 +7,7 @@ use crate::output::{Json, Output, note, say, show, table};
 use admin::transactions::Plan;
 use clap::{Args, Subcommand};
 use client::{OpenTransaction, TransactionDescription, TransactionListing};
+use cluster::config::Mirroring;
 
 /// `ottla txn …`
 #[derive(Debug, Subcommand)]
@@ -88,7 +89,7 @@ impl List {
     async fn run(self) -> Done {
         let admin = self.connect.admin()?;
         if self.hanging {
-            let Plan { hanging } = Plan::find(&admin, None).await?;
+            let hanging = hanging(&admin).await?;
             return show(
                 self.output,
                 || hanging_text(&hanging),
@@ -105,6 +106,17 @@ impl List {
             || all.iter().map(|one| Json::Object(listing_json(one))).collect(),
         )
     }
+}
+
+/// Without the open transactions of mirror topics, whose coordinators are in the source cluster.
+pub(crate) async fn hanging(admin: &client::Admin) -> Result<Vec<OpenTransaction>, client::AdminError> {
+    let Plan { mut hanging } = Plan::find(admin, None).await?;
+    if !hanging.is_empty() {
+        let mirrors = mirror::admin::status(admin).await.map(|status| status.topics).unwrap_or_default();
+        hanging
+            .retain(|one| mirrors.get(&one.topic).is_none_or(|topic| topic.mirroring != Mirroring::Copies));
+    }
+    Ok(hanging)
 }
 
 fn hanging_text(hanging: &[OpenTransaction]) -> String {

@@ -41,5 +41,5 @@ pub use object::{Block, Downloaded, Footer, Object};
 pub use partition::Partition;
 pub use purger::Purger;
 pub use request::{Answer, Failure, FailureKind, Operation, Request, Response, Task};
-pub use settler::Outcome;
+pub use settler::{Outcome, read_outcomes};
 pub use situation::{Facts, Settings, Situation, Sizes};

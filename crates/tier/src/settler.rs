@@ -7,6 +7,7 @@ use crate::manifest::{Entry, Manifest, after};
 use crate::request::{Answer, Failure, Task};
 use crate::situation::Situation;
 use base::{EndOffset, Instant, ProducerEpoch, ProducerId};
+use cluster::tier::TierPoint;
 use std::sync::Arc;
 use wire::record::EndTxn;
 
@@ -21,8 +22,10 @@ pub struct Outcome {
     pub end: EndTxn,
     /// False if retention or compaction may have removed all of them, so that its later records may have another outcome.
     pub is_certain: bool,
-    /// The offset of its last record in the tier.
-    last: EndOffset,
+    /// The offset of its first record.
+    pub first: EndOffset,
+    /// That of its last one in the tier.
+    pub last: EndOffset,
 }
 
 #[derive(Debug)]
@@ -58,8 +61,7 @@ impl Settler {
         let Some(search) = &mut self.search else {
             return out.start(&mut self.line, Action::Request(Asker::Settler, Task::ReadManifest(name)));
         };
-        search.found.extend(search.wanted.extract_if(.., |open| open.last < point.start));
-        let action = match search.next_task() {
+        let action = match search.next_task(point.start) {
             Some(task) => Action::Request(Asker::Settler, task),
             None => Action::Settle(search.manifest.tail.end, search.found.clone()),
         };
@@ -69,19 +71,7 @@ impl Settler {
     pub(crate) fn answered(&mut self, result: Result<Answer, Failure>, now: Instant) {
         match (self.line.end(result, now), &mut self.search) {
             (Some(Answer::Manifest(manifest)), search) => *search = Some(Search::new(manifest)),
-            (Some(Answer::Page(entries)), Some(search)) => search.page = entries,
-            (Some(Answer::Footer(footer)), Some(search)) => {
-                for open in search.wanted.extract_if(.., |open| open.last < search.reading_to) {
-                    let is_aborted = footer.aborted().any(|it| {
-                        it.producer == open.producer && (it.first.0..it.marker.0).contains(&open.last.0)
-                    });
-                    search.found.push(Outcome {
-                        end: if is_aborted { EndTxn::Abort } else { EndTxn::Commit },
-                        is_certain: is_aborted || open.last >= search.manifest.cleaned_to,
-                        ..open
-                    });
-                }
-            }
+            (Some(answer), Some(search)) => search.answered(answer),
             _ => {}
         }
     }
@@ -93,20 +83,64 @@ impl Settler {
     }
 }
 
+/// The same for a caller that waits for each answer.
+///
+/// # Errors
+/// As `ask`.
+pub fn read_outcomes<E>(
+    point: &TierPoint,
+    mut ask: impl FnMut(Task) -> Result<Answer, E>,
+) -> Result<Vec<Outcome>, E> {
+    let name = point.manifest.filter(|_| point.has_records());
+    let Some(Answer::Manifest(manifest)) = name.map(|name| ask(Task::ReadManifest(name))).transpose()? else {
+        return Ok(Vec::new());
+    };
+    let mut search = Search::new(manifest);
+    while let Some(task) = search.next_task(point.start) {
+        search.answered(ask(task)?);
+    }
+    Ok(search.found)
+}
+
 impl Search {
     fn new(manifest: Arc<Manifest>) -> Self {
         let producers = manifest.tail.producer_states();
         let open = producers.iter().filter_map(|(producer, state)| {
             let first = state.txn_first_offset?;
             let last = EndOffset(state.batches().last().map_or(first, |batch| batch.last_offset));
-            Some(Outcome { producer, epoch: state.epoch, end: EndTxn::Abort, is_certain: false, last })
+            Some(Outcome {
+                producer,
+                epoch: state.epoch,
+                end: EndTxn::Abort,
+                is_certain: false,
+                first: EndOffset(first),
+                last,
+            })
         });
         let mut wanted = Vec::from_iter(open);
         wanted.sort_by_key(|open| std::cmp::Reverse(open.last));
         Self { manifest, page: Arc::default(), wanted, found: Vec::new(), reading_to: EndOffset::ZERO }
     }
 
-    fn next_task(&mut self) -> Option<Task> {
+    fn answered(&mut self, answer: Answer) {
+        if let Answer::Page(entries) = answer {
+            self.page = entries;
+        } else if let Answer::Footer(footer) = answer {
+            for open in self.wanted.extract_if(.., |open| open.last < self.reading_to) {
+                let is_aborted = footer.aborted().any(|it| {
+                    it.producer == open.producer && (it.first.0..it.marker.0).contains(&open.last.0)
+                });
+                self.found.push(Outcome {
+                    end: if is_aborted { EndTxn::Abort } else { EndTxn::Commit },
+                    is_certain: is_aborted || open.last >= self.manifest.cleaned_to,
+                    ..open
+                });
+            }
+        }
+    }
+
+    fn next_task(&mut self, log_start: EndOffset) -> Option<Task> {
+        self.found.extend(self.wanted.extract_if(.., |open| open.last < log_start));
         let offset = self.wanted.last()?.last;
         let entries = match after(&self.manifest.pages, offset).first() {
             Some(page) if self.page.last().is_none_or(|last| last.end != page.end) => {

@@ -7,10 +7,9 @@ use crate::sql::visible;
 use admin::health::{self, Finding, Report, Severity, some_of};
 use admin::probes;
 use admin::survey::Survey;
-use admin::transactions::Plan;
 use clap::Args;
 use client::{Admin, ClusterDescription};
-use cluster::config::{Mirroring, RESTORE_LINK};
+use cluster::config::RESTORE_LINK;
 use std::time::Duration;
 
 /// `ottla doctor`
@@ -96,13 +95,7 @@ async fn limited(check: impl Future<Output = Checked>, is_degraded: bool) -> Che
 }
 
 async fn transactions(admin: &Admin) -> Checked {
-    let mut hanging = Plan::find(admin, None).await.map_err(|error| error.to_string())?.hanging;
-    if !hanging.is_empty() {
-        // The coordinators of a mirrored transaction are in the source cluster.
-        let mirrors = mirror::admin::status(admin).await.map(|status| status.topics).unwrap_or_default();
-        hanging
-            .retain(|one| mirrors.get(&one.topic).is_none_or(|topic| topic.mirroring != Mirroring::Copies));
-    }
+    let hanging = crate::txn::hanging(admin).await.map_err(|error| error.to_string())?;
     let mut names: Vec<_> = hanging.iter().map(|one| format!("{}-{}", one.topic, one.partition)).collect();
     names.sort_unstable();
     names.dedup();

@@ -499,6 +499,7 @@ fn a_transaction_of_the_source_cannot_be_ended_in_its_mirror() {
     west.says(&format!("txn commit --hanging orders --producer {producer}"), false, &["is still open"]);
     west.says("txn abort --hanging orders", false, &["is still open"]);
     assert!(!west.run("doctor", "").1.contains("Hanging"));
+    assert!(!west.run("txn list --hanging", "").1.contains("orders"));
 }
 
 #[test]

@@ -63,6 +63,14 @@ fn written(seed: u64) -> MemDisk {
     disk
 }
 
+fn without_files(whole: &MemDisk, prefix: &str) -> MemDisk {
+    let disk = whole.crash_clone(&mut Rng::new(1), 100);
+    for file in disk.list("t-0").unwrap().into_iter().filter(|file| file.name.starts_with(prefix)) {
+        disk.remove(&format!("t-0/{}", file.name)).unwrap();
+    }
+    disk
+}
+
 /// As a mirror sees them, which has only the markers. Also returns the segment and the position of each batch.
 fn by_markers(disk: &MemDisk) -> (Outcomes, Vec<(i64, u64)>) {
     let (mut outcomes, mut open, mut places) =
@@ -135,17 +143,64 @@ fn a_lost_segment_changes_no_outcome_unless_its_indexes_are_lost_too() {
         let whole = written(seed);
         let (before, places) = by_markers(&whole);
         for (base, _) in places.into_iter().filter(|(_, position)| *position == 0) {
-            let disk = whole.crash_clone(&mut Rng::new(1), 100);
-            let is_lost = |name: &String| name.starts_with(&format!("{base:020}.{suffix}"));
-            for file in disk.list("t-0").unwrap().into_iter().map(|file| file.name).filter(is_lost) {
-                disk.remove(&format!("t-0/{file}")).unwrap();
-            }
+            let disk = without_files(&whole, &format!("{base:020}.{suffix}"));
             let found = repair_keeps(&disk, &before, &format!("seed {seed}, {base}.{suffix}"));
             assert!(found == 0 || suffix.is_empty());
             unknown += found;
         }
     }
     assert!(unknown > 0);
+}
+
+#[test]
+fn a_tier_has_the_outcomes_of_the_transactions_that_span_its_end() {
+    for seed in 0..20 {
+        let whole = written(seed);
+        let ((before, places), mut headers) = (by_markers(&whole), Vec::new());
+        let visit = |piece: Piece<'_>| {
+            headers.extend(if let Piece::Batch(batch) = piece { Some(batch.header) } else { None })
+        };
+        StoppedDir::open(Arc::new(whole.clone())).unwrap().verify(&name(), visit).unwrap();
+        for (tier_end, (base, _)) in (0..).zip(&places) {
+            let mut open = BTreeMap::new();
+            for header in headers.iter().take_while(|header| header.base_offset < tier_end) {
+                let (id, at) = (header.producer_id, header.base_offset);
+                let first = open.remove(&id).map_or(at, |known: Spanning| *known.offsets.start());
+                let end = before
+                    .get(&at)
+                    .map(|is_aborted| if *is_aborted == Some(true) { EndTxn::Abort } else { EndTxn::Commit });
+                let (producer, epoch) = (base::ProducerId(id), base::ProducerEpoch(header.producer_epoch));
+                open.extend(
+                    end.is_some().then_some((id, Spanning { producer, epoch, offsets: first..=at, end })),
+                );
+            }
+            let disk = without_files(&whole, &format!("{base:020}."));
+            let mut dir = StoppedDir::open(Arc::new(disk.clone())).unwrap();
+            let log = dir.verify(&name(), |_| {}).unwrap();
+            let markers = dir.lost_markers_after(&log, tier_end, open.values().cloned()).unwrap();
+            let filling = Filling {
+                markers: &markers,
+                tier_end: Some((EndOffset(tier_end), LeaderEpoch(1))),
+                notice: None,
+            };
+            dir.repair_with(&log, filling).unwrap();
+            let mut next_markers = BTreeMap::new();
+            let visit = |piece: Piece<'_>| {
+                let Piece::Batch(batch) = piece else { panic!("{piece:?}") };
+                if let Some(marker) = marker_of(&Batch::parse(&batch.read().unwrap()).unwrap()) {
+                    next_markers.entry(batch.header.producer_id).or_insert(marker.end);
+                }
+            };
+            dir.verify_from(&name(), Begin::At(tier_end), visit).unwrap();
+            for (id, spanning) in open {
+                assert_eq!(
+                    next_markers.get(&id).copied(),
+                    spanning.end,
+                    "seed {seed}, tier end {tier_end}, producer {id}"
+                );
+            }
+        }
+    }
 }
 
 #[test]

@@ -10,9 +10,9 @@ use crate::durable::read_small;
 use crate::names::{FileKind, Stage, parse_segment_file};
 use crate::producer::{self, ProducerStates};
 use crate::segment::path;
-use base::{ProducerId, Timestamp};
+use base::{ProducerEpoch, ProducerId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use wire::record::{BatchHeader, EndTxn, EndTxnMarker};
 
 /// A transaction that was open where a loss begins, and whose marker is or may be lost.
@@ -28,8 +28,23 @@ pub struct LostMarker {
     pub end: Option<EndTxn>,
     /// Whether the log has later batches of the producer.
     pub is_followed: bool,
+    /// The offset of the marker, or of the first loss that may have it.
+    interrupted_at: i64,
     epoch: i16,
     timestamp: i64,
+}
+
+/// A transaction that is open where the search begins, such as at the end of a tier.
+#[derive(Clone, Debug)]
+pub struct Spanning {
+    /// Its producer.
+    pub producer: ProducerId,
+    /// The epoch of its records.
+    pub epoch: ProducerEpoch,
+    /// The offsets of its first and last records up to there.
+    pub offsets: RangeInclusive<i64>,
+    /// Its outcome, if the tier has it.
+    pub end: Option<EndTxn>,
 }
 
 impl LostMarker {
@@ -56,6 +71,8 @@ struct Open {
     first: i64,
     last: i64,
     timestamp: i64,
+    /// The outcome that a tier has.
+    end: Option<EndTxn>,
     /// The losses in which it may have ended, and whether all of their aborts are known.
     crossed: Vec<(Range<i64>, bool)>,
 }
@@ -67,6 +84,8 @@ struct Search {
     last_batches: BTreeMap<i64, i64>,
     /// The offsets of the markers so far.
     taken: BTreeSet<i64>,
+    /// The transactions that may have continued after their losses.
+    in_doubt: Vec<(i64, Open)>,
     found: Vec<LostMarker>,
 }
 
@@ -80,15 +99,42 @@ impl StoppedDir {
             return Ok(Vec::new());
         };
         let dir = log.name.to_string();
-        let mut evidence = self.evidence(&dir, first_loss.offsets.start..log.offsets.end)?;
-        let mut earlier = evidence
-            .snapshots
-            .range(log.offsets.start.min(first_loss.offsets.start)..=first_loss.offsets.start);
-        let from = earlier.next_back().copied();
+        let evidence = self.evidence(&dir, first_loss.offsets.start..log.offsets.end)?;
+        let before = log.offsets.start.min(first_loss.offsets.start)..=first_loss.offsets.start;
+        let from = evidence.snapshots.range(before).next_back().copied();
         let states = from.map(|offset| self.snapshot(&dir, offset)).transpose()?.flatten();
-        let mut later = evidence.snapshots.clone().split_off(&(first_loss.offsets.start + 1));
-        evidence.snapshots.clone_from(&later);
-        let mut search = Search::new(evidence, states.as_ref());
+        let open = states.iter().flat_map(ProducerStates::iter).filter_map(|(producer, state)| {
+            let first = state.txn_first_offset?;
+            let last = state.batches().last().map_or(first, |batch| batch.last_offset);
+            Some(Spanning { producer, epoch: state.epoch, offsets: first..=last, end: None })
+        });
+        let from = from.filter(|_| states.is_some()).unwrap_or(log.offsets.start);
+        self.search_markers(log, from, Search::new(evidence, open))
+    }
+
+    /// The same for the losses after the end of a tier, at which these transactions are open.
+    ///
+    /// # Errors
+    /// As [`StoppedDir::verify`].
+    pub fn lost_markers_after(
+        &self,
+        log: &Verified,
+        tier_end: i64,
+        open: impl Iterator<Item = Spanning>,
+    ) -> Result<Vec<LostMarker>, StoppedError> {
+        let from = tier_end.clamp(log.offsets.start, log.offsets.end);
+        let evidence = self.evidence(&log.name.to_string(), from..log.offsets.end)?;
+        self.search_markers(log, from, Search::new(evidence, open))
+    }
+
+    fn search_markers(
+        &self,
+        log: &Verified,
+        from: i64,
+        mut search: Search,
+    ) -> Result<Vec<LostMarker>, StoppedError> {
+        let (dir, mut later) =
+            (log.name.to_string(), search.evidence.snapshots.clone().split_off(&(from + 1)));
         let mut failure = None;
         let mut reach = |search: &mut Search, offset: i64| {
             while let Some(at) = later.first().copied().filter(|at| *at <= offset) {
@@ -99,15 +145,14 @@ impl StoppedDir {
                 }
             }
         };
-        let begin = from.filter(|_| states.is_some()).map_or(Begin::AtStart, Begin::At);
-        self.verify_from(&log.name, begin, |piece| match piece {
+        self.verify_from(&log.name, Begin::At(from), |piece| match piece {
             Piece::Batch(batch) => {
                 reach(&mut search, batch.header.base_offset);
                 search.batch(&batch.header);
             }
             Piece::Loss(loss) => {
                 reach(&mut search, loss.offsets.start);
-                search.loss(loss);
+                search.loss(loss, from);
             }
         })?;
         reach(&mut search, log.offsets.end);
@@ -153,14 +198,23 @@ impl Evidence {
 }
 
 impl Search {
-    fn new(evidence: Evidence, states: Option<&ProducerStates>) -> Self {
-        let open = states.into_iter().flat_map(ProducerStates::iter).filter_map(|(id, state)| {
-            let (first, last) = (state.txn_first_offset?, state.batches().last());
-            let (last, timestamp) = last.map_or((first, state.seen.0), |it| (it.last_offset, it.timestamp));
-            Some((id.0, Open { epoch: state.epoch.0, first, last, timestamp, crossed: Vec::new() }))
+    fn new(evidence: Evidence, open: impl Iterator<Item = Spanning>) -> Self {
+        let open = open.map(|Spanning { producer, epoch, offsets, end }| {
+            let (first, last) = offsets.into_inner();
+            (
+                producer.0,
+                Open { epoch: epoch.0, first, last, timestamp: Timestamp::NONE.0, end, crossed: Vec::new() },
+            )
         });
         let taken = evidence.aborts.keys().copied().collect();
-        Self { open: open.collect(), evidence, last_batches: BTreeMap::new(), taken, found: Vec::new() }
+        Self {
+            open: open.collect(),
+            evidence,
+            last_batches: BTreeMap::new(),
+            taken,
+            in_doubt: Vec::new(),
+            found: Vec::new(),
+        }
     }
 
     fn batch(&mut self, header: &BatchHeader) {
@@ -179,7 +233,7 @@ impl Search {
         }
         if !is_marker {
             let (first, last, timestamp) = (header.base_offset, header.last_offset().0, header.max_timestamp);
-            let new = Open { epoch, first, last, timestamp, crossed: Vec::new() };
+            let new = Open { epoch, first, last, timestamp, end: None, crossed: Vec::new() };
             let open = self.open.entry(id).or_insert(new);
             return (open.last, open.timestamp) = (last, timestamp);
         }
@@ -188,18 +242,17 @@ impl Search {
         }
         let is_in_doubt =
             |open: &Open| open.epoch == epoch && open.crossed.iter().any(|(_, is_known)| !is_known);
-        if let Some(open) = self.open.remove(&id).filter(is_in_doubt) {
-            self.found.push(open.marker(id, None, None));
-        }
+        self.in_doubt.extend(self.open.remove(&id).filter(is_in_doubt).map(|open| (id, open)));
     }
 
-    fn loss(&mut self, loss: &Loss) {
-        if loss.offsets.is_empty() {
+    fn loss(&mut self, loss: &Loss, from: i64) {
+        let offsets = loss.offsets.start.max(from)..loss.offsets.end;
+        if offsets.is_empty() {
             return;
         }
         let is_known = self.evidence.has_all_aborts(loss);
-        self.open.values_mut().for_each(|open| open.crossed.push((loss.offsets.clone(), is_known)));
-        for aborted in Vec::from_iter(self.evidence.aborts.range(loss.offsets.clone()).map(|(_, it)| *it)) {
+        self.open.values_mut().for_each(|open| open.crossed.push((offsets.clone(), is_known)));
+        for aborted in Vec::from_iter(self.evidence.aborts.range(offsets).map(|(_, it)| *it)) {
             let id = aborted.producer.0;
             self.ended_before(id, aborted.first.0);
             if let Some(open) = self.open.remove(&id) {
@@ -226,7 +279,8 @@ impl Search {
             let possible = Vec::from_iter(open.crossed.iter().filter(|(loss, _)| is_possible(loss)));
             let offset =
                 possible.iter().rev().flat_map(|(loss, _)| loss.clone()).find(|at| !self.taken.contains(at));
-            let end = possible.iter().all(|(_, is_known)| *is_known).then_some(EndTxn::Commit);
+            let end =
+                open.end.take().or(possible.iter().all(|(_, is_known)| *is_known).then_some(EndTxn::Commit));
             self.taken.extend(offset);
             self.found.extend((!possible.is_empty()).then(|| open.marker(id, offset, offset.and(end))));
             open.crossed.retain(|(loss, _)| loss.end > next);
@@ -238,18 +292,27 @@ impl Search {
     }
 
     fn finish(mut self) -> Vec<LostMarker> {
-        let in_doubt = self.open.iter().filter(|(_, open)| !open.crossed.is_empty());
-        self.found.extend(in_doubt.map(|(id, open)| open.marker(*id, None, None)));
+        let still_open = self.open.into_iter().filter(|(_, open)| !open.crossed.is_empty());
+        for (id, open) in self.in_doubt.into_iter().chain(still_open) {
+            // With the right outcome, a marker does no harm in the middle of a transaction.
+            let offset = open.end.and(
+                open.crossed.iter().flat_map(|(loss, _)| loss.clone()).find(|at| !self.taken.contains(at)),
+            );
+            self.taken.extend(offset);
+            self.found
+                .extend((offset.is_some() || open.end.is_none()).then(|| open.marker(id, offset, open.end)));
+        }
         for marker in &mut self.found {
-            marker.is_followed = self.last_batches.get(&marker.producer).copied() > marker.offset;
+            marker.is_followed = self.last_batches.get(&marker.producer) > Some(&marker.interrupted_at);
         }
         self.found
     }
 }
 
 impl Open {
-    const fn marker(&self, producer: i64, offset: Option<i64>, end: Option<EndTxn>) -> LostMarker {
+    fn marker(&self, producer: i64, offset: Option<i64>, end: Option<EndTxn>) -> LostMarker {
         let Self { epoch, first, timestamp, .. } = *self;
-        LostMarker { producer, first, offset, end, is_followed: false, epoch, timestamp }
+        let interrupted_at = offset.or(self.crossed.first().map(|(loss, _)| loss.start)).unwrap_or(first);
+        LostMarker { producer, first, offset, end, is_followed: false, interrupted_at, epoch, timestamp }
     }
 }

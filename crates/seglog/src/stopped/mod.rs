@@ -13,7 +13,7 @@ mod tests;
 mod walk;
 
 pub use lineage::Lineage;
-pub use markers::LostMarker;
+pub use markers::{LostMarker, Spanning};
 pub use refill::Refill;
 pub use repair::Filling;
 

@@ -17,6 +17,7 @@ pub use examination::{Examination, Progress};
 pub(crate) use journals::replay_moved;
 pub use recover::{PlannedChange, Recover};
 pub use repair::{Repair, Step};
+pub use tiered::{TierAccess, TierStore};
 
 use crate::ServerError;
 use base::Uuid;

@@ -1,7 +1,7 @@
 //! Decides which damage can be repaired on this node, and repairs it.
 
 use super::examination::Elsewhere;
-use super::tiered::{marker_warning, tier_of};
+use super::tiered::{TierAccess, tier_of};
 use super::{Examination, StoppedNode, dependents, shell_word};
 use crate::ServerError;
 use base::BrokerId;
@@ -17,6 +17,10 @@ const REJOIN: &str = "Move the data directory away, and start the node with an e
 pub(super) const LOST_CHANGES: &str = "each lost offset of the metadata is a lost change. Check settings, ACLs, users and quotas; to do so before \
     retention deletes anything, start the node with a long log.retention.check.interval.ms";
 
+const NEEDS_TIER: &str = "it may have lost the markers of transactions whose outcomes only its tier has. Add --tier with the brokers' \
+    ottla.remote.storage.url, or --without-tier if the store is lost";
+const WITHOUT_TIER: &str = "transactions that span the tier end may get other outcomes in new mirrors, backups and imports than they have in the tier";
+
 /// How to repair a directory.
 #[derive(Clone, Copy, Debug)]
 pub struct Repair<'a> {
@@ -28,6 +32,8 @@ pub struct Repair<'a> {
     pub copies: &'a [PathBuf],
     /// The producers whose transactions are committed if their outcome is lost.
     pub commits: &'a [i64],
+    /// Where the outcomes of uploaded transactions come from.
+    pub tier: TierAccess<'a>,
 }
 
 /// What a repair tells the operator, before it does so.
@@ -111,6 +117,12 @@ impl StoppedNode {
         mut tell: impl FnMut(Step),
     ) -> Result<Vec<i64>, ServerError> {
         let (name, is_covered) = (log.name.to_string(), StoppedMetadata::is_log(&log.name));
+        let tier = tier_of(&metadata.image, log);
+        let (markers, tier) = (self.decide_markers((log, at), tier, how)?, tier.map(|tier| tier.point));
+        if markers.needs_tier && matches!(how.tier, TierAccess::None) {
+            tell(Step::Leaves(format!("{name} is not repaired: {NEEDS_TIER}")));
+            return Ok(Vec::new());
+        }
         if !is_covered && log.losses.last().is_some_and(|loss| loss.offsets.end == log.offsets.end) {
             tell(Step::Warning(format!(
                 "{name} loses its end. If the machine has also lost power, the last second may have had offsets from {} on, which are used again",
@@ -124,7 +136,6 @@ impl StoppedNode {
                 "if the brokers {others} return, they copy {name} again and delete the lost records. To keep those, save their directories {name} first"
             )));
         }
-        let tier = tier_of(&metadata.image, log);
         let mut lines =
             tier.map_or_else(|| self.losses(log, at), |tier| self.losses_above((log, at), tier.end));
         lines
@@ -133,10 +144,9 @@ impl StoppedNode {
         let warnings = [
             transaction_warning(metadata, log),
             dependents::warning(&metadata.image, &name),
-            tier.and_then(|tier| marker_warning(log, tier.end)),
+            markers.needs_tier.then(|| format!("in {name}, {WITHOUT_TIER}")),
         ];
-        warnings.into_iter().flatten().for_each(|text| tell(Step::Warning(text)));
-        let markers = self.decide_markers((log, at), tier.map_or(0, |tier| tier.end.0), how, &mut tell)?;
+        warnings.into_iter().flatten().chain(markers.warnings).for_each(|text| tell(Step::Warning(text)));
         if !how.is_dry_run {
             let tier_end = tier.map(|tier| (tier.end, tier.last_epoch));
             self.repair_log(

@@ -1,27 +1,76 @@
-//! Describes the repair of a tiered log. Damage below the tier end loses nothing: the node reads those records from the store.
+//! What the repair of a tiered log needs. Damage below the tier end loses nothing: the node reads those records from the store.
 
 use super::StoppedNode;
+use crate::ServerError;
 use base::EndOffset;
+use broker::tier::{Place, Request, cluster_folder, read_outcomes};
 use cluster::Image;
 use cluster::tier::TierPoint;
-use seglog::stopped::Verified;
+use seglog::stopped::{Spanning, Verified};
+use store::Store;
+use tokio::runtime::Runtime;
 
-/// `None` if the log has no tier.
-pub(super) fn tier_of(image: &Image, log: &Verified) -> Option<TierPoint> {
-    let point = image.tiers.point(image.tiers.active(log.topic?)?.id, log.name.partition());
-    Some(point.copied().unwrap_or(TierPoint::at(EndOffset::ZERO)))
+/// Whether a repair can read tiers.
+#[derive(Clone, Copy, Debug)]
+pub enum TierAccess<'a> {
+    /// No, so it leaves the logs that need theirs.
+    None,
+    /// No, and the operator accepts that.
+    Waived,
+    /// Yes.
+    Store(&'a TierStore),
 }
 
-/// A gap at the tier end hides which transactions were open there. The leader writes their markers at the end of the log, which is
-/// too late for producers that have written since.
-pub(super) fn marker_warning(log: &Verified, EndOffset(end): EndOffset) -> Option<String> {
-    let gap = log.losses.iter().find(|loss| loss.offsets.start < end && end < loss.offsets.end)?;
-    (log.has_transactions && gap.offsets.end < log.offsets.end).then(|| {
-        format!(
-            "in {}, transactions that span offset {end} may have lost their markers. Consumers get their outcomes from the tier, but new mirrors, backups and imports may get those of the producers' next transactions",
-            log.name
-        )
-    })
+/// The brokers' store, which a repair only reads.
+#[derive(Debug)]
+pub struct TierStore {
+    store: Store,
+    runtime: Runtime,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct Tier {
+    place: Place,
+    pub(super) point: TierPoint,
+}
+
+/// `None` if the log has no tier.
+pub(super) fn tier_of(image: &Image, log: &Verified) -> Option<Tier> {
+    let place = Place { tier: image.tiers.active(log.topic?)?.id, partition: log.name.partition() };
+    let point = image.tiers.point(place.tier, place.partition).copied();
+    Some(Tier { place, point: point.unwrap_or(TierPoint::at(EndOffset::ZERO)) })
+}
+
+impl TierStore {
+    /// `store` is that of `ottla.remote.storage.url`.
+    ///
+    /// # Errors
+    /// If the process lacks the resources for network requests.
+    pub fn new(store: Store) -> Result<Self, ServerError> {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        Ok(Self { store, runtime: runtime.map_err(|error| ServerError(format!("cannot start: {error}")))? })
+    }
+
+    pub(super) fn transactions_at_end(
+        &self,
+        cluster_id: &str,
+        Tier { place, point }: Tier,
+    ) -> Result<Vec<Spanning>, String> {
+        let outcomes = read_outcomes(&point, |task| {
+            let request = Request { cluster: cluster_folder(cluster_id).into(), place, task };
+            let response = self.runtime.block_on(self.store.apply(request.operation()));
+            request.finish(response.map_err(|error| error.to_string()))
+        });
+        let outcomes =
+            outcomes.map_err(|failure| format!("{failure}. Give the brokers' ottla.remote.storage.url"))?;
+        let spanning = outcomes.into_iter().map(|it| Spanning {
+            producer: it.producer,
+            epoch: it.epoch,
+            offsets: it.first.0..=it.last.0,
+            end: it.is_certain.then_some(it.end),
+        });
+        Ok(spanning.collect())
+    }
 }
 
 impl StoppedNode {

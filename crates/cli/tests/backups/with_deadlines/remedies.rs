@@ -216,7 +216,7 @@ fn a_transaction_whose_outcome_is_lost_is_aborted_unless_the_operator_commits_it
         site.says(&format!("storage repair data {option}"), 0, said);
         let node = site.start("data");
         eventually(|| node.extent("t"), Option::is_some);
-        assert_eq!(node.run("consume t -e -f %s", "").1.trim(), read);
+        assert_eq!(node.run("consume t -e -f %v", "").1.trim(), read);
     }
 }
 

@@ -219,8 +219,8 @@ fn a_repair_takes_damaged_records_from_the_tier() {
     site.start_with("data", &[FAST]).continues("t", &records);
 }
 
-fn remove_segments(site: &Site) {
-    for file in site.files("data/t-0").into_keys().filter(|file| file.to_string_lossy().contains("/000")) {
+fn remove_segments(site: &Site, prefix: &str) {
+    for file in site.files("data/t-0").into_keys().filter(|file| file.to_string_lossy().contains(prefix)) {
         std::fs::remove_file(site.path("").join(file)).unwrap();
     }
 }
@@ -233,7 +233,7 @@ fn the_tier_continues_after_the_loss_of_all_segments() {
     node.ok("topic alter t -c remote.copy.lag.ms=3600000 -c local.retention.ms=3600000");
     node.write("t", 0..5, "lost");
     node.stop();
-    remove_segments(&site);
+    remove_segments(&site, "/000");
     site.says("storage repair data", 0, "t-0 loses offsets 34 to 38");
     let node = site.start_with("data", &[FAST]);
     node.write("t", 0..1, "after the repair");
@@ -253,13 +253,38 @@ fn a_partition_with_transactions_keeps_its_offsets_after_the_loss_of_all_segment
     node.ok("topic alter t -c remote.copy.lag.ms=3600000 -c local.retention.ms=3600000");
     node.transact("t", &[Some(false)]);
     node.stop();
-    remove_segments(&site);
+    remove_segments(&site, "/000");
     site.says("storage repair data", 0, "t-0 loses offsets 34 to 35");
     let node = site.start_with("data", &[FAST]);
     node.transact("t", &[Some(true)]);
     let (new, old): (Vec<_>, Vec<_>) =
         node.records("t").into_iter().partition(|record| record.starts_with("0/36/"));
     assert!(old == records && new.len() == 1, "{new:?}");
+}
+
+#[test]
+fn a_repair_reads_an_outcome_from_the_tier_if_its_producer_has_written_since() {
+    let site = Site::new();
+    let node = site.start_with("data", &["--set remote.log.manager.task.interval.ms=100"]);
+    node.ok("topic create t -p 1 --config remote.storage.enable=true  --config segment.ms=1");
+    node.transact("t", &[Some(true)]);
+    eventually(|| described(&node), |tier| tier["end_offset"] == 1);
+    node.ok("topic alter t -c remote.log.copy.disable=true");
+    node.transact("t", &[Some(false), Some(true)]);
+    let records = node.records("t");
+    node.stop();
+    remove_segments(&site, "/00000000000000000001.");
+    site.says("storage repair data", 4, "Add --tier");
+    site.says("storage repair data --dry-run --without-tier", 0, "may get other outcomes");
+    site.says(&format!("storage repair data --tier file://{}", site.path("data").display()), 1, "is missing");
+    let url = format!("file://{}", site.path("data/tier").display());
+    assert!(
+        !site.says(&format!("storage repair data --tier {url}"), 0, "t-0 loses offset 1").contains("unknown")
+    );
+    site.start("data").ok("backup create backup");
+    let restored = site.start("restored");
+    restored.ok("backup restore backup");
+    assert_eq!(restored.records("t"), records);
 }
 
 #[test]
