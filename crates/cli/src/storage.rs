@@ -6,7 +6,7 @@ use crate::output::{Json, Output, note, say, show};
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
 use server::ServerError;
-use server::stopped::{self, Examination, Progress, Step, StoppedNode, TierAccess, TierStore};
+use server::stopped::{self, Decision, Examination, Progress, Step, StoppedNode, TierAccess, TierStore};
 use std::path::PathBuf;
 
 /// `ottla storage …`
@@ -70,9 +70,12 @@ pub(crate) struct Repair {
     /// Take damaged or missing batches from this copy of a partition's directory. May be repeated, for other partitions.
     #[arg(long, value_name = "COPY")]
     from: Vec<PathBuf>,
-    /// Commit this producer's transaction instead of aborting it, if its outcome is lost. May be repeated.
-    #[arg(long, value_name = "PRODUCER_ID")]
-    commit: Vec<i64>,
+    /// Commit the transaction that begins at this offset, or all, if the outcome is lost. May be repeated.
+    #[arg(long, value_name = "TOPIC-N@OFFSET|all", value_parser = |text: &str| decision(text, true))]
+    commit: Vec<Decision>,
+    /// Abort it instead. May be repeated.
+    #[arg(long, value_name = "TOPIC-N@OFFSET|all", value_parser = |text: &str| decision(text, false))]
+    abort: Vec<Decision>,
     /// Read the outcomes of uploaded transactions from this store (ottla.remote.storage.url). The repair says when it needs them.
     #[arg(long, value_name = "URL")]
     tier: Option<PathBuf>,
@@ -85,6 +88,14 @@ pub(crate) struct Repair {
 }
 
 const ALL_DIRECTORIES: &str = "give all of log.dirs, separated by commas";
+
+fn decision(text: &str, commits: bool) -> Result<Decision, &'static str> {
+    let is_transaction = text.rsplit_once('@').is_some_and(|(_, offset)| offset.parse::<u64>().is_ok());
+    let decision = Decision { transaction: is_transaction.then(|| text.to_owned()), commits };
+    (is_transaction || text == "all")
+        .then_some(decision)
+        .ok_or("expected `all`, or a transaction as the repair names it, such as orders-0@42")
+}
 
 impl Storage {
     pub(crate) fn run(self) -> Done {
@@ -182,6 +193,12 @@ impl Dump {
 
 impl Repair {
     fn run(self) -> Done {
+        if let Some(both) =
+            self.commit.iter().find(|one| self.abort.iter().any(|other| one.transaction == other.transaction))
+        {
+            return Err(Failure::usage(format!("{both} contradicts --abort")));
+        }
+        let decisions = [&self.commit[..], &self.abort].concat();
         let store = tiers::store_among(self.tier.as_slice(), self.instance_credentials)?;
         if self.tier.is_some() && store.is_none() {
             return Err(Failure::usage(
@@ -195,7 +212,7 @@ impl Repair {
             is_dry_run: self.dry_run,
             last_replicas: &self.last_replica,
             copies: &self.from,
-            commits: &self.commit,
+            decisions: &decisions,
             tier: store.as_ref().map_or(without, TierAccess::Store),
         };
         let (found, mut repaired, mut left) = (examine(&node)?, 0, 0);

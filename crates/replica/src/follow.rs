@@ -121,7 +121,7 @@ impl Replica {
                 Ok(Stored::Nothing)
             }
             Step::Append => {
-                inner.compare_repairs(fetched.repairs)?;
+                inner.compare_repairs(fetched)?;
                 let log = &inner.log;
                 let batches = match batches {
                     // The leader's log starts within a batch, which the follower has to copy as a whole. Its own records are not
@@ -222,12 +222,13 @@ impl Replica {
 
 impl Inner {
     /// Adopts the leader's record of repairs before the log reaches their gaps. That waits for the device, once for each repair.
-    fn compare_repairs(&mut self, leaders: Repairs) -> Result<(), FetchedError> {
-        let (own, offsets) = (self.log.repairs(), self.log.start()..self.log.end());
+    fn compare_repairs(&mut self, fetched: &Fetched<'_>) -> Result<(), FetchedError> {
+        let (own, leaders, offsets) = (self.log.repairs(), fetched.repairs, self.log.start()..self.log.end());
         if own == leaders || planted!(A26) {
             return Ok(());
         }
-        if own.overlaps(&offsets) || leaders.overlaps(&offsets) {
+        // A repair may have moved the start of this log past records that the leader has.
+        if own.overlaps(&(fetched.log_start.min(offsets.start)..offsets.end)) || leaders.overlaps(&offsets) {
             return Err(FetchedError::Repaired);
         }
         self.log.adopt_repairs(leaders).map_err(|error| FetchedError::Append(error.into()))

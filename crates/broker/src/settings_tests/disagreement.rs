@@ -242,7 +242,9 @@ fn without_their_rules_replicas_would_differ_after_an_unclean_election() {
 
 #[test]
 fn replicas_agree_after_a_repair_whichever_returns_first() {
-    for (order, expected) in [([2, 3, 4], 9), ([3, 2, 4], 10)] {
+    for (order, lost, expected) in
+        [([2, 3, 4], 4, 9), ([3, 2, 4], 4, 10), ([2, 3, 4], 0, 9), ([3, 2, 4], 0, 10)]
+    {
         let mut site = Site::start(&[
             "process.roles=controller",
             "process.roles=broker",
@@ -256,7 +258,7 @@ fn replicas_agree_after_a_repair_whichever_returns_first() {
         );
         (0..10).for_each(|_| site.fill(1, 10).run(2_000));
         [4, 3, 2].into_iter().for_each(|id| site.take_down(id));
-        site.lose_and_repair(2, 4..5);
+        site.lose_and_repair(2, lost..=lost);
         // The last one copies from a replica that was not repaired itself.
         site.bring_up(order[0]);
         site.run(5_000);

@@ -6,6 +6,7 @@ use crate::scan::marker_of;
 use crate::{Log, LogConfig, Origin};
 use base::plant::{Bug, assert_caught};
 use base::{LeaderEpoch, Now, PartitionIndex, Rng, Timestamp, Uuid};
+use std::collections::BTreeSet;
 use wire::record::{Batch, BatchBuilder, BatchMeta, CheckedBatches, EndTxn, EndTxnMarker, RecordFields};
 
 /// Whether the record at an offset is aborted. `None` while its transaction is open.
@@ -98,14 +99,18 @@ fn repair_keeps(disk: &MemDisk, before: &Outcomes, case: &str) -> usize {
     let markers = dir.lost_markers(&log).unwrap();
     dir.repair(&log).unwrap();
     drop(dir);
-    assert!(markers.iter().all(|marker| marker.offset.is_some()), "{case}: {markers:?}");
+    assert!(markers.iter().all(|marker| marker.offset.is_some() || !marker.has_ended), "{case}: {markers:?}");
     let (after, unknown) = (by_markers(disk).0, Vec::from_iter(markers.iter().filter(|it| it.end.is_none())));
     let (_dir, mut log) = open(disk);
     assert_eq!(log.last_stable_offset(log.end()), log.end(), "{case}");
     for (offset, is_aborted) in after {
-        let is_reported = unknown.iter().any(|it| it.first <= offset && Some(offset) < it.offset);
+        let is_reported =
+            |has_ended| unknown.iter().any(|it| it.has_ended == has_ended && it.first <= offset);
+        if is_reported(false) {
+            continue;
+        }
         assert!(
-            is_aborted == before[&offset] || (is_reported && is_aborted == Some(true)),
+            is_aborted == before[&offset] || (is_reported(true) && is_aborted == Some(true)),
             "{case}: offset {offset}"
         );
         let slice = std::iter::repeat_n((), 50).find_map(|()| {
@@ -124,32 +129,59 @@ fn repair_keeps(disk: &MemDisk, before: &Outcomes, case: &str) -> usize {
 }
 
 #[test]
-fn a_corrupt_batch_changes_no_outcome() {
+fn corrupt_batches_change_no_outcome_unreported() {
+    let (mut cases, mut unknown) = (0, 0);
     for seed in 0..12 {
         let whole = written(seed);
         let (before, places) = by_markers(&whole);
-        for (base, position) in places {
-            let disk = whole.crash_clone(&mut Rng::new(1), 100);
-            disk.flip_bit(&format!("t-0/{base:020}.log"), (position + 65) * 8).unwrap();
-            assert_eq!(repair_keeps(&disk, &before, &format!("seed {seed}, byte {position} of {base}")), 0);
+        for (at, distance) in (0..places.len()).flat_map(|at| [(at, 0), (at, 2)]) {
+            let disk = without_files(&whole, "none");
+            for (base, position) in
+                BTreeSet::from_iter(places.get(at + distance).into_iter().chain([&places[at]]))
+            {
+                disk.flip_bit(&format!("t-0/{base:020}.log"), (position + 65) * 8).unwrap();
+            }
+            unknown +=
+                repair_keeps(&disk, &before, &format!("seed {seed}, batch {at} and {distance}")).min(1);
+            cases += 1;
+        }
+    }
+    assert!(unknown < cases / 2, "{unknown} of {cases}");
+}
+
+#[test]
+fn lost_files_change_no_outcome_unreported() {
+    for seed in 0..20 {
+        let whole = written(seed);
+        let (before, places) = by_markers(&whole);
+        for (base, _) in places.into_iter().filter(|(_, position)| *position == 0) {
+            let without = |disk: &MemDisk, suffix| without_files(disk, &format!("{base:020}.{suffix}"));
+            let (log, case) = (without(&whole, "log"), format!("seed {seed}, segment {base}"));
+            let has_index = log.length(&format!("t-0/{base:020}.txnindex")).is_ok();
+            repair_keeps(&without(&log, "txnindex"), &before, &case);
+            repair_keeps(&without(&log, ""), &before, &case);
+            assert!(repair_keeps(&log, &before, &case) == 0 || !has_index, "{case}");
         }
     }
 }
 
 #[test]
-fn a_lost_segment_changes_no_outcome_unless_its_indexes_are_lost_too() {
-    let mut unknown = 0;
-    for (seed, suffix) in (0..20).flat_map(|seed| [(seed, "log"), (seed, "")]) {
-        let whole = written(seed);
-        let (before, places) = by_markers(&whole);
-        for (base, _) in places.into_iter().filter(|(_, position)| *position == 0) {
-            let disk = without_files(&whole, &format!("{base:020}.{suffix}"));
-            let found = repair_keeps(&disk, &before, &format!("seed {seed}, {base}.{suffix}"));
-            assert!(found == 0 || suffix.is_empty());
-            unknown += found;
-        }
+fn a_marker_with_one_corrupt_byte_is_corrected() {
+    let whole = written(1);
+    let (before, places) = by_markers(&whole);
+    let (base, position) = places[31];
+    for (byte, bits) in (8..12).chain(16..78).flat_map(|byte| [(byte, 1), (byte, 8)]) {
+        let disk = without_files(&whole, "none");
+        (0..bits).for_each(|bit| {
+            disk.flip_bit(&format!("t-0/{base:020}.log"), (position + byte) * 8 + bit).unwrap()
+        });
+        let dir = StoppedDir::open(Arc::new(disk.clone())).unwrap();
+        let log = dir.verify(&name(), |_| {}).unwrap();
+        let marker = dir.corrected_marker(&log, &log.losses[0]).unwrap();
+        dir.patch(&log, &log.losses[0], &marker.unwrap()).unwrap();
+        drop(dir);
+        assert_eq!(by_markers(&disk).0, before, "byte {byte}");
     }
-    assert!(unknown > 0);
 }
 
 #[test]
@@ -205,5 +237,5 @@ fn a_tier_has_the_outcomes_of_the_transactions_that_span_its_end() {
 
 #[test]
 fn without_the_rule_a_repair_would_expose_aborted_records() {
-    assert_caught(Bug::B40, a_corrupt_batch_changes_no_outcome);
+    assert_caught(Bug::B40, corrupt_batches_change_no_outcome_unreported);
 }

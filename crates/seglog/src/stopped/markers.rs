@@ -2,6 +2,7 @@
 //! transaction would get the outcome of its producer's next one.
 //!
 //! A producer snapshot or a later epoch shows that a transaction has ended. The transaction index shows whether it was aborted.
+//! A segment without aborts has none, but neither has one whose index was removed, so its absence shows nothing.
 
 use super::{Begin, Loss, Piece, StoppedDir, StoppedError, Verified};
 use crate::aborted::{self, AbortedTransaction};
@@ -22,14 +23,14 @@ pub struct LostMarker {
     pub producer: i64,
     /// The offset of its first record.
     pub first: i64,
-    /// Where a repair writes the marker. `None` if the transaction may have continued after the loss.
+    /// An offset for the marker, unless the losses have no room for it.
     pub offset: Option<i64>,
-    /// `None` if it is unknown. A repair then aborts the transaction.
+    /// False if the transaction may have continued after its losses.
+    pub has_ended: bool,
+    /// `None` if it is unknown. [`StoppedDir::repair`] then aborts a transaction that has ended, and leaves any other alone.
     pub end: Option<EndTxn>,
     /// Whether the log has later batches of the producer.
     pub is_followed: bool,
-    /// The offset of the marker, or of the first loss that may have it.
-    interrupted_at: i64,
     epoch: i16,
     timestamp: i64,
 }
@@ -48,6 +49,11 @@ pub struct Spanning {
 }
 
 impl LostMarker {
+    /// Where a repair writes it.
+    pub(super) fn written_at(&self) -> Option<i64> {
+        self.offset.filter(|_| self.has_ended || self.end.is_some())
+    }
+
     /// The control batch, with offset zero.
     pub(super) fn batch(&self) -> Vec<u8> {
         let marker = EndTxnMarker { end: self.end.unwrap_or(EndTxn::Abort), coordinator_epoch: 0 };
@@ -62,8 +68,8 @@ struct Evidence {
     snapshots: BTreeSet<i64>,
     /// By the offset of the marker.
     aborts: BTreeMap<i64, AbortedTransaction>,
-    /// The segments that still have their indexes. One without aborts has no transaction index.
-    indexed: BTreeSet<i64>,
+    /// Whether each segment that has left a file has a transaction index that lists all of its aborts.
+    segments: BTreeMap<i64, bool>,
 }
 
 struct Open {
@@ -73,8 +79,16 @@ struct Open {
     timestamp: i64,
     /// The outcome that a tier has.
     end: Option<EndTxn>,
-    /// The losses in which it may have ended, and whether all of their aborts are known.
-    crossed: Vec<(Range<i64>, bool)>,
+    /// The losses in which it may have ended.
+    crossed: Vec<Crossed>,
+}
+
+#[derive(Clone)]
+struct Crossed {
+    offsets: Range<i64>,
+    has_all_aborts: bool,
+    /// The offset of the producer's next batch.
+    resumed_at: Option<i64>,
 }
 
 struct Search {
@@ -82,11 +96,8 @@ struct Search {
     open: BTreeMap<i64, Open>,
     /// The base offset of the last batch of each transactional producer.
     last_batches: BTreeMap<i64, i64>,
-    /// The offsets of the markers so far.
-    taken: BTreeSet<i64>,
-    /// The transactions that may have continued after their losses.
-    in_doubt: Vec<(i64, Open)>,
-    found: Vec<LostMarker>,
+    /// With the offsets that each marker can have.
+    found: Vec<(LostMarker, Vec<Range<i64>>)>,
 }
 
 impl StoppedDir {
@@ -99,7 +110,7 @@ impl StoppedDir {
             return Ok(Vec::new());
         };
         let dir = log.name.to_string();
-        let evidence = self.evidence(&dir, first_loss.offsets.start..log.offsets.end)?;
+        let evidence = self.evidence(log, first_loss.offsets.start)?;
         let before = log.offsets.start.min(first_loss.offsets.start)..=first_loss.offsets.start;
         let from = evidence.snapshots.range(before).next_back().copied();
         let states = from.map(|offset| self.snapshot(&dir, offset)).transpose()?.flatten();
@@ -123,7 +134,7 @@ impl StoppedDir {
         open: impl Iterator<Item = Spanning>,
     ) -> Result<Vec<LostMarker>, StoppedError> {
         let from = tier_end.clamp(log.offsets.start, log.offsets.end);
-        let evidence = self.evidence(&log.name.to_string(), from..log.offsets.end)?;
+        let evidence = self.evidence(log, from)?;
         self.search_markers(log, from, Search::new(evidence, open))
     }
 
@@ -159,27 +170,29 @@ impl StoppedDir {
         failure.map_or_else(|| Ok(search.finish()), |error| Err(error.into()))
     }
 
-    /// The snapshots up to the end of some offsets, and the aborts within them.
-    fn evidence(&self, dir: &str, offsets: Range<i64>) -> Result<Evidence, DiskError> {
-        let (mut evidence, mut unreadable) = (Evidence::default(), Vec::new());
-        for entry in self.disk.list(dir)? {
+    /// With the aborts from an offset on.
+    fn evidence(&self, log: &Verified, from: i64) -> Result<Evidence, DiskError> {
+        let (dir, offsets, mut evidence) = (log.name.to_string(), from..log.offsets.end, Evidence::default());
+        for entry in self.disk.list(&dir)? {
             match parse_segment_file(&entry.name) {
                 Some((offset, FileKind::Snapshot, Stage::Live)) if offset <= offsets.end => {
                     evidence.snapshots.insert(offset);
                 }
-                Some((base, FileKind::OffsetIndex, Stage::Live)) => _ = evidence.indexed.insert(base),
+                Some((base, FileKind::Log | FileKind::OffsetIndex, Stage::Live)) => {
+                    _ = evidence.segments.entry(base).or_default()
+                }
                 Some((base, FileKind::TxnIndex, Stage::Live)) => {
                     let content = read_small(&*self.disk, &format!("{dir}/{}", entry.name))?;
                     let entries = content.as_deref().and_then(aborted::decode);
-                    unreadable.extend(entries.is_none().then_some(base));
-                    evidence.indexed.insert(base);
+                    // Compaction forgets the aborts whose records it removes, but a lagging mirror may have those.
+                    evidence.segments.insert(base, entries.is_some() && base >= log.compacted_to);
                     let within = entries.into_iter().flatten().filter(|it| offsets.contains(&it.marker.0));
                     evidence.aborts.extend(within.map(|it| (it.marker.0, it)));
                 }
                 Some(_) | None => {}
             }
         }
-        evidence.indexed.retain(|base| !unreadable.contains(base));
+
         Ok(evidence)
     }
 
@@ -193,7 +206,9 @@ impl Evidence {
     /// A snapshot proves the transaction indexes complete up to its offset.
     fn has_all_aborts(&self, loss: &Loss) -> bool {
         let segment = loss.damage.as_ref().map_or(loss.offsets.start, |damage| damage.segment);
-        self.indexed.contains(&segment) && self.snapshots.last().is_some_and(|last| *last >= loss.offsets.end)
+        self.segments.contains_key(&segment)
+            && self.segments.range(segment..loss.offsets.end.max(segment)).all(|(_, is_listed)| *is_listed)
+            && self.snapshots.last().is_some_and(|last| *last >= loss.offsets.end)
     }
 }
 
@@ -206,15 +221,7 @@ impl Search {
                 Open { epoch: epoch.0, first, last, timestamp: Timestamp::NONE.0, end, crossed: Vec::new() },
             )
         });
-        let taken = evidence.aborts.keys().copied().collect();
-        Self {
-            open: open.collect(),
-            evidence,
-            last_batches: BTreeMap::new(),
-            taken,
-            in_doubt: Vec::new(),
-            found: Vec::new(),
-        }
+        Self { open: open.collect(), evidence, last_batches: BTreeMap::new(), found: Vec::new() }
     }
 
     fn batch(&mut self, header: &BatchHeader) {
@@ -223,7 +230,7 @@ impl Search {
         if is_marker && !header.has_producer() {
             return self.open.clear();
         }
-        if !header.attributes.is_transactional() || header.record_count == 0 {
+        if !header.attributes.is_transactional() {
             return;
         }
         self.last_batches.insert(id, header.base_offset);
@@ -235,14 +242,15 @@ impl Search {
             let (first, last, timestamp) = (header.base_offset, header.last_offset().0, header.max_timestamp);
             let new = Open { epoch, first, last, timestamp, end: None, crossed: Vec::new() };
             let open = self.open.entry(id).or_insert(new);
+            open.crossed.iter_mut().for_each(|loss| _ = loss.resumed_at.get_or_insert(first));
             return (open.last, open.timestamp) = (last, timestamp);
         }
         if let Some(aborted) = self.evidence.aborts.get(&header.base_offset) {
             self.ended_before(id, aborted.first.0);
         }
         let is_in_doubt =
-            |open: &Open| open.epoch == epoch && open.crossed.iter().any(|(_, is_known)| !is_known);
-        self.in_doubt.extend(self.open.remove(&id).filter(is_in_doubt).map(|open| (id, open)));
+            |open: &Open| open.epoch == epoch && open.crossed.iter().any(|loss| !loss.has_all_aborts);
+        self.found.extend(self.open.remove(&id).filter(is_in_doubt).map(|open| open.in_doubt(id)));
     }
 
     fn loss(&mut self, loss: &Loss, from: i64) {
@@ -250,13 +258,19 @@ impl Search {
         if offsets.is_empty() {
             return;
         }
-        let is_known = self.evidence.has_all_aborts(loss);
-        self.open.values_mut().for_each(|open| open.crossed.push((offsets.clone(), is_known)));
+        let crossed = Crossed {
+            offsets: offsets.clone(),
+            has_all_aborts: self.evidence.has_all_aborts(loss),
+            resumed_at: None,
+        };
+        self.open.values_mut().for_each(|open| open.crossed.push(crossed.clone()));
         for aborted in Vec::from_iter(self.evidence.aborts.range(offsets).map(|(_, it)| *it)) {
             let id = aborted.producer.0;
             self.ended_before(id, aborted.first.0);
             if let Some(open) = self.open.remove(&id) {
-                self.found.push(open.marker(id, Some(aborted.marker.0), Some(EndTxn::Abort)));
+                let marker =
+                    LostMarker { offset: Some(aborted.marker.0), ..open.marker(id, Some(EndTxn::Abort)) };
+                self.found.push((marker, Vec::new()));
             }
         }
     }
@@ -266,7 +280,7 @@ impl Search {
         for id in Vec::from_iter(in_doubt.map(|(id, _)| *id)) {
             let first = states.get(ProducerId(id)).and_then(|state| state.txn_first_offset);
             self.ended_before(id, first.unwrap_or(i64::MAX));
-            self.open.entry(id).and_modify(|open| open.crossed.retain(|(loss, _)| loss.end > offset));
+            self.open.entry(id).and_modify(|open| open.crossed.retain(|loss| loss.offsets.end > offset));
         }
     }
 
@@ -275,15 +289,13 @@ impl Search {
         let Some(mut open) = self.open.remove(&id) else { return };
         if open.first < next {
             let is_possible =
-                |loss: &Range<i64>| loss.start < next && (next <= open.last || open.last < loss.start);
-            let possible = Vec::from_iter(open.crossed.iter().filter(|(loss, _)| is_possible(loss)));
-            let offset =
-                possible.iter().rev().flat_map(|(loss, _)| loss.clone()).find(|at| !self.taken.contains(at));
+                |loss: &&Crossed| loss.offsets.start < next && loss.resumed_at.is_none_or(|at| at >= next);
+            let possible = Vec::from_iter(open.crossed.iter().filter(is_possible));
             let end =
-                open.end.take().or(possible.iter().all(|(_, is_known)| *is_known).then_some(EndTxn::Commit));
-            self.taken.extend(offset);
-            self.found.extend((!possible.is_empty()).then(|| open.marker(id, offset, offset.and(end))));
-            open.crossed.retain(|(loss, _)| loss.end > next);
+                open.end.take().or(possible.iter().all(|loss| loss.has_all_aborts).then_some(EndTxn::Commit));
+            let places = Vec::from_iter(possible.iter().map(|loss| loss.offsets.clone()));
+            self.found.extend((!places.is_empty()).then(|| (open.marker(id, end), places)));
+            open.crossed.retain(|loss| loss.offsets.end > next);
             open.first = next;
         }
         if open.first <= open.last {
@@ -291,28 +303,41 @@ impl Search {
         }
     }
 
+    /// Gives each marker the first free offset, beginning with the markers whose last possible offset comes first.
     fn finish(mut self) -> Vec<LostMarker> {
-        let still_open = self.open.into_iter().filter(|(_, open)| !open.crossed.is_empty());
-        for (id, open) in self.in_doubt.into_iter().chain(still_open) {
-            // With the right outcome, a marker does no harm in the middle of a transaction.
-            let offset = open.end.and(
-                open.crossed.iter().flat_map(|(loss, _)| loss.clone()).find(|at| !self.taken.contains(at)),
-            );
-            self.taken.extend(offset);
-            self.found
-                .extend((offset.is_some() || open.end.is_none()).then(|| open.marker(id, offset, open.end)));
-        }
-        for marker in &mut self.found {
-            marker.is_followed = self.last_batches.get(&marker.producer) > Some(&marker.interrupted_at);
-        }
-        self.found
+        let still_open = self.open.iter().filter(|(_, open)| !open.crossed.is_empty());
+        self.found.extend(still_open.map(|(id, open)| open.in_doubt(*id)));
+        self.found.sort_by_key(|(marker, places)| (!marker.has_ended, places.last().map(|last| last.end)));
+        let mut taken = BTreeSet::from_iter(self.evidence.aborts.into_keys());
+        let place = |(mut marker, places): (LostMarker, Vec<Range<i64>>)| {
+            let interrupted_at = marker.offset.or(places.first().map(|first| first.start));
+            marker.is_followed = self.last_batches.get(&marker.producer).copied() > interrupted_at;
+            marker.offset =
+                marker.offset.or_else(|| places.into_iter().flatten().find(|at| taken.insert(*at)));
+            marker
+        };
+        self.found.into_iter().map(place).collect()
     }
 }
 
 impl Open {
-    fn marker(&self, producer: i64, offset: Option<i64>, end: Option<EndTxn>) -> LostMarker {
+    const fn marker(&self, producer: i64, end: Option<EndTxn>) -> LostMarker {
         let Self { epoch, first, timestamp, .. } = *self;
-        let interrupted_at = offset.or(self.crossed.first().map(|(loss, _)| loss.start)).unwrap_or(first);
-        LostMarker { producer, first, offset, end, is_followed: false, interrupted_at, epoch, timestamp }
+        LostMarker {
+            producer,
+            first,
+            offset: None,
+            has_ended: true,
+            end,
+            is_followed: false,
+            epoch,
+            timestamp,
+        }
+    }
+
+    /// With the right outcome, a marker does no harm in the middle of a transaction.
+    fn in_doubt(&self, producer: i64) -> (LostMarker, Vec<Range<i64>>) {
+        let places = self.crossed.iter().map(|loss| loss.offsets.clone());
+        (LostMarker { has_ended: false, ..self.marker(producer, self.end) }, places.collect())
     }
 }

@@ -1,14 +1,16 @@
-//! Replaces damaged batches by those of another copy of the partition, or by themselves with the right base offsets.
+//! Replaces damaged batches by those of another copy of the partition, or by corrections of themselves.
 
 use super::{Lineage, Loss, StoppedDir, StoppedError, Verified};
 use crate::disk::{Disk, DiskError, OpenMode};
 use crate::durable::read_small;
 use crate::names::{FileKind, PARTITION_METADATA, Stage, parse_segment_file};
+use crate::scan::marker_of;
 use crate::segment::path;
 use crate::text::decode_partition_metadata;
+use base::Timestamp;
 use std::io::IoSlice;
 use std::ops::Range;
-use wire::record::{Batch, BatchError, BatchHeader, HEADER_BYTES, parse_batches};
+use wire::record::{Batch, BatchError, BatchHeader, EndTxn, EndTxnMarker, HEADER_BYTES, parse_batches};
 
 /// The most bytes of one loss that are replaced.
 const PATCH_BYTES_MAX: usize = 1 << 30;
@@ -83,7 +85,41 @@ impl StoppedDir {
         Ok((position == size && next == loss.offsets.end).then_some(bytes))
     }
 
-    /// Overwrites the damaged bytes of a loss with the result of [`StoppedDir::find_in_copy`] or [`StoppedDir::renumbered`].
+    /// The transaction marker of a loss, if only one of its bytes is corrupt. It is so short that its checksum leaves one candidate.
+    ///
+    /// # Errors
+    /// As the disk.
+    pub fn corrected_marker(&self, log: &Verified, loss: &Loss) -> Result<Option<Vec<u8>>, StoppedError> {
+        let mut bytes = EndTxnMarker { end: EndTxn::Abort, coordinator_epoch: 0 }.batch(0, 0, Timestamp(0));
+        let Some(damage) =
+            loss.damage.as_ref().filter(|it| it.bytes.end - it.bytes.start == bytes.len() as u64)
+        else {
+            return Ok(None);
+        };
+        self.journal()
+            .open(&*self.disk, &log.name.to_string(), damage.segment)?
+            .read_at(&mut bytes, damage.bytes.start)?;
+        let is_right = |bytes: &[u8]| {
+            Batch::parse(bytes).is_ok_and(|batch| {
+                batch.check_crc().is_ok()
+                    && marker_of(&batch).is_some()
+                    && loss.offsets.contains(&batch.header().base_offset)
+            })
+        };
+        // No checksum confirms the base offset and the leader epoch.
+        for (at, change) in
+            (8..12).chain(16..bytes.len()).flat_map(|at| (1..=u8::MAX).map(move |change| (at, change)))
+        {
+            bytes[at] ^= change;
+            if is_right(&bytes) {
+                return Ok(Some(bytes));
+            }
+            bytes[at] ^= change;
+        }
+        Ok(None)
+    }
+
+    /// Overwrites the damaged bytes of a loss with the result of [`StoppedDir::find_in_copy`], or with their correction.
     /// Waits for the device.
     ///
     /// # Errors

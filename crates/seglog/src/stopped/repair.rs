@@ -64,7 +64,11 @@ impl StoppedDir {
         // First, so that an interrupted repair leaves no gap that hides the records of a tier or of another replica.
         let repairs = Repairs::read(&*self.disk, &dir)?;
         let gaps = log.losses.iter().map(|loss| &loss.offsets).filter(|offsets| !offsets.is_empty());
-        Some(gaps.fold(repairs, Repairs::with))
+        // A replica that ends before a gap may have records whose marker is in it, and which compaction has removed here.
+        let compacted = (log.compacted_to > 0)
+            .then_some(log.offsets.start..log.offsets.start)
+            .filter(|_| gaps.clone().next().is_some());
+        Some(gaps.chain(&compacted).fold(repairs, Repairs::with))
             .filter(|new| *new != repairs)
             .map_or(Ok(()), |new| new.write(&*self.disk, &dir))?;
         // Indexes are built again from the new segments.
@@ -276,11 +280,9 @@ impl StoppedDir {
     }
 
     /// An abort that is lost with all of its records would hide its producer's later ones. The audit lists the others again.
-    /// The transaction index goes last: beside an offset index, its absence means that there were no aborts.
     fn remove_all_indexes(&self, dir: &str, base: i64) -> Result<(), DiskError> {
-        self.remove_indexes(dir, base)?;
         remove_if_there(&*self.disk, &path(dir, base, FileKind::TxnIndex, Stage::Live))?;
-        self.disk.sync_dir(dir)
+        self.remove_indexes(dir, base)
     }
 
     pub(super) fn remove_indexes(&self, dir: &str, base: i64) -> Result<(), DiskError> {
@@ -334,7 +336,7 @@ impl Part<'_> {
 impl Filling<'_> {
     /// No batch spans the tier end, because a new replica begins there.
     fn batches(&self, gap: &Range<i64>, epoch: i32) -> Vec<u8> {
-        let markers = self.markers.iter().filter_map(|marker| Some((marker.offset?, marker)));
+        let markers = self.markers.iter().filter_map(|marker| Some((marker.written_at()?, marker)));
         let markers: BTreeMap<_, _> = markers.filter(|(at, _)| gap.contains(at) && !planted!(B40)).collect();
         let mut bounds = BTreeSet::from([gap.start, gap.end.max(gap.start)]);
         bounds.extend(markers.keys().flat_map(|at| [*at, at + 1]));

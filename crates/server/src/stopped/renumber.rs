@@ -1,4 +1,4 @@
-//! Corrects the base offsets of batches that are otherwise whole. That loses nothing, so other replicas do not matter.
+//! Corrects the base offsets of batches that are otherwise whole, and single bytes of transaction markers. That loses nothing, so other replicas do not matter.
 
 use super::{Examination, Repair, Step, StoppedNode};
 use crate::ServerError;
@@ -40,13 +40,16 @@ fn renumber_log(
 ) -> Result<bool, StoppedError> {
     let before = log.losses.len();
     for loss in std::mem::take(&mut log.losses) {
-        let Some(batches) = dir.renumbered(log, &loss)? else {
+        let renumbered = dir.renumbered(log, &loss)?.map(|batches| (batches, "base offset"));
+        let Some((batches, what)) =
+            renumbered.or(dir.corrected_marker(log, &loss)?.map(|batch| (batch, "transaction marker")))
+        else {
             log.losses.push(loss);
             continue;
         };
         let (name, first, last) = (&log.name, loss.offsets.start, loss.offsets.end - 1);
         tell(Step::Repairs(format!(
-            "{name} keeps the offsets {first} to {last}: a corrupt base offset is corrected"
+            "{name} keeps the offsets {first} to {last}: a corrupt {what} is corrected"
         )));
         if !how.is_dry_run {
             dir.patch(log, &loss, &batches)?;

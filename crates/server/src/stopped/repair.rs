@@ -2,7 +2,7 @@
 
 use super::examination::Elsewhere;
 use super::tiered::{TierAccess, tier_of};
-use super::{Examination, StoppedNode, dependents, shell_word};
+use super::{Decision, Examination, StoppedNode, dependents, shell_word};
 use crate::ServerError;
 use base::BrokerId;
 use broker::{MetadataRepair, StoppedCatalog, StoppedMetadata};
@@ -17,8 +17,6 @@ const REJOIN: &str = "Move the data directory away, and start the node with an e
 pub(super) const LOST_CHANGES: &str = "each lost offset of the metadata is a lost change. Check settings, ACLs, users and quotas; to do so before \
     retention deletes anything, start the node with a long log.retention.check.interval.ms";
 
-const NEEDS_TIER: &str = "it may have lost the markers of transactions whose outcomes only its tier has. Add --tier with the brokers' \
-    ottla.remote.storage.url, or --without-tier if the store is lost";
 const WITHOUT_TIER: &str = "transactions that span the tier end may get other outcomes in new mirrors, backups and imports than they have in the tier";
 
 /// How to repair a directory.
@@ -30,8 +28,8 @@ pub struct Repair<'a> {
     pub last_replicas: &'a [String],
     /// Other copies of the directories of damaged partitions.
     pub copies: &'a [PathBuf],
-    /// The producers whose transactions are committed if their outcome is lost.
-    pub commits: &'a [i64],
+    /// The outcomes of transactions that have lost theirs.
+    pub decisions: &'a [Decision],
     /// Where the outcomes of uploaded transactions come from.
     pub tier: TierAccess<'a>,
 }
@@ -77,7 +75,7 @@ impl StoppedNode {
         for Elsewhere { name, .. } in elsewhere.iter().filter(|lost| how.last_replicas.contains(&lost.name)) {
             dependents::warning(&metadata.image, name).into_iter().for_each(|text| tell(Step::Warning(text)));
         }
-        let mut committed = Vec::new();
+        let mut decided = Vec::new();
         let all = logs.iter().zip(places).chain((!is_damaged).then_some((&metadata.log, 0)));
         for (log, at) in all.filter(|(log, _)| !log.losses.is_empty() || log.diverged.is_some()) {
             let name = log.name.to_string();
@@ -86,12 +84,10 @@ impl StoppedNode {
                 tell(Step::Leaves(format!("{name} is not repaired: {remedy}")));
                 continue;
             }
-            committed.extend(self.repair_partition((log, at), &metadata, how, &mut tell)?);
+            decided.extend(self.repair_partition((log, at), &metadata, how, &mut tell)?);
         }
-        for id in how.commits.iter().filter(|id| !committed.contains(id)) {
-            tell(Step::Warning(format!(
-                "--commit {id} has no effect: no transaction of that producer has lost its outcome"
-            )));
+        for unused in how.decisions.iter().filter(|it| !decided.contains(it)) {
+            tell(Step::Warning(format!("{unused} has no effect: it applies to no repaired transaction")));
         }
         if !is_damaged {
             return Ok(());
@@ -108,19 +104,19 @@ impl StoppedNode {
         if how.is_dry_run { Ok(()) } else { plan.apply(&mut self.dir).map_err(|error| self.failure(error)) }
     }
 
-    /// Returns the producers whose transactions `--commit` has decided.
+    /// Returns the operator's decisions that apply.
     fn repair_partition(
         &mut self,
         (log, at): (&Verified, usize),
         metadata: &StoppedMetadata,
         how: Repair<'_>,
         mut tell: impl FnMut(Step),
-    ) -> Result<Vec<i64>, ServerError> {
+    ) -> Result<Vec<Decision>, ServerError> {
         let (name, is_covered) = (log.name.to_string(), StoppedMetadata::is_log(&log.name));
         let tier = tier_of(&metadata.image, log);
         let (markers, tier) = (self.decide_markers((log, at), tier, how)?, tier.map(|tier| tier.point));
-        if markers.needs_tier && matches!(how.tier, TierAccess::None) {
-            tell(Step::Leaves(format!("{name} is not repaired: {NEEDS_TIER}")));
+        if let Some(obstacle) = markers.obstacle(how) {
+            tell(Step::Leaves(format!("{name} is not repaired: {obstacle}")));
             return Ok(Vec::new());
         }
         if !is_covered && log.losses.last().is_some_and(|loss| loss.offsets.end == log.offsets.end) {
@@ -158,7 +154,7 @@ impl StoppedNode {
                 markers.deferred_from.map(|offset| self.nth(at).1.remove_snapshots_after(&log.name, offset));
             removed.transpose().map_err(|error| self.failure(error))?;
         }
-        Ok(markers.committed)
+        Ok(markers.decided)
     }
 
     /// Completes the segments from the journals, so that other programs can read them. Fails if a directory must not be changed.

@@ -200,23 +200,26 @@ fn a_repair_forgets_the_aborts_of_an_emptied_segment() {
 }
 
 #[test]
-fn a_transaction_whose_outcome_is_lost_is_aborted_unless_the_operator_commits_it() {
-    for (option, said, read) in
-        [("", "its outcome is unknown", ""), ("--commit 0", "is committed", "Some(true)")]
-    {
+fn the_operator_decides_a_transaction_whose_outcome_is_lost() {
+    for (options, read) in [("--commit all --abort t-0@0", ""), ("--commit all", "Some(true)")] {
         let site = Site::new();
         let node = site.start("data");
         node.ok("topic create t -p 1");
         node.transact("t", &[Some(true)]);
         node.stop();
         site.edit("data/t-0/00000000000000000000.log", |bytes| *bytes.last_mut().unwrap() ^= 1);
-        let known = site.says("storage repair data --dry-run --commit 0", 0, "--commit 0 has no effect");
-        assert!(!known.contains("unknown"), "{known}");
-        std::fs::remove_file(site.path("data/t-0/00000000000000000000.index")).unwrap();
-        site.says(&format!("storage repair data {option}"), 0, said);
+        let corrected =
+            site.says("storage repair data --dry-run --commit t-0@0", 0, "--commit t-0@0 has no effect");
+        assert!(corrected.contains("a corrupt transaction marker is corrected"), "{corrected}");
+        site.edit("data/t-0/00000000000000000000.log", |bytes| {
+            bytes.iter_mut().rev().take(30).for_each(|byte| *byte = 7)
+        });
+        site.says("storage repair data", 4, "lost the outcome of the transaction t-0@0 of producer 0");
+        site.says("storage repair data --commit t-0@0 --abort t-0@0", 2, "contradicts");
+        site.says(&format!("storage repair data {options}"), 0, "gets its outcome from");
         let node = site.start("data");
         eventually(|| node.extent("t"), Option::is_some);
-        assert_eq!(node.run("consume t -e -f %v", "").1.trim(), read);
+        assert_eq!(node.run("consume t -e --read-committed -f %v", "").1.trim(), read);
     }
 }
 

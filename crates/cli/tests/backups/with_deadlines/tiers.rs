@@ -275,7 +275,7 @@ fn a_repair_reads_an_outcome_from_the_tier_if_its_producer_has_written_since() {
     node.stop();
     remove_segments(&site, "/00000000000000000001.");
     site.says("storage repair data", 4, "Add --tier");
-    site.says("storage repair data --dry-run --without-tier", 0, "may get other outcomes");
+    site.says("storage repair data --dry-run --without-tier --abort all", 0, "may get other outcomes");
     site.says(&format!("storage repair data --tier file://{}", site.path("data").display()), 1, "is missing");
     let url = format!("file://{}", site.path("data/tier").display());
     assert!(
