@@ -5,10 +5,10 @@ use crate::line::Line;
 use crate::manifest::{Manifest, Tail};
 use crate::object::Object;
 use crate::request::Task;
-use crate::settler::Outcome;
-use base::{EndOffset, LeaderEpoch};
+use base::{EndOffset, LeaderEpoch, ProducerEpoch, ProducerId};
 use cluster::tier::{ObjectName, TierAction};
 use std::sync::Arc;
+use wire::record::EndTxn;
 
 /// The part of the machine that an answer belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,6 +47,23 @@ pub struct Built {
     pub object: Object,
     /// The state at its end.
     pub tail: Tail,
+}
+
+/// A transaction that is open at the tier end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Outcome {
+    /// Its producer.
+    pub producer: ProducerId,
+    /// The epoch of its records.
+    pub epoch: ProducerEpoch,
+    /// The outcome of its records in the tier.
+    pub end: EndTxn,
+    /// False if retention or compaction may have removed all of them, so that its later records may have another outcome.
+    pub is_certain: bool,
+    /// The offset of its first record.
+    pub first: EndOffset,
+    /// That of its last one in the tier.
+    pub last: EndOffset,
 }
 
 /// What the node has to do.

@@ -27,7 +27,7 @@ mod settler;
 mod situation;
 mod writer;
 
-pub use action::{Action, Asker, Built, UploadPlan};
+pub use action::{Action, Asker, Built, Outcome, UploadPlan};
 pub use buffers::{Buffer, Buffers};
 pub use cache::{Cache, Stop};
 pub use catalog::{Catalog, CatalogEntry};
@@ -41,5 +41,5 @@ pub use object::{Block, Downloaded, Footer, Object};
 pub use partition::Partition;
 pub use purger::Purger;
 pub use request::{Answer, Failure, FailureKind, Operation, Request, Response, Task};
-pub use settler::{Outcome, read_outcomes};
+pub use settler::read_outcomes;
 pub use situation::{Facts, Settings, Situation, Sizes};

@@ -1,32 +1,15 @@
 //! Finds the outcomes of the transactions that span the tier end, for a leader that has lost their markers (rule T22). Only
 //! decided transactions are uploaded, and the footer of each object lists the aborted ones.
 
-use crate::action::{Action, Asker, Outbox};
+use crate::action::{Action, Asker, Outbox, Outcome};
 use crate::line::Line;
 use crate::manifest::{Entry, Manifest, after};
 use crate::request::{Answer, Failure, Task};
 use crate::situation::Situation;
-use base::{EndOffset, Instant, ProducerEpoch, ProducerId};
+use base::{EndOffset, Instant};
 use cluster::tier::TierPoint;
 use std::sync::Arc;
 use wire::record::EndTxn;
-
-/// A transaction that is open at the tier end.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Outcome {
-    /// Its producer.
-    pub producer: ProducerId,
-    /// The epoch of its records.
-    pub epoch: ProducerEpoch,
-    /// The outcome of its records in the tier.
-    pub end: EndTxn,
-    /// False if retention or compaction may have removed all of them, so that its later records may have another outcome.
-    pub is_certain: bool,
-    /// The offset of its first record.
-    pub first: EndOffset,
-    /// That of its last one in the tier.
-    pub last: EndOffset,
-}
 
 #[derive(Debug)]
 struct Search {
