@@ -139,6 +139,9 @@ mod tests {
     use wire::describe_producers::{
         DescribeProducersRequest, DescribeProducersResponse, PartitionResponse, ProducerState, TopicResponse,
     };
+    use wire::describe_transactions::{
+        self, DescribeTransactionsRequest, DescribeTransactionsResponse, TopicData,
+    };
     use wire::list_transactions::{ListTransactionsRequest, ListTransactionsResponse, TransactionState};
     use wire::write_txn_markers::{
         WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
@@ -157,11 +160,30 @@ mod tests {
         };
         let response = ListTransactionsResponse { transaction_states: vec![state], ..Default::default() };
         fake.prepare::<ListTransactionsRequest>(&response);
+        describe(&fake, "Ongoing", 0, 0);
         let partitions = vec![WritableTxnMarkerPartitionResult::default()];
         let topics = vec![WritableTxnMarkerTopicResult { partitions, ..Default::default() }];
         let markers = vec![WritableTxnMarkerResult { topics, ..Default::default() }];
         fake.prepare::<WriteTxnMarkersRequest>(&WriteTxnMarkersResponse { markers, ..Default::default() });
         fake
+    }
+
+    /// The coordinator's transaction of producer 7, which has one partition of `orders`.
+    fn describe(fake: &Fake, state: &str, producer_epoch: i16, partition: i32) {
+        let state = describe_transactions::TransactionState {
+            transactional_id: "ledger".into(),
+            transaction_state: state.into(),
+            producer_id: 7,
+            producer_epoch,
+            topics: vec![TopicData {
+                topic: "orders".into(),
+                partitions: vec![partition],
+                ..Default::default()
+            }],
+            ..Default::default()
+        };
+        let response = DescribeTransactionsResponse { transaction_states: vec![state], ..Default::default() };
+        fake.prepare::<DescribeTransactionsRequest>(&response);
     }
 
     /// `first_offsets` are those of the open transactions of producers 7 and 8.
@@ -222,6 +244,18 @@ mod tests {
         assert_eq!(list["hanging"], 0);
         assert_eq!(get(&fake(9).console(ACCESS), "topics/orders/producers")["rows"][0]["hanging"], true);
         assert_eq!(ask(&console, crate::Method::Get, "topics/secret/producers", &Value::Null).0, 403);
+    }
+
+    #[test]
+    fn a_transaction_hangs_if_its_coordinator_has_a_later_one() {
+        for (state, epoch, partition, hanging) in
+            [("Ongoing", 0, 0, 0), ("Ongoing", 1, 0, 1), ("Ongoing", 0, 1, 1), ("PrepareCommit", 1, 1, 0)]
+        {
+            let fake = fake(7);
+            describe(&fake, state, epoch, partition);
+            let list = get(&fake.console(ACCESS), "topics/orders/producers");
+            assert_eq!(list["hanging"], hanging, "{state}, epoch {epoch}, partition {partition}");
+        }
     }
 
     #[test]

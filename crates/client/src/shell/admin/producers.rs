@@ -5,6 +5,7 @@ use crate::core::Target;
 use base::{EndOffset, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use wire::describe_producers::{DescribeProducersRequest, ProducerState, TopicRequest};
+use wire::describe_transactions::{DescribeTransactionsRequest, TransactionState};
 use wire::list_transactions::ListTransactionsRequest;
 use wire::{ErrorCode, Str};
 
@@ -13,6 +14,16 @@ const OPEN: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpo
 
 /// Brokers that have not responded, or have responded with an error.
 type Failures = Vec<(i32, AdminError)>;
+
+/// The open transactions of the coordinators, by producer id. A producer has several while a former coordinator still responds.
+type Coordinated = BTreeMap<i64, Vec<Listed>>;
+
+/// An open transaction of a coordinator.
+struct Listed {
+    id: Str,
+    /// `None` if it was not described.
+    state: Option<TransactionState>,
+}
 
 /// The producers of some partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,6 +71,21 @@ impl ActiveProducer {
             producer_id: self.producer_id,
             epoch: i16::try_from(self.epoch).unwrap_or(-1),
             coordinator_epoch: self.coordinator_epoch,
+        })
+    }
+
+    /// Whether a coordinator's transaction may be the one that is open here, and not a later one of the producer.
+    fn may_be_in(&self, listed: &Listed) -> bool {
+        let ongoing = listed
+            .state
+            .as_ref()
+            .filter(|it| it.producer_id == self.producer_id && it.transaction_state.as_str() == OPEN[0]);
+        ongoing.is_none_or(|state| {
+            i32::from(state.producer_epoch) <= self.epoch
+                && state
+                    .topics
+                    .iter()
+                    .any(|it| it.topic.as_str() == self.topic && it.partitions.contains(&self.partition))
         })
     }
 
@@ -114,12 +140,15 @@ impl<T: Transport> Admin<T> {
             return Ok(ProducerListing { producers: before.into_iter().collect(), failures });
         }
         requests.retain(|leader, _| !is_unreachable(&failures, *leader));
-        let (ids, is_complete) = coordinators.open_transactional_ids(&mut failures).await?;
+        let open = before.iter().filter(|it| it.open_from.is_some()).map(|it| it.producer_id).collect();
+        let (coordinated, is_complete) = coordinators.open_transactions(&open, &mut failures).await?;
         // A transaction may have ended or begun while the coordinators were listed. One that hangs has not changed.
         let after = self.read_producers(&requests, &mut failures).await;
         let judged = after.into_iter().map(|producer| {
-            let transactional_id = ids.get(&producer.producer_id).cloned();
-            let is_hanging = is_complete && transactional_id.is_none() && before.contains(&producer);
+            let listed = coordinated.get(&producer.producer_id).map_or(&[][..], Vec::as_slice);
+            let transactional_id = listed.last().map(|it| it.id.to_string());
+            let is_hanging =
+                is_complete && !listed.iter().any(|it| producer.may_be_in(it)) && before.contains(&producer);
             ActiveProducer { transactional_id, is_hanging, ..producer }
         });
         Ok(ProducerListing { producers: judged.collect(), failures })
@@ -183,34 +212,54 @@ impl<T: Transport> Admin<T> {
         producers
     }
 
-    /// The transactional ids with an open transaction by producer id, and whether all coordinators have listed theirs.
-    async fn open_transactional_ids(
+    /// The open transactions, and whether all coordinators have listed theirs. Those of some producers are described.
+    async fn open_transactions(
         &self,
+        described: &BTreeSet<i64>,
         failures: &mut Failures,
-    ) -> Result<(BTreeMap<i64, String>, bool), AdminError> {
-        let (mut ids, mut is_complete) = (BTreeMap::new(), true);
+    ) -> Result<(Coordinated, bool), AdminError> {
+        let (mut all, mut is_complete) = (Coordinated::new(), true);
         for broker in self.brokers().await? {
             if is_unreachable(failures, broker) {
                 is_complete = false;
                 continue;
             }
-            let state_filters = OPEN.map(Str::from_static).to_vec();
-            let request = ListTransactionsRequest { state_filters, ..ListTransactionsRequest::default() };
-            let listed = self.call(Target::Broker(broker), 0..=2, request).await.map_err(AdminError::Call);
-            match listed.and_then(|all| AdminError::check(all.error_code, "transactions", None).map(|()| all))
-            {
-                Ok(all) => ids.extend(
-                    all.transaction_states
-                        .iter()
-                        .map(|one| (one.producer_id, one.transactional_id.to_string())),
-                ),
+            match self.open_transactions_of(Target::Broker(broker), described).await {
+                Ok(open) => open.into_iter().for_each(|(id, listed)| all.entry(id).or_default().push(listed)),
                 Err(error) => {
                     failures.push((broker, error));
                     is_complete = false;
                 }
             }
         }
-        Ok((ids, is_complete))
+        Ok((all, is_complete))
+    }
+
+    async fn open_transactions_of(
+        &self,
+        broker: Target,
+        described: &BTreeSet<i64>,
+    ) -> Result<Vec<(i64, Listed)>, AdminError> {
+        let state_filters = OPEN.map(Str::from_static).to_vec();
+        let request = ListTransactionsRequest { state_filters, ..ListTransactionsRequest::default() };
+        let listed = self.call(broker, 0..=2, request).await.map_err(AdminError::Call)?;
+        AdminError::check(listed.error_code, "transactions", None)?;
+        let wanted = listed.transaction_states.iter().filter(|it| described.contains(&it.producer_id));
+        let transactional_ids = Vec::from_iter(wanted.map(|it| it.transactional_id.clone()));
+        let mut states = BTreeMap::new();
+        if !transactional_ids.is_empty() {
+            let request =
+                DescribeTransactionsRequest { transactional_ids, ..DescribeTransactionsRequest::default() };
+            let response = self.call(broker, 0..=0, request).await.map_err(AdminError::Call)?;
+            let known =
+                response.transaction_states.into_iter().filter(|it| it.error_code == ErrorCode::None.code());
+            states.extend(known.map(|state| (state.transactional_id.to_string(), state)));
+        }
+        let with_state = listed.transaction_states.into_iter().map(|it| {
+            let state = states.remove(it.transactional_id.as_str());
+            (it.producer_id, Listed { id: it.transactional_id, state })
+        });
+        Ok(with_state.collect())
     }
 }
 
