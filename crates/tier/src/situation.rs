@@ -50,6 +50,8 @@ pub struct Facts {
     pub log_start: EndOffset,
     /// The first local offset.
     pub local_start: EndOffset,
+    /// The records before this offset are read from the store, even if the log has them.
+    pub remote_end: EndOffset,
     /// The tier end that the other facts refer to.
     pub tier_end: EndOffset,
     /// The local bytes after it.

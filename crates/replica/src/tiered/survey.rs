@@ -150,6 +150,7 @@ impl Inner {
             leads_in: self.role.leader().map(|leader| leader.epoch),
             log_start: self.log_start().offset(),
             local_start: self.log.start(),
+            remote_end: self.remote_end(),
             tier_end,
             lag_bytes,
             stable_end: self.stable_end(),

@@ -249,11 +249,15 @@ impl Storage {
     /// The step that saves what a deletion up to an offset would remove from this broker's disk.
     fn local_copies(&self, names: &BTreeSet<String>, end: EndOffset) -> String {
         let parts = self.tiers.parts.values().filter(|part| names.contains(&name_of(part)));
-        let start =
-            parts.filter_map(|part| Some(part.facts.as_ref()?.local_start)).find(|start| *start < end);
-        start.map_or_else(String::new, |start| {
-            format!("first save the records from offset {start} on, which are still readable from the disk (`ottla consume -o {start}`). Then ")
-        })
+        let mut local = parts.filter_map(|part| Some((name_of(part), part.facts.as_ref()?)));
+        local.find(|(_, facts)| facts.local_start < end).map_or_else(String::new, |(name, facts)| {
+ let start = facts.local_start;
+ let how = match facts.remote_end > start {
+ true => format!("on the disk, but not served (stop this broker, and copy its directory {name} for `ottla storage import --accept-gaps`)"),
+ false => format!("readable from the disk (`ottla consume -o {start}`)"),
+ };
+ format!("first save the records from offset {start} on, which are still {how}. Then ")
+ })
     }
 
     fn of_hold(&self, part: &Part, hold: Hold) -> Finding {

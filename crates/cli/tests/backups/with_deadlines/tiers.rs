@@ -219,6 +219,36 @@ fn a_repair_takes_damaged_records_from_the_tier() {
     site.start_with("data", &[FAST]).continues("t", &records);
 }
 
+#[test]
+fn the_remedy_for_a_lost_object_saves_the_records_of_a_repaired_log() {
+    let site = Site::new();
+    let node = site.start_with("data", &[FAST]);
+    node.ok("topic create t -p 1 --config remote.storage.enable=true --config segment.ms=1");
+    node.write("t", 0..3, "uploaded");
+    eventually(|| described(&node), |tier| tier["end_offset"] == 3);
+    let records = node.records("t");
+    node.ok("topic alter t -c remote.log.copy.disable=true");
+    node.write("t", 3..4, "damaged");
+    node.stop();
+    for object in
+        site.files("data/tier").into_keys().filter(|it| it.extension().is_some_and(|it| it == "data"))
+    {
+        std::fs::remove_file(site.path("").join(object)).unwrap();
+    }
+    site.edit("data/t-0/00000000000000000003.log", |bytes| bytes[70] ^= 1);
+    site.says("storage repair data", 0, "t-0 loses offset 3");
+    let node = site.start_with("data", &[FAST]);
+    eventually(
+        || node.run("doctor", "").1,
+        |said| said.contains("copy its directory t-0 for `ottla storage import --accept-gaps`"),
+    );
+    node.stop();
+    site.copy("data/t-0", "t-0");
+    let other = site.start("other");
+    other.ok("storage import t-0 --accept-gaps");
+    assert_eq!(other.records("t"), records);
+}
+
 fn remove_segments(site: &Site, prefix: &str) {
     for file in site.files("data/t-0").into_keys().filter(|file| file.to_string_lossy().contains(prefix)) {
         std::fs::remove_file(site.path("").join(file)).unwrap();
