@@ -16,7 +16,7 @@ pub struct Repairs {
     pub start: EndOffset,
     /// The end of the last one.
     pub end: EndOffset,
-    /// A checksum of their offsets.
+    /// A checksum of their offsets, and of the transaction markers in them.
     pub checksum: u32,
 }
 
@@ -53,6 +53,13 @@ impl Repairs {
             start: if self == Self::default() { start } else { start.min(self.start) },
             end: end.max(self.end),
             checksum: crc32c(format!("{} {start} {end}", self.checksum).as_bytes()),
+        }
+    }
+
+    pub(crate) fn with_marker(self, offset: i64, producer: i64, is_commit: bool) -> Self {
+        Self {
+            checksum: crc32c(format!("{} {offset} {producer} {is_commit}", self.checksum).as_bytes()),
+            ..self
         }
     }
 

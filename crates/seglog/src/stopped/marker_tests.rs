@@ -23,7 +23,7 @@ fn open(disk: &MemDisk) -> (Arc<LogDir>, Log) {
     (dir, log)
 }
 
-/// Three producers write transactions that overlap. With an odd seed, each marker raises the epoch.
+/// Three producers write transactions that overlap. By the seed, no marker raises the epoch, each does, or some aborts do.
 fn written(seed: u64) -> MemDisk {
     let (disk, mut rng) = (MemDisk::new(), Rng::new(seed));
     let (dir, mut log) = open(&disk);
@@ -45,8 +45,8 @@ fn written(seed: u64) -> MemDisk {
             batch.push(&RecordFields { value: Some(b"v"), ..RecordFields::default() });
             batch.finish()
         } else {
-            *epoch += i16::from(seed % 2 == 1);
             let end = if rng.chance(1, 2) { EndTxn::Abort } else { EndTxn::Commit };
+            *epoch += i16::from(seed % 3 == 1 || (seed % 3 == 2 && end == EndTxn::Abort && rng.chance(1, 2)));
             EndTxnMarker { end, coordinator_epoch: 0 }.batch(id, *epoch, Timestamp(0))
         };
         log.append(
@@ -91,7 +91,7 @@ fn by_markers(disk: &MemDisk) -> (Outcomes, Vec<(i64, u64)>) {
     (outcomes, places)
 }
 
-/// Repairs the log, and compares what is left. Returns how many markers have an unknown outcome.
+/// Repairs the log, and compares what is left. Returns how many markers have neither an outcome nor a hint.
 #[track_caller]
 fn repair_keeps(disk: &MemDisk, before: &Outcomes, case: &str) -> usize {
     let mut dir = StoppedDir::open(Arc::new(disk.clone())).unwrap();
@@ -125,7 +125,7 @@ fn repair_keeps(disk: &MemDisk, before: &Outcomes, case: &str) -> usize {
             "{case}: a consumer at {offset}"
         );
     }
-    unknown.len()
+    unknown.iter().filter(|it| !it.lacks_only_index).count()
 }
 
 #[test]
@@ -154,15 +154,106 @@ fn lost_files_change_no_outcome_unreported() {
     for seed in 0..20 {
         let whole = written(seed);
         let (before, places) = by_markers(&whole);
-        for (base, _) in places.into_iter().filter(|(_, position)| *position == 0) {
+        let bases =
+            Vec::from_iter(places.into_iter().filter(|(_, position)| *position == 0).map(|(base, _)| base));
+        for (at, base) in bases.iter().enumerate() {
             let without = |disk: &MemDisk, suffix| without_files(disk, &format!("{base:020}.{suffix}"));
             let (log, case) = (without(&whole, "log"), format!("seed {seed}, segment {base}"));
             let has_index = log.length(&format!("t-0/{base:020}.txnindex")).is_ok();
             repair_keeps(&without(&log, "txnindex"), &before, &case);
             repair_keeps(&without(&log, ""), &before, &case);
+            if let Some(next) = bases.get(at + 1) {
+                repair_keeps(&without_files(&log, &format!("{next:020}.")), &before, &case);
+            }
             assert!(repair_keeps(&log, &before, &case) == 0 || !has_index, "{case}");
         }
     }
+}
+
+/// Removes or corrupts the files of a kind, each with a chance.
+fn spoil(disk: &MemDisk, suffix: &str, rng: &mut Rng) -> bool {
+    let (percent, mut has_removed) = ([0, 50, 100][rng.index(3)], false);
+    for file in disk.list("t-0").unwrap().into_iter().filter(|file| file.name.ends_with(suffix)) {
+        let path = format!("t-0/{}", file.name);
+        match (rng.chance(percent, 100), rng.chance(1, 2)) {
+            (true, true) => {
+                has_removed = true;
+                disk.remove(&path).unwrap();
+            }
+            (true, false) => disk.flip_bit(&path, 40).unwrap(),
+            (false, _) => {}
+        }
+    }
+    has_removed
+}
+
+#[test]
+fn an_operator_who_knows_the_named_transactions_gets_all_outcomes_right() {
+    let (mut exact, mut hints) = (0, 0);
+    for seed in (0..30).chain([752]) {
+        let (whole, mut rng) = (written(seed), Rng::new(seed));
+        let (before, places) = by_markers(&whole);
+        for round in 0..40 {
+            let (disk, case) = (without_files(&whole, "none"), format!("seed {seed}, round {round}"));
+            for (base, position) in BTreeSet::from_iter((0..=rng.index(5)).map(|_| places[rng.index(30)])) {
+                // The attributes, or the record.
+                let bit = (position + [22, 65][rng.index(2)]) * 8 + 5;
+                disk.flip_bit(&format!("t-0/{base:020}.log"), bit).unwrap();
+            }
+            let has_removed_index = spoil(&disk, ".txnindex", &mut rng);
+            spoil(&disk, ".snapshot", &mut rng);
+            let mut dir = StoppedDir::open(Arc::new(disk.clone())).unwrap();
+            let log = dir.verify(&name(), |_| {}).unwrap();
+            let (mut markers, mut right_to) = (Vec::new(), i64::MAX);
+            for mut marker in dir.lost_markers(&log).unwrap() {
+                let end = if before[&marker.first] == Some(true) { EndTxn::Abort } else { EndTxn::Commit };
+                assert!(!marker.lacks_only_index || has_removed_index || end == EndTxn::Commit, "{case}");
+                hints += usize::from(marker.lacks_only_index);
+                if marker.end.is_none() && !marker.decide(end, &markers) {
+                    right_to = right_to.min(marker.first);
+                }
+                markers.push(marker);
+            }
+            dir.repair_with(&log, Filling { markers: &markers, ..Filling::default() }).unwrap();
+            drop(dir);
+            exact += usize::from(right_to == i64::MAX);
+            for (offset, is_aborted) in by_markers(&disk).0.range(..right_to) {
+                assert_eq!(*is_aborted, before[offset], "{case}: offset {offset}, {markers:?}");
+            }
+        }
+    }
+    assert!(exact > 600 && hints > 0, "{exact} repairs with all decisions, {hints} hints");
+}
+
+#[test]
+fn a_corrupt_record_needs_no_decision() {
+    let whole = written(0);
+    let (before, places) = by_markers(&whole);
+    for (base, position) in before.keys().map(|offset| places[usize::try_from(*offset).unwrap()]) {
+        let disk = without_files(&whole, "none");
+        disk.flip_bit(&format!("t-0/{base:020}.log"), (position + 65) * 8).unwrap();
+        let dir = StoppedDir::open(Arc::new(disk)).unwrap();
+        assert_eq!(dir.lost_markers(&dir.verify(&name(), |_| {}).unwrap()).unwrap(), []);
+    }
+}
+
+#[test]
+fn replicas_with_other_outcomes_in_a_gap_have_other_repairs() {
+    let whole = written(0);
+    let (before, places) = by_markers(&whole);
+    let (base, position) = (0..).zip(places).find(|(offset, _)| !before.contains_key(offset)).unwrap().1;
+    let [committed, aborted] = [EndTxn::Commit, EndTxn::Abort].map(|end| {
+        let disk = without_files(&whole, "none");
+        disk.flip_bit(&format!("t-0/{base:020}.log"), (position + 65) * 8).unwrap();
+        let mut dir = StoppedDir::open(Arc::new(disk.clone())).unwrap();
+        let log = dir.verify(&name(), |_| {}).unwrap();
+        let mut markers = dir.lost_markers(&log).unwrap();
+        assert!(markers[0].decide(end, &[]));
+        dir.repair_with(&log, Filling { markers: &markers, ..Filling::default() }).unwrap();
+        drop(dir);
+        open(&disk).1.repairs()
+    });
+    assert_ne!(committed, aborted);
 }
 
 #[test]

@@ -2,22 +2,20 @@
 //! transaction would get the outcome of its producer's next one.
 //!
 //! A producer snapshot or a later epoch shows that a transaction has ended. The transaction index shows whether it was aborted.
-//! A segment without aborts has none, but neither has one whose index was removed, so its absence shows nothing.
 
-use super::{Begin, Loss, Piece, StoppedDir, StoppedError, Verified};
-use crate::aborted::{self, AbortedTransaction};
+use super::evidence::{Aborts, Evidence};
+use super::{Begin, Loss, Piece, StoppedDir, StoppedError, Verified, WholeBatch};
 use crate::disk::DiskError;
-use crate::durable::read_small;
-use crate::names::{FileKind, Stage, parse_segment_file};
-use crate::producer::{self, ProducerStates};
-use crate::segment::path;
+use crate::producer::ProducerStates;
+use crate::scan::marker_of;
 use base::{ProducerEpoch, ProducerId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};
-use wire::record::{BatchHeader, EndTxn, EndTxnMarker};
+use wire::record::{Batch, BatchHeader, EndTxn, EndTxnMarker};
 
-/// A transaction that was open where a loss begins, and whose marker is or may be lost.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// A transaction that was open where a loss begins, and whose marker is or may be lost. Records that follow an earlier loss
+/// count as another transaction, unless they are known to continue it.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LostMarker {
     /// Its producer.
     pub producer: i64,
@@ -31,6 +29,12 @@ pub struct LostMarker {
     pub end: Option<EndTxn>,
     /// Whether the log has later batches of the producer.
     pub is_followed: bool,
+    /// Whether it was committed, unless a transaction index is lost.
+    pub lacks_only_index: bool,
+    /// The outcome that it gets without a marker of its own, if the producer's next marker is known.
+    pub otherwise: Option<EndTxn>,
+    /// The offsets that the marker can have.
+    places: Vec<Range<i64>>,
     epoch: i16,
     timestamp: i64,
 }
@@ -49,9 +53,24 @@ pub struct Spanning {
 }
 
 impl LostMarker {
+    /// Gives it an outcome. If that needs a marker, it takes an offset that the others leave free. False if there is none.
+    pub fn decide(&mut self, end: EndTxn, others: &[Self]) -> bool {
+        if self.otherwise == Some(end) {
+            return true;
+        }
+        let mut offsets = self.offset.into_iter().chain(self.places.iter().cloned().flatten());
+        let free = offsets.find(|at| others.iter().all(|other| other.written_at() != Some(*at)));
+        (self.offset, self.end) = (free, free.and(Some(end)));
+        free.is_some()
+    }
+
+    const fn is_written(&self) -> bool {
+        self.has_ended || self.end.is_some()
+    }
+
     /// Where a repair writes it.
     pub(super) fn written_at(&self) -> Option<i64> {
-        self.offset.filter(|_| self.has_ended || self.end.is_some())
+        self.offset.filter(|_| self.is_written())
     }
 
     /// The control batch, with offset zero.
@@ -59,17 +78,6 @@ impl LostMarker {
         let marker = EndTxnMarker { end: self.end.unwrap_or(EndTxn::Abort), coordinator_epoch: 0 };
         marker.batch(self.producer, self.epoch, Timestamp(self.timestamp))
     }
-}
-
-/// What the files beside the segments know.
-#[derive(Default)]
-struct Evidence {
-    /// The offsets of the snapshots.
-    snapshots: BTreeSet<i64>,
-    /// By the offset of the marker.
-    aborts: BTreeMap<i64, AbortedTransaction>,
-    /// Whether each segment that has left a file has a transaction index that lists all of its aborts.
-    segments: BTreeMap<i64, bool>,
 }
 
 struct Open {
@@ -86,7 +94,7 @@ struct Open {
 #[derive(Clone)]
 struct Crossed {
     offsets: Range<i64>,
-    has_all_aborts: bool,
+    aborts: Aborts,
     /// The offset of the producer's next batch.
     resumed_at: Option<i64>,
 }
@@ -96,8 +104,7 @@ struct Search {
     open: BTreeMap<i64, Open>,
     /// The base offset of the last batch of each transactional producer.
     last_batches: BTreeMap<i64, i64>,
-    /// With the offsets that each marker can have.
-    found: Vec<(LostMarker, Vec<Range<i64>>)>,
+    found: Vec<LostMarker>,
 }
 
 impl StoppedDir {
@@ -146,70 +153,41 @@ impl StoppedDir {
     ) -> Result<Vec<LostMarker>, StoppedError> {
         let (dir, mut later) =
             (log.name.to_string(), search.evidence.snapshots.clone().split_off(&(from + 1)));
-        let mut failure = None;
         let mut reach = |search: &mut Search, offset: i64| {
             while let Some(at) = later.first().copied().filter(|at| *at <= offset) {
                 later.remove(&at);
-                match self.snapshot(&dir, at) {
-                    Ok(states) => states.iter().for_each(|states| search.snapshot(at, states)),
-                    Err(error) => failure = Some(error),
-                }
+                self.snapshot(&dir, at)?.iter().for_each(|states| search.snapshot(at, states));
             }
+            Ok::<_, DiskError>(())
         };
-        self.verify_from(&log.name, Begin::At(from), |piece| match piece {
-            Piece::Batch(batch) => {
-                reach(&mut search, batch.header.base_offset);
-                search.batch(&batch.header);
+        let mut visit = |piece: Piece<'_>| {
+            match piece {
+                Piece::Batch(batch) => {
+                    reach(&mut search, batch.header.base_offset)?;
+                    let end = search.is_in_doubt(&batch.header).then(|| outcome_of(&batch)).transpose()?;
+                    search.batch(&batch.header, end.flatten());
+                }
+                Piece::Loss(loss) if self.is_one_data_batch(&dir, loss)? => {}
+                Piece::Loss(loss) => {
+                    reach(&mut search, loss.offsets.start)?;
+                    let aborts = search.evidence.aborts_in(loss, self.is_at_segment_end(&dir, loss)?);
+                    search.loss(loss, from, aborts);
+                }
             }
-            Piece::Loss(loss) => {
-                reach(&mut search, loss.offsets.start);
-                search.loss(loss, from);
-            }
+            Ok::<_, DiskError>(())
+        };
+        let mut result = Ok(());
+        self.verify_from(&log.name, Begin::At(from), |piece| {
+            result = std::mem::replace(&mut result, Ok(())).and_then(|()| visit(piece));
         })?;
-        reach(&mut search, log.offsets.end);
-        failure.map_or_else(|| Ok(search.finish()), |error| Err(error.into()))
-    }
-
-    /// With the aborts from an offset on.
-    fn evidence(&self, log: &Verified, from: i64) -> Result<Evidence, DiskError> {
-        let (dir, offsets, mut evidence) = (log.name.to_string(), from..log.offsets.end, Evidence::default());
-        for entry in self.disk.list(&dir)? {
-            match parse_segment_file(&entry.name) {
-                Some((offset, FileKind::Snapshot, Stage::Live)) if offset <= offsets.end => {
-                    evidence.snapshots.insert(offset);
-                }
-                Some((base, FileKind::Log | FileKind::OffsetIndex, Stage::Live)) => {
-                    _ = evidence.segments.entry(base).or_default()
-                }
-                Some((base, FileKind::TxnIndex, Stage::Live)) => {
-                    let content = read_small(&*self.disk, &format!("{dir}/{}", entry.name))?;
-                    let entries = content.as_deref().and_then(aborted::decode);
-                    // Compaction forgets the aborts whose records it removes, but a lagging mirror may have those.
-                    evidence.segments.insert(base, entries.is_some() && base >= log.compacted_to);
-                    let within = entries.into_iter().flatten().filter(|it| offsets.contains(&it.marker.0));
-                    evidence.aborts.extend(within.map(|it| (it.marker.0, it)));
-                }
-                Some(_) | None => {}
-            }
-        }
-
-        Ok(evidence)
-    }
-
-    fn snapshot(&self, dir: &str, offset: i64) -> Result<Option<ProducerStates>, DiskError> {
-        let content = read_small(&*self.disk, &path(dir, offset, FileKind::Snapshot, Stage::Live))?;
-        Ok(content.as_deref().and_then(producer::decode))
+        result.and_then(|()| reach(&mut search, log.offsets.end))?;
+        Ok(search.finish())
     }
 }
 
-impl Evidence {
-    /// A snapshot proves the transaction indexes complete up to its offset.
-    fn has_all_aborts(&self, loss: &Loss) -> bool {
-        let segment = loss.damage.as_ref().map_or(loss.offsets.start, |damage| damage.segment);
-        self.segments.contains_key(&segment)
-            && self.segments.range(segment..loss.offsets.end.max(segment)).all(|(_, is_listed)| *is_listed)
-            && self.snapshots.last().is_some_and(|last| *last >= loss.offsets.end)
-    }
+fn outcome_of(batch: &WholeBatch<'_>) -> Result<Option<EndTxn>, DiskError> {
+    let bytes = batch.header.attributes.is_control().then(|| batch.read()).transpose()?;
+    Ok(bytes.and_then(|bytes| Some(marker_of(&Batch::parse(&bytes).ok()?)?.end)))
 }
 
 impl Search {
@@ -224,7 +202,13 @@ impl Search {
         Self { open: open.collect(), evidence, last_batches: BTreeMap::new(), found: Vec::new() }
     }
 
-    fn batch(&mut self, header: &BatchHeader) {
+    /// Whether the producer of a batch has a transaction that may have ended in a loss.
+    fn is_in_doubt(&self, header: &BatchHeader) -> bool {
+        self.open.get(&header.producer_id).is_some_and(|open| !open.crossed.is_empty())
+    }
+
+    /// `end` is the outcome of a marker whose producer is in doubt.
+    fn batch(&mut self, header: &BatchHeader, end: Option<EndTxn>) {
         let (id, epoch, is_marker) =
             (header.producer_id, header.producer_epoch, header.attributes.is_control());
         if is_marker && !header.has_producer() {
@@ -245,32 +229,38 @@ impl Search {
             open.crossed.iter_mut().for_each(|loss| _ = loss.resumed_at.get_or_insert(first));
             return (open.last, open.timestamp) = (last, timestamp);
         }
-        if let Some(aborted) = self.evidence.aborts.get(&header.base_offset) {
+        let indexed = self.evidence.aborts.get(&header.base_offset).copied();
+        if let Some(aborted) = indexed {
             self.ended_before(id, aborted.first.0);
         }
-        let is_in_doubt =
-            |open: &Open| open.epoch == epoch && open.crossed.iter().any(|loss| !loss.has_all_aborts);
-        self.found.extend(self.open.remove(&id).filter(is_in_doubt).map(|open| open.in_doubt(id)));
+        // The next epoch proves nothing: the lost marker may have raised it, or this one may be a fencing abort.
+        let open = self.open.remove(&id);
+        let doubts = open.map(|open| open.possible_ends(id, &open.crossed)).unwrap_or_default();
+        self.keep_doubts(doubts, end, indexed.is_some());
     }
 
-    fn loss(&mut self, loss: &Loss, from: i64) {
+    /// `next` is the outcome of the marker after the last of them. Losses without an abort before a commit leave no doubt, nor do
+    /// those within an abort that the index lists.
+    fn keep_doubts(&mut self, mut doubts: Vec<(LostMarker, Aborts)>, next: Option<EndTxn>, is_indexed: bool) {
+        let is_settled = |aborts| aborts == Aborts::Listed && (next == Some(EndTxn::Commit) || is_indexed);
+        while doubts.pop_if(|(_, aborts)| is_settled(*aborts)).is_some() {}
+        doubts.last_mut().into_iter().for_each(|(last, _)| last.otherwise = next);
+        self.found.extend(doubts.into_iter().map(|(marker, _)| marker));
+    }
+
+    fn loss(&mut self, loss: &Loss, from: i64, aborts: Aborts) {
         let offsets = loss.offsets.start.max(from)..loss.offsets.end;
         if offsets.is_empty() {
             return;
         }
-        let crossed = Crossed {
-            offsets: offsets.clone(),
-            has_all_aborts: self.evidence.has_all_aborts(loss),
-            resumed_at: None,
-        };
+        let crossed = Crossed { offsets: offsets.clone(), aborts, resumed_at: None };
         self.open.values_mut().for_each(|open| open.crossed.push(crossed.clone()));
         for aborted in Vec::from_iter(self.evidence.aborts.range(offsets).map(|(_, it)| *it)) {
             let id = aborted.producer.0;
             self.ended_before(id, aborted.first.0);
             if let Some(open) = self.open.remove(&id) {
-                let marker =
-                    LostMarker { offset: Some(aborted.marker.0), ..open.marker(id, Some(EndTxn::Abort)) };
-                self.found.push((marker, Vec::new()));
+                let (offset, end) = (Some(aborted.marker.0), Some(EndTxn::Abort));
+                self.found.push(LostMarker { offset, end, has_ended: true, ..open.marker(id) });
             }
         }
     }
@@ -288,13 +278,18 @@ impl Search {
     fn ended_before(&mut self, id: i64, next: i64) {
         let Some(mut open) = self.open.remove(&id) else { return };
         if open.first < next {
-            let is_possible =
-                |loss: &&Crossed| loss.offsets.start < next && loss.resumed_at.is_none_or(|at| at >= next);
-            let possible = Vec::from_iter(open.crossed.iter().filter(is_possible));
-            let end =
-                open.end.take().or(possible.iter().all(|loss| loss.has_all_aborts).then_some(EndTxn::Commit));
-            let places = Vec::from_iter(possible.iter().map(|loss| loss.offsets.clone()));
-            self.found.extend((!places.is_empty()).then(|| (open.marker(id, end), places)));
+            let before = &open.crossed[..open.crossed.partition_point(|loss| loss.offsets.start < next)];
+            let mut doubts = open.possible_ends(id, before);
+            let is_last_lost = before.last().is_some_and(|loss| loss.resumed_at.is_none_or(|at| at >= next));
+            let ended = doubts.pop_if(|_| is_last_lost).map(|(marker, aborts)| LostMarker {
+                has_ended: true,
+                end: marker.end.or((aborts == Aborts::Listed).then_some(EndTxn::Commit)),
+                lacks_only_index: aborts == Aborts::NoIndex,
+                ..marker
+            });
+            self.keep_doubts(doubts, ended.as_ref().and_then(|marker| marker.end), false);
+            self.found.extend(ended);
+            open.end = None;
             open.crossed.retain(|loss| loss.offsets.end > next);
             open.first = next;
         }
@@ -303,41 +298,52 @@ impl Search {
         }
     }
 
-    /// Gives each marker the first free offset, beginning with the markers whose last possible offset comes first.
+    /// Gives each marker the first free offset, beginning with the markers whose last possible offset comes first. One that
+    /// is not written unless the caller decides it leaves its offset free.
     fn finish(mut self) -> Vec<LostMarker> {
-        let still_open = self.open.iter().filter(|(_, open)| !open.crossed.is_empty());
-        self.found.extend(still_open.map(|(id, open)| open.in_doubt(*id)));
-        self.found.sort_by_key(|(marker, places)| (!marker.has_ended, places.last().map(|last| last.end)));
+        let still_open = self.open.iter().flat_map(|(id, open)| open.possible_ends(*id, &open.crossed));
+        self.found.extend(still_open.map(|(marker, _)| marker));
+        self.found.sort_by_key(|it| (!it.has_ended, !it.is_written(), it.places.last().map(|last| last.end)));
         let mut taken = BTreeSet::from_iter(self.evidence.aborts.into_keys());
-        let place = |(mut marker, places): (LostMarker, Vec<Range<i64>>)| {
-            let interrupted_at = marker.offset.or(places.first().map(|first| first.start));
+        for marker in &mut self.found {
+            let interrupted_at = marker.offset.or(marker.places.first().map(|first| first.start));
             marker.is_followed = self.last_batches.get(&marker.producer).copied() > interrupted_at;
-            marker.offset =
-                marker.offset.or_else(|| places.into_iter().flatten().find(|at| taken.insert(*at)));
-            marker
-        };
-        self.found.into_iter().map(place).collect()
+            let mut places = marker.places.iter().cloned().flatten();
+            marker.offset = marker.offset.or_else(|| places.find(|at| !taken.contains(at)));
+            taken.extend(marker.written_at());
+        }
+        self.found
     }
 }
 
 impl Open {
-    const fn marker(&self, producer: i64, end: Option<EndTxn>) -> LostMarker {
-        let Self { epoch, first, timestamp, .. } = *self;
+    const fn marker(&self, producer: i64) -> LostMarker {
+        let Self { epoch, first, timestamp, end, .. } = *self;
         LostMarker {
             producer,
             first,
             offset: None,
-            has_ended: true,
+            has_ended: false,
             end,
             is_followed: false,
+            lacks_only_index: false,
+            otherwise: None,
+            places: Vec::new(),
             epoch,
             timestamp,
         }
     }
 
-    /// With the right outcome, a marker does no harm in the middle of a transaction.
-    fn in_doubt(&self, producer: i64) -> (LostMarker, Vec<Range<i64>>) {
-        let places = self.crossed.iter().map(|loss| loss.offsets.clone());
-        (LostMarker { has_ended: false, ..self.marker(producer, self.end) }, places.collect())
+    /// A marker for each run of losses between the producer's batches. With the right outcome, it does no harm in the middle of a
+    /// transaction.
+    fn possible_ends(&self, producer: i64, losses: &[Crossed]) -> Vec<(LostMarker, Aborts)> {
+        let (mut first, mut end, mut ends) = (self.first, self.end, Vec::new());
+        for run in losses.chunk_by(|one, other| one.resumed_at == other.resumed_at) {
+            let places = run.iter().map(|loss| loss.offsets.clone()).collect();
+            let aborts = run.iter().map(|loss| loss.aborts).fold(Aborts::Listed, Aborts::min);
+            ends.push((LostMarker { first, end: end.take(), places, ..self.marker(producer) }, aborts));
+            first = run[0].resumed_at.unwrap_or(first);
+        }
+        ends
     }
 }

@@ -1,5 +1,6 @@
 //! The data directory of a node that does not run: its logs are read without being recovered, and can be repaired.
 
+mod evidence;
 mod journal;
 mod lineage;
 #[cfg(test)]
@@ -128,6 +129,8 @@ pub struct Verified {
     pub bytes: u64,
     /// What cannot be read. The torn end that a crash leaves behind the flush point is not among it.
     pub losses: Vec<Loss>,
+    /// Damage before the log start offset. It loses nothing, but a node that reads the segment from its beginning cannot pass it.
+    pub deleted_damage: Vec<Loss>,
     /// The highest leader epoch of a batch.
     pub epoch: i32,
     /// The highest producer id of a batch, or -1.

@@ -1,5 +1,6 @@
 //! Replaces damaged batches by those of another copy of the partition, or by corrections of themselves.
 
+use super::evidence::MARKER_BYTES;
 use super::{Lineage, Loss, StoppedDir, StoppedError, Verified};
 use crate::disk::{Disk, DiskError, OpenMode};
 use crate::durable::read_small;
@@ -7,10 +8,9 @@ use crate::names::{FileKind, PARTITION_METADATA, Stage, parse_segment_file};
 use crate::scan::marker_of;
 use crate::segment::path;
 use crate::text::decode_partition_metadata;
-use base::Timestamp;
 use std::io::IoSlice;
 use std::ops::Range;
-use wire::record::{Batch, BatchError, BatchHeader, EndTxn, EndTxnMarker, HEADER_BYTES, parse_batches};
+use wire::record::{Batch, BatchError, BatchHeader, HEADER_BYTES, parse_batches};
 
 /// The most bytes of one loss that are replaced.
 const PATCH_BYTES_MAX: usize = 1 << 30;
@@ -90,12 +90,12 @@ impl StoppedDir {
     /// # Errors
     /// As the disk.
     pub fn corrected_marker(&self, log: &Verified, loss: &Loss) -> Result<Option<Vec<u8>>, StoppedError> {
-        let mut bytes = EndTxnMarker { end: EndTxn::Abort, coordinator_epoch: 0 }.batch(0, 0, Timestamp(0));
         let Some(damage) =
-            loss.damage.as_ref().filter(|it| it.bytes.end - it.bytes.start == bytes.len() as u64)
+            loss.damage.as_ref().filter(|it| it.bytes.end - it.bytes.start == MARKER_BYTES as u64)
         else {
             return Ok(None);
         };
+        let mut bytes = vec![0; MARKER_BYTES];
         self.journal()
             .open(&*self.disk, &log.name.to_string(), damage.segment)?
             .read_at(&mut bytes, damage.bytes.start)?;
@@ -117,6 +117,29 @@ impl StoppedDir {
             bytes[at] ^= change;
         }
         Ok(None)
+    }
+
+    /// What remains of a loss after [`StoppedDir::patch`], because its segment is also truncated.
+    ///
+    /// # Errors
+    /// As the disk.
+    pub fn left_by_patch(
+        &self,
+        log: &Verified,
+        loss: &Loss,
+        batches: &[u8],
+    ) -> Result<Option<Loss>, StoppedError> {
+        let last = parse_batches(batches).map_while(Result::ok).last().map(|batch| *batch.header());
+        let Some(last) = last else { return Ok(None) };
+        // Apache Kafka's cleaner leaves gaps between segments.
+        let is_short = self.is_at_segment_end(&log.name.to_string(), loss)?
+            && !(self.was_kafkas && loss.offsets.end < log.offsets.end);
+        let offsets = last.end_offset().0..loss.offsets.end;
+        Ok((is_short && !offsets.is_empty()).then_some(Loss {
+            offsets,
+            damage: None,
+            epoch: last.partition_leader_epoch,
+        }))
     }
 
     /// Overwrites the damaged bytes of a loss with the result of [`StoppedDir::find_in_copy`], or with their correction.

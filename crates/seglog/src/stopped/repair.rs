@@ -15,7 +15,7 @@ use base::{EndOffset, LeaderEpoch, Timestamp, TopicId, planted};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::IoSlice;
 use std::ops::Range;
-use wire::record::{BatchBuilder, BatchMeta, RecordFields, crc32c};
+use wire::record::{BatchBuilder, BatchMeta, EndTxn, RecordFields, crc32c};
 
 const COPY_BYTES: usize = 1 << 20;
 /// The most offsets of an empty batch and of its segment.
@@ -68,7 +68,13 @@ impl StoppedDir {
         let compacted = (log.compacted_to > 0)
             .then_some(log.offsets.start..log.offsets.start)
             .filter(|_| gaps.clone().next().is_some());
-        Some(gaps.chain(&compacted).fold(repairs, Repairs::with))
+        let with_marker = |repairs: Repairs, marker: &LostMarker| {
+            let is_commit = marker.end == Some(EndTxn::Commit);
+            marker
+                .written_at()
+                .map_or(repairs, |offset| repairs.with_marker(offset, marker.producer, is_commit))
+        };
+        Some(filling.markers.iter().fold(gaps.chain(&compacted).fold(repairs, Repairs::with), with_marker))
             .filter(|new| *new != repairs)
             .map_or(Ok(()), |new| new.write(&*self.disk, &dir))?;
         // Indexes are built again from the new segments.

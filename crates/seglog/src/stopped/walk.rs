@@ -72,6 +72,7 @@ impl StoppedDir {
             offsets,
             bytes: 0,
             losses,
+            deleted_damage: Vec::new(),
             epoch: 0,
             producer_id: -1,
             has_transactions: false,
@@ -135,8 +136,10 @@ impl Walk<'_> {
     fn lose(&mut self, until: i64, damage: Option<DamagedBytes>) {
         let offsets = self.expected()..until;
         self.found.offsets.end = offsets.end.max(offsets.start);
-        if until > self.found.offsets.start && (damage.is_some() || !offsets.is_empty()) {
-            let loss = Loss { offsets, damage, epoch: self.epoch };
+        let loss = Loss { offsets, damage, epoch: self.epoch };
+        if until <= self.found.offsets.start {
+            self.found.deleted_damage.extend(Some(loss).filter(|loss| loss.damage.is_some()));
+        } else if loss.damage.is_some() || !loss.offsets.is_empty() {
             (self.visit)(Piece::Loss(&loss));
             self.found.losses.push(loss);
         }

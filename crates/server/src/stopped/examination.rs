@@ -96,7 +96,8 @@ impl StoppedNode {
                 continue;
             }
             match dir.verify(name, count) {
-                Ok(log) => {
+                Ok(mut log) => {
+                    log.losses.splice(..0, std::mem::take(&mut log.deleted_damage));
                     found.logs.push(log);
                     found.places.push(*at);
                 }

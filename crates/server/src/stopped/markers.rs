@@ -7,13 +7,25 @@ use seglog::stopped::{LostMarker, Verified};
 use std::fmt;
 use wire::record::EndTxn;
 
-/// The outcome that the operator gives the transactions whose own is unknown.
+/// What the operator decides about transactions whose outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decision {
-    /// Its partition and first offset, as in `orders-0@42`. `None` for all that have ended, and have no decision of their own.
+    /// Its partition and first offset, as in `orders-0@42`. `None` for all without a decision of their own: a commit or an abort
+    /// then applies to those that have ended in a gap, and [`Verdict::Continue`] to those that may have.
     pub transaction: Option<String>,
-    /// Otherwise they are aborted.
-    pub commits: bool,
+    /// What becomes of it.
+    pub verdict: Verdict,
+}
+
+/// What a [`Decision`] does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// Writes a commit marker into the gap.
+    Commit,
+    /// Writes an abort marker.
+    Abort,
+    /// Writes none, so the producer's next marker applies.
+    Continue,
 }
 
 const NEEDS_TIER: &str = "it may have lost the markers of transactions whose outcomes only its tier has. Add --tier with the brokers' \
@@ -27,7 +39,7 @@ pub(super) struct Markers {
     pub(super) deferred_from: Option<i64>,
     /// The operator's decisions that apply.
     pub(super) decided: Vec<Decision>,
-    /// The transactions that have ended with an unknown outcome, in words.
+    /// The transactions that need a decision, each with its remedy.
     undecided: Vec<String>,
     /// Only the tier has an outcome, and the leader's marker would come after the producer's next transaction.
     pub(super) needs_tier: bool,
@@ -59,11 +71,8 @@ impl StoppedNode {
         markers.needs_tier = log.has_transactions
             && log.losses.iter().any(|loss| loss.offsets.start < tier_end)
             && above.any(|loss| loss.offsets.end < log.offsets.end);
-        for mut marker in lost.map_err(|error| self.failure(error))? {
+        for marker in lost.map_err(|error| self.failure(error))? {
             let is_in_tier = marker.first < tier_end && !has_asked;
-            let id = format!("{}@{}", log.name, marker.first);
-            let decision = |wanted| how.decisions.iter().find(|it| it.transaction.as_ref() == wanted);
-            let decision = decision(Some(&id)).or(decision(None).filter(|_| marker.has_ended));
             let is_unknown = marker.end.is_none()
                 && is_lost_locally
                 && marker.offset.is_none_or(|offset| offset >= tier_end || !marker.has_ended);
@@ -72,20 +81,11 @@ impl StoppedNode {
                 continue;
             }
             markers.needs_tier |= is_unknown && is_in_tier;
-            let subject = format!("the transaction {id} of producer {}", marker.producer);
-            match (is_unknown, marker.offset, decision) {
-                (false, ..) => {}
-                (true, Some(_), Some(decision)) => {
-                    marker.end = Some(if decision.commits { EndTxn::Commit } else { EndTxn::Abort });
-                    markers.decided.push(decision.clone());
-                    markers.warnings.push(format!("{subject} gets its outcome from {decision}"));
-                }
-                (true, Some(_), None) if marker.has_ended => markers.undecided.push(subject),
-                (true, ..) => markers.warnings.push(format!(
-                    "{subject} may have lost its marker. It then gets the outcome of the producer's next transaction, or appears in `ottla txn list --hanging`"
-                )),
+            if is_unknown {
+                markers.decide(&format!("{}@{}", log.name, marker.first), marker, how.decisions);
+            } else {
+                markers.restored.push(marker);
             }
-            markers.restored.push(marker);
         }
         markers.needs_tier &= !has_asked;
         Ok(markers)
@@ -93,24 +93,71 @@ impl StoppedNode {
 }
 
 impl Markers {
+    fn decide(&mut self, id: &str, mut marker: LostMarker, decisions: &[Decision]) {
+        let has_ended = marker.has_ended && marker.offset.is_some();
+        let own = decisions.iter().find(|it| it.transaction.as_deref() == Some(id));
+        let general = decisions
+            .iter()
+            .find(|it| it.transaction.is_none() && (it.verdict != Verdict::Continue) == has_ended);
+        let decision = own.or(general).filter(|decision| match decision.verdict {
+            Verdict::Commit => marker.decide(EndTxn::Commit, &self.restored),
+            Verdict::Abort => marker.decide(EndTxn::Abort, &self.restored),
+            Verdict::Continue => !has_ended,
+        });
+        let subject = format!("the transaction {id} of producer {}", marker.producer);
+        let otherwise = match marker.otherwise {
+            Some(EndTxn::Commit) => "commits it",
+            Some(EndTxn::Abort) => "aborts it",
+            None => "leaves it to the producer's next marker, or to `ottla txn list --hanging`",
+        };
+        let Some(decision) = decision else {
+            self.decided.extend(own.cloned());
+            return self.undecided.push(match (has_ended, marker.offset) {
+                (true, _) if marker.lacks_only_index => format!(
+                    "{subject} has lost its outcome: add --commit {id} or --abort {id}. It was a commit, unless a .txnindex file is lost, alone or with its segment"
+                ),
+                (true, _) => format!("{subject} has lost its outcome: add --commit {id} or --abort {id}"),
+                (false, Some(_)) => format!(
+ "{subject} may have ended in a gap: add --commit {id} or --abort {id} if you know its outcome, or else --continue {id}, which {otherwise}"),
+ (false, None) => format!(
+ "{subject} may have ended in a gap, but other markers take all of its offsets: use --continue for a transaction that went on after the gap. For {id}, that {otherwise}"),
+            });
+        };
+        self.warnings.push(match decision.verdict {
+            Verdict::Commit | Verdict::Abort => format!("{subject} gets its outcome from {decision}"),
+            Verdict::Continue => format!("{subject} may have ended in a gap, and {decision} {otherwise}"),
+        });
+        self.decided.push(decision.clone());
+        self.restored.push(marker);
+    }
+
     /// Why the log is not repaired, and the remedy.
     pub(super) fn obstacle(&self, how: Repair<'_>) -> Option<String> {
         if self.needs_tier && matches!(how.tier, TierAccess::None) {
             return Some(NEEDS_TIER.to_owned());
         }
-        (!self.undecided.is_empty()).then(|| {
-            format!(
-                "it has lost the outcome of {}. Add --commit or --abort, each with a transaction or `all`. A segment without aborts has no \
-                 .txnindex file: if you have removed none, and the damaged segment exists and is not compacted, the outcome was a commit",
-                self.undecided.join(", and of ")
-            )
-        })
+        (!self.undecided.is_empty())
+            .then(|| format!("it needs decisions.\n  {}", self.undecided.join("\n  ")))
+    }
+}
+
+impl Decision {
+    /// Whether both cannot apply.
+    #[must_use]
+    pub fn contradicts(&self, other: &Self) -> bool {
+        let have_other_subjects = self.transaction != other.transaction
+            || (self.transaction.is_none() && [self.verdict, other.verdict].contains(&Verdict::Continue));
+        self.verdict != other.verdict && !have_other_subjects
     }
 }
 
 impl fmt::Display for Decision {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let option = if self.commits { "--commit" } else { "--abort" };
+        let option = match self.verdict {
+            Verdict::Commit => "--commit",
+            Verdict::Abort => "--abort",
+            Verdict::Continue => "--continue",
+        };
         write!(f, "{option} {}", self.transaction.as_deref().unwrap_or("all"))
     }
 }

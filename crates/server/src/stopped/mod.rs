@@ -15,7 +15,7 @@ mod tiered;
 pub use broker::health::shell_word;
 pub use examination::{Examination, Progress};
 pub(crate) use journals::replay_moved;
-pub use markers::Decision;
+pub use markers::{Decision, Verdict};
 pub use recover::{PlannedChange, Recover};
 pub use repair::{Repair, Step};
 pub use tiered::{TierAccess, TierStore};

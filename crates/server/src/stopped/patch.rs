@@ -68,15 +68,20 @@ impl StoppedNode {
         let (log, at) = (&mut found.logs[source.log], found.places[source.log]);
         let (path, disk, lineage) = (source.path, &source.disk, source.lineage);
         let mut taken = Vec::new();
-        for loss in std::mem::take(&mut log.losses) {
+        for mut loss in std::mem::take(&mut log.losses) {
             if let Some(batches) =
                 StoppedDir::find_in_copy(log, &loss, disk, lineage).map_err(|error| failure(path, error))?
             {
-                taken.push(loss.offsets.clone());
+                let dir = self.nth(at).1;
+                let left = dir.left_by_patch(log, &loss, &batches).map_err(|error| self.failure(error))?;
+                taken.push(
+                    loss.offsets.start..left.as_ref().map_or(loss.offsets.end, |left| left.offsets.start),
+                );
                 if !how.is_dry_run {
-                    self.nth(at).1.patch(log, &loss, &batches).map_err(|error| self.failure(error))?;
+                    dir.patch(log, &loss, &batches).map_err(|error| self.failure(error))?;
                 }
-                continue;
+                let Some(left) = left else { continue };
+                loss = left;
             }
             let refills = self
                 .nth(at)

@@ -38,7 +38,7 @@ fn renumber_log(
     how: Repair<'_>,
     mut tell: impl FnMut(Step),
 ) -> Result<bool, StoppedError> {
-    let before = log.losses.len();
+    let mut has_corrected = false;
     for loss in std::mem::take(&mut log.losses) {
         let renumbered = dir.renumbered(log, &loss)?.map(|batches| (batches, "base offset"));
         let Some((batches, what)) =
@@ -47,13 +47,17 @@ fn renumber_log(
             log.losses.push(loss);
             continue;
         };
-        let (name, first, last) = (&log.name, loss.offsets.start, loss.offsets.end - 1);
+        let left = dir.left_by_patch(log, &loss, &batches)?;
+        let end = left.as_ref().map_or(loss.offsets.end, |left| left.offsets.start);
+        let (name, first, last) = (&log.name, loss.offsets.start, end - 1);
         tell(Step::Repairs(format!(
             "{name} keeps the offsets {first} to {last}: a corrupt {what} is corrected"
         )));
         if !how.is_dry_run {
             dir.patch(log, &loss, &batches)?;
         }
+        log.losses.extend(left);
+        has_corrected = true;
     }
-    Ok(log.losses.len() < before)
+    Ok(has_corrected)
 }

@@ -117,7 +117,7 @@ impl StoppedNode {
         let (markers, tier) = (self.decide_markers((log, at), tier, how)?, tier.map(|tier| tier.point));
         if let Some(obstacle) = markers.obstacle(how) {
             tell(Step::Leaves(format!("{name} is not repaired: {obstacle}")));
-            return Ok(Vec::new());
+            return Ok(markers.decided);
         }
         if !is_covered && log.losses.last().is_some_and(|loss| loss.offsets.end == log.offsets.end) {
             tell(Step::Warning(format!(
@@ -257,7 +257,10 @@ impl StoppedNode {
             log.diverged.map(|_| format!("{} continues with the records of the divergent replica", log.name));
         log.losses
             .iter()
-            .map(|loss| format!("{} loses {loss}", log.name))
+            .map(|loss| match loss.offsets.end <= log.offsets.start {
+                true => format!("{} loses nothing with the deleted {loss}", log.name),
+                false => format!("{} loses {loss}", log.name),
+            })
             .chain(aside)
             .chain(accepted)
             .collect()

@@ -214,13 +214,70 @@ fn the_operator_decides_a_transaction_whose_outcome_is_lost() {
         site.edit("data/t-0/00000000000000000000.log", |bytes| {
             bytes.iter_mut().rev().take(30).for_each(|byte| *byte = 7)
         });
-        site.says("storage repair data", 4, "lost the outcome of the transaction t-0@0 of producer 0");
+        site.says("storage repair data", 4, "the transaction t-0@0 of producer 0 has lost its outcome");
         site.says("storage repair data --commit t-0@0 --abort t-0@0", 2, "contradicts");
         site.says(&format!("storage repair data {options}"), 0, "gets its outcome from");
         let node = site.start("data");
         eventually(|| node.extent("t"), Option::is_some);
         assert_eq!(node.run("consume t -e --read-committed -f %v", "").1.trim(), read);
     }
+}
+
+#[test]
+fn the_operator_decides_a_transaction_that_may_have_ended_in_a_gap() {
+    for (option, read) in [("--commit t-0@0", "None"), ("--continue all", "")] {
+        let site = Site::new();
+        let node = site.start("data");
+        node.ok("topic create t -p 1");
+        node.transact("t", &[None, None, Some(false)]);
+        node.stop();
+        site.edit("data/t-0/00000000000000000000.log", |bytes| {
+            let size = 12 + usize::from(bytes[11]);
+            bytes[size..2 * size].fill(0);
+        });
+        std::fs::remove_file(site.path("data/t-0/00000000000000000004.snapshot")).unwrap();
+        site.says("storage repair data", 4, "t-0@0 of producer 0 may have ended in a gap");
+        site.says("storage repair data --commit all", 4, "or else --continue t-0@0");
+        site.says(&format!("storage repair data {option}"), 0, option);
+        let node = site.start("data");
+        eventually(|| node.extent("t"), Option::is_some);
+        assert_eq!(node.run("consume t -e --read-committed -f %v", "").1.trim(), read);
+    }
+}
+
+#[test]
+fn one_repair_covers_a_corrupt_marker_and_the_truncation_after_it() {
+    for (options, said) in [("", "t-0 loses offsets 2 to 3"), (" --from t-0", "gets the offsets 2 to 3")] {
+        let site = Site::new();
+        let node = site.start("data");
+        node.ok("topic create t -p 1");
+        node.transact("t", &[Some(true), Some(true)]);
+        node.stop();
+        site.copy("data/t-0", "t-0");
+        site.edit("data/t-0/00000000000000000000.log", |bytes| {
+            bytes.truncate(bytes.len() / 2);
+            *bytes.last_mut().unwrap() ^= 1;
+        });
+        site.says(&format!("storage repair data{options}"), 0, said);
+        site.says("storage verify data", 0, "damage: 0");
+    }
+}
+
+#[test]
+fn damage_among_deleted_records_is_repaired_without_a_loss() {
+    let site = Site::new();
+    let node = site.start("data");
+    node.ok("topic create t -p 1");
+    node.write("t", 0..1, "deleted");
+    node.write("t", 1..3, "kept");
+    node.trim("t", 1);
+    let records = node.records("t");
+    node.stop();
+    site.edit("data/t-0/00000000000000000000.log", |bytes| bytes[9] ^= 0xff);
+    std::fs::remove_file(site.path("data/t-0/leader-epoch-checkpoint")).unwrap();
+    site.says("storage verify data", 4, "t-0: offset 0");
+    site.says("storage repair data", 0, "t-0 loses nothing with the deleted offset 0");
+    site.start("data").continues("t", &records);
 }
 
 #[test]
@@ -252,7 +309,7 @@ fn missing_and_truncated_segments_are_taken_from_a_copy() {
 fn a_transaction_that_was_committed_while_its_topic_was_deleted_is_committed_by_the_operator() {
     let site = Site::new();
     let node = site.start("data");
-    node.ok("topic create a b -p 1");
+    node.ok("topic create a b c -p 1");
     let id = node.admin(async |admin| {
         let settings = ProducerSettings { cluster: node.settings(), ..ProducerSettings::new(Vec::new()) };
         let mut producer =
@@ -269,6 +326,15 @@ fn a_transaction_that_was_committed_while_its_topic_was_deleted_is_committed_by_
     eventually(|| node.ok("txn list"), |list| list.contains("CompleteCommit"));
     node.says("topic restore a", 0, "ottla txn commit --hanging a");
     node.says("doctor", 4, "first commit those that their producers have committed");
+    node.admin(async |_| {
+        let settings = ProducerSettings { cluster: node.settings(), ..ProducerSettings::new(Vec::new()) };
+        let mut restarted =
+            TransactionalProducer::init(settings, TransactionSettings::new("x")).await.unwrap();
+        let record = ProducerRecord { topic: "c".into(), value: Some("open".into()), ..Default::default() };
+        restarted.send(record).await.unwrap().await.unwrap();
+        node.says("doctor", 4, "Hanging transactions block consumers with read_committed: a-0.");
+        restarted.commit().await.unwrap();
+    });
     node.says(&format!("txn commit --hanging a --producer {}", id + 1), 3, "no hanging transaction");
     node.ok(&format!("txn commit --hanging a --producer {id}"));
     assert_eq!(["a", "b"].map(|topic| node.records(topic).len()), [1, 1]);
