@@ -309,7 +309,7 @@ impl<W: Copy + Ord> Cache<W> {
                 Some(offsets) => {
                     offsets.end > point.start && (is_recent || offsets.start >= point.cleaned_to)
                 }
-                None => point.manifest.is_some_and(|manifest| manifest.name == *name),
+                None => point.has_records() && point.manifest.is_some_and(|manifest| manifest.name == *name),
             }
         });
     }

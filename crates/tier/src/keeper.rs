@@ -20,8 +20,9 @@ enum Stage {
     Marker,
     Manifest(Arc<Manifest>),
     Page(Arc<Manifest>, Arc<Vec<Entry>>),
-    /// The objects up to an offset are being checked, or are there.
-    Objects(Arc<Manifest>, EndOffset),
+    /// The objects up to an offset are being checked, or are there. The footer of the oldest is read last: a store
+    /// reports the size of an archived object, but does not return it.
+    Objects(Arc<Manifest>, EndOffset, Option<Entry>),
 }
 
 #[derive(Debug, Default)]
@@ -61,7 +62,8 @@ impl Keeper {
                 }
             }
             Stage::Page(manifest, entries) => self.check(manifest.clone(), &entries.clone(), situation),
-            Stage::Objects(manifest, to) => Action::Drop(*to, manifest.clone()),
+            Stage::Objects(_, _, Some(oldest)) => request(Task::ReadFooter(*oldest)),
+            Stage::Objects(manifest, to, None) => Action::Drop(*to, manifest.clone()),
         };
         out.start(&mut self.line, action);
     }
@@ -77,7 +79,7 @@ impl Keeper {
         let needed: Vec<_> =
             needed.take_while(|entry| entry.first < facts.droppable_to).take(CHECKED_MAX).collect();
         let to = needed.last().map_or(facts.local_start, |last| last.end.min(facts.droppable_to));
-        self.stage = Stage::Objects(manifest, to);
+        self.stage = Stage::Objects(manifest, to, needed.first().copied());
         Action::Request(Asker::Keeper, Task::CheckSizes(needed))
     }
 
@@ -87,6 +89,7 @@ impl Keeper {
             (Stage::Marker, Some(Answer::Manifest(manifest))) => Stage::Manifest(manifest),
             (Stage::Manifest(manifest), Some(Answer::Page(entries))) => Stage::Page(manifest, entries),
             (checked @ Stage::Objects(..), Some(Answer::Done)) => checked,
+            (Stage::Objects(manifest, to, _), Some(Answer::Footer(_))) => Stage::Objects(manifest, to, None),
             _ => Stage::Nothing,
         };
     }

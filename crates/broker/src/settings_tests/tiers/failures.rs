@@ -64,6 +64,21 @@ fn a_missing_or_corrupt_object_is_named_with_its_offsets() {
 }
 
 #[test]
+fn a_lost_manifest_is_reported_until_its_records_are_deleted() {
+    let mut site = tiered(1, &[1], REMOTE);
+    site.stream(30).run(10_000);
+    let end = site.usage(1).tier_end;
+    site.store.objects.0.retain(|path, _| !path.contains("/manifests/"));
+    site.restart(1);
+    assert_eq!(site.read_all(), Err(ErrorCode::KafkaStorageError));
+    site.run(20_000);
+    assert!(site.findings(1).contains("before the tier end"), "{}", site.findings(1));
+    site.trim(end);
+    site.run(20_000);
+    assert_eq!(site.findings(1), "[]");
+}
+
+#[test]
 fn an_empty_store_is_not_taken_for_a_lost_object_and_can_be_marked_again() {
     let mut site = tiered(1, &[1], REMOTE);
     let end = site.stream(30).usage(1).tier_end;
@@ -109,6 +124,21 @@ fn a_replica_with_another_store_keeps_its_segments() {
     site.stream(30).run(20_000);
     assert_eq!((site.usage(1).local_start > 0, site.usage(2).local_start), (true, 0));
     assert!(site.findings(2).contains("marker"), "{}", site.findings(2));
+}
+
+#[test]
+fn segments_are_kept_while_the_store_lists_their_objects_but_does_not_return_them() {
+    let mut site = tiered(1, &[1], REMOTE);
+    site.store.fails =
+        Some(|operation| matches!(operation, tier::Operation::Get(path, _) if path.ends_with(".data")));
+    let usage = site.stream(30).usage(1);
+    assert!(usage.tier_end > 0 && usage.local_start == 0, "{usage:?}");
+    site.run(70_000);
+    assert!(site.findings(1).contains("it is away"), "{}", site.findings(1));
+    site.store.fails = None;
+    site.run(70_000);
+    assert!(site.usage(1).local_start > 0);
+    site.has_exactly(0..30);
 }
 
 #[test]

@@ -254,7 +254,7 @@ impl Storage {
  let start = facts.local_start;
  let how = match facts.remote_end > start {
  true => format!("on the disk, but not served (stop this broker, and copy its directory {name} for `ottla storage import --accept-gaps`)"),
- false => format!("readable from the disk (`ottla consume -o {start}`)"),
+ false => format!("readable from the disk (`ottla consume -o {start} --read-committed`)"),
  };
  format!("first save the records from offset {start} on, which are still {how}. Then ")
  })
