@@ -38,6 +38,7 @@ pub use boot::{
     open,
 };
 pub use coordinator::group::{REDRIVE_GROUP, is_redrive_group};
+pub use coordinator::transaction::{State as TransactionState, codec as transaction_codec};
 pub use founding::Founding;
 pub use metadata::Metadata;
 pub use node::authorizer::{

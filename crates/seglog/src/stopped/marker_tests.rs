@@ -304,7 +304,7 @@ fn a_tier_has_the_outcomes_of_the_transactions_that_span_its_end() {
             let filling = Filling {
                 markers: &markers,
                 tier_end: Some((EndOffset(tier_end), LeaderEpoch(1))),
-                notice: None,
+                ..Filling::default()
             };
             dir.repair_with(&log, filling).unwrap();
             let mut next_markers = BTreeMap::new();

@@ -26,6 +26,8 @@ const OFFSETS_MAX: i64 = 1 << 30;
 pub struct Filling<'a> {
     /// The result of [`StoppedDir::lost_markers`].
     pub markers: &'a [LostMarker],
+    /// Other records, with their offsets.
+    pub records: &'a [(i64, RecordFields<'a>)],
     /// A record for each gap, for readers that must not mistake it for compaction.
     pub notice: Option<&'a RecordFields<'a>>,
     /// The end of the log's tier, and the leader epoch there.
@@ -342,19 +344,16 @@ impl Part<'_> {
 impl Filling<'_> {
     /// No batch spans the tier end, because a new replica begins there.
     fn batches(&self, gap: &Range<i64>, epoch: i32) -> Vec<u8> {
-        let markers = self.markers.iter().filter_map(|marker| Some((marker.written_at()?, marker)));
-        let markers: BTreeMap<_, _> = markers.filter(|(at, _)| gap.contains(at) && !planted!(B40)).collect();
+        let markers = self.markers.iter().filter_map(|marker| Some((marker.written_at()?, marker.batch())));
+        let records = self.records.iter().map(|(at, record)| (*at, filler(Some(record), 1)));
+        let own = markers.filter(|_| !planted!(B40)).chain(records);
+        let mut own: BTreeMap<_, _> = own.filter(|(at, _)| gap.contains(at)).collect();
         let mut bounds = BTreeSet::from([gap.start, gap.end.max(gap.start)]);
-        bounds.extend(markers.keys().flat_map(|at| [*at, at + 1]));
+        bounds.extend(own.keys().flat_map(|at| [*at, at + 1]));
         bounds.extend(self.tier_end.map(|(end, _)| end.0).filter(|end| gap.contains(end)));
         let (mut bytes, mut notice) = (Vec::new(), self.notice);
         for (base, end) in bounds.iter().zip(bounds.iter().skip(1)) {
-            let mut batch = markers.get(base).map(|marker| marker.batch()).unwrap_or_else(|| {
-                let mut batch = BatchBuilder::new(BatchMeta::default());
-                notice.take().iter().for_each(|record| batch.push(record));
-                batch.extend_to(i32::try_from(end - 1 - base).unwrap_or(i32::MAX));
-                batch.finish()
-            });
+            let mut batch = own.remove(base).unwrap_or_else(|| filler(notice.take(), end - base));
             let of_tier =
                 self.tier_end.filter(|(tier_end, _)| gap.end >= tier_end.0).map(|(_, epoch)| epoch.0);
             batch[..8].copy_from_slice(&base.to_be_bytes());
@@ -363,4 +362,12 @@ impl Filling<'_> {
         }
         bytes
     }
+}
+
+/// A batch that takes some offsets, with at most one record.
+fn filler(record: Option<&RecordFields<'_>>, offsets: i64) -> Vec<u8> {
+    let mut batch = BatchBuilder::new(BatchMeta::default());
+    record.into_iter().for_each(|record| batch.push(record));
+    batch.extend_to(i32::try_from(offsets - 1).unwrap_or(i32::MAX));
+    batch.finish()
 }

@@ -1,5 +1,6 @@
 //! The operations on the data directory of a stopped node: verify, dump, repair, and the recovery of a lost quorum.
 
+mod coordinators;
 mod dependents;
 mod dump;
 mod examination;

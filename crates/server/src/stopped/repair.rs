@@ -1,5 +1,6 @@
 //! Decides which damage can be repaired on this node, and repairs it.
 
+use super::coordinators::Forgotten;
 use super::examination::Elsewhere;
 use super::tiered::{TierAccess, tier_of};
 use super::{Decision, Examination, StoppedNode, dependents, shell_word};
@@ -142,12 +143,23 @@ impl StoppedNode {
             dependents::warning(&metadata.image, &name),
             markers.needs_tier.then(|| format!("in {name}, {WITHOUT_TIER}")),
         ];
-        warnings.into_iter().flatten().chain(markers.warnings).for_each(|text| tell(Step::Warning(text)));
+        let forgotten = Forgotten::find(self.nth(at).1, log).map_err(|error| self.failure(error))?;
+        warnings
+            .into_iter()
+            .flatten()
+            .chain(forgotten.warnings())
+            .chain(markers.warnings)
+            .for_each(|text| tell(Step::Warning(text)));
         if !how.is_dry_run {
             let tier_end = tier.map(|tier| (tier.end, tier.last_epoch));
             self.repair_log(
                 (log, at),
-                Filling { markers: &markers.restored, notice: None, tier_end },
+                Filling {
+                    markers: &markers.restored,
+                    records: &forgotten.tombstones(),
+                    notice: None,
+                    tier_end,
+                },
                 &metadata.image,
             )?;
             let removed =

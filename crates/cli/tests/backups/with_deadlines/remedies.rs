@@ -246,6 +246,27 @@ fn the_operator_decides_a_transaction_that_may_have_ended_in_a_gap() {
 }
 
 #[test]
+fn a_repair_of_the_coordinators_log_leaves_an_unfinished_transaction_to_the_operator() {
+    let site = Site::new();
+    let node = site.start_with("data", &["--set transaction.state.log.num.partitions=1"]);
+    node.ok("topic create t -p 1");
+    node.transact("t", &[Some(true), None]);
+    node.stop();
+    // The end of the first transaction, and the beginning of the second.
+    site.edit("data/__transaction_state-0/00000000000000000000.log", |bytes| {
+        let length = |at: usize| usize::from(u16::from_be_bytes([bytes[at + 10], bytes[at + 11]]));
+        let starts = Vec::from_iter(std::iter::successors(Some(0), |at| {
+            Some(at + 12 + length(*at)).filter(|at| *at < bytes.len())
+        }));
+        bytes.truncate(starts[starts.len() - 2]);
+    });
+    site.says("storage repair data", 0, "the transactional ids ledger may have lost the outcome");
+    let node = site.start("data");
+    doctor_says(&node, "Hanging transactions block consumers with read_committed: t-0.", true);
+    assert!(!node.ok("txn list").contains("ledger"));
+}
+
+#[test]
 fn one_repair_covers_a_corrupt_marker_and_the_truncation_after_it() {
     for (options, said) in [("", "t-0 loses offsets 2 to 3"), (" --from t-0", "gets the offsets 2 to 3")] {
         let site = Site::new();
