@@ -76,7 +76,9 @@ impl Leads {
     /// A follower may join if it has all committed records, and none that were deleted by DeleteRecords.
     fn may_join(&self, id: BrokerId) -> bool {
         let start = self.starts.get(&id).copied().unwrap_or_default();
-        self.leader.may_join(id) && start >= self.start_min
+        // After a restart, a tier's log start can be beyond the high watermark, which a follower's start never passes and which
+        // stands still until the follower has joined.
+        self.leader.may_join(id) && start >= self.start_min.min(self.leader.high_watermark())
     }
 
     /// Of the in-sync replicas that are near and have the record at `from`, the one with the longest log; the leader itself if
