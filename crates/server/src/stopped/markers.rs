@@ -118,9 +118,11 @@ impl Markers {
                 ),
                 (true, _) => format!("{subject} has lost its outcome: add --commit {id} or --abort {id}"),
                 (false, Some(_)) => format!(
- "{subject} may have ended in a gap: add --commit {id} or --abort {id} if you know its outcome, or else --continue {id}, which {otherwise}"),
- (false, None) => format!(
- "{subject} may have ended in a gap, but other markers take all of its offsets: use --continue for a transaction that went on after the gap. For {id}, that {otherwise}"),
+                    "{subject} may have ended in a gap: add --commit {id} or --abort {id} if you know its outcome, or else --continue {id}, which {otherwise}"
+                ),
+                (false, None) => format!(
+                    "{subject} may have ended in a gap, but other markers take all of its offsets: use --continue for a transaction that went on after the gap. For {id}, that {otherwise}"
+                ),
             });
         };
         self.warnings.push(match decision.verdict {

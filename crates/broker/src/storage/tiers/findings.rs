@@ -251,13 +251,13 @@ impl Storage {
         let parts = self.tiers.parts.values().filter(|part| names.contains(&name_of(part)));
         let mut local = parts.filter_map(|part| Some((name_of(part), part.facts.as_ref()?)));
         local.find(|(_, facts)| facts.local_start < end).map_or_else(String::new, |(name, facts)| {
- let start = facts.local_start;
- let how = match facts.remote_end > start {
- true => format!("on the disk, but not served (stop this broker, and copy its directory {name} for `ottla storage import --accept-gaps`)"),
- false => format!("readable from the disk (`ottla consume -o {start} --read-committed`)"),
- };
- format!("first save the records from offset {start} on, which are still {how}. Then ")
- })
+            let start = facts.local_start;
+            let how = match facts.remote_end > start {
+                true => format!("on the disk, but not served (stop this broker, and copy its directory {name} for `ottla storage import --accept-gaps`)"),
+                false => format!("readable from the disk (`ottla consume -o {start} --read-committed`)"),
+            };
+            format!("first save the records from offset {start} on, which are still {how}. Then ")
+        })
     }
 
     fn of_hold(&self, part: &Part, hold: Hold) -> Finding {

@@ -9,8 +9,9 @@ use wire::describe_transactions::{DescribeTransactionsRequest, TransactionState}
 use wire::list_transactions::ListTransactionsRequest;
 use wire::{ErrorCode, Str};
 
+const ONGOING: &str = "Ongoing";
 /// The states of transactions that their coordinator will end.
-const OPEN: [&str; 4] = ["Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
+const OPEN: [&str; 4] = [ONGOING, "PrepareCommit", "PrepareAbort", "PrepareEpochFence"];
 
 /// Brokers that have not responded, or have responded with an error.
 type Failures = Vec<(i32, AdminError)>;
@@ -79,7 +80,7 @@ impl ActiveProducer {
         let ongoing = listed
             .state
             .as_ref()
-            .filter(|it| it.producer_id == self.producer_id && it.transaction_state.as_str() == OPEN[0]);
+            .filter(|it| it.producer_id == self.producer_id && it.transaction_state.as_str() == ONGOING);
         ongoing.is_none_or(|state| {
             i32::from(state.producer_epoch) <= self.epoch
                 && state
