@@ -54,7 +54,9 @@ impl Room {
         Self { free: self.free.saturating_sub(bytes), ..self }
     }
 
-    fn percent(self) -> u64 {
+    /// The free share.
+    #[must_use]
+    pub fn percent(self) -> u64 {
         let percent = (u128::from(self.free) * 100).checked_div(self.total.into());
         percent.map_or(100, |percent| u64::try_from(percent).unwrap_or(100))
     }

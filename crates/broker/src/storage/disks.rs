@@ -117,7 +117,8 @@ impl Storage {
         (self.disks.is_surveying, self.disks.next_survey) = (true, now.mono + SURVEY_EVERY);
         let mut allowed = self.directories_for_new_replicas();
         allowed.retain(|id| !self.shared.directories.is_mount_point(*id));
-        let survey = Survey { view: self.view.clone(), now: now.mono, allowed };
+        let free_percent = self.local.settings.tiers.free_percent;
+        let survey = Survey { view: self.view.clone(), now: now.mono, allowed, free_percent };
         fx.jobs.push(Upkeep::Survey(survey).into());
     }
 

@@ -16,8 +16,10 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
 use wire::init_producer_id::InitProducerIdRequest;
 
+/// The free space of the machine must not decide which segments a tiered topic keeps.
 const SETTINGS: &str = "--set offsets.topic.num.partitions=1 --set transaction.state.log.num.partitions=1 \
-                        --set log.retention.check.interval.ms=200 --set log.cleaner.backoff.ms=200";
+                        --set log.retention.check.interval.ms=200 --set log.cleaner.backoff.ms=200 \
+                        --set ottla.remote.disk.free.percent=0";
 
 /// The directory of a test, in which all commands run, and their environment variables.
 pub(crate) struct Site(tempfile::TempDir, Mutex<BTreeMap<String, String>>);

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 
 const TIERED: &str = "remote.storage.enable=true local.retention.ms=1 segment.ms=1";
 const PROMPT_UPLOADS: &str = "remote.log.manager.task.interval.ms=100";
+const ANY_FREE_SPACE: &str = "ottla.remote.disk.free.percent=0";
 
 /// Waits until the records before an offset are only in the store.
 fn is_remote(node: &Node, topic: &str, end: i64) {
@@ -18,7 +19,7 @@ fn is_remote(node: &Node, topic: &str, end: i64) {
 fn tiered_source() -> (Node, impl Fn() -> Vec<PathBuf> + use<>) {
     let store = tempfile::tempdir().unwrap();
     let url = format!("ottla.remote.storage.url=file://{}", store.path().display());
-    let east = Node::source(&[PROMPT_UPLOADS, &url]);
+    let east = Node::source(&[PROMPT_UPLOADS, ANY_FREE_SPACE, &url]);
     east.ok(&format!("topic create orders -c {}", TIERED.replace(' ', " -c ")));
     east.write("orders", 0..5);
     is_remote(&east, "orders", 5);
@@ -405,7 +406,7 @@ fn a_failback_recognizes_mirrored_records_that_the_source_has_deleted() {
 /// The transaction is committed here and aborted by the failover, so its object must not be kept.
 #[test]
 fn a_failback_cuts_a_tier_before_the_diverged_records_and_their_transactions() {
-    let east = Node::source(&[PROMPT_UPLOADS]);
+    let east = Node::source(&[PROMPT_UPLOADS, ANY_FREE_SPACE]);
     for topic in ["orders", "table -c cleanup.policy=compact,delete"] {
         east.ok(&format!("topic create {topic} -c {}", TIERED.replace(' ', " -c ")));
     }

@@ -4,7 +4,7 @@ use super::getter::Getter;
 use super::key::{ConfigError, items};
 use super::layers::{Layers, Overrides};
 use super::node::remote_log::{
-    COPY_RATE, FETCH_RATE, LIST_OFFSETS_TIMEOUT, PURGE_SUSPENDED_KEY, UPLOAD_INTERVAL,
+    COPY_RATE, FETCH_RATE, FREE_PERCENT, LIST_OFFSETS_TIMEOUT, PURGE_SUSPENDED_KEY, UPLOAD_INTERVAL,
 };
 use alloc::format;
 use base::Span;
@@ -45,6 +45,8 @@ pub struct TierUpkeep {
     pub fetch_rate: u64,
     /// How long a search by time waits for the store.
     pub list_offsets_timeout: Span,
+    /// The share of a disk that is kept free by deleting uploaded segments early.
+    pub free_percent: u64,
     /// Whether purges wait for the operator.
     pub is_purge_suspended: bool,
 }
@@ -101,6 +103,7 @@ impl TierUpkeep {
             copy_rate: get.checked_count(COPY_RATE).max(1),
             fetch_rate: get.checked_count(FETCH_RATE).max(1),
             list_offsets_timeout: get.checked_span(LIST_OFFSETS_TIMEOUT),
+            free_percent: get.checked_count(FREE_PERCENT),
             is_purge_suspended: is_purge_suspended(layers),
         }
     }

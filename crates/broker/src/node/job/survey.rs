@@ -21,6 +21,8 @@ pub struct Survey {
     pub(crate) now: Instant,
     /// The ids of those that take new replicas.
     pub(crate) allowed: Vec<Uuid>,
+    /// With less of a disk free, its uploaded segments are deleted.
+    pub(crate) free_percent: u64,
 }
 
 /// The result of a [`Survey`].
@@ -53,19 +55,21 @@ impl Survey {
             self.view.replicas.iter().map(|(key, replica)| (*key, replica.size_bytes())).collect();
         sizes.retain(|(_, bytes)| *bytes > 0);
         sizes.sort_unstable_by_key(|(key, bytes)| (Reverse(*bytes), *key));
-        let is_crowded = |dir: &Arc<LogDir>| {
-            rooms.iter().any(|((_, own), room)| Arc::ptr_eq(own, dir) && room.is_crowded())
+        let room_of = |dir: &Arc<LogDir>| {
+            rooms.iter().find(|((_, own), _)| Arc::ptr_eq(own, dir)).map(|(_, room)| *room)
         };
         // A disk first drops the segments that are uploaded.
         let drops = |replica: &&Arc<Replica>| {
             let lag = replica.tier_metrics().and_then(|tier| tier.lag_bytes);
-            lag.is_some_and(|lag| replica.size_bytes() > lag + DROPPABLE_MIN) && is_crowded(&replica.dir())
+            lag.is_some_and(|lag| replica.size_bytes() > lag + DROPPABLE_MIN)
+                && room_of(&replica.dir())
+                    .is_some_and(|room| room.is_crowded() && room.percent() < self.free_percent)
         };
         let is_dropping = self.view.replicas.values().any(|replica| drops(&replica));
         let relief = sizes.iter().filter(|_| !is_dropping).find_map(|(key, bytes)| {
             let ((target, _), _) =
                 usable().filter(|(_, room)| room.has_room_for(*bytes)).max_by_key(|(_, room)| room.free)?;
-            is_crowded(&self.view.replicas.get(key)?.dir()).then_some((*key, *target))
+            room_of(&self.view.replicas.get(key)?.dir())?.is_crowded().then_some((*key, *target))
         });
         sizes.truncate(LARGEST_MAX);
         // A node whose only directory has lost all replicas must not get leaders either.

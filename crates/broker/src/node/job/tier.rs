@@ -19,8 +19,8 @@ pub(crate) type Addressee = (Key, u64);
 /// What to do.
 #[derive(Debug)]
 pub enum TierJob {
-    /// Look at the logs of replicas.
-    Survey(Vec<(Addressee, Arc<Replica>)>, Now),
+    /// Look at the logs of replicas, whose disks are to keep this percentage free.
+    Survey(Vec<(Addressee, Arc<Replica>)>, u64, Now),
     /// Work for the machine of one.
     Of(Addressee, Arc<Replica>, TierWork, Now),
 }
@@ -54,8 +54,7 @@ pub enum TierOutcome {
     Built(Result<Option<(Built, Range<EndOffset>)>, UploadError>),
     /// The next state of the compaction.
     Compacted(CompactionDone),
-    /// Whether the records are deleted.
-    /// True if that has repaired the replica.
+    /// True if the deletion has repaired the replica.
     Dropped(Result<bool, DiskError>),
     /// Whether the log can be used, and whom to notify.
     Restarted(Result<(), OpenLogError>, replica::Effects),
@@ -64,7 +63,9 @@ pub enum TierOutcome {
 impl TierJob {
     pub(crate) fn run(self, directories: &Directories) -> TierDone {
         let (addressee, replica, work, now) = match self {
-            Self::Survey(replicas, now) => return survey(&replicas, directories, now),
+            Self::Survey(replicas, free_percent, now) => {
+                return survey(&replicas, directories, free_percent, now);
+            }
             Self::Of(addressee, replica, work, now) => (addressee, replica, work, now),
         };
         let outcome = match work {
@@ -84,7 +85,12 @@ impl TierJob {
     }
 }
 
-fn survey(replicas: &[(Addressee, Arc<Replica>)], directories: &Directories, now: Now) -> TierDone {
+fn survey(
+    replicas: &[(Addressee, Arc<Replica>)],
+    directories: &Directories,
+    free_percent: u64,
+    now: Now,
+) -> TierDone {
     let rooms: Vec<_> =
         directories.all().iter().filter_map(|it| Some((it.online()?.1, it.room()?))).collect();
     let (mut found, mut fullest) = (Vec::new(), None::<Room>);
@@ -95,8 +101,8 @@ fn survey(replicas: &[(Addressee, Arc<Replica>)], directories: &Directories, now
             .find(|(own, _)| Arc::ptr_eq(own, &dir))
             .map(|(_, room)| *room)
             .filter(|_| replica.is_tiered());
-        let pressure = match room {
-            Some(room) if room.is_crowded() => Pressure::Crowded,
+        let pressure = match room.filter(|_| free_percent > 0) {
+            Some(room) if room.percent() < free_percent => Pressure::Crowded,
             Some(room) if room.free < room.total / 2 => Pressure::Filling(room.total / SEGMENTS_PER_DISK),
             Some(_) | None => Pressure::None,
         };

@@ -12,6 +12,7 @@ use super::requests::{batch, produce_request};
 use super::{Case, Site, Trial, case, check};
 use cluster::config::ResourceKind;
 use cluster::tier::TierUsage;
+use seglog::disk::Disk as _;
 use wire::delete_records::{DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic};
 use wire::end_txn::EndTxnRequest;
 use wire::fetch::{FetchPartition, FetchRequest, FetchTopic, PartitionData};
@@ -45,6 +46,7 @@ const CASES: &[Case] = &[
     case("remote.log.manager.fetch.max.bytes.per.second", "1000", reads_are_slow),
     case("remote.list.offsets.request.timeout.ms", "1000", search_times_out),
     case("ottla.remote.cache.bytes", "1048576", downloads_again),
+    case("ottla.remote.disk.free.percent", "0", keeps_segments_on_a_crowded_disk),
     case("ottla.remote.purge.suspended", "true", keeps_deleted_objects),
 ];
 
@@ -238,6 +240,14 @@ fn downloads_again(trial: &Trial) -> bool {
     let before = site.store.reads;
     site.has_exactly(0..40);
     site.store.reads > before + 10
+}
+
+fn keeps_segments_on_a_crowded_disk(trial: &Trial) -> bool {
+    let mut site = trial.tiered("");
+    let space = site.fill(100, 500_000).disk(1).space().unwrap();
+    site.disk(1).set_capacity(Some((space.total - space.free) * 100 / 82));
+    site.run(10_000);
+    site.usage(1).local_start == 0
 }
 
 fn keeps_deleted_objects(trial: &Trial) -> bool {

@@ -106,7 +106,7 @@ impl Storage {
             TierDone::Of(addressee, replica, outcome) => (addressee, replica, *outcome),
             TierDone::Surveyed(found, room) => {
                 self.tiers.is_surveying = false;
-                self.tiers.watch.note_room(room, now.mono, fx);
+                self.tiers.watch.note_room(room, self.local.settings.tiers.free_percent, now.mono, fx);
                 let mut moved = Vec::new();
                 for (addressee, facts, hold) in found {
                     let Some(part) = self.tiers.wake(addressee) else { continue };

@@ -27,6 +27,8 @@ pub(super) struct Watch {
     /// The free bytes of the fullest disk, lately.
     free: VecDeque<(Instant, u64)>,
     is_crowded: bool,
+    /// Early deletion is logged once, until half of the disk is free again.
+    deletes_early: bool,
     /// Topics that have the key from a release in which it had no effect.
     untiered: BTreeSet<Arc<str>>,
     /// The remedies of the present findings, each of which is logged once.
@@ -38,17 +40,27 @@ impl Watch {
         self.untiered.is_empty() && self.logged.is_empty()
     }
 
-    pub(super) fn note_room(&mut self, room: Option<Room>, now: Instant, fx: &mut Effects) {
+    pub(super) fn note_room(
+        &mut self,
+        room: Option<Room>,
+        free_percent: u64,
+        now: Instant,
+        fx: &mut Effects,
+    ) {
         let Some(room) = room else { return };
         while self.free.pop_front_if(|(at, _)| now.since(*at) > GROWTH_OVER).is_some() {}
         if self.free.back().is_none_or(|(at, _)| now.since(*at) >= Span::from_secs(1)) {
             self.free.push_back((now, room.free.saturating_sub(seglog::dir::full_below(room.total))));
         }
-        if room.is_crowded() && !self.is_crowded {
-            let text = "A disk has less than 20 % free, so tiered topics keep less on it than their local.retention.* asks for";
+        let (is_short, is_half_full) = (room.percent() < free_percent, room.free < room.total / 2);
+        if is_short && !self.deletes_early {
+            let text = format!(
+                "A disk has less than {free_percent} % free, so tiered topics keep less on it than their local.retention.* asks for"
+            );
             fx.log(Level::Warn, text);
         }
-        self.is_crowded = room.is_crowded() || (self.is_crowded && room.free < room.total / 2);
+        self.deletes_early = is_short || (self.deletes_early && is_half_full);
+        self.is_crowded = room.is_crowded() || (self.is_crowded && is_half_full);
     }
 
     /// When the disk is full at its present growth.

@@ -229,7 +229,8 @@ impl Storage {
             let addressed =
                 |key: Key| tiers.parts.get(&key).map(|part| ((key, part.number), part.replica.clone()));
             let replicas = std::mem::take(&mut tiers.urgent).into_iter().filter_map(addressed).collect();
-            fx.jobs.push(TierJob::Survey(replicas, self.shared.clock.for_expiry(now)).into());
+            let free_percent = self.local.settings.tiers.free_percent;
+            fx.jobs.push(TierJob::Survey(replicas, free_percent, self.shared.clock.for_expiry(now)).into());
             tiers.is_surveying = true;
         }
     }

@@ -26,6 +26,7 @@ const REGION: &str = "ottla.store.region";
 const SECRET: &str = "ottla.store.secret.access.key";
 pub(in crate::config) const COPY_RATE: &str = "remote.log.manager.copy.max.bytes.per.second";
 pub(in crate::config) const FETCH_RATE: &str = "remote.log.manager.fetch.max.bytes.per.second";
+pub(in crate::config) const FREE_PERCENT: &str = "ottla.remote.disk.free.percent";
 pub(in crate::config) const LIST_OFFSETS_TIMEOUT: &str = "remote.list.offsets.request.timeout.ms";
 pub(in crate::config) const UPLOAD_INTERVAL: &str = "ottla.remote.upload.interval.ms";
 
@@ -62,6 +63,7 @@ impl RemoteConfig {
 #[rustfmt::skip] // one row per key reads as the table it is
 pub(in crate::config) const OWN_KEYS: &[ConfigKey] = &[
     row(CACHE, Kind::Long, Some("67108864"), Valid::AtLeast(1 << 20), Update::ReadOnly, None, Effect::Used("The memory for records that are downloaded for consumers. It is used only while they read from the store.")),
+    row(FREE_PERCENT, Kind::Int, Some("20"), Valid::Range { low: 0, high: 50 }, Update::Dynamic, None, Effect::Used("With less of a disk free, uploaded segments are deleted whatever local.retention.* says. With 0, free space has no effect on tiered topics.")),
     row(PURGE_SUSPENDED_KEY, Kind::Boolean, Some("false"), Valid::Any, Update::Dynamic, None, Effect::Used("Keeps the objects of deleted tiers. A recovery of the metadata sets it for the cluster, because it may have lost the restore of a topic.")),
     row(REMOTE_URL_KEY, Kind::String, None, Valid::Any, Update::ReadOnly, None, Effect::Used("The store of tiered topics, the same on all brokers: s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or file:///DIRECTORY.")),
     row(UPLOAD_INTERVAL, Kind::Long, Some("3600000"), Valid::AtLeast(0), Update::Dynamic, None, Effect::Used("How long the records of a tiered topic's active segment wait for their upload.")),
