@@ -6,6 +6,7 @@ use client::core::{PartitionMetadata, Target};
 use client::{
     Admin, CallError, ClusterDescription, ErrorCode, QuorumDescription, TopicDescription, Transport,
 };
+use cluster::tier::SweepAge;
 use std::collections::{BTreeMap, BTreeSet};
 use wire::describe_health::{DescribeHealthRequest, DescribeHealthResponse, DescribedFinding};
 
@@ -116,8 +117,15 @@ impl Report {
     }
 }
 
-/// The report of a broker, and what it knows of all nodes, unless it is of an earlier release.
-pub(crate) async fn ask(admin: &Admin, broker: i32, target: Target) -> (Report, Option<Vec<Finding>>) {
+/// A broker's response to DescribeHealth.
+pub(crate) struct Described {
+    pub(crate) report: Report,
+    /// Its findings about all nodes, unless it is of an earlier release.
+    pub(crate) relayed: Option<Vec<Finding>>,
+    pub(crate) sweep_age: Option<SweepAge>,
+}
+
+pub(crate) async fn ask(admin: &Admin, broker: i32, target: Target) -> Described {
     let request = DescribeHealthRequest::default();
     let send = || admin.transport().send(target, 0..=0, request.clone(), PATIENCE);
     let began = admin.transport().now();
@@ -130,7 +138,11 @@ pub(crate) async fn ask(admin: &Admin, broker: i32, target: Target) -> (Report, 
     let relayed = allowed.and_then(|response| NodeFinding::from_tags(&response.unknown_tags));
     let finding =
         |it: NodeFinding| Severity::of(it.is_fault).finding(&it.check, it.what, it.remedy).of(it.node.0);
-    (report_of(broker, response), relayed.map(|all| all.into_iter().map(finding).collect()))
+    Described {
+        sweep_age: allowed.and_then(|response| SweepAge::of(&response.unknown_tags)),
+        report: report_of(broker, response),
+        relayed: relayed.map(|all| all.into_iter().map(finding).collect()),
+    }
 }
 
 fn report_of(broker: i32, response: Result<DescribeHealthResponse, CallError>) -> Report {

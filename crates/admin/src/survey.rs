@@ -4,6 +4,7 @@ use crate::health::{self, Finding, Report, Severity};
 use crate::tasks;
 use client::core::{ClusterSettings, Target};
 use client::{Address, Admin, AdminError, ClusterDescription, TopicDescription};
+use cluster::tier::SweepAge;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A cluster's metadata, and what its brokers report.
@@ -16,6 +17,8 @@ pub struct Survey {
     pub topics: Vec<TopicDescription>,
     /// The reports of the unfenced brokers.
     pub reports: BTreeMap<i32, Report>,
+    /// The worst that they report. `None` without uploaded records.
+    pub sweep_age: Option<SweepAge>,
     /// The findings about all nodes, by the broker that has relayed them.
     relayed: BTreeMap<i32, Vec<Finding>>,
     settings: ClusterSettings,
@@ -49,12 +52,13 @@ impl Survey {
         let ids: Vec<i32> = cluster.brokers.iter().filter(|it| !it.is_fenced).map(|it| it.id).collect();
         let ask =
             |id: &i32| -> tasks::Boxed<'_, _> { Box::pin(health::ask(&admin, *id, Target::Broker(*id))) };
-        let (mut reports, mut relayed) = (BTreeMap::new(), BTreeMap::new());
-        for (id, (report, of_all)) in ids.iter().zip(tasks::all(ids.iter().map(ask).collect()).await) {
-            reports.insert(*id, report);
-            relayed.extend(of_all.map(|findings| (*id, findings)));
+        let (mut reports, mut relayed, mut sweep_age) = (BTreeMap::new(), BTreeMap::new(), None);
+        for (id, described) in ids.iter().zip(tasks::all(ids.iter().map(ask).collect()).await) {
+            reports.insert(*id, described.report);
+            sweep_age = sweep_age.max(described.sweep_age);
+            relayed.extend(described.relayed.map(|findings| (*id, findings)));
         }
-        Ok(Self { admin, cluster, topics, reports, relayed, settings })
+        Ok(Self { admin, cluster, topics, reports, sweep_age, relayed, settings })
     }
 
     fn settings_for(&self, address: &Address) -> ClusterSettings {
@@ -113,7 +117,8 @@ impl Survey {
         let asked = self.cluster.brokers.iter().filter(|it| it.is_fenced).map(|broker| {
             Box::pin(async move {
                 let admin = Admin::new(self.settings_for(&broker.address));
-                let mut findings = health::ask(&admin, broker.id, Target::Any).await.1.unwrap_or_default();
+                let mut findings =
+                    health::ask(&admin, broker.id, Target::Any).await.relayed.unwrap_or_default();
                 findings.retain(|finding| finding.broker == Some(broker.id));
                 findings
             }) as tasks::Boxed<'_, Vec<Finding>>

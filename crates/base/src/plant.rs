@@ -239,6 +239,10 @@ bugs! {
     T20 Node "Lower the tier end for a failback without truncating the manifest.",
     T21 Node "Cut a tier in a failback after the first records of a transaction whose marker is removed.",
     T22 Node "Lead without the lost markers of transactions that span the tier end.",
+    T23 Node "Delete local segments without reading their objects back.",
+    T24 Node "Commit a manifest or a replacement of an object without reading it back.",
+    T25 Node "Replace a lost object by one with other batches.",
+    T26 Node "Keep a follower out of the ISR until it has deleted records beyond the high watermark.",
 }
 
 #[cfg(feature = "sim")]

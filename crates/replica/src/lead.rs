@@ -78,7 +78,8 @@ impl Leads {
         let start = self.starts.get(&id).copied().unwrap_or_default();
         // After a restart, a tier's log start can be beyond the high watermark, which a follower's start never passes and which
         // stands still until the follower has joined.
-        self.leader.may_join(id) && start >= self.start_min.min(self.leader.high_watermark())
+        let reachable = if base::planted!(T26) { self.start_min } else { self.leader.high_watermark() };
+        self.leader.may_join(id) && start >= self.start_min.min(reachable)
     }
 
     /// Of the in-sync replicas that are near and have the record at `from`, the one with the longest log; the leader itself if

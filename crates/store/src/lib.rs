@@ -10,6 +10,7 @@ mod error;
 mod location;
 mod objects;
 mod providers;
+mod scan;
 mod tiers;
 
 pub use error::{ErrorKind, StoreError};

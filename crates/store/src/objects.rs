@@ -13,6 +13,7 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
+use tier::Scan;
 use tokio::time::Instant;
 
 /// How long a request may take, with the library's retries, before the time for its bytes.
@@ -115,6 +116,16 @@ impl Store {
             })
         };
         Ok(existing(self.request(&subject, size, request).await)?.unwrap_or(Download::Missing))
+    }
+
+    /// The scan after the content of an object. `None` if it does not exist.
+    pub(crate) async fn scan(&self, name: &str, scan: &Scan) -> Outcome<Option<Scan>> {
+        let (path, subject) = (self.path(name)?, format!("cannot read {self}/{name}"));
+        let read = || async {
+            let found = self.attempt(&subject, 0, self.0.client.get(&path)).await?;
+            self.attempt(&subject, scan.size(), crate::scan::feed(found, scan.clone())).await
+        };
+        existing(repeated(read).await)
     }
 
     /// A range of an object, which is shorter if the object is. `None` if it does not exist.

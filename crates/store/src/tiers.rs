@@ -2,6 +2,7 @@
 
 use crate::error::StoreError;
 use crate::objects::Store;
+use futures_util::future::try_join_all;
 use tier::{Operation, Response};
 
 impl Store {
@@ -17,6 +18,10 @@ impl Store {
                 Response::Content(self.get(&path).await?.map(|(content, _)| content))
             }
             Operation::Get(path, Some(range)) => Response::Content(self.get_range(&path, range).await?),
+            Operation::Scan(scans) => {
+                let scans: Vec<_> = scans.iter().map(|(path, scan)| self.scan(path, scan)).collect();
+                Response::Scanned(try_join_all(scans).await?)
+            }
             Operation::Sizes(paths) => Response::Sizes(self.sizes(paths).await?),
             Operation::List(folder) => {
                 let listed = self.folder(&folder)?.list(|_| true).await?;

@@ -1,6 +1,7 @@
 //! What a partition's machine asks of its node.
 
 use crate::compaction_step::CompactionStep;
+use crate::failure::Failure;
 use crate::line::Line;
 use crate::manifest::{Manifest, Tail};
 use crate::object::Object;
@@ -86,6 +87,8 @@ pub enum Action {
     Settle(EndOffset, Vec<Outcome>),
     /// Give the replica the committed manifest.
     Publish(Arc<Manifest>),
+    /// Report that a commit has replaced these lost objects.
+    Reuploaded(Vec<Failure>),
     /// Step again when the node has room for a data object.
     AwaitRoom,
 }

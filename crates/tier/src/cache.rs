@@ -2,8 +2,10 @@
 //!
 //! A reader that misses something queues it and waits. One download serves all who wait for it, and outlives their requests.
 
+use crate::failure::{Failure, FailureKind};
+use crate::lookup::Lookup;
 use crate::names::Place;
-use crate::request::{Answer, Failure, FailureKind, Task};
+use crate::request::{Answer, Task};
 use base::{EndOffset, Instant, Span, planted};
 use cluster::tier::{ObjectName, TierPoint};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -16,6 +18,8 @@ const RESERVED_FOR: Span = Span::from_secs(2);
 const IDLE_MAX: Span = Span::from_secs(15);
 /// How long a failure stays reported that no later download refutes, unless it is the loss of a data object.
 const REPORTED_FOR: Span = Span::from_secs(60);
+/// A lost block is downloaded again after this time, also without a reader.
+const RECHECK_AFTER: Span = Span::from_secs(30);
 const REPORTED_MAX: usize = 256;
 const PREFETCH_MAX: u64 = 32 << 20;
 /// One request gets the prefetched blocks that begin within an aligned range of this size. A store spends more on a request than on a block.
@@ -272,10 +276,13 @@ impl<W: Copy + Ord> Cache<W> {
                 State::Ready(answer)
             }
             Err(failure) => {
-                if self.failures.len() >= REPORTED_MAX {
+                if self.failures.len() >= REPORTED_MAX && !self.failures.contains_key(&key) {
                     self.failures.pop_last();
                 }
-                self.failures.insert(key, (failure, now));
+                // An outage does not refute a loss.
+                let known = self.failures.remove(&key).map(|(known, _)| known);
+                let known = known.filter(|known| known.is_loss() && !failure.is_loss());
+                self.failures.insert(key, (known.unwrap_or(failure), now));
                 State::Failed
             }
         };
@@ -305,13 +312,25 @@ impl<W: Copy + Ord> Cache<W> {
             };
             match &failure.offsets {
                 _ if failure.kind == FailureKind::Store => is_recent,
-                // Compaction may have replaced the object.
-                Some(offsets) => {
-                    offsets.end > point.start && (is_recent || offsets.start >= point.cleaned_to)
-                }
+                Some(offsets) => offsets.end > point.start && offsets.start < point.end,
                 None => point.has_records() && point.manifest.is_some_and(|manifest| manifest.name == *name),
             }
         });
+        self.recheck_losses(point_of);
+    }
+
+    /// A loss stays reported until its object is back, or a commit has replaced it.
+    fn recheck_losses(&mut self, point_of: impl Fn(Place) -> Option<TierPoint>) {
+        let due = self.failures.iter().filter(|(_, (_, at))| self.now.since(*at) >= RECHECK_AFTER);
+        let due: Vec<_> =
+            due.filter_map(|(key, (failure, _))| Some((*key, failure.offsets.as_ref()?.start))).collect();
+        for (key @ (place, name, _), offset) in due {
+            let Some(point) = point_of(place) else { continue };
+            let mut lookup = Lookup { cache: self, place, point: &point, manifest: None, waiter: None };
+            if lookup.retry(name, offset.max(point.start)) == Ok(false) {
+                self.failures.remove(&key);
+            }
+        }
     }
 
     /// The store responds again, so its errors are no longer reported.

@@ -1,8 +1,9 @@
 //! Writes the catalog whenever the metadata change it.
 
 use crate::catalog::Catalog;
+use crate::failure::Failure;
 use crate::line::Line;
-use crate::request::{Answer, Failure, Task};
+use crate::request::{Answer, Task};
 use base::{Instant, Span};
 use cluster::Image;
 use std::sync::Arc;

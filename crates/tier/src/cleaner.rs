@@ -5,10 +5,11 @@
 
 use crate::action::{Action, Asker, Outbox};
 use crate::compaction_step::{Carried, CompactionDone, CompactionStep, Input};
+use crate::failure::{Failure, FailureKind};
 use crate::line::Line;
 use crate::manifest::{Entry, Manifest, after};
 use crate::object::{Downloaded, Object};
-use crate::request::{Answer, Failure, FailureKind, Task};
+use crate::request::{Answer, Task};
 use crate::situation::Situation;
 use base::{EndOffset, Instant, Span};
 use seglog::{PassRules, SteppedPass};

@@ -4,15 +4,18 @@
 //! object, so that restored metadata never find their manifest without its objects.
 
 use crate::action::{Action, Asker, Outbox};
+use crate::failure::Failure;
 use crate::line::Line;
-use crate::manifest::{Entry, Manifest, after};
+use crate::manifest::Manifest;
 use crate::names::{Place, parse_manifest_path, parse_object_path};
-use crate::request::{Answer, Failure, Task};
+use crate::request::{Answer, Task};
+use crate::situation::Situation;
+use crate::sweep::Sweep;
 use base::{Instant, Span, planted};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-const SWEEP_EVERY: Span = Span::from_secs(24 * 3_600);
+const SWEEP_PAUSE_MAX: Span = Span::from_secs(24 * 3_600);
 /// How soon a sweep notices that a missing object is back.
 const RECHECK_AFTER: Span = Span::from_secs(30);
 /// With more garbage than this, as when deletions fail, it is left to a sweep.
@@ -33,32 +36,31 @@ impl Garbage {
     }
 }
 
-#[derive(Debug)]
-struct Sweep {
-    /// It was committed before the listing began.
-    manifest: Arc<Manifest>,
-    /// What the manifest does not reach, as far as its pages have been read.
-    rest: Option<BTreeMap<String, u64>>,
-    pages_read: usize,
-    wrong: Option<Failure>,
-}
-
 #[derive(Debug, Default)]
 pub(crate) struct Collector {
     pub(crate) line: Line,
-    /// The first missing object that the last sweep has found.
-    pub(crate) wrong: Option<Failure>,
-    /// There are orphans above the mark, which the next commit raises.
+    /// The data objects that the last sweep has not found with their sizes, by offset.
+    pub(crate) lost: Vec<Failure>,
+    /// The committed manifest is missing or corrupt.
+    pub(crate) lost_manifest: Option<Failure>,
+    /// When the last sweep that found all objects began.
+    pub(crate) complete_at: Option<Instant>,
+    /// The manifest is lost, or there are orphans above the mark, which the next commit raises.
     pub(crate) wants_commit: bool,
     garbage: VecDeque<(Instant, Garbage)>,
     sweep: Option<Sweep>,
-    sweep_at: Instant,
+    /// `None` if the next sweep is due at once.
+    swept_at: Option<Instant>,
 }
 
 impl Collector {
     /// A manifest is committed, and has replaced `garbage`.
     pub(crate) fn committed(&mut self, garbage: Garbage, due: Instant) {
         self.wants_commit |= garbage.has_unlisted;
+        if !self.lost.is_empty() {
+            let replaced = BTreeSet::from_iter(&garbage.objects);
+            self.lost.retain(|lost| !replaced.contains(&lost.detail));
+        }
         self.garbage.extend(Some((due, garbage)).filter(|(_, garbage)| !garbage.is_empty()));
         let is_overfull = self.garbage.len() > GROUPS_MAX && !self.line.is_busy;
         if is_overfull {
@@ -70,31 +72,30 @@ impl Collector {
     }
 
     pub(crate) const fn sweep_soon(&mut self) {
-        self.sweep_at = Instant::ZERO;
+        self.swept_at = None;
     }
 
     /// `own_term` is that of the writer, whose objects above the mark are being uploaded.
     pub(crate) fn step(
         &mut self,
-        (place, manifest, own_term): (Place, &Arc<Manifest>, Option<u64>),
-        (now, delay): (Instant, Span),
+        (manifest, own_term): (&Arc<Manifest>, Option<u64>),
+        Situation { now, facts, settings, .. }: &Situation<'_>,
         out: &mut Outbox<'_>,
     ) {
+        let now = now.mono;
         if !self.line.is_free(now) {
             return;
         }
-        if self.sweep.is_none() && now >= self.sweep_at && !planted!(T6) {
-            self.sweep = Some(Sweep { manifest: manifest.clone(), rest: None, pages_read: 0, wrong: None });
-            self.sweep_at = now + SWEEP_EVERY;
+        let limit = if self.lost.is_empty() { SWEEP_PAUSE_MAX } else { RECHECK_AFTER };
+        let is_due = self.swept_at.is_none_or(|at| now.since(at) >= settings.sweep_interval.min(limit));
+        if self.sweep.is_none() && is_due && !planted!(T6) {
+            (self.sweep, self.swept_at) = (Some(Sweep::new(manifest.clone(), now)), Some(now));
         }
-        if let Some(sweep) =
-            self.sweep.take_if(|it| it.rest.is_some() && it.pages_read == it.manifest.pages.len())
-        {
-            self.end_sweep(sweep, (place, manifest, own_term), (now, delay));
+        if let Some(sweep) = self.sweep.take_if(|sweep| sweep.next_task().is_none()) {
+            self.end_sweep(sweep, (manifest, own_term), (now, facts.config.file_delete_delay));
         }
-        let task = match (&self.sweep, self.garbage.front()) {
-            (Some(Sweep { rest: None, .. }), _) => Task::ListPartition,
-            (Some(sweep), _) => Task::ReadPage(sweep.manifest.pages[sweep.pages_read]),
+        let task = match (self.sweep.as_ref().and_then(Sweep::next_task), self.garbage.front()) {
+            (Some(task), _) => task,
             (None, Some((due, garbage))) if *due <= now => Task::Delete(
                 if garbage.manifests.is_empty() { &garbage.objects } else { &garbage.manifests }.clone(),
             ),
@@ -105,17 +106,15 @@ impl Collector {
 
     fn end_sweep(
         &mut self,
-        mut sweep: Sweep,
-        (place, latest, own_term): (Place, &Manifest, Option<u64>),
+        sweep: Sweep,
+        (latest, own_term): (&Manifest, Option<u64>),
         (now, delay): (Instant, Span),
     ) {
-        let manifest = sweep.manifest.clone();
-        sweep.reach(place, &manifest.entries);
+        let manifest = sweep.manifest;
         let (mark, mut garbage) = (manifest.name.map(|own| own.name), Garbage::default());
         let queued: BTreeSet<_> =
             self.garbage.iter().flat_map(|(_, it)| it.manifests.iter().chain(&it.objects)).cloned().collect();
-        for path in sweep.rest.into_iter().flat_map(BTreeMap::into_keys).filter(|path| !queued.contains(path))
-        {
+        for path in sweep.rest.into_keys().filter(|path| !queued.contains(path)) {
             let of_manifest = parse_manifest_path(&path).map(|found| found.name);
             match of_manifest.or_else(|| parse_object_path(&path)) {
                 Some(name) if Some(name) < mark && of_manifest.is_some() => garbage.manifests.push(path),
@@ -130,41 +129,30 @@ impl Collector {
         if !garbage.is_empty() {
             self.garbage.push_front((now + delay, garbage));
         }
-        if sweep.wrong.is_some() {
-            self.sweep_at = self.sweep_at.min(now + RECHECK_AFTER);
+        self.lost = sweep.lost;
+        self.lost.retain(|lost| !queued.contains(&lost.detail));
+        self.lost_manifest = sweep.lost_manifest.filter(|_| latest.name == manifest.name);
+        self.wants_commit |= self.lost_manifest.is_some();
+        if self.lost.is_empty() && self.lost_manifest.is_none() {
+            self.complete_at = Some(sweep.began);
         }
-        self.wrong = sweep.wrong;
+        self.swept_at = self.swept_at.map(|_| now);
         self.line.succeed();
     }
 
     pub(crate) fn answered(&mut self, place: Place, result: Result<Answer, Failure>, now: Instant) {
-        match (self.line.end(result, now), &mut self.sweep) {
-            (Some(Answer::Listing(listed)), Some(sweep)) => sweep.rest = Some(listed),
-            (Some(Answer::Page(entries)), Some(sweep)) => {
-                let page = place.page(sweep.manifest.pages[sweep.pages_read].name);
-                sweep.rest.iter_mut().for_each(|rest| _ = rest.remove(&page));
-                sweep.pages_read += 1;
-                sweep.reach(place, &entries);
+        if let Some(sweep) = &mut self.sweep {
+            if self.line.end(sweep.answered(place, result), now).is_none() {
+                self.sweep = None;
+                self.sweep_soon();
             }
-            (Some(Answer::Done), None) => {
-                if let Some((_, garbage)) = self.garbage.front_mut()
-                    && (std::mem::take(&mut garbage.manifests).is_empty() || garbage.objects.is_empty())
-                {
-                    self.garbage.pop_front();
-                }
-                self.line.succeed();
+        } else if self.line.end(result, now).is_some() {
+            if let Some((_, garbage)) = self.garbage.front_mut()
+                && (std::mem::take(&mut garbage.manifests).is_empty() || garbage.objects.is_empty())
+            {
+                self.garbage.pop_front();
             }
-            (_, Some(_)) => (self.sweep, self.sweep_at) = (None, Instant::ZERO),
-            (_, None) => {}
-        }
-    }
-}
-
-impl Sweep {
-    fn reach(&mut self, place: Place, entries: &[Entry]) {
-        for entry in after(entries, self.manifest.start) {
-            let found = self.rest.as_mut().and_then(|rest| rest.remove(&place.data(entry.name)));
-            self.wrong = self.wrong.take().or_else(|| Failure::of_size(place, entry, found));
+            self.line.succeed();
         }
     }
 }

@@ -1,16 +1,21 @@
-//! Deletes local copies, and starts a log over at the tier end. Both rely on the store, so each replica first finds the marker, the
-//! committed manifest and the objects in its own.
+//! Deletes local copies, and starts a log over at the tier end. Both rely on the store, so each replica first
+//! finds the marker and the committed manifest in its own.
+//!
+//! Any replica may have the last intact copy, so each reads the objects back right before a deletion (T23).
 
 use crate::action::{Action, Asker, Outbox};
+use crate::failure::Failure;
 use crate::line::Line;
 use crate::manifest::{Entry, Manifest, Tail, after};
-use crate::request::{Answer, Failure, Task};
-use crate::situation::Situation;
+use crate::request::{Answer, Task};
+use crate::situation::{Facts, Situation};
 use base::{EndOffset, Instant, planted};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// The most objects that are checked for one deletion.
 const CHECKED_MAX: usize = 256;
+const CHECKED_BYTES_MAX: u64 = 1 << 30;
 
 /// What has been found so far.
 #[derive(Debug, Default)]
@@ -20,15 +25,35 @@ enum Stage {
     Marker,
     Manifest(Arc<Manifest>),
     Page(Arc<Manifest>, Arc<Vec<Entry>>),
-    /// The objects up to an offset are being checked, or are there. The footer of the oldest is read last: a store
-    /// reports the size of an archived object, but does not return it.
-    Objects(Arc<Manifest>, EndOffset, Option<Entry>),
+    Objects(Check),
+}
+
+/// The check of the objects up to an offset.
+#[derive(Debug)]
+struct Check {
+    manifest: Arc<Manifest>,
+    to: EndOffset,
+    tasks: VecDeque<Task>,
+    /// The number of objects that have been read back.
+    passed: usize,
+}
+
+impl Check {
+    fn next(&self, facts: &Facts) -> Action {
+        match self.tasks.front() {
+            Some(task) => Action::Request(Asker::Keeper, task.clone()),
+            None => Action::Drop(self.to.min(facts.droppable_to), self.manifest.clone()),
+        }
+    }
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Keeper {
     pub(crate) line: Line,
     stage: Stage,
+    /// How many objects had passed when the last check failed. The next one takes only those, or else one
+    /// object, so deletion advances to a lost object and retries download nothing else.
+    passed: Option<usize>,
 }
 
 impl Keeper {
@@ -55,6 +80,10 @@ impl Keeper {
             Stage::Nothing => request(Task::ReadMarker),
             Stage::Marker => request(Task::ReadManifest(name)),
             Stage::Manifest(manifest) if facts.must_restart => Action::Restart(manifest.tail.clone()),
+            Stage::Objects(_) if facts.must_restart => {
+                self.stage = Stage::Nothing;
+                request(Task::ReadMarker)
+            }
             Stage::Manifest(manifest) => {
                 match after(&manifest.pages, facts.local_start.max(facts.log_start)).first() {
                     Some(page) => request(Task::ReadPage(*page)),
@@ -62,8 +91,7 @@ impl Keeper {
                 }
             }
             Stage::Page(manifest, entries) => self.check(manifest.clone(), &entries.clone(), situation),
-            Stage::Objects(_, _, Some(oldest)) => request(Task::ReadFooter(*oldest)),
-            Stage::Objects(manifest, to, None) => Action::Drop(*to, manifest.clone()),
+            Stage::Objects(check) => check.next(facts),
         };
         out.start(&mut self.line, action);
     }
@@ -72,15 +100,28 @@ impl Keeper {
         &mut self,
         manifest: Arc<Manifest>,
         entries: &[Entry],
-        Situation { facts, .. }: &Situation<'_>,
+        Situation { facts, settings, .. }: &Situation<'_>,
     ) -> Action {
-        let needed =
-            after(entries, facts.local_start.max(facts.log_start).max(manifest.start)).iter().copied();
-        let needed: Vec<_> =
-            needed.take_while(|entry| entry.first < facts.droppable_to).take(CHECKED_MAX).collect();
-        let to = needed.last().map_or(facts.local_start, |last| last.end.min(facts.droppable_to));
-        self.stage = Stage::Objects(manifest, to, needed.first().copied());
-        Action::Request(Asker::Keeper, Task::CheckSizes(needed))
+        let (from, mut bytes) = (facts.local_start.max(facts.log_start).max(manifest.start), 0);
+        let is_needed = |entry: &Entry| {
+            let has_room = bytes < CHECKED_BYTES_MAX;
+            bytes += entry.bytes;
+            has_room && entry.first < facts.droppable_to
+        };
+        let count = self.passed.map_or(CHECKED_MAX, |passed| passed.max(1));
+        let needed: Vec<_> = after(entries, from).iter().copied().take_while(is_needed).take(count).collect();
+        let to = needed.last().map_or(facts.local_start, |last| last.end);
+        let tasks = if settings.reads_back && !planted!(T23) {
+            Task::read_backs(&needed).collect()
+        } else {
+            // A store reports the size of an archived object, but does not return it.
+            let footer = needed.first().copied().map(Task::ReadFooter);
+            [Task::CheckSizes(needed)].into_iter().chain(footer).collect()
+        };
+        let check = Check { manifest, to, tasks, passed: 0 };
+        let action = check.next(facts);
+        self.stage = Stage::Objects(check);
+        action
     }
 
     pub(crate) fn answered(&mut self, result: Result<Answer, Failure>, now: Instant) {
@@ -88,14 +129,22 @@ impl Keeper {
             (Stage::Nothing, Some(Answer::Done)) => Stage::Marker,
             (Stage::Marker, Some(Answer::Manifest(manifest))) => Stage::Manifest(manifest),
             (Stage::Manifest(manifest), Some(Answer::Page(entries))) => Stage::Page(manifest, entries),
-            (checked @ Stage::Objects(..), Some(Answer::Done)) => checked,
-            (Stage::Objects(manifest, to, _), Some(Answer::Footer(_))) => Stage::Objects(manifest, to, None),
+            (Stage::Objects(mut check), Some(_)) => {
+                if let Some(Task::ReadBack(entries)) = check.tasks.pop_front() {
+                    check.passed += entries.len();
+                }
+                Stage::Objects(check)
+            }
+            (Stage::Objects(check), None) => {
+                self.passed = Some(check.passed);
+                Stage::Nothing
+            }
             _ => Stage::Nothing,
         };
     }
 
     pub(crate) fn kept(&mut self, result: Result<(), Failure>, now: Instant) {
-        self.stage = Stage::Nothing;
+        (self.stage, self.passed) = (Stage::Nothing, None);
         if self.line.end(result, now).is_some() {
             self.line.succeed();
         }

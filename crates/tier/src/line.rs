@@ -1,6 +1,6 @@
 //! One request at a time, with a back-off after failures.
 
-use crate::request::Failure;
+use crate::failure::Failure;
 use base::{Instant, Span};
 
 const BACKOFF_MIN: Span = Span::from_millis(100);

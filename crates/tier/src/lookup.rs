@@ -7,7 +7,7 @@ use crate::object::{Block, Footer};
 use crate::request::{Answer, Task};
 use base::{EndOffset, LastOffset, Timestamp, planted};
 use bytes::Bytes;
-use cluster::tier::TierPoint;
+use cluster::tier::{ObjectName, TierPoint};
 use seglog::disk::BufferFile;
 use seglog::{AbortedTransaction, ReadSlice, RecordCodec, SliceEnd, TimeHit, batch_times};
 use std::ops::Range;
@@ -120,6 +120,16 @@ impl<W: Copy + Ord> Lookup<'_, W> {
         self.cache.consumed(self.place, entry.name, block.position);
         let mut headers = parse_batches(&content).map_while(Result::ok).map(|batch| *batch.header());
         Ok(headers.find(|header| header.end_offset() > offset))
+    }
+
+    /// Downloads the block at an offset again if it still depends on this page or object. False if it does not.
+    pub(crate) fn retry(&mut self, name: ObjectName, offset: EndOffset) -> Result<bool, Stop> {
+        let manifest = self.manifest()?;
+        let is_page = after(&manifest.pages, offset).first().is_some_and(|page| page.name == name);
+        if !is_page && self.entry(&manifest, offset, true)?.name != name {
+            return Ok(false);
+        }
+        self.header_at(offset).map(|_| true)
     }
 
     /// The last object that ends at or before an offset, or the sums of its page.

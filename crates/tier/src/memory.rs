@@ -1,6 +1,7 @@
 //! A store in memory, for tests and the simulator.
 
 use crate::request::{Operation, Response};
+use crate::scan::Scan;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
@@ -23,6 +24,13 @@ impl MemoryStore {
                     |range| content.slice(within(range.start)..within(range.end)),
                 )
             })),
+            Operation::Scan(scans) => {
+                let scanned = |(path, mut scan): (String, Scan)| {
+                    scan.update(self.0.get(&path)?);
+                    Some(scan)
+                };
+                Response::Scanned(scans.into_iter().map(scanned).collect())
+            }
             Operation::Sizes(paths) => {
                 let sized = |path: String| self.0.get(&path).map(|content| (path, content.len() as u64));
                 Response::Sizes(paths.into_iter().filter_map(sized).collect())

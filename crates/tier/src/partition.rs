@@ -2,11 +2,12 @@
 
 use crate::action::{Action, Asker, Built, Outbox};
 use crate::compaction_step::CompactionDone;
+use crate::failure::Failure;
 use crate::keeper::Keeper;
 use crate::names::Place;
-use crate::request::{Answer, Failure};
+use crate::request::Answer;
 use crate::settler::Settler;
-use crate::situation::Situation;
+use crate::situation::{Facts, Situation};
 use crate::writer::Writer;
 use base::{Instant, LeaderEpoch, Rng};
 
@@ -35,6 +36,7 @@ impl Partition {
         self.keeper.step(situation, &mut Outbox(&mut actions));
         self.settler.step(situation, &mut Outbox(&mut actions));
         if let Some(writer) = &mut self.writer {
+            writer.reuploads.of_keeper.clone_from(&self.keeper.line.failure);
             writer.step(situation, &mut Outbox(&mut actions));
         }
         actions
@@ -89,13 +91,31 @@ impl Partition {
         self.writer.as_ref().is_some_and(|writer| writer.cleaner.is_running())
     }
 
+    /// Whether this replica leads, and will replace the object of a failure from its log or its memory.
+    #[must_use]
+    pub fn will_replace(&self, failure: &Failure, facts: &Facts) -> bool {
+        self.writer.as_ref().is_some_and(|writer| writer.will_replace(failure, facts))
+    }
+
+    /// The list requests of one sweep. Followers do not sweep.
+    #[must_use]
+    pub fn lists_per_sweep(&self) -> u64 {
+        self.writer.as_ref().map_or(0, |writer| writer.lists_per_sweep())
+    }
+
+    /// When this leader has last found all objects in the store.
+    #[must_use]
+    pub fn complete_at(&self) -> Option<Instant> {
+        self.writer.as_ref()?.collector.complete_at
+    }
+
     /// What fails at present.
-    pub fn failures(&self) -> impl Iterator<Item = &Failure> {
+    pub fn failures<'a>(&'a self, facts: &'a Facts) -> impl Iterator<Item = &'a Failure> {
         self.keeper
             .line
             .failure
             .iter()
             .chain(&self.settler.line.failure)
-            .chain(self.writer.iter().flat_map(|writer| writer.failures()))
+            .chain(self.writer.iter().flat_map(|writer| writer.failures(facts)))
     }
 }

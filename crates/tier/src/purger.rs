@@ -1,9 +1,10 @@
 //! Empties the folders of tiers whose topics are deleted or no longer tiered, and reports folders that the metadata do not know.
 //! One broker of the cluster does that.
 
+use crate::failure::Failure;
 use crate::line::Line;
 use crate::names::{parse_manifest_path, parse_tier_folder};
-use crate::request::{Answer, Failure, Task};
+use crate::request::{Answer, Task};
 use base::{Instant, Now, Span, Timestamp, Uuid, planted};
 use cluster::tier::{Phase, TierAction, TierChange, TierId, Tiers};
 

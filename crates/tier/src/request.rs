@@ -1,14 +1,15 @@
 //! Object store requests. The I/O thread encodes them and verifies the responses, which keeps that work off the storage owner.
 
 use crate::catalog::Catalog;
+use crate::failure::{Failure, FailureKind};
 use crate::manifest::{Entry, Manifest, sealed, unsealed};
 use crate::names::{CATALOG, MANIFESTS, MARKER, Place, tier_folder};
 use crate::object::{Block, Downloaded, Footer, Object, part};
+use crate::scan::Scan;
 use base::EndOffset;
 use bytes::Bytes;
 use cluster::tier::{ManifestName, ObjectName};
 use std::collections::BTreeMap;
-use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -16,6 +17,9 @@ const MANIFEST_MAGIC: [u8; 4] = *b"OTTM";
 const CATALOG_MAGIC: [u8; 4] = *b"OTTC";
 const PAGE_MAGIC: [u8; 4] = *b"OTTP";
 const MARKER_TEXT: &str = "Ottla's tiered storage, format 1. Without this object the brokers stop tiering.\n";
+/// The objects of one [`Task::ReadBack`], which are downloaded in parallel.
+const READ_BACK_OBJECTS_MAX: usize = 8;
+const READ_BACK_BYTES_MAX: u64 = 50 << 20;
 
 /// What a machine wants from the store.
 #[derive(Clone, Debug)]
@@ -42,6 +46,8 @@ pub enum Task {
     ReadObject(Entry),
     /// Check that data objects exist with their sizes.
     CheckSizes(Vec<Entry>),
+    /// Check all of their bytes.
+    ReadBack(Vec<Entry>),
     /// Put a manifest.
     WriteManifest(ManifestName, Arc<Manifest>),
     /// Put a page.
@@ -78,6 +84,8 @@ pub enum Operation {
     Put(String, Vec<Bytes>),
     /// Reads an object, or a range of it.
     Get(String, Option<Range<u64>>),
+    /// Passes the content of each object to its scan.
+    Scan(Vec<(String, Scan)>),
     /// Returns the sizes of those objects that exist.
     Sizes(Vec<String>),
     /// Returns the sizes of all objects below a folder.
@@ -95,6 +103,8 @@ pub enum Response {
     Done,
     /// To a read. `None` if there is no such object.
     Content(Option<Bytes>),
+    /// The scans in their order. `None` for an object that does not exist.
+    Scanned(Vec<Option<Scan>>),
     /// Sizes by path.
     Sizes(BTreeMap<String, u64>),
 }
@@ -120,71 +130,23 @@ pub enum Answer {
     Listing(BTreeMap<String, u64>),
 }
 
-/// Why a task or a machine does not succeed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Failure {
-    /// What is wrong.
-    pub kind: FailureKind,
-    /// The path of the object below the cluster's folder, or the store's error.
-    pub detail: String,
-    /// The offsets that depend on the object.
-    pub offsets: Option<Range<EndOffset>>,
-}
-
-/// The kinds of [`Failure`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum FailureKind {
-    /// The store has returned an error, or not responded.
-    Store,
-    /// It lacks the cluster's marker.
-    NoMarker,
-    /// An object does not exist.
-    Missing,
-    /// An object has another size or checksum.
-    Damaged,
-    /// The store has later commits than the metadata.
-    Ahead,
-    /// The local log begins after the tier end, because the metadata have lost commits.
-    Hole,
-    /// The local log cannot be used.
-    Local,
-}
-
-impl Failure {
-    /// One that is about no offsets.
-    #[must_use]
-    pub fn new(kind: FailureKind, detail: impl Into<String>) -> Self {
-        Self { kind, detail: detail.into(), offsets: None }
-    }
-
-    /// Compares the size of a data object in the store with its entry.
-    pub(crate) fn of_size(place: Place, entry: &Entry, found: Option<u64>) -> Option<Self> {
-        let kind = if found.is_none() { FailureKind::Missing } else { FailureKind::Damaged };
-        let failure = || Self { kind, detail: place.data(entry.name), offsets: Some(entry.first..entry.end) };
-        (found != Some(entry.size())).then(failure)
-    }
-}
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let detail = &self.detail;
-        match self.kind {
-            FailureKind::Store | FailureKind::Local => f.write_str(detail),
-            FailureKind::NoMarker => f.write_str("the store lacks the marker of this cluster"),
-            FailureKind::Hole => f.write_str("it has deleted records whose upload the metadata do not know"),
-            FailureKind::Missing => write!(f, "the object {detail} is missing"),
-            FailureKind::Damaged => write!(f, "the object {detail} is corrupt"),
-            FailureKind::Ahead => {
-                write!(f, "the store has the manifest {detail}, which is newer than the metadata")
-            }
-        }?;
-        self.offsets
-            .as_ref()
-            .map_or(Ok(()), |range| write!(f, " (offsets {} to {})", range.start, range.end.0 - 1))
-    }
-}
-
 impl Task {
+    /// The tasks that read these objects back.
+    pub(crate) fn read_backs(entries: &[Entry]) -> impl Iterator<Item = Self> {
+        let largest = entries.iter().map(Entry::size).max().unwrap_or(0);
+        let count = usize::try_from(READ_BACK_BYTES_MAX / largest.max(1)).unwrap_or(usize::MAX);
+        entries.chunks(count.clamp(1, READ_BACK_OBJECTS_MAX)).map(|some| Self::ReadBack(some.to_vec()))
+    }
+
+    /// The size of the data objects that it uploads or reads back.
+    #[must_use]
+    pub fn data_bytes(&self) -> u64 {
+        if let Self::WriteObject(_, object) = self {
+            return object.entry().size();
+        }
+        if let Self::ReadBack(entries) = self { entries.iter().map(Entry::size).sum() } else { 0 }
+    }
+
     /// The offsets that a read is about.
     fn offsets(&self) -> Option<Range<EndOffset>> {
         if let Self::ReadBlocks(_, blocks) = self {
@@ -216,7 +178,7 @@ impl Request {
             }
             Task::WriteObject(name, _) => place.data(*name),
             Task::ListManifests => format!("{}/{MANIFESTS}", place.folder()),
-            Task::ListPartition | Task::CheckSizes(_) | Task::Delete(_) => place.folder(),
+            Task::ListPartition | Task::CheckSizes(_) | Task::ReadBack(_) | Task::Delete(_) => place.folder(),
             Task::ListTier | Task::ListTiers => tier_folder(place.tier),
         }
     }
@@ -237,6 +199,9 @@ impl Request {
             Task::CheckSizes(entries) => {
                 Operation::Sizes(entries.iter().map(|it| full(&self.place.data(it.name))).collect())
             }
+            Task::ReadBack(entries) => Operation::Scan(
+                entries.iter().map(|it| (full(&self.place.data(it.name)), Scan::new(*it))).collect(),
+            ),
             Task::MeasureMarker => Operation::Sizes(vec![path]),
             Task::WriteMarker => Operation::Put(path, vec![MARKER_TEXT.into()]),
             Task::WriteCatalog(catalog) => Operation::Put(path, vec![sealed(CATALOG_MAGIC, &**catalog)]),
@@ -265,6 +230,14 @@ impl Request {
             Response::Content(None) => Err(failure(FailureKind::Missing)),
             Response::Content(Some(content)) => {
                 self.decode(content).ok_or_else(|| failure(FailureKind::Damaged))
+            }
+            Response::Scanned(scans) => {
+                let Task::ReadBack(entries) = &self.task else { return Err(failure(FailureKind::Damaged)) };
+                let lost =
+                    entries.iter().zip(scans).find(|(_, scan)| !scan.as_ref().is_some_and(Scan::is_intact));
+                lost.map_or(Ok(Answer::Done), |(entry, scan)| {
+                    Err(Failure::of_object(self.place, entry, scan.is_some()))
+                })
             }
             Response::Sizes(sizes) => {
                 let own = |(path, size): (String, u64)| {
@@ -314,6 +287,7 @@ impl Request {
             | Task::WriteMarker
             | Task::WriteCatalog(_)
             | Task::CheckSizes(_)
+            | Task::ReadBack(_)
             | Task::WriteManifest(..)
             | Task::WritePage(..)
             | Task::WriteObject(..)

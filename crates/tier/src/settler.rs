@@ -2,9 +2,10 @@
 //! decided transactions are uploaded, and the footer of each object lists the aborted ones.
 
 use crate::action::{Action, Asker, Outbox, Outcome};
+use crate::failure::Failure;
 use crate::line::Line;
 use crate::manifest::{Entry, Manifest, after};
-use crate::request::{Answer, Failure, Task};
+use crate::request::{Answer, Task};
 use crate::situation::Situation;
 use base::{EndOffset, Instant};
 use cluster::tier::TierPoint;

@@ -4,6 +4,7 @@ use crate::manifest::Description;
 use base::{EndOffset, LeaderEpoch, Now, Span, Timestamp};
 use cluster::config::{Cut, TopicConfig};
 use cluster::tier::TierPoint;
+use std::ops::Range;
 use std::sync::Arc;
 
 /// The sizes of objects, which tests make small.
@@ -37,6 +38,10 @@ pub struct Settings {
     pub commit_interval: Span,
     /// How long records of the active segment wait for their upload.
     pub upload_interval: Span,
+    /// The pause between two sweeps of a partition.
+    pub sweep_interval: Span,
+    /// Whether objects are read back before their local copy is deleted.
+    pub reads_back: bool,
 }
 
 /// What a survey has found in the local log.
@@ -74,6 +79,14 @@ pub struct Facts {
     pub relies: bool,
     /// Its disk is filling.
     pub is_pressed: bool,
+}
+
+impl Facts {
+    /// Whether the replica serves all records of this range that are not deleted from its own log.
+    #[must_use]
+    pub fn has_locally(&self, offsets: &Range<EndOffset>) -> bool {
+        (self.remote_end.max(self.local_start)..offsets.end).contains(&offsets.start.max(self.log_start))
+    }
 }
 
 /// What a step goes by.

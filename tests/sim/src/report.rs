@@ -191,6 +191,7 @@ pub const NOT_DEMANDED: &[(&str, &str)] = &[
     ("tier_local_dropped", TIERED),
     ("tier_read", TIERED),
     ("tier_upload_failed", TIERED),
+    ("tier_uploaded_again", TIERED),
     ("api_versions_downgraded", NO_CLIENT),
     ("assignment_too_large", BOUND),
     ("broker_registers_again", SELDOM),

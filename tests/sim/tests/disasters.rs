@@ -83,6 +83,7 @@ fn a_recovered_cluster_has_all_uploaded_records() {
         "tiered topic restored",
         "follower_sent_to_tier",
         "tier_committed",
+        "tier_uploaded_again",
         "tier_continued",
         "tier_holds_leader",
         "tier_local_dropped",

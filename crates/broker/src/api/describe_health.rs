@@ -26,10 +26,14 @@ impl OnView for DescribeHealth {
             Err(code) => (code.code(), Vec::new()),
         };
         let of_cluster = cx.health.findings_of_cluster(cx.view.node.config.node_id);
+        let mut unknown_tags = NodeFinding::to_tags(if error_code == 0 { &of_cluster } else { &[] });
+        if let Some(age) = cx.health.sweep_age().filter(|_| error_code == 0) {
+            age.add_to(&mut unknown_tags);
+        }
         Handled::Response(DescribeHealthResponse {
             error_code,
             findings,
-            unknown_tags: NodeFinding::to_tags(if error_code == 0 { &of_cluster } else { &[] }),
+            unknown_tags,
             ..DescribeHealthResponse::default()
         })
     }

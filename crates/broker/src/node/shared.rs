@@ -240,6 +240,10 @@ pub struct Counters {
     pub uploaded_bytes: AtomicU64,
     /// Bytes requested from it for consumers.
     pub downloaded_bytes: AtomicU64,
+    /// Bytes of data objects that were read back from it intact.
+    pub read_back_bytes: AtomicU64,
+    /// Objects that it had lost, and that were uploaded again.
+    pub reuploaded_objects: AtomicU64,
     /// Requests to it that have failed.
     pub failed_store_requests: AtomicU64,
     /// Bytes that the scrubber has checked.
@@ -301,6 +305,8 @@ impl Default for Counters {
             delayed_logins: AtomicU64::new(0),
             uploaded_bytes: AtomicU64::new(0),
             downloaded_bytes: AtomicU64::new(0),
+            read_back_bytes: AtomicU64::new(0),
+            reuploaded_objects: AtomicU64::new(0),
             failed_store_requests: AtomicU64::new(0),
             scrubbed_bytes: AtomicU64::new(0),
             scrubbed_since: AtomicU64::new(0),

@@ -4,6 +4,7 @@ use super::{Event, HOP, TestCluster};
 use crate::{Input, ObjectRequest};
 use base::Span;
 use seglog::disk::MemDisk;
+use std::collections::BTreeSet;
 use tier::{MemoryStore, Operation};
 
 #[derive(Default)]
@@ -13,12 +14,28 @@ pub(crate) struct TestStore {
     pub(crate) fails: Option<fn(&Operation) -> bool>,
     /// A failed operation has taken effect.
     pub(crate) loses_responses: bool,
+    /// The paths of objects that are stored with a flipped bit.
+    pub(crate) corrupts: Option<fn(&str) -> bool>,
     /// The milliseconds that a request takes.
     pub(crate) delay: u64,
     /// A node that is configured with another, empty store.
     pub(crate) hidden_from: Option<usize>,
     /// The number of reads.
     pub(crate) reads: usize,
+    /// The number of listings.
+    pub(crate) lists: usize,
+    corrupt: BTreeSet<String>,
+}
+
+impl TestStore {
+    /// Flips a bit in the middle of an object, or flips it back.
+    pub(crate) fn corrupt(&mut self, path: &str) {
+        let mut content = self.objects.0[path].to_vec();
+        let middle = content.len() / 2;
+        content[middle] ^= 1;
+        self.objects.0.insert(path.to_owned(), content.into());
+        self.corrupt.insert(path.to_owned());
+    }
 }
 
 impl TestCluster {
@@ -30,6 +47,7 @@ impl TestCluster {
         let (store, operation) = (&mut self.store, request.operation());
         if let Operation::Put(path, parts) = &operation
             && !path.ends_with(tier::CATALOG)
+            && !store.corrupt.contains(path)
         {
             assert!(
                 store.objects.0.get(path).is_none_or(|old| *old == parts.concat()),
@@ -37,11 +55,16 @@ impl TestCluster {
             );
         }
         store.reads += usize::from(matches!(operation, Operation::Get(..)));
+        store.lists += usize::from(matches!(operation, Operation::List(_)));
+        let written = if let Operation::Put(path, _) = &operation { Some(path.clone()) } else { None };
         let fails = store.fails.is_some_and(|fails| fails(&operation));
         let response = match store.hidden_from == Some(at + 1) {
             true => Some(MemoryStore::default().apply(operation)),
             false => (!fails || store.loses_responses).then(|| store.objects.apply(operation)),
         };
+        if let Some(path) = written.filter(|path| store.corrupts.is_some_and(|corrupts| corrupts(path))) {
+            store.corrupt(&path);
+        }
         let (owner, mail) =
             request.finish(response.filter(|_| !fails).ok_or_else(|| "it is away. Wait for it".to_owned()));
         self.after(HOP, at, owner, Input::Mail(mail));

@@ -2,7 +2,7 @@
 
 use super::upgrade::Levels;
 use crate::connect::{Connect, Done, Failure, block_on};
-use crate::output::{Json, Output, show};
+use crate::output::{Json, Output, note, show};
 use crate::sql::visible;
 use admin::health::{self, Finding, Report, Severity, some_of};
 use admin::probes;
@@ -10,6 +10,7 @@ use admin::survey::Survey;
 use clap::Args;
 use client::{Admin, ClusterDescription};
 use cluster::config::RESTORE_LINK;
+use cluster::tier::SweepAge;
 use std::time::Duration;
 
 /// `ottla doctor`
@@ -28,20 +29,37 @@ type Checked = Result<Vec<Finding>, String>;
 
 impl Doctor {
     pub(crate) fn run(self) -> Done {
-        let mut findings =
-            block_on(async { Ok(examine(&Survey::take(self.connect.settings()?).await?).await) })?;
+        let (mut findings, sweep_age) = block_on(async {
+            let survey = Survey::take(self.connect.settings()?).await?;
+            Ok((examine(&survey).await, survey.sweep_age))
+        })?;
         findings.sort();
         let text = || match findings.is_empty() {
             true => "no findings".to_owned(),
             false => findings.iter().map(text).collect::<Vec<_>>().join("\n"),
         };
         show(self.output, text, || findings.iter().map(json).collect())?;
+        let has_tier_fault = findings.iter().any(|it| it.check == "tier" && it.severity == Severity::Fault);
+        if let Some(age) = sweep_age.filter(|_| !has_tier_fault) {
+            note(&tier_coverage(age));
+        }
         match findings.first().map(|worst| worst.severity) {
             Some(Severity::Fault) => Err(Failure::unhealthy("the cluster has faults")),
             Some(Severity::Unknown) => Err(Failure::failed("some checks could not be made")),
             Some(Severity::Warning) | None => Ok(()),
         }
     }
+}
+
+/// Brokers do not download their history, so the absence of findings says only this much about it.
+fn tier_coverage(age: SweepAge) -> String {
+    let listed = match age {
+        SweepAge::Known(age) => format!("had all of its objects {} s ago", age.as_millis().div_ceil(1_000)),
+        SweepAge::Unknown => "has partitions whose objects have not been found yet".to_owned(),
+    };
+    format!(
+        "note: tiered storage {listed}. That covers their sizes; `ottla storage verify URL` checks their content"
+    )
 }
 
 async fn examine(survey: &Survey) -> Vec<Finding> {

@@ -4,7 +4,8 @@ use super::getter::Getter;
 use super::key::{ConfigError, items};
 use super::layers::{Layers, Overrides};
 use super::node::remote_log::{
-    COPY_RATE, FETCH_RATE, FREE_PERCENT, LIST_OFFSETS_TIMEOUT, PURGE_SUSPENDED_KEY, UPLOAD_INTERVAL,
+    COPY_RATE, FETCH_RATE, FREE_PERCENT, LIST_OFFSETS_TIMEOUT, PURGE_SUSPENDED_KEY, READ_BACK,
+    SWEEP_INTERVAL, UPLOAD_INTERVAL,
 };
 use alloc::format;
 use base::Span;
@@ -47,6 +48,10 @@ pub struct TierUpkeep {
     pub list_offsets_timeout: Span,
     /// The share of a disk that is kept free by deleting uploaded segments early.
     pub free_percent: u64,
+    /// Whether objects are downloaded and checked before their local copy is deleted.
+    pub reads_back: bool,
+    /// The shortest interval between two listings of a partition.
+    pub sweep_interval: Span,
     /// Whether purges wait for the operator.
     pub is_purge_suspended: bool,
 }
@@ -104,6 +109,8 @@ impl TierUpkeep {
             fetch_rate: get.checked_count(FETCH_RATE).max(1),
             list_offsets_timeout: get.checked_span(LIST_OFFSETS_TIMEOUT),
             free_percent: get.checked_count(FREE_PERCENT),
+            reads_back: get.flag(READ_BACK),
+            sweep_interval: get.checked_span(SWEEP_INTERVAL),
             is_purge_suspended: is_purge_suspended(layers),
         }
     }

@@ -2,10 +2,12 @@
 
 mod change;
 mod fields;
+mod sweep_age;
 mod usage;
 
 pub use change::{TierAction, TierChange};
 pub use fields::{Field, Reader, Writer};
+pub use sweep_age::SweepAge;
 pub use usage::TierUsage;
 
 use crate::fields;

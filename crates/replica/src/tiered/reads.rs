@@ -45,7 +45,8 @@ impl Inner {
         read: &mut Read,
     ) -> Result<Option<EndOffset>, ErrorCode> {
         let mut from = request.from;
-        while from < self.remote_end() {
+        // A corrupt batch stays in the log until all objects before it have been read back.
+        while from < self.remote_end() || (from < self.tier_end() && self.log.is_flawed_at(from)) {
             let (found, has_news) = self.look(Some(request.reader), |tier| {
                 tier.read(from..bound, request.bytes_max, request.whole_batch)
             });

@@ -80,6 +80,12 @@ impl Log {
         ends.filter(|own| self.start < *own && *own <= end).max()
     }
 
+    /// Whether the batch at an offset is known to be corrupt.
+    #[must_use]
+    pub fn is_flawed_at(&self, offset: EndOffset) -> bool {
+        self.flaws.iter().any(|flaw| flaw.offsets.contains(&offset.0))
+    }
+
     /// Whether a compaction is under way.
     #[must_use]
     pub const fn is_compacting(&self) -> bool {

@@ -108,6 +108,8 @@ impl State {
                 "Bytes downloaded from tiered storage",
                 &counters.downloaded_bytes,
             ),
+            ("ottla_tier_read_back_bytes", "Bytes checked in tiered storage", &counters.read_back_bytes),
+            ("ottla_tier_reuploaded_objects", "Lost objects uploaded again", &counters.reuploaded_objects),
             (
                 "ottla_tier_failed_requests",
                 "Requests to tiered storage that failed",

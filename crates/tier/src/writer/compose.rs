@@ -23,8 +23,8 @@ pub(super) struct Change {
 #[derive(Debug)]
 pub(super) struct Composed {
     pub(super) manifest: Arc<Manifest>,
-    /// The new pages, and then the manifest.
-    pub(super) writes: VecDeque<Task>,
+    /// The new pages, and then the manifest: the write of each, and the read that checks it.
+    pub(super) writes: VecDeque<[Task; 2]>,
     /// What it no longer reaches.
     pub(super) garbage: Garbage,
 }
@@ -72,8 +72,9 @@ pub(super) fn compose(
         let same = old.pages.iter().find(|page| pages.get(&page.name).is_some_and(|known| **known == chunk));
         full.extend(same.copied().or_else(|| {
             let name = next_name();
-            writes.push_back(Task::WritePage(name, Arc::new(chunk.to_vec())));
-            Entry::of_page(name, chunk)
+            let page = Entry::of_page(name, chunk)?;
+            writes.push_back([Task::WritePage(name, Arc::new(chunk.to_vec())), Task::ReadPage(page)]);
+            Some(page)
         }));
     }
     let unused = old.pages.iter().filter(|page| full.iter().all(|kept| kept.name != page.name));
@@ -96,7 +97,7 @@ pub(super) fn compose(
         entries,
         tail: from(tail, start),
     });
-    writes.push_back(Task::WriteManifest(name, manifest.clone()));
+    writes.push_back([Task::WriteManifest(name, manifest.clone()), Task::ReadManifest(name)]);
     Composed { manifest, writes, garbage }
 }
 

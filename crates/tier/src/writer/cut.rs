@@ -2,8 +2,8 @@
 //! so the manifest that the leader adopts is the first without them.
 
 use super::Pages;
+use crate::failure::{Failure, FailureKind};
 use crate::manifest::{Manifest, Tail, after, before};
-use crate::request::{Failure, FailureKind};
 use base::EndOffset;
 use cluster::config::{Cut, MIRROR_CUTS_KEY};
 use cluster::tier::TierPoint;

@@ -2,18 +2,21 @@
 
 mod compose;
 mod cut;
+mod reupload;
 mod round;
 
 use crate::action::{Action, Asker, Outbox};
 use crate::cleaner::Cleaner;
 use crate::collector::Collector;
+use crate::failure::{Failure, FailureKind};
 use crate::line::Line;
 use crate::manifest::{Entry, Manifest, after};
 use crate::names::{Place, parse_manifest_path};
-use crate::request::{Answer, Failure, FailureKind, Task};
-use crate::situation::Situation;
+use crate::request::{Answer, Task};
+use crate::situation::{Facts, Situation};
 use base::{EndOffset, Instant, LeaderEpoch, Rng, planted};
 use cluster::tier::{ManifestName, ObjectName, TierAction, TierPoint};
+use reupload::Reuploads;
 use round::Round;
 use seglog::{Limits, may_delete};
 use std::collections::BTreeMap;
@@ -60,6 +63,7 @@ pub(crate) struct Writer {
     waiting_since: Option<Instant>,
     pub(crate) collector: Collector,
     pub(crate) cleaner: Cleaner,
+    pub(crate) reuploads: Reuploads,
     pub(crate) is_obsolete: bool,
 }
 
@@ -86,15 +90,26 @@ impl Writer {
             waiting_since: None,
             collector: Collector::default(),
             cleaner: Cleaner::default(),
+            reuploads: Reuploads::default(),
             is_obsolete: false,
         }
     }
 
-    pub(crate) fn failures(&self) -> impl Iterator<Item = &Failure> {
-        let Collector { line, wrong, .. } = &self.collector;
-        [&self.line.failure, &self.pager.failure, &line.failure, wrong, &self.cleaner.line.failure]
-            .into_iter()
-            .flatten()
+    /// Of the data objects that a sweep has missed, only the first and last remote one and the first local one.
+    pub(crate) fn failures(&self, facts: &Facts) -> impl Iterator<Item = &Failure> {
+        let (remote, local) = self.swept_losses(facts);
+        let lines =
+            [&self.line, &self.pager, &self.collector.line, &self.cleaner.line].map(|line| &line.failure);
+        // After the loss of a store, the data objects tell more than the manifest.
+        let manifest = self.collector.lost_manifest.as_ref().filter(|_| self.collector.lost.is_empty());
+        let others =
+            [remote.first(), remote.last(), local.first(), manifest, self.reuploads.failure.as_ref()];
+        lines.into_iter().flatten().chain(others.into_iter().flatten())
+    }
+
+    /// A store returns about as many objects per list request as a page has.
+    pub(crate) fn lists_per_sweep(&self) -> u64 {
+        1 + self.manifest.pages.len() as u64
     }
 
     pub(crate) fn step(&mut self, situation: &Situation<'_>, out: &mut Outbox<'_>) {
@@ -105,7 +120,7 @@ impl Writer {
             }
             return;
         };
-        self.note_commit(point, situation);
+        self.note_commit(point, situation, out);
         if self.term.is_none() && point.claim == self.token {
             self.term = Some(point.term);
         }
@@ -125,8 +140,7 @@ impl Writer {
             if !std::mem::replace(&mut self.is_published, true) {
                 out.push(Action::Publish(self.manifest.clone()));
             }
-            let times = (situation.now.mono, situation.facts.config.file_delete_delay);
-            self.collector.step((self.place, &self.manifest, self.term), times, out);
+            self.collector.step((&self.manifest, self.term), situation, out);
         }
         if serves {
             self.maintain(situation, out);
@@ -204,10 +218,13 @@ impl Writer {
                     self.pager.succeed();
                 }
             }
-            Asker::Writer | Asker::Keeper | Asker::Settler => match self.line.end(result, now) {
-                answer if self.takeover == Takeover::Complete => self.round_answered(answer.is_some()),
-                answer => self.takeover_answered(answer),
-            },
+            Asker::Writer | Asker::Keeper | Asker::Settler => {
+                if self.takeover == Takeover::Complete {
+                    return self.round_answered(result.map(drop), now);
+                }
+                let answer = self.line.end(result, now);
+                self.takeover_answered(answer);
+            }
         }
     }
 
@@ -246,7 +263,10 @@ impl Writer {
     fn maintain(&mut self, situation: &Situation<'_>, out: &mut Outbox<'_>) {
         let (config, now) = (&situation.facts.config, situation.now.mono);
         if self.round.is_none() {
-            if self.cleaner.is_due(&self.manifest, situation) && self.load_pages(|_| true, now, out) {
+            if !self.reuploads.is_paused(now)
+                && self.cleaner.is_due(&self.manifest, situation)
+                && self.load_pages(|_| true, now, out)
+            {
                 self.cleaner.begin(
                     &self.manifest,
                     &compose::all_entries(&self.manifest, &self.pages),

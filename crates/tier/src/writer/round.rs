@@ -1,19 +1,23 @@
 //! A round uploads data objects, checks them, writes a manifest, and proposes it until the metadata have it.
 //!
 //! No upload outlives its round, so every object below the name of a committed manifest is reached by it or garbage.
+//! A commit leads to the deletion of what it replaces, so replacements, pages and the manifest are read back first (T24).
 
 use super::compose::{Change, Composed, compose};
+use super::reupload::Lost;
 use super::{Writer, cut};
 use crate::action::{Action, Asker, Built, Outbox, UploadPlan};
+use crate::failure::Failure;
 use crate::manifest::{Entry, Tail, after};
 use crate::object::Object;
-use crate::request::{Failure, FailureKind, Task};
+use crate::request::Task;
 use crate::situation::Situation;
 use base::{EndOffset, Instant, Span, hit, planted};
 use cluster::tier::{ObjectName, TierAction, TierPoint};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// The interval between commits while the disk is filling.
+/// The interval between commits while the disk is filling, or the store has lost objects.
 const PRESSED_INTERVAL: Span = Span::from_secs(1);
 
 #[derive(Debug)]
@@ -27,6 +31,8 @@ pub(super) struct Round {
     /// It takes no more objects.
     is_closed: bool,
     is_building: bool,
+    /// The objects to upload again, before any new one. The first may be being built.
+    lost: VecDeque<Lost>,
     uploads: Vec<Upload>,
     cleaned_to: Option<EndOffset>,
     stage: Stage,
@@ -37,6 +43,8 @@ struct Upload {
     entry: Entry,
     /// `None` for a replacement.
     tail: Option<Tail>,
+    /// The loss that it repairs.
+    repairs: Option<Failure>,
     is_stored: bool,
 }
 
@@ -47,9 +55,20 @@ enum Stage {
     Uploading,
     FindingMarker,
     CheckingSizes,
+    /// The tasks that are left for the replacements.
+    ReadingBack(VecDeque<Task>),
     Composing,
     /// The pages and the manifest are written, and the manifest is proposed when no write is left.
-    Writing(Box<Composed>),
+    Writing {
+        composed: Box<Composed>,
+        is_reading: bool,
+    },
+}
+
+impl Upload {
+    const fn new(entry: Entry, tail: Option<Tail>) -> Self {
+        Self { entry, tail, repairs: None, is_stored: false }
+    }
 }
 
 impl Round {
@@ -87,15 +106,16 @@ impl Writer {
         let has_expired = self.manifest.units().next().is_some() && point.start > self.manifest.start;
         let has_other_work =
             has_expired || point.is_unverified || self.collector.wants_commit || self.cleaner.is_running();
-        if target <= point.end && !has_other_work {
+        let lost = if point.is_unverified { VecDeque::new() } else { self.plan_reuploads(situation, out) };
+        if target <= point.end && !has_other_work && lost.is_empty() {
             if self.line.is_free(now) {
                 self.line.succeed();
             }
             return;
         }
-        if self.last_round.is_some_and(|last| now.since(last) < interval(situation))
-            || !self.line.is_free(now)
-        {
+        let has_losses = !lost.is_empty() || self.collector.lost_manifest.is_some();
+        let pause = if has_losses { interval(situation).min(PRESSED_INTERVAL) } else { interval(situation) };
+        if self.last_round.is_some_and(|last| now.since(last) < pause) || !self.line.is_free(now) {
             return;
         }
         if self.term.is_none() {
@@ -110,6 +130,9 @@ impl Writer {
         if target >= situation.facts.stable_end {
             self.waiting_since = Some(now);
         }
+        if !lost.is_empty() {
+            self.cleaner.abandon();
+        }
         self.last_round = Some(now);
         self.round = Some(Round {
             began: now,
@@ -120,9 +143,10 @@ impl Writer {
             is_atomic: situation.facts.config.cleanup.compact && !point.has_records(),
             is_closed: false,
             is_building: false,
+            lost,
             uploads: Vec::new(),
             cleaned_to: None,
-            stage: if self.line.failure.is_some() { Stage::Probing } else { Stage::Uploading },
+            stage: if self.line.failure.is_some() || has_losses { Stage::Probing } else { Stage::Uploading },
         });
     }
 
@@ -140,8 +164,12 @@ impl Writer {
                 Task::CheckSizes(round.uploads.iter().map(|upload| upload.entry).collect())
             }
             Stage::Composing => return self.compose(point, situation, out),
-            Stage::Writing(composed) => match composed.writes.front() {
-                Some(write) => write.clone(),
+            Stage::ReadingBack(tasks) => match tasks.front() {
+                Some(task) => task.clone(),
+                None => return self.compose(point, situation, out),
+            },
+            Stage::Writing { composed, is_reading } => match composed.writes.front() {
+                Some([write, read]) => if *is_reading { read } else { write }.clone(),
                 None => {
                     let (previous, next) = (self.committed, composed.manifest.point(point));
                     return out.push(Action::Propose(TierAction::Commit { previous, next }));
@@ -156,7 +184,7 @@ impl Writer {
             return;
         };
         let is_late = situation.now.mono.since(round.began) >= interval(situation);
-        let is_unfinished = round.tail().end < round.target;
+        let is_unfinished = round.tail().end < round.target || !round.lost.is_empty();
         round.cleaned_to = round.cleaned_to.or_else(|| self.cleaner.take_result());
         round.is_closed |= !is_unfinished && !round.is_building && !self.cleaner.is_running();
         let has_progress = !round.uploads.is_empty() || !(is_unfinished || self.cleaner.has_replacement());
@@ -173,38 +201,44 @@ impl Writer {
         } else if !situation.may_upload && (may_build || self.cleaner.has_replacement()) {
             out.push(Action::AwaitRoom);
         } else if let Some(object) = self.cleaner.take_replacement() {
-            self.add_upload(object, None).into_iter().for_each(|action| out.push(action));
+            self.add_upload(Upload::new(*object.entry(), None), object)
+                .into_iter()
+                .for_each(|action| out.push(action));
             self.cleaner.step(situation, out);
         } else if may_build {
             round.is_building = true;
-            out.push(Action::Build(UploadPlan {
-                epoch: self.epoch,
-                tail: round.tail().clone(),
-                to: round.target,
-            }));
+            let (tail, to) = match round.lost.front() {
+                Some(lost) => (Tail::at(lost.entry.first), lost.entry.end),
+                None => (round.tail().clone(), round.target),
+            };
+            out.push(Action::Build(UploadPlan { epoch: self.epoch, tail, to }));
         }
     }
 
-    fn add_upload(&mut self, object: Object, tail: Option<Tail>) -> Option<Action> {
+    fn add_upload(&mut self, mut upload: Upload, object: Object) -> Option<Action> {
         let name = self.next_name();
-        self.round.as_mut()?.uploads.push(Upload {
-            entry: Entry {
-                name,
-                settled_to: tail.as_ref().map_or(EndOffset::ZERO, Tail::settled_to),
-                ..*object.entry()
-            },
-            tail,
-            is_stored: false,
-        });
+        upload.entry.name = name;
+        self.round.as_mut()?.uploads.push(upload);
         Some(Action::Request(Asker::Upload(name), Task::WriteObject(name, object)))
     }
 
     pub(crate) fn built(&mut self, result: Result<Option<Built>, Failure>, now: Instant) -> Option<Action> {
         let round = self.round.as_mut()?;
         round.is_building = false;
+        if let Some(lost) = round.lost.pop_front() {
+            let object = result.ok().flatten().map(|built| built.object);
+            let Some(entry) = object.as_ref().and_then(|object| lost.replaced_by(object.entry())) else {
+                self.reuploads.impossible.insert(lost.entry.name, now);
+                return None;
+            };
+            let object = object.filter(|_| !round.is_closed)?;
+            return self
+                .add_upload(Upload { repairs: Some(lost.failure), ..Upload::new(entry, None) }, object);
+        }
         match result {
             Ok(Some(Built { object, tail })) if !round.is_closed => {
-                return self.add_upload(object, Some(tail));
+                let entry = Entry { settled_to: tail.settled_to(), ..*object.entry() };
+                return self.add_upload(Upload::new(entry, Some(tail)), object);
             }
             Ok(Some(_)) => {}
             Ok(None) => round.target = round.tail().end,
@@ -236,17 +270,36 @@ impl Writer {
         (self.last_round, self.waiting_since) = (None, Some(Instant::ZERO));
     }
 
-    pub(super) fn round_answered(&mut self, is_done: bool) {
+    pub(super) fn round_answered(&mut self, result: Result<(), Failure>, now: Instant) {
+        let is_lost = result.as_ref().is_err_and(Failure::is_loss);
+        let is_done = self.line.end(result.map_err(Failure::uncommitted), now).is_some();
         let Some(round) = &mut self.round else { return };
-        let is_lost = self.line.failure.as_ref().is_some_and(|failure| failure.kind != FailureKind::Store);
         match &mut round.stage {
-            Stage::CheckingSizes if !is_done && is_lost => self.abandon_round(),
+            Stage::CheckingSizes if is_lost => self.abandon_round(),
+            // The new records are committed without the replacements.
+            Stage::ReadingBack(_) if is_lost => {
+                round.uploads.retain(|upload| upload.tail.is_some());
+                (round.cleaned_to, round.stage, self.collector.wants_commit) = (None, Stage::Composing, true);
+                self.cleaner.abandon();
+                self.line.failure.iter().for_each(|failure| self.reuploads.fail(failure.clone(), now));
+            }
+            Stage::Writing { is_reading, .. } if is_lost => *is_reading = false,
             _ if !is_done => {}
             Stage::Probing => round.stage = Stage::Uploading,
             Stage::FindingMarker if round.uploads.is_empty() => round.stage = Stage::Composing,
             Stage::FindingMarker => round.stage = Stage::CheckingSizes,
-            Stage::CheckingSizes => round.stage = Stage::Composing,
-            Stage::Writing(composed) => _ = composed.writes.pop_front(),
+            Stage::CheckingSizes => {
+                let replacements = round.uploads.iter().filter(|it| it.tail.is_none() && !planted!(T24));
+                let replacements: Vec<_> = replacements.map(|upload| upload.entry).collect();
+                round.stage = Stage::ReadingBack(Task::read_backs(&replacements).collect());
+            }
+            Stage::ReadingBack(tasks) => _ = tasks.pop_front(),
+            Stage::Writing { composed, is_reading } => {
+                *is_reading = !*is_reading && !planted!(T24);
+                if !*is_reading {
+                    composed.writes.pop_front();
+                }
+            }
             Stage::Uploading | Stage::Composing => {}
         }
     }
@@ -302,19 +355,28 @@ impl Writer {
             self.collector.committed(std::mem::take(&mut composed.garbage), situation.now.mono);
         }
         if let Some(round) = &mut self.round {
-            round.stage = Stage::Writing(Box::new(composed));
+            round.stage = Stage::Writing { composed: Box::new(composed), is_reading: false };
         }
         self.drive_round(point, situation, out);
     }
 
     /// Ends the round if the metadata have its manifest.
-    pub(super) fn note_commit(&mut self, point: &TierPoint, situation: &Situation<'_>) {
-        let is_committed = |round: &mut Round| matches!(&round.stage, Stage::Writing(it) if it.manifest.name == point.manifest);
-        let Some(Round { stage: Stage::Writing(composed), target, .. }) = self.round.take_if(is_committed)
+    pub(super) fn note_commit(&mut self, point: &TierPoint, situation: &Situation<'_>, out: &mut Outbox<'_>) {
+        let is_committed = |round: &mut Round| matches!(&round.stage, Stage::Writing { composed, .. } if composed.manifest.name == point.manifest);
+        let Some(Round { stage: Stage::Writing { composed, .. }, target, uploads, .. }) =
+            self.round.take_if(is_committed)
         else {
             return;
         };
         hit!(tier_committed);
+        self.reuploads.failure.take_if(|_| uploads.iter().any(|upload| upload.tail.is_none()));
+        let repaired = uploads.into_iter().filter_map(|upload| upload.repairs);
+        let repaired: Vec<_> = repaired.chain(self.collector.lost_manifest.take()).collect();
+        if !repaired.is_empty() {
+            hit!(tier_uploaded_again);
+            self.cleaner.line.failure.take_if(|failure| repaired.contains(failure));
+            out.push(Action::Reuploaded(repaired));
+        }
         let Composed { manifest, garbage, .. } = *composed;
         self.collector.committed(garbage, situation.now.mono + situation.facts.config.file_delete_delay);
         self.pages.retain(|name, _| manifest.pages.first().is_some_and(|page| page.name == *name));

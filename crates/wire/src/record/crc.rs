@@ -47,9 +47,13 @@ impl Default for Crc32c {
 pub fn crc32c_after_prefix_change(crc: u32, old: &[u8], new: &[u8], suffix_bytes: u64) -> u32 {
     debug_assert_eq!(old.len(), new.len(), "a prefix is replaced by one of the same length");
     let difference = crc32c(old) ^ crc32c(new);
-    let shifted =
-        crc_fast::checksum_combine(CrcAlgorithm::Crc32Iscsi, u64::from(difference), 0, suffix_bytes);
-    crc ^ low_32(shifted)
+    crc32c_combine(difference, crc, suffix_bytes)
+}
+
+/// The CRC of two messages one after the other, from their CRCs and the length of the second.
+#[must_use]
+pub fn crc32c_combine(first: u32, second: u32, second_bytes: u64) -> u32 {
+    second ^ low_32(crc_fast::checksum_combine(CrcAlgorithm::Crc32Iscsi, u64::from(first), 0, second_bytes))
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "a 32-bit CRC is handed out in 64 bits")]

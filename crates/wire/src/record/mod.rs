@@ -24,7 +24,7 @@ pub use attributes::{Attributes, Compression, TimestampType};
 pub use build::{BatchBuilder, BatchMeta, RecordFields};
 pub use check::{Batches, CheckedBatches, CheckedIter, parse_batches};
 pub use control::{EndTxn, EndTxnMarker, forget_producers};
-pub use crc::{Crc32c, crc32c, crc32c_after_prefix_change};
+pub use crc::{Crc32c, crc32c, crc32c_after_prefix_change, crc32c_combine};
 pub use error::{BatchError, RecordError};
 pub use header::{Batch, BatchHeader};
 pub use murmur2::murmur2;

@@ -1,7 +1,7 @@
-//! The store of tiered topics. It fails, hangs, loses responses, and carries out requests after their senders have given up.
+//! The store of tiered topics. It fails, hangs, loses responses, hides objects, and carries out requests after their senders have given up.
 
 use base::{Instant, Rng, Span};
-use broker::tier::MemoryStore;
+use broker::tier::{MemoryStore, Response};
 
 /// What can happen to a request.
 #[derive(Clone, Copy, Debug)]
@@ -26,6 +26,22 @@ pub(super) struct Store {
 impl Store {
     pub(super) fn new(rng: Rng) -> Self {
         Self { objects: MemoryStore::default(), rng, outage: (Fault::Fails, Instant::ZERO) }
+    }
+
+    /// Sometimes removes a data object from a response, so that its leader uploads it again. The object stays,
+    /// because the disks with its other copies may be lost.
+    pub(super) fn hides_an_object(&mut self, response: &mut Response) -> bool {
+        match response {
+            Response::Scanned(scans) if self.rng.chance(1, 8) => {
+                let at = self.rng.index(scans.len());
+                scans[at].take().is_some()
+            }
+            Response::Sizes(sizes) if self.rng.chance(1, 30) => {
+                let last = sizes.keys().rfind(|path| path.ends_with(".data")).cloned();
+                last.and_then(|path| sizes.remove(&path)).is_some()
+            }
+            Response::Scanned(_) | Response::Sizes(_) | Response::Done | Response::Content(_) => false,
+        }
     }
 
     pub(super) fn fault(&mut self, now: Instant) -> Option<Fault> {

@@ -43,12 +43,16 @@ impl World {
         self.trace.event(self.now.as_nanos(), "store", || match &operation {
             Operation::Put(path, _) => format!("put {path}"),
             Operation::Get(..)
+            | Operation::Scan(_)
             | Operation::Sizes(_)
             | Operation::List(_)
             | Operation::Folders(_)
             | Operation::Delete(_) => format!("{operation:?}"),
         });
-        let response = self.store.objects.apply(operation);
+        let mut response = self.store.objects.apply(operation);
+        if !self.calm && self.store.hides_an_object(&mut response) {
+            self.report.count("store hides an object");
+        }
         if let Some((owner_id, request)) = sender {
             let (owner, mail) = request.finish(Ok(response));
             self.deliver(OwnerId { owner, ..owner_id }, mail, Span::from_micros(100));

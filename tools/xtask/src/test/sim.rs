@@ -60,8 +60,6 @@ pub(super) fn lane() -> Result<(), String> {
     for (nodes, seeds) in TIER_SEEDS {
         run(DEV, &["--tier", "--nodes", nodes, "--seeds", seeds])?;
     }
-    // A leader restarts with a high watermark below the tier's log start, and has to expand its ISR.
-    run(DEV, &["--tier", "--nodes", "3", "--seed", "1916708175"])?;
     CAMPAIGNS.iter().try_for_each(|campaign| campaign.run(from))
 }
 

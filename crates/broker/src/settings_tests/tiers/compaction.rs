@@ -4,7 +4,7 @@ use super::{FILE, Site};
 use base::plant::{Bug, assert_caught};
 use std::collections::BTreeMap;
 
-fn compacted() -> Site {
+pub(super) fn compacted() -> Site {
     let mut site = Site::start(&[&format!("{FILE} log.cleaner.backoff.ms=100")]);
     let topic = "remote.storage.enable=true local.retention.ms=200 cleanup.policy=compact delete.retention.ms=500 \
         min.cleanable.dirty.ratio=0.01";
@@ -13,7 +13,7 @@ fn compacted() -> Site {
 }
 
 impl Site {
-    fn put(&mut self, key: u32, has_value: bool) {
+    pub(super) fn put(&mut self, key: u32, has_value: bool) {
         assert_eq!(self.write_aged(0, &key.to_be_bytes(), has_value.then_some(&[1; 100])), 0);
         self.run(20);
     }

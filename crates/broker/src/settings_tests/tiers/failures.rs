@@ -2,8 +2,10 @@
 
 use super::{FILE, REMOTE, Site, TIERED, tiered};
 use base::plant::{Bug, assert_caught};
+use cluster::config::ResourceKind;
 use seglog::disk::Disk as _;
 use std::collections::BTreeSet;
+use tier::Operation;
 use wire::ErrorCode;
 
 #[test]
@@ -128,17 +130,20 @@ fn a_replica_with_another_store_keeps_its_segments() {
 
 #[test]
 fn segments_are_kept_while_the_store_lists_their_objects_but_does_not_return_them() {
-    let mut site = tiered(1, &[1], REMOTE);
-    site.store.fails =
-        Some(|operation| matches!(operation, tier::Operation::Get(path, _) if path.ends_with(".data")));
-    let usage = site.stream(30).usage(1);
-    assert!(usage.tier_end > 0 && usage.local_start == 0, "{usage:?}");
-    site.run(70_000);
-    assert!(site.findings(1).contains("it is away"), "{}", site.findings(1));
-    site.store.fails = None;
-    site.run(70_000);
-    assert!(site.usage(1).local_start > 0);
-    site.has_exactly(0..30);
+    for reads_back in [true, false] {
+        let mut site = tiered(1, &[1], REMOTE);
+        site.set(ResourceKind::Broker, "", &format!("ottla.remote.read.back.enable={reads_back}"));
+        site.store.fails =
+            Some(|operation| matches!(operation, Operation::Get(_, Some(_)) | Operation::Scan(_)));
+        let usage = site.stream(30).usage(1);
+        assert!(usage.tier_end > 0 && usage.local_start == 0, "{usage:?}");
+        site.run(70_000);
+        assert!(site.findings(1).contains("it is away"), "{}", site.findings(1));
+        site.store.fails = None;
+        site.run(70_000);
+        assert!(site.usage(1).local_start > 0);
+        site.has_exactly(0..30);
+    }
 }
 
 #[test]
@@ -182,6 +187,38 @@ fn damage_below_the_tier_end_is_repaired_without_another_replica() {
     site.run(30_000);
     site.has_exactly(0..30);
     assert_eq!(site.findings(1), "[]");
+}
+
+#[test]
+fn a_corrupt_batch_is_served_from_the_store_before_its_segment_is_deleted() {
+    let mut site = Site::start(&[&format!("{FILE} ottla.scrub.interval.ms=1000")]);
+    site.create("t", &[1], TIERED);
+    site.store.fails = Some(|operation| matches!(operation, Operation::Scan(_)));
+    site.stream(30).disk(1).flip_bit("t-0/00000000000000000000.log", 500 * 8).unwrap();
+    site.run(30_000);
+    assert_eq!(site.usage(1).local_start, 0);
+    site.has_exactly(0..30);
+}
+
+#[test]
+fn a_follower_joins_a_restarted_leader_whose_high_watermark_is_below_the_log_start() {
+    let mut site = tiered(3, &[2, 3], &format!("{TIERED} min.insync.replicas=2"));
+    site.fill(10, 230);
+    let (end, before) = (10, [2, 3].map(|id| site.disk(id).crash_clone(&mut base::Rng::new(0), 100)));
+    site.trim(end);
+    for (id, disk) in [2, 3].into_iter().zip(before) {
+        site.kill(id, 100);
+        site.replace_disk(id, disk);
+    }
+    site.run(11_000);
+    [2, 3].into_iter().for_each(|id| (*site).start(id));
+    site.run(60_000);
+    assert_eq!(site.partition().isr.len(), 2);
+}
+
+#[test]
+fn without_its_rule_the_isr_would_not_expand() {
+    assert_caught(Bug::T26, a_follower_joins_a_restarted_leader_whose_high_watermark_is_below_the_log_start);
 }
 
 #[test]

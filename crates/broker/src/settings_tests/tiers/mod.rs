@@ -3,6 +3,7 @@
 mod compaction;
 mod failback;
 mod failures;
+mod losses;
 mod markers;
 mod reads;
 mod retention;
@@ -47,6 +48,8 @@ const CASES: &[Case] = &[
     case("remote.list.offsets.request.timeout.ms", "1000", search_times_out),
     case("ottla.remote.cache.bytes", "1048576", downloads_again),
     case("ottla.remote.disk.free.percent", "0", keeps_segments_on_a_crowded_disk),
+    case("ottla.remote.read.back.enable", "false", drops_without_reading_back),
+    case("ottla.remote.sweep.interval.ms", "1000", finds_a_loss_soon),
     case("ottla.remote.purge.suspended", "true", keeps_deleted_objects),
 ];
 
@@ -248,6 +251,20 @@ fn keeps_segments_on_a_crowded_disk(trial: &Trial) -> bool {
     site.disk(1).set_capacity(Some((space.total - space.free) * 100 / 82));
     site.run(10_000);
     site.usage(1).local_start == 0
+}
+
+fn drops_without_reading_back(trial: &Trial) -> bool {
+    let mut site = trial.tiered(REMOTE);
+    site.store.fails = Some(|operation| matches!(operation, tier::Operation::Scan(_)));
+    drops(site)
+}
+
+fn finds_a_loss_soon(trial: &Trial) -> bool {
+    let mut site = trial.tiered(REMOTE);
+    let path = site.stream(20).data_objects().remove(0);
+    site.store.objects.0.remove(&path);
+    site.run(6_000);
+    site.findings(1).contains("is missing")
 }
 
 fn keeps_deleted_objects(trial: &Trial) -> bool {

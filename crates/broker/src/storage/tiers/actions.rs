@@ -1,5 +1,6 @@
 //! Steps the machine of a partition, carries out its actions, and gives it their results.
 
+use super::read_backs::ReadBack;
 use super::requests::Purpose;
 use super::{Key, Part, Storage, Tiers};
 use crate::node::effects::{Effects, Level};
@@ -13,7 +14,7 @@ use cluster::tier::TierChange;
 use replica::{ProduceError, Replica, UploadError};
 use std::ops::Range;
 use std::sync::Arc;
-use tier::{Action, Asker, Built, Description, Failure, FailureKind, Outcome, Settings, Situation};
+use tier::{Action, Asker, Built, Description, Failure, FailureKind, Outcome, Settings, Situation, Task};
 
 impl Tiers {
     /// The partition that a result belongs to, which is then stepped.
@@ -48,7 +49,13 @@ impl Storage {
         let actions = machine.step(&Situation {
             now: self.shared.clock.for_expiry(now),
             latest: self.shared.clock.latest(now),
-            settings: Settings { sizes: tiers.sizes, commit_interval, upload_interval },
+            settings: Settings {
+                sizes: tiers.sizes,
+                commit_interval,
+                upload_interval,
+                sweep_interval: tiers.sweep_interval,
+                reads_back: self.local.settings.tiers.reads_back,
+            },
             has_marker: image.tiers.has_marker,
             point: place.and_then(|place| image.tiers.point(place.tier, place.partition)),
             cut: *cut,
@@ -76,6 +83,9 @@ impl Storage {
                 let request = (Purpose::Machine(addressee, asker), place, task);
                 return tiers.requests.queue_upload(request, self.local.settings.tiers.copy_rate, now.mono);
             }
+            (Action::Request(asker, task @ Task::ReadBack(_)), Some(place)) => {
+                return tiers.requests.read_backs.queue(ReadBack { addressee, asker, place, task });
+            }
             (Action::Request(asker, task), Some(place)) => {
                 return tiers.requests.queue(Purpose::Machine(addressee, asker), place, task);
             }
@@ -90,6 +100,7 @@ impl Storage {
             (Action::Settle(tier_end, outcomes), _) => {
                 return self.settle(addressee, &replica, (tier_end, &outcomes), now, fx);
             }
+            (Action::Reuploaded(lost), _) => return self.report_reuploads(key, &lost, fx),
             (Action::AwaitRoom, _) => return tiers.requests.await_room(key),
             (Action::Build(plan), _) => {
                 tiers.requests.uploads += 1;
@@ -113,6 +124,9 @@ impl Storage {
                     let has_moved =
                         part.facts.as_ref().is_none_or(|old| old.local_start != facts.local_start);
                     moved.extend((has_moved && part.leads_in.is_none()).then(|| part.replica.clone()));
+                    let waiting = part.undeleted.filter(|(to, _)| *to > facts.local_start);
+                    part.undeleted = (facts.droppable_to > facts.local_start)
+                        .then(|| waiting.unwrap_or((facts.droppable_to, now.mono)));
                     (part.facts, part.hold) = (Some(facts), hold);
                 }
                 // Leaders wait for the log start offsets of their followers.

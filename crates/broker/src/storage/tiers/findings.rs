@@ -4,7 +4,7 @@ use super::marker::Marker;
 use super::{Part, Storage};
 use crate::node::effects::{Effects, Level};
 use crate::node::health::{Check, Finding};
-use base::{EndOffset, Instant, Now, Span};
+use base::{Instant, Now, Span};
 use cluster::Delta;
 use cluster::config::{PURGE_SUSPENDED_KEY, REMOTE_URL_KEY, ResourceKind, TIERING_KEY, is_tiering_requested};
 use cluster::load::Room;
@@ -18,6 +18,8 @@ const REPORTED_AFTER: Span = Span::from_secs(2);
 const SLOW_AFTER: Span = Span::from_secs(10);
 /// How long an upload may be due, beyond the interval between commits.
 const OVERDUE_AFTER: Span = Span::from_secs(60);
+/// How long a local copy may wait for its deletion, unless its disk is crowded.
+const UNDELETED_AFTER: Span = Span::from_secs(600);
 /// The period over which the growth of a disk is measured.
 const GROWTH_OVER: Span = Span::from_secs(60);
 const NAMED_MAX: usize = 5;
@@ -64,7 +66,7 @@ impl Watch {
     }
 
     /// When the disk is full at its present growth.
-    fn outlook(&self) -> String {
+    pub(super) fn outlook(&self) -> String {
         let Some(((_, most), (now, free))) =
             self.free.iter().max_by_key(|(_, free)| *free).zip(self.free.back())
         else {
@@ -83,10 +85,6 @@ impl Watch {
             seconds => format!(", and the disk is full in about {} days", seconds / 86_400),
         }
     }
-}
-
-fn name_of(part: &Part) -> String {
-    format!("{}-{}", part.replica.name, part.replica.index)
 }
 
 fn and_others(count: usize) -> String {
@@ -117,7 +115,7 @@ impl Storage {
 
     pub(super) fn report_tiers(&mut self, now: Now, fx: &mut Effects) {
         for part in self.tiers.parts.values_mut() {
-            let is_troubled = part.hold.is_some() || part.machine.failures().next().is_some();
+            let is_troubled = part.hold.is_some() || part.failures().next().is_some();
             part.troubled_since = is_troubled.then(|| part.troubled_since.unwrap_or(now.mono));
             let Some(facts) = part.facts.as_ref().filter(|facts| !facts.config.tiering.is_copy_disabled)
             else {
@@ -133,6 +131,9 @@ impl Storage {
         findings.extend(
             self.of_delays(now.mono).filter(|delay| findings.iter().all(|it| delay.is_fault && !it.is_fault)),
         );
+        if findings.is_empty() {
+            findings.extend(self.of_deletions(now.mono));
+        }
         self.shared.health.set_store_failing(!findings.is_empty());
         findings.extend(self.of_cluster().into_iter().filter(|_| self.is_purger()));
         for finding in findings.iter().filter(|finding| !self.tiers.watch.logged.contains(&finding.remedy)) {
@@ -146,7 +147,7 @@ impl Storage {
     }
 
     /// The cluster's folder in the store.
-    fn folder(&self) -> String {
+    pub(super) fn folder(&self) -> String {
         let url = self.node.config.remote.url.as_deref().unwrap_or(REMOTE_URL_KEY);
         format!("{}/{}", url.trim_end_matches('/'), self.tiers.requests.cluster())
     }
@@ -172,7 +173,7 @@ impl Storage {
         let troubled: Vec<_> = self.tiers.parts.values().filter(is_lasting).collect();
         let mut failures: Vec<_> = troubled
             .iter()
-            .flat_map(|part| part.machine.failures().map(|it| (name_of(part), it.clone(), false)))
+            .flat_map(|part| part.failures().map(|it| (part.name(), it.clone(), false)))
             .collect();
         let downloads = self.shared.downloads.lock().unwrap_or_else(PoisonError::into_inner);
         for (place, failure) in downloads.failures() {
@@ -195,7 +196,7 @@ impl Storage {
             .cloned()
             .or((marker == Marker::Missing).then(|| Failure::new(FailureKind::NoMarker, tier::MARKER)));
         let tiered = self.tiers.parts.values().filter(|part| part.place.is_some());
-        failures.extend(tiered.filter_map(|part| Some((name_of(part), of_all.clone()?, false))));
+        failures.extend(tiered.filter_map(|part| Some((part.name(), of_all.clone()?, false))));
         let of_catalog = self.tiers.catalog.failure().filter(|_| failures.is_empty() && self.is_purger());
         failures.extend(of_catalog.map(|it| ("the catalog".into(), it.clone(), false)));
         // A group is reported with the failure of its first partition.
@@ -207,13 +208,19 @@ impl Storage {
             if failure.kind == FailureKind::Missing && !matches!(marker, Marker::Size(_)) {
                 failure = Failure::new(FailureKind::NoMarker, tier::MARKER);
             }
-            let object = failure.offsets.is_some().then(|| failure.detail.clone());
+            let object = (failure.is_loss() || failure.offsets.is_some()).then(|| failure.detail.clone());
             let group = groups.entry((failure.kind, object)).or_insert((failure, BTreeSet::new(), false));
             group.1.insert(name);
             group.2 |= is_read;
         }
+        // Losses that repair themselves must not displace the others.
+        let repaired: BTreeSet<_> = (troubled.iter())
+            .flat_map(|part| part.failures().filter(|it| part.will_replace(it)).map(|it| &it.detail))
+            .collect();
+        let mut groups = Vec::from_iter(groups.into_values());
+        groups.sort_by_key(|(failure, ..)| repaired.contains(&failure.detail));
         let mut findings: Vec<_> = groups
-            .values()
+            .iter()
             .take(2 * NAMED_MAX)
             .map(|(failure, names, is_read)| self.of_failure(failure, names, *is_read))
             .collect();
@@ -230,24 +237,26 @@ impl Storage {
         let stopped = format!("Tiering of {name} has stopped: {failure}");
         match failure.kind {
             FailureKind::Store => {
-                let (cause, remedy) = failure.detail.rsplit_once(". ").unwrap_or((&failure.detail, "Check the store"));
-                let effect = if is_read { "Consumers cannot read the remote records of" } else { "The store fails for" };
-                Finding { is_fault: is_read || self.tiers.watch.is_crowded, what: format!("{effect} {name}: {cause}. {}", self.lag()), remedy: remedy.into() }
+                let (cause, remedy) =
+                    failure.detail.rsplit_once(". ").unwrap_or((&failure.detail, "Check the store"));
+                let effect = if is_read {
+                    "Consumers cannot read the remote records of"
+                } else {
+                    "The store fails for"
+                };
+                Finding {
+                    is_fault: is_read || self.tiers.watch.is_crowded,
+                    what: format!("{effect} {name}: {cause}. {}", self.lag()),
+                    remedy: remedy.into(),
+                }
             }
             FailureKind::NoMarker => Finding::fault(
                 format!("{stopped}, {folder}/marker. {}", self.lag()),
-                format!("Check that {REMOTE_URL_KEY} names the same store on all brokers, and that a shared directory is mounted. Only if its content is lost for good, create an empty object named marker there, and run `ottla doctor` a minute later for the records that are lost"),
+                format!(
+                    "Check that {REMOTE_URL_KEY} names the same store on all brokers, and that a shared directory is mounted. Only if its content is lost for good, create an empty object named marker there, and run `ottla doctor` a minute later for the records that are lost"
+                ),
             ),
-            FailureKind::Missing | FailureKind::Damaged => Finding::fault(
-                format!("Remote records of {name} cannot be read: in {folder}, {failure}"),
-                match &failure.offsets {
-                    Some(offsets) => format!(
-                        "Put the object back from a version or a copy of the store. Only if it is lost for good, {}give up all records before offset {} with kafka-delete-records, for which cleanup.policy has to include delete",
-                        self.local_copies(names, offsets.end), offsets.end
-                    ),
-                    None => "Check that all brokers have the same store, and put the object back from a version or a copy of it. Only if it is lost for good, give up the records before the tier end with kafka-delete-records, for which cleanup.policy has to include delete".into(),
-                },
-            ),
+            FailureKind::Missing | FailureKind::Damaged => self.of_loss(failure, &name),
             FailureKind::Ahead | FailureKind::Hole => Finding::fault(
                 format!("{stopped}. {}", self.lag()),
                 format!(
@@ -258,22 +267,8 @@ impl Storage {
         }
     }
 
-    /// The step that saves what a deletion up to an offset would remove from this broker's disk.
-    fn local_copies(&self, names: &BTreeSet<String>, end: EndOffset) -> String {
-        let parts = self.tiers.parts.values().filter(|part| names.contains(&name_of(part)));
-        let mut local = parts.filter_map(|part| Some((name_of(part), part.facts.as_ref()?)));
-        local.find(|(_, facts)| facts.local_start < end).map_or_else(String::new, |(name, facts)| {
-            let start = facts.local_start;
-            let how = match facts.remote_end > start {
-                true => format!("on the disk, but not served (stop this broker, and copy its directory {name} for `ottla storage import --accept-gaps`)"),
-                false => format!("readable from the disk (`ottla consume -o {start} --read-committed`)"),
-            };
-            format!("first save the records from offset {start} on, which are still {how}. Then ")
-        })
-    }
-
     fn of_hold(&self, part: &Part, hold: Hold) -> Finding {
-        let (name, folder) = (name_of(part), self.folder());
+        let (name, folder) = (part.name(), self.folder());
         let remedy = "Make the store reachable from this broker";
         match hold {
             Hold::Unverified => Finding::fault(
@@ -329,11 +324,26 @@ impl Storage {
         Some(Finding::warning(
             format!(
                 "The uploads of {}{} lag by more than a minute. {}",
-                name_of(late.first()?),
+                late.first()?.name(),
                 and_others(late.len()),
                 self.lag()
             ),
             "Check the bandwidth to the store, and remote.log.manager.copy.max.bytes.per.second",
+        ))
+    }
+
+    fn of_deletions(&self, now: Instant) -> Option<Finding> {
+        let limit = if self.tiers.watch.is_crowded { OVERDUE_AFTER } else { UNDELETED_AFTER };
+        let is_late = |part: &&Part| part.undeleted.is_some_and(|(_, since)| now.since(since) > limit);
+        let late: Vec<_> = self.tiers.parts.values().filter(is_late).collect();
+        Some(Finding::warning(
+            format!(
+                "Segments of {}{} are kept beyond their local retention until their objects are read back{}",
+                late.first()?.name(),
+                and_others(late.len()),
+                self.tiers.watch.outlook()
+            ),
+            "Check the bandwidth from the store. If you trust it, set ottla.remote.read.back.enable=false",
         ))
     }
 

@@ -2,7 +2,9 @@
 
 mod actions;
 mod findings;
+mod losses;
 mod marker;
+mod read_backs;
 mod requests;
 
 use super::Storage;
@@ -16,13 +18,13 @@ use base::{EndOffset, Instant, LeaderEpoch, Now, PartitionIndex, Rng, Span};
 use cluster::Delta;
 use cluster::config::{Cut, Cuts, ResourceKind};
 use cluster::controller::Command;
-use cluster::tier::{Phase, TierChange, TierId};
+use cluster::tier::{Phase, SweepAge, TierChange, TierId};
 use findings::Watch;
 use replica::{Hold, Replica};
 use requests::{Purpose, Requests};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};
-use tier::{CatalogWriter, Facts, Partition, Place, Purger, Sizes};
+use tier::{CatalogWriter, Facts, Failure, Partition, Place, Purger, Sizes};
 
 /// The ticket of proposals to the controller.
 pub(super) const PROPOSALS: u64 = 1;
@@ -30,6 +32,8 @@ const PROPOSALS_MAX: usize = 2_000;
 /// The pause between surveys of all partitions, which grows with their number.
 const SURVEY_PAUSE: Span = Span::from_millis(500);
 const SURVEY_PAUSE_PER_PARTITION: Span = Span::from_micros(300);
+/// Stores charge for list requests. A node that needs more of them than this sweeps less often.
+const LISTS_PER_INTERVAL: u64 = 30;
 
 /// A replica whose topic has or had a tier.
 #[derive(Debug)]
@@ -49,6 +53,20 @@ struct Part {
     troubled_since: Option<Instant>,
     /// An offset that was due for an upload at that time, and is not uploaded yet.
     overdue: Option<(EndOffset, Instant)>,
+    /// The same for the deletion of local copies.
+    undeleted: Option<(EndOffset, Instant)>,
+    /// The lost objects that its machine has uploaded again.
+    reuploaded: usize,
+}
+
+impl Part {
+    fn name(&self) -> String {
+        format!("{}-{}", self.replica.name, self.replica.index)
+    }
+
+    fn failures(&self) -> impl Iterator<Item = &Failure> {
+        self.facts.iter().flat_map(|facts| self.machine.failures(facts))
+    }
 }
 
 #[derive(Debug)]
@@ -63,6 +81,8 @@ pub(super) struct Tiers {
     urgent: BTreeSet<Key>,
     is_surveying: bool,
     next_survey: Instant,
+    /// The configured interval, stretched for the number of objects.
+    sweep_interval: Span,
     /// The only partition that may compact.
     compacting: Option<Key>,
     requests: Requests,
@@ -85,6 +105,7 @@ impl Tiers {
             urgent: BTreeSet::new(),
             is_surveying: false,
             next_survey: Instant::ZERO,
+            sweep_interval: Span::MAX,
             compacting: None,
             requests: Requests::new(&node.cluster_id),
             proposals: BTreeMap::new(),
@@ -153,6 +174,8 @@ impl Storage {
             hold: None,
             troubled_since: None,
             overdue: None,
+            undeleted: None,
+            reuploaded: 0,
         };
         tiers.parts.insert(key, part);
         tiers.urgent.insert(key);
@@ -183,6 +206,7 @@ impl Storage {
         if self.tiers.parts.is_empty()
             && self.image.tiers.iter().next().is_none()
             && self.tiers.watch.is_quiet()
+            && self.shared.health.sweep_age().is_none()
             && !(self.image.tiers.has_marker && self.is_purger() && self.tiers.catalog.may_list_tiers())
         {
             return;
@@ -219,6 +243,7 @@ impl Storage {
             if self.image.tiers.has_marker && !places.is_empty() {
                 self.tiers.requests.check_marker(false, now.mono);
             }
+            self.pace_sweeps(now.mono);
             self.step_purger(now);
             self.step_catalog(now.mono);
             self.report_tiers(now, fx);
@@ -233,6 +258,19 @@ impl Storage {
             fx.jobs.push(TierJob::Survey(replicas, free_percent, self.shared.clock.for_expiry(now)).into());
             tiers.is_surveying = true;
         }
+    }
+
+    /// Also publishes the age of the oldest sweep.
+    fn pace_sweeps(&mut self, now: Instant) {
+        let lists: u64 = self.tiers.parts.values().map(|part| part.machine.lists_per_sweep()).sum();
+        self.tiers.sweep_interval =
+            self.local.settings.tiers.sweep_interval * lists.div_ceil(LISTS_PER_INTERVAL).max(1);
+        let age = |part: &Part| {
+            let place = part.place.filter(|_| part.leads_in.is_some())?;
+            self.image.tiers.point(place.tier, place.partition).filter(|point| point.has_records())?;
+            Some(part.machine.complete_at().map_or(SweepAge::Unknown, |at| SweepAge::Known(now.since(at))))
+        };
+        self.shared.health.set_sweep_age(self.tiers.parts.values().filter_map(age).max());
     }
 
     /// The serving broker with the lowest id purges, and reports what is about no partition.

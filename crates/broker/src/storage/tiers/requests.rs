@@ -1,6 +1,7 @@
 //! The requests of a node to its store: their limits and quotas, and who gets their answers.
 
 use super::marker::MarkerWatch;
+use super::read_backs::{ReadBack, ReadBacks};
 use super::{Key, Storage};
 use crate::node::effects::{Effects, ObjectRequest};
 use crate::node::job::Addressee;
@@ -19,6 +20,7 @@ const IN_FLIGHT_MAX: usize = 32;
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Purpose {
     Machine(Addressee, Asker),
+    ReadBack(Addressee, Asker),
     Purger,
     Catalog,
     /// Checks the marker.
@@ -50,9 +52,10 @@ pub(super) struct Requests {
     last_ticket: u64,
     /// Bounded by the partitions: each part of a machine has one request at a time.
     queued: VecDeque<(Purpose, Place, Task)>,
-    /// With the time at which each was sent, and the size of an upload.
+    /// With the time at which each was sent, and the size of its data objects.
     in_flight: BTreeMap<u64, (Purpose, Instant, u64)>,
     pub(super) uploads: usize,
+    pub(super) read_backs: ReadBacks,
     pub(super) buffers: Buffers,
     /// The partitions that wait for room for an upload, in their order and as a set.
     awaiting: (VecDeque<Key>, BTreeSet<Key>),
@@ -69,6 +72,7 @@ impl Requests {
             queued: VecDeque::new(),
             in_flight: BTreeMap::new(),
             uploads: 0,
+            read_backs: ReadBacks::default(),
             buffers: Buffers::default(),
             awaiting: Default::default(),
             copies: Quota::default(),
@@ -99,7 +103,7 @@ impl Requests {
         now: Instant,
     ) {
         self.uploads += 1;
-        self.copies.charge(size_of_upload(&task), rate, now);
+        self.copies.charge(task.data_bytes(), rate, now);
         self.queued.push_front((purpose, place, task));
     }
 
@@ -133,17 +137,16 @@ impl Requests {
     }
 }
 
-const fn size_of_upload(task: &Task) -> u64 {
-    if let Task::WriteObject(_, object) = task { object.entry().size() } else { 0 }
-}
-
 impl Storage {
     pub(super) fn send_requests(&mut self, now: Now, fx: &mut Effects) {
         let requests = &mut self.tiers.requests;
+        while let Some(ReadBack { addressee, asker, place, task }) = requests.read_backs.begin() {
+            requests.queued.push_front((Purpose::ReadBack(addressee, asker), place, task));
+        }
         while requests.in_flight.len() < IN_FLIGHT_MAX
             && let Some((purpose, place, task)) = requests.queued.pop_front()
         {
-            requests.in_flight.insert(requests.last_ticket + 1, (purpose, now.mono, size_of_upload(&task)));
+            requests.in_flight.insert(requests.last_ticket + 1, (purpose, now.mono, task.data_bytes()));
             requests.send(place, task, fx);
         }
         let mut downloads = self.shared.downloads.lock().unwrap_or_else(PoisonError::into_inner);
@@ -187,6 +190,14 @@ impl Storage {
                     .counters
                     .uploaded_bytes
                     .fetch_add(if has_failed { 0 } else { bytes }, Ordering::Relaxed);
+                if let Some(part) = self.tiers.wake(addressee) {
+                    part.machine.answered(asker, result, now.mono);
+                }
+            }
+            Some((Purpose::ReadBack(addressee, asker), _, bytes)) => {
+                requests.read_backs.ended(addressee.0, bytes);
+                let checked = if result.is_ok() { bytes } else { 0 };
+                self.shared.counters.read_back_bytes.fetch_add(checked, Ordering::Relaxed);
                 if let Some(part) = self.tiers.wake(addressee) {
                     part.machine.answered(asker, result, now.mono);
                 }

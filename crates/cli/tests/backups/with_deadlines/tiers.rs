@@ -102,6 +102,48 @@ fn uploads_are_read_back_unless_the_store_rejects_a_wrong_crc() {
     }
 }
 
+#[test]
+fn an_object_that_a_bucket_corrupts_is_uploaded_again() {
+    let site = Site::new();
+    let (minio, corrupt) = (Minio::start(&site), std::sync::OnceLock::new());
+    minio.misbehave(move |head, forward| {
+        let (line, mut forwarded) = (head.lines().next().unwrap_or_default(), forward());
+        if line.starts_with("GET")
+            && line.contains(".data ")
+            && corrupt.get_or_init(|| line.to_owned()) == line
+        {
+            let middle = forwarded.len() / 2;
+            forwarded[middle] ^= 1;
+        }
+        forwarded
+    });
+    let node = site.start_with("data", &[FAST, &format!("--set ottla.remote.storage.url={URL}")]);
+    fill(&node);
+    assert_eq!(node.metric("ottla_tier_reuploaded_objects"), [1.0]);
+    assert!(node.metric("ottla_tier_read_back_bytes")[0] > 3e6);
+    eventually(
+        || node.run("doctor", "").1,
+        |said| said.contains("Lost objects of t-0 have been uploaded again"),
+    );
+}
+
+#[test]
+fn doctor_says_how_old_its_sweep_is_and_finds_a_removed_object() {
+    let site = Site::new();
+    let node = site.start_with("data", &[FAST, "--set ottla.remote.sweep.interval.ms=1000"]);
+    fill(&node);
+    eventually(|| node.run("doctor", "").1, |said| said.contains("tiered storage had all of its objects"));
+    assert_eq!(node.metric("ottla_tier_sweep_age_seconds").len(), 1);
+    let mut folder = site.path("data/tier");
+    for _cluster_tier_and_partition in 0..3 {
+        folder = folder.read_dir().unwrap().map(|it| it.unwrap().path()).find(|it| it.is_dir()).unwrap();
+    }
+    std::fs::remove_dir_all(folder.join("objects")).unwrap();
+    let (code, said) =
+        eventually(|| node.run("doctor", ""), |(_, said)| said.contains("is missing (offsets 0 to"));
+    assert!(code == 4 && said.contains("before offset 34 ") && !said.contains("had all"), "{code}: {said}");
+}
+
 /// The relay stands in for the instance metadata service.
 #[test]
 fn a_node_asks_for_instance_credentials_only_if_it_may() {

@@ -153,7 +153,7 @@ pub(super) const TABLES: &[Table] = &[
         ("backup", "", "1 GB"), ("backup", " ×10", "10 GB"),
     ]),
     table("tier", KAFKA, &[("tier", "", "directory store")]),
-    table("tier-upload", Sides(&[("CRC", "ours"), ("SHA-256", "ours signed")]), &[("tier-upload", "", "MinIO")]),
+    table("tier-upload", Sides(&[("CRC", "ours"), ("CRC, no read-back", "ours unread"), ("SHA-256", "ours signed")]), &[("tier-upload", "", "MinIO")]),
     table("tier-bucket", Sides(&[("consumer", "ours"), ("`curl`", "curl")]), &[("tier-bucket", "", "30 ms per request")]),
     table("tier-history", Sides(&[("10 GB", "ours ×10"), ("1 GB", "ours")]), &[("tier-history", "", "three nodes")]),
     table("mirror", Sides(&[("Ottla", "ours"), ("MirrorMaker 2", "mirrormaker")]), &[("mirror", "", "1 GB")]),

@@ -59,13 +59,14 @@ pub(in crate::bench) fn catch_up(bench: &mut Bench) -> Result<Series, String> {
     empty(&dir).map(|()| series)
 }
 
-/// With the CRC that MinIO gets by default, and with the signed SHA-256 of a server that does not check one.
+/// With the CRC that MinIO gets by default, also without the read-back, and with the signed SHA-256 of a server that does not check one.
 pub(in crate::bench) fn upload(bench: &mut Bench) -> Result<Series, String> {
     bench.stop_all();
     let (dir, server) = (bench.fresh_dir("upload")?, format!("127.0.0.1:{}", free_port()?));
     let (minio, endpoint) = (start_minio(&dir.join("minio"), &server)?, format!("http://{server}"));
     let brokers = [
         start_broker(&dir.join("crc"), &endpoint, &[])?,
+        start_broker(&dir.join("unread"), &endpoint, &["ottla.remote.read.back.enable=false"])?,
         start_broker(&dir.join("signed"), &endpoint, &["AWS_UNSIGNED_PAYLOAD=false"])?,
     ];
     let measure = |bench: &mut Bench, at: usize| {
@@ -76,7 +77,7 @@ pub(in crate::bench) fn upload(bench: &mut Bench) -> Result<Series, String> {
         let sample = Sample::from([("cpu_per_gb", (broker.cpu()? - before) / bytes * 1e9)]);
         broker.delete(&topic).map(|()| sample)
     };
-    let series = rounds(bench, &["ours", "ours signed"], |_| false, measure)?;
+    let series = rounds(bench, &["ours", "ours unread", "ours signed"], |_| false, measure)?;
     drop((brokers, minio));
     empty(&dir).map(|()| series)
 }
