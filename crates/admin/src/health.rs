@@ -1,7 +1,7 @@
 //! Finds what is wrong with a cluster: what its brokers report of themselves, and what its metadata shows.
 
 use base::Span;
-use broker::health::NodeFinding;
+use broker::health::{Check, NodeFinding};
 use client::core::{PartitionMetadata, Target};
 use client::{
     Admin, CallError, ClusterDescription, ErrorCode, QuorumDescription, TopicDescription, Transport,
@@ -143,6 +143,12 @@ pub(crate) async fn ask(admin: &Admin, broker: i32, target: Target) -> Described
         report: report_of(broker, response),
         relayed: relayed.map(|all| all.into_iter().map(finding).collect()),
     }
+}
+
+/// Why a broker without replicas still needs its disks, the worst first.
+pub async fn retained_on(admin: &Admin, broker: i32) -> Option<Finding> {
+    let report = ask(admin, broker, Target::Broker(broker)).await.report;
+    report.findings().iter().filter(|finding| finding.check == Check::Retained.name()).min().cloned()
 }
 
 fn report_of(broker: i32, response: Result<DescribeHealthResponse, CallError>) -> Report {

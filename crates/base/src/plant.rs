@@ -243,6 +243,8 @@ bugs! {
     T24 Node "Commit a manifest or a replacement of an object without reading it back.",
     T25 Node "Replace a lost object by one with other batches.",
     T26 Node "Keep a follower out of the ISR until it has deleted records beyond the high watermark.",
+    T27 Node "Delete the files of a former replica without reading their objects back.",
+    T28 Node "Accept an object that the store returns under another one's name.",
 }
 
 #[cfg(feature = "sim")]

@@ -3,6 +3,7 @@
 use crate::connect::{Connect, Done, Failure, block_on};
 use crate::moves;
 use crate::output::{list, note, say, table};
+use admin::health::{Finding, Severity, retained_on};
 use admin::reassignment::{
     Layout, Move, Plan, PlanError, cancel_drain, require_visible_topics, set_cordon, until_uncordoned,
 };
@@ -153,6 +154,9 @@ impl Drain {
                 return Err(Failure::failed(format!("the drain of node {} was cancelled{remedy}", self.id)));
             }
         }
+        if self.wait && layout.serves(self.id) {
+            until_read_back(&admin, self.id, true).await?;
+        }
         let state = if self.wait { "has no replicas" } else { "is being drained" };
         say(&format!("node {} {state}", self.id))
     }
@@ -171,6 +175,26 @@ impl Drain {
     }
 }
 
+/// A drained broker may have the last intact copy of tiered records until it has read their objects back.
+async fn until_read_back(admin: &Admin, id: i32, waits: bool) -> Done {
+    let mut last = String::new();
+    loop {
+        // The broker applies the end of a reassignment a little after the controller.
+        tokio::time::sleep(LOOK_EVERY).await;
+        let Some(Finding { severity, what, remedy, .. }) = retained_on(admin, id).await else {
+            return Ok(());
+        };
+        let text = crate::sql::visible(&format!("node {id} is still needed. {what}. {remedy}")).to_string();
+        if severity == Severity::Fault || !waits {
+            return Err(Failure::failed(text));
+        }
+        if text != last {
+            note(&text);
+        }
+        last = text;
+    }
+}
+
 fn shown(moves: &[Move]) -> String {
     let row = |one: &Move| vec![one.topic.to_string(), one.partition.to_string(), list(&one.then)];
     table(&["topic", "partition", "new replicas"], moves.iter().map(row))
@@ -186,6 +210,9 @@ impl Remove {
         let id = self.id;
         let quorum = admin.describe_quorum().await?;
         self.until_drained(&admin).await?;
+        if admin.describe_cluster().await?.brokers.iter().any(|broker| broker.id == id && !broker.is_fenced) {
+            until_read_back(&admin, id, self.wait && !self.dry_run).await?;
+        }
         let voter = quorum.voters.iter().find(|voter| voter.id == id);
         if self.dry_run {
             let vote = if voter.is_some() { "stop being a voter and " } else { "" };

@@ -2,13 +2,15 @@
 //!
 //! A reader that misses something queues it and waits. One download serves all who wait for it, and outlives their requests.
 
-use crate::failure::{Failure, FailureKind};
+use crate::failed_reads::{FailedRead, FailedReads};
+use crate::failure::Failure;
 use crate::lookup::Lookup;
 use crate::names::Place;
 use crate::request::{Answer, Task};
 use base::{EndOffset, Instant, Span, planted};
 use cluster::tier::{ObjectName, TierPoint};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 
 const IN_FLIGHT_MAX: usize = 40;
 /// How long readers get the error of a failed download before it is tried again.
@@ -16,11 +18,6 @@ const FAILED_FOR: Span = Span::from_secs(1);
 /// How long a download is kept for its reader, although others wait for memory.
 const RESERVED_FOR: Span = Span::from_secs(2);
 const IDLE_MAX: Span = Span::from_secs(15);
-/// How long a failure stays reported that no later download refutes, unless it is the loss of a data object.
-const REPORTED_FOR: Span = Span::from_secs(60);
-/// A lost block is downloaded again after this time, also without a reader.
-const RECHECK_AFTER: Span = Span::from_secs(30);
-const REPORTED_MAX: usize = 256;
 const PREFETCH_MAX: u64 = 32 << 20;
 /// One request gets the prefetched blocks that begin within an aligned range of this size. A store spends more on a request than on a block.
 pub(crate) const RUN_BYTES_MAX: u64 = 4 << 20;
@@ -37,7 +34,7 @@ pub enum Stop {
 }
 
 /// An object, and the position of one of its blocks.
-type Key = (Place, ObjectName, Option<u64>);
+pub(crate) type Key = (Place, ObjectName, Option<u64>);
 
 #[derive(Debug)]
 enum State<W> {
@@ -50,6 +47,7 @@ enum State<W> {
 #[derive(Debug)]
 struct Slot<W> {
     state: State<W>,
+    offsets: Option<Range<EndOffset>>,
     bytes: u64,
     used_at: Instant,
     /// A reader has needed it, so it is not only prefetched.
@@ -82,7 +80,7 @@ pub struct Cache<W> {
     /// The blocks of a run share a request.
     in_flight: BTreeMap<u64, (Vec<Key>, Instant)>,
     streams: BTreeMap<(Place, W), Stream>,
-    failures: BTreeMap<Key, (Failure, Instant)>,
+    failures: FailedReads,
     /// The driver has to call [`Cache::next_download`].
     has_news: bool,
 }
@@ -115,7 +113,7 @@ impl<W: Copy + Ord> Cache<W> {
             prefetched: VecDeque::new(),
             in_flight: BTreeMap::new(),
             streams: BTreeMap::new(),
-            failures: BTreeMap::new(),
+            failures: FailedReads(BTreeMap::new()),
             has_news: false,
         }
     }
@@ -131,6 +129,7 @@ impl<W: Copy + Ord> Cache<W> {
         let (key, bytes) = key_of(place, &task).ok_or(Stop::Failed)?;
         let is_new = !self.slots.contains_key(&key);
         let slot = self.slots.entry(key).or_insert_with(|| Slot {
+            offsets: task.offsets(),
             state: State::Awaited(Some(Box::new(task)), BTreeSet::new()),
             bytes: bytes + SLOT_BYTES,
             used_at: self.now,
@@ -271,18 +270,11 @@ impl<W: Copy + Ord> Cache<W> {
         let state = match result {
             Ok(_) if planted!(T10) && now.since(began) > Span::from_millis(500) => State::Failed,
             Ok(answer) => {
-                self.failures
-                    .retain(|failed, (failure, _)| *failed != key && failure.kind != FailureKind::Store);
+                self.failures.succeeded(key);
                 State::Ready(answer)
             }
             Err(failure) => {
-                if self.failures.len() >= REPORTED_MAX && !self.failures.contains_key(&key) {
-                    self.failures.pop_last();
-                }
-                // An outage does not refute a loss.
-                let known = self.failures.remove(&key).map(|(known, _)| known);
-                let known = known.filter(|known| known.is_loss() && !failure.is_loss());
-                self.failures.insert(key, (known.unwrap_or(failure), now));
+                self.failures.failed(key, FailedRead { failure, offsets: slot.offsets.clone(), at: now });
                 State::Failed
             }
         };
@@ -296,7 +288,7 @@ impl<W: Copy + Ord> Cache<W> {
         waiters
     }
 
-    /// Forgets what is idle, and failures that no longer matter. `point_of` returns the point of a partition on this node.
+    /// Forgets what is idle, and retries what has failed. `point_of` returns the point of a partition on this node.
     pub fn expire(&mut self, now: Instant, point_of: impl Fn(Place) -> Option<TierPoint>) {
         self.now = now;
         let is_over = |_: &Key, slot: &mut Slot<W>| match slot.state {
@@ -306,46 +298,29 @@ impl<W: Copy + Ord> Cache<W> {
         };
         self.used -= self.slots.extract_if(.., is_over).map(|(_, slot)| slot.bytes).sum::<u64>();
         self.streams.retain(|_, stream| now.since(stream.used_at) < IDLE_MAX);
-        self.failures.retain(|(place, name, _), (failure, at)| {
-            let (Some(point), is_recent) = (point_of(*place), now.since(*at) < REPORTED_FOR) else {
-                return false;
-            };
-            match &failure.offsets {
-                _ if failure.kind == FailureKind::Store => is_recent,
-                Some(offsets) => offsets.end > point.start && offsets.start < point.end,
-                None => point.has_records() && point.manifest.is_some_and(|manifest| manifest.name == *name),
-            }
-        });
-        self.recheck_losses(point_of);
-    }
-
-    /// A loss stays reported until its object is back, or a commit has replaced it.
-    fn recheck_losses(&mut self, point_of: impl Fn(Place) -> Option<TierPoint>) {
-        let due = self.failures.iter().filter(|(_, (_, at))| self.now.since(*at) >= RECHECK_AFTER);
-        let due: Vec<_> =
-            due.filter_map(|(key, (failure, _))| Some((*key, failure.offsets.as_ref()?.start))).collect();
-        for (key @ (place, name, _), offset) in due {
+        self.failures.expire(now, &point_of);
+        for (key @ (place, name, _), offset) in self.failures.due(now) {
             let Some(point) = point_of(place) else { continue };
             let mut lookup = Lookup { cache: self, place, point: &point, manifest: None, waiter: None };
             if lookup.retry(name, offset.max(point.start)) == Ok(false) {
-                self.failures.remove(&key);
+                self.failures.0.remove(&key);
             }
         }
     }
 
-    /// The store responds again, so its errors are no longer reported.
+    /// The store responds again.
     pub fn end_outage(&mut self) {
-        self.failures.retain(|_, (failure, _)| failure.kind != FailureKind::Store);
+        self.failures.end_outage();
     }
 
     /// After a failback or a recovery, the offsets of a partition may be in other objects.
     pub fn forget_failures(&mut self, place: Place) {
-        self.failures.retain(|key, _| key.0 != place);
+        self.failures.0.retain(|key, _| key.0 != place);
     }
 
     /// The downloads that have failed.
     pub fn failures(&self) -> impl Iterator<Item = (Place, &Failure)> {
-        self.failures.iter().map(|(key, (failure, _))| (key.0, failure))
+        self.failures.0.iter().map(|(key, read)| (key.0, &read.failure))
     }
 
     /// When the oldest download in flight began.

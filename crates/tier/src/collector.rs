@@ -43,6 +43,8 @@ pub(crate) struct Collector {
     pub(crate) lost: Vec<Failure>,
     /// The committed manifest is missing or corrupt.
     pub(crate) lost_manifest: Option<Failure>,
+    /// The store has listed a data object, and refused to return it.
+    pub(crate) unreadable: Option<Failure>,
     /// When the last sweep that found all objects began.
     pub(crate) complete_at: Option<Instant>,
     /// The manifest is lost, or there are orphans above the mark, which the next commit raises.
@@ -86,7 +88,8 @@ impl Collector {
         if !self.line.is_free(now) {
             return;
         }
-        let limit = if self.lost.is_empty() { SWEEP_PAUSE_MAX } else { RECHECK_AFTER };
+        let limit =
+            if self.lost.is_empty() && self.unreadable.is_none() { SWEEP_PAUSE_MAX } else { RECHECK_AFTER };
         let is_due = self.swept_at.is_none_or(|at| now.since(at) >= settings.sweep_interval.min(limit));
         if self.sweep.is_none() && is_due && !planted!(T6) {
             (self.sweep, self.swept_at) = (Some(Sweep::new(manifest.clone(), now)), Some(now));
@@ -129,7 +132,7 @@ impl Collector {
         if !garbage.is_empty() {
             self.garbage.push_front((now + delay, garbage));
         }
-        self.lost = sweep.lost;
+        (self.lost, self.unreadable) = (sweep.lost, sweep.unreadable);
         self.lost.retain(|lost| !queued.contains(&lost.detail));
         self.lost_manifest = sweep.lost_manifest.filter(|_| latest.name == manifest.name);
         self.wants_commit |= self.lost_manifest.is_some();

@@ -10,12 +10,32 @@ use crate::manifest::{Entry, Manifest, Tail, after};
 use crate::request::{Answer, Task};
 use crate::situation::{Facts, Situation};
 use base::{EndOffset, Instant, planted};
+use cluster::tier::TierPoint;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// The most objects that are checked for one deletion.
 const CHECKED_MAX: usize = 256;
 const CHECKED_BYTES_MAX: u64 = 1 << 30;
+
+/// What is to be deleted. The offsets are those of [`Facts`].
+pub(crate) struct Goal<'a> {
+    pub(crate) point: Option<&'a TierPoint>,
+    pub(crate) log_start: EndOffset,
+    pub(crate) local_start: EndOffset,
+    pub(crate) droppable_to: EndOffset,
+    pub(crate) tier_end: EndOffset,
+    pub(crate) must_restart: bool,
+    pub(crate) reads_back: bool,
+}
+
+impl<'a> Goal<'a> {
+    pub(crate) const fn of(situation: &Situation<'a>) -> Self {
+        let Facts { log_start, local_start, droppable_to, tier_end, must_restart, .. } = *situation.facts;
+        let (point, reads_back) = (situation.point, situation.settings.reads_back);
+        Self { point, log_start, local_start, droppable_to, tier_end, must_restart, reads_back }
+    }
+}
 
 /// What has been found so far.
 #[derive(Debug, Default)]
@@ -39,10 +59,10 @@ struct Check {
 }
 
 impl Check {
-    fn next(&self, facts: &Facts) -> Action {
+    fn next(&self, goal: &Goal<'_>) -> Action {
         match self.tasks.front() {
             Some(task) => Action::Request(Asker::Keeper, task.clone()),
-            None => Action::Drop(self.to.min(facts.droppable_to), self.manifest.clone()),
+            None => Action::Drop(self.to.min(goal.droppable_to), self.manifest.clone()),
         }
     }
 }
@@ -57,69 +77,64 @@ pub(crate) struct Keeper {
 }
 
 impl Keeper {
-    pub(crate) fn step(&mut self, situation: &Situation<'_>, out: &mut Outbox<'_>) {
-        let Situation { facts, point, now, .. } = situation;
-        if !self.line.is_free(now.mono) {
+    pub(crate) fn step(&mut self, goal: &Goal<'_>, now: Instant, out: &mut Outbox<'_>) {
+        let point = goal.point;
+        if !self.line.is_free(now) {
             return;
         }
         let stored = point.filter(|point| point.has_records() && !point.is_unverified);
-        if facts.must_restart && point.is_none_or(|point| !point.has_records()) {
+        if goal.must_restart && point.is_none_or(|point| !point.has_records()) {
             return out.start(
                 &mut self.line,
-                Action::Restart(Tail::at(point.map_or(facts.tier_end, |point| point.end))),
+                Action::Restart(Tail::at(point.map_or(goal.tier_end, |point| point.end))),
             );
         }
-        let is_wanted = facts.must_restart || facts.droppable_to > facts.local_start;
+        let is_wanted = goal.must_restart || goal.droppable_to > goal.local_start;
         let Some(name) = stored.and_then(|point| point.manifest).filter(|_| is_wanted) else {
             self.stage = Stage::Nothing;
             return self.line.succeed();
         };
         let request = |task| Action::Request(Asker::Keeper, task);
         let action = match &self.stage {
-            _ if planted!(T12) && !facts.must_restart => Action::Drop(facts.droppable_to, Arc::default()),
+            _ if planted!(T12) && !goal.must_restart => Action::Drop(goal.droppable_to, Arc::default()),
             Stage::Nothing => request(Task::ReadMarker),
             Stage::Marker => request(Task::ReadManifest(name)),
-            Stage::Manifest(manifest) if facts.must_restart => Action::Restart(manifest.tail.clone()),
-            Stage::Objects(_) if facts.must_restart => {
+            Stage::Manifest(manifest) if goal.must_restart => Action::Restart(manifest.tail.clone()),
+            Stage::Objects(_) if goal.must_restart => {
                 self.stage = Stage::Nothing;
                 request(Task::ReadMarker)
             }
             Stage::Manifest(manifest) => {
-                match after(&manifest.pages, facts.local_start.max(facts.log_start)).first() {
+                match after(&manifest.pages, goal.local_start.max(goal.log_start)).first() {
                     Some(page) => request(Task::ReadPage(*page)),
-                    None => self.check(manifest.clone(), &manifest.clone().entries, situation),
+                    None => self.check(manifest.clone(), &manifest.clone().entries, goal),
                 }
             }
-            Stage::Page(manifest, entries) => self.check(manifest.clone(), &entries.clone(), situation),
-            Stage::Objects(check) => check.next(facts),
+            Stage::Page(manifest, entries) => self.check(manifest.clone(), &entries.clone(), goal),
+            Stage::Objects(check) => check.next(goal),
         };
         out.start(&mut self.line, action);
     }
 
-    fn check(
-        &mut self,
-        manifest: Arc<Manifest>,
-        entries: &[Entry],
-        Situation { facts, settings, .. }: &Situation<'_>,
-    ) -> Action {
-        let (from, mut bytes) = (facts.local_start.max(facts.log_start).max(manifest.start), 0);
+    fn check(&mut self, manifest: Arc<Manifest>, entries: &[Entry], goal: &Goal<'_>) -> Action {
+        let (from, mut bytes) = (goal.local_start.max(goal.log_start).max(manifest.start), 0);
         let is_needed = |entry: &Entry| {
             let has_room = bytes < CHECKED_BYTES_MAX;
             bytes += entry.bytes;
-            has_room && entry.first < facts.droppable_to
+            has_room && entry.first < goal.droppable_to
         };
         let count = self.passed.map_or(CHECKED_MAX, |passed| passed.max(1));
         let needed: Vec<_> = after(entries, from).iter().copied().take_while(is_needed).take(count).collect();
-        let to = needed.last().map_or(facts.local_start, |last| last.end);
-        let tasks = if settings.reads_back && !planted!(T23) {
-            Task::read_backs(&needed).collect()
+        let to = needed.last().map_or(goal.local_start, |last| last.end);
+        // Consumers need range requests, and a store reports the size of an archived object too.
+        let mut tasks = VecDeque::from_iter(needed.first().copied().map(Task::ReadFooter));
+        if goal.reads_back && !planted!(T23) {
+            tasks.extend(Task::read_backs(&needed));
         } else {
-            // A store reports the size of an archived object, but does not return it.
-            let footer = needed.first().copied().map(Task::ReadFooter);
-            [Task::CheckSizes(needed)].into_iter().chain(footer).collect()
-        };
+            tasks.push_back(Task::CheckSizes(needed));
+        }
         let check = Check { manifest, to, tasks, passed: 0 };
-        let action = check.next(facts);
+        let action = check.next(goal);
         self.stage = Stage::Objects(check);
         action
     }

@@ -1,5 +1,6 @@
 //! A data object: Kafka's batches unchanged, and a footer with its blocks and aborted transactions.
 
+use crate::fingerprint::Fingerprint;
 use crate::manifest::{Entry, sealed, unsealed};
 use base::{EndOffset, LastOffset, ProducerId, Timestamp};
 use bytes::Bytes;
@@ -44,6 +45,7 @@ pub struct Object {
     entry: Entry,
     batches: Bytes,
     footer: Bytes,
+    pub(crate) fingerprint: Fingerprint,
 }
 
 /// The checked content of a data object.
@@ -70,7 +72,8 @@ impl Footer {
     pub(crate) fn decode(content: &Bytes, entry: &Entry) -> Option<Self> {
         let footer: Self = unsealed(FOOTER_MAGIC, content)?;
         let last = footer.blocks.last()?;
-        ((last.end, last.range().end) == (entry.end, entry.bytes)).then_some(footer)
+        let has_extent = (last.end, last.range().end) == (entry.end, entry.bytes);
+        (has_extent && Fingerprint::of_footer(content).matches(entry.name)).then_some(footer)
     }
 
     pub(crate) fn aborted(&self) -> impl Iterator<Item = AbortedTransaction> {
@@ -133,7 +136,7 @@ impl Object {
             youngest,
             settled_to: EndOffset::ZERO,
         };
-        Some(Self { entry, batches, footer })
+        Some(Self { entry, batches, fingerprint: Fingerprint::of_footer(&footer), footer })
     }
 
     /// Its entry in a manifest, without a name.

@@ -3,7 +3,7 @@
 use crate::action::{Action, Asker, Built, Outbox};
 use crate::compaction_step::CompactionDone;
 use crate::failure::Failure;
-use crate::keeper::Keeper;
+use crate::keeper::{Goal, Keeper};
 use crate::names::Place;
 use crate::request::Answer;
 use crate::settler::Settler;
@@ -33,7 +33,7 @@ impl Partition {
     /// Does what is due.
     pub fn step(&mut self, situation: &Situation<'_>) -> Vec<Action> {
         let mut actions = Vec::new();
-        self.keeper.step(situation, &mut Outbox(&mut actions));
+        self.keeper.step(&Goal::of(situation), situation.now.mono, &mut Outbox(&mut actions));
         self.settler.step(situation, &mut Outbox(&mut actions));
         if let Some(writer) = &mut self.writer {
             writer.reuploads.of_keeper.clone_from(&self.keeper.line.failure);

@@ -2,6 +2,7 @@
 
 use crate::catalog::Catalog;
 use crate::failure::{Failure, FailureKind};
+use crate::fingerprint::Fingerprint;
 use crate::manifest::{Entry, Manifest, sealed, unsealed};
 use crate::names::{CATALOG, MANIFESTS, MARKER, Place, tier_folder};
 use crate::object::{Block, Downloaded, Footer, Object, part};
@@ -148,7 +149,7 @@ impl Task {
     }
 
     /// The offsets that a read is about.
-    fn offsets(&self) -> Option<Range<EndOffset>> {
+    pub(crate) fn offsets(&self) -> Option<Range<EndOffset>> {
         if let Self::ReadBlocks(_, blocks) = self {
             return Some(blocks.first()?.first..blocks.last()?.end);
         }
@@ -264,7 +265,8 @@ impl Request {
             }
             Task::ReadPage(page) => {
                 let entries: Vec<Entry> = unsealed(PAGE_MAGIC, &content)?;
-                (entries.last()?.end == page.end).then(|| Answer::Page(Arc::new(entries)))
+                (entries.last()?.end == page.end && Fingerprint::of_page(&entries).matches(page.name))
+                    .then(|| Answer::Page(Arc::new(entries)))
             }
             Task::ReadFooter(entry) => {
                 Footer::decode(&content, entry).map(|footer| Answer::Footer(Arc::new(footer)))

@@ -1,6 +1,6 @@
 //! Compares a partition's folder with a committed manifest, to find orphans and lost objects.
 //!
-//! It reads the manifest and its pages, but only the sizes of data objects.
+//! It reads the manifest and its pages, but of the data objects only their sizes and one footer.
 
 use crate::failure::Failure;
 use crate::manifest::{Entry, Manifest, after};
@@ -15,6 +15,8 @@ enum Stage {
     Listing,
     /// The page with this index is read, or after the last one the manifest.
     Reading(usize),
+    /// The footer of the oldest data object is read, as a consumer would. A store also lists archived objects.
+    Sampling(Entry),
     /// An unmounted share lacks every object, and has lost none.
     FindingMarker,
     Finished,
@@ -23,6 +25,7 @@ enum Stage {
 #[derive(Debug)]
 pub(crate) struct Sweep {
     stage: Stage,
+    oldest: Option<Entry>,
     pub(crate) began: Instant,
     /// It was committed before the listing began.
     pub(crate) manifest: Arc<Manifest>,
@@ -31,6 +34,8 @@ pub(crate) struct Sweep {
     /// Data objects that are missing or have another size, by offset.
     pub(crate) lost: Vec<Failure>,
     pub(crate) lost_manifest: Option<Failure>,
+    /// The store has refused the sample.
+    pub(crate) unreadable: Option<Failure>,
 }
 
 impl Sweep {
@@ -42,6 +47,8 @@ impl Sweep {
             rest: BTreeMap::new(),
             lost: Vec::new(),
             lost_manifest: None,
+            oldest: None,
+            unreadable: None,
         }
     }
 
@@ -53,6 +60,7 @@ impl Sweep {
             Stage::Reading(at) => {
                 self.manifest.pages.get(at).copied().map(Task::ReadPage).or(own.map(Task::ReadManifest))
             }
+            Stage::Sampling(entry) => Some(Task::ReadFooter(entry)),
             Stage::FindingMarker => Some(Task::ReadMarker),
             Stage::Finished => None,
         }
@@ -71,13 +79,21 @@ impl Sweep {
                 self.reach(place, &entries);
                 Stage::Reading(at + 1)
             }
+            (Stage::Sampling(_), Err(failure)) if failure.is_loss() => {
+                self.lost.push(failure);
+                Stage::FindingMarker
+            }
+            (Stage::Sampling(_), result) => {
+                self.unreadable = result.err();
+                Stage::Finished
+            }
             (_, Err(failure)) if !failure.is_loss() || failure.offsets.is_some() => return Err(failure),
             (Stage::FindingMarker, _) => Stage::Finished,
             (_, result) => {
                 self.reach(place, &manifest.entries);
                 self.lost_manifest = result.err();
                 if self.lost.is_empty() && self.lost_manifest.is_none() {
-                    Stage::Finished
+                    self.oldest.map_or(Stage::Finished, Stage::Sampling)
                 } else {
                     Stage::FindingMarker
                 }
@@ -88,6 +104,7 @@ impl Sweep {
 
     fn reach(&mut self, place: Place, entries: &[Entry]) {
         for entry in after(entries, self.manifest.start) {
+            self.oldest.get_or_insert(*entry);
             self.lost.extend(Failure::of_size(place, entry, self.rest.remove(&place.data(entry.name))));
         }
     }

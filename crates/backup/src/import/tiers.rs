@@ -309,6 +309,10 @@ impl Tiers {
         }
         entries.extend(&manifest.entries);
         entries.retain(|entry: &Entry| entry.end > manifest.start);
+        // Consumers need range requests. A loss of this object is reported below.
+        if let Some(first) = entries.first() {
+            let _footer = self.ask(place, Task::ReadFooter(*first)).await?;
+        }
         let (start, end) = (manifest.start.0, manifest.tail.end.0.max(manifest.start.0));
         let leader_epoch = manifest.tail.epochs.last().map_or(0, |(epoch, _)| epoch.0);
         let mut content = Partition { start, end, leader_epoch, ..Partition::default() };

@@ -47,6 +47,8 @@ pub enum Check {
     Traffic,
     /// Its tiered partitions reach their store.
     Tier,
+    /// The store has the records of its former replicas.
+    Retained,
 }
 
 /// Something that is wrong.
@@ -75,7 +77,7 @@ pub struct Health {
 
 impl Check {
     /// All of them.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 19] = [
         Self::Quorum,
         Self::Isolation,
         Self::Flush,
@@ -94,6 +96,7 @@ impl Check {
         Self::Limits,
         Self::Traffic,
         Self::Tier,
+        Self::Retained,
     ];
 
     /// Its name in responses and metrics.

@@ -19,6 +19,7 @@ pub(super) fn warn_of_lost_records(
 ) {
     // A follower starts over only if the leader has deleted its records.
     let (Truncation::To(end), Some(own)) = (truncation, replica.follower_position(leader)) else { return };
+    let end = replica.truncation_discards_uploads(truncation).unwrap_or(end);
     let lost = end.max(own.log_start).max(leader_start).0..own.high_watermark.0;
     if !lost.is_empty() {
         hit!(committed_records_truncated);
@@ -43,6 +44,10 @@ pub(super) fn truncate_or_copy_again(
 ) -> bool {
     if replica.needs_new_copy(truncation) {
         fx.send(StorageMail::CopyAgain(replica, epoch));
+        return false;
+    }
+    if replica.truncation_discards_uploads(truncation).is_some() {
+        fx.send(StorageMail::StartOver(replica, epoch));
         return false;
     }
     fx.jobs.push(Job::Truncate { replica, epoch, truncation, now });

@@ -66,6 +66,11 @@ impl Storage {
             {
                 discard.fate = Fate::Trash(deletion.clone());
             }
+            if matches!(discard.fate, Fate::Remove)
+                && self.has_uploads((discard.topic, discard.name.partition()))
+            {
+                discard.fate = Fate::Retain;
+            }
             self.local.removals += 1;
             fx.jobs.push(Job::Discard(discard));
         }
@@ -223,6 +228,7 @@ impl Storage {
         self.purge.is_running = false;
         fx.log.extend(purged.lines);
         self.remove_files(purged.postponed, fx);
+        self.remove_or_retain(purged.replaced, fx);
     }
 }
 

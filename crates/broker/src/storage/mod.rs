@@ -104,6 +104,7 @@ impl OwnerLoop for Storage {
             self.apply_retention(now, fx);
             self.maintain_partitions(now, fx);
             self.scrub_when_due(now, fx);
+            self.adopt_retained(now.mono, fx);
             self.drive_tiers(now, fx);
         }
         if self.is_serving {
@@ -165,6 +166,7 @@ impl Storage {
             // Maintenance runs after every input.
             StorageMail::MaintenanceDue => {}
             StorageMail::ReadFailed(replica) => self.scrubber.suspect(replica, now),
+            StorageMail::StartOver(replica, epoch) => self.retain_follower(&replica, epoch, now, fx),
             StorageMail::Reopen(replica) => self.reopen(&replica, Fate::Reopen, now, fx),
             StorageMail::CopyAgain(replica, epoch) => self.copy_again(&replica, epoch, now, fx),
             StorageMail::Damaged(replica) => self.damaged(&replica, fx),

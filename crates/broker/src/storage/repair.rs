@@ -192,7 +192,7 @@ impl Storage {
         let (directories, mut removals) = (&self.shared.directories, Vec::new());
         let state = |(topic, index)| self.image.topic_by_id(topic).and_then(|topic| topic.partition(index));
         // A replica that has caught up is in the ISR with its leader. One that is alone there may have had an unclean election.
-        for removal in directories
+        for (_, removal) in directories
             .take_replaced(|key, _| state(key).is_some_and(|state| state.isr == [own] && !planted!(A24)))
         {
             let finding = Finding::warning(
@@ -206,10 +206,11 @@ impl Storage {
             self.shared.health.note_loss(Check::Damage, removal.path().to_owned(), finding);
             removals.push(removal.set_aside_instead());
         }
-        removals.extend(directories.take_replaced(|key, _| {
+        let unneeded = directories.take_replaced(|key, _| {
             state(key).is_none_or(|state| state.isr.contains(&own) || !state.is_on(own))
-        }));
+        });
         self.remove_files(removals, fx);
+        self.remove_or_retain(unneeded, fx);
     }
 
     /// The controller has processed the report. Its decisions arrive as metadata.

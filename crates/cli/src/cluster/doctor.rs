@@ -39,7 +39,9 @@ impl Doctor {
             false => findings.iter().map(text).collect::<Vec<_>>().join("\n"),
         };
         show(self.output, text, || findings.iter().map(json).collect())?;
-        let has_tier_fault = findings.iter().any(|it| it.check == "tier" && it.severity == Severity::Fault);
+        let has_tier_fault = findings
+            .iter()
+            .any(|it| ["tier", "retained"].contains(&&*it.check) && it.severity == Severity::Fault);
         if let Some(age) = sweep_age.filter(|_| !has_tier_fault) {
             note(&tier_coverage(age));
         }

@@ -3,8 +3,8 @@
 use super::Hold;
 use crate::effects::Effects;
 use crate::role::Role;
-use crate::{Inner, Replica};
-use base::{EndOffset, Now, Span, hit};
+use crate::{Inner, Replica, Truncation};
+use base::{EndOffset, Now, Span, hit, planted};
 use cluster::partition::Follower;
 use seglog::OpenLogError;
 use seglog::disk::DiskError;
@@ -44,6 +44,24 @@ impl Replica {
         segments
             .map_or(Ok(()), |segments| self.delete_segments_after(segments, Span::ZERO))
             .map(|()| is_repaired)
+    }
+
+    /// Whether the log has to start over, and has records that are not deleted.
+    #[must_use]
+    pub fn restart_discards_records(&self) -> bool {
+        let mut inner = self.inner();
+        inner.log.end() > inner.log.start().max(inner.log_start().offset()) && inner.must_restart()
+    }
+
+    /// The tier end, if a truncation empties a log that has uploaded records. A leader asks for that when it has
+    /// no local records whose epochs it could compare (A25).
+    #[must_use]
+    pub fn truncation_discards_uploads(&self, truncation: Truncation) -> Option<EndOffset> {
+        let inner = self.inner();
+        let (point, start) = (inner.point()?, inner.log.start());
+        let empties = matches!(truncation, Truncation::To(end) if end <= start);
+        (empties && start.max(point.start) < inner.log.end().min(point.end) && !planted!(T27))
+            .then_some(point.end)
     }
 
     /// Starts the log over at the tier end, if it still has to. Waits for the disk with the lock held.

@@ -11,6 +11,7 @@ mod journal;
 mod partition;
 mod points;
 mod reserve;
+mod retained;
 mod retired;
 mod round;
 mod settle;

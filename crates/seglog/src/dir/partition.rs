@@ -98,14 +98,22 @@ impl LogDir {
     /// # Errors
     /// As the disk.
     pub fn replaced_partitions(self: &Arc<Self>) -> Result<Vec<(PartitionKey, RemoveDirJob)>, DiskError> {
+        self.marked_partitions(REPLACED)
+    }
+
+    pub(super) fn marked_partitions(
+        self: &Arc<Self>,
+        ending: &str,
+    ) -> Result<Vec<(PartitionKey, RemoveDirJob)>, DiskError> {
         let key_of = |path: &str| {
-            parse_replaced(path).map(|(name, topic)| PartitionKey { topic, partition: name.partition() })
+            parse_marked(path, ending)
+                .map(|(name, topic)| PartitionKey { topic, partition: name.partition() })
         };
         let dirs = self.disk.list("")?.into_iter().filter(|entry| entry.is_dir);
         Ok(dirs.filter_map(|entry| Some((key_of(&entry.name)?, self.removal(entry.name)))).collect())
     }
 
-    fn take_away(
+    pub(super) fn take_away(
         self: &Arc<Self>,
         name: &PartitionName,
         topic: TopicId,
@@ -227,8 +235,8 @@ pub(crate) fn marked_name(name: &str, topic: TopicId, ending: &str) -> String {
     format!("{}{ending}", &stem[..stem.floor_char_boundary(NAME_BYTES_MAX.saturating_sub(ending.len()))])
 }
 
-fn parse_replaced(path: &str) -> Option<(PartitionName, TopicId)> {
-    let mut parts = path.strip_suffix(REPLACED)?.rsplitn(3, '.').skip(1);
+fn parse_marked(path: &str, ending: &str) -> Option<(PartitionName, TopicId)> {
+    let mut parts = path.strip_suffix(ending)?.rsplitn(3, '.').skip(1);
     let topic = TopicId(base::Uuid(hex::decode(parts.next()?).ok()?.try_into().ok()?));
     Some((PartitionName::parse(parts.next()?)?, topic))
 }
@@ -257,7 +265,7 @@ impl RemoveDirJob {
     /// # Errors
     /// As the disk. What stays is found by [`LogDir::deleted_partitions`].
     pub fn run(&self) -> Result<(), DiskError> {
-        if let Some((name, topic)) = parse_replaced(&self.path).filter(|_| self.sets_aside) {
+        if let Some((name, topic)) = parse_marked(&self.path, REPLACED).filter(|_| self.sets_aside) {
             if self.dir.has_dir(&self.path)? {
                 self.dir.rename_marked(&self.path, (&name.to_string(), topic), STRAY)?;
             }

@@ -2,6 +2,7 @@
 
 use super::Pages;
 use crate::collector::Garbage;
+use crate::fingerprint::Fingerprint;
 use crate::manifest::{Entry, Manifest, Tail, after};
 use crate::names::Place;
 use crate::request::Task;
@@ -71,7 +72,7 @@ pub(super) fn compose(
     for chunk in paged.chunks(size) {
         let same = old.pages.iter().find(|page| pages.get(&page.name).is_some_and(|known| **known == chunk));
         full.extend(same.copied().or_else(|| {
-            let name = next_name();
+            let name = Fingerprint::of_page(chunk).stamp(next_name());
             let page = Entry::of_page(name, chunk)?;
             writes.push_back([Task::WritePage(name, Arc::new(chunk.to_vec())), Task::ReadPage(page)]);
             Some(page)

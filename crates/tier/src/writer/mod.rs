@@ -9,6 +9,7 @@ use crate::action::{Action, Asker, Outbox};
 use crate::cleaner::Cleaner;
 use crate::collector::Collector;
 use crate::failure::{Failure, FailureKind};
+use crate::fingerprint::FIRST_SEQUENCE;
 use crate::line::Line;
 use crate::manifest::{Entry, Manifest, after};
 use crate::names::{Place, parse_manifest_path};
@@ -102,8 +103,14 @@ impl Writer {
             [&self.line, &self.pager, &self.collector.line, &self.cleaner.line].map(|line| &line.failure);
         // After the loss of a store, the data objects tell more than the manifest.
         let manifest = self.collector.lost_manifest.as_ref().filter(|_| self.collector.lost.is_empty());
-        let others =
-            [remote.first(), remote.last(), local.first(), manifest, self.reuploads.failure.as_ref()];
+        let others = [
+            remote.first(),
+            remote.last(),
+            local.first(),
+            manifest,
+            self.collector.unreadable.as_ref(),
+            self.reuploads.failure.as_ref(),
+        ];
         lines.into_iter().flatten().chain(others.into_iter().flatten())
     }
 
@@ -327,7 +334,7 @@ impl Writer {
             true => ObjectName { term: 1, sequence: self.sequence, random: 0 },
             false => ObjectName {
                 term: self.term.unwrap_or_default(),
-                sequence: self.sequence,
+                sequence: FIRST_SEQUENCE + self.sequence,
                 random: self.rng.next_u64(),
             },
         }

@@ -216,7 +216,7 @@ impl Writer {
     }
 
     fn add_upload(&mut self, mut upload: Upload, object: Object) -> Option<Action> {
-        let name = self.next_name();
+        let name = object.fingerprint.stamp(self.next_name());
         upload.entry.name = name;
         self.round.as_mut()?.uploads.push(upload);
         Some(Action::Request(Asker::Upload(name), Task::WriteObject(name, object)))

@@ -4,6 +4,7 @@ mod catalog;
 mod opening;
 mod placing;
 mod replaced;
+mod retained;
 mod saved;
 mod trash;
 
@@ -40,6 +41,7 @@ pub struct Directories {
     catalog: Saved<Catalog>,
     trash: Saved<Trash>,
     replaced: Mutex<Vec<(Key, RemoveDirJob)>>,
+    retained: Mutex<Vec<(Key, RemoveDirJob)>>,
     /// The replica that is being copied, the bytes of its copy, and the offset that this has reached.
     copying: Mutex<Option<(Key, u64, EndOffset)>>,
 }

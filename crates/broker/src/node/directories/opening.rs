@@ -151,11 +151,18 @@ impl Directories {
         for disk in more {
             all.push(disk.open(boot, &DirIdentity { directory_id: rng.uuid(), ..own.clone() }, &all)?);
         }
-        let mut directories =
-            Self { all, catalog, trash, replaced: Mutex::default(), copying: Mutex::default() };
+        let mut directories = Self {
+            all,
+            catalog,
+            trash,
+            replaced: Mutex::default(),
+            retained: Mutex::default(),
+            copying: Mutex::default(),
+        };
         let misses_a_disk = directories.misses_a_disk();
         directories.all[1..].iter_mut().for_each(|directory| directory.mark_replacement(misses_a_disk));
         directories.find_replaced();
+        directories.find_retained();
         Ok(directories)
     }
 }

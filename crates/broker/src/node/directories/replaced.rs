@@ -38,11 +38,7 @@ impl Directories {
     }
 
     /// Gives some of them up.
-    pub(crate) fn take_replaced(&self, is_due: impl Fn(Key, &LogDir) -> bool) -> Vec<RemoveDirJob> {
-        let mut replaced = self.replaced();
-        replaced
-            .extract_if(.., |(key, removal)| is_due(*key, removal.dir()))
-            .map(|(_, removal)| removal)
-            .collect()
+    pub(crate) fn take_replaced(&self, is_due: impl Fn(Key, &LogDir) -> bool) -> Vec<(Key, RemoveDirJob)> {
+        self.replaced().extract_if(.., |(key, removal)| is_due(*key, removal.dir())).collect()
     }
 }

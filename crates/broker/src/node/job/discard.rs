@@ -37,6 +37,10 @@ pub(crate) enum Fate {
     Trash(Arc<Deletion>),
     /// They are damaged, and stay until the new copy is in sync.
     Replace,
+    /// They stay until their objects have been read back from the store.
+    Retain,
+    /// The same, and the partition is opened anew with an empty log.
+    StartOver,
     /// They are renamed for the operator.
     SetAside,
 }
@@ -65,6 +69,8 @@ impl Discard {
             Fate::Remove => directories.take_away(place, None, end),
             Fate::Trash(deletion) => directories.take_away(place, Some(deletion), end),
             Fate::Replace => directories.replace(place),
+            Fate::Retain => directories.retain(place).map(|()| None),
+            Fate::StartOver => directories.start_over(place).map(|()| None),
             Fate::SetAside => dir.set_aside(&self.name.to_string(), self.topic).map(|()| None),
         };
         let outcome = outcome.or_else(|error| {

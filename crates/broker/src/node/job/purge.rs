@@ -1,6 +1,6 @@
 //! Removes the files of deleted segments and topics when their delay is over, or their disk is short of space.
 
-use crate::node::directories::Directories;
+use crate::node::directories::{Directories, Key};
 use crate::node::effects::{Level, LogLine};
 use base::Now;
 use seglog::dir::RemoveDirJob;
@@ -12,6 +12,8 @@ pub struct Purged {
     pub(crate) lines: Vec<LogLine>,
     /// Removals that lacked a resource, such as a descriptor.
     pub(crate) postponed: Vec<RemoveDirJob>,
+    /// The former files of replicas that are being copied again, whose space is needed.
+    pub(crate) replaced: Vec<(Key, RemoveDirJob)>,
 }
 
 impl Purged {
@@ -32,10 +34,10 @@ fn left(error: DiskError) -> LogLine {
 pub(super) fn run(directories: &Directories, now: Now) -> Purged {
     let mut purged = Purged::default();
     purged.lines.extend(directories.online().filter_map(|dir| dir.purge_segments(now.mono).err()).map(left));
-    for removal in directories.take_replaced(|_, dir| dir.is_short_of_space()) {
+    for (key, removal) in directories.take_replaced(|_, dir| dir.is_short_of_space()) {
         let text = format!("{} is removed early, because the disk is short of space", removal.path());
         purged.lines.push(LogLine { level: Level::Warn, text });
-        purged.remove(removal);
+        purged.replaced.push((key, removal));
     }
     while let Some((topic, removals)) = directories.expire_one(now.wall) {
         if topic.expires_at_ms > now.wall.0 && !removals.is_empty() {

@@ -5,6 +5,7 @@ use base::{EndOffset, Now};
 use cluster::load::Room;
 use replica::{Hold, Pressure, Replica, UploadError};
 use seglog::OpenLogError;
+use seglog::dir::RemoveDirJob;
 use seglog::disk::DiskError;
 use std::ops::Range;
 use std::sync::Arc;
@@ -21,7 +22,9 @@ pub(crate) type Addressee = (Key, u64);
 pub enum TierJob {
     /// Look at the logs of replicas, whose disks are to keep this percentage free.
     Survey(Vec<(Addressee, Arc<Replica>)>, u64, Now),
-    /// Work for the machine of one.
+    /// Find the offsets of a retained log.
+    Measure(Addressee, RemoveDirJob),
+    /// Work for the machine of a replica.
     Of(Addressee, Arc<Replica>, TierWork, Now),
 }
 
@@ -43,6 +46,8 @@ pub enum TierWork {
 pub enum TierDone {
     /// What was found, and the room of the fullest disk with a tiered replica.
     Surveyed(Vec<(Addressee, Facts, Option<Hold>)>, Option<Room>),
+    /// Of [`TierJob::Measure`].
+    Measured(Addressee, Range<EndOffset>),
     /// Of [`TierJob::Of`].
     Of(Addressee, Arc<Replica>, Box<TierOutcome>),
 }
@@ -65,6 +70,10 @@ impl TierJob {
         let (addressee, replica, work, now) = match self {
             Self::Survey(replicas, free_percent, now) => {
                 return survey(&replicas, directories, free_percent, now);
+            }
+            Self::Measure(addressee, files) => {
+                let any = EndOffset::ZERO..EndOffset(i64::MAX);
+                return TierDone::Measured(addressee, files.offsets().unwrap_or(any));
             }
             Self::Of(addressee, replica, work, now) => (addressee, replica, work, now),
         };

@@ -183,6 +183,8 @@ pub enum StorageMail {
     Reopen(Arc<Replica>),
     /// A follower has to start over with an empty log, unless this leader epoch is over.
     CopyAgain(Arc<Replica>, base::LeaderEpoch),
+    /// The same for one whose leader cannot compare their logs, and whose records are uploaded.
+    StartOver(Arc<Replica>, base::LeaderEpoch),
     /// A follower has to be replaced like a damaged one, because only it or its leader has the gaps of a repair.
     Repaired(Arc<Replica>),
     /// A reader found a damaged batch.

@@ -74,7 +74,7 @@ fn a_lost_manifest_is_reported_until_its_records_are_deleted() {
     site.restart(1);
     assert_eq!(site.read_all(), Err(ErrorCode::KafkaStorageError));
     site.run(20_000);
-    assert!(site.findings(1).contains("before the tier end"), "{}", site.findings(1));
+    assert!(site.findings(1).contains(&format!("before offset {end} ")), "{}", site.findings(1));
     site.trim(end);
     site.run(20_000);
     assert_eq!(site.findings(1), "[]");
@@ -92,7 +92,7 @@ fn an_empty_store_is_not_taken_for_a_lost_object_and_can_be_marked_again() {
     site.restart(1);
     site.store.objects.0.insert(marker.unwrap(), bytes::Bytes::new());
     site.stream(10).run(70_000);
-    assert!(site.findings(1).contains("before the tier end"), "{}", site.findings(1));
+    assert!(site.findings(1).contains(&format!("before offset {end} ")), "{}", site.findings(1));
     site.trim(end);
     site.run(70_000);
     assert!(site.usage(1).local_start > end);
@@ -204,12 +204,16 @@ fn a_corrupt_batch_is_served_from_the_store_before_its_segment_is_deleted() {
 fn a_follower_joins_a_restarted_leader_whose_high_watermark_is_below_the_log_start() {
     let mut site = tiered(3, &[2, 3], &format!("{TIERED} min.insync.replicas=2"));
     site.fill(10, 230);
-    let (end, before) = (10, [2, 3].map(|id| site.disk(id).crash_clone(&mut base::Rng::new(0), 100)));
-    site.trim(end);
-    for (id, disk) in [2, 3].into_iter().zip(before) {
-        site.kill(id, 100);
-        site.replace_disk(id, disk);
-    }
+    site.run(100);
+    // Both replicas lose power before they have applied the new log start offset.
+    let via = site.via;
+    site.send(via, 1, &super::trim_request(10));
+    site.wait("the commit", |cluster| {
+        let view = cluster.node(1).unwrap().view();
+        let tier = view.image.tiers.iter().next().unwrap().id;
+        view.image.tiers.point(tier, base::PartitionIndex(0)).unwrap().start.0 == 10
+    });
+    [2, 3].into_iter().for_each(|id| site.kill(id, 0));
     site.run(11_000);
     [2, 3].into_iter().for_each(|id| (*site).start(id));
     site.run(60_000);

@@ -5,6 +5,7 @@ use super::{FILE, REMOTE, Site, TIERED, tiered};
 use base::plant::{Bug, assert_caught};
 use cluster::config::ResourceKind;
 use cluster::tier::SweepAge;
+use seglog::disk::Disk as _;
 use tier::Operation;
 use wire::ErrorCode;
 
@@ -95,7 +96,8 @@ fn a_replica_with_other_batches_does_not_replace_an_object() {
     site.run(500);
     site.via = 2;
     // Only the first leader compacts key 0 and its tombstone away.
-    (0..40).for_each(|key| site.put(key, true));
+    assert_eq!(site.write_aged(0, &[0; 4], Some(b"")), 0);
+    (1..40).for_each(|key| site.put(key, true));
     site.put(0, false);
     site.stream(10).stream(10).stream(10);
     site.set(ResourceKind::Topic, "t", "min.compaction.lag.ms=100000000");
@@ -223,6 +225,7 @@ fn a_corrupt_object_of_a_compacted_topic_is_reported_until_it_is_back() {
     site.store.fails = None;
     site.run(300_000);
     site.reports(1, "is corrupt");
+    assert_eq!(site.node(1).unwrap().shared.health.take_losses().len(), 1);
     site.store.corrupt(&path);
     site.run(40_000);
     assert_eq!(site.findings(1), "[]");
@@ -241,9 +244,137 @@ fn a_read_back_that_lags_is_reported() {
 }
 
 #[test]
+fn the_object_of_another_topic_is_not_accepted() {
+    let mut site = tiered(1, &[1], TIERED);
+    let upload = |site: &mut Site, value: &[u8]| {
+        site.set(ResourceKind::Broker, "", "ottla.remote.upload.interval.ms=100");
+        assert_eq!(site.write_aged(0, b"key", Some(value)), 0);
+        site.run(3_000);
+        let path = site.data_objects().remove(0);
+        (site.store.objects.0[&path].clone(), path)
+    };
+    let (own, path) = upload(&mut site, b"own value");
+    // The size of a footer varies with its checksums.
+    let mut others = (0..).map(|byte| upload(&mut tiered(1, &[1], TIERED), &[byte; 9]).0);
+    site.store.objects.0.insert(path, others.find(|other| other.len() == own.len()).unwrap());
+    site.expire_locally();
+    assert_eq!(site.usage(1).local_start, 1);
+    assert!(super::records(&site.poll(0)).windows(9).any(|it| it == b"own value"));
+}
+
+#[test]
+fn a_store_that_refuses_range_requests_is_reported_and_gets_no_segment_deleted() {
+    let mut site = tiered(1, &[1], TIERED);
+    site.stream(20).store.fails = Some(|operation| matches!(operation, Operation::Get(_, Some(_))));
+    site.run(70_000);
+    site.reports(1, "it is away");
+    site.expire_locally();
+    assert_eq!(site.usage(1).local_start, 0);
+}
+
+#[test]
+fn the_remedy_for_a_lost_manifest_saves_the_local_records() {
+    let mut site = tiered(1, &[1], TIERED);
+    site.stream(20).store.objects.0.retain(|path, _| !path.contains("/manifests/"));
+    site.restart(1);
+    site.run(10_000);
+    site.reports(1, "ottla consume t -p 0 -o 0 -e --read-committed");
+}
+
+impl Site {
+    fn former_replicas(&self, id: usize) -> usize {
+        self.disk(id).list("").unwrap().iter().filter(|entry| entry.name.starts_with("t-0.")).count()
+    }
+
+    /// The files stay, also after a restart, until the corrupt object is back.
+    #[track_caller]
+    fn retains_until_repaired(&mut self, id: usize, object: &str) {
+        for _ in 0..2 {
+            self.run(40_000);
+            self.reports(id, "A former replica of t-0 is kept");
+            assert_eq!(self.former_replicas(id), 1);
+            self.restart(id);
+        }
+        self.store.corrupt(object);
+        self.run(40_000);
+        assert_eq!(self.former_replicas(id), 0);
+        assert!(!self.findings(id).contains("Retained"), "{}", self.findings(id));
+    }
+}
+
+#[test]
+fn a_reassignment_keeps_the_last_copy() {
+    for is_down in [false, true] {
+        let mut site = tiered(3, &[2, 3], &format!("{TIERED} min.insync.replicas=1"));
+        let object = site.stream(30).data_objects().pop().unwrap();
+        site.store.corrupt(&object);
+        is_down.then(|| site.take_down(3));
+        site.reassign(&[1]);
+        site.run(5_000);
+        assert_eq!(site.partition().replicas.len(), 1);
+        is_down.then(|| site.bring_up(3));
+        site.retains_until_repaired(3, &object);
+        assert_eq!(site.former_replicas(2), 0);
+    }
+}
+
+#[test]
+fn a_replica_that_starts_over_at_the_tier_end_keeps_the_last_copy() {
+    for is_unclean in [false, true] {
+        let mut site = tiered(
+            3,
+            &[2, 3],
+            &format!("{TIERED} min.insync.replicas=1 unclean.leader.election.enable=true"),
+        );
+        let own = site.stream(20).data_objects().remove(0);
+        site.take_down(3);
+        site.stream(20).expire_locally();
+        // Its files cannot replace a later object, so they do not wait for it.
+        let later = site.data_objects().pop().unwrap();
+        [&own, &later].into_iter().for_each(|object| site.store.corrupt(object));
+        is_unclean.then(|| site.take_down(2));
+        site.bring_up(3);
+        site.run(30_000);
+        assert!(site.partition().isr.contains(&base::BrokerId(3)) && site.replica(3).end.0 == 40);
+        site.retains_until_repaired(3, &own);
+    }
+}
+
+#[test]
+fn a_follower_that_its_leader_cannot_compare_with_keeps_the_last_copy() {
+    let mut site = tiered(3, &[2, 3], &format!("{TIERED} min.insync.replicas=1"));
+    let object = site.stream(20).data_objects().remove(0);
+    site.take_down(3);
+    site.expire_locally();
+    site.restart(2);
+    site.store.corrupt(&object);
+    site.bring_up(3);
+    site.retains_until_repaired(3, &object);
+    assert!(site.partition().isr.len() == 2 && !site.has_logged("records are lost"), "{:#?}", site.log);
+}
+
+#[test]
+fn records_that_the_store_refuses_stay_reported_after_their_reader_is_gone() {
+    let mut site = tiered(1, &[1], REMOTE);
+    // Footers stay readable, so no sweep notices it.
+    site.stream(20).store.fails =
+        Some(|operation| matches!(operation, Operation::Get(_, Some(range)) if range.start == 0));
+    assert_eq!(site.read_all(), Err(ErrorCode::KafkaStorageError));
+    site.run(600_000);
+    site.reports(1, "Consumers cannot read");
+    site.store.fails = None;
+    site.run(7_000);
+    assert_eq!(site.findings(1), "[]");
+}
+
+#[test]
 fn without_their_rules_the_only_intact_copy_would_be_deleted() {
     assert_caught(Bug::T23, corrupt_objects_are_uploaded_again_before_their_segments_are_deleted);
     assert_caught(Bug::T24, a_corrupt_manifest_or_page_is_not_committed);
     assert_caught(Bug::T24, compaction_keeps_the_objects_whose_replacements_are_corrupt);
+    assert_caught(Bug::T27, a_reassignment_keeps_the_last_copy);
+    assert_caught(Bug::T27, a_replica_that_starts_over_at_the_tier_end_keeps_the_last_copy);
+    assert_caught(Bug::T27, a_follower_that_its_leader_cannot_compare_with_keeps_the_last_copy);
+    assert_caught(Bug::T28, the_object_of_another_topic_is_not_accepted);
     assert_caught(Bug::T25, a_replica_with_other_batches_does_not_replace_an_object);
 }

@@ -129,9 +129,7 @@ impl Site {
     }
 
     fn trim(&mut self, offset: i64) {
-        let partitions = vec![DeleteRecordsPartition { offset, ..Default::default() }];
-        let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions, ..Default::default() }];
-        let response = self.ask(1, &DeleteRecordsRequest { topics, timeout_ms: 1_000, ..Default::default() });
+        let response = self.ask(1, &trim_request(offset));
         assert_eq!(response.topics[0].partitions[0].low_watermark, offset);
     }
 
@@ -193,6 +191,12 @@ impl Site {
     fn offset(&mut self, timestamp: i64) -> Result<i64, ErrorCode> {
         self.offset_in(9, timestamp)
     }
+}
+
+fn trim_request(offset: i64) -> DeleteRecordsRequest {
+    let partitions = vec![DeleteRecordsPartition { offset, ..Default::default() }];
+    let topics = vec![DeleteRecordsTopic { name: "t".into(), partitions, ..Default::default() }];
+    DeleteRecordsRequest { topics, timeout_ms: 1_000, ..Default::default() }
 }
 
 fn fetch_request(topics: &[&str], fetch_offset: i64, max_wait_ms: i32) -> FetchRequest {

@@ -1,6 +1,5 @@
 //! Steps the machine of a partition, carries out its actions, and gives it their results.
 
-use super::read_backs::ReadBack;
 use super::requests::Purpose;
 use super::{Key, Part, Storage, Tiers};
 use crate::node::effects::{Effects, Level};
@@ -14,7 +13,7 @@ use cluster::tier::TierChange;
 use replica::{ProduceError, Replica, UploadError};
 use std::ops::Range;
 use std::sync::Arc;
-use tier::{Action, Asker, Built, Description, Failure, FailureKind, Outcome, Settings, Situation, Task};
+use tier::{Action, Asker, Built, Description, Failure, FailureKind, Outcome, Settings, Situation};
 
 impl Tiers {
     /// The partition that a result belongs to, which is then stepped.
@@ -77,17 +76,19 @@ impl Storage {
         let Some(part) = tiers.parts.get(&key) else { return };
         let (addressee, replica, leads_in) = ((key, part.number), part.replica.clone(), part.leads_in);
         let work = match (action, part.place) {
-            (Action::Restart(tail), place) => TierWork::Restart(place, tail),
+            (Action::Restart(tail), place) => {
+                if self.retain_before_restart(&replica, now, fx) {
+                    return;
+                }
+                TierWork::Restart(place, tail)
+            }
             (_, None) => return,
             (Action::Request(asker @ Asker::Upload(_), task), Some(place)) => {
                 let request = (Purpose::Machine(addressee, asker), place, task);
                 return tiers.requests.queue_upload(request, self.local.settings.tiers.copy_rate, now.mono);
             }
-            (Action::Request(asker, task @ Task::ReadBack(_)), Some(place)) => {
-                return tiers.requests.read_backs.queue(ReadBack { addressee, asker, place, task });
-            }
             (Action::Request(asker, task), Some(place)) => {
-                return tiers.requests.queue(Purpose::Machine(addressee, asker), place, task);
+                return tiers.requests.queue_for((addressee, asker), place, task);
             }
             (Action::Propose(action), Some(place)) => {
                 return tiers.propose(TierChange {
@@ -115,6 +116,7 @@ impl Storage {
     pub(in crate::storage) fn tier_job_done(&mut self, done: TierDone, now: Now, fx: &mut Effects) {
         let (addressee, replica, outcome) = match done {
             TierDone::Of(addressee, replica, outcome) => (addressee, replica, *outcome),
+            TierDone::Measured(addressee, offsets) => return self.retained_measured(addressee, offsets),
             TierDone::Surveyed(found, room) => {
                 self.tiers.is_surveying = false;
                 self.tiers.watch.note_room(room, self.local.settings.tiers.free_percent, now.mono, fx);

@@ -14,7 +14,7 @@ use std::sync::{Arc, PoisonError};
 use tier::{Failure, FailureKind};
 
 /// A failure that ends sooner is no finding: an object may have been replaced while it was read.
-const REPORTED_AFTER: Span = Span::from_secs(2);
+pub(super) const REPORTED_AFTER: Span = Span::from_secs(2);
 const SLOW_AFTER: Span = Span::from_secs(10);
 /// How long an upload may be due, beyond the interval between commits.
 const OVERDUE_AFTER: Span = Span::from_secs(60);
@@ -22,7 +22,7 @@ const OVERDUE_AFTER: Span = Span::from_secs(60);
 const UNDELETED_AFTER: Span = Span::from_secs(600);
 /// The period over which the growth of a disk is measured.
 const GROWTH_OVER: Span = Span::from_secs(60);
-const NAMED_MAX: usize = 5;
+pub(super) const NAMED_MAX: usize = 5;
 
 #[derive(Debug, Default)]
 pub(super) struct Watch {
@@ -183,6 +183,9 @@ impl Storage {
             );
         }
         drop(downloads);
+        let corrupt =
+            failures.iter().find(|(_, failure, is_read)| *is_read && failure.kind == FailureKind::Damaged);
+        corrupt.into_iter().for_each(|(name, failure, _)| self.remember_corruption(name, failure));
         failures.extend(
             self.tiers
                 .purger

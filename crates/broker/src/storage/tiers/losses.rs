@@ -9,7 +9,6 @@ use std::sync::atomic::Ordering;
 use tier::{Facts, Failure};
 
 const PUT_BACK: &str = "Put the object back from a version or a copy of the store";
-const WITH_DELETE_RECORDS: &str = "with kafka-delete-records, for which cleanup.policy has to include delete";
 const ELECT: &str = "(put it first with kafka-reassign-partitions, then run kafka-leader-election)";
 
 impl Part {
@@ -33,6 +32,16 @@ impl Storage {
         self.shared.health.note_loss(Check::Tier, "objects".into(), finding);
     }
 
+    /// No sweep would find a corrupt block again after a restart.
+    pub(super) fn remember_corruption(&self, name: &str, failure: &Failure) {
+        let what = format!("An earlier read of {name} has failed: in {}, {failure}", self.folder());
+        self.shared.health.note_loss(
+            Check::Tier,
+            "reads".into(),
+            Finding::warning(what, self.find_the_cause()),
+        );
+    }
+
     fn find_the_cause(&self) -> String {
         format!(
             "Check the store, its lifecycle rules, and who else writes to it. `ottla storage verify {}` checks all objects",
@@ -47,57 +56,82 @@ impl Storage {
             let what = format!("A lost object of {name} is being uploaded again: {cause}");
             return Finding::warning(what, self.find_the_cause());
         }
-        let unreadable = format!("Remote records of {name} cannot be read: {cause}");
-        let facts = part.and_then(|part| part.facts.as_ref());
-        let (Some(offsets), Some(part), Some(facts)) = (&failure.offsets, part, facts) else {
-            let remedy = format!(
-                "Check that all brokers have the same store. {PUT_BACK}. Only if it is lost for good, give up the records before the tier end {WITH_DELETE_RECORDS}"
-            );
-            return Finding::fault(unreadable, remedy);
+        let Some((part, facts)) = part.and_then(|part| Some((part, part.facts.as_ref()?))) else {
+            return Finding::fault(format!("Remote records of {name} cannot be read: {cause}"), PUT_BACK);
+        };
+        // All uploaded records depend on the manifest.
+        let offsets = &failure.offsets.clone().unwrap_or(facts.log_start..facts.tier_end);
+        let outlook = if facts.local_start < offsets.end || failure.offsets.is_none() {
+            self.tiers.watch.outlook()
+        } else {
+            String::new()
         };
         let may_upload = failure.lost_data().is_some() && !facts.config.tiering.is_copy_disabled;
         if may_upload && part.leads_in.is_none() && facts.has_locally(offsets) && !part.replica.has_flaws() {
             return Finding::fault(
                 format!(
-                    "This follower keeps what may be the last copy of records of {name}: {cause}{}",
-                    self.tiers.watch.outlook()
+                    "This follower keeps what may be the last copy of records of {name}: {cause}{outlook}"
                 ),
                 format!("Make this broker the partition's leader {ELECT}, so that it uploads them again"),
             );
         }
         let state =
             self.image.topic_by_id(part.replica.topic).and_then(|it| it.partition(part.replica.index));
-        let from_replica = match may_upload && state.is_some_and(|state| state.replicas.len() > 1) {
-            true => format!(
-                ", or make a replica whose ottla_tier_local_start_offset is at most {} the leader {ELECT}",
-                offsets.start.max(facts.log_start)
-            ),
-            false => String::new(),
-        };
+        let point = part.place.and_then(|place| self.image.tiers.point(place.tier, place.partition));
+        let first = offsets.start.max(facts.log_start);
+        let is_replicated = state.is_some_and(|state| state.replicas.len() > 1);
+        let mut from_replica = String::new();
+        if is_replicated && may_upload && point.is_some_and(|point| point.cleaned_to <= first) {
+            from_replica = format!(
+                ", or make a replica whose ottla_tier_local_start_offset is at most {first} the leader {ELECT}"
+            );
+        }
+        if self.image.brokers().nth(1).is_some() {
+            from_replica += ". If another broker reports a copy of these records, follow its finding first";
+        }
         // Once the log starts at the local start, the rest of the object is uploaded again.
         let is_partly_local =
             !facts.has_locally(offsets) && facts.has_locally(&(facts.local_start..offsets.end));
         let keeps_rest = may_upload && is_partly_local && !facts.config.cleanup.compact;
         let end = if keeps_rest { facts.local_start } else { offsets.end };
-        let remedy = format!(
-            "{PUT_BACK}{from_replica}. Only if it is lost for good, {}give up all records before offset {end} {WITH_DELETE_RECORDS}",
-            saving_step(name, facts, end)
-        );
-        Finding::fault(unreadable, remedy)
+        let same_store =
+            if failure.offsets.is_none() { "Check that all brokers have the same store. " } else { "" };
+        Finding::fault(
+            format!("Remote records of {name} cannot be read: {cause}{outlook}"),
+            format!(
+                "{same_store}{PUT_BACK}{from_replica}. {}",
+                last_resort(&saving_step(part, facts, end), end)
+            ),
+        )
     }
 }
 
+pub(super) fn import_command(topic: &str, directory: &str) -> String {
+    format!("ottla storage import {directory} --accept-gaps --topic {topic} --as NEW")
+}
+
+/// `saving` is empty, or a step that ends with "Then ".
+pub(super) fn last_resort(saving: &str, end: EndOffset) -> String {
+    format!(
+        "Only if it is lost for good, {saving}give up all records before offset {end} with kafka-delete-records, for which cleanup.policy has to include delete"
+    )
+}
+
 /// The step that saves what a deletion up to an offset would remove from this broker's disk.
-fn saving_step(name: &str, facts: &Facts, end: EndOffset) -> String {
-    let start = facts.local_start;
+fn saving_step(part: &Part, facts: &Facts, end: EndOffset) -> String {
+    let (name, start) = (part.name(), facts.local_start);
     if start >= end {
         return String::new();
     }
     let how = match facts.remote_end > start {
         true => format!(
-            "on the disk, but not served (stop this broker, and copy its directory {name} for `ottla storage import --accept-gaps`)"
+            "on the disk, but not served (stop this broker, and copy its directory {name} for `{}`)",
+            import_command(&part.replica.name, &name)
         ),
-        false => format!("readable from the disk (`ottla consume -o {start} --read-committed`)"),
+        false => format!(
+            "readable from the disk (`ottla consume {} -p {} -o {start} -e --read-committed`)",
+            part.replica.name, part.replica.index
+        ),
     };
     format!("first save the records from offset {start} on, which are still {how}. Then ")
 }

@@ -6,11 +6,12 @@ mod losses;
 mod marker;
 mod read_backs;
 mod requests;
+mod retained;
 
 use super::Storage;
 use super::partitions::{Key, keys_of};
 use crate::node::effects::Effects;
-use crate::node::job::TierJob;
+use crate::node::job::{Addressee, TierJob};
 use crate::node::mail::MetadataMail;
 use crate::node::owner::Owner;
 use crate::node::view::Node;
@@ -22,6 +23,7 @@ use cluster::tier::{Phase, SweepAge, TierChange, TierId};
 use findings::Watch;
 use replica::{Hold, Replica};
 use requests::{Purpose, Requests};
+use retained::Retained;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};
 use tier::{CatalogWriter, Facts, Failure, Partition, Place, Purger, Sizes};
@@ -74,6 +76,7 @@ pub(super) struct Tiers {
     sizes: Sizes,
     rng: Rng,
     parts: BTreeMap<Key, Part>,
+    retained: BTreeMap<Addressee, Retained>,
     last_number: u64,
     /// The partitions to step.
     due: BTreeSet<Key>,
@@ -100,6 +103,7 @@ impl Tiers {
             sizes,
             rng,
             parts: BTreeMap::new(),
+            retained: BTreeMap::new(),
             last_number: 0,
             due: BTreeSet::new(),
             urgent: BTreeSet::new(),
@@ -204,6 +208,7 @@ impl Storage {
     /// Runs after every input.
     pub(super) fn drive_tiers(&mut self, now: Now, fx: &mut Effects) {
         if self.tiers.parts.is_empty()
+            && self.tiers.retained.is_empty()
             && self.image.tiers.iter().next().is_none()
             && self.tiers.watch.is_quiet()
             && self.shared.health.sweep_age().is_none()
@@ -243,6 +248,10 @@ impl Storage {
             if self.image.tiers.has_marker && !places.is_empty() {
                 self.tiers.requests.check_marker(false, now.mono);
             }
+            for addressee in Vec::from_iter(self.tiers.retained.keys().copied()) {
+                self.step_retained(addressee, now.mono, fx);
+            }
+            self.report_retained(now.mono, fx);
             self.pace_sweeps(now.mono);
             self.step_purger(now);
             self.step_catalog(now.mono);

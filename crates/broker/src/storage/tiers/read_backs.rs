@@ -18,11 +18,11 @@ pub(super) struct ReadBack {
 
 #[derive(Debug, Default)]
 pub(super) struct ReadBacks {
-    /// At most two for each partition.
+    /// At most two for each machine.
     queued: VecDeque<ReadBack>,
     in_flight: usize,
     in_flight_bytes: u64,
-    /// The partition whose request has just succeeded. It keeps its turn, because space is freed only when all
+    /// The partition whose request has just ended. It keeps its turn, because space is freed only when all
     /// objects of a segment are checked.
     continuing: Option<Key>,
 }

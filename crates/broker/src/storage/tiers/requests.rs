@@ -55,7 +55,7 @@ pub(super) struct Requests {
     /// With the time at which each was sent, and the size of its data objects.
     in_flight: BTreeMap<u64, (Purpose, Instant, u64)>,
     pub(super) uploads: usize,
-    pub(super) read_backs: ReadBacks,
+    read_backs: ReadBacks,
     pub(super) buffers: Buffers,
     /// The partitions that wait for room for an upload, in their order and as a set.
     awaiting: (VecDeque<Key>, BTreeSet<Key>),
@@ -87,6 +87,15 @@ impl Requests {
 
     pub(super) fn queue(&mut self, purpose: Purpose, place: Place, task: Task) {
         self.queued.push_back((purpose, place, task));
+    }
+
+    /// The same for the machine of a partition.
+    pub(super) fn queue_for(&mut self, (addressee, asker): (Addressee, Asker), place: Place, task: Task) {
+        if matches!(task, Task::ReadBack(_)) {
+            self.read_backs.queue(ReadBack { addressee, asker, place, task });
+        } else {
+            self.queue(Purpose::Machine(addressee, asker), place, task);
+        }
     }
 
     pub(super) fn check_marker(&mut self, is_urgent: bool, now: Instant) {
@@ -160,6 +169,23 @@ impl Storage {
         }
     }
 
+    fn machine_answered(
+        &mut self,
+        (addressee, asker): (Addressee, Asker),
+        result: Result<Answer, Failure>,
+        now: Instant,
+        fx: &mut Effects,
+    ) {
+        if let Some(part) = self.tiers.wake(addressee) {
+            part.machine.answered(asker, result, now);
+        } else if let Some(machine) =
+            self.tiers.retained.get_mut(&addressee).and_then(|it| it.machine.as_mut())
+        {
+            machine.answered(result, now);
+            self.step_retained(addressee, now, fx);
+        }
+    }
+
     pub(in crate::storage) fn object_answered(
         &mut self,
         ticket: u64,
@@ -190,17 +216,13 @@ impl Storage {
                     .counters
                     .uploaded_bytes
                     .fetch_add(if has_failed { 0 } else { bytes }, Ordering::Relaxed);
-                if let Some(part) = self.tiers.wake(addressee) {
-                    part.machine.answered(asker, result, now.mono);
-                }
+                self.machine_answered((addressee, asker), result, now.mono, fx);
             }
             Some((Purpose::ReadBack(addressee, asker), _, bytes)) => {
                 requests.read_backs.ended(addressee.0, bytes);
                 let checked = if result.is_ok() { bytes } else { 0 };
                 self.shared.counters.read_back_bytes.fetch_add(checked, Ordering::Relaxed);
-                if let Some(part) = self.tiers.wake(addressee) {
-                    part.machine.answered(asker, result, now.mono);
-                }
+                self.machine_answered((addressee, asker), result, now.mono, fx);
             }
             Some((Purpose::Catalog, ..)) => {
                 self.tiers.catalog.answered(result, now.mono);

@@ -14,6 +14,15 @@ fn described(node: &Node<'_>) -> serde_json::Value {
     all[0]["partitions"][0]["tier"].clone()
 }
 
+/// Its folder in the store of `ottla dev`.
+fn only_partition(site: &Site) -> std::path::PathBuf {
+    let mut folder = site.path("data/tier");
+    for _cluster_tier_and_partition in 0..3 {
+        folder = folder.read_dir().unwrap().map(|it| it.unwrap().path()).find(|it| it.is_dir()).unwrap();
+    }
+    folder
+}
+
 /// Returns the records of `t`, which are in the store only.
 fn fill(node: &Node<'_>) -> Vec<String> {
     node.ok(&format!("topic create t -p 1 {TIERED}"));
@@ -112,8 +121,8 @@ fn an_object_that_a_bucket_corrupts_is_uploaded_again() {
             && line.contains(".data ")
             && corrupt.get_or_init(|| line.to_owned()) == line
         {
-            let middle = forwarded.len() / 2;
-            forwarded[middle] ^= 1;
+            // Only the whole object is that long.
+            forwarded.get_mut(50_000).into_iter().for_each(|byte| *byte ^= 1);
         }
         forwarded
     });
@@ -134,14 +143,33 @@ fn doctor_says_how_old_its_sweep_is_and_finds_a_removed_object() {
     fill(&node);
     eventually(|| node.run("doctor", "").1, |said| said.contains("tiered storage had all of its objects"));
     assert_eq!(node.metric("ottla_tier_sweep_age_seconds").len(), 1);
-    let mut folder = site.path("data/tier");
-    for _cluster_tier_and_partition in 0..3 {
-        folder = folder.read_dir().unwrap().map(|it| it.unwrap().path()).find(|it| it.is_dir()).unwrap();
-    }
-    std::fs::remove_dir_all(folder.join("objects")).unwrap();
+    std::fs::remove_dir_all(only_partition(&site).join("objects")).unwrap();
     let (code, said) =
         eventually(|| node.run("doctor", ""), |(_, said)| said.contains("is missing (offsets 0 to"));
     assert!(code == 4 && said.contains("before offset 34 ") && !said.contains("had all"), "{code}: {said}");
+}
+
+#[test]
+fn a_drained_broker_with_the_last_copy_is_not_removed_until_its_records_are_saved() {
+    let site = Site::new();
+    let (node, _) = site.start_cluster("data", 2, &format!("{FAST} --set ottla.balancer.enable=false"));
+    node.ok("topic create t -p 1 -r 1");
+    node.ok("topic move t --to 2 --wait");
+    node.write("t", 0..30, "x");
+    node.ok("topic alter t -c remote.storage.enable=true");
+    eventually(|| described(&node), |tier| tier["end_offset"] == 30);
+    let (records, objects) = (node.records("t"), only_partition(&site).join("objects"));
+    let object = objects.read_dir().unwrap().next().unwrap().unwrap().path();
+    site.edit(&object.to_string_lossy(), |bytes| bytes[70] ^= 1);
+    node.says("cluster drain 2 --wait", 1, "node 2 is still needed");
+    let said = node.says("cluster remove 2", 1, "before offset 30 ");
+    let remedy = said.split_once("`cp -r ").unwrap().1.split_once('`').unwrap().0;
+    let (from, import) = remedy.split_once(" t-0 && ottla ").unwrap();
+    site.copy(from.trim_matches('\''), "t-0");
+    node.ok(import);
+    assert_eq!(node.records("NEW"), records);
+    node.trim("t", 30);
+    eventually(|| node.run("cluster remove 2 --dry-run", ""), |(code, _)| *code == 0);
 }
 
 /// The relay stands in for the instance metadata service.
@@ -282,13 +310,17 @@ fn the_remedy_for_a_lost_object_saves_the_records_of_a_repaired_log() {
     let node = site.start_with("data", &[FAST]);
     eventually(
         || node.run("doctor", "").1,
-        |said| said.contains("copy its directory t-0 for `ottla storage import --accept-gaps`"),
+        |said| {
+            said.contains(
+                "copy its directory t-0 for `ottla storage import t-0 --accept-gaps --topic t --as NEW`",
+            )
+        },
     );
     node.stop();
     site.copy("data/t-0", "t-0");
     let other = site.start("other");
-    other.ok("storage import t-0 --accept-gaps");
-    assert_eq!(other.records("t"), records);
+    other.ok("storage import t-0 --accept-gaps --topic t --as NEW");
+    assert_eq!(other.records("NEW"), records);
 }
 
 fn remove_segments(site: &Site, prefix: &str) {

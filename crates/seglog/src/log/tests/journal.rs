@@ -88,6 +88,25 @@ fn nothing_is_lost_when_the_journal_is_reused_or_large_appends_pass_it_by() {
     assert!(base::marks::take().contains_key("journal_filled"));
 }
 
+#[test]
+fn journaled_records_do_not_return_after_the_log_has_continued_at_its_tier_end() {
+    let disk = MemDisk::new();
+    let mut logs = logs(&disk, 1);
+    (0..3).for_each(|_| round(&mut logs, &plain(1)));
+    assert_eq!(
+        length(&power_failure(&disk), SEGMENT),
+        plain(1).len() as u64,
+        "only the journal has the rest"
+    );
+    logs[0].continue_at(EndOffset(100), (&crate::producer::ProducerStates::default(), None), at(0)).unwrap();
+    (0..2).for_each(|_| round(&mut logs, &plain(1)));
+    let after = power_failure(&disk);
+    let dir = LogDir::open(Arc::new(after.clone()), "boot").unwrap();
+    let (log, _) = Log::open(&dir, &partition(0), TOPIC, LogConfig::default(), at(0)).unwrap();
+    assert_eq!((log.start().0, log.end().0), (100, 102));
+    assert!(after.length(SEGMENT).is_err());
+}
+
 /// Unlike [`round`], it leaves the upkeep of the journal to others.
 fn small_round(log: &mut Log) {
     append(log, &plain(1)).unwrap();
