@@ -18,6 +18,7 @@ const FAILED_FOR: Span = Span::from_secs(1);
 /// How long a download is kept for its reader, although others wait for memory.
 const RESERVED_FOR: Span = Span::from_secs(2);
 const IDLE_MAX: Span = Span::from_secs(15);
+const ACTIVE_FOR: Span = Span::from_secs(1);
 const PREFETCH_MAX: u64 = 32 << 20;
 /// One request gets the prefetched blocks that begin within an aligned range of this size. A store spends more on a request than on a block.
 pub(crate) const RUN_BYTES_MAX: u64 = 4 << 20;
@@ -80,6 +81,8 @@ pub struct Cache<W> {
     /// The blocks of a run share a request.
     in_flight: BTreeMap<u64, (Vec<Key>, Instant)>,
     streams: BTreeMap<(Place, W), Stream>,
+    /// At least those that have read within [`ACTIVE_FOR`].
+    active_streams: usize,
     failures: FailedReads,
     /// The driver has to call [`Cache::next_download`].
     has_news: bool,
@@ -113,6 +116,7 @@ impl<W: Copy + Ord> Cache<W> {
             prefetched: VecDeque::new(),
             in_flight: BTreeMap::new(),
             streams: BTreeMap::new(),
+            active_streams: 0,
             failures: FailedReads(BTreeMap::new()),
             has_news: false,
         }
@@ -169,13 +173,14 @@ impl<W: Copy + Ord> Cache<W> {
         (from, to): (EndOffset, EndOffset),
         bytes: u64,
     ) -> u64 {
-        let before = self
-            .streams
-            .get(&reader)
-            .filter(|last| (last.from..=last.to).contains(&from))
-            .map_or(0, |last| last.bytes);
-        self.streams.insert(reader, Stream { from, to, bytes: before + bytes, used_at: self.now });
-        (2 * before).min(PREFETCH_MAX).min(self.capacity / 2 / self.streams.len() as u64)
+        let last = self.streams.get(&reader).filter(|last| (last.from..=last.to).contains(&from));
+        let (before, pause) = last.map_or((0, Span::ZERO), |last| (last.bytes, self.now.since(last.used_at)));
+        let last = self.streams.insert(reader, Stream { from, to, bytes: before + bytes, used_at: self.now });
+        self.active_streams +=
+            usize::from(last.is_none_or(|last| self.now.since(last.used_at) >= ACTIVE_FOR));
+        // Readers that have finished, or are much slower, take no share.
+        let sharing = if pause < ACTIVE_FOR { self.active_streams.max(1) } else { self.streams.len() };
+        (2 * before).min(PREFETCH_MAX).min(self.capacity / 2 / sharing as u64)
     }
 
     /// True once after a lookup has left work for the driver.
@@ -298,6 +303,8 @@ impl<W: Copy + Ord> Cache<W> {
         };
         self.used -= self.slots.extract_if(.., is_over).map(|(_, slot)| slot.bytes).sum::<u64>();
         self.streams.retain(|_, stream| now.since(stream.used_at) < IDLE_MAX);
+        self.active_streams =
+            self.streams.values().filter(|stream| now.since(stream.used_at) < ACTIVE_FOR).count();
         self.failures.expire(now, &point_of);
         for (key @ (place, name, _), offset) in self.failures.due(now) {
             let Some(point) = point_of(place) else { continue };
@@ -327,5 +334,23 @@ impl<W: Copy + Ord> Cache<W> {
     #[must_use]
     pub fn waiting_since(&self) -> Option<Instant> {
         self.in_flight.values().next().map(|(_, began)| *began)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_active_readers_share_the_prefetch_window() {
+        let (mut cache, place) = (Cache::new(64 << 20), Place::NONE);
+        let read = |cache: &mut Cache<u8>, reader, at| {
+            cache.advance((place, reader), (EndOffset(at), EndOffset(at + 1)), 16 << 20) >> 20
+        };
+        assert_eq!([read(&mut cache, 1, 0), read(&mut cache, 1, 1)], [0, 32]);
+        assert_eq!([read(&mut cache, 2, 0), read(&mut cache, 2, 1)], [0, 16]);
+        cache.expire(Instant::ZERO + ACTIVE_FOR, |_| None);
+        assert_eq!([read(&mut cache, 3, 0), read(&mut cache, 3, 1)], [0, 32]);
+        assert_eq!(read(&mut cache, 1, 2), 32 / 3, "a slow reader shares with all");
     }
 }
