@@ -71,6 +71,11 @@ impl StoreError {
             (ErrorKind::Refused, "Correct the clock of this machine")
         } else if has(&["incorrectly configured region", "<Code>AuthorizationHeaderMalformed<"]) {
             (ErrorKind::Refused, "Set AWS_REGION to the region of the bucket")
+        } else if has(&["<Code>InvalidObjectState<", "<Code>BlobArchived<"]) {
+            (
+                ErrorKind::Refused,
+                "Restore the object from its archive class, and remove the lifecycle rule that has moved it",
+            )
         } else if status == 507 || has(&["QuotaExceeded<"]) {
             (ErrorKind::Refused, "Free some space in the store, or raise its quota")
         } else if matches!(status, 401 | 403) || has(&["AccessDenied"]) {

@@ -45,7 +45,13 @@ impl Partition {
     /// A request has ended.
     pub fn answered(&mut self, asker: Asker, result: Result<Answer, Failure>, now: Instant) {
         match (asker, &mut self.writer) {
-            (Asker::Keeper, _) => self.keeper.answered(result, now),
+            (Asker::Keeper, _) => {
+                // A sweep confirms the loss of the manifest, which the leader then writes again.
+                if result.as_ref().is_err_and(|failure| failure.is_loss() && failure.offsets.is_none()) {
+                    self.suspect_store();
+                }
+                self.keeper.answered(result, now);
+            }
             (Asker::Settler, _) => self.settler.answered(result, now),
             (_, Some(writer)) => writer.answered(asker, result, now),
             (_, None) => {}

@@ -153,6 +153,15 @@ fn lost_objects_and_their_manifest_are_replaced_while_their_records_are_local() 
 }
 
 #[test]
+fn a_manifest_that_a_deletion_misses_is_replaced_at_once() {
+    let mut site = tiered(1, &[1], TIERED);
+    site.set(ResourceKind::Broker, "", "ottla.remote.upload.interval.ms=100");
+    site.stream(10).store.objects.0.retain(|path, _| !path.contains("/manifests/"));
+    site.expire_locally();
+    assert!(site.usage(1).local_start == 10 && !site.has_logged("delete-records"), "{:#?}", site.log);
+}
+
+#[test]
 fn a_share_that_was_not_mounted_has_lost_nothing() {
     let mut site = tiered(1, &[1], TIERED);
     let objects = site.stream(10).data_objects();
