@@ -49,7 +49,7 @@ pub use read::{Isolation, KnownProducer, LocalPartition, Position, Read, ReadErr
 pub use relocate::{MoveError, MoveStep};
 pub use scrub::{ScrubCursor, ScrubStep};
 pub use snapshot::ReplicaSnapshot;
-pub use tiered::{AWAITS_STORE, Downloads, Hold, Pressure, TierState, UploadError};
+pub use tiered::{AWAITS_STORE, Downloads, Hold, Pressure, TierState, UploadError, rebuild_object};
 pub use verification::{Verification, VerificationGuard};
 pub use wait::Waiter;
 

@@ -53,6 +53,7 @@ enum Stage {
 struct Check {
     manifest: Arc<Manifest>,
     to: EndOffset,
+    entries: Vec<Entry>,
     tasks: VecDeque<Task>,
     /// The number of objects that have been read back.
     passed: usize,
@@ -74,6 +75,8 @@ pub(crate) struct Keeper {
     /// How many objects had passed when the last check failed. The next one takes only those, or else one
     /// object, so deletion advances to a lost object and retries download nothing else.
     passed: Option<usize>,
+    /// The data object that has failed the last check.
+    pub(crate) lost: Option<Entry>,
 }
 
 impl Keeper {
@@ -131,9 +134,9 @@ impl Keeper {
         if goal.reads_back && !planted!(T23) {
             tasks.extend(Task::read_backs(&needed));
         } else {
-            tasks.push_back(Task::CheckSizes(needed));
+            tasks.push_back(Task::CheckSizes(needed.clone()));
         }
-        let check = Check { manifest, to, tasks, passed: 0 };
+        let check = Check { manifest, to, entries: needed, tasks, passed: 0 };
         let action = check.next(goal);
         self.stage = Stage::Objects(check);
         action
@@ -152,6 +155,8 @@ impl Keeper {
             }
             (Stage::Objects(check), None) => {
                 self.passed = Some(check.passed);
+                let name = self.line.failure.as_ref().and_then(Failure::lost_data).map(|(name, _)| name);
+                self.lost = check.entries.into_iter().find(|entry| Some(entry.name) == name);
                 Stage::Nothing
             }
             _ => Stage::Nothing,

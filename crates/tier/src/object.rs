@@ -1,6 +1,6 @@
 //! A data object: Kafka's batches unchanged, and a footer with its blocks and aborted transactions.
 
-use crate::fingerprint::Fingerprint;
+use crate::fingerprint::{FIRST_SEQUENCE, Fingerprint};
 use crate::manifest::{Entry, sealed, unsealed};
 use base::{EndOffset, LastOffset, ProducerId, Timestamp};
 use bytes::Bytes;
@@ -143,6 +143,13 @@ impl Object {
     #[must_use]
     pub const fn entry(&self) -> &Entry {
         &self.entry
+    }
+
+    /// Whether the fingerprint in an entry's name proves that this is its object.
+    pub(crate) fn is_content_of(&self, entry: &Entry) -> bool {
+        entry.name.sequence >= FIRST_SEQUENCE
+            && self.entry.size() == entry.size()
+            && self.fingerprint.matches(entry.name)
     }
 
     pub(crate) fn parts(&self) -> Vec<Bytes> {

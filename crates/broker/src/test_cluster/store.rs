@@ -4,7 +4,7 @@ use super::{Event, HOP, TestCluster};
 use crate::{Input, ObjectRequest};
 use base::Span;
 use seglog::disk::MemDisk;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use tier::{MemoryStore, Operation};
 
 #[derive(Default)]
@@ -24,17 +24,18 @@ pub(crate) struct TestStore {
     pub(crate) reads: usize,
     /// The number of listings.
     pub(crate) lists: usize,
-    corrupt: BTreeSet<String>,
+    /// The content of objects before their first corruption.
+    pub(crate) originals: BTreeMap<String, bytes::Bytes>,
 }
 
 impl TestStore {
     /// Flips a bit in the middle of an object, or flips it back.
     pub(crate) fn corrupt(&mut self, path: &str) {
+        self.originals.entry(path.to_owned()).or_insert_with(|| self.objects.0[path].clone());
         let mut content = self.objects.0[path].to_vec();
         let middle = content.len() / 2;
         content[middle] ^= 1;
         self.objects.0.insert(path.to_owned(), content.into());
-        self.corrupt.insert(path.to_owned());
     }
 }
 
@@ -47,10 +48,13 @@ impl TestCluster {
         let (store, operation) = (&mut self.store, request.operation());
         if let Operation::Put(path, parts) = &operation
             && !path.ends_with(tier::CATALOG)
-            && !store.corrupt.contains(path)
         {
             assert!(
-                store.objects.0.get(path).is_none_or(|old| *old == parts.concat()),
+                store
+                    .originals
+                    .get(path)
+                    .or(store.objects.0.get(path))
+                    .is_none_or(|old| *old == parts.concat()),
                 "{path} is overwritten"
             );
         }

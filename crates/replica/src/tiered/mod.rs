@@ -8,7 +8,7 @@ mod upload;
 
 pub use reads::AWAITS_STORE;
 pub use survey::Pressure;
-pub use upload::UploadError;
+pub use upload::{UploadError, rebuild_object};
 
 use crate::effects::Effects;
 use crate::jobs::Job;

@@ -1,10 +1,12 @@
 //! Reads the next data object from the leader's log. It holds offsets and no file positions, so the log may move meanwhile.
 
 use crate::Replica;
+use crate::read::FETCH_CODEC;
 use base::{EndOffset, Now, Span, Timestamp, planted};
+use seglog::dir::RemoveDirJob;
 use seglog::{AbortedTransaction, ReadError, ReadSlice, believable, marker_of};
 use std::sync::Arc;
-use tier::{Buffer, Buffers, Built, CompactionDone, CompactionStep, Object, Sizes, Tail, UploadPlan};
+use tier::{Buffer, Buffers, Built, CompactionDone, CompactionStep, Entry, Object, Sizes, Tail, UploadPlan};
 use wire::record::{BatchError, parse_batches};
 
 /// So much is read at a time, and checked while it is in the CPU's cache.
@@ -141,6 +143,13 @@ impl Replica {
         let codec = self.inner().codec();
         step.run(&codec)
     }
+}
+
+/// Makes a data object again from the files of a former replica, which may have other batches. Waits for the disk.
+#[must_use]
+pub fn rebuild_object(files: &RemoveDirJob, entry: &Entry, sizes: Sizes) -> Option<Object> {
+    let (batches, aborted) = files.batches(&(entry.first..entry.end), entry.bytes).ok()?;
+    Object::new(batches.into(), (entry.first, entry.youngest), &aborted, sizes.block_bytes, &FETCH_CODEC)
 }
 
 impl Collected {

@@ -9,7 +9,10 @@ use seglog::dir::RemoveDirJob;
 use seglog::disk::DiskError;
 use std::ops::Range;
 use std::sync::Arc;
-use tier::{Buffers, Built, CompactionDone, CompactionStep, Facts, Manifest, Place, Sizes, Tail, UploadPlan};
+use tier::{
+    Buffers, Built, CompactionDone, CompactionStep, Entry, Facts, Manifest, Object, Place, Sizes, Tail,
+    UploadPlan,
+};
 
 /// A disk that is half full closes segments at this share of its size.
 const SEGMENTS_PER_DISK: u64 = 20;
@@ -24,6 +27,8 @@ pub enum TierJob {
     Survey(Vec<(Addressee, Arc<Replica>)>, u64, Now),
     /// Find the offsets of a retained log.
     Measure(Addressee, RemoveDirJob),
+    /// Make a lost object from it.
+    Rebuild(Addressee, RemoveDirJob, Entry, Sizes),
     /// Work for the machine of a replica.
     Of(Addressee, Arc<Replica>, TierWork, Now),
 }
@@ -48,6 +53,8 @@ pub enum TierDone {
     Surveyed(Vec<(Addressee, Facts, Option<Hold>)>, Option<Room>),
     /// Of [`TierJob::Measure`].
     Measured(Addressee, Range<EndOffset>),
+    /// Of [`TierJob::Rebuild`].
+    Rebuilt(Addressee, Option<Box<Object>>),
     /// Of [`TierJob::Of`].
     Of(Addressee, Arc<Replica>, Box<TierOutcome>),
 }
@@ -74,6 +81,12 @@ impl TierJob {
             Self::Measure(addressee, files) => {
                 let any = EndOffset::ZERO..EndOffset(i64::MAX);
                 return TierDone::Measured(addressee, files.offsets().unwrap_or(any));
+            }
+            Self::Rebuild(addressee, files, entry, sizes) => {
+                return TierDone::Rebuilt(
+                    addressee,
+                    replica::rebuild_object(&files, &entry, sizes).map(Box::new),
+                );
             }
             Self::Of(addressee, replica, work, now) => (addressee, replica, work, now),
         };

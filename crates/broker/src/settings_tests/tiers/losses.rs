@@ -5,18 +5,17 @@ use super::{FILE, REMOTE, Site, TIERED, tiered};
 use base::plant::{Bug, assert_caught};
 use cluster::config::ResourceKind;
 use cluster::tier::SweepAge;
-use seglog::disk::Disk as _;
 use tier::Operation;
 use wire::ErrorCode;
 
 impl Site {
-    fn expire_locally(&mut self) {
+    pub(super) fn expire_locally(&mut self) {
         self.set(ResourceKind::Topic, "t", "local.retention.ms=200");
         self.run(40_000);
     }
 
     #[track_caller]
-    fn reports(&self, id: usize, text: &str) {
+    pub(super) fn reports(&self, id: usize, text: &str) {
         assert!(self.findings(id).contains(text), "{}", self.findings(id));
     }
 
@@ -38,7 +37,10 @@ fn corrupt_objects_are_uploaded_again_before_their_segments_are_deleted() {
     }
     assert!(corrupt.len() > 2 && corrupt.iter().all(|path| !site.store.objects.0.contains_key(*path)));
     let losses = format!("{:?}", site.node(1).unwrap().shared.health.take_losses());
-    assert!(losses.contains(&format!("uploaded again ({} so far)", corrupt.len())), "{losses}");
+    assert!(
+        losses.contains(&format!("uploaded again ({} so far on this broker)", corrupt.len())),
+        "{losses}"
+    );
 }
 
 #[test]
@@ -290,78 +292,6 @@ fn the_remedy_for_a_lost_manifest_saves_the_local_records() {
     site.reports(1, "ottla consume t -p 0 -o 0 -e --read-committed");
 }
 
-impl Site {
-    fn former_replicas(&self, id: usize) -> usize {
-        self.disk(id).list("").unwrap().iter().filter(|entry| entry.name.starts_with("t-0.")).count()
-    }
-
-    /// The files stay, also after a restart, until the corrupt object is back.
-    #[track_caller]
-    fn retains_until_repaired(&mut self, id: usize, object: &str) {
-        for _ in 0..2 {
-            self.run(40_000);
-            self.reports(id, "A former replica of t-0 is kept");
-            assert_eq!(self.former_replicas(id), 1);
-            self.restart(id);
-        }
-        self.store.corrupt(object);
-        self.run(40_000);
-        assert_eq!(self.former_replicas(id), 0);
-        assert!(!self.findings(id).contains("Retained"), "{}", self.findings(id));
-    }
-}
-
-#[test]
-fn a_reassignment_keeps_the_last_copy() {
-    for is_down in [false, true] {
-        let mut site = tiered(3, &[2, 3], &format!("{TIERED} min.insync.replicas=1"));
-        let object = site.stream(30).data_objects().pop().unwrap();
-        site.store.corrupt(&object);
-        is_down.then(|| site.take_down(3));
-        site.reassign(&[1]);
-        site.run(5_000);
-        assert_eq!(site.partition().replicas.len(), 1);
-        is_down.then(|| site.bring_up(3));
-        site.retains_until_repaired(3, &object);
-        assert_eq!(site.former_replicas(2), 0);
-    }
-}
-
-#[test]
-fn a_replica_that_starts_over_at_the_tier_end_keeps_the_last_copy() {
-    for is_unclean in [false, true] {
-        let mut site = tiered(
-            3,
-            &[2, 3],
-            &format!("{TIERED} min.insync.replicas=1 unclean.leader.election.enable=true"),
-        );
-        let own = site.stream(20).data_objects().remove(0);
-        site.take_down(3);
-        site.stream(20).expire_locally();
-        // Its files cannot replace a later object, so they do not wait for it.
-        let later = site.data_objects().pop().unwrap();
-        [&own, &later].into_iter().for_each(|object| site.store.corrupt(object));
-        is_unclean.then(|| site.take_down(2));
-        site.bring_up(3);
-        site.run(30_000);
-        assert!(site.partition().isr.contains(&base::BrokerId(3)) && site.replica(3).end.0 == 40);
-        site.retains_until_repaired(3, &own);
-    }
-}
-
-#[test]
-fn a_follower_that_its_leader_cannot_compare_with_keeps_the_last_copy() {
-    let mut site = tiered(3, &[2, 3], &format!("{TIERED} min.insync.replicas=1"));
-    let object = site.stream(20).data_objects().remove(0);
-    site.take_down(3);
-    site.expire_locally();
-    site.restart(2);
-    site.store.corrupt(&object);
-    site.bring_up(3);
-    site.retains_until_repaired(3, &object);
-    assert!(site.partition().isr.len() == 2 && !site.has_logged("records are lost"), "{:#?}", site.log);
-}
-
 #[test]
 fn records_that_the_store_refuses_stay_reported_after_their_reader_is_gone() {
     let mut site = tiered(1, &[1], REMOTE);
@@ -381,9 +311,6 @@ fn without_their_rules_the_only_intact_copy_would_be_deleted() {
     assert_caught(Bug::T23, corrupt_objects_are_uploaded_again_before_their_segments_are_deleted);
     assert_caught(Bug::T24, a_corrupt_manifest_or_page_is_not_committed);
     assert_caught(Bug::T24, compaction_keeps_the_objects_whose_replacements_are_corrupt);
-    assert_caught(Bug::T27, a_reassignment_keeps_the_last_copy);
-    assert_caught(Bug::T27, a_replica_that_starts_over_at_the_tier_end_keeps_the_last_copy);
-    assert_caught(Bug::T27, a_follower_that_its_leader_cannot_compare_with_keeps_the_last_copy);
     assert_caught(Bug::T28, the_object_of_another_topic_is_not_accepted);
     assert_caught(Bug::T25, a_replica_with_other_batches_does_not_replace_an_object);
 }

@@ -6,6 +6,7 @@ mod failures;
 mod losses;
 mod markers;
 mod reads;
+mod retained;
 mod retention;
 
 use super::coordinators::init;

@@ -101,7 +101,9 @@ impl Storage {
             (Action::Settle(tier_end, outcomes), _) => {
                 return self.settle(addressee, &replica, (tier_end, &outcomes), now, fx);
             }
-            (Action::Reuploaded(lost), _) => return self.report_reuploads(key, &lost, fx),
+            (Action::Reuploaded(lost), _) => {
+                return self.report_reuploads(&format!("{}-{}", replica.name, key.1), &lost, fx);
+            }
             (Action::AwaitRoom, _) => return tiers.requests.await_room(key),
             (Action::Build(plan), _) => {
                 tiers.requests.uploads += 1;
@@ -117,6 +119,9 @@ impl Storage {
         let (addressee, replica, outcome) = match done {
             TierDone::Of(addressee, replica, outcome) => (addressee, replica, *outcome),
             TierDone::Measured(addressee, offsets) => return self.retained_measured(addressee, offsets),
+            TierDone::Rebuilt(addressee, object) => {
+                return self.put_back(addressee, object.map(|it| *it), now.mono);
+            }
             TierDone::Surveyed(found, room) => {
                 self.tiers.is_surveying = false;
                 self.tiers.watch.note_room(room, self.local.settings.tiers.free_percent, now.mono, fx);

@@ -1,10 +1,12 @@
 //! The findings about missing and corrupt objects. Each remedy saves what a disk still has before it gives
 //! records up.
 
-use super::{Key, Part, Storage};
+use super::{Part, Storage};
 use crate::node::effects::{Effects, Level};
 use crate::node::health::{Check, Finding, shell_word};
-use base::EndOffset;
+use base::{EndOffset, PartitionIndex};
+use seglog::dir::LogDir;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tier::{Facts, Failure};
 
@@ -19,14 +21,13 @@ impl Part {
 
 impl Storage {
     /// A store that has lost objects stays reported after their repair.
-    pub(super) fn report_reuploads(&mut self, key: Key, lost: &[Failure], fx: &mut Effects) {
+    pub(super) fn report_reuploads(&self, name: &str, lost: &[Failure], fx: &mut Effects) {
         let (folder, remedy) = (self.folder(), self.find_the_cause());
-        let Some((part, first)) = self.tiers.parts.get_mut(&key).zip(lost.first()) else { return };
-        part.reuploaded += lost.len();
-        self.shared.counters.reuploaded_objects.fetch_add(lost.len() as u64, Ordering::Relaxed);
-        let (name, count) = (part.name(), part.reuploaded);
-        let what =
-            format!("Lost objects of {name} have been uploaded again ({count} so far). In {folder}, {first}");
+        let (Some(first), new) = (lost.first(), lost.len() as u64) else { return };
+        let count = self.shared.counters.reuploaded_objects.fetch_add(new, Ordering::Relaxed) + new;
+        let what = format!(
+            "Lost objects of {name} have been uploaded again ({count} so far on this broker). In {folder}, {first}"
+        );
         let finding = Finding::warning(what, remedy);
         fx.log(Level::Warn, finding.to_string());
         self.shared.health.note_loss(Check::Tier, "objects".into(), finding);
@@ -100,38 +101,61 @@ impl Storage {
             format!("Remote records of {name} cannot be read: {cause}{outlook}"),
             format!(
                 "{same_store}{PUT_BACK}{from_replica}. {}",
-                last_resort(&saving_step(part, facts, end), end)
+                self.last_resort(&part.replica.name, failure, (&self.saving_step(part, facts, end), end))
             ),
         )
     }
-}
 
-pub(super) fn import_command(topic: &str, directory: &str) -> String {
-    format!("ottla storage import {directory} --accept-gaps --topic {topic} --as NEW")
-}
-
-/// `saving` is empty, or a step that ends with "Then ".
-pub(super) fn last_resort(saving: &str, end: EndOffset) -> String {
-    format!(
-        "Only if it is lost for good, {saving}give up all records before offset {end} with kafka-delete-records, for which cleanup.policy has to include delete"
-    )
-}
-
-/// The step that saves what a deletion up to an offset would remove from this broker's disk.
-fn saving_step(part: &Part, facts: &Facts, end: EndOffset) -> String {
-    let (name, start) = (part.name(), facts.local_start);
-    if start >= end {
-        return String::new();
+    /// `saving` is empty, or a step that ends with "Then ".
+    pub(super) fn last_resort(
+        &self,
+        topic: &str,
+        failure: &Failure,
+        (saving, end): (&str, EndOffset),
+    ) -> String {
+        let mut text = format!(
+            "Only if it is lost for good, {saving}give up all records before offset {end} with kafka-delete-records, for which cleanup.policy has to include delete"
+        );
+        if failure.offsets.as_ref().is_some_and(|offsets| offsets.start.0 > 0) {
+            let folder = self.folder();
+            text += &format!(
+                ". That includes the intact objects before it, so copy those beforehand with `ottla storage import {} --accept-gaps --topic {topic} --as OLD`",
+                shell_word(&folder)
+            );
+        }
+        text
     }
-    let how = match facts.remote_end > start {
-        true => format!(
-            "on the disk, but not served (stop this broker, and copy its directory {name} for `{}`)",
-            import_command(&part.replica.name, &name)
-        ),
-        false => format!(
-            "readable from the disk (`ottla consume {} -p {} -o {start} -e --read-committed`)",
-            part.replica.name, part.replica.index
-        ),
-    };
-    format!("first save the records from offset {start} on, which are still {how}. Then ")
+
+    /// Imports a directory as a partition of a new topic. `mkdir` fails if an earlier copy is in the way.
+    pub(super) fn import_command(
+        &self,
+        (dir, path): (&Arc<LogDir>, &str),
+        topic: &str,
+        index: PartitionIndex,
+    ) -> String {
+        let (from, to) =
+            (format!("{}/{path}", self.shared.directories.describe(dir).1), format!("saved/{topic}-{index}"));
+        format!(
+            "mkdir saved && cp -r {} {to} && ottla storage import {to} --accept-gaps --topic {topic} --as NEW",
+            shell_word(&from)
+        )
+    }
+
+    /// The step that saves what a deletion up to an offset would remove from this broker's disk.
+    fn saving_step(&self, part: &Part, facts: &Facts, end: EndOffset) -> String {
+        let (topic, index, start) = (&part.replica.name, part.replica.index, facts.local_start);
+        if start >= end {
+            return String::new();
+        }
+        let how = match facts.remote_end > start {
+            true => format!(
+                "on the disk, but not served (`{}`)",
+                self.import_command((&part.replica.dir(), &part.name()), topic, index)
+            ),
+            false => format!(
+                "readable from the disk (`ottla consume {topic} -p {index} -o {start} -e --read-committed`)"
+            ),
+        };
+        format!("first save the records from offset {start} on, which are still {how}. Then ")
+    }
 }

@@ -57,8 +57,6 @@ struct Part {
     overdue: Option<(EndOffset, Instant)>,
     /// The same for the deletion of local copies.
     undeleted: Option<(EndOffset, Instant)>,
-    /// The lost objects that its machine has uploaded again.
-    reuploaded: usize,
 }
 
 impl Part {
@@ -179,7 +177,6 @@ impl Storage {
             troubled_since: None,
             overdue: None,
             undeleted: None,
-            reuploaded: 0,
         };
         tiers.parts.insert(key, part);
         tiers.urgent.insert(key);

@@ -120,6 +120,11 @@ impl Requests {
         self.uploads < UPLOADS_MAX && now >= self.copies.free_at
     }
 
+    /// A repair has one more slot, so that a backlog of uploads does not starve it.
+    pub(super) const fn may_repair(&self) -> bool {
+        self.uploads <= UPLOADS_MAX
+    }
+
     pub(super) fn await_room(&mut self, key: Key) {
         if self.awaiting.1.insert(key) {
             self.awaiting.0.push_back(key);
@@ -178,11 +183,8 @@ impl Storage {
     ) {
         if let Some(part) = self.tiers.wake(addressee) {
             part.machine.answered(asker, result, now);
-        } else if let Some(machine) =
-            self.tiers.retained.get_mut(&addressee).and_then(|it| it.machine.as_mut())
-        {
-            machine.answered(result, now);
-            self.step_retained(addressee, now, fx);
+        } else {
+            self.retained_answered(addressee, result, now, fx);
         }
     }
 

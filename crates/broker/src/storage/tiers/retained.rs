@@ -4,25 +4,27 @@
 //! renamed first, so no reassignment, ISR or election waits for the download.
 
 use super::findings::{NAMED_MAX, REPORTED_AFTER};
-use super::losses::{import_command, last_resort};
+use super::requests::Purpose;
 use super::{Key, Storage};
 use crate::node::effects::{Effects, Level};
-use crate::node::health::{Check, Finding, shell_word};
+use crate::node::health::{Check, Finding};
 use crate::node::job::{Addressee, Fate, TierJob};
-use base::{EndOffset, Instant, LeaderEpoch, Now, planted};
+use base::{EndOffset, Instant, LeaderEpoch, Now, PartitionIndex, TopicId, planted};
 use cluster::Image;
-use cluster::tier::TierPoint;
+use cluster::tier::{Phase, TierId, TierPoint};
 use replica::Replica;
 use seglog::dir::RemoveDirJob;
 use std::ops::Range;
 use std::sync::Arc;
-use tier::{Asker, Failure, Place, RetainedLog};
+use tier::{Answer, Asker, Failure, Object, Place, RetainedLog};
 
 #[derive(Debug)]
 pub(super) struct Retained {
     files: RemoveDirJob,
+    tier: Option<TierId>,
+    topic: String,
     /// `None` until its offsets are known.
-    pub(super) machine: Option<RetainedLog>,
+    machine: Option<RetainedLog>,
     /// Since when its check has failed on a lost object.
     blocked_since: Option<Instant>,
     is_logged: bool,
@@ -34,8 +36,21 @@ impl Retained {
     }
 }
 
-fn uploads_of(image: &Image, (topic, partition): Key) -> Option<(Place, &TierPoint)> {
-    let tier = image.tiers.active(topic)?.id;
+/// The tier of a topic, also while the topic can be restored, and after that under its new id.
+fn tier_of(image: &Image, topic: TopicId) -> Option<TierId> {
+    let restored = || image.topics().find(|it| it.restored_from == Some(topic)).map(|it| it.id);
+    let topic = if image.topic_by_id(topic).is_some() { topic } else { restored().unwrap_or(topic) };
+    image
+        .tiers
+        .active(topic)
+        .or(image.tiers.of(topic).find(|tier| tier.phase != Phase::Purged))
+        .map(|tier| tier.id)
+}
+
+/// `None` if the tier has no records of the partition, or its purge has begun.
+fn uploads_of(image: &Image, tier: Option<TierId>, partition: PartitionIndex) -> Option<(Place, &TierPoint)> {
+    let tier =
+        image.tiers.get(tier?).filter(|tier| !matches!(tier.phase, Phase::Purging | Phase::Purged))?.id;
     let point = image.tiers.point(tier, partition).filter(|it| it.has_records() || it.is_unverified)?;
     Some((Place { tier, partition }, point))
 }
@@ -43,7 +58,8 @@ fn uploads_of(image: &Image, (topic, partition): Key) -> Option<(Place, &TierPoi
 impl Storage {
     /// Whether the files of a partition have to be retained.
     pub(in crate::storage) fn has_uploads(&self, key: Key) -> bool {
-        uploads_of(&self.image, key).is_some() && !planted!(T27)
+        let tier = self.image.tiers.active(key.0).map(|tier| tier.id);
+        uploads_of(&self.image, tier, key.1).is_some() && !planted!(T27)
     }
 
     /// Opens a replica anew with an empty log, if starting over in place would delete records.
@@ -96,9 +112,14 @@ impl Storage {
             self.tiers.last_number += 1;
             let addressee = (key, self.tiers.last_number);
             fx.jobs.push(TierJob::Measure(addressee, files.dir().removal(files.path().into())).into());
-            self.tiers
-                .retained
-                .insert(addressee, Retained { files, machine: None, blocked_since: None, is_logged: false });
+            let tier = tier_of(&self.image, key.0);
+            // The name of the directory may be cut short, but outlasts a deletion of the topic.
+            let known = self.image.topic_by_id(key.0).map(|topic| &*topic.name);
+            let topic = known.or(files.path().rsplitn(3, '-').nth(2)).unwrap_or_default().to_owned();
+            self.tiers.retained.insert(
+                addressee,
+                Retained { files, tier, topic, machine: None, blocked_since: None, is_logged: false },
+            );
         }
         self.report_retained(now, fx);
     }
@@ -110,11 +131,28 @@ impl Storage {
     }
 
     pub(super) fn step_retained(&mut self, addressee: Addressee, now: Instant, fx: &mut Effects) {
-        let tiers = &mut self.tiers;
-        let Some(machine) = tiers.retained.get_mut(&addressee).and_then(|it| it.machine.as_mut()) else {
+        let (image, tiers) = (&self.image, &mut self.tiers);
+        let Some(Retained { machine: Some(machine), tier, topic, files, .. }) =
+            tiers.retained.get_mut(&addressee)
+        else {
             return;
         };
-        if let Some((place, point)) = uploads_of(&self.image, addressee.0) {
+        if let Some((place, point)) = uploads_of(image, *tier, addressee.0.1) {
+            if tiers.requests.may_repair()
+                && let Some(entry) = machine.begin_repair(now)
+            {
+                if image
+                    .topic_config(topic, self.node.config.node_id, &self.node.fixed)
+                    .tiering
+                    .is_copy_disabled
+                {
+                    machine.rebuilt(None, now);
+                } else {
+                    tiers.requests.uploads += 1;
+                    let files = files.dir().removal(files.path().into());
+                    fx.jobs.push(TierJob::Rebuild(addressee, files, entry, tiers.sizes).into());
+                }
+            }
             if let Some(task) = machine.step(point, self.local.settings.tiers.reads_back, now) {
                 tiers.requests.queue_for((addressee, Asker::Keeper), place, task);
             }
@@ -129,10 +167,39 @@ impl Storage {
         }
     }
 
+    pub(super) fn put_back(&mut self, addressee: Addressee, object: Option<Object>, now: Instant) {
+        let tiers = &mut self.tiers;
+        tiers.requests.uploads -= 1;
+        if let Some(Retained { machine: Some(machine), tier: Some(tier), .. }) =
+            tiers.retained.get_mut(&addressee)
+            && let Some((name, task)) = machine.rebuilt(object, now)
+        {
+            let place = Place { tier: *tier, partition: addressee.0.1 };
+            let request = (Purpose::Machine(addressee, Asker::Upload(name)), place, task);
+            tiers.requests.queue_upload(request, self.local.settings.tiers.copy_rate, now);
+        }
+    }
+
+    pub(super) fn retained_answered(
+        &mut self,
+        addressee: Addressee,
+        result: Result<Answer, Failure>,
+        now: Instant,
+        fx: &mut Effects,
+    ) {
+        if let Some(Retained { machine: Some(machine), topic, .. }) = self.tiers.retained.get_mut(&addressee)
+            && let Some(repaired) = machine.answered(result, now)
+        {
+            let name = format!("{topic}-{}", addressee.0.1);
+            self.report_reuploads(&name, &[repaired], fx);
+        }
+        self.step_retained(addressee, now, fx);
+    }
+
     pub(super) fn report_retained(&mut self, now: Instant, fx: &mut Effects) {
         let (mut all, mut findings) = (std::mem::take(&mut self.tiers.retained), Vec::new());
         for ((key, _), retained) in &mut all {
-            let loss = retained.failure().filter(|failure| failure.is_loss()).cloned();
+            let loss = retained.machine.as_ref().and_then(RetainedLog::lasting_loss).cloned();
             retained.blocked_since = loss.as_ref().map(|_| retained.blocked_since.unwrap_or(now));
             let is_lasting = retained.blocked_since.is_some_and(|since| now.since(since) >= REPORTED_AFTER);
             let Some(loss) = loss.filter(|_| is_lasting && findings.len() < NAMED_MAX) else { continue };
@@ -155,24 +222,27 @@ impl Storage {
         self.shared.health.set(Check::Retained, findings);
     }
 
-    fn of_last_copy(&self, key: Key, Retained { files, .. }: &Retained, loss: &Failure) -> Finding {
-        let path = format!("{}/{}", self.shared.directories.describe(files.dir()).1, files.path());
-        let topic = self.image.topic_by_id(key.0).map_or("", |topic| &topic.name);
-        let tier_end = uploads_of(&self.image, key).map(|(_, point)| point.end).unwrap_or_default();
-        let name = format!("{topic}-{}", key.1);
+    fn of_last_copy(
+        &self,
+        key: Key,
+        Retained { files, tier, topic, .. }: &Retained,
+        loss: &Failure,
+    ) -> Finding {
+        let tier_end = uploads_of(&self.image, *tier, key.1).map(|(_, point)| point.end).unwrap_or_default();
         let saving = format!(
-            "first save the records as a new topic: `cp -r {} {name} && {}`. Then ",
-            shell_word(&path),
-            import_command(topic, &name)
+            "first save the files as a new topic with `{}`, and check it: they may lack records or commit markers, or have records that an unclean election has discarded. Then ",
+            self.import_command((files.dir(), files.path()), topic, key.1)
         );
+        let end = loss.offsets.as_ref().map_or(tier_end, |offsets| offsets.end);
         Finding::fault(
             format!(
-                "A former replica of {name} is kept as what may be the last copy of records: in {}, {loss}",
+                "A former replica of {topic}-{} is kept, because it may have the last copy of records, and cannot restore their object: in {}, {loss}",
+                key.1,
                 self.folder()
             ),
             format!(
-                "If the leader's local start is not beyond them, it uploads them again before it deletes them. Otherwise put the object back. {}",
-                last_resort(&saving, loss.offsets.as_ref().map_or(tier_end, |it| it.end))
+                "Put the object back. If the leader has these offsets on its disk, lower local.retention.ms instead: it uploads them again before it deletes them. {}",
+                self.last_resort(topic, loss, (&saving, end))
             ),
         )
     }

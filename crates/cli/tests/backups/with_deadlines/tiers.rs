@@ -14,6 +14,21 @@ fn described(node: &Node<'_>) -> serde_json::Value {
     all[0]["partitions"][0]["tier"].clone()
 }
 
+/// Runs the command of a finding that saves a directory as the topic `NEW`.
+fn import_as_advised(site: &Site, node: &Node<'_>, said: &str) {
+    let command = said.split('`').find(|part| part.starts_with("mkdir")).unwrap();
+    let (copy, import) = command.split_once(" && ottla ").unwrap();
+    assert!(
+        std::process::Command::new("sh")
+            .args(["-c", copy])
+            .current_dir(site.path(""))
+            .status()
+            .unwrap()
+            .success()
+    );
+    node.ok(import);
+}
+
 /// Its folder in the store of `ottla dev`.
 fn only_partition(site: &Site) -> std::path::PathBuf {
     let mut folder = site.path("data/tier");
@@ -161,12 +176,11 @@ fn a_drained_broker_with_the_last_copy_is_not_removed_until_its_records_are_save
     let (records, objects) = (node.records("t"), only_partition(&site).join("objects"));
     let object = objects.read_dir().unwrap().next().unwrap().unwrap().path();
     site.edit(&object.to_string_lossy(), |bytes| bytes[70] ^= 1);
+    // So the object is not put back.
+    node.ok("topic alter t -c remote.log.copy.disable=true");
     node.says("cluster drain 2 --wait", 1, "node 2 is still needed");
     let said = node.says("cluster remove 2", 1, "before offset 30 ");
-    let remedy = said.split_once("`cp -r ").unwrap().1.split_once('`').unwrap().0;
-    let (from, import) = remedy.split_once(" t-0 && ottla ").unwrap();
-    site.copy(from.trim_matches('\''), "t-0");
-    node.ok(import);
+    import_as_advised(&site, &node, &said);
     assert_eq!(node.records("NEW"), records);
     node.trim("t", 30);
     eventually(|| node.run("cluster remove 2 --dry-run", ""), |(code, _)| *code == 0);
@@ -308,18 +322,9 @@ fn the_remedy_for_a_lost_object_saves_the_records_of_a_repaired_log() {
     site.edit("data/t-0/00000000000000000003.log", |bytes| bytes[70] ^= 1);
     site.says("storage repair data", 0, "t-0 loses offset 3");
     let node = site.start_with("data", &[FAST]);
-    eventually(
-        || node.run("doctor", "").1,
-        |said| {
-            said.contains(
-                "copy its directory t-0 for `ottla storage import t-0 --accept-gaps --topic t --as NEW`",
-            )
-        },
-    );
-    node.stop();
-    site.copy("data/t-0", "t-0");
+    let said = eventually(|| node.run("doctor", "").1, |said| said.contains("on the disk, but not served"));
     let other = site.start("other");
-    other.ok("storage import t-0 --accept-gaps --topic t --as NEW");
+    import_as_advised(&site, &other, &said);
     assert_eq!(other.records("NEW"), records);
 }
 
