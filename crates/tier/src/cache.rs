@@ -2,9 +2,8 @@
 //!
 //! A reader that misses something queues it and waits. One download serves all who wait for it, and outlives their requests.
 
-use crate::failed_reads::{FailedRead, FailedReads};
+use crate::failed_reads::{FailedRead, FailedReads, Key};
 use crate::failure::Failure;
-use crate::lookup::Lookup;
 use crate::names::Place;
 use crate::request::{Answer, Task};
 use base::{EndOffset, Instant, Span, planted};
@@ -33,9 +32,6 @@ pub enum Stop {
     /// A download has failed.
     Failed,
 }
-
-/// An object, and the position of one of its blocks.
-pub(crate) type Key = (Place, ObjectName, Option<u64>);
 
 #[derive(Debug)]
 enum State<W> {
@@ -83,7 +79,7 @@ pub struct Cache<W> {
     streams: BTreeMap<(Place, W), Stream>,
     /// At least those that have read within [`ACTIVE_FOR`].
     active_streams: usize,
-    failures: FailedReads,
+    pub(crate) failures: FailedReads,
     /// The driver has to call [`Cache::next_download`].
     has_news: bool,
 }
@@ -293,7 +289,7 @@ impl<W: Copy + Ord> Cache<W> {
         waiters
     }
 
-    /// Forgets what is idle, and retries what has failed. `point_of` returns the point of a partition on this node.
+    /// Forgets what is idle, and failures that no longer matter. `point_of` returns the point of a partition on this node.
     pub fn expire(&mut self, now: Instant, point_of: impl Fn(Place) -> Option<TierPoint>) {
         self.now = now;
         let is_over = |_: &Key, slot: &mut Slot<W>| match slot.state {
@@ -305,14 +301,7 @@ impl<W: Copy + Ord> Cache<W> {
         self.streams.retain(|_, stream| now.since(stream.used_at) < IDLE_MAX);
         self.active_streams =
             self.streams.values().filter(|stream| now.since(stream.used_at) < ACTIVE_FOR).count();
-        self.failures.expire(now, &point_of);
-        for (key @ (place, name, _), offset) in self.failures.due(now) {
-            let Some(point) = point_of(place) else { continue };
-            let mut lookup = Lookup { cache: self, place, point: &point, manifest: None, waiter: None };
-            if lookup.retry(name, offset.max(point.start)) == Ok(false) {
-                self.failures.0.remove(&key);
-            }
-        }
+        self.failures.expire(now, point_of);
     }
 
     /// The store responds again.

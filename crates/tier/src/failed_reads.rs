@@ -1,11 +1,10 @@
 //! The downloads that have failed. One of records stays reported until a retry succeeds, or until no record
 //! depends on its object any more: a reader that gives up does not make them readable.
 
-use crate::cache::Key;
 use crate::failure::Failure;
 use crate::names::Place;
 use base::{EndOffset, Instant, Span};
-use cluster::tier::TierPoint;
+use cluster::tier::{ObjectName, TierPoint};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -14,6 +13,9 @@ const REPORTED_MAX: usize = 256;
 const REPORTED_FOR: Span = Span::from_secs(60);
 const RETRY_ERROR_AFTER: Span = Span::from_secs(2);
 const RETRY_LOSS_AFTER: Span = Span::from_secs(30);
+
+/// An object, and the position of one of its blocks.
+pub(crate) type Key = (Place, ObjectName, Option<u64>);
 
 #[derive(Debug)]
 pub(crate) struct FailedRead {

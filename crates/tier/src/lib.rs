@@ -40,7 +40,7 @@ pub use catalog::{Catalog, CatalogEntry};
 pub use catalog_writer::CatalogWriter;
 pub use compaction_step::{CompactionDone, CompactionStep};
 pub use failure::{Failure, FailureKind};
-pub use lookup::{Found, Lookup, block_times};
+pub use lookup::{Found, Lookup, block_times, retry_failed_reads};
 pub use manifest::{Description, Entry, Manifest, Tail};
 pub use memory::MemoryStore;
 pub use names::{CATALOG, MARKER, Place, cluster_folder, parse_manifest_path, parse_tier_folder};

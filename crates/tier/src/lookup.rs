@@ -5,7 +5,7 @@ use crate::manifest::{Entry, Manifest, after, before};
 use crate::names::Place;
 use crate::object::{Block, Footer};
 use crate::request::{Answer, Task};
-use base::{EndOffset, LastOffset, Timestamp, planted};
+use base::{EndOffset, Instant, LastOffset, Timestamp, planted};
 use bytes::Bytes;
 use cluster::tier::{ObjectName, TierPoint};
 use seglog::disk::BufferFile;
@@ -123,7 +123,7 @@ impl<W: Copy + Ord> Lookup<'_, W> {
     }
 
     /// Downloads the block at an offset again if it still depends on this page or object. False if it does not.
-    pub(crate) fn retry(&mut self, name: ObjectName, offset: EndOffset) -> Result<bool, Stop> {
+    fn retry(&mut self, name: ObjectName, offset: EndOffset) -> Result<bool, Stop> {
         let manifest = self.manifest()?;
         let is_page = after(&manifest.pages, offset).first().is_some_and(|page| page.name == name);
         if !is_page && self.entry(&manifest, offset, true)?.name != name {
@@ -304,6 +304,21 @@ impl<W: Copy + Ord> Lookup<'_, W> {
                 return Ok((whole, partial));
             };
             (from, partial) = (end, Some(content));
+        }
+    }
+}
+
+/// Repeats the failed reads that are due. `point_of` returns the point of a partition on this node.
+pub fn retry_failed_reads<W: Copy + Ord>(
+    cache: &mut Cache<W>,
+    now: Instant,
+    point_of: impl Fn(Place) -> Option<TierPoint>,
+) {
+    for (key @ (place, name, _), offset) in cache.failures.due(now) {
+        let Some(point) = point_of(place) else { continue };
+        let mut lookup = Lookup { cache, place, point: &point, manifest: None, waiter: None };
+        if lookup.retry(name, offset.max(point.start)) == Ok(false) {
+            cache.failures.0.remove(&key);
         }
     }
 }

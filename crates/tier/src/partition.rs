@@ -115,6 +115,12 @@ impl Partition {
         self.writer.as_ref()?.collector.complete_at
     }
 
+    /// Why the store has not returned the oldest object to the last sweep.
+    #[must_use]
+    pub fn unreadable(&self) -> Option<&Failure> {
+        self.writer.as_ref()?.collector.unreadable.as_ref()
+    }
+
     /// What fails at present.
     pub fn failures<'a>(&'a self, facts: &'a Facts) -> impl Iterator<Item = &'a Failure> {
         self.keeper

@@ -284,6 +284,16 @@ fn a_store_that_refuses_range_requests_is_reported_and_gets_no_segment_deleted()
 }
 
 #[test]
+fn archived_objects_without_a_local_copy_are_a_fault_without_a_reader() {
+    let mut site = tiered(1, &[1], REMOTE);
+    site.stream(20).run(10_000);
+    site.store.fails =
+        Some(|operation| matches!(operation, Operation::Get(path, _) if path.ends_with(".data")));
+    site.run(70_000);
+    site.reports(1, "is_fault: true, what: \"Consumers cannot read");
+}
+
+#[test]
 fn the_remedy_for_a_lost_manifest_saves_the_local_records() {
     let mut site = tiered(1, &[1], TIERED);
     site.stream(20).store.objects.0.retain(|path, _| !path.contains("/manifests/"));

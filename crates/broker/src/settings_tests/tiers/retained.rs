@@ -97,6 +97,7 @@ fn files_that_do_not_reproduce_the_object_stay_until_it_is_back() {
         site.run(40_000);
         site.reports(2, "A former replica of t-0 is kept");
         assert_eq!(site.former_replicas(2), 1);
+        assert_eq!(site.node(2).unwrap().shared.health.take_losses().len(), 1);
         site.restart(2);
     }
     site.store.corrupt(&object);

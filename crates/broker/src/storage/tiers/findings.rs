@@ -173,7 +173,7 @@ impl Storage {
         let troubled: Vec<_> = self.tiers.parts.values().filter(is_lasting).collect();
         let mut failures: Vec<_> = troubled
             .iter()
-            .flat_map(|part| part.failures().map(|it| (part.name(), it.clone(), false)))
+            .flat_map(|part| part.failures().map(|it| (part.name(), it.clone(), part.affects_consumers(it))))
             .collect();
         let downloads = self.shared.downloads.lock().unwrap_or_else(PoisonError::into_inner);
         for (place, failure) in downloads.failures() {
@@ -183,9 +183,9 @@ impl Storage {
             );
         }
         drop(downloads);
-        let corrupt =
-            failures.iter().find(|(_, failure, is_read)| *is_read && failure.kind == FailureKind::Damaged);
-        corrupt.into_iter().for_each(|(name, failure, _)| self.remember_corruption(name, failure));
+        for (name, failure, _) in failures.iter().filter(|(.., is_read)| *is_read) {
+            self.remember_corruption(name, failure);
+        }
         failures.extend(
             self.tiers
                 .purger

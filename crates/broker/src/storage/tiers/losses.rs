@@ -8,7 +8,7 @@ use base::{EndOffset, PartitionIndex};
 use seglog::dir::LogDir;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use tier::{Facts, Failure};
+use tier::{Facts, Failure, FailureKind};
 
 const PUT_BACK: &str = "Put the object back from a version or a copy of the store";
 const ELECT: &str = "(put it first with kafka-reassign-partitions, then run kafka-leader-election)";
@@ -35,6 +35,9 @@ impl Storage {
 
     /// No sweep would find a corrupt block again after a restart.
     pub(super) fn remember_corruption(&self, name: &str, failure: &Failure) {
+        if failure.kind != FailureKind::Damaged {
+            return;
+        }
         let what = format!("An earlier read of {name} has failed: in {}, {failure}", self.folder());
         self.shared.health.note_loss(
             Check::Tier,

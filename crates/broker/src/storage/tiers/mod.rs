@@ -64,6 +64,11 @@ impl Part {
         format!("{}-{}", self.replica.name, self.replica.index)
     }
 
+    fn affects_consumers(&self, failure: &Failure) -> bool {
+        self.machine.unreadable() == Some(failure)
+            && self.facts.as_ref().is_some_and(|facts| facts.remote_end > facts.log_start)
+    }
+
     fn failures(&self) -> impl Iterator<Item = &Failure> {
         self.facts.iter().flat_map(|facts| self.machine.failures(facts))
     }
@@ -238,7 +243,10 @@ impl Storage {
             self.tiers.urgent = self.tiers.parts.keys().copied().collect();
             let places: BTreeSet<_> = self.tiers.parts.values().filter_map(|part| part.place).collect();
             let point_of = |place| self.image.tiers.point(places.get(&place)?.tier, place.partition).copied();
-            self.shared.downloads.lock().unwrap_or_else(PoisonError::into_inner).expire(now.mono, point_of);
+            let mut downloads = self.shared.downloads.lock().unwrap_or_else(PoisonError::into_inner);
+            downloads.expire(now.mono, point_of);
+            tier::retry_failed_reads(&mut downloads, now.mono, point_of);
+            drop(downloads);
             if self.tiers.requests.uploads == 0 {
                 self.tiers.requests.buffers.clear();
             }

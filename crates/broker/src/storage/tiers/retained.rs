@@ -203,6 +203,7 @@ impl Storage {
             retained.blocked_since = loss.as_ref().map(|_| retained.blocked_since.unwrap_or(now));
             let is_lasting = retained.blocked_since.is_some_and(|since| now.since(since) >= REPORTED_AFTER);
             let Some(loss) = loss.filter(|_| is_lasting && findings.len() < NAMED_MAX) else { continue };
+            self.remember_corruption(&format!("{}-{}", retained.topic, key.1), &loss);
             let finding = self.of_last_copy(*key, retained, &loss);
             if !std::mem::replace(&mut retained.is_logged, true) {
                 fx.log(Level::Error, finding.to_string());

@@ -167,7 +167,7 @@ fn doctor_says_how_old_its_sweep_is_and_finds_a_removed_object() {
 #[test]
 fn a_drained_broker_with_the_last_copy_is_not_removed_until_its_records_are_saved() {
     let site = Site::new();
-    let (node, _) = site.start_cluster("data", 2, &format!("{FAST} --set ottla.balancer.enable=false"));
+    let (node, _) = site.start_cluster("data", 3, &format!("{FAST} --set ottla.balancer.enable=false"));
     node.ok("topic create t -p 1 -r 1");
     node.ok("topic move t --to 2 --wait");
     node.write("t", 0..30, "x");
