@@ -15,8 +15,8 @@ const TARGETS: &str = "ottla.sql.allowed.targets";
 /// The allowed target that stands for every port of every loopback address.
 const ANY_LOOPBACK: (&str, u16) = ("localhost", 0);
 
-/// The defaults for the nodes of `ottla dev --brokers`, which share a key in `directory`. `is_local` is true
-/// if only this machine can connect to them.
+/// The defaults for the nodes of `ottla dev --brokers`, which share a key and a store in `directory`.
+/// `is_local` is true if only this machine can connect to them.
 ///
 /// # Errors
 /// When the key cannot be created.
@@ -28,6 +28,9 @@ pub fn cluster_defaults(directory: &Path, given: &Overrides, is_local: bool) -> 
     if is_local && !given.contains_key(TARGETS) {
         let (host, port) = ANY_LOOPBACK;
         defaults.insert(TARGETS.to_owned(), format!("{host}:{port}"));
+    }
+    if !given.contains_key(REMOTE_URL_KEY) {
+        defaults.extend(store_in(directory).map(|url| (REMOTE_URL_KEY.to_owned(), url)));
     }
     Ok(defaults)
 }
@@ -57,16 +60,20 @@ pub(crate) fn add_defaults(settings: &mut Overrides, config: &mut NodeConfig) {
         config.sql.allowed_targets = vec![(host.to_owned(), port)];
     }
     if !settings.contains_key(REMOTE_URL_KEY) {
-        let directory =
-            Path::new(&config.log.dir).canonicalize().or_else(|_| std::path::absolute(&config.log.dir));
-        let url = directory.ok().map(|directory| format!("file://{}", directory.join("tier").display()));
-        config.remote.url = url.filter(|url| store::Location::with_directories(url).is_ok());
+        config.remote.url = store_in(Path::new(&config.log.dir));
         settings.extend(config.remote.url.clone().map(|url| (REMOTE_URL_KEY.to_owned(), url)));
     }
     // An empty value only switches the default off, so the key is described as on any other node.
     settings.retain(|key, value| {
         !(value.is_empty() && [KEY_FILE, TARGETS, REMOTE_URL_KEY].contains(&key.as_str()))
     });
+}
+
+/// The URL of the store in a directory. `None` if its path cannot be part of one.
+fn store_in(directory: &Path) -> Option<String> {
+    let directory = directory.canonicalize().or_else(|_| std::path::absolute(directory)).ok()?;
+    let url = format!("file://{}", directory.join("tier").display());
+    store::Location::with_directories(&url).is_ok().then_some(url)
 }
 
 /// The path of the key in a directory. The key is created if it is missing.
