@@ -70,6 +70,7 @@ impl Storage {
                 && self.has_uploads((discard.topic, discard.name.partition()))
             {
                 discard.fate = Fate::Retain;
+                self.begin_retaining();
             }
             self.local.removals += 1;
             fx.jobs.push(Job::Discard(discard));
@@ -90,6 +91,9 @@ impl Storage {
             Err(error) => {
                 fx.log(Level::Error, format!("Replica {} cannot be deleted: {error}", discard.name))
             }
+        }
+        if matches!(discard.fate, Fate::Retain) {
+            self.end_retaining(now.mono, fx);
         }
         self.local.transit.names.remove(&discard.name);
         self.open_blocked(now, fx);

@@ -80,6 +80,8 @@ pub(super) struct Tiers {
     rng: Rng,
     parts: BTreeMap<Key, Part>,
     retained: BTreeMap<Addressee, Retained>,
+    /// The directories that a disk task is renaming to retain them.
+    retaining: usize,
     last_number: u64,
     /// The partitions to step.
     due: BTreeSet<Key>,
@@ -107,6 +109,7 @@ impl Tiers {
             rng,
             parts: BTreeMap::new(),
             retained: BTreeMap::new(),
+            retaining: 0,
             last_number: 0,
             due: BTreeSet::new(),
             urgent: BTreeSet::new(),

@@ -18,6 +18,9 @@ use std::ops::Range;
 use std::sync::Arc;
 use tier::{Answer, Asker, Failure, Object, Place, RetainedLog};
 
+const KEEP_DISKS: &str = "Keep this broker's disks until this warning has ended";
+const RENAMING: &str = "renaming";
+
 #[derive(Debug)]
 pub(super) struct Retained {
     files: RemoveDirJob,
@@ -100,6 +103,23 @@ impl Storage {
             } else {
                 self.remove_files([files], fx);
             }
+        }
+    }
+
+    /// A drain must not end while a slow disk is still renaming a directory.
+    pub(in crate::storage) fn begin_retaining(&mut self) {
+        self.tiers.retaining += 1;
+        let finding = Finding::warning("The files of former replicas are being set aside", KEEP_DISKS);
+        self.shared.health.set_part(Check::Retained, RENAMING, [finding]);
+    }
+
+    pub(in crate::storage) fn end_retaining(&mut self, now: Instant, fx: &mut Effects) {
+        if self.local.has_roles {
+            self.adopt_retained(now, fx);
+        }
+        self.tiers.retaining -= 1;
+        if self.tiers.retaining == 0 {
+            self.shared.health.set_part(Check::Retained, RENAMING, []);
         }
     }
 
@@ -217,7 +237,7 @@ impl Storage {
                 "The files of {} former replicas are kept until their objects are read back{cause}",
                 all.len() - findings.len()
             );
-            findings.push(Finding::warning(what, "Keep this broker's disks until that has finished"));
+            findings.push(Finding::warning(what, KEEP_DISKS));
         }
         self.tiers.retained = all;
         self.shared.health.set(Check::Retained, findings);
