@@ -21,6 +21,9 @@ pub(super) const FUTURE_MAX: Span = Span::from_secs(3600);
 /// Moves the start of a log durably and renames the files in front of it.
 #[derive(Debug)]
 pub struct DeleteJob {
+    /// The first remaining segment may have no durable name yet. If a crash kept only a later one, the log would
+    /// begin there, and leave a hole after its tier.
+    syncs_names: bool,
     dir: Arc<LogDir>,
     path: Arc<str>,
     key: PartitionKey,
@@ -190,6 +193,7 @@ impl Log {
         self.flush.note_deleted(self.first_base());
         self.checkpoint.note_deleted(self.first_base());
         let mut job = DeleteJob {
+            syncs_names: self.tier.is_some() && self.flushed <= start,
             dir: Arc::clone(&self.dir),
             path: Arc::clone(&self.path),
             key: self.key,
@@ -276,6 +280,9 @@ impl DeleteJob {
     fn delete(&self) -> Result<RemoveJob, DiskError> {
         if planted!(B15) {
             self.rename_files()?;
+        }
+        if self.syncs_names {
+            self.lease.hold_if_there(|| self.dir.disk().sync_dir(&self.path))?;
         }
         if let Some(snapshot) = &self.snapshot {
             let disk = &**self.dir.disk();

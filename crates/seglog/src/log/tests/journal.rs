@@ -107,6 +107,26 @@ fn journaled_records_do_not_return_after_the_log_has_continued_at_its_tier_end()
     assert!(after.length(SEGMENT).is_err());
 }
 
+#[test]
+fn a_log_that_its_tier_has_emptied_keeps_its_start_after_a_crash() {
+    let disk = MemDisk::new();
+    let mut log = logs(&disk, 1).remove(0);
+    let tier_end = log.end();
+    log.rely_on(Uuid([2; 16])).unwrap();
+    log.roll(at(0)).unwrap();
+    let _removal = log.delete_records(tier_end, tier_end).unwrap().unwrap().run().unwrap();
+    assert_eq!(power_failure(&disk).length("t-0/00000000000000000001.log").ok(), Some(0));
+    for _ in 0..3 {
+        append(&mut log, &plain(1)).unwrap();
+        log.roll(at(0)).unwrap();
+    }
+    for seed in 0..100 {
+        let dir = LogDir::open(Arc::new(disk.crash_clone(&mut Rng::new(seed), 50)), "boot").unwrap();
+        let (log, _) = Log::open(&dir, &partition(0), TOPIC, LogConfig::default(), at(0)).unwrap();
+        assert_eq!(log.start(), tier_end, "seed {seed}");
+    }
+}
+
 /// Unlike [`round`], it leaves the upkeep of the journal to others.
 fn small_round(log: &mut Log) {
     append(log, &plain(1)).unwrap();
