@@ -73,6 +73,7 @@ pub(crate) struct ScanEnd {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct BatchLocation {
     pub(crate) base_offset: i64,
+    pub(crate) last_offset: i64,
     pub(crate) position: u64,
     pub(crate) bytes: u64,
 }
@@ -81,6 +82,7 @@ impl From<LocatedBatch> for BatchLocation {
     fn from(located: LocatedBatch) -> Self {
         Self {
             base_offset: located.header.base_offset,
+            last_offset: located.header.last_offset().0,
             position: located.position,
             bytes: located.header.total_bytes(),
         }
@@ -323,8 +325,8 @@ impl Segment {
 
     /// The first batch that ends at or after `target`. `None` if all end before.
     pub(crate) fn find(&self, target: i64) -> Result<Option<BatchLocation>, ScanError> {
-        if let Some(location) = self.find_recent(target) {
-            return Ok(Some(location));
+        if self.is_recent(target) {
+            return Ok(self.recent.get(self.recent.partition_point(|it| it.last_offset < target)).copied());
         }
         let entry = match relative(self.base, target) {
             None => None,
@@ -341,7 +343,7 @@ impl Segment {
     /// The files that have to be read from the device to find an offset. `None` if the data is in memory, as far as
     /// that is known.
     pub(crate) fn unread_for(&self, target: i64) -> Option<Self> {
-        if self.find_recent(target).is_some() {
+        if self.is_recent(target) {
             return None;
         }
         let target = relative(self.base, target);
@@ -382,13 +384,8 @@ impl Segment {
         Ok(header_scan.expected())
     }
 
-    fn find_recent(&self, target: i64) -> Option<BatchLocation> {
-        let first = self.recent.front()?;
-        if target < first.base_offset {
-            return None;
-        }
-        let after = self.recent.partition_point(|location| location.base_offset <= target);
-        self.recent.get(after.checked_sub(1)?).copied()
+    fn is_recent(&self, target: i64) -> bool {
+        self.recent.front().is_some_and(|first| first.base_offset <= target)
     }
 
     fn walk_to(&self, entry: Option<OffsetEntry>, target: i64) -> Result<Option<LocatedBatch>, ScanError> {

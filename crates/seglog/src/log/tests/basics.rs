@@ -508,3 +508,13 @@ fn a_log_may_be_cut_while_it_is_being_flushed() {
     }
     assert!(dir.fenced().is_none());
 }
+
+#[test]
+fn an_offset_in_a_gap_between_the_latest_batches_belongs_to_the_next_one() {
+    let mut log = create_with(&MemDisk::new(), LogConfig::default());
+    let given = |base_offset| batch(BatchMeta { base_offset, ..BatchMeta::default() }, 2, 10, 5, b'g');
+    let bytes = [given(0), given(5)].concat();
+    log.append_as_follower(&CheckedBatches::from_leader(&bytes, log.end()).unwrap().unwrap(), at(0)).unwrap();
+    let found = (0..7).map(|offset| log.header_at(EndOffset(offset)).unwrap().unwrap().base_offset);
+    assert_eq!(Vec::from_iter(found), [0, 0, 5, 5, 5, 5, 5]);
+}
