@@ -1,12 +1,12 @@
 //! Finds what is wrong with a cluster: what its brokers report of themselves, and what its metadata shows.
 
 use base::Span;
-use broker::health::{Check, NodeFinding};
+use broker::health::NodeFinding;
 use client::core::{PartitionMetadata, Target};
 use client::{
     Admin, CallError, ClusterDescription, ErrorCode, QuorumDescription, TopicDescription, Transport,
 };
-use cluster::tier::SweepAge;
+use cluster::tier::Coverage;
 use std::collections::{BTreeMap, BTreeSet};
 use wire::describe_health::{DescribeHealthRequest, DescribeHealthResponse, DescribedFinding};
 
@@ -122,7 +122,9 @@ pub(crate) struct Described {
     pub(crate) report: Report,
     /// Its findings about all nodes, unless it is of an earlier release.
     pub(crate) relayed: Option<Vec<Finding>>,
-    pub(crate) sweep_age: Option<SweepAge>,
+    pub(crate) tier_coverage: Option<Coverage>,
+    /// It is Kafka, or of a release without reports.
+    pub(crate) is_unsupported: bool,
 }
 
 pub(crate) async fn ask(admin: &Admin, broker: i32, target: Target) -> Described {
@@ -139,16 +141,11 @@ pub(crate) async fn ask(admin: &Admin, broker: i32, target: Target) -> Described
     let finding =
         |it: NodeFinding| Severity::of(it.is_fault).finding(&it.check, it.what, it.remedy).of(it.node.0);
     Described {
-        sweep_age: allowed.and_then(|response| SweepAge::of(&response.unknown_tags)),
+        tier_coverage: allowed.and_then(|response| Coverage::of(&response.unknown_tags)),
+        is_unsupported: matches!(response, Err(CallError::UnsupportedVersion { .. })),
         report: report_of(broker, response),
         relayed: relayed.map(|all| all.into_iter().map(finding).collect()),
     }
-}
-
-/// Why a broker without replicas still needs its disks, the worst first.
-pub async fn retained_on(admin: &Admin, broker: i32) -> Option<Finding> {
-    let report = ask(admin, broker, Target::Broker(broker)).await.report;
-    report.findings().iter().filter(|finding| finding.check == Check::Retained.name()).min().cloned()
 }
 
 fn report_of(broker: i32, response: Result<DescribeHealthResponse, CallError>) -> Report {

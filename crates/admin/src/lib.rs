@@ -15,6 +15,7 @@ pub mod probes;
 pub mod promotion;
 pub mod queues;
 pub mod reassignment;
+pub mod retained;
 pub mod survey;
 pub mod tasks;
 pub mod throttle;

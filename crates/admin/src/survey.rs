@@ -4,7 +4,7 @@ use crate::health::{self, Finding, Report, Severity};
 use crate::tasks;
 use client::core::{ClusterSettings, Target};
 use client::{Address, Admin, AdminError, ClusterDescription, TopicDescription};
-use cluster::tier::SweepAge;
+use cluster::tier::Coverage;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A cluster's metadata, and what its brokers report.
@@ -18,7 +18,7 @@ pub struct Survey {
     /// The reports of the unfenced brokers.
     pub reports: BTreeMap<i32, Report>,
     /// The worst that they report. `None` without uploaded records.
-    pub sweep_age: Option<SweepAge>,
+    pub tier_coverage: Option<Coverage>,
     /// The findings about all nodes, by the broker that has relayed them.
     relayed: BTreeMap<i32, Vec<Finding>>,
     settings: ClusterSettings,
@@ -52,13 +52,13 @@ impl Survey {
         let ids: Vec<i32> = cluster.brokers.iter().filter(|it| !it.is_fenced).map(|it| it.id).collect();
         let ask =
             |id: &i32| -> tasks::Boxed<'_, _> { Box::pin(health::ask(&admin, *id, Target::Broker(*id))) };
-        let (mut reports, mut relayed, mut sweep_age) = (BTreeMap::new(), BTreeMap::new(), None);
+        let (mut reports, mut relayed, mut tier_coverage) = (BTreeMap::new(), BTreeMap::new(), None);
         for (id, described) in ids.iter().zip(tasks::all(ids.iter().map(ask).collect()).await) {
             reports.insert(*id, described.report);
-            sweep_age = sweep_age.max(described.sweep_age);
+            tier_coverage = described.tier_coverage.into_iter().chain(tier_coverage).reduce(Coverage::worst);
             relayed.extend(described.relayed.map(|findings| (*id, findings)));
         }
-        Ok(Self { admin, cluster, topics, reports, sweep_age, relayed, settings })
+        Ok(Self { admin, cluster, topics, reports, tier_coverage, relayed, settings })
     }
 
     fn settings_for(&self, address: &Address) -> ClusterSettings {

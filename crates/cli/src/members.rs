@@ -3,10 +3,11 @@
 use crate::connect::{Connect, Done, Failure, block_on};
 use crate::moves;
 use crate::output::{list, note, say, table};
-use admin::health::{Finding, Severity, retained_on};
+use admin::health::{Finding, Severity};
 use admin::reassignment::{
     Layout, Move, Plan, PlanError, cancel_drain, require_visible_topics, set_cordon, until_uncordoned,
 };
+use admin::retained::{Retained, may_have_uploads, retained_on};
 use clap::Args;
 use client::{Admin, AdminError, AlterOp, ConfigResource, ErrorCode, QuorumDescription, QuorumMember};
 use cluster::config::{CORDON_KEY, REMOVAL_KEY};
@@ -154,8 +155,10 @@ impl Drain {
                 return Err(Failure::failed(format!("the drain of node {} was cancelled{remedy}", self.id)));
             }
         }
-        if self.wait && layout.serves(self.id) {
-            until_read_back(&admin, self.id, true).await?;
+        if !layout.serves(self.id) {
+            warn_of_unchecked_disks(&admin, self.id).await?;
+        } else if self.wait {
+            until_read_back(&admin, &self.connect, self.id, true).await?;
         }
         let state = if self.wait { "has no replicas" } else { "is being drained" };
         say(&format!("node {} {state}", self.id))
@@ -176,16 +179,34 @@ impl Drain {
 }
 
 /// A drained broker may have the last intact copy of tiered records until it has read their objects back.
-async fn until_read_back(admin: &Admin, id: i32, waits: bool) -> Done {
-    let mut last = String::new();
+async fn until_read_back(admin: &Admin, connect: &Connect, id: i32, waits: bool) -> Done {
+    let (mut last, mut answered_at, mut reconnected) = (String::new(), Instant::now(), None);
     loop {
-        // The broker applies the end of a reassignment a little after the controller.
         tokio::time::sleep(LOOK_EVERY).await;
-        let Some(Finding { severity, what, remedy, .. }) = retained_on(admin, id).await else {
-            return Ok(());
+        let (text, is_final) = match retained_on(reconnected.as_ref().unwrap_or(admin), id).await {
+            Retained::Nothing => return Ok(()),
+            // It has reported files before, or other brokers report uploads.
+            Retained::Unknown(cause) if !last.is_empty() || may_have_uploads(admin, id).await? => {
+                // A client gives up on an address that has refused a connection.
+                reconnected = Some(connect.admin()?);
+                (
+                    format!(
+                        "node {id} may have the last copy of tiered records. {cause}. Keep its disks, and run this again once `ottla doctor` finds no fault on it"
+                    ),
+                    answered_at.elapsed() >= connect.patience(),
+                )
+            }
+            Retained::Unknown(_) => return Ok(()),
+            Retained::Files(Finding { severity, what, remedy, .. }) => {
+                answered_at = Instant::now();
+                (
+                    format!("node {id} is still needed. {what}. {remedy}"),
+                    severity == Severity::Fault || !waits,
+                )
+            }
         };
-        let text = crate::sql::visible(&format!("node {id} is still needed. {what}. {remedy}")).to_string();
-        if severity == Severity::Fault || !waits {
+        let text = crate::sql::visible(&text).to_string();
+        if is_final {
             return Err(Failure::failed(text));
         }
         if text != last {
@@ -193,6 +214,16 @@ async fn until_read_back(admin: &Admin, id: i32, waits: bool) -> Done {
         }
         last = text;
     }
+}
+
+/// A broker that is lost for good has to be removable, so this is no error.
+async fn warn_of_unchecked_disks(admin: &Admin, id: i32) -> Done {
+    if may_have_uploads(admin, id).await? {
+        note(&format!(
+            "warning: node {id} is down, so it cannot check that tiered storage has its records. Keep its disks until `ottla storage verify URL` has passed"
+        ));
+    }
+    Ok(())
 }
 
 fn shown(moves: &[Move]) -> String {
@@ -210,8 +241,10 @@ impl Remove {
         let id = self.id;
         let quorum = admin.describe_quorum().await?;
         self.until_drained(&admin).await?;
-        if admin.describe_cluster().await?.brokers.iter().any(|broker| broker.id == id && !broker.is_fenced) {
-            until_read_back(&admin, id, self.wait && !self.dry_run).await?;
+        match admin.describe_cluster().await?.brokers.iter().find(|broker| broker.id == id) {
+            Some(broker) if broker.is_fenced => warn_of_unchecked_disks(&admin, id).await?,
+            Some(_) => until_read_back(&admin, &self.connect, id, self.wait && !self.dry_run).await?,
+            None => {}
         }
         let voter = quorum.voters.iter().find(|voter| voter.id == id);
         if self.dry_run {

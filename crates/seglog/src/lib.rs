@@ -34,6 +34,6 @@ pub use log::{
     SegmentScrub, SliceEnd, SwapJob, TimeHit, TimeQuery, TimeScan, Truncation, Unsettled, WriteBack,
     batch_times, believable, is_untimed, may_delete, without_empty_in,
 };
-pub use names::{PartitionName, TIER as TIER_FILE};
+pub use names::{LEADER_EPOCHS as EPOCHS_FILE, PartitionName, REPAIRS as REPAIRS_FILE, TIER as TIER_FILE};
 pub use scan::{Damage, marker_of};
 pub use text::EpochStart;

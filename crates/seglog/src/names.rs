@@ -32,13 +32,13 @@ pub(crate) const DAMAGED: &str = "damaged";
 /// Identity of a partition directory, as Kafka names it.
 pub(crate) const PARTITION_METADATA: &str = "partition.metadata";
 /// Where leader epochs begin, as Kafka names it.
-pub(crate) const LEADER_EPOCHS: &str = "leader-epoch-checkpoint";
+pub const LEADER_EPOCHS: &str = "leader-epoch-checkpoint";
 /// The batches of a partition that are known to be damaged.
 pub(crate) const QUARANTINE: &str = "damaged-batches";
 /// The id of the tier that has the earlier records of a partition.
 pub const TIER: &str = "remote-tier";
 /// The gaps that repairs have filled in a partition.
-pub(crate) const REPAIRS: &str = "repairs";
+pub const REPAIRS: &str = "repairs";
 
 /// Kafka's name for the metadata log.
 pub(crate) const METADATA_TOPIC: &str = "__cluster_metadata";

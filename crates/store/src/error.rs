@@ -74,7 +74,7 @@ impl StoreError {
         } else if has(&["<Code>InvalidObjectState<", "<Code>BlobArchived<"]) {
             (
                 ErrorKind::Refused,
-                "Restore the object from its archive class, and remove the lifecycle rule that has moved it",
+                "Restore the object from its archive class, copy it onto itself in the standard class so that it stays readable, and remove the lifecycle rule that has moved it",
             )
         } else if status == 507 || has(&["QuotaExceeded<"]) {
             (ErrorKind::Refused, "Free some space in the store, or raise its quota")

@@ -28,6 +28,12 @@ pub enum Asker {
     Collector,
     /// Compacts objects.
     Cleaner,
+    /// Reads all objects once per interval.
+    Scrubber,
+    /// Loads and saves its checkpoint.
+    Checkpoint,
+    /// Reads suspect objects again.
+    Suspects,
 }
 
 /// What the next data object is made of.

@@ -3,7 +3,7 @@
 //! A reader that misses something queues it and waits. One download serves all who wait for it, and outlives their requests.
 
 use crate::failed_reads::{FailedRead, FailedReads, Key};
-use crate::failure::Failure;
+use crate::failure::{Failure, FailureKind};
 use crate::names::Place;
 use crate::request::{Answer, Task};
 use base::{EndOffset, Instant, Span, planted};
@@ -317,6 +317,12 @@ impl<W: Copy + Ord> Cache<W> {
     /// The downloads that have failed.
     pub fn failures(&self) -> impl Iterator<Item = (Place, &Failure)> {
         self.failures.0.iter().map(|(key, read)| (key.0, &read.failure))
+    }
+
+    /// The objects among them that exist.
+    pub fn suspects(&self) -> impl Iterator<Item = (Place, ObjectName)> {
+        let exists = |read: &FailedRead| read.offsets.is_some() && read.failure.kind != FailureKind::Missing;
+        self.failures.0.iter().filter(move |(_, read)| exists(read)).map(|(key, _)| (key.0, key.1))
     }
 
     /// When the oldest download in flight began.

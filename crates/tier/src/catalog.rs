@@ -1,5 +1,5 @@
 //! The catalog lists the partitions that have records in the store, so that a verification without the cluster notices a
-//! folder that is gone. It follows from the metadata, no broker reads it, and it is the only object that is overwritten.
+//! folder that is gone. It follows from the metadata, and no broker reads it.
 
 use base::PartitionIndex;
 use cluster::tier::{Phase, Tier, TierId};

@@ -6,12 +6,14 @@
 use crate::action::{Action, Asker, Outbox};
 use crate::failure::Failure;
 use crate::line::Line;
-use crate::manifest::Manifest;
+use crate::manifest::{Entry, Manifest};
 use crate::names::{Place, parse_manifest_path, parse_object_path};
 use crate::request::{Answer, Task};
 use crate::situation::Situation;
+use crate::suspects::Suspects;
 use crate::sweep::Sweep;
-use base::{Instant, Span, planted};
+use base::{EndOffset, Instant, Rng, Span, planted};
+use cluster::tier::ObjectName;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -41,6 +43,7 @@ pub(crate) struct Collector {
     pub(crate) line: Line,
     /// The data objects that the last sweep has not found with their sizes, by offset.
     pub(crate) lost: Vec<Failure>,
+    pub(crate) suspects: Suspects,
     /// The committed manifest is missing or corrupt.
     pub(crate) lost_manifest: Option<Failure>,
     /// The store has listed a data object, and refused to return it.
@@ -55,6 +58,16 @@ pub(crate) struct Collector {
     swept_at: Option<Instant>,
 }
 
+fn object_names<'a>(paths: impl IntoIterator<Item = &'a String>) -> BTreeSet<ObjectName> {
+    paths.into_iter().filter_map(|path| parse_object_path(path)).collect()
+}
+
+/// A random offset in the store.
+fn any_offset(manifest: &Manifest, now: Instant) -> Option<EndOffset> {
+    let random = Rng::new(now.as_nanos()).next_u64().cast_signed();
+    Some(EndOffset(manifest.start.0 + random.checked_rem_euclid(manifest.tail.end.0 - manifest.start.0)?))
+}
+
 impl Collector {
     /// A manifest is committed, and has replaced `garbage`.
     pub(crate) fn committed(&mut self, garbage: Garbage, due: Instant) {
@@ -62,6 +75,10 @@ impl Collector {
         if !self.lost.is_empty() {
             let replaced = BTreeSet::from_iter(&garbage.objects);
             self.lost.retain(|lost| !replaced.contains(&lost.detail));
+        }
+        if !self.suspects.is_empty() {
+            let replaced = object_names(&garbage.objects);
+            self.suspects.forget(|name| replaced.contains(&name));
         }
         self.garbage.extend(Some((due, garbage)).filter(|(_, garbage)| !garbage.is_empty()));
         let is_overfull = self.garbage.len() > GROUPS_MAX && !self.line.is_busy;
@@ -71,6 +88,12 @@ impl Collector {
         if std::mem::take(&mut self.wants_commit) || is_overfull {
             self.sweep_soon();
         }
+    }
+
+    /// Whether an object is already known to be lost or suspect.
+    pub(crate) fn reports(&self, entry: &Entry) -> bool {
+        let end = |lost: &Failure| lost.offsets.as_ref().map(|offsets| offsets.end);
+        self.suspects.contains(entry) || self.lost.binary_search_by_key(&Some(entry.end), end).is_ok()
     }
 
     pub(crate) const fn sweep_soon(&mut self) {
@@ -92,7 +115,9 @@ impl Collector {
             if self.lost.is_empty() && self.unreadable.is_none() { SWEEP_PAUSE_MAX } else { RECHECK_AFTER };
         let is_due = self.swept_at.is_none_or(|at| now.since(at) >= settings.sweep_interval.min(limit));
         if self.sweep.is_none() && is_due && !planted!(T6) {
-            (self.sweep, self.swept_at) = (Some(Sweep::new(manifest.clone(), now)), Some(now));
+            let sample = any_offset(manifest, now).filter(|_| self.suspects.accepts_more());
+            (self.sweep, self.swept_at) =
+                (Some(Sweep::new(manifest.clone(), sample, &self.lost, now)), Some(now));
         }
         if let Some(sweep) = self.sweep.take_if(|sweep| sweep.next_task().is_none()) {
             self.end_sweep(sweep, (manifest, own_term), (now, facts.config.file_delete_delay));
@@ -134,6 +159,10 @@ impl Collector {
         }
         (self.lost, self.unreadable) = (sweep.lost, sweep.unreadable);
         self.lost.retain(|lost| !queued.contains(&lost.detail));
+        sweep.suspects.into_iter().for_each(|(entry, is_flagged)| self.suspects.add(entry, is_flagged));
+        // The lost ones become suspects again when they are back.
+        let gone = object_names(queued.iter().chain(self.lost.iter().map(|lost| &lost.detail)));
+        self.suspects.forget(|name| gone.contains(&name));
         self.lost_manifest = sweep.lost_manifest.filter(|_| latest.name == manifest.name);
         self.wants_commit |= self.lost_manifest.is_some();
         if self.lost.is_empty() && self.lost_manifest.is_none() {

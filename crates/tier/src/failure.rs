@@ -68,6 +68,12 @@ impl Failure {
         parse_object_path(path).zip(self.offsets.as_ref())
     }
 
+    /// The data object that is corrupt. A sweep may not notice that.
+    #[must_use]
+    pub fn corrupt_data(&self) -> Option<ObjectName> {
+        self.lost_data().filter(|_| self.kind == FailureKind::Damaged).map(|(name, _)| name)
+    }
+
     /// No record depends on an object before its commit, so its loss is only a failure of the store.
     pub(crate) fn uncommitted(self) -> Self {
         let text = || format!("{self} right after its upload. Check the store, and the network to it");

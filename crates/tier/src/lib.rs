@@ -10,6 +10,7 @@ mod buffers;
 mod cache;
 mod catalog;
 mod catalog_writer;
+mod checkpoint;
 mod cleaner;
 mod collector;
 mod compaction_step;
@@ -28,8 +29,10 @@ mod purger;
 mod request;
 mod retained;
 mod scan;
+mod scrubber;
 mod settler;
 mod situation;
+mod suspects;
 mod sweep;
 mod writer;
 
@@ -38,12 +41,16 @@ pub use buffers::{Buffer, Buffers};
 pub use cache::{Cache, Stop};
 pub use catalog::{Catalog, CatalogEntry};
 pub use catalog_writer::CatalogWriter;
+pub use checkpoint::Checkpoint;
 pub use compaction_step::{CompactionDone, CompactionStep};
 pub use failure::{Failure, FailureKind};
 pub use lookup::{Found, Lookup, block_times, retry_failed_reads};
 pub use manifest::{Description, Entry, Manifest, Tail};
 pub use memory::MemoryStore;
-pub use names::{CATALOG, MARKER, Place, cluster_folder, parse_manifest_path, parse_tier_folder};
+pub use names::{
+    CATALOG, MARKER, Place, cluster_folder, is_mutable, parse_manifest_path, parse_object_path,
+    parse_tier_folder, tier_folder,
+};
 pub use object::{Block, Downloaded, Footer, Object};
 pub use partition::Partition;
 pub use purger::Purger;

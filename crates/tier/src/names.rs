@@ -6,6 +6,8 @@
 //! TIER/PARTITION/manifests/TERM-SEQUENCE-RANDOM-GENERATION
 //! TIER/PARTITION/objects/TERM-SEQUENCE-RANDOM.data
 //! TIER/PARTITION/objects/TERM-SEQUENCE-RANDOM.page
+//! TIER/PARTITION/objects/TERM-SEQUENCE-RANDOM.suspect
+//! TIER/PARTITION/scrub
 //! ```
 
 use base::{PartitionIndex, Uuid};
@@ -15,6 +17,8 @@ use cluster::tier::{ManifestName, ObjectName, TierId};
 pub const MARKER: &str = "marker";
 /// The object that lists the partitions with records.
 pub const CATALOG: &str = "catalog";
+/// The scrubber's checkpoint in a partition's folder.
+pub(crate) const CHECKPOINT: &str = "scrub";
 pub(crate) const MANIFESTS: &str = "manifests";
 
 /// A partition of a tier.
@@ -46,13 +50,25 @@ impl Place {
         format!("{}/objects/{}.data", self.folder(), stem(name))
     }
 
+    /// The object that makes a data object a suspect.
+    pub(crate) fn flag(self, name: ObjectName) -> String {
+        format!("{}/objects/{}.suspect", self.folder(), stem(name))
+    }
+
     pub(crate) fn page(self, name: ObjectName) -> String {
         format!("{}/objects/{}.page", self.folder(), stem(name))
     }
 }
 
-/// Hexadecimal, because some file systems ignore case.
-pub(crate) fn tier_folder(tier: TierId) -> String {
+/// Whether the object at a path may be overwritten with other content.
+#[must_use]
+pub fn is_mutable(path: &str) -> bool {
+    path.ends_with(CATALOG) || path.ends_with(CHECKPOINT)
+}
+
+/// The folder of a tier. Hexadecimal, because some file systems ignore case.
+#[must_use]
+pub fn tier_folder(tier: TierId) -> String {
     format!("{:032x}", u128::from_be_bytes(tier.0.0))
 }
 
@@ -92,8 +108,9 @@ pub fn parse_manifest_path(path: &str) -> Option<ManifestName> {
     Some(ManifestName { name: parse_stem(name)?, generation: generation.parse().ok()? })
 }
 
-/// The same for a data object or a page.
-pub(crate) fn parse_object_path(path: &str) -> Option<ObjectName> {
+/// The same for a data object, a page or a flag.
+#[must_use]
+pub fn parse_object_path(path: &str) -> Option<ObjectName> {
     let file = path.rsplit_once("/objects/")?.1;
-    parse_stem(file.strip_suffix(".data").or_else(|| file.strip_suffix(".page"))?)
+    parse_stem([".data", ".page", ".suspect"].into_iter().find_map(|suffix| file.strip_suffix(suffix))?)
 }

@@ -58,6 +58,12 @@ pub struct Downloaded {
 }
 
 impl Block {
+    /// The end of its last batch.
+    #[must_use]
+    pub const fn end(&self) -> EndOffset {
+        self.end
+    }
+
     pub(crate) const fn range(&self) -> Range<u64> {
         self.position..self.position + self.bytes
     }
@@ -76,7 +82,14 @@ impl Footer {
         (has_extent && Fingerprint::of_footer(content).matches(entry.name)).then_some(footer)
     }
 
-    pub(crate) fn aborted(&self) -> impl Iterator<Item = AbortedTransaction> {
+    /// Its blocks, in the order of their offsets.
+    #[must_use]
+    pub fn blocks(&self) -> &[Block] {
+        &self.blocks
+    }
+
+    /// The aborted transactions that have batches or markers in the object.
+    pub fn aborted(&self) -> impl Iterator<Item = AbortedTransaction> {
         let transaction =
             |it: &Aborted| AbortedTransaction::new(ProducerId(it.0), LastOffset(it.1), LastOffset(it.2));
         self.aborted.iter().map(transaction)
@@ -186,6 +199,29 @@ fn greatest_in(batch: &Batch<'_>, codec: &dyn RecordCodec) -> Timestamp {
 
 pub(crate) fn part(content: &[u8], range: Range<u64>) -> Option<&[u8]> {
     content.get(range.start.try_into().ok()?..range.end.try_into().ok()?)
+}
+
+impl Entry {
+    /// Derives the entry of a data object from its content, if that is intact.
+    #[must_use]
+    pub fn of_content(name: ObjectName, content: &Bytes) -> Option<Self> {
+        let batches = parse_batches(content).map_while(Result::ok);
+        let bytes: usize =
+            batches.take_while(|it| !it.bytes().starts_with(&FOOTER_MAGIC)).map(|it| it.bytes().len()).sum();
+        let Footer { blocks, .. } = unsealed(FOOTER_MAGIC, &content.slice(bytes..))?;
+        let greatest = blocks.iter().map(|block| block.greatest).max()?;
+        let entry = Self {
+            name,
+            first: blocks.first()?.first,
+            end: blocks.last()?.end,
+            bytes: bytes as u64,
+            footer_bytes: (content.len() - bytes) as u64,
+            greatest,
+            youngest: greatest,
+            settled_to: EndOffset::ZERO,
+        };
+        Downloaded::decode(content, &entry).map(|_| entry)
+    }
 }
 
 impl Downloaded {

@@ -2,14 +2,15 @@
 
 use crate::action::{Action, Asker, Built, Outbox};
 use crate::compaction_step::CompactionDone;
-use crate::failure::Failure;
+use crate::failure::{Failure, FailureKind};
 use crate::keeper::{Goal, Keeper};
 use crate::names::Place;
-use crate::request::Answer;
+use crate::request::{Answer, Task};
 use crate::settler::Settler;
 use crate::situation::{Facts, Situation};
 use crate::writer::Writer;
-use base::{Instant, LeaderEpoch, Rng};
+use base::{Instant, LeaderEpoch, Rng, Span};
+use cluster::tier::{CheckAge, Coverage, ObjectName};
 
 /// The machine.
 #[derive(Debug)]
@@ -109,16 +110,48 @@ impl Partition {
         self.writer.as_ref().map_or(0, |writer| writer.lists_per_sweep())
     }
 
-    /// When this leader has last found all objects in the store.
+    /// How current this leader's checks of the store are.
     #[must_use]
-    pub fn complete_at(&self) -> Option<Instant> {
-        self.writer.as_ref()?.collector.complete_at
+    pub fn coverage(&self, now: Instant) -> Coverage {
+        let writer = self.writer.as_ref();
+        let sweep = writer.and_then(|writer| Some(now.since(writer.collector.complete_at?)));
+        let scrub = writer.filter(|it| it.collector.suspects.is_empty()).and_then(|it| it.scrubber.age(now));
+        Coverage { sweep: CheckAge::from(sweep), scrub: CheckAge::from(scrub) }
     }
 
-    /// Why the store has not returned the oldest object to the last sweep.
+    /// How long the scrubber's present pass has taken.
     #[must_use]
-    pub fn unreadable(&self) -> Option<&Failure> {
-        self.writer.as_ref()?.collector.unreadable.as_ref()
+    pub fn scrubbing_for(&self, now: Instant) -> Option<Span> {
+        self.writer.as_ref()?.scrubber.running_for(now)
+    }
+
+    /// Its next request, for [`Asker::Scrubber`].
+    pub fn next_scrub(&mut self, now: Instant) -> Option<Task> {
+        self.writer.as_mut()?.next_scrub(now)
+    }
+
+    /// The data objects that it cannot read or replace, and that may have no flag yet.
+    pub fn suspects<'a>(&'a self, facts: &'a Facts) -> impl Iterator<Item = ObjectName> {
+        let lines = [&self.keeper.line].into_iter().chain(self.writer.as_ref().map(|it| &it.cleaner.line));
+        let corrupt = lines.flat_map(|line| &line.failure).filter_map(|it| Some((it.corrupt_data()?, it)));
+        (corrupt.chain(self.writer.iter().flat_map(|writer| writer.collector.suspects.unflagged())))
+            .filter(|(_, failure)| {
+                failure.kind != FailureKind::NoMarker && !self.will_replace(failure, facts)
+            })
+            .map(|(name, _)| name)
+    }
+
+    /// Whether this failure is the store's refusal of an object that consumers depend on.
+    #[must_use]
+    pub fn affects_consumers(&self, failure: &Failure, facts: &Facts) -> bool {
+        let Some(collector) = self.writer.as_ref().map(|writer| &writer.collector) else { return false };
+        let oldest = collector.unreadable.as_ref().map(|refusal| (facts.log_start, refusal));
+        let suspect =
+            collector.suspects.refused().map(|(entry, refusal)| (entry.first.max(facts.log_start), refusal));
+        oldest
+            .into_iter()
+            .chain(suspect)
+            .any(|(first, refusal)| refusal == failure && first < facts.remote_end)
     }
 
     /// What fails at present.

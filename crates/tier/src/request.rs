@@ -1,10 +1,11 @@
 //! Object store requests. The I/O thread encodes them and verifies the responses, which keeps that work off the storage owner.
 
 use crate::catalog::Catalog;
+use crate::checkpoint::Checkpoint;
 use crate::failure::{Failure, FailureKind};
 use crate::fingerprint::Fingerprint;
 use crate::manifest::{Entry, Manifest, sealed, unsealed};
-use crate::names::{CATALOG, MANIFESTS, MARKER, Place, tier_folder};
+use crate::names::{CATALOG, CHECKPOINT, MANIFESTS, MARKER, Place, tier_folder};
 use crate::object::{Block, Downloaded, Footer, Object, part};
 use crate::scan::Scan;
 use base::EndOffset;
@@ -17,6 +18,8 @@ use std::sync::Arc;
 const MANIFEST_MAGIC: [u8; 4] = *b"OTTM";
 const CATALOG_MAGIC: [u8; 4] = *b"OTTC";
 const PAGE_MAGIC: [u8; 4] = *b"OTTP";
+const CHECKPOINT_MAGIC: [u8; 4] = *b"OTTS";
+const FLAG_TEXT: &str = "A broker could not read the data object of this name.\n";
 const MARKER_TEXT: &str = "Ottla's tiered storage, format 1. Without this object the brokers stop tiering.\n";
 /// The objects of one [`Task::ReadBack`], which are downloaded in parallel.
 const READ_BACK_OBJECTS_MAX: usize = 8;
@@ -35,6 +38,12 @@ pub enum Task {
     ReadCatalog,
     /// Put it.
     WriteCatalog(Arc<Catalog>),
+    /// Get the scrubber's checkpoint.
+    ReadCheckpoint,
+    /// Put it.
+    WriteCheckpoint(Checkpoint),
+    /// Make a data object a suspect.
+    WriteFlag(ObjectName),
     /// Get a manifest.
     ReadManifest(ManifestName),
     /// Get the entries of a page.
@@ -117,6 +126,8 @@ pub enum Answer {
     Done,
     /// The catalog.
     Catalog(Catalog),
+    /// The scrubber's checkpoint.
+    Checkpoint(Checkpoint),
     /// A manifest.
     Manifest(Arc<Manifest>),
     /// The entries of a page.
@@ -172,6 +183,8 @@ impl Request {
         match &self.task {
             Task::ReadMarker | Task::MeasureMarker | Task::WriteMarker => MARKER.into(),
             Task::ReadCatalog | Task::WriteCatalog(_) => CATALOG.into(),
+            Task::ReadCheckpoint | Task::WriteCheckpoint(_) => format!("{}/{CHECKPOINT}", place.folder()),
+            Task::WriteFlag(name) => place.flag(*name),
             Task::ReadManifest(name) | Task::WriteManifest(name, _) => place.manifest(*name),
             Task::ReadPage(Entry { name, .. }) | Task::WritePage(name, _) => place.page(*name),
             Task::ReadFooter(entry) | Task::ReadBlocks(entry, _) | Task::ReadObject(entry) => {
@@ -192,6 +205,7 @@ impl Request {
         match &self.task {
             Task::ReadMarker
             | Task::ReadCatalog
+            | Task::ReadCheckpoint
             | Task::ReadManifest(_)
             | Task::ReadPage(_)
             | Task::ReadObject(_) => Operation::Get(path, None),
@@ -206,6 +220,10 @@ impl Request {
             Task::MeasureMarker => Operation::Sizes(vec![path]),
             Task::WriteMarker => Operation::Put(path, vec![MARKER_TEXT.into()]),
             Task::WriteCatalog(catalog) => Operation::Put(path, vec![sealed(CATALOG_MAGIC, &**catalog)]),
+            Task::WriteCheckpoint(checkpoint) => {
+                Operation::Put(path, vec![sealed(CHECKPOINT_MAGIC, checkpoint)])
+            }
+            Task::WriteFlag(_) => Operation::Put(path, vec![FLAG_TEXT.into()]),
             Task::WriteManifest(_, manifest) => {
                 Operation::Put(path, vec![sealed(MANIFEST_MAGIC, &**manifest)])
             }
@@ -259,6 +277,7 @@ impl Request {
             // An operator marks a replaced store with an empty one.
             Task::ReadMarker => (content == MARKER_TEXT || content.is_empty()).then_some(Answer::Done),
             Task::ReadCatalog => unsealed(CATALOG_MAGIC, &content).map(Answer::Catalog),
+            Task::ReadCheckpoint => unsealed(CHECKPOINT_MAGIC, &content).map(Answer::Checkpoint),
             Task::ReadManifest(name) => {
                 let manifest: Manifest = unsealed(MANIFEST_MAGIC, &content)?;
                 (manifest.name == Some(*name)).then(|| Answer::Manifest(Arc::new(manifest)))
@@ -288,6 +307,8 @@ impl Request {
             Task::MeasureMarker
             | Task::WriteMarker
             | Task::WriteCatalog(_)
+            | Task::WriteCheckpoint(_)
+            | Task::WriteFlag(_)
             | Task::CheckSizes(_)
             | Task::ReadBack(_)
             | Task::WriteManifest(..)

@@ -40,6 +40,8 @@ pub struct Settings {
     pub upload_interval: Span,
     /// The pause between two sweeps of a partition.
     pub sweep_interval: Span,
+    /// The time between the starts of two passes of the scrubber. `None` if it is off.
+    pub scrub_interval: Option<Span>,
     /// Whether objects are read back before their local copy is deleted.
     pub reads_back: bool,
 }

@@ -1,13 +1,14 @@
 //! Compares a partition's folder with a committed manifest, to find orphans and lost objects.
 //!
-//! It reads the manifest and its pages, but of the data objects only their sizes and one footer.
+//! It reads the manifest and its pages, but of the data objects only their sizes and two footers.
 
 use crate::failure::Failure;
 use crate::manifest::{Entry, Manifest, after};
 use crate::names::Place;
 use crate::request::{Answer, Task};
-use base::Instant;
-use std::collections::BTreeMap;
+use base::{EndOffset, Instant};
+use cluster::tier::ObjectName;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 #[derive(Clone, Copy, Debug)]
@@ -17,6 +18,8 @@ enum Stage {
     Reading(usize),
     /// The footer of the oldest data object is read, as a consumer would. A store also lists archived objects.
     Sampling(Entry),
+    /// The same for a random one, since lifecycle rules can skip the oldest.
+    SamplingAnother(Entry),
     /// An unmounted share lacks every object, and has lost none.
     FindingMarker,
     Finished,
@@ -26,6 +29,10 @@ enum Stage {
 pub(crate) struct Sweep {
     stage: Stage,
     oldest: Option<Entry>,
+    /// The offset of the random sample, and its object.
+    sample: (Option<EndOffset>, Option<Entry>),
+    /// The objects that the last sweep has missed. What is put back in their place may have other content.
+    missed: BTreeSet<ObjectName>,
     pub(crate) began: Instant,
     /// It was committed before the listing began.
     pub(crate) manifest: Arc<Manifest>,
@@ -36,10 +43,17 @@ pub(crate) struct Sweep {
     pub(crate) lost_manifest: Option<Failure>,
     /// The store has refused the sample.
     pub(crate) unreadable: Option<Failure>,
+    /// The objects whose content has to be checked, and whether each has a flag.
+    pub(crate) suspects: Vec<(Entry, bool)>,
 }
 
 impl Sweep {
-    pub(crate) const fn new(manifest: Arc<Manifest>, began: Instant) -> Self {
+    pub(crate) fn new(
+        manifest: Arc<Manifest>,
+        sample: Option<EndOffset>,
+        missed: &[Failure],
+        began: Instant,
+    ) -> Self {
         Self {
             stage: Stage::Listing,
             began,
@@ -48,6 +62,9 @@ impl Sweep {
             lost: Vec::new(),
             lost_manifest: None,
             oldest: None,
+            sample: (sample, None),
+            missed: missed.iter().filter_map(|lost| Some(lost.lost_data()?.0)).collect(),
+            suspects: Vec::new(),
             unreadable: None,
         }
     }
@@ -60,7 +77,7 @@ impl Sweep {
             Stage::Reading(at) => {
                 self.manifest.pages.get(at).copied().map(Task::ReadPage).or(own.map(Task::ReadManifest))
             }
-            Stage::Sampling(entry) => Some(Task::ReadFooter(entry)),
+            Stage::Sampling(entry) | Stage::SamplingAnother(entry) => Some(Task::ReadFooter(entry)),
             Stage::FindingMarker => Some(Task::ReadMarker),
             Stage::Finished => None,
         }
@@ -85,6 +102,13 @@ impl Sweep {
             }
             (Stage::Sampling(_), result) => {
                 self.unreadable = result.err();
+                self.sample
+                    .1
+                    .filter(|_| self.unreadable.is_none())
+                    .map_or(Stage::Finished, Stage::SamplingAnother)
+            }
+            (Stage::SamplingAnother(entry), result) => {
+                self.suspects.extend(result.is_err().then_some((entry, false)));
                 Stage::Finished
             }
             (_, Err(failure)) if !failure.is_loss() || failure.offsets.is_some() => return Err(failure),
@@ -104,8 +128,17 @@ impl Sweep {
 
     fn reach(&mut self, place: Place, entries: &[Entry]) {
         for entry in after(entries, self.manifest.start) {
-            self.oldest.get_or_insert(*entry);
-            self.lost.extend(Failure::of_size(place, entry, self.rest.remove(&place.data(entry.name))));
+            let is_oldest = *self.oldest.get_or_insert(*entry) == *entry;
+            let is_flagged = self.rest.remove(&place.flag(entry.name)).is_some();
+            if let Some(lost) = Failure::of_size(place, entry, self.rest.remove(&place.data(entry.name))) {
+                self.lost.push(lost);
+            } else if is_flagged || self.missed.contains(&entry.name) {
+                self.suspects.push((*entry, is_flagged));
+            } else if !is_oldest
+                && self.sample.0.is_some_and(|offset| (entry.first..entry.end).contains(&offset))
+            {
+                self.sample.1 = Some(*entry);
+            }
         }
     }
 }

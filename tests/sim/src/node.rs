@@ -401,6 +401,7 @@ fn tier_settings(rng: &mut Rng) -> Overrides {
         ("log.local.retention.ms", rng.between(1, 700).to_string()),
         ("log.segment.delete.delay.ms", rng.between(0, 2_000).to_string()),
         ("ottla.remote.sweep.interval.ms", rng.between(1_000, 10_000).to_string()),
+        ("ottla.remote.scrub.interval.ms", "5000".into()),
     ];
     settings.map(|(key, value)| (key.to_owned(), value)).into()
 }

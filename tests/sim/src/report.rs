@@ -191,6 +191,7 @@ pub const NOT_DEMANDED: &[(&str, &str)] = &[
     ("tier_local_dropped", TIERED),
     ("tier_object_put_back", TIERED),
     ("tier_read", TIERED),
+    ("tier_scrubbed", TIERED),
     ("tier_upload_failed", TIERED),
     ("tier_uploaded_again", TIERED),
     ("api_versions_downgraded", NO_CLIENT),

@@ -27,8 +27,8 @@ impl OnView for DescribeHealth {
         };
         let of_cluster = cx.health.findings_of_cluster(cx.view.node.config.node_id);
         let mut unknown_tags = NodeFinding::to_tags(if error_code == 0 { &of_cluster } else { &[] });
-        if let Some(age) = cx.health.sweep_age().filter(|_| error_code == 0) {
-            age.add_to(&mut unknown_tags);
+        if let Some(coverage) = cx.health.tier_coverage().filter(|_| error_code == 0) {
+            coverage.add_to(&mut unknown_tags);
         }
         Handled::Response(DescribeHealthResponse {
             error_code,

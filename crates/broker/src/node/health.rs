@@ -3,7 +3,7 @@
 pub use super::report::NodeFinding;
 pub use super::status::{Standing, Status, StatusBoard};
 use base::BrokerId;
-use cluster::tier::SweepAge;
+use cluster::tier::Coverage;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -70,7 +70,7 @@ pub struct Health {
     /// Losses that are not saved yet, by check and subject, such as a group.
     losses: Mutex<BTreeMap<(Check, String), Finding>>,
     is_store_failing: AtomicBool,
-    sweep_age: Mutex<Option<SweepAge>>,
+    tier_coverage: Mutex<Option<Coverage>>,
     /// The measurements behind them.
     pub board: StatusBoard,
 }
@@ -151,14 +151,14 @@ impl Health {
         self.is_store_failing.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn set_sweep_age(&self, age: Option<SweepAge>) {
-        *self.sweep_age.lock().unwrap_or_else(PoisonError::into_inner) = age;
+    pub(crate) fn set_tier_coverage(&self, coverage: Option<Coverage>) {
+        *self.tier_coverage.lock().unwrap_or_else(PoisonError::into_inner) = coverage;
     }
 
     /// The worst among the partitions with uploaded records that this node leads.
     #[must_use]
-    pub fn sweep_age(&self) -> Option<SweepAge> {
-        *self.sweep_age.lock().unwrap_or_else(PoisonError::into_inner)
+    pub fn tier_coverage(&self) -> Option<Coverage> {
+        *self.tier_coverage.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Keeps a loss reported after its check no longer sees it. It replaces the last one of its subject.

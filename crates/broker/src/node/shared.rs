@@ -242,6 +242,8 @@ pub struct Counters {
     pub downloaded_bytes: AtomicU64,
     /// Bytes of data objects that were read back from it intact.
     pub read_back_bytes: AtomicU64,
+    /// Bytes that the scrubber of tiered storage has downloaded.
+    pub remote_scrubbed_bytes: AtomicU64,
     /// Objects that it had lost, and that were uploaded again.
     pub reuploaded_objects: AtomicU64,
     /// Requests to it that have failed.
@@ -306,6 +308,7 @@ impl Default for Counters {
             uploaded_bytes: AtomicU64::new(0),
             downloaded_bytes: AtomicU64::new(0),
             read_back_bytes: AtomicU64::new(0),
+            remote_scrubbed_bytes: AtomicU64::new(0),
             reuploaded_objects: AtomicU64::new(0),
             failed_store_requests: AtomicU64::new(0),
             scrubbed_bytes: AtomicU64::new(0),

@@ -135,6 +135,7 @@ impl Storage {
     /// No snapshot is taken until the search has ended: the next start would not know what is deleted.
     pub(super) fn find_leftovers(&mut self, fx: &mut Effects) {
         self.local.removals += 1;
+        self.report_leftover_search();
         fx.jobs.push(Job::FindLeftovers(self.search()));
     }
 
@@ -200,6 +201,7 @@ impl Storage {
         }
         self.local.transit.names.extend(discards.iter().map(|discard| discard.name.clone()));
         self.start_discards(discards, fx);
+        self.report_leftover_search();
     }
 
     /// True once all partitions are open. Later deletions then find all of their directories at once.

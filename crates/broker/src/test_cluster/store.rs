@@ -12,6 +12,8 @@ pub(crate) struct TestStore {
     pub(crate) objects: MemoryStore,
     /// The operations that fail.
     pub(crate) fails: Option<fn(&Operation) -> bool>,
+    /// An object that is listed, and cannot be read.
+    pub(crate) archived: Option<String>,
     /// A failed operation has taken effect.
     pub(crate) loses_responses: bool,
     /// The paths of objects that are stored with a flipped bit.
@@ -29,6 +31,12 @@ pub(crate) struct TestStore {
 }
 
 impl TestStore {
+    fn reads_archived(&self, operation: &Operation) -> bool {
+        let is_archived = |path| self.archived.as_ref() == Some(path);
+        matches!(operation, Operation::Get(path, _) if is_archived(path))
+            || matches!(operation, Operation::Scan(scans) if scans.iter().any(|(path, _)| is_archived(path)))
+    }
+
     /// Flips a bit in the middle of an object, or flips it back.
     pub(crate) fn corrupt(&mut self, path: &str) {
         self.originals.entry(path.to_owned()).or_insert_with(|| self.objects.0[path].clone());
@@ -47,7 +55,7 @@ impl TestCluster {
     pub(super) fn arrive_at_store(&mut self, at: usize, request: ObjectRequest) {
         let (store, operation) = (&mut self.store, request.operation());
         if let Operation::Put(path, parts) = &operation
-            && !path.ends_with(tier::CATALOG)
+            && !tier::is_mutable(path)
         {
             assert!(
                 store
@@ -61,7 +69,7 @@ impl TestCluster {
         store.reads += usize::from(matches!(operation, Operation::Get(..)));
         store.lists += usize::from(matches!(operation, Operation::List(_)));
         let written = if let Operation::Put(path, _) = &operation { Some(path.clone()) } else { None };
-        let fails = store.fails.is_some_and(|fails| fails(&operation));
+        let fails = store.fails.is_some_and(|fails| fails(&operation)) || store.reads_archived(&operation);
         let response = match store.hidden_from == Some(at + 1) {
             true => Some(MemoryStore::default().apply(operation)),
             false => (!fails || store.loses_responses).then(|| store.objects.apply(operation)),

@@ -10,7 +10,8 @@ use admin::survey::Survey;
 use clap::Args;
 use client::{Admin, ClusterDescription};
 use cluster::config::RESTORE_LINK;
-use cluster::tier::SweepAge;
+use cluster::tier::{CheckAge, Coverage};
+use indicatif::HumanDuration;
 use std::time::Duration;
 
 /// `ottla doctor`
@@ -29,9 +30,9 @@ type Checked = Result<Vec<Finding>, String>;
 
 impl Doctor {
     pub(crate) fn run(self) -> Done {
-        let (mut findings, sweep_age) = block_on(async {
+        let (mut findings, coverage) = block_on(async {
             let survey = Survey::take(self.connect.settings()?).await?;
-            Ok((examine(&survey).await, survey.sweep_age))
+            Ok((examine(&survey).await, survey.tier_coverage))
         })?;
         findings.sort();
         let text = || match findings.is_empty() {
@@ -42,8 +43,8 @@ impl Doctor {
         let has_tier_fault = findings
             .iter()
             .any(|it| ["tier", "retained"].contains(&&*it.check) && it.severity == Severity::Fault);
-        if let Some(age) = sweep_age.filter(|_| !has_tier_fault) {
-            note(&tier_coverage(age));
+        if let Some(coverage) = coverage.filter(|_| !has_tier_fault) {
+            note(&tier_coverage(coverage));
         }
         match findings.first().map(|worst| worst.severity) {
             Some(Severity::Fault) => Err(Failure::unhealthy("the cluster has faults")),
@@ -53,15 +54,22 @@ impl Doctor {
     }
 }
 
-/// Brokers do not download their history, so the absence of findings says only this much about it.
-fn tier_coverage(age: SweepAge) -> String {
-    let listed = match age {
-        SweepAge::Known(age) => format!("had all of its objects {} s ago", age.as_millis().div_ceil(1_000)),
-        SweepAge::Unknown => "has partitions whose objects have not been found yet".to_owned(),
+/// The absence of findings says only this much about the objects in a store.
+fn tier_coverage(Coverage { sweep, scrub }: Coverage) -> String {
+    let listed = match sweep {
+        CheckAge::Known(age) => format!("had all of its objects {} s ago", age.as_millis().div_ceil(1_000)),
+        CheckAge::Unknown => "has partitions whose objects have not been found yet".to_owned(),
     };
-    format!(
-        "note: tiered storage {listed}. That covers their sizes; `ottla storage verify URL` checks their content"
-    )
+    let read = match scrub {
+        CheckAge::Known(age) => {
+            format!(
+                "The oldest check of their content was {} ago",
+                HumanDuration(Duration::from_millis(age.as_millis()))
+            )
+        }
+        CheckAge::Unknown => "Not all of their content has been checked".to_owned(),
+    };
+    format!("note: tiered storage {listed}. {read}; `ottla storage verify URL` checks it now")
 }
 
 async fn examine(survey: &Survey) -> Vec<Finding> {

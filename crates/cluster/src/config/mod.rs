@@ -58,7 +58,8 @@ pub use mirror::{
 };
 pub use node::log::{JOURNAL_LEVEL, STORAGE_LEVEL};
 pub use node::remote_log::{
-    INSTANCE_CREDENTIALS_KEY, PURGE_SUSPENDED_KEY, REMOTE_URL_KEY, RemoteConfig, STORE_VARIABLES,
+    INSTANCE_CREDENTIALS_KEY, PURGE_SUSPENDED_KEY, READ_BACK_KEY, REMOTE_SCRUB_INTERVAL_KEY,
+    REMOTE_SCRUB_RATE_KEY, REMOTE_URL_KEY, RemoteConfig, STORE_VARIABLES,
 };
 pub use node::{
     ClientCertificates, ClientTlsConfig, Connector, ConsoleMode, ControllerConfig, DelegationConfig,

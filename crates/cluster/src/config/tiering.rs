@@ -4,8 +4,8 @@ use super::getter::Getter;
 use super::key::{ConfigError, items};
 use super::layers::{Layers, Overrides};
 use super::node::remote_log::{
-    COPY_RATE, FETCH_RATE, FREE_PERCENT, LIST_OFFSETS_TIMEOUT, PURGE_SUSPENDED_KEY, READ_BACK,
-    SWEEP_INTERVAL, UPLOAD_INTERVAL,
+    COPY_RATE, FETCH_RATE, FREE_PERCENT, LIST_OFFSETS_TIMEOUT, PURGE_SUSPENDED_KEY, READ_BACK_KEY,
+    REMOTE_SCRUB_INTERVAL_KEY, REMOTE_SCRUB_RATE_KEY, SWEEP_INTERVAL, UPLOAD_INTERVAL,
 };
 use alloc::format;
 use base::Span;
@@ -52,6 +52,10 @@ pub struct TierUpkeep {
     pub reads_back: bool,
     /// The shortest interval between two listings of a partition.
     pub sweep_interval: Span,
+    /// The bytes per second that the scrubber downloads. 0 switches it off.
+    pub scrub_rate: u64,
+    /// The shortest interval between the starts of its passes over a partition.
+    pub scrub_interval: Span,
     /// Whether purges wait for the operator.
     pub is_purge_suspended: bool,
 }
@@ -109,8 +113,10 @@ impl TierUpkeep {
             fetch_rate: get.checked_count(FETCH_RATE).max(1),
             list_offsets_timeout: get.checked_span(LIST_OFFSETS_TIMEOUT),
             free_percent: get.checked_count(FREE_PERCENT),
-            reads_back: get.flag(READ_BACK),
+            reads_back: get.flag(READ_BACK_KEY),
             sweep_interval: get.checked_span(SWEEP_INTERVAL),
+            scrub_rate: get.checked_count(REMOTE_SCRUB_RATE_KEY),
+            scrub_interval: get.checked_span(REMOTE_SCRUB_INTERVAL_KEY),
             is_purge_suspended: is_purge_suspended(layers),
         }
     }

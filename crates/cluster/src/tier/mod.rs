@@ -1,13 +1,13 @@
 //! The metadata of tiered storage: a tier for each tiered topic, and a point of fixed size for each of its partitions (ADR 0046).
 
 mod change;
+mod coverage;
 mod fields;
-mod sweep_age;
 mod usage;
 
 pub use change::{TierAction, TierChange};
+pub use coverage::{CheckAge, Coverage};
 pub use fields::{Field, Reader, Writer};
-pub use sweep_age::SweepAge;
 pub use usage::TierUsage;
 
 use crate::fields;

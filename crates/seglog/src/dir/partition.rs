@@ -8,6 +8,7 @@ use crate::text;
 use base::TopicId;
 use std::sync::Arc;
 
+pub(super) const RETAINED: &str = "-retained";
 /// What the name of a deleted partition's directory ends with, as Kafka has it.
 const DELETED: &str = "-delete";
 
@@ -233,6 +234,12 @@ pub(crate) fn marked_name(name: &str, topic: TopicId, ending: &str) -> String {
     let (stem, partition) = name.split_at(name.rfind('-').unwrap_or(name.len()));
     let ending = format!("{partition}.{}.{ending}", hex::encode(topic.0.0));
     format!("{}{ending}", &stem[..stem.floor_char_boundary(NAME_BYTES_MAX.saturating_sub(ending.len()))])
+}
+
+/// The partition of a retained directory. A long topic name is cut short.
+#[must_use]
+pub fn parse_retained(name: &str) -> Option<PartitionName> {
+    parse_marked(name, RETAINED).map(|(partition, _)| partition)
 }
 
 fn parse_marked(path: &str, ending: &str) -> Option<(PartitionName, TopicId)> {

@@ -1,5 +1,6 @@
 //! Directories of tiered logs that are no longer replicas, and stay until their objects have been read back.
 
+use super::partition::RETAINED;
 use super::{LogDir, PartitionKey, RemoveDirJob};
 use crate::aborted::{self, AbortedTransaction};
 use crate::disk::{DiskError, DiskFile, OpenMode};
@@ -12,8 +13,6 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use wire::record::EndTxn;
-
-const RETAINED: &str = "-retained";
 
 impl LogDir {
     /// Like [`LogDir::delete_partition`], under a name that no start removes.

@@ -4,7 +4,7 @@ use super::metrics::Page;
 use base::Span;
 use broker::health::{Check, Health};
 use cluster::config::Cause;
-use cluster::tier::SweepAge;
+use cluster::tier::CheckAge;
 use std::fmt;
 use std::time::Duration;
 
@@ -31,9 +31,13 @@ pub(super) fn write(health: &Health, page: &mut Page<'_>) -> fmt::Result {
         let help = "How far this node's clock is ahead of the majority";
         page.gauge("ottla_clock_offset_seconds", help, if millis < 0 { -size } else { size })?;
     }
-    if let Some(SweepAge::Known(age)) = health.sweep_age() {
+    if let Some(CheckAge::Known(age)) = health.tier_coverage().map(|coverage| coverage.sweep) {
         let help = "How long ago all objects of the tiered partitions that this node leads were found";
         page.gauge("ottla_tier_sweep_age_seconds", help, seconds(age))?;
+    }
+    if let Some(CheckAge::Known(age)) = health.tier_coverage().map(|coverage| coverage.scrub) {
+        let help = "The time within which all objects of the tiered partitions that this node leads were uploaded or read";
+        page.gauge("ottla_tier_scrub_age_seconds", help, seconds(age))?;
     }
     let rows = status.demotions.0.iter().map(|(id, demotion)| {
         let cause = demotion.cause.map_or("operator", Cause::name);

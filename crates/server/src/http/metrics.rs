@@ -109,6 +109,11 @@ impl State {
                 &counters.downloaded_bytes,
             ),
             ("ottla_tier_read_back_bytes", "Bytes checked in tiered storage", &counters.read_back_bytes),
+            (
+                "ottla_tier_scrubbed_bytes",
+                "Bytes scrubbed in tiered storage",
+                &counters.remote_scrubbed_bytes,
+            ),
             ("ottla_tier_reuploaded_objects", "Lost objects uploaded again", &counters.reuploaded_objects),
             (
                 "ottla_tier_failed_requests",

@@ -14,6 +14,7 @@ use crate::line::Line;
 use crate::manifest::{Entry, Manifest, after};
 use crate::names::{Place, parse_manifest_path};
 use crate::request::{Answer, Task};
+use crate::scrubber::Scrubber;
 use crate::situation::{Facts, Situation};
 use base::{EndOffset, Instant, LeaderEpoch, Rng, planted};
 use cluster::tier::{ManifestName, ObjectName, TierAction, TierPoint};
@@ -65,6 +66,7 @@ pub(crate) struct Writer {
     pub(crate) collector: Collector,
     pub(crate) cleaner: Cleaner,
     pub(crate) reuploads: Reuploads,
+    pub(crate) scrubber: Scrubber,
     pub(crate) is_obsolete: bool,
 }
 
@@ -92,21 +94,36 @@ impl Writer {
             collector: Collector::default(),
             cleaner: Cleaner::default(),
             reuploads: Reuploads::default(),
+            scrubber: Scrubber::default(),
             is_obsolete: false,
         }
     }
 
-    /// Of the data objects that a sweep has missed, only the first and last remote one and the first local one.
+    /// Of the lost data objects of each check, only the first and last remote one and the first local one.
     pub(crate) fn failures(&self, facts: &Facts) -> impl Iterator<Item = &Failure> {
         let (remote, local) = self.swept_losses(facts);
-        let lines =
-            [&self.line, &self.pager, &self.collector.line, &self.cleaner.line].map(|line| &line.failure);
+        let suspects = &self.collector.suspects;
+        let suspected =
+            |is_local| suspects.losses().filter(move |lost| reupload::is_local(lost, facts) == is_local);
+        let lines = [
+            &self.line,
+            &self.pager,
+            &self.collector.line,
+            &self.cleaner.line,
+            &self.scrubber.line,
+            &suspects.line,
+        ]
+        .map(|line| &line.failure);
         // After the loss of a store, the data objects tell more than the manifest.
         let manifest = self.collector.lost_manifest.as_ref().filter(|_| self.collector.lost.is_empty());
         let others = [
             remote.first(),
             remote.last(),
             local.first(),
+            suspected(false).next(),
+            suspected(false).next_back(),
+            suspected(true).next(),
+            suspects.refused().map(|(_, failure)| failure),
             manifest,
             self.collector.unreadable.as_ref(),
             self.reuploads.failure.as_ref(),
@@ -117,6 +134,10 @@ impl Writer {
     /// A store returns about as many objects per list request as a page has.
     pub(crate) fn lists_per_sweep(&self) -> u64 {
         1 + self.manifest.pages.len() as u64
+    }
+
+    pub(crate) fn next_scrub(&mut self, now: Instant) -> Option<Task> {
+        self.scrubber.next_read(&self.manifest, &mut self.collector, now)
     }
 
     pub(crate) fn step(&mut self, situation: &Situation<'_>, out: &mut Outbox<'_>) {
@@ -148,6 +169,8 @@ impl Writer {
                 out.push(Action::Publish(self.manifest.clone()));
             }
             self.collector.step((&self.manifest, self.term), situation, out);
+            self.collector.suspects.step(self.place, situation, out);
+            self.scrubber.step(point, self.collector.suspects.are_flagged(), situation, out);
         }
         if serves {
             self.maintain(situation, out);
@@ -174,10 +197,14 @@ impl Writer {
                 self.highest_term = listed.iter().map(|it| it.name.term).max().unwrap_or(0);
                 self.committed = point.manifest;
                 // A manifest that is lost is not needed once its records are deleted, unless the store has a later one.
-                let is_lost = !point.has_records() && listed.iter().all(|it| Some(*it) < point.manifest);
+                let is_corrupt = self.line.failure.as_ref().is_some_and(|it| it.kind == FailureKind::Damaged);
+                let newest = listed.iter().copied().max();
+                let is_lost = !point.has_records()
+                    && (newest < point.manifest || (is_corrupt && newest == point.manifest));
                 match self.choose(listed, point) {
                     Ok(Some(name)) if !is_lost => Task::ReadManifest(name),
                     Ok(name) => {
+                        self.collector.wants_commit |= is_corrupt;
                         self.manifest = Arc::new(Manifest { name, ..Manifest::default() });
                         self.takeover = Takeover::Complete;
                         self.line.succeed();
@@ -218,6 +245,9 @@ impl Writer {
         match asker {
             Asker::Collector => self.collector.answered(self.place, result, now),
             Asker::Cleaner => self.cleaner.answered(result, now),
+            Asker::Scrubber => self.scrubber.read(result, now),
+            Asker::Checkpoint => self.scrubber.checkpoint_answered(result, now),
+            Asker::Suspects => self.collector.suspects.answered(result.map(drop), now),
             Asker::Upload(name) => self.uploaded(name, result.map(drop), now),
             Asker::Pager => {
                 if let Some(Answer::Page(entries)) = self.pager.end(result, now) {

@@ -55,6 +55,10 @@ impl Reuploads {
     }
 }
 
+pub(super) fn is_local(lost: &Failure, facts: &Facts) -> bool {
+    lost.offsets.as_ref().is_some_and(|offsets| facts.has_locally(offsets))
+}
+
 /// The lost object of a failure, if its records are local and may be uploaded.
 fn local_object(failure: &Failure, facts: &Facts) -> Option<ObjectName> {
     let (name, offsets) = failure.lost_data()?;
@@ -70,8 +74,7 @@ impl Writer {
 
     /// The losses of the last sweep that begin before the local records, and the others.
     pub(super) fn swept_losses(&self, facts: &Facts) -> (&[Failure], &[Failure]) {
-        let is_remote = |lost: &Failure| !lost.offsets.as_ref().is_some_and(|it| facts.has_locally(it));
-        self.collector.lost.split_at(self.collector.lost.partition_point(is_remote))
+        self.collector.lost.split_at(self.collector.lost.partition_point(|lost| !is_local(lost, facts)))
     }
 
     /// The objects for the next round, by offset. None until all pages are in memory.
@@ -83,11 +86,12 @@ impl Writer {
         let is_due =
             |name| self.reuploads.impossible.get(&name).is_none_or(|at| now.mono.since(*at) >= RETRY_AFTER);
         let found = self.reuploads.of_keeper.iter().chain(&self.cleaner.line.failure);
-        let wanted: Vec<_> = (found.chain(self.swept_losses(facts).1))
-            .filter(|failure| local_object(failure, facts).is_some_and(is_due))
-            .take(OBJECTS_PER_ROUND_MAX)
-            .cloned()
-            .collect();
+        let wanted: Vec<_> =
+            (found.chain(self.swept_losses(facts).1).chain(self.collector.suspects.losses()))
+                .filter(|failure| local_object(failure, facts).is_some_and(is_due))
+                .take(OBJECTS_PER_ROUND_MAX)
+                .cloned()
+                .collect();
         if wanted.is_empty() && !self.cleaner.is_running() && !self.reuploads.is_paused(now.mono) {
             self.reuploads.failure = None;
         }

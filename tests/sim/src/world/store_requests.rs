@@ -35,7 +35,7 @@ impl World {
 
     pub(super) fn arrive_at_store(&mut self, Arrival { operation, sender }: Arrival) -> Result<(), String> {
         if let Operation::Put(path, parts) = &operation
-            && !path.ends_with(broker::tier::CATALOG)
+            && !broker::tier::is_mutable(path)
             && self.store.objects.0.get(path).is_some_and(|old| *old != parts.concat())
         {
             return Err(format!("the object {path} is overwritten"));

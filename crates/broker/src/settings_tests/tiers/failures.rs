@@ -113,7 +113,7 @@ fn the_loss_of_a_store_is_reported_without_any_traffic_and_after_it_is_marked_ag
         site.run(70_000);
         let findings = site.findings(1);
         assert!(
-            findings.contains("is missing") && findings.contains("save the records from offset 0"),
+            findings.contains("is missing") && findings.contains("saved/t-0 --topic t --as NEW"),
             "{findings}"
         );
     }

@@ -4,7 +4,7 @@ use super::compaction::compacted;
 use super::{FILE, REMOTE, Site, TIERED, tiered};
 use base::plant::{Bug, assert_caught};
 use cluster::config::ResourceKind;
-use cluster::tier::SweepAge;
+use cluster::tier::CheckAge;
 use tier::Operation;
 use wire::ErrorCode;
 
@@ -19,8 +19,8 @@ impl Site {
         assert!(self.findings(id).contains(text), "{}", self.findings(id));
     }
 
-    fn sweep_age(&self) -> Option<SweepAge> {
-        self.node(1).unwrap().shared.health.sweep_age()
+    fn sweep_age(&self) -> Option<CheckAge> {
+        self.node(1).unwrap().shared.health.tier_coverage().map(|coverage| coverage.sweep)
     }
 }
 
@@ -109,7 +109,7 @@ fn a_replica_with_other_batches_does_not_replace_an_object() {
     site.store.objects.0.remove(&first);
     site.take_down(2);
     site.run(70_000);
-    site.reports(3, "save the records from offset 0");
+    site.reports(3, "saved/t-0 --topic t --as NEW");
 }
 
 #[test]
@@ -117,13 +117,13 @@ fn a_missing_object_is_reported_without_a_reader_until_it_is_back() {
     let mut site = tiered(1, &[1], REMOTE);
     let (objects, all) = (site.stream(60).data_objects(), site.store.objects.0.clone());
     site.run(600_000);
-    assert!(site.sweep_age().is_some_and(|age| age < SweepAge::Known(base::Span::from_secs(62))));
+    assert!(site.sweep_age().is_some_and(|age| age < CheckAge::Known(base::Span::from_secs(62))));
     objects[1..5].iter().for_each(|path| drop(site.store.objects.0.remove(path)));
     site.run(65_000);
     [&objects[1], &objects[4]].into_iter().for_each(|path| site.reports(1, path.split_once('/').unwrap().1));
     site.restart(1);
     site.run(5_000);
-    assert_eq!(site.sweep_age(), Some(SweepAge::Unknown));
+    assert_eq!(site.sweep_age(), Some(CheckAge::Unknown));
     site.store.objects.0.extend(all);
     site.run(35_000);
     assert_eq!(site.findings(1), "[]");
@@ -299,7 +299,22 @@ fn the_remedy_for_a_lost_manifest_saves_the_local_records() {
     site.stream(20).store.objects.0.retain(|path, _| !path.contains("/manifests/"));
     site.restart(1);
     site.run(10_000);
-    site.reports(1, "ottla consume t -p 0 -o 0 -e --read-committed");
+    site.reports(1, "saved/t-0 --topic t --as NEW");
+}
+
+#[test]
+fn uploads_resume_once_the_records_of_a_corrupt_manifest_are_given_up() {
+    let mut site = tiered(1, &[1], REMOTE);
+    site.stream(20).run(5_000);
+    let manifest = site.store.objects.0.keys().rfind(|path| path.contains("/manifests/")).unwrap().clone();
+    site.store.corrupt(&manifest);
+    site.restart(1);
+    site.run(10_000);
+    site.reports(1, "import --replication-factor 1 --accept-gaps file:");
+    site.trim(20);
+    site.stream(10).run(20_000);
+    assert_eq!((site.usage(1).local_start, &*site.findings(1)), (30, "[]"));
+    site.has_exactly(20..30);
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod markers;
 mod reads;
 mod retained;
 mod retention;
+mod scrubbing;
 
 use super::coordinators::init;
 use super::requests::{batch, produce_request};
@@ -50,6 +51,8 @@ const CASES: &[Case] = &[
     case("ottla.remote.cache.bytes", "1048576", downloads_again),
     case("ottla.remote.disk.free.percent", "0", keeps_segments_on_a_crowded_disk),
     case("ottla.remote.read.back.enable", "false", drops_without_reading_back),
+    case("ottla.remote.scrub.bytes.per.second", "0", |t| !scrubbing::finds_corruption(t, true)),
+    case("ottla.remote.scrub.interval.ms", "1000", |t| scrubbing::finds_corruption(t, false)),
     case("ottla.remote.sweep.interval.ms", "1000", finds_a_loss_soon),
     case("ottla.remote.purge.suspended", "true", keeps_deleted_objects),
 ];

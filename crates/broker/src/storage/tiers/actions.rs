@@ -42,8 +42,7 @@ impl Storage {
         else {
             return;
         };
-        let (commit_interval, upload_interval) =
-            (self.node.config.remote.commit_interval, self.local.settings.tiers.upload_interval);
+        let (commit_interval, upkeep) = (self.node.config.remote.commit_interval, self.local.settings.tiers);
         let bounds = self.shared.clock.bounds(now);
         let actions = machine.step(&Situation {
             now: self.shared.clock.for_expiry(now),
@@ -51,9 +50,10 @@ impl Storage {
             settings: Settings {
                 sizes: tiers.sizes,
                 commit_interval,
-                upload_interval,
+                upload_interval: upkeep.upload_interval,
                 sweep_interval: tiers.sweep_interval,
-                reads_back: self.local.settings.tiers.reads_back,
+                scrub_interval: (upkeep.scrub_rate > 0).then_some(upkeep.scrub_interval),
+                reads_back: upkeep.reads_back,
             },
             has_marker: image.tiers.has_marker,
             point: place.and_then(|place| image.tiers.point(place.tier, place.partition)),

@@ -6,7 +6,9 @@ use crate::node::effects::{Effects, Level};
 use crate::node::health::{Check, Finding};
 use base::{Instant, Now, Span};
 use cluster::Delta;
-use cluster::config::{PURGE_SUSPENDED_KEY, REMOTE_URL_KEY, ResourceKind, TIERING_KEY, is_tiering_requested};
+use cluster::config::{
+    PURGE_SUSPENDED_KEY, READ_BACK_KEY, REMOTE_URL_KEY, ResourceKind, TIERING_KEY, is_tiering_requested,
+};
 use cluster::load::Room;
 use replica::Hold;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -87,7 +89,7 @@ impl Watch {
     }
 }
 
-fn and_others(count: usize) -> String {
+pub(super) fn and_others(count: usize) -> String {
     if count > 1 { format!(" and {} more", count - 1) } else { String::new() }
 }
 
@@ -135,6 +137,9 @@ impl Storage {
             findings.extend(self.of_deletions(now.mono));
         }
         self.shared.health.set_store_failing(!findings.is_empty());
+        if findings.is_empty() {
+            findings.extend(self.of_scrubbing(now.mono));
+        }
         findings.extend(self.of_cluster().into_iter().filter(|_| self.is_purger()));
         for finding in findings.iter().filter(|finding| !self.tiers.watch.logged.contains(&finding.remedy)) {
             fx.log(if finding.is_fault { Level::Error } else { Level::Warn }, finding.to_string());
@@ -227,6 +232,11 @@ impl Storage {
             .take(2 * NAMED_MAX)
             .map(|(failure, names, is_read)| self.of_failure(failure, names, *is_read))
             .collect();
+        if groups.len() > findings.len() {
+            let what =
+                format!("Tiered storage has {} more findings on this broker", groups.len() - findings.len());
+            findings.push(Finding::warning(what, self.find_the_cause()));
+        }
         findings
             .extend(troubled.iter().filter_map(|part| Some(self.of_hold(part, part.hold?))).take(NAMED_MAX));
         findings
@@ -346,7 +356,7 @@ impl Storage {
                 and_others(late.len()),
                 self.tiers.watch.outlook()
             ),
-            "Check the bandwidth from the store. If you trust it, set ottla.remote.read.back.enable=false",
+            format!("Check the bandwidth from the store. If you trust it, set {READ_BACK_KEY}=false"),
         ))
     }
 

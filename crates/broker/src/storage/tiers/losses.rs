@@ -4,7 +4,8 @@
 use super::{Part, Storage};
 use crate::node::effects::{Effects, Level};
 use crate::node::health::{Check, Finding, shell_word};
-use base::{EndOffset, PartitionIndex};
+use base::EndOffset;
+use cluster::tier::TierId;
 use seglog::dir::LogDir;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,6 +13,13 @@ use tier::{Facts, Failure, FailureKind};
 
 const PUT_BACK: &str = "Put the object back from a version or a copy of the store";
 const ELECT: &str = "(put it first with kafka-reassign-partitions, then run kafka-leader-election)";
+
+/// `saving` is empty, or the steps before, which end with a comma.
+pub(super) fn last_resort(saving: &str, end: EndOffset) -> String {
+    format!(
+        "Only if it is lost for good, {saving}give up all records before offset {end} with kafka-delete-records. For that, a topic with cleanup.policy=compact needs retention.ms=-1 and retention.bytes=-1, and only then cleanup.policy=compact,delete"
+    )
+}
 
 impl Part {
     pub(super) fn will_replace(&self, failure: &Failure) -> bool {
@@ -33,7 +41,7 @@ impl Storage {
         self.shared.health.note_loss(Check::Tier, "objects".into(), finding);
     }
 
-    /// No sweep would find a corrupt block again after a restart.
+    /// A store that has corrupted an object stays reported, also if it refuses the flag.
     pub(super) fn remember_corruption(&self, name: &str, failure: &Failure) {
         if failure.kind != FailureKind::Damaged {
             return;
@@ -46,7 +54,7 @@ impl Storage {
         );
     }
 
-    fn find_the_cause(&self) -> String {
+    pub(super) fn find_the_cause(&self) -> String {
         format!(
             "Check the store, its lifecycle rules, and who else writes to it. `ottla storage verify {}` checks all objects",
             shell_word(&self.folder())
@@ -104,61 +112,51 @@ impl Storage {
             format!("Remote records of {name} cannot be read: {cause}{outlook}"),
             format!(
                 "{same_store}{PUT_BACK}{from_replica}. {}",
-                self.last_resort(&part.replica.name, failure, (&self.saving_step(part, facts, end), end))
+                last_resort(&self.saving_step(part, facts, (failure, end)), end)
             ),
         )
     }
 
-    /// `saving` is empty, or a step that ends with "Then ".
-    pub(super) fn last_resort(
-        &self,
-        topic: &str,
-        failure: &Failure,
-        (saving, end): (&str, EndOffset),
-    ) -> String {
-        let mut text = format!(
-            "Only if it is lost for good, {saving}give up all records before offset {end} with kafka-delete-records, for which cleanup.policy has to include delete"
-        );
-        if failure.offsets.as_ref().is_some_and(|offsets| offsets.start.0 > 0) {
-            let folder = self.folder();
-            text += &format!(
-                ". That includes the intact objects before it, so copy those beforehand with `ottla storage import {} --accept-gaps --topic {topic} --as OLD`",
-                shell_word(&folder)
-            );
-        }
-        text
+    /// A directory of this broker, as a word of a command.
+    pub(super) fn path_of(&self, dir: &Arc<LogDir>, name: &str) -> String {
+        shell_word(&format!("{}/{name}", self.shared.directories.describe(dir).1)).to_string()
     }
 
-    /// Imports a directory as a partition of a new topic. `mkdir` fails if an earlier copy is in the way.
+    /// Imports a topic's tier, and a directory. A deleted topic of the same name may have a tier too.
     pub(super) fn import_command(
         &self,
-        (dir, path): (&Arc<LogDir>, &str),
-        topic: &str,
-        index: PartitionIndex,
+        (tier, topic): (Option<TierId>, &str),
+        loss: &Failure,
+        directory: Option<&str>,
     ) -> String {
-        let (from, to) =
-            (format!("{}/{path}", self.shared.directories.describe(dir).1), format!("saved/{topic}-{index}"));
-        format!(
-            "mkdir saved && cp -r {} {to} && ottla storage import {to} --accept-gaps --topic {topic} --as NEW",
-            shell_word(&from)
-        )
+        // The whole folder may be gone with the manifest.
+        let tier = tier.filter(|_| loss.offsets.is_some());
+        let url = format!("{}/{}", self.folder(), tier.map(tier::tier_folder).unwrap_or_default());
+        let replicas = self.image.topic(topic).and_then(|it| Some(it.partitions.first()?.replicas.len()));
+        let factor = replicas.map(|count| format!("--replication-factor {count} ")).unwrap_or_default();
+        let gaps = if directory.is_none() || loss.offsets.is_none() { "--accept-gaps " } else { "" };
+        let sources = [&*shell_word(&url)].into_iter().chain(directory).collect::<Vec<_>>().join(" ");
+        format!("ottla storage import {factor}{gaps}{sources} --topic {topic} --as NEW")
     }
 
-    /// The step that saves what a deletion up to an offset would remove from this broker's disk.
-    fn saving_step(&self, part: &Part, facts: &Facts, end: EndOffset) -> String {
-        let (topic, index, start) = (&part.replica.name, part.replica.index, facts.local_start);
-        if start >= end {
-            return String::new();
+    /// The step that saves what a deletion up to an offset would remove besides the lost records.
+    fn saving_step(&self, part: &Part, facts: &Facts, (failure, end): (&Failure, EndOffset)) -> String {
+        let (tier, name) = ((part.place.map(|place| place.tier), &*part.replica.name), part.name());
+        let is_partly_intact = failure.lost_data().is_none_or(|(_, offsets)| {
+            offsets.start > facts.log_start || failure.kind == FailureKind::Damaged
+        });
+        if facts.local_start < end {
+            // `mkdir` fails if an earlier copy is in the way.
+            format!(
+                "save what the store and this broker's disk have as a new topic, with `mkdir saved && cp -r {} saved && {}`. Once that has succeeded, ",
+                self.path_of(&part.replica.dir(), &name),
+                self.import_command(tier, failure, Some(&format!("saved/{name}")))
+            )
+        } else if is_partly_intact {
+            let command = self.import_command(tier, failure, None);
+            format!("save any intact records as a new topic, with `{command}`. Once that has succeeded, ")
+        } else {
+            String::new()
         }
-        let how = match facts.remote_end > start {
-            true => format!(
-                "on the disk, but not served (`{}`)",
-                self.import_command((&part.replica.dir(), &part.name()), topic, index)
-            ),
-            false => format!(
-                "readable from the disk (`ottla consume {topic} -p {index} -o {start} -e --read-committed`)"
-            ),
-        };
-        format!("first save the records from offset {start} on, which are still {how}. Then ")
     }
 }

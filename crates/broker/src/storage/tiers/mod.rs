@@ -2,11 +2,13 @@
 
 mod actions;
 mod findings;
+mod flags;
 mod losses;
 mod marker;
 mod read_backs;
 mod requests;
 mod retained;
+mod scrubbing;
 
 use super::Storage;
 use super::partitions::{Key, keys_of};
@@ -19,11 +21,13 @@ use base::{EndOffset, Instant, LeaderEpoch, Now, PartitionIndex, Rng, Span};
 use cluster::Delta;
 use cluster::config::{Cut, Cuts, ResourceKind};
 use cluster::controller::Command;
-use cluster::tier::{Phase, SweepAge, TierChange, TierId};
+use cluster::tier::{Coverage, Phase, TierChange, TierId};
 use findings::Watch;
+use flags::Flags;
 use replica::{Hold, Replica};
 use requests::{Purpose, Requests};
 use retained::Retained;
+use scrubbing::Scrubbing;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, PoisonError};
 use tier::{CatalogWriter, Facts, Failure, Partition, Place, Purger, Sizes};
@@ -65,8 +69,7 @@ impl Part {
     }
 
     fn affects_consumers(&self, failure: &Failure) -> bool {
-        self.machine.unreadable() == Some(failure)
-            && self.facts.as_ref().is_some_and(|facts| facts.remote_end > facts.log_start)
+        self.facts.as_ref().is_some_and(|facts| self.machine.affects_consumers(failure, facts))
     }
 
     fn failures(&self) -> impl Iterator<Item = &Failure> {
@@ -94,6 +97,8 @@ pub(super) struct Tiers {
     /// The only partition that may compact.
     compacting: Option<Key>,
     requests: Requests,
+    scrubbing: Scrubbing,
+    flags: Flags,
     /// The latest of each kind and partition.
     proposals: BTreeMap<(TierId, Option<PartitionIndex>, u32), TierChange>,
     is_proposing: bool,
@@ -118,6 +123,8 @@ impl Tiers {
             sweep_interval: Span::MAX,
             compacting: None,
             requests: Requests::new(&node.cluster_id),
+            scrubbing: Scrubbing::default(),
+            flags: Flags::new(),
             proposals: BTreeMap::new(),
             is_proposing: false,
             purger: Purger::default(),
@@ -216,7 +223,7 @@ impl Storage {
             && self.tiers.retained.is_empty()
             && self.image.tiers.iter().next().is_none()
             && self.tiers.watch.is_quiet()
-            && self.shared.health.sweep_age().is_none()
+            && self.shared.health.tier_coverage().is_none()
             && !(self.image.tiers.has_marker && self.is_purger() && self.tiers.catalog.may_list_tiers())
         {
             return;
@@ -227,6 +234,7 @@ impl Storage {
             let Some(key) = waiting.or_else(|| self.tiers.due.pop_first()) else { break };
             self.step_tier(key, now, fx);
         }
+        self.scrub_tiers(now.mono, fx);
         self.send_requests(now, fx);
         let own = self.image.broker(self.node.config.node_id).filter(|_| !self.tiers.is_proposing);
         if let Some(own) = own.filter(|_| !self.tiers.proposals.is_empty()) {
@@ -261,6 +269,8 @@ impl Storage {
             }
             self.report_retained(now.mono, fx);
             self.pace_sweeps(now.mono);
+            self.plan_scrubs(now.mono);
+            self.flag_suspects(now.mono);
             self.step_purger(now);
             self.step_catalog(now.mono);
             self.report_tiers(now, fx);
@@ -277,17 +287,19 @@ impl Storage {
         }
     }
 
-    /// Also publishes the age of the oldest sweep.
+    /// Also publishes the ages of the oldest checks.
     fn pace_sweeps(&mut self, now: Instant) {
         let lists: u64 = self.tiers.parts.values().map(|part| part.machine.lists_per_sweep()).sum();
         self.tiers.sweep_interval =
             self.local.settings.tiers.sweep_interval * lists.div_ceil(LISTS_PER_INTERVAL).max(1);
-        let age = |part: &Part| {
+        let coverage = |part: &Part| {
             let place = part.place.filter(|_| part.leads_in.is_some())?;
             self.image.tiers.point(place.tier, place.partition).filter(|point| point.has_records())?;
-            Some(part.machine.complete_at().map_or(SweepAge::Unknown, |at| SweepAge::Known(now.since(at))))
+            Some(part.machine.coverage(now))
         };
-        self.shared.health.set_sweep_age(self.tiers.parts.values().filter_map(age).max());
+        self.shared
+            .health
+            .set_tier_coverage(self.tiers.parts.values().filter_map(coverage).reduce(Coverage::worst));
     }
 
     /// The serving broker with the lowest id purges, and reports what is about no partition.

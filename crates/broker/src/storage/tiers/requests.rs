@@ -6,6 +6,7 @@ use super::{Key, Storage};
 use crate::node::effects::{Effects, ObjectRequest};
 use crate::node::job::Addressee;
 use base::{Instant, Now, Span};
+use cluster::tier::ObjectName;
 use replica::{Event, Notice};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::Ordering;
@@ -21,6 +22,8 @@ const IN_FLIGHT_MAX: usize = 32;
 pub(super) enum Purpose {
     Machine(Addressee, Asker),
     ReadBack(Addressee, Asker),
+    Scrub(Addressee),
+    Flag(Place, ObjectName),
     Purger,
     Catalog,
     /// Checks the marker.
@@ -226,6 +229,16 @@ impl Storage {
                 self.shared.counters.read_back_bytes.fetch_add(checked, Ordering::Relaxed);
                 self.machine_answered((addressee, asker), result, now.mono, fx);
             }
+            Some((Purpose::Scrub(addressee), _, bytes)) => {
+                self.tiers.scrubbing.is_reading = false;
+                self.shared
+                    .counters
+                    .remote_scrubbed_bytes
+                    .fetch_add(if has_failed { 0 } else { bytes }, Ordering::Relaxed);
+                self.machine_answered((addressee, Asker::Scrubber), result, now.mono, fx);
+            }
+            Some((Purpose::Flag(place, name), ..)) if has_failed => self.flag_failed((place, name), now.mono),
+            Some((Purpose::Flag(..), ..)) => {}
             Some((Purpose::Catalog, ..)) => {
                 self.tiers.catalog.answered(result, now.mono);
                 self.step_catalog(now.mono);
@@ -234,17 +247,18 @@ impl Storage {
                 self.tiers.purger.answered(result, &self.image.tiers, now.mono);
                 self.step_purger(now);
             }
-            None => {
-                let waiters = self
-                    .shared
-                    .downloads
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .downloaded(ticket, result, now.mono);
-                let notices =
-                    waiters.into_iter().map(|waiter| Event::Notify(waiter, Notice::Readable(u64::MAX)));
-                fx.with_replica(|fx| fx.events.extend(notices));
-            }
+            None => self.downloaded(ticket, result, now, fx),
         }
+    }
+
+    fn downloaded(&self, ticket: u64, result: Result<Answer, Failure>, now: Now, fx: &mut Effects) {
+        let waiters = self
+            .shared
+            .downloads
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .downloaded(ticket, result, now.mono);
+        let notices = waiters.into_iter().map(|waiter| Event::Notify(waiter, Notice::Readable(u64::MAX)));
+        fx.with_replica(|fx| fx.events.extend(notices));
     }
 }

@@ -4,6 +4,7 @@
 //! renamed first, so no reassignment, ISR or election waits for the download.
 
 use super::findings::{NAMED_MAX, REPORTED_AFTER};
+use super::losses::last_resort;
 use super::requests::Purpose;
 use super::{Key, Storage};
 use crate::node::effects::{Effects, Level};
@@ -11,15 +12,16 @@ use crate::node::health::{Check, Finding};
 use crate::node::job::{Addressee, Fate, TierJob};
 use base::{EndOffset, Instant, LeaderEpoch, Now, PartitionIndex, TopicId, planted};
 use cluster::Image;
-use cluster::tier::{Phase, TierId, TierPoint};
+use cluster::tier::{ObjectName, Phase, TierId, TierPoint};
 use replica::Replica;
-use seglog::dir::RemoveDirJob;
+use seglog::dir::{RemoveDirJob, parse_retained};
 use std::ops::Range;
 use std::sync::Arc;
 use tier::{Answer, Asker, Failure, Object, Place, RetainedLog};
 
 const KEEP_DISKS: &str = "Keep this broker's disks until this warning has ended";
 const RENAMING: &str = "renaming";
+const SEARCHING: &str = "searching";
 
 #[derive(Debug)]
 pub(super) struct Retained {
@@ -34,6 +36,11 @@ pub(super) struct Retained {
 }
 
 impl Retained {
+    /// The corrupt object that it cannot put back.
+    pub(super) fn suspect(&self, partition: PartitionIndex) -> Option<(Place, ObjectName)> {
+        Some((Place { tier: self.tier?, partition }, self.machine.as_ref()?.lasting_loss()?.corrupt_data()?))
+    }
+
     fn failure(&self) -> Option<&Failure> {
         self.machine.as_ref()?.failure()
     }
@@ -113,6 +120,13 @@ impl Storage {
         self.shared.health.set_part(Check::Retained, RENAMING, [finding]);
     }
 
+    /// Nor before a broker that has started knows which replicas were reassigned while it was down.
+    pub(in crate::storage) fn report_leftover_search(&self) {
+        let is_pending = !self.local.has_swept && self.image.tiers.has_marker;
+        let finding = Finding::warning("The disks are being searched for former replicas", KEEP_DISKS);
+        self.shared.health.set_part(Check::Retained, SEARCHING, is_pending.then_some(finding));
+    }
+
     pub(in crate::storage) fn end_retaining(&mut self, now: Instant, fx: &mut Effects) {
         if self.local.has_roles {
             self.adopt_retained(now, fx);
@@ -134,8 +148,9 @@ impl Storage {
             fx.jobs.push(TierJob::Measure(addressee, files.dir().removal(files.path().into())).into());
             let tier = tier_of(&self.image, key.0);
             // The name of the directory may be cut short, but outlasts a deletion of the topic.
-            let known = self.image.topic_by_id(key.0).map(|topic| &*topic.name);
-            let topic = known.or(files.path().rsplitn(3, '-').nth(2)).unwrap_or_default().to_owned();
+            let known = self.image.topic_by_id(key.0).map(|topic| topic.name.to_string());
+            let topic =
+                known.or_else(|| Some(parse_retained(files.path())?.topic().to_owned())).unwrap_or_default();
             self.tiers.retained.insert(
                 addressee,
                 Retained { files, tier, topic, machine: None, blocked_since: None, is_logged: false },
@@ -251,8 +266,8 @@ impl Storage {
     ) -> Finding {
         let tier_end = uploads_of(&self.image, *tier, key.1).map(|(_, point)| point.end).unwrap_or_default();
         let saving = format!(
-            "first save the files as a new topic with `{}`, and check it: they may lack records or commit markers, or have records that an unclean election has discarded. Then ",
-            self.import_command((files.dir(), files.path()), topic, key.1)
+            "save what the store and these files have as a new topic, with `{}` on this broker's machine. Add the directories of other such findings. Once that has succeeded, ",
+            self.import_command((*tier, topic), loss, Some(&self.path_of(files.dir(), files.path())))
         );
         let end = loss.offsets.as_ref().map_or(tier_end, |offsets| offsets.end);
         Finding::fault(
@@ -262,8 +277,8 @@ impl Storage {
                 self.folder()
             ),
             format!(
-                "Put the object back. If the leader has these offsets on its disk, lower local.retention.ms instead: it uploads them again before it deletes them. {}",
-                self.last_resort(topic, loss, (&saving, end))
+                "Put the object back. If the leader has these offsets on its disk, it uploads them again after its next sweep. {}",
+                last_resort(&saving, end)
             ),
         )
     }

@@ -28,7 +28,12 @@ pub(in crate::config) const COPY_RATE: &str = "remote.log.manager.copy.max.bytes
 pub(in crate::config) const FETCH_RATE: &str = "remote.log.manager.fetch.max.bytes.per.second";
 pub(in crate::config) const FREE_PERCENT: &str = "ottla.remote.disk.free.percent";
 pub(in crate::config) const LIST_OFFSETS_TIMEOUT: &str = "remote.list.offsets.request.timeout.ms";
-pub(in crate::config) const READ_BACK: &str = "ottla.remote.read.back.enable";
+/// Whether objects are read back before their local copy is deleted.
+pub const READ_BACK_KEY: &str = "ottla.remote.read.back.enable";
+/// How often objects are scrubbed.
+pub const REMOTE_SCRUB_INTERVAL_KEY: &str = "ottla.remote.scrub.interval.ms";
+/// How fast.
+pub const REMOTE_SCRUB_RATE_KEY: &str = "ottla.remote.scrub.bytes.per.second";
 pub(in crate::config) const SWEEP_INTERVAL: &str = "ottla.remote.sweep.interval.ms";
 pub(in crate::config) const UPLOAD_INTERVAL: &str = "ottla.remote.upload.interval.ms";
 
@@ -67,7 +72,9 @@ pub(in crate::config) const OWN_KEYS: &[ConfigKey] = &[
     row(CACHE, Kind::Long, Some("67108864"), Valid::AtLeast(1 << 20), Update::ReadOnly, None, Effect::Used("The memory for records that are downloaded for consumers. It is used only while they read from the store.")),
     row(FREE_PERCENT, Kind::Int, Some("20"), Valid::Range { low: 0, high: 50 }, Update::Dynamic, None, Effect::Used("With less of a disk free, uploaded segments are deleted whatever local.retention.* says. With 0, free space has no effect on tiered topics.")),
     row(PURGE_SUSPENDED_KEY, Kind::Boolean, Some("false"), Valid::Any, Update::Dynamic, None, Effect::Used("Keeps the objects of deleted tiers. A recovery of the metadata sets it for the cluster, because it may have lost the restore of a topic.")),
-    row(READ_BACK, Kind::Boolean, Some("true"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether a replica downloads and checks objects before it deletes their local copy. Otherwise it checks only their sizes.")),
+    row(READ_BACK_KEY, Kind::Boolean, Some("true"), Valid::Any, Update::Dynamic, None, Effect::Used("Whether a replica downloads and checks objects before it deletes their local copy. Otherwise it checks only their sizes.")),
+    row(REMOTE_SCRUB_RATE_KEY, Kind::Long, Some("4194304"), Valid::AtLeast(0), Update::Dynamic, None, Effect::Used("How fast a broker downloads the objects of the partitions that it leads to find corruption; 0 switches that off. A request counts as at least 256 KiB.")),
+    row(REMOTE_SCRUB_INTERVAL_KEY, Kind::Long, Some("604800000"), Valid::AtLeast(1_000), Update::Dynamic, None, Effect::Used("The minimum time between the starts of two passes over the objects of a tiered partition.")),
     row(REMOTE_URL_KEY, Kind::String, None, Valid::Any, Update::ReadOnly, None, Effect::Used("The store of tiered topics, the same on all brokers: s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or file:///DIRECTORY.")),
     row(SWEEP_INTERVAL, Kind::Long, Some("60000"), Valid::Range { low: 1_000, high: 86_400_000 }, Update::Dynamic, None, Effect::Used("How often a leader lists the objects of a tiered partition to find lost ones. It is stretched so that a broker sends about 30 list requests per interval.")),
     row(UPLOAD_INTERVAL, Kind::Long, Some("3600000"), Valid::AtLeast(0), Update::Dynamic, None, Effect::Used("How long the records of a tiered topic's active segment wait for their upload.")),
