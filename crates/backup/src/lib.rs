@@ -25,6 +25,7 @@ mod segment;
 pub use create::{Create, create};
 pub use error::{BackupError, Outcome};
 pub use generations::Backup;
+pub use import::markers::Decision;
 pub use import::tiers::{TierReport, TieredPartition, Tiers};
 pub use import::{DeletedSegments, Import, Source};
 pub use manifest::Manifest;

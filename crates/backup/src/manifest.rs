@@ -76,9 +76,15 @@ pub(crate) struct Segment {
     pub(crate) path: PathBuf,
     #[serde(skip)]
     pub(crate) store: Option<store::Store>,
-    /// How to read it, if it is a data object of tiered storage.
+    /// How to read it, if it is a data object of tiered storage, or a block of one.
     #[serde(skip)]
     pub(crate) tier: Option<tier::Request>,
+    /// Where its batches begin, if it is a part of a replica's file.
+    #[serde(skip)]
+    pub(crate) position: u64,
+    /// Its batches, if an import has made them.
+    #[serde(skip)]
+    pub(crate) content: Option<bytes::Bytes>,
     /// The offset of its first batch.
     pub(crate) base: i64,
     /// Tells files with the same base offset apart.

@@ -69,9 +69,19 @@ impl Segment {
         }
     }
 
-    /// Its content, if it is an object. A batch's own checksum does not cover its offsets, so no byte is used before all are checked.
+    /// Accounts for all batches of an imported one.
+    pub(crate) fn add_all(&mut self, batches: &[u8]) {
+        let mut crc = Crc32c::new();
+        for batch in parse_batches(batches).map_while(Result::ok) {
+            crc.update(&batch.header().crc.to_be_bytes());
+            self.add(batch.header());
+        }
+        self.crc32c = crc.finish();
+    }
+
+    /// Its content, unless it is in a file. A batch's own checksum does not cover its offsets, so no byte is used before all are checked.
     pub(crate) async fn download(&self) -> Outcome<Option<Bytes>> {
-        let Some(store) = &self.store else { return Ok(None) };
+        let Some(store) = &self.store else { return Ok(self.content.clone()) };
         let found = self.download_from(store).await?;
         found.map(Some).map_err(|damage| BackupError::Damaged(self.with_damage(&damage)))
     }
@@ -83,13 +93,15 @@ impl Segment {
         position: u64,
         spent: Bytes,
     ) -> impl Future<Output = Outcome<Bytes>> + use<> {
-        let (path, end, name) = (self.path.clone(), self.bytes, self.to_string());
+        let (path, from, end, name) = (self.path.clone(), self.position, self.bytes, self.to_string());
         blocking(move || {
             let batches = match download {
                 _ if position == end => return Ok(Bytes::new()),
                 Some(whole) => next_batches(&whole, position),
-                None => read_batches(&File::open(&path).map_err(at(&path))?, position, end, spent)
-                    .map_err(at(&path))?,
+                None => {
+                    read_batches(&File::open(&path).map_err(at(&path))?, from + position, from + end, spent)
+                        .map_err(at(&path))?
+                }
             };
             if batches.is_empty() {
                 return Err(BackupError::Damaged(format!(
@@ -113,7 +125,7 @@ impl Segment {
         Ok(damage.map(|damage| self.with_damage(&damage)))
     }
 
-    fn with_damage(&self, damage: &str) -> String {
+    pub(crate) fn with_damage(&self, damage: &str) -> String {
         format!("{self} (offsets {} to {}): {damage}", self.base, self.end - 1)
     }
 
@@ -133,7 +145,7 @@ impl Segment {
     /// Its content, or what is wrong with it. That is confirmed by a second download, since the network may have caused it.
     async fn download_from(&self, store: &Store) -> Outcome<Result<Bytes, String>> {
         if let Some(request) = &self.tier {
-            return crate::import::tiers::download(store, request).await;
+            return crate::import::download::download(store, request).await;
         }
         let attempt = async || {
             let (bytes, content) = match store.get_sized(&self.path.to_string_lossy(), self.bytes).await? {

@@ -13,6 +13,7 @@ mod config;
 mod connect;
 mod consume;
 mod container;
+mod decisions;
 mod examples;
 mod format;
 mod group;

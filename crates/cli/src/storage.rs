@@ -2,13 +2,12 @@
 
 use crate::backup::tiers;
 use crate::connect::{Done, Failure, block_on};
+use crate::decisions::Decisions;
 use crate::output::{Json, Output, note, say, show};
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
 use server::ServerError;
-use server::stopped::{
-    self, Decision, Examination, Progress, Step, StoppedNode, TierAccess, TierStore, Verdict,
-};
+use server::stopped::{self, Examination, Progress, Step, StoppedNode, TierAccess, TierStore};
 use std::path::PathBuf;
 
 /// `ottla storage …`
@@ -72,15 +71,8 @@ pub(crate) struct Repair {
     /// Take damaged or missing batches from this copy of a partition's directory. May be repeated, for other partitions.
     #[arg(long, value_name = "COPY")]
     from: Vec<PathBuf>,
-    /// Commit the transaction that begins at this offset, or all, if the outcome is lost. May be repeated.
-    #[arg(long, value_name = "TOPIC-N@OFFSET|all", value_parser = |text: &str| decision(text, Verdict::Commit))]
-    commit: Vec<Decision>,
-    /// Abort it instead. May be repeated.
-    #[arg(long, value_name = "TOPIC-N@OFFSET|all", value_parser = |text: &str| decision(text, Verdict::Abort))]
-    abort: Vec<Decision>,
-    /// Leave a transaction that may have ended in a gap, or all of those, to the producer's next marker. May be repeated.
-    #[arg(long = "continue", value_name = "TOPIC-N@OFFSET|all", value_parser = |text: &str| decision(text, Verdict::Continue))]
-    continued: Vec<Decision>,
+    #[command(flatten)]
+    decisions: Decisions,
     /// Read the outcomes of uploaded transactions from this store (ottla.remote.storage.url). The repair says when it needs them.
     #[arg(long, value_name = "URL")]
     tier: Option<PathBuf>,
@@ -93,14 +85,6 @@ pub(crate) struct Repair {
 }
 
 const ALL_DIRECTORIES: &str = "give all of log.dirs, separated by commas";
-
-fn decision(text: &str, verdict: Verdict) -> Result<Decision, &'static str> {
-    let is_transaction = text.rsplit_once('@').is_some_and(|(_, offset)| offset.parse::<u64>().is_ok());
-    let decision = Decision { transaction: is_transaction.then(|| text.to_owned()), verdict };
-    (is_transaction || text == "all")
-        .then_some(decision)
-        .ok_or("expected `all`, or a transaction as the repair names it, such as orders-0@42")
-}
 
 impl Storage {
     pub(crate) fn run(self) -> Done {
@@ -198,12 +182,7 @@ impl Dump {
 
 impl Repair {
     fn run(self) -> Done {
-        let decisions = [&self.commit[..], &self.abort, &self.continued].concat();
-        for one in &decisions {
-            if let Some(other) = decisions.iter().find(|other| one.contradicts(other)) {
-                return Err(Failure::usage(format!("{one} contradicts {other}")));
-            }
-        }
+        let decisions = self.decisions.checked()?;
         let store = tiers::store_among(self.tier.as_slice(), self.instance_credentials)?;
         if self.tier.is_some() && store.is_none() {
             return Err(Failure::usage(

@@ -4,10 +4,11 @@ use super::Replica;
 use crate::directory::name_of;
 use crate::error::{BackupError, Outcome, at};
 use crate::manifest::{Partition, Topic};
-use base::TopicId;
+use base::{EndOffset, TopicId};
 use broker::StoppedMetadata;
 use cluster::Image;
 use cluster::config::{Overrides, ResourceKind};
+use cluster::tier::TierId;
 use rustix::fs::{FlockOperation, fcntl_lock, flock};
 use seglog::dir::PartitionKey;
 use seglog::disk::RealDisk;
@@ -129,6 +130,13 @@ impl DataDir {
             partitions: partitions.collect(),
             ..Topic::default()
         })
+    }
+
+    /// The tiers of a replica's topic, with the log start offset that each has for it.
+    pub(super) fn tiers(&self, replica: &Replica) -> Vec<(TierId, EndOffset)> {
+        let Some((image, topic)) = self.image.as_ref().zip(replica.topic_id) else { return Vec::new() };
+        let start = |id| image.tiers.point(id, replica.name.partition()).map(|point| point.start);
+        image.tiers.of(topic).map(|tier| (tier.id, start(tier.id).unwrap_or_default())).collect()
     }
 
     pub(super) fn next_producer_id(&self) -> i64 {

@@ -1,63 +1,77 @@
-//! Makes the source of an import from what a store has of tiered topics.
+//! Makes the source of an import from what a store has of tiered topics, and from directories that complete it.
 
-use super::tiers::{TierReport, TieredPartition};
+use super::replica_files::ReplicaFiles;
+use super::tiers::{TieredPartition, Tiers};
 use super::{Import, Source};
 use crate::error::{BackupError, Outcome};
-use crate::manifest::{Manifest, Topic};
-use crate::run::listed;
+use crate::manifest::{Partition, Topic};
+use crate::run::{Progress, listed};
 use cluster::config::Overrides;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 impl Source {
-    /// The topics of a report.
+    /// Checks every object, and every batch of the directories. Also returns what the store has.
     ///
     /// # Errors
-    /// If objects are damaged or partitions have no upload, unless gaps are accepted, and if topics have the same name.
-    pub fn of_tiers(report: &TierReport, how: &Import) -> Outcome<Self> {
+    /// If records are lost or partitions have no upload, unless gaps are accepted, and if topics have the same name.
+    pub async fn read_with_tiers(
+        mut tiers: Tiers,
+        how: &Import,
+        progress: &dyn Fn(Progress),
+    ) -> Outcome<(Self, Vec<TieredPartition>)> {
+        let mut source = Self { has_store: true, ..Self::new(how) };
+        let mut topics = source.find_topics(how)?;
+        source.select(&mut topics, how);
+        for replica in topics.values().flatten() {
+            // Sorted, so the latest log start offset wins.
+            let known: BTreeSet<_> = source.dirs.values().flat_map(|dir| dir.tiers(replica)).collect();
+            let (path, flushed) = (replica.path.clone(), source.bounds(replica)?.flushed);
+            let files = ReplicaFiles::new(path, replica.is_retained, flushed, known.into_iter().collect())?;
+            let partitions = tiers.replicas.entry(replica.name.topic().to_owned()).or_default();
+            partitions.entry(replica.name.partition().0).or_default().push(files);
+        }
+        tiers.salvages = true;
+        let report = tiers.read(&how.selection, progress).await?;
+        let notes: Vec<_> = report.partitions.iter().flat_map(|partition| partition.notes.clone()).collect();
         if !report.damage.is_empty() && !how.accepts_gaps {
             return Err(BackupError::Damaged(format!(
-                "nothing was imported, because the store is damaged:\n  {}\n--accept-gaps goes on without those records",
-                report.damage.join("\n  ")
+                "nothing was imported, because records may be missing:\n  {}\nAdd the directory of a replica that has them, or --accept-gaps to go on without them",
+                [report.damage, notes].concat().join("\n  ")
             )));
         }
-        if report.partitions.is_empty() {
+        source.notes.extend(report.damage.iter().map(|text| format!("left out: {text}")).chain(notes));
+        for partition in &report.partitions {
+            topics.entry(partition.topic.clone()).or_default();
+        }
+        if topics.is_empty() {
             return Err(BackupError::NotFound("the store has no topic that can be imported".to_owned()));
         }
-        let notes = report.damage.iter().map(|text| format!("left out: {text}")).collect();
-        let mut source = Self { manifest: Manifest::default(), notes, dirs: BTreeMap::new() };
-        for partitions in report.partitions.chunk_by(|a, b| a.topic == b.topic) {
-            let topic = source.tiered_topic(partitions, how)?;
-            source.manifest.topics.extend(topic);
-        }
+        source.add_topics(topics, &report.partitions, how, progress)?;
         source.notes.push(
             "a tier has no committed offsets, schemas, users or ACLs. A topic keeps all records unless it had a retention of its own".to_owned(),
         );
-        Ok(source)
+        Ok((source, report.partitions))
     }
+}
 
-    fn tiered_topic(&mut self, found: &[TieredPartition], how: &Import) -> Outcome<Option<Topic>> {
-        let Some(newest) = found.iter().max_by_key(|partition| partition.written_ms) else { return Ok(None) };
-        let name = newest.topic.clone();
-        let urls: BTreeSet<&str> = found.iter().map(|partition| partition.url.as_str()).collect();
-        if urls.len() > 1 {
-            return Err(BackupError::Refused(format!(
-                "the store has several topics named {name}: {}. Give one of these URLs; `ottla storage verify` shows their contents",
-                listed(urls)
-            )));
-        }
-        let indexed = |one: &TieredPartition| Some((usize::try_from(one.index).ok()?, one.content.clone()));
-        let mut partitions: BTreeMap<_, _> = found.iter().filter_map(indexed).collect();
-        let counts = found.iter().map(|one| one.manifest.description.partitions as usize);
-        let count = counts.chain(partitions.keys().map(|index| index + 1)).max().unwrap_or(0);
-        self.fill_missing(&name, &mut partitions, count, how)?;
-        let explicit: Overrides = newest.manifest.description.settings.iter().cloned().collect();
-        Ok(Some(Topic {
-            name,
-            id: newest.url.rsplit('/').next().unwrap_or_default().to_owned(),
-            replication_factor: None,
-            effective: explicit.clone(),
-            explicit,
-            partitions: partitions.into_values().collect(),
-        }))
+/// The topic of these partitions as their manifests describe it, with empty partitions.
+pub(super) fn described(found: &[TieredPartition]) -> Outcome<Option<Topic>> {
+    let Some(newest) = found.iter().max_by_key(|partition| partition.written_ms) else { return Ok(None) };
+    let urls: BTreeSet<&str> = found.iter().map(|partition| partition.url.as_str()).collect();
+    if urls.len() > 1 {
+        return Err(BackupError::Refused(format!(
+            "the store has several topics named {}: {}. Give one of these URLs; `ottla storage verify` shows their contents",
+            newest.topic,
+            listed(urls)
+        )));
     }
+    let count = found.iter().map(|one| one.manifest.description.partitions).max().unwrap_or(0);
+    let explicit: Overrides = newest.manifest.description.settings.iter().cloned().collect();
+    Ok(Some(Topic {
+        id: newest.url.rsplit('/').next().unwrap_or_default().to_owned(),
+        effective: explicit.clone(),
+        explicit,
+        partitions: vec![Partition::default(); count as usize],
+        ..Topic::default()
+    }))
 }

@@ -1,13 +1,16 @@
 //! Checks the segment files of a replica, and describes them as a backup does its own.
 
-use super::data_dir::Bounds;
+use super::data_dir::{Bounds, read_text};
+use super::markers::Transactions;
 use super::{DeletedSegments, Import};
 use crate::directory::{entries, name_of};
 use crate::error::{BackupError, Outcome, at};
 use crate::manifest::{Partition, Segment};
 use crate::run::Progress;
 use crate::segment::read_batches;
+use seglog::EpochCache;
 use std::fs::File;
+use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use wire::record::{BatchHeader, Crc32c, HEADER_BYTES, parse_batches};
@@ -16,11 +19,11 @@ use wire::record::{BatchHeader, Crc32c, HEADER_BYTES, parse_batches};
 const MAGIC_POSITION: usize = 16;
 
 /// The bytes of a file after its last whole batch.
-struct Rest {
+pub(super) struct Rest {
     bytes: u64,
     cause: String,
     /// They may be what a crash leaves: a batch that the file ends in, or zeros.
-    may_be_torn: bool,
+    pub(super) may_be_torn: bool,
 }
 
 /// The base offset of a segment file.
@@ -39,13 +42,9 @@ pub(super) fn scan(
     how: &Import,
     notes: &mut Vec<String>,
     progress: &dyn Fn(Progress),
-) -> Outcome<Partition> {
-    let (all, shown) = (entries(directory)?, directory.display());
-    if all.iter().any(|path| name_of(path).ends_with(".log.swap")) {
-        return Err(BackupError::Refused(format!(
-            "{shown}: a compaction was interrupted. Start and stop its broker, which completes it"
-        )));
-    }
+) -> Outcome<(Partition, Transactions)> {
+    let (all, shown, mut transactions) = (entries(directory)?, directory.display(), Transactions::default());
+    require_no_swap(directory, &all)?;
     let files = segment_files(&all, how.deleted, &mut bounds, notes)?;
     let files = &files[files.partition_point(|(base, _)| *base <= bounds.start).saturating_sub(1)..];
     let first = files.first().map_or(0, |(base, _)| *base);
@@ -53,18 +52,23 @@ pub(super) fn scan(
     let is_tiered = first > 0 && all.iter().any(|path| name_of(path) == seglog::TIER_FILE);
     if is_tiered {
         report_tier(directory, first, how, notes)?;
+    } else {
+        notes.extend(note_of_start(directory, first, &bounds));
     }
     let has_gap = bounds.is_start_exact && first > bounds.start && !is_tiered;
     let mut gaps = Vec::from_iter(has_gap.then_some(bounds.start..first));
     for (place, (base, path)) in files.iter().enumerate() {
         if *base > partition.end && *base > bounds.cleaned {
             gaps.push(partition.end..*base);
+            transactions.gap(partition.end..*base);
+        } else if *base > partition.end && transactions.has_open() {
+            notes.push(note_of_cleaned_gap(directory, partition.end, *base));
         }
         let empty = Segment {
             path: (*path).to_owned(),
             ..Segment::after(partition.segments.last(), partition.end.max(*base))
         };
-        let (segment, rest) = scan_file(empty, progress)?;
+        let (segment, rest) = scan_file(empty, &mut transactions, progress)?;
         // A failed write may have left bytes behind the last batch of a closed segment.
         if let Some(rest) = rest.filter(|_| files.get(place + 1).is_none_or(|(next, _)| *next != segment.end))
         {
@@ -87,7 +91,52 @@ pub(super) fn scan(
         partition.segments.extend((segment.bytes > 0).then_some(segment));
     }
     partition.end = partition.end.max(partition.start);
-    gaps.extend((bounds.flushed > partition.end).then_some(partition.end..bounds.flushed));
+    if bounds.flushed > partition.end {
+        gaps.push(partition.end..bounds.flushed);
+        transactions.gap(partition.end..bounds.flushed);
+    }
+    partition.end = partition.end.max(bounds.flushed);
+    report_gaps(directory, gaps, how, notes)?;
+    if let Some(committed) = bounds.committed.filter(|committed| *committed < partition.end) {
+        notes.push(format!("{shown}: the offsets from {committed} on are imported, although they may never have been acknowledged"));
+    }
+    Ok((partition, transactions))
+}
+
+/// Empty if the checkpoint cannot be read.
+pub(super) fn epochs(directory: &Path) -> EpochCache {
+    let starts = read_text(&directory.join(seglog::EPOCHS_FILE), seglog::text::decode_epochs);
+    EpochCache::new(starts.ok().flatten().unwrap_or_default())
+}
+
+/// Kafka records the deletion of whole segments only in its leader epochs, and not at once.
+fn note_of_start(directory: &Path, first: i64, bounds: &Bounds) -> Option<String> {
+    let start = epochs(directory).starts().first()?.start.0.max(bounds.start);
+    (start < first && !bounds.is_start_exact).then(|| {
+        format!("{}: its leader epochs begin at offset {start}, and its files at {first}. Unless retention has just deleted those between, a file is missing", directory.display())
+    })
+}
+
+fn note_of_cleaned_gap(directory: &Path, from: i64, to: i64) -> String {
+    format!(
+        "{}: no file has the offsets {from} to {}, within a transaction. Compaction may have removed them; if a file is missing instead, that transaction may get another outcome",
+        directory.display(),
+        to - 1
+    )
+}
+
+pub(super) fn require_no_swap(directory: &Path, all: &[PathBuf]) -> Outcome {
+    if all.iter().any(|path| name_of(path).ends_with(".log.swap")) {
+        return Err(BackupError::Refused(format!(
+            "{}: a compaction was interrupted. Start and stop its broker, which completes it",
+            directory.display()
+        )));
+    }
+    Ok(())
+}
+
+fn report_gaps(directory: &Path, gaps: Vec<Range<i64>>, how: &Import, notes: &mut Vec<String>) -> Outcome {
+    let shown = directory.display();
     for gap in gaps {
         let text = format!("{shown}: no segment file has the offsets {} to {}", gap.start, gap.end - 1);
         if !how.accepts_gaps {
@@ -96,19 +145,15 @@ pub(super) fn scan(
             )));
         }
         notes.push(text);
-        partition.end = partition.end.max(gap.end);
     }
-    if let Some(committed) = bounds.committed.filter(|committed| *committed < partition.end) {
-        notes.push(format!("{shown}: the offsets from {committed} on are imported, although they may never have been acknowledged"));
-    }
-    Ok(partition)
+    Ok(())
 }
 
 fn report_tier(directory: &Path, first: i64, how: &Import, notes: &mut Vec<String>) -> Outcome {
     let text = format!("{}: the records before offset {first} are in tiered storage", directory.display());
     if !how.accepts_gaps {
         return Err(BackupError::Refused(format!(
-            "{text}. `ottla storage import URL` imports the uploaded records, and --accept-gaps only those of the directory"
+            "{text}. Add the URL of its store to import them too, or --accept-gaps to leave them out"
         )));
     }
     notes.push(format!("{text}, and are left out"));
@@ -149,7 +194,11 @@ fn segment_files<'a>(
 }
 
 /// Fills an empty segment with the whole batches at the beginning of its file.
-fn scan_file(mut segment: Segment, progress: &dyn Fn(Progress)) -> Outcome<(Segment, Option<Rest>)> {
+fn scan_file(
+    mut segment: Segment,
+    transactions: &mut Transactions,
+    progress: &dyn Fn(Progress),
+) -> Outcome<(Segment, Option<Rest>)> {
     let path = segment.path.clone();
     let file = File::open(&path).map_err(at(&path))?;
     let (size, mut crc) = (file.metadata().map_err(at(&path))?.len(), Crc32c::new());
@@ -169,6 +218,7 @@ fn scan_file(mut segment: Segment, progress: &dyn Fn(Progress)) -> Outcome<(Segm
                 Ok(()) => {
                     crc.update(&header.crc.to_be_bytes());
                     segment.add(header);
+                    transactions.batch(&batch, None);
                     continue;
                 }
             };
@@ -182,7 +232,7 @@ fn scan_file(mut segment: Segment, progress: &dyn Fn(Progress)) -> Outcome<(Segm
 }
 
 /// Why no batch can be read behind those of a segment.
-fn unreadable(file: &File, segment: &Segment, size: u64) -> Outcome<Rest> {
+pub(super) fn unreadable(file: &File, segment: &Segment, size: u64) -> Outcome<Rest> {
     let (mut head, bytes) = ([0; HEADER_BYTES], size - segment.bytes);
     let read = file.read_at(&mut head, segment.bytes).map_err(at(&segment.path))?;
     let is_blank = head == [0; HEADER_BYTES];

@@ -1,9 +1,15 @@
-//! Makes a manifest from the partition directories of stopped brokers, Ottla's or Apache Kafka's, or from tiered storage. Changes
+//! Makes a manifest from the partition directories of stopped brokers, Ottla's or Apache Kafka's, and from tiered storage. Changes
 //! none of their files.
 
+mod assembly;
 mod data_dir;
+pub(crate) mod download;
 mod from_tiers;
+mod inventory;
 mod log;
+pub(crate) mod markers;
+mod objects;
+mod replica_files;
 pub(crate) mod tiers;
 
 use crate::directory::{entries, name_of};
@@ -12,15 +18,23 @@ use crate::manifest::{Manifest, Partition, Topic};
 use crate::run::{Progress, Selection, is_job_state, listed};
 use base::TopicId;
 use cluster::SCHEMAS_TOPIC;
-use data_dir::DataDir;
+use cluster::config::Mirroring;
+use data_dir::{Bounds, DataDir};
+use markers::{Decision, Markers, Transactions};
 use seglog::PartitionName;
+use seglog::dir::parse_retained;
 use seglog::stopped::is_backup_segment;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use tiers::TieredPartition;
 
 /// The most partitions of a topic that may have no directory.
 const MISSING_MAX: usize = 10_000;
+/// The longest name of a directory.
+const NAME_BYTES_MAX: usize = 255;
+
+type Topics = BTreeMap<String, Vec<Replica>>;
 
 /// What to import.
 #[derive(Clone, Debug, Default)]
@@ -33,6 +47,10 @@ pub struct Import {
     pub accepts_gaps: bool,
     /// What to do with deleted segments.
     pub deleted: DeletedSegments,
+    /// About the transactions whose markers are missing.
+    pub decisions: Vec<Decision>,
+    /// The topic gets another name, so no mirror link continues it.
+    pub renames: bool,
 }
 
 /// What an import does with the segments that retention or DeleteRecords has deleted, and whose files are still there.
@@ -55,6 +73,8 @@ pub struct Source {
     /// What is left out or unknown.
     pub notes: Vec<String>,
     dirs: BTreeMap<PathBuf, DataDir>,
+    markers: Markers,
+    has_store: bool,
 }
 
 /// The directory of a replica.
@@ -62,6 +82,8 @@ struct Replica {
     path: PathBuf,
     name: PartitionName,
     topic_id: Option<TopicId>,
+    /// It is a former replica of a tiered partition.
+    is_retained: bool,
 }
 
 impl Source {
@@ -70,18 +92,41 @@ impl Source {
     /// # Errors
     /// If a directory is in use or damaged, or a topic lacks a partition.
     pub fn read(how: &Import, progress: &dyn Fn(Progress)) -> Outcome<Self> {
-        let mut source = Self { manifest: Manifest::default(), notes: Vec::new(), dirs: BTreeMap::new() };
-        let mut topics: BTreeMap<String, Vec<Replica>> = BTreeMap::new();
-        for path in &how.paths {
-            for replica in source.find(path)? {
-                topics.entry(replica.name.topic().to_owned()).or_default().push(replica);
-            }
-        }
+        let mut source = Self::new(how);
+        let mut topics = source.find_topics(how)?;
         if let Some(name) = how.selection.topics.iter().find(|name| !topics.contains_key(*name)) {
             return Err(BackupError::NotFound(format!(
                 "the directories have no partition of the topic {name}"
             )));
         }
+        source.select(&mut topics, how);
+        if topics.is_empty() {
+            return Err(BackupError::NotFound(
+                "the directories have no topic that can be imported".to_owned(),
+            ));
+        }
+        progress(Progress::Stage("verifying", None));
+        source.add_topics(topics, &[], how, progress)?;
+        Ok(source)
+    }
+
+    fn new(how: &Import) -> Self {
+        let (manifest, notes, dirs) = Default::default();
+        Self { manifest, notes, dirs, markers: Markers::new(&how.decisions), has_store: false }
+    }
+
+    fn find_topics(&mut self, how: &Import) -> Outcome<Topics> {
+        let mut topics = Topics::new();
+        for path in &how.paths {
+            for mut replica in self.find(path)? {
+                replica.complete_name(&how.selection);
+                topics.entry(replica.name.topic().to_owned()).or_default().push(replica);
+            }
+        }
+        Ok(topics)
+    }
+
+    fn select(&mut self, topics: &mut Topics, how: &Import) {
         topics.retain(|name, _| how.selection.has_topic(name));
         let is_internal = |name: &str| {
             cluster::is_internal(name)
@@ -90,24 +135,35 @@ impl Source {
         };
         let internal = listed(topics.keys().filter(|name| is_internal(name)));
         if !internal.is_empty() {
-            source
-                .notes
+            self.notes
                 .push(format!("not imported: {internal}, and so no committed offsets, users, ACLs or jobs"));
         }
         topics.retain(|name, _| !is_internal(name));
-        if topics.is_empty() {
-            return Err(BackupError::NotFound(
-                "the directories have no topic that can be imported".to_owned(),
-            ));
-        }
-        progress(Progress::Stage("verifying", None));
+    }
+
+    /// `tiered` is sorted by topic.
+    fn add_topics(
+        &mut self,
+        topics: Topics,
+        tiered: &[TieredPartition],
+        how: &Import,
+        progress: &dyn Fn(Progress),
+    ) -> Outcome {
         for (name, replicas) in topics {
-            let topic = source.topic(name, &replicas, how, progress)?;
-            source.manifest.topics.push(topic);
+            let own =
+                tiered.partition_point(|it| it.topic < name)..tiered.partition_point(|it| it.topic <= name);
+            let topic = self.topic(name, (&replicas, &tiered[own]), how, progress)?;
+            self.manifest.topics.push(topic);
         }
-        source.manifest.next_producer_id =
-            source.dirs.values().map(DataDir::next_producer_id).fold(0, i64::max);
-        Ok(source)
+        self.manifest.next_producer_id = self.dirs.values().map(DataDir::next_producer_id).fold(0, i64::max);
+        self.notes.extend(std::mem::take(&mut self.markers).finish()?);
+        Ok(())
+    }
+
+    /// What its data directory knows of a replica.
+    fn bounds(&self, replica: &Replica) -> Outcome<Bounds> {
+        let dir = replica.path.parent().and_then(|root| self.dirs.get(root)).filter(|_| !replica.is_retained);
+        dir.map_or(Ok(Bounds::default()), |dir| dir.require_replayed(replica).map(|()| dir.bounds(replica)))
     }
 
     /// The replicas at a path, whose data directory is locked from now on.
@@ -119,6 +175,10 @@ impl Source {
             )));
         }
         let path = given.canonicalize().map_err(at(given))?;
+        // No broker writes to it, so it needs no lock.
+        if let Some(retained) = Replica::retained(&path) {
+            return Ok(vec![retained]);
+        }
         let inside = entries(&path)?;
         if path.join("ottla-backup").is_file() || inside.iter().any(|file| is_backup_segment(name_of(file))) {
             return Err(BackupError::Refused(format!(
@@ -149,16 +209,18 @@ impl Source {
             return Ok(vec![Replica::at(&path, name.ok_or_else(unnamed)?)?]);
         }
         let directories = || inside.iter().filter(|path| path.is_dir());
-        let deleted =
-            listed(directories().filter(|path| set_aside(path).is_some()).map(|path| name_of(path)));
+        let is_left =
+            |path: &Path| set_aside(path).is_some() || (!self.has_store && Replica::retained(path).is_some());
+        let deleted = listed(directories().filter(|path| is_left(path)).map(|path| name_of(path)));
         if !deleted.is_empty() {
             self.notes.push(format!(
                 "not imported unless they are named, because the broker has set them aside: {deleted}"
             ));
         }
         let named = directories().filter_map(|path| Some((path, PartitionName::parse(name_of(path))?)));
-        let replicas: Vec<Replica> =
+        let mut replicas: Vec<Replica> =
             named.map(|(path, name)| Replica::at(path, name)).collect::<Outcome<_>>()?;
+        replicas.extend(directories().filter(|_| self.has_store).filter_map(|path| Replica::retained(path)));
         if replicas.is_empty() {
             return Err(BackupError::Refused(format!(
                 "{} has neither segment files nor directories of partitions, such as orders-0",
@@ -171,38 +233,34 @@ impl Source {
     fn topic(
         &mut self,
         name: String,
-        replicas: &[Replica],
+        (replicas, tiered): (&[Replica], &[TieredPartition]),
         how: &Import,
         progress: &dyn Fn(Progress),
     ) -> Outcome<Topic> {
         let ids: BTreeSet<TopicId> = replicas.iter().filter_map(|replica| replica.topic_id).collect();
-        if ids.len() > 1 {
+        // A restored topic has another id, and the same tier.
+        let has_tier = |replica: &Replica| tiered.iter().any(|it| it.index == replica.name.partition().0);
+        if ids.len() > 1 && !replicas.iter().all(has_tier) {
             let paths = listed(replicas.iter().map(|replica| replica.path.display()));
             return Err(BackupError::Refused(format!(
                 "these directories belong to different topics named {name}: {paths}. Name only those of one"
             )));
         }
-        let known = ids.first().and_then(|id| self.dirs.values().find_map(|dir| dir.topic(*id)));
-        let mut partitions: BTreeMap<usize, Partition> = BTreeMap::new();
-        let includes_deleted = how.deleted == DeletedSegments::Include;
-        for replica in replicas {
-            let dir = replica.path.parent().and_then(|root| self.dirs.get(root));
-            dir.map_or(Ok(()), |dir| dir.require_replayed(replica))?;
-            let bounds = dir.map(|dir| dir.bounds(replica)).unwrap_or_default();
-            let found = log::scan(&replica.path, bounds, how, &mut self.notes, progress)?;
-            // As in an election, the replica with the latest leader epoch wins, and then the longest one.
-            let rank = |partition: &Partition| {
-                (
-                    partition.segments.last().map(|last| last.last_batch.1),
-                    partition.end,
-                    includes_deleted.then_some(-partition.start),
-                )
-            };
-            let best =
-                partitions.entry(usize::try_from(replica.name.partition().0).unwrap_or(0)).or_default();
-            if rank(&found) >= rank(best) {
-                *best = found;
-            }
+        let described = from_tiers::described(tiered)?;
+        let id = described.as_ref().map(|topic| topic.id.clone()).or(ids.first().map(|id| id.0.to_string()));
+        let known =
+            ids.first().and_then(|id| self.dirs.values().find_map(|dir| dir.topic(*id))).or(described);
+        let mut found: BTreeMap<_, _> =
+            tiered.iter().map(|it| (it.index, (it.content.clone(), it.transactions.clone()))).collect();
+        let others: Vec<_> =
+            replicas.iter().filter(|it| !found.contains_key(&it.name.partition().0)).collect();
+        found.extend(self.scan_replicas(&others, how, progress)?);
+        let is_mirror =
+            !how.renames && known.as_ref().is_some_and(|it| Mirroring::of(&it.explicit) == Mirroring::Copies);
+        let mut partitions = BTreeMap::new();
+        for (index, (mut partition, transactions)) in found {
+            self.markers.write(&format!("{name}-{index}"), &mut partition, transactions, is_mirror);
+            partitions.insert(usize::try_from(index).unwrap_or(0), partition);
         }
         let count = partitions
             .keys()
@@ -218,14 +276,45 @@ impl Source {
         for (partition, known) in partitions.values_mut().zip(&topic.partitions) {
             partition.leader_epoch = partition.leader_epoch.max(known.leader_epoch);
         }
-        if includes_deleted {
+        if how.deleted == DeletedSegments::Include {
             self.notes.push(format!("{name}: retention.ms and retention.bytes are -1 unless --config sets them, so that the records are not deleted again"));
             for set in [&mut topic.explicit, &mut topic.effective] {
                 set.extend(["retention.ms", "retention.bytes"].map(|key| (key.to_owned(), "-1".to_owned())));
             }
         }
-        topic.id = ids.first().map(|id| id.0.to_string()).unwrap_or_default();
+        topic.id = id.unwrap_or_default();
         Ok(Topic { name, partitions: partitions.into_values().collect(), ..topic })
+    }
+
+    /// The best replica of each partition.
+    fn scan_replicas(
+        &mut self,
+        replicas: &[&Replica],
+        how: &Import,
+        progress: &dyn Fn(Progress),
+    ) -> Outcome<BTreeMap<i32, (Partition, Transactions)>> {
+        let mut partitions: BTreeMap<i32, (Partition, Transactions)> = BTreeMap::new();
+        for replica in replicas {
+            if replica.is_retained {
+                self.notes.push(replica.without_tier(replicas, how)?);
+            }
+            let (found, mut transactions) =
+                log::scan(&replica.path, self.bounds(replica)?, how, &mut self.notes, progress)?;
+            transactions.ended_before = if replica.is_retained { found.end } else { 0 };
+            // As in an election, the replica with the latest leader epoch wins, and then the longest one.
+            let rank = |partition: &Partition| {
+                (
+                    partition.segments.last().map(|last| last.last_batch.1),
+                    partition.end,
+                    (how.deleted == DeletedSegments::Include).then_some(-partition.start),
+                )
+            };
+            let best = partitions.entry(replica.name.partition().0).or_default();
+            if rank(&found) >= rank(&best.0) {
+                *best = (found, transactions);
+            }
+        }
+        Ok(partitions)
     }
 
     /// Adds empty partitions for those of a topic that no directory has.
@@ -247,7 +336,7 @@ impl Source {
                 "more than {MISSING_MAX} partitions are missing: {names}"
             )));
         }
-        if !how.accepts_gaps && self.dirs.is_empty() {
+        if !how.accepts_gaps && self.has_store {
             return Err(BackupError::Refused(format!(
                 "the store has nothing of {names}, so they never had an upload, or their objects are lost: leave the topic out with --exclude, or let them begin empty with --accept-gaps"
             )));
@@ -257,7 +346,7 @@ impl Source {
                 "the directories lack {names}: add the data directory that has them, leave the topic out with --exclude, or let them begin empty with --accept-gaps"
             )));
         }
-        let what = if self.dirs.is_empty() { "upload" } else { "directory" };
+        let what = if self.has_store { "upload" } else { "directory" };
         self.notes.push(format!("these partitions have no {what}, and begin empty: {names}"));
         partitions.extend(missing.into_iter().map(|index| (index, Partition::default())));
         Ok(())
@@ -268,7 +357,44 @@ impl Replica {
     fn at(path: &Path, name: PartitionName) -> Outcome<Self> {
         let file = path.join("partition.metadata");
         let topic_id = data_dir::read_text(&file, seglog::text::decode_partition_metadata)?;
-        Ok(Self { path: path.to_owned(), name, topic_id })
+        Ok(Self { path: path.to_owned(), name, topic_id, is_retained: false })
+    }
+
+    /// Its topic id says nothing: a restore of the topic has changed that of the other replicas.
+    fn retained(path: &Path) -> Option<Self> {
+        Some(Self {
+            path: path.to_owned(),
+            name: parse_retained(name_of(path))?,
+            topic_id: None,
+            is_retained: true,
+        })
+    }
+
+    /// A retained directory has only the beginning of a long topic name.
+    fn complete_name(&mut self, selection: &Selection) {
+        let is_cut = self.is_retained && name_of(&self.path).len() == NAME_BYTES_MAX;
+        let topic = selection.topics.iter().find(|topic| is_cut && topic.starts_with(self.name.topic()));
+        if let Some(name) =
+            topic.and_then(|topic| PartitionName::parse(&format!("{topic}-{}", self.name.partition())))
+        {
+            self.name = name;
+        }
+    }
+
+    /// The note for a retained directory that no manifest vouches for.
+    fn without_tier(&self, all: &[&Self], how: &Import) -> Outcome<String> {
+        let text = format!(
+            "{} is of a former replica, and only the manifest of its tier shows whether an unclean election has discarded some of its records",
+            self.path.display()
+        );
+        let remedy = match all.iter().any(|other| other.name == self.name && other.path != self.path) {
+            false if how.accepts_gaps => return Ok(text),
+            false => "add --accept-gaps",
+            true => "import each directory of the partition as a topic of its own",
+        };
+        Err(BackupError::Refused(format!(
+            "{text}. Give the URL of its store too. If the manifest is lost, {remedy}"
+        )))
     }
 }
 

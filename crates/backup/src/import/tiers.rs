@@ -1,18 +1,19 @@
 //! Reads tiered topics from their store alone: the newest manifest of each partition, and the objects that it lists.
 
+use super::assembly::Assembly;
+use super::inventory::Inventory;
+use super::markers::Transactions;
+use super::objects::{Item, Objects};
+use super::replica_files::ReplicaFiles;
 use crate::error::{BackupError, Outcome};
-use crate::manifest::{Partition, Segment};
-use crate::run::{Progress, Selection, each, listed};
-use base::PartitionIndex;
-use bytes::Bytes;
+use crate::manifest::Partition;
+use crate::run::{Progress, Selection, blocking, each, listed};
+use base::{EndOffset, PartitionIndex};
 use cluster::tier::TierId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use store::Store;
-use tier::{
-    Answer, Entry, Failure, FailureKind, Place, Request, Task, parse_manifest_path, parse_tier_folder,
-};
-use wire::record::{Crc32c, parse_batches};
+use tier::{Answer, Failure, Place, Task, parse_manifest_path, parse_tier_folder};
 
 /// How often a partition is read again if its cluster replaces the manifest meanwhile.
 const ATTEMPTS: usize = 3;
@@ -24,6 +25,10 @@ pub struct Tiers {
     cluster: Arc<str>,
     /// The tier that the URL names, if it names one.
     only: Option<TierId>,
+    /// The directories of an import, by topic and partition.
+    pub(super) replicas: BTreeMap<String, BTreeMap<i32, Vec<ReplicaFiles>>>,
+    /// Objects that no manifest lists are read too.
+    pub(super) salvages: bool,
 }
 
 /// A partition as its newest manifest describes it.
@@ -43,10 +48,23 @@ pub struct TieredPartition {
     pub written_ms: i64,
     /// The number of its data objects.
     pub objects: usize,
+    /// That of the newer ones in its folder.
+    pub later_objects: usize,
     /// The size of their batches.
     pub bytes: u64,
     pub(super) manifest: Arc<tier::Manifest>,
     pub(super) content: Partition,
+    pub(super) transactions: Transactions,
+    /// What is taken from directories, and what is not.
+    pub(super) notes: Vec<String>,
+}
+
+impl TieredPartition {
+    /// Whether directories or later objects may give an import another end.
+    #[must_use]
+    pub const fn is_continued(&self) -> bool {
+        self.content.end > self.end || self.later_objects > 0
+    }
 }
 
 /// What a store has, and what is wrong with it.
@@ -72,25 +90,11 @@ impl TierReport {
     }
 }
 
-/// The checked answer, or what is wrong with the object. A second download confirms that, since the network may have caused it.
-async fn ask(store: &Store, request: &Request) -> Outcome<Result<Answer, Failure>> {
-    let attempt = async || Outcome::Ok(request.finish(Ok(store.apply(request.operation()).await?)));
-    match attempt().await? {
-        Err(_) => attempt().await,
-        answer => Ok(answer),
-    }
-}
-
-/// The batches of a data object, or what is wrong with it.
-pub(crate) async fn download(store: &Store, request: &Request) -> Outcome<Result<Bytes, String>> {
-    Ok(match ask(store, request).await? {
-        Ok(Answer::Object(object)) => Ok(object.batches),
-        Err(failure) if failure.kind == FailureKind::Missing => Err("it is missing".to_owned()),
-        _ => Err("it is corrupt".to_owned()),
-    })
-}
-
 impl Tiers {
+    fn new(store: Store, cluster: &str, only: Option<TierId>) -> Self {
+        Self { store, cluster: cluster.into(), only, replicas: BTreeMap::new(), salvages: false }
+    }
+
     /// Whether a directory, or a folder in it, has the marker of a cluster.
     #[must_use]
     pub fn are_in(directory: &std::path::Path) -> bool {
@@ -112,10 +116,10 @@ impl Tiers {
         };
         if let Some((parent, name)) = given.parent() {
             if has_tiers(&given).await? {
-                return Ok(Self { store: parent, cluster: name.into(), only: None });
+                return Ok(Self::new(parent, &name, None));
             }
             if let Some((tier, (store, cluster))) = parse_tier_folder(&name).zip(parent.parent()) {
-                return Ok(Self { store, cluster: cluster.into(), only: Some(tier) });
+                return Ok(Self::new(store, &cluster, Some(tier)));
             }
         }
         let found = each(given.folders().await?, async |name| {
@@ -125,7 +129,7 @@ impl Tiers {
             [] => Err(BackupError::NotFound(format!(
                 "{given} has no tiered storage: give the brokers' ottla.remote.storage.url. For a backup, use `ottla backup`"
             ))),
-            [cluster] => Ok(Self { cluster: cluster.as_str().into(), store: given, only: None }),
+            [cluster] => Ok(Self::new(given, cluster, None)),
             several => Err(BackupError::Refused(format!(
                 "{given} has the tiered storage of several clusters. Add one of these folders to the URL: {}",
                 listed(several)
@@ -142,7 +146,14 @@ impl Tiers {
         let (expected, places) = (self.cataloged(selection).await?, self.places().await?);
         let read = async |place: Place| {
             let is_expected = expected.as_ref().is_none_or(|expected| expected.contains_key(&place));
-            Ok((place.tier, self.settled((place, is_expected), selection, progress).await?))
+            let mut report = self.settled((place, is_expected), selection, progress).await?;
+            let lacks_manifest = report.partitions.is_empty() && !report.damage.is_empty();
+            if let Some(topic) =
+                expected.as_ref().and_then(|all| all.get(&place)).filter(|_| lacks_manifest && self.salvages)
+            {
+                self.salvage((place, topic), &mut report, progress).await?;
+            }
+            Ok((place.tier, report))
         };
         let lost = self.lost(expected.clone().unwrap_or_default(), &places, selection).await?;
         let found = each(places, read).await?;
@@ -157,7 +168,9 @@ impl Tiers {
             report.partitions.extend(one.partitions);
             report.damage.extend(one.damage);
         }
-        let is_missing = |name: &&String| !report.partitions.iter().any(|one| one.topic == **name);
+        let is_missing = |name: &&String| {
+            !self.replicas.contains_key(*name) && !report.partitions.iter().any(|one| one.topic == **name)
+        };
         if let Some(name) = selection.topics.iter().find(is_missing).filter(|_| report.damage.is_empty()) {
             return Err(BackupError::NotFound(format!("{self} has no upload of the topic {name}")));
         }
@@ -242,12 +255,12 @@ impl Tiers {
         Ok(places.await?.concat())
     }
 
-    fn request(&self, place: Place, task: Task) -> Request {
-        Request { cluster: self.cluster.clone(), place, task }
+    const fn objects(&self, place: Place) -> Objects<'_> {
+        Objects { store: &self.store, cluster: &self.cluster, place }
     }
 
     async fn ask(&self, place: Place, task: Task) -> Outcome<Result<Answer, Failure>> {
-        ask(&self.store, &self.request(place, task)).await
+        self.objects(place).ask(task).await
     }
 
     async fn newest(&self, place: Place) -> Outcome<Option<cluster::tier::ManifestName>> {
@@ -284,12 +297,34 @@ impl Tiers {
         if read.is_none()
             && is_expected
             && matches!(self.ask(place, Task::ListPartition).await?, Ok(Answer::Listing(all)) if !all.is_empty())
-// A purge removes the manifests first.
-&& self.cataloged(selection).await?.is_none_or(|later| later.contains_key(&place))
+            // A purge removes the manifests first.
+            && self.cataloged(selection).await?.is_none_or(|later| later.contains_key(&place))
         {
             report.damage.push(format!("{self}/{} has objects but no manifest", place.folder()));
         }
         Ok(report)
+    }
+
+    /// Adds what a partition without a manifest has.
+    async fn salvage(
+        &self,
+        (place, topic): (Place, &str),
+        report: &mut TierReport,
+        progress: &dyn Fn(Progress),
+    ) -> Outcome {
+        let mut lost = tier::Manifest::default();
+        topic.clone_into(&mut lost.description.topic);
+        lost.description.settings.push((cluster::config::TIERING_KEY.to_owned(), "true".to_owned()));
+        let TierReport { partitions, damage } = self.scan(place, Arc::new(lost), progress).await?;
+        let doubt = |one: &TieredPartition| {
+            let (index, Partition { start, end, .. }) = (one.index, &one.content);
+            format!(
+                "{topic}-{index}: any records before offset {start} and from {end} on, and what only the manifest had: the topic's settings and number of partitions, and which records are deleted or discarded"
+            )
+        };
+        report.damage.extend(partitions.iter().map(doubt).chain(damage));
+        report.partitions = partitions;
+        Ok(())
     }
 
     async fn scan(
@@ -299,42 +334,42 @@ impl Tiers {
         progress: &dyn Fn(Progress),
     ) -> Outcome<TierReport> {
         let (topic, index) = (manifest.description.topic.clone(), place.partition.0);
-        let (mut entries, mut damage) = (Vec::new(), Vec::new());
-        for page in manifest.pages.iter().filter(|page| page.end > manifest.start) {
-            match self.ask(place, Task::ReadPage(*page)).await? {
-                Ok(Answer::Page(listed)) => entries.extend(listed.iter()),
-                Ok(_) => {}
-                Err(failure) => damage.push(format!("{topic}-{index}: in {self}, {failure}")),
-            }
+        let given = self.replicas.get(&topic).and_then(|all| all.get(&index)).cloned().unwrap_or_default();
+        let (objects, name) = (self.objects(place), format!("{topic}-{index}"));
+        let mut history = (*manifest).clone();
+        // The metadata of a data directory may know of a later deletion than the store.
+        history.start =
+            given.iter().filter_map(|it| it.tiers.get(&place.tier).copied()).fold(history.start, Ord::max);
+        if history.name.is_none() {
+            history.tail.end = EndOffset(given.iter().filter_map(|it| it.first).min().unwrap_or(i64::MAX));
         }
-        entries.extend(&manifest.entries);
-        entries.retain(|entry: &Entry| entry.end > manifest.start);
+        let local = given
+            .iter()
+            .filter(|it| !it.is_retained)
+            .map(|it| it.epochs.clone())
+            .max_by_key(seglog::EpochCache::latest);
+        let inventory =
+            Inventory::take(&objects, &mut history, self.salvages, &local.unwrap_or_default()).await?;
+        let named = |texts: &[String]| Vec::from_iter(texts.iter().map(|text| format!("{name}: {text}")));
+        if history.name.is_none() && inventory.items.is_empty() {
+            return Ok(TierReport { partitions: Vec::new(), damage: named(&inventory.damage) });
+        }
+        let entries: Vec<_> = inventory.items.iter().filter_map(Item::entry).collect();
         // Consumers need range requests. A loss of this object is reported below.
-        if let Some(first) = entries.first() {
-            let _footer = self.ask(place, Task::ReadFooter(*first)).await?;
+        if let Some(first) = entries.first().filter(|_| !self.salvages) {
+            let _footer = objects.ask(Task::ReadFooter(**first)).await?;
         }
+        let copy = history.clone();
+        let replicas = blocking(move || given.into_iter().map(|files| files.index(&copy)).collect()).await?;
+        let mut assembly = Assembly::new(name.clone(), &history, replicas);
+        (assembly.damage, assembly.notes) = (named(&inventory.damage), named(&inventory.notes));
+        for item in &inventory.items {
+            objects.read(item, &mut assembly).await?;
+            progress(Progress::Bytes(item.entry().map_or(0, |entry| entry.bytes)));
+        }
+        assembly.finish(place.tier)?;
+        let Assembly { content, transactions, damage, notes, .. } = assembly;
         let (start, end) = (manifest.start.0, manifest.tail.end.0.max(manifest.start.0));
-        let leader_epoch = manifest.tail.epochs.last().map_or(0, |(epoch, _)| epoch.0);
-        let mut content = Partition { start, end, leader_epoch, ..Partition::default() };
-        for entry in &entries {
-            let request = self.request(place, Task::ReadObject(*entry));
-            let mut segment = Segment {
-                path: format!("{}/{}", self.cluster, place.data(entry.name)).into(),
-                store: Some(self.store.clone()),
-                tier: Some(request),
-                end: entry.end.0,
-                ..Segment::after(content.segments.last(), entry.first.0)
-            };
-            match segment.download().await {
-                Ok(batches) => {
-                    segment.add_all(&batches.unwrap_or_default());
-                    content.segments.extend((segment.bytes > 0).then_some(segment));
-                }
-                Err(BackupError::Damaged(text)) => damage.push(format!("{topic}-{index}: {text}")),
-                Err(error) => return Err(error),
-            }
-            progress(Progress::Bytes(entry.bytes));
-        }
         let folder = place.folder();
         let partition = TieredPartition {
             topic,
@@ -344,28 +379,20 @@ impl Tiers {
             end,
             written_ms: manifest.written_at.0,
             objects: entries.len(),
+            later_objects: inventory.later,
             bytes: entries.iter().map(|entry| entry.bytes).sum(),
             manifest,
             content,
+            transactions,
+            notes,
         };
         Ok(TierReport { partitions: vec![partition], damage })
-    }
-}
-
-impl Segment {
-    fn add_all(&mut self, batches: &[u8]) {
-        let mut crc = Crc32c::new();
-        for batch in parse_batches(batches).map_while(Result::ok) {
-            crc.update(&batch.header().crc.to_be_bytes());
-            self.add(batch.header());
-        }
-        self.crc32c = crc.finish();
     }
 }
 
 /// The URL of the cluster's folder.
 impl std::fmt::Display for Tiers {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}/{}", self.store.to_string().trim_end_matches('/'), self.cluster)
+        self.objects(Place::NONE).fmt(f)
     }
 }

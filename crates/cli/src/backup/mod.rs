@@ -5,6 +5,7 @@ pub(crate) mod tiers;
 
 use crate::clock::now;
 use crate::connect::{Connect, Done, Failure, block_on};
+use crate::decisions::Decisions;
 use crate::output::{Json, Output, note, show, table, time};
 use backup::{
     BackupError, DeletedSegments, Manifest, Part, Progress, Report, Selection, Source, TopicReport,
@@ -112,7 +113,7 @@ pub(crate) struct Restore {
 /// `ottla storage import`
 #[derive(Debug, Args)]
 pub(crate) struct Import {
-    /// Data directories of stopped brokers (Ottla or Apache Kafka), directories of partitions, or the URL of tiered storage.
+    /// Data directories of stopped brokers (Ottla or Apache Kafka), directories of partitions, and at most one URL of tiered storage.
     #[arg(value_name = "DIR|URL", required = true)]
     paths: Vec<PathBuf>,
     /// Ask the instance metadata service for the credentials of a bucket, if the environment has none.
@@ -127,6 +128,8 @@ pub(crate) struct Import {
     /// Leave those segments out.
     #[arg(long, conflicts_with = "include_deleted")]
     skip_deleted: bool,
+    #[command(flatten)]
+    decisions: Decisions,
     #[command(flatten)]
     target: Target,
 }
@@ -291,8 +294,13 @@ impl Restore {
 impl Import {
     pub(crate) fn run(self) -> Done {
         let (how, meter) = (self.target.how(&[])?, Meter::new());
+        let (urls, paths): (Vec<_>, Vec<_>) =
+            self.paths.into_iter().partition(|path| place::scheme(path).is_some());
+        tiers::refuse_stores(&paths)?;
         let import = backup::Import {
-            paths: self.paths,
+            paths,
+            decisions: self.decisions.for_import()?,
+            renames: how.new_name.is_some(),
             selection: how.selection.clone(),
             accepts_gaps: self.accept_gaps,
             deleted: match (self.include_deleted, self.skip_deleted) {
@@ -301,7 +309,7 @@ impl Import {
                 (false, false) => DeletedSegments::Refuse,
             },
         };
-        let source = match tiers::store_among(&import.paths, self.instance_credentials)? {
+        let source = match tiers::store_among(&urls, self.instance_credentials)? {
             Some(store) => block_on(tiers::source(store, &import, &meter))?,
             None => Source::read(&import, &|step| meter.show(step))?,
         };

@@ -15,15 +15,7 @@ pub(crate) fn store_among(paths: &[PathBuf], allows_instance_credentials: bool) 
         if allows_instance_credentials {
             return Err(Failure::usage("--instance-credentials is for buckets, and this is a directory"));
         }
-        if let Some(store) =
-            paths.iter().find(|path| Tiers::are_in(path)).and_then(|path| path.canonicalize().ok())
-        {
-            return Err(Failure::usage(format!(
-                "this is tiered storage: give it as file://{}",
-                store.display()
-            )));
-        }
-        return Ok(None);
+        return refuse_stores(paths).map(|()| None);
     };
     if paths.len() > 1 {
         return Err(bad_url("give one URL, or only directories", &scheme));
@@ -33,17 +25,32 @@ pub(crate) fn store_among(paths: &[PathBuf], allows_instance_credentials: bool) 
     open(location, allows_instance_credentials).map(Some)
 }
 
+/// Fails if one of the directories is a store.
+pub(super) fn refuse_stores(paths: &[PathBuf]) -> Done {
+    match paths.iter().find(|path| Tiers::are_in(path)).and_then(|path| path.canonicalize().ok()) {
+        Some(store) => {
+            Err(Failure::usage(format!("this is tiered storage: give it as file://{}", store.display())))
+        }
+        None => Ok(()),
+    }
+}
+
 pub(super) async fn source(store: Store, how: &backup::Import, meter: &Meter) -> Done<Source> {
-    if how.deleted != DeletedSegments::Refuse {
+    if how.deleted == DeletedSegments::Include && !how.paths.is_empty() {
+        return Err(Failure::usage(
+            "a tier decides where its topic begins: import deleted segments without the URL",
+        ));
+    }
+    if how.deleted != DeletedSegments::Refuse && how.paths.is_empty() {
         return Err(Failure::usage("--include-deleted and --skip-deleted are for directories"));
     }
-    let report = Tiers::open(store).await?.read(&how.selection, &|step| meter.show(step)).await?;
-    let mut source = Source::of_tiers(&report, how)?;
+    let (mut source, partitions) =
+        Source::read_with_tiers(Tiers::open(store).await?, how, &|step| meter.show(step)).await?;
     let end = |one: &TieredPartition| {
         let (name, written) = (format!("{}-{}", one.topic, one.index), time(one.written_ms));
         format!("{name} ends at offset {}, as of {written}. Later records are not in the store", one.end)
     };
-    source.notes.extend(report.partitions.iter().map(end));
+    source.notes.extend(partitions.iter().filter(|one| !one.is_continued()).map(end));
     Ok(source)
 }
 
@@ -61,6 +68,8 @@ pub(crate) async fn verify(store: Store, output: Output) -> Done {
         let mut errors = damage.iter().map(|text| format!("error: {text}\n")).collect::<Vec<_>>();
         errors
             .extend((!absent.is_empty()).then(|| format!("note: not in the store: {}\n", absent.join(", "))));
+        errors.extend(partitions.iter().filter(|one| one.later_objects > 0).map(|one| {
+format!("note: {}-{} has {} objects that are newer than its manifest, and not checked. Unless an upload is under way or was interrupted, a later manifest is lost; an import takes them\n", one.topic, one.index, one.later_objects)}));
         format!("{}\n{}{summary}", table(&header, partitions.iter().map(row)), errors.concat())
     };
     let json = || {
@@ -101,6 +110,7 @@ fn fields(one: &TieredPartition) -> Json {
         ("start", one.start.into()),
         ("end", one.end.into()),
         ("objects", one.objects.into()),
+        ("later_objects", one.later_objects.into()),
         ("bytes", one.bytes.into()),
         ("written_ms", one.written_ms.into()),
         ("url", one.url.as_str().into()),

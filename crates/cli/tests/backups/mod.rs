@@ -15,6 +15,7 @@ mod with_deadlines {
     mod queues;
     mod remedies;
     mod restore;
+    mod salvage;
     mod secure;
     mod tiers;
 }

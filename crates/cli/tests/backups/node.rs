@@ -50,7 +50,7 @@ impl Site {
         self.0.path().join(name)
     }
 
-    fn command(&self, line: &str) -> Command {
+    pub(crate) fn command(&self, line: &str) -> Command {
         let mut command = Command::new(OTTLA);
         command.args(line.split_whitespace()).current_dir(&self.0);
         // Tests must not inherit the developer's AWS credentials or HTTP proxy.

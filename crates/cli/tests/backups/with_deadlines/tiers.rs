@@ -1,36 +1,34 @@
 //! Tiered topics in a directory and in a bucket of a real S3 server.
 
 use crate::backups::minio::{Minio, SECRET, response};
-use crate::backups::node::{Node, Site, eventually};
+use crate::backups::node::{Node, Site, eventually, finish};
+use std::io::{BufRead as _, BufReader};
 use std::sync::{Arc, Mutex};
 
 const URL: &str = "s3://ottla/tier";
-const FAST: &str = "--set remote.log.manager.task.interval.ms=100 --set ottla.remote.upload.interval.ms=200";
+pub(super) const FAST: &str =
+    "--set remote.log.manager.task.interval.ms=100 --set ottla.remote.upload.interval.ms=200";
 const TIERED: &str =
     "--config remote.storage.enable=true --config local.retention.ms=100 --config segment.ms=100";
 
-fn described(node: &Node<'_>) -> serde_json::Value {
+pub(super) fn described(node: &Node<'_>) -> serde_json::Value {
     let all: serde_json::Value = serde_json::from_str(&node.ok("topic describe t --output json")).unwrap();
     all[0]["partitions"][0]["tier"].clone()
 }
 
 /// Runs the command of a finding that saves a directory as the topic `NEW`.
 fn import_as_advised(site: &Site, node: &Node<'_>, said: &str) {
-    let command = said.split('`').find(|part| part.starts_with("mkdir")).unwrap();
-    let (copy, import) = command.split_once(" && ottla ").unwrap();
+    let command = said.split('`').find(|part| part.ends_with("--as NEW")).unwrap();
+    let (copy, import) = command.split_once("ottla storage").unwrap();
+    let mut shell = std::process::Command::new("sh");
     assert!(
-        std::process::Command::new("sh")
-            .args(["-c", copy])
-            .current_dir(site.path(""))
-            .status()
-            .unwrap()
-            .success()
+        shell.args(["-c", &format!("{copy} true")]).current_dir(site.path("")).status().unwrap().success()
     );
-    node.ok(import);
+    node.ok(&format!("storage{}", import.replace('\'', "")));
 }
 
 /// Its folder in the store of `ottla dev`.
-fn only_partition(site: &Site) -> std::path::PathBuf {
+pub(super) fn only_partition(site: &Site) -> std::path::PathBuf {
     let mut folder = site.path("data/tier");
     for _cluster_tier_and_partition in 0..3 {
         folder = folder.read_dir().unwrap().map(|it| it.unwrap().path()).find(|it| it.is_dir()).unwrap();
@@ -158,6 +156,10 @@ fn doctor_says_how_old_its_sweep_is_and_finds_a_removed_object() {
     fill(&node);
     eventually(|| node.run("doctor", "").1, |said| said.contains("tiered storage had all of its objects"));
     assert_eq!(node.metric("ottla_tier_sweep_age_seconds").len(), 1);
+    node.ok("config set --brokers ottla.remote.scrub.interval.ms=1000");
+    eventually(|| node.metric("ottla_tier_scrubbed_bytes")[0], |bytes| *bytes > 3e6);
+    node.says("doctor", 0, "The oldest check of their content was");
+    assert_eq!(node.metric("ottla_tier_scrub_age_seconds").len(), 1);
     std::fs::remove_dir_all(only_partition(&site).join("objects")).unwrap();
     let (code, said) =
         eventually(|| node.run("doctor", ""), |(_, said)| said.contains("is missing (offsets 0 to"));
@@ -184,6 +186,33 @@ fn a_drained_broker_with_the_last_copy_is_not_removed_until_its_records_are_save
     assert_eq!(node.records("NEW"), records);
     node.trim("t", 30);
     eventually(|| node.run("cluster remove 2 --dry-run", ""), |(code, _)| *code == 0);
+}
+
+#[test]
+fn a_drain_fails_if_its_broker_hangs_before_it_has_read_its_objects_back() {
+    let site = Site::new();
+    let (node, pids) = site.start_cluster("data", 3, &format!("{FAST} --set ottla.balancer.enable=false"));
+    node.ok("topic create t -p 1 -r 1 -c remote.storage.enable=true");
+    node.ok("topic move t --to 3 --wait");
+    node.write("t", 0..30, "x");
+    eventually(|| described(&node), |tier| tier["end_offset"] == 30);
+    // The store refuses this object, so no read-back ends.
+    let object = only_partition(&site).join("objects").read_dir().unwrap().next().unwrap().unwrap().path();
+    std::fs::remove_file(&object).unwrap();
+    std::os::unix::fs::symlink(&object, &object).unwrap();
+    let mut drain =
+        site.command(&format!("cluster drain 3 --wait -b {} --timeout 10", node.address)).spawn().unwrap();
+    let mut notes = BufReader::new(drain.stderr.take().unwrap()).lines().map(Result::unwrap);
+    assert!(notes.any(|line| line.contains("node 3 is still needed")));
+    crate::harness::signal("STOP", pids[2]);
+    let last = notes.last().unwrap();
+    assert!(drain.wait().unwrap().code() == Some(1) && last.contains("may have the last copy"), "{last}");
+    let remove = format!("cluster remove 3 --dry-run -b {}", node.address.split(',').next().unwrap());
+    eventually(
+        || finish(site.command(&remove).spawn().unwrap(), ""),
+        |(code, said)| *code == 0 && said.contains("Keep its disks until `ottla storage verify"),
+    );
+    crate::harness::signal("CONT", pids[2]);
 }
 
 /// The relay stands in for the instance metadata service.
@@ -322,7 +351,7 @@ fn the_remedy_for_a_lost_object_saves_the_records_of_a_repaired_log() {
     site.edit("data/t-0/00000000000000000003.log", |bytes| bytes[70] ^= 1);
     site.says("storage repair data", 0, "t-0 loses offset 3");
     let node = site.start_with("data", &[FAST]);
-    let said = eventually(|| node.run("doctor", "").1, |said| said.contains("on the disk, but not served"));
+    let said = eventually(|| node.run("doctor", "").1, |said| said.contains("this broker's disk have"));
     let other = site.start("other");
     import_as_advised(&site, &other, &said);
     assert_eq!(other.records("NEW"), records);

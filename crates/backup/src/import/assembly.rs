@@ -1,0 +1,220 @@
+//! Joins the objects of a tiered partition with its replicas' directories, from front to back. The tier takes
+//! precedence; directories supply what it has lost, and the records after its end.
+
+use super::markers::{Aborts, Transactions};
+use super::replica_files::{ReplicaFiles, is_compacted};
+use crate::error::{BackupError, Outcome};
+use crate::manifest::{Partition, Segment};
+use crate::run::listed;
+use cluster::tier::TierId;
+use std::ops::Range;
+use tier::{Entry, Manifest};
+use wire::record::{BatchHeader, parse_batches};
+
+pub(super) struct Assembly<'a> {
+    name: String,
+    manifest: &'a Manifest,
+    replicas: Vec<ReplicaFiles>,
+    /// Its end is where the next batches go.
+    pub(super) content: Partition,
+    pub(super) transactions: Transactions,
+    /// The offsets that nothing has, since the last report.
+    gaps: Vec<Range<i64>>,
+    /// The greatest timestamp from directories, likewise.
+    greatest: i64,
+    /// Local records stand in for compacted ones. The tier may have removed their tombstones and markers.
+    has_uncompacted: bool,
+    pub(super) damage: Vec<String>,
+    pub(super) notes: Vec<String>,
+}
+
+fn in_words(gaps: &[Range<i64>]) -> String {
+    listed(gaps.iter().map(|gap| format!("{} to {}", gap.start, gap.end - 1)))
+}
+
+/// The batches that neither compaction nor a repair has changed.
+fn originals(batches: &[u8]) -> impl Iterator<Item = BatchHeader> {
+    let headers = parse_batches(batches).map_while(Result::ok).map(|batch| *batch.header());
+    headers.filter(|header| !header.is_compacted() && !header.attributes.is_control())
+}
+
+fn foreign(replica: &ReplicaFiles, evidence: &str) -> BackupError {
+    BackupError::Refused(format!(
+        "{} {evidence}, so it belongs to another topic of that name. Leave it out, or add the folder of its tier to the URL",
+        replica.path.display()
+    ))
+}
+
+impl<'a> Assembly<'a> {
+    pub(super) fn new(name: String, manifest: &'a Manifest, replicas: Vec<ReplicaFiles>) -> Self {
+        let (start, mut transactions) = (manifest.start.0, Transactions::default());
+        let leader_epoch = manifest.tail.epochs.last().map_or(0, |(epoch, _)| epoch.0);
+        transactions.ended_before = manifest.tail.end.0;
+        let content = Partition { start, end: start, leader_epoch, ..Partition::default() };
+        let (gaps, damage, notes) = Default::default();
+        Self {
+            name,
+            manifest,
+            replicas,
+            content,
+            transactions,
+            gaps,
+            greatest: -1,
+            has_uncompacted: false,
+            damage,
+            notes,
+        }
+    }
+
+    /// A directory with all offsets of the next object.
+    pub(super) fn copy_of(&self, entry: &Entry) -> Option<&ReplicaFiles> {
+        self.replicas.iter().find(|replica| replica.has_all(&(self.content.end..entry.end.0)))
+    }
+
+    /// Whether the next object is to be taken from a directory even if it is intact.
+    pub(super) fn prefers_copy_of(&self, entry: &Entry) -> bool {
+        self.has_uncompacted && entry.first < self.manifest.cleaned_to && self.copy_of(entry).is_some()
+    }
+
+    fn add(&mut self, mut segment: Segment, batches: &[u8], aborts: Option<&Aborts>) {
+        // Unlisted objects may overlap.
+        parse_batches(batches)
+            .map_while(Result::ok)
+            .filter(|batch| batch.header().end_offset().0 > self.content.end)
+            .for_each(|batch| self.transactions.batch(&batch, aborts));
+        segment.add_all(batches);
+        self.content.end = self.content.end.max(segment.end);
+        self.content.segments.extend((segment.bytes > 0).then_some(segment));
+    }
+
+    /// Adds an object, or a block of one.
+    pub(super) fn add_remote(&mut self, segment: Segment, batches: &[u8], aborts: &Aborts) -> Outcome {
+        let (next, cleaned_to) = (self.content.end, self.manifest.cleaned_to.0);
+        if std::mem::take(&mut self.has_uncompacted) && next < cleaned_to {
+            self.transactions.gap(next..next);
+            self.damage.push(format!(
+                "{}: no directory has the tombstones that compaction has removed from offset {next} on, so deleted keys may come back",
+                self.name
+            ));
+        }
+        for replica in self.replicas.iter_mut().filter(|replica| !replica.is_compared && next >= cleaned_to) {
+            let local = replica.read(&(next..segment.end))?.and_then(|(_, own)| originals(&own).next());
+            let Some(local) = local else { continue };
+            let remote = originals(batches)
+                .find(|it| (it.base_offset..it.end_offset().0).contains(&local.base_offset));
+            if remote.is_some_and(|remote| !remote.is_copy_of(&local)) {
+                return Err(foreign(
+                    replica,
+                    &format!("has other records than the tier at offset {}", local.base_offset),
+                ));
+            }
+            replica.is_compared = remote.is_some();
+        }
+        self.add(segment, batches, Some(aborts));
+        Ok(())
+    }
+
+    /// Adds what the directories have up to an offset.
+    pub(super) fn fill(&mut self, end: i64, aborts: Option<&Aborts>) -> Outcome {
+        while self.content.end < end {
+            let wanted = self.content.end..end;
+            let nearest = self.replicas.iter().min_by_key(|replica| replica.first_of(&wanted).unwrap_or(end));
+            let found = nearest.map_or(Ok(None), |replica| replica.read(&wanted))?;
+            self.skip_to(found.as_ref().map_or(end, |(segment, _)| segment.base));
+            if let Some((segment, batches)) = found {
+                // The footer of a compacted object no longer lists its aborted transactions.
+                let is_cleaned = segment.base < self.manifest.cleaned_to.0;
+                self.has_uncompacted |= is_cleaned;
+                let times = parse_batches(&batches).map_while(Result::ok).map(|it| it.header().max_timestamp);
+                self.greatest = times.fold(self.greatest, i64::max);
+                self.add(segment, &batches, aborts.filter(|_| !is_cleaned));
+            }
+        }
+        Ok(())
+    }
+
+    fn skip_to(&mut self, end: i64) {
+        let gap = std::mem::replace(&mut self.content.end, end)..end;
+        if gap.is_empty() {
+            return;
+        }
+        self.transactions.gap(gap.clone());
+        let start = self.gaps.pop_if(|last| last.end == gap.start).map_or(gap.start, |last| last.start);
+        self.gaps.push(start..end);
+    }
+
+    /// Says what has become of lost offsets. `expected` is their greatest timestamp, if that is known.
+    pub(super) fn report(&mut self, offsets: &Range<i64>, expected: Option<i64>, loss: &str) -> Outcome {
+        let (gaps, greatest) = (std::mem::take(&mut self.gaps), std::mem::replace(&mut self.greatest, -1));
+        let is_other =
+            greatest >= 0 && expected.is_some_and(|it| it != greatest) && !is_compacted(self.manifest);
+        let (name, unproven) =
+            (&self.name, self.replicas.iter().find(|it| !it.is_compared && it.has_all(offsets)));
+        if let Some(replica) = unproven.filter(|_| is_other) {
+            return Err(foreign(
+                replica,
+                &format!("has other records than the tier at offset {}", offsets.start),
+            ));
+        }
+        match &gaps[..] {
+            [] if !self.replicas.is_empty() => {
+                self.notes.push(format!("{name}: {loss}. The directories have its records"))
+            }
+            [] => self.damage.push(format!("{name}: {loss}")),
+            [gap] if gap == offsets && expected.is_some() => self.damage.push(format!("{name}: {loss}")),
+            _ => self.damage.push(format!("{name}: {loss}. That affects the offsets {}", in_words(&gaps))),
+        }
+        Ok(())
+    }
+
+    /// Adds the records after the tier end. As in an election, the latest leader epoch wins, and then the longest log.
+    pub(super) fn finish(&mut self, tier: TierId) -> Outcome {
+        let tier_end = self.content.end.max(self.manifest.tail.end.0);
+        self.content.end = tier_end;
+        if let Some(replica) = self.replicas.iter().find(|replica| replica.is_foreign_to(tier)) {
+            return Err(foreign(replica, "has another tier"));
+        }
+        let current = self.replicas.iter().filter(|it| !it.is_retained && it.diverges_at.is_none());
+        let best = current.max_by_key(|it| (it.latest_epoch(), it.end, !it.has_corrupt_end)).cloned();
+        let end = best.as_ref().map_or(tier_end, |best| best.end.max(tier_end));
+        for replica in &self.replicas {
+            let path = replica.path.display();
+            let is_newer = !replica.is_retained && replica.latest_epoch() > self.content.leader_epoch;
+            if let Some(offset) = replica.diverges_at.filter(|_| is_newer) {
+                self.damage.push(format!("{}: the records of {path} from offset {offset} on, which differ from the tier's and have a later leader epoch. If the store is outdated, import that directory without the URL", self.name));
+            } else if let Some(offset) = replica.diverges_at {
+                self.notes.push(format!("{path} diverges from the tier at offset {offset}, as after an unclean election, and is not used from there on"));
+            } else if replica.end > end {
+                self.notes.push(format!("{path} is of a former replica or an earlier leader epoch, so its records from offset {end} on are left out"));
+            }
+        }
+        let Some(best) = best else { return Ok(()) };
+        let path = best.path.display();
+        if best.has_corrupt_end {
+            self.damage.push(format!(
+                "{}: the end of {path} is corrupt, so its last records may be missing",
+                self.name
+            ));
+        }
+        self.replicas
+            .iter_mut()
+            .filter(|other| other.path != best.path)
+            .for_each(|other| other.follow(&best));
+        self.fill(end, None)?;
+        if !self.gaps.is_empty() {
+            self.damage.push(format!(
+                "{}: neither the tier nor {path} has the offsets {} intact. Other directories count only where its leader epochs confirm them, so import those separately",
+                self.name,
+                in_words(&self.gaps)
+            ));
+        }
+        if end > tier_end {
+            self.notes.push(format!(
+                "{}: the offsets {tier_end} to {} follow the log in {path}",
+                self.name,
+                end - 1
+            ));
+        }
+        Ok(())
+    }
+}

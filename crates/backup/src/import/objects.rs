@@ -1,0 +1,112 @@
+//! Downloads the data objects of a partition, and the intact blocks of corrupt ones.
+
+use super::assembly::Assembly;
+use super::download::{ask, batches_of};
+use super::markers::Aborts;
+use crate::error::{BackupError, Outcome};
+use crate::manifest::Segment;
+use std::fmt;
+use std::ops::Range;
+use std::sync::Arc;
+use store::Store;
+use tier::{Answer, Entry, Failure, Place, Request, Task};
+
+/// The folder of a partition.
+pub(super) struct Objects<'a> {
+    pub(super) store: &'a Store,
+    pub(super) cluster: &'a Arc<str>,
+    pub(super) place: Place,
+}
+
+/// What a partition has for a range of offsets.
+pub(super) enum Item {
+    Object(Entry),
+    /// With the reason that no object is known.
+    Lost(Range<i64>, String),
+}
+
+impl Item {
+    pub(super) const fn end(&self) -> i64 {
+        match self {
+            Self::Object(entry) => entry.end.0,
+            Self::Lost(offsets, _) => offsets.end,
+        }
+    }
+
+    pub(super) const fn entry(&self) -> Option<&Entry> {
+        if let Self::Object(entry) = self { Some(entry) } else { None }
+    }
+}
+
+/// The URL of the cluster's folder.
+impl fmt::Display for Objects<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.store.to_string().trim_end_matches('/'), self.cluster)
+    }
+}
+
+impl Objects<'_> {
+    fn request(&self, task: Task) -> Request {
+        Request { cluster: self.cluster.clone(), place: self.place, task }
+    }
+
+    pub(super) async fn ask(&self, task: Task) -> Outcome<Result<Answer, Failure>> {
+        ask(self.store, &self.request(task)).await
+    }
+
+    fn segment(&self, entry: &Entry, task: Task) -> Segment {
+        Segment {
+            path: format!("{}/{}", self.cluster, self.place.data(entry.name)).into(),
+            store: Some(self.store.clone()),
+            tier: Some(self.request(task)),
+            end: entry.end.0,
+            ..Segment::after(None, entry.first.0)
+        }
+    }
+
+    pub(super) async fn read(&self, item: &Item, assembly: &mut Assembly<'_>) -> Outcome {
+        match item {
+            Item::Object(entry) if assembly.prefers_copy_of(entry) => assembly.fill(entry.end.0, None),
+            Item::Object(entry) => self.read_object(entry, assembly).await,
+            Item::Lost(offsets, loss) => {
+                assembly.fill(offsets.end, None)?;
+                assembly.report(offsets, None, loss)
+            }
+        }
+    }
+
+    async fn read_object(&self, entry: &Entry, assembly: &mut Assembly<'_>) -> Outcome {
+        let whole = self.segment(entry, Task::ReadObject(*entry));
+        let replace = |assembly: &mut Assembly<'_>, loss: &str| {
+            assembly.fill(entry.end.0, None)?;
+            assembly.report(&(entry.first.0..entry.end.0), Some(entry.greatest.0), loss)
+        };
+        let answer = match self.ask(Task::ReadObject(*entry)).await {
+            // As an archived one.
+            Err(BackupError::Refused(cause)) if assembly.copy_of(entry).is_some() => {
+                return replace(assembly, &cause);
+            }
+            answer => answer?,
+        };
+        if let Ok(Answer::Object(object)) = answer {
+            return assembly.add_remote(whole, &object.batches, &Aborts::new(object.aborted));
+        }
+        if let Ok(Answer::Footer(footer)) = self.ask(Task::ReadFooter(*entry)).await? {
+            let aborts = Aborts::new(footer.aborted());
+            let blocks = if assembly.copy_of(entry).is_some() { &[] } else { footer.blocks() };
+            for block in blocks {
+                let (task, end) = (Task::ReadBlocks(*entry, vec![*block]), block.end().0);
+                match batches_of(self.ask(task.clone()).await?) {
+                    Ok(batches) => assembly.add_remote(
+                        Segment { end, ..self.segment(entry, task) },
+                        &batches,
+                        &aborts,
+                    )?,
+                    Err(_) => assembly.fill(end, Some(&aborts))?,
+                }
+            }
+            assembly.fill(entry.end.0, Some(&aborts))?;
+        }
+        replace(assembly, &whole.with_damage(&batches_of(answer).err().unwrap_or_default()))
+    }
+}

@@ -1,0 +1,263 @@
+//! Finds the batches of a replica's directory that are intact and belong to its tier's history. A leader epoch and an
+//! offset identify a batch, so the epochs in the manifest rule out what an unclean election has discarded.
+
+use super::log;
+use crate::directory::entries;
+use crate::error::{Outcome, at};
+use crate::manifest::Segment;
+use crate::segment::{CHUNK_BYTES, read_batches};
+use base::{EndOffset, LeaderEpoch};
+use bytes::Bytes;
+use cluster::tier::TierId;
+use seglog::EpochCache;
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use tier::Manifest;
+use wire::record::{BatchHeader, parse_batches};
+
+/// Adjacent batches of a file, which are read at once.
+#[derive(Clone, Debug)]
+struct Run {
+    file: PathBuf,
+    epoch: LeaderEpoch,
+    bytes: Range<u64>,
+    /// Including those that compaction has removed.
+    offsets: Range<i64>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct ReplicaFiles {
+    pub(super) path: PathBuf,
+    /// Its replica has left the partition, so nothing shows that its records after the tier end were committed.
+    pub(super) is_retained: bool,
+    /// Where its log is known to have reached.
+    pub(super) end: i64,
+    last_epoch: i32,
+    /// Those of its checkpoint.
+    pub(super) epochs: EpochCache,
+    /// The base offset of its first file.
+    pub(super) first: Option<i64>,
+    /// The tiers that it is known to belong to, with their log start offsets.
+    pub(super) tiers: BTreeMap<TierId, EndOffset>,
+    /// The offset from which its batches are not those of the tier's history.
+    pub(super) diverges_at: Option<i64>,
+    /// Its last file ends with more than a torn batch, so `end` may be too low.
+    pub(super) has_corrupt_end: bool,
+    /// One of its batches has been compared with the tier's.
+    pub(super) is_compared: bool,
+    runs: Vec<Run>,
+}
+
+/// What the batches are checked against.
+struct History<'a> {
+    manifest: &'a Manifest,
+    epochs: EpochCache,
+    /// Its empty batches stand for lost records.
+    is_repaired: bool,
+}
+
+/// How far a file has been read.
+struct Cursor {
+    /// The base offset that the next batch should have.
+    next: i64,
+    /// The last batch is corrupt.
+    has_skipped: bool,
+}
+
+impl Cursor {
+    fn skip(&mut self, batch: &BatchHeader) {
+        *self = Self { next: self.next + i64::from(batch.last_offset_delta) + 1, has_skipped: true };
+    }
+}
+
+pub(super) fn is_compacted(manifest: &Manifest) -> bool {
+    let mut settings = manifest.description.settings.iter();
+    manifest.cleaned_to > manifest.start
+        || settings.any(|(key, value)| key == "cleanup.policy" && value.contains("compact"))
+}
+
+impl ReplicaFiles {
+    /// `tiers` are those that the metadata have for its topic.
+    pub(super) fn new(
+        path: PathBuf,
+        is_retained: bool,
+        flushed: i64,
+        mut tiers: BTreeMap<TierId, EndOffset>,
+    ) -> Outcome<Self> {
+        let relied = std::fs::read_to_string(path.join(seglog::TIER_FILE)).ok();
+        if let Some(id) = relied.and_then(|text| text.trim_start_matches('\u{feff}').trim().parse().ok()) {
+            tiers.entry(TierId(id)).or_default();
+        }
+        let (first, epochs) =
+            (entries(&path)?.iter().find_map(|file| log::base_offset(file)), log::epochs(&path));
+        Ok(Self { path, is_retained, first, end: flushed, tiers, epochs, ..Self::default() })
+    }
+
+    /// Whether it names other tiers only, and no batch has shown it to be of this one.
+    pub(super) fn is_foreign_to(&self, tier: TierId) -> bool {
+        !self.is_compared && !self.tiers.is_empty() && !self.tiers.contains_key(&tier)
+    }
+
+    /// A leader's epoch counts also before its first record.
+    pub(super) fn latest_epoch(&self) -> i32 {
+        self.last_epoch.max(self.epochs.latest().map_or(0, |epoch| epoch.0))
+    }
+
+    /// Keeps only the batches that are in another replica's history.
+    pub(super) fn follow(&mut self, leader: &Self) {
+        // After a crash, the checkpoint may lack the last epochs.
+        let is_current = leader.epochs.latest() >= Some(LeaderEpoch(leader.last_epoch));
+        self.runs.retain_mut(|run| {
+            let end =
+                leader.epochs.end_of(run.epoch, EndOffset(leader.end)).filter(|it| it.epoch == run.epoch);
+            run.offsets.end = run.offsets.end.min(end.map_or(0, |it| it.end.0));
+            is_current
+                && !run.offsets.is_empty()
+                && leader.epochs.starts().iter().any(|it| it.epoch == run.epoch)
+        });
+    }
+
+    /// Reads all files.
+    pub(super) fn index(mut self, manifest: &Manifest) -> Outcome<Self> {
+        let is_repaired = self.path.join(seglog::REPAIRS_FILE).is_file();
+        let history = History { manifest, epochs: manifest.tail.epoch_cache(), is_repaired };
+        let all = entries(&self.path)?;
+        log::require_no_swap(&self.path, &all)?;
+        for (base, file) in all.iter().filter_map(|file| Some((log::base_offset(file)?, file))) {
+            self.end = self.end.max(base);
+            self.index_file(file, base, &history)?;
+        }
+        Ok(self)
+    }
+
+    fn index_file(&mut self, path: &Path, base: i64, history: &History<'_>) -> Outcome {
+        let file = File::open(path).map_err(at(path))?;
+        let (size, mut batches) = (file.metadata().map_err(at(path))?.len(), Bytes::new());
+        let (mut position, mut cursor) = (0, Cursor { next: base, has_skipped: false });
+        // No checksum covers a base offset, so an unexpected one counts only if the next batch follows it.
+        let mut doubtful: Option<(BatchHeader, u64)> = None;
+        while position < size {
+            batches = read_batches(&file, position, size, batches).map_err(at(path))?;
+            if batches.is_empty() {
+                break;
+            }
+            for batch in parse_batches(&batches).map_while(Result::ok) {
+                let header = *batch.header();
+                match doubtful.take() {
+                    Some(found) if found.0.end_offset().0 <= header.base_offset => {
+                        self.take(path, found, &mut cursor, history)
+                    }
+                    Some((other, _)) => cursor.skip(&other),
+                    None => {}
+                }
+                let is_intact = header.check().and_then(|()| batch.check_crc()).is_ok();
+                if is_intact && header.base_offset == cursor.next {
+                    self.take(path, (header, position), &mut cursor, history);
+                } else if is_intact && (header.base_offset > cursor.next || cursor.has_skipped) {
+                    doubtful = Some((header, position));
+                } else {
+                    cursor.skip(&header);
+                }
+                position += header.total_bytes();
+            }
+        }
+        if let Some(found) = doubtful.take_if(|_| is_compacted(history.manifest)) {
+            self.take(path, found, &mut cursor, history);
+        }
+        let read = Segment { path: path.to_owned(), bytes: position, ..Segment::default() };
+        let is_torn = || log::unreadable(&file, &read, size).is_ok_and(|rest| rest.may_be_torn);
+        self.has_corrupt_end = cursor.has_skipped || doubtful.is_some() || (position < size && !is_torn());
+        Ok(())
+    }
+
+    fn take(
+        &mut self,
+        file: &Path,
+        (batch, position): (BatchHeader, u64),
+        cursor: &mut Cursor,
+        history: &History<'_>,
+    ) {
+        let (first, end) =
+            (if cursor.has_skipped { batch.base_offset } else { cursor.next }, batch.end_offset().0);
+        if self.belongs(&batch, history) {
+            self.add(
+                file,
+                LeaderEpoch(batch.partition_leader_epoch),
+                position..position + batch.total_bytes(),
+                first..end,
+            );
+        }
+        *cursor = Cursor { next: end, has_skipped: false };
+        (self.end, self.last_epoch) = (self.end.max(end), batch.partition_leader_epoch);
+    }
+
+    fn belongs(
+        &mut self,
+        batch: &BatchHeader,
+        History { manifest, epochs, is_repaired }: &History<'_>,
+    ) -> bool {
+        let (epoch, is_uploaded) = (batch.partition_leader_epoch, batch.base_offset < manifest.tail.end.0);
+        if batch.end_offset() <= manifest.start || (is_uploaded && *is_repaired && batch.record_count == 0) {
+            return false;
+        }
+        let uploaded = epochs.epoch_of(EndOffset(batch.last_offset().0));
+        let agrees = match is_uploaded {
+            true => batch.end_offset() <= manifest.tail.end && uploaded.is_none_or(|it| it.0 == epoch),
+            false => self.diverges_at.is_none() && uploaded.is_none_or(|it| it.0 <= epoch),
+        };
+        self.diverges_at = (!agrees).then(|| self.diverges_at.unwrap_or(batch.base_offset));
+        agrees
+    }
+
+    fn add(&mut self, file: &Path, epoch: LeaderEpoch, bytes: Range<u64>, offsets: Range<i64>) {
+        match self.runs.last_mut() {
+            Some(last) if offsets.start < last.offsets.end => {}
+            Some(last)
+                if last.bytes.end == bytes.start
+                    && last.file == file
+                    && last.epoch == epoch
+                    && bytes.end - last.bytes.start <= CHUNK_BYTES.into() =>
+            {
+                (last.bytes.end, last.offsets.end) = (bytes.end, offsets.end);
+            }
+            _ => self.runs.push(Run { file: file.to_owned(), epoch, bytes, offsets }),
+        }
+    }
+
+    fn runs_after(&self, offset: i64) -> &[Run] {
+        &self.runs[self.runs.partition_point(|run| run.offsets.end <= offset)..]
+    }
+
+    /// The first of these offsets that it has.
+    pub(super) fn first_of(&self, offsets: &Range<i64>) -> Option<i64> {
+        Some(self.runs_after(offsets.start).first()?.offsets.start.max(offsets.start))
+            .filter(|it| *it < offsets.end)
+    }
+
+    pub(super) fn has_all(&self, offsets: &Range<i64>) -> bool {
+        let mut runs =
+            self.runs_after(offsets.start).iter().take_while(|run| run.offsets.start < offsets.end);
+        runs.try_fold(offsets.start, |next, run| (run.offsets.start <= next).then_some(run.offsets.end))
+            >= Some(offsets.end)
+    }
+
+    /// Its first adjacent batches that end within these offsets, and an empty segment at their place.
+    pub(super) fn read(&self, offsets: &Range<i64>) -> Outcome<Option<(Segment, Bytes)>> {
+        let Some((base, run)) = self.first_of(offsets).zip(self.runs_after(offsets.start).first()) else {
+            return Ok(None);
+        };
+        let read = |file| read_batches(&file, run.bytes.start, run.bytes.end, Bytes::new());
+        let batches = File::open(&run.file).and_then(read).map_err(at(&run.file))?;
+        let [from, to] = [offsets.start, offsets.end.min(run.offsets.end)].map(|offset| {
+            let before = parse_batches(&batches)
+                .map_while(Result::ok)
+                .take_while(|it| it.header().end_offset().0 <= offset);
+            before.map(|batch| batch.bytes().len()).sum::<usize>()
+        });
+        let position = run.bytes.start + from as u64;
+        let segment = Segment { path: run.file.clone(), position, ..Segment::after(None, base) };
+        Ok((from < to).then(|| (segment, batches.slice(from..to))))
+    }
+}

@@ -1,0 +1,52 @@
+//! The options by which an operator decides transactions whose markers a repair or an import lacks.
+
+use crate::connect::{Done, Failure};
+use clap::Args;
+use server::stopped::{Decision, Verdict};
+use wire::record::EndTxn;
+
+#[derive(Debug, Args)]
+pub(crate) struct Decisions {
+    /// Commit the transaction that begins at this offset, or all, if the outcome is lost. May be repeated.
+    #[arg(long, value_name = "TOPIC-N@OFFSET|all", value_parser = |text: &str| decision(text, Verdict::Commit))]
+    commit: Vec<Decision>,
+    /// Abort it instead. May be repeated.
+    #[arg(long, value_name = "TOPIC-N@OFFSET|all", value_parser = |text: &str| decision(text, Verdict::Abort))]
+    abort: Vec<Decision>,
+    /// Leave a transaction that may have ended in a gap, or all of those, to the producer's next marker. May be repeated.
+    #[arg(long = "continue", value_name = "TOPIC-N@OFFSET|all", value_parser = |text: &str| decision(text, Verdict::Continue))]
+    continued: Vec<Decision>,
+}
+
+fn decision(text: &str, verdict: Verdict) -> Result<Decision, &'static str> {
+    let is_transaction = text.rsplit_once('@').is_some_and(|(_, offset)| offset.parse::<u64>().is_ok());
+    let decision = Decision { transaction: is_transaction.then(|| text.to_owned()), verdict };
+    (is_transaction || text == "all")
+        .then_some(decision)
+        .ok_or("expected `all`, or a transaction as this command names it, such as orders-0@42")
+}
+
+impl Decisions {
+    /// Fails if they contradict each other.
+    pub(crate) fn checked(&self) -> Done<Vec<Decision>> {
+        let decisions = [&self.commit[..], &self.abort, &self.continued].concat();
+        for one in &decisions {
+            if let Some(other) = decisions.iter().find(|other| one.contradicts(other)) {
+                return Err(Failure::usage(format!("{one} contradicts {other}")));
+            }
+        }
+        Ok(decisions)
+    }
+
+    pub(crate) fn for_import(&self) -> Done<Vec<backup::Decision>> {
+        let converted = |Decision { transaction, verdict }| {
+            let end = match verdict {
+                Verdict::Commit => Some(EndTxn::Commit),
+                Verdict::Abort => Some(EndTxn::Abort),
+                Verdict::Continue => None,
+            };
+            backup::Decision { transaction, end }
+        };
+        Ok(self.checked()?.into_iter().map(converted).collect())
+    }
+}

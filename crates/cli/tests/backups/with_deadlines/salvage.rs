@@ -1,0 +1,267 @@
+//! Imports from a damaged tier, and from directories that complete it.
+
+use super::tiers::{FAST, described, only_partition};
+use crate::backups::node::{Node, Site, eventually};
+
+const RETAINED: &str = "t-0.0123456789abcdef0123456789abcdef.0-retained";
+const FIRST: &str = "00000000000000000000.log";
+
+/// A node whose topic `t` uploads only on request.
+fn start<'a>(site: &'a Site, options: &str) -> Node<'a> {
+    let node = site.start_with("data", &[FAST]);
+    node.ok(&format!(
+        "topic create t -p 1 -c remote.storage.enable=true -c remote.log.copy.disable=true {options}"
+    ));
+    node
+}
+
+/// Returns the path of the new object.
+fn upload(site: &Site, node: &Node<'_>, end: i64) -> String {
+    node.ok("topic alter t -c remote.log.copy.disable=false");
+    eventually(|| described(node), |tier| tier["end_offset"] == end);
+    node.ok("topic alter t -c remote.log.copy.disable=true");
+    objects(site).pop().unwrap()
+}
+
+fn objects(site: &Site) -> Vec<String> {
+    let files = only_partition(site).join("objects").read_dir().unwrap();
+    let mut paths: Vec<_> = files.map(|file| file.unwrap().path().display().to_string()).collect();
+    paths.sort();
+    paths
+}
+
+fn import(site: &Site, name: &str, arguments: &str) -> String {
+    format!("storage import file://{} {arguments} --topic t --as {name}", site.path("data/tier").display())
+}
+
+/// The position after the first batch of a file.
+fn second_batch(bytes: &[u8]) -> usize {
+    wire::record::Batch::parse(bytes).unwrap().bytes().len()
+}
+
+#[test]
+fn a_directory_supplies_a_lost_object_and_the_records_after_the_tier_end() {
+    let site = Site::new();
+    let (old, new) = (start(&site, ""), site.start("new"));
+    old.write("t", 0..1, "only intact in the tier");
+    old.write("t", 1..2, "in both");
+    upload(&site, &old, 2);
+    old.transact("t", &[Some(false), Some(true)]);
+    let lost = upload(&site, &old, 6);
+    old.write("t", 0..3, "not uploaded");
+    let records = old.records("t");
+    old.stop();
+    std::fs::remove_file(lost).unwrap();
+    for (name, position) in [("record", 70), ("offset", 3), ("epoch", 13)] {
+        site.copy("data", name);
+        site.edit(&format!("{name}/t-0/{FIRST}"), |bytes| bytes[position] ^= 1);
+        new.says(&import(&site, name, name), 0, "the offsets 6 to 8 follow");
+        new.continues(name, &records);
+    }
+    site.edit(&format!("data/t-0/{FIRST}"), |bytes| *bytes.last_mut().unwrap() ^= 1);
+    new.says(&import(&site, "cut", "data"), 1, "neither the tier nor");
+    for (name, directories) in [("first", "record data"), ("last", "data record")] {
+        new.ok(&import(&site, name, directories));
+        new.continues(name, &records);
+    }
+
+    new.ok("topic create t -p 1");
+    new.write("t", 0..1, "of another topic");
+    site.copy("new/t-0", "t-0");
+    new.says(&import(&site, "mixed", "t-0 --accept-gaps"), 1, "belongs to another topic");
+    std::fs::remove_file(site.path("t-0").join(FIRST)).unwrap();
+    std::fs::write(site.path("t-0/00000000000000000006.log"), "").unwrap();
+    std::fs::write(site.path("t-0/remote-tier"), "AAAAAAAAAAAAAAAAAAAAAQ\n").unwrap();
+    new.says(&import(&site, "mixed", "t-0 --accept-gaps"), 1, "has another tier");
+}
+
+#[test]
+fn objects_are_imported_without_their_manifest() {
+    let site = Site::new();
+    let (old, new) = (start(&site, ""), site.start("new"));
+    old.write("t", 0..2, "first");
+    upload(&site, &old, 2);
+    let manifests = only_partition(&site).join("manifests").display().to_string();
+    site.copy(&manifests, "earlier");
+    old.transact("t", &[Some(false), Some(true)]);
+    upload(&site, &old, 6);
+    let (records, catalog) =
+        (old.records("t"), only_partition(&site).parent().unwrap().with_file_name("catalog"));
+    eventually(|| catalog.metadata().map_or(0, |it| it.len()), |bytes| *bytes > 32);
+    site.copy("data/tier", "untrimmed");
+    old.trim("t", 1);
+    old.stop();
+    std::fs::remove_dir_all(site.path("data/tier")).unwrap();
+    site.copy("untrimmed", "data/tier");
+    new.ok(&import(&site, "trimmed", "data"));
+    new.continues("trimmed", &records[1..]);
+
+    std::fs::remove_dir_all(&manifests).unwrap();
+    new.says(&import(&site, "lost", ""), 1, "has objects but no manifest");
+    new.ok(&import(&site, "lost", "--accept-gaps"));
+    new.continues("lost", &records);
+    site.copy("earlier", &manifests);
+    site.says(
+        &format!("storage verify file://{}", site.path("data/tier").display()),
+        0,
+        "newer than its manifest",
+    );
+    new.says(&import(&site, "stale", ""), 0, "no manifest has the offsets 2 to 5");
+    new.continues("stale", &records);
+}
+
+#[test]
+fn a_transaction_whose_marker_follows_a_retained_directory_keeps_its_outcome() {
+    for commits in [true, false] {
+        let site = Site::new();
+        let (old, new) = (start(&site, ""), site.start("new"));
+        old.transact("t", &[Some(commits)]);
+        let object = upload(&site, &old, 2);
+        old.transact("t", &[Some(!commits)]);
+        upload(&site, &old, 4);
+        let records = old.records("t");
+        old.stop();
+        site.copy("data/t-0", RETAINED);
+        site.edit(&format!("{RETAINED}/{FIRST}"), |bytes| bytes.truncate(second_batch(bytes)));
+        site.edit(&object, |bytes| bytes[70] ^= 1);
+        new.says(&import(&site, "known", RETAINED), 1, "That affects the offsets 1 to 1");
+        let with = |options| format!("{RETAINED} --accept-gaps {options}");
+        new.says(
+            &import(&site, "known", &with("--abort t-0@0")),
+            1,
+            "no transaction with an unknown outcome",
+        );
+        new.says(&import(&site, "known", &with("--abort all")), 0, "with the outcome from the tier");
+        new.continues("known", &records);
+
+        std::fs::remove_file(object).unwrap();
+        new.says(&import(&site, "decided", &with("")), 1, "t-0@0: of producer");
+        new.ok(&import(&site, "decided", &with(if commits { "--commit t-0@0" } else { "--abort all" })));
+        new.continues("decided", &records);
+        new.says(&format!("storage import {RETAINED}"), 1, "Give the URL of its store too");
+        new.says(&format!("storage import {}", with("")), 1, "t-0@0: of producer");
+    }
+}
+
+#[test]
+fn a_missing_segment_does_not_commit_an_aborted_transaction() {
+    let site = Site::new();
+    let (old, new) = (site.start("data"), site.start("new"));
+    old.ok("topic create t -p 1");
+    old.transact("t", &[Some(false), Some(true)]);
+    let records = old.records("t");
+    old.stop();
+    site.edit(&format!("data/t-0/{FIRST}"), |bytes| {
+        let rest = bytes.split_off(second_batch(bytes));
+        std::fs::write(site.path("data/t-0/00000000000000000002.log"), &rest[second_batch(&rest)..]).unwrap();
+    });
+    new.says("storage import data --accept-gaps", 1, "t-0@0: of producer");
+    new.ok("storage import data --accept-gaps --abort t-0@0");
+    new.continues("t", &records);
+    new.ok("storage import data --accept-gaps --continue all --topic t --as continued");
+    assert_eq!(new.records("continued").len(), 2);
+    site.copy("data/t-0", "t-0");
+    std::fs::remove_file(site.path("t-0").join(FIRST)).unwrap();
+    new.says("storage import t-0 --topic t --as late", 0, "begin at offset 0, and its files at 2");
+}
+
+#[test]
+fn records_of_another_leader_epoch_do_not_replace_lost_ones() {
+    let site = Site::new();
+    let (old, new) = (start(&site, ""), site.start("new"));
+    old.write("t", 0..1, "common");
+    let common = old.records("t");
+    old.write("t", 1..2, "discarded");
+    let lost = upload(&site, &old, 2);
+    old.write("t", 2..3, "discarded");
+    old.stop();
+    std::fs::remove_file(lost).unwrap();
+    site.edit(&format!("data/t-0/{FIRST}"), |bytes| {
+        let epoch = second_batch(bytes) + 15;
+        bytes[epoch] += 1;
+    });
+    new.says(&import(&site, "t", "data"), 1, "diverges from the tier at offset 1");
+    new.ok(&import(&site, "t", "data --accept-gaps"));
+    assert_eq!(new.records("t"), common);
+}
+
+#[test]
+fn the_intact_blocks_of_a_corrupt_object_are_imported() {
+    let site = Site::new();
+    let (old, new) = (start(&site, ""), site.start("new"));
+    (0..3).for_each(|key| old.write("t", key..key + 1, &"x".repeat(600_000)));
+    let (object, mut records) = (upload(&site, &old, 3), old.records("t"));
+    old.stop();
+    site.edit(&object, |bytes| bytes[900_000] ^= 1);
+    new.says(&import(&site, "t", "--accept-gaps"), 0, "That affects the offsets 1 to 1");
+    records.remove(1);
+    new.continues("t", &records);
+}
+
+#[test]
+fn a_directory_revives_no_key_that_the_tier_has_compacted_away() {
+    let site = Site::new();
+    let (old, new) = (start(&site, "-c file.delete.delay.ms=0"), site.start("new"));
+    old.write("t", 0..1, "deleted");
+    // Compaction merges smaller objects.
+    let fill = |keys| old.write("t", keys, &"x".repeat(100_000));
+    fill(1..100);
+    let first = upload(&site, &old, 100);
+    site.copy("data/t-0", RETAINED);
+    old.feed("produce t -K : -Z", "0:\n");
+    fill(100..200);
+    upload(&site, &old, 201);
+    site.copy("data/t-0", "t-0");
+    let records = old.records("t");
+    old.ok("topic alter t -c remote.log.copy.disable=false -c cleanup.policy=compact");
+    eventually(|| objects(&site).contains(&first), |exists| !exists);
+    old.stop();
+    std::fs::remove_file(
+        objects(&site).into_iter().min_by_key(|path| std::fs::read(path).unwrap()[7]).unwrap(),
+    )
+    .unwrap();
+    new.says(&import(&site, "t", RETAINED), 1, "deleted keys may come back");
+    new.ok(&import(&site, "t", "t-0 --config cleanup.policy=delete"));
+    assert!(new.records("t") == records);
+}
+
+#[test]
+fn a_later_leader_epoch_replaces_the_objects_of_a_discarded_branch() {
+    let site = Site::new();
+    let (old, new) = (start(&site, ""), site.start("new"));
+    old.write("t", 0..1, "common");
+    upload(&site, &old, 1);
+    old.stop();
+    site.copy("data", "common");
+    let old = site.start_with("data", &[FAST]);
+    old.write("t", 1..9, "discarded");
+    let (orphan, manifests) =
+        (upload(&site, &old, 9), only_partition(&site).join("manifests").display().to_string());
+    old.stop();
+    site.copy(&orphan, "orphan");
+    site.copy(&manifests, "outdated");
+    std::fs::remove_dir_all(site.path("data")).unwrap();
+    site.copy("common", "data");
+    // The other branch needs a later epoch.
+    let old = site.start_with("data", &[FAST]);
+    old.records("t");
+    old.stop();
+    let old = site.start_with("data", &[FAST]);
+    old.write("t", 1..3, "current");
+    let records = old.records("t");
+    old.stop();
+    site.copy("orphan", &orphan);
+    new.says(&import(&site, "local", "data"), 0, "1 unlisted objects are left out");
+    new.continues("local", &records);
+
+    site.copy("outdated/.", &manifests);
+    new.says(&import(&site, "t", "data"), 1, "have a later leader epoch");
+    let old = site.start_with("data", &[FAST]);
+    upload(&site, &old, 3);
+    old.stop();
+    std::fs::remove_dir_all(&manifests).unwrap();
+    site.copy("outdated", &manifests);
+    site.copy("orphan", &orphan);
+    new.says(&import(&site, "remote", ""), 0, "its manifest is outdated");
+    new.continues("remote", &records);
+}
