@@ -174,8 +174,13 @@ impl<'a> Assembly<'a> {
         if let Some(replica) = self.replicas.iter().find(|replica| replica.is_foreign_to(tier)) {
             return Err(foreign(replica, "has another tier"));
         }
-        let current = self.replicas.iter().filter(|it| !it.is_retained && it.diverges_at.is_none());
-        let best = current.max_by_key(|it| (it.latest_epoch(), it.end, !it.has_corrupt_end)).cloned();
+        let current = self
+            .replicas
+            .iter()
+            .filter(|it| (!it.is_retained || it.is_last_resort) && it.diverges_at.is_none());
+        let best = current
+            .max_by_key(|it| (!it.is_retained, it.latest_epoch(), it.end, !it.has_corrupt_end))
+            .cloned();
         let end = best.as_ref().map_or(tier_end, |best| best.end.max(tier_end));
         for replica in &self.replicas {
             let path = replica.path.display();
@@ -190,6 +195,10 @@ impl<'a> Assembly<'a> {
         }
         let Some(best) = best else { return Ok(()) };
         let path = best.path.display();
+        if best.is_retained && end > tier_end {
+            self.transactions.ended_before = end;
+            self.notes.push(format!("{path} is of a former replica, so an election may have discarded its records from offset {tier_end} on"));
+        }
         if best.has_corrupt_end {
             self.damage.push(format!(
                 "{}: the end of {path} is corrupt, so its last records may be missing",

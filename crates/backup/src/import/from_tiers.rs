@@ -26,7 +26,9 @@ impl Source {
             // Sorted, so the latest log start offset wins.
             let known: BTreeSet<_> = source.dirs.values().flat_map(|dir| dir.tiers(replica)).collect();
             let (path, flushed) = (replica.path.clone(), source.bounds(replica)?.flushed);
-            let files = ReplicaFiles::new(path, replica.is_retained, flushed, known.into_iter().collect())?;
+            let mut files =
+                ReplicaFiles::new(path, replica.is_retained, flushed, known.into_iter().collect())?;
+            files.is_last_resort = how.accepts_gaps;
             let partitions = tiers.replicas.entry(replica.name.topic().to_owned()).or_default();
             partitions.entry(replica.name.partition().0).or_default().push(files);
         }

@@ -32,6 +32,8 @@ pub(super) struct ReplicaFiles {
     pub(super) path: PathBuf,
     /// Its replica has left the partition, so nothing shows that its records after the tier end were committed.
     pub(super) is_retained: bool,
+    /// Those records are taken nonetheless: with a lost or outdated manifest, they may be the last copy.
+    pub(super) is_last_resort: bool,
     /// Where its log is known to have reached.
     pub(super) end: i64,
     last_epoch: i32,

@@ -84,7 +84,8 @@ fn objects_are_imported_without_their_manifest() {
     let manifests = only_partition(&site).join("manifests").display().to_string();
     site.copy(&manifests, "earlier");
     old.transact("t", &[Some(false), Some(true)]);
-    upload(&site, &old, 6);
+    let last = upload(&site, &old, 6);
+    site.copy("data/t-0", RETAINED);
     let (records, catalog) =
         (old.records("t"), only_partition(&site).parent().unwrap().with_file_name("catalog"));
     eventually(|| catalog.metadata().map_or(0, |it| it.len()), |bytes| *bytes > 32);
@@ -108,6 +109,13 @@ fn objects_are_imported_without_their_manifest() {
     );
     new.says(&import(&site, "stale", ""), 0, "no manifest has the offsets 2 to 5");
     new.continues("stale", &records);
+
+    std::fs::remove_file(last).unwrap();
+    let command = |name| import(&site, name, &format!("{RETAINED} --accept-gaps"));
+    new.says(&command("outdated"), 0, "may have discarded its records from offset 2 on");
+    std::fs::remove_dir_all(&manifests).unwrap();
+    new.ok(&command("none"));
+    ["outdated", "none"].into_iter().for_each(|name| new.continues(name, &records));
 }
 
 #[test]
