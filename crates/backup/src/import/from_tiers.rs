@@ -1,5 +1,6 @@
 //! Makes the source of an import from what a store has of tiered topics, and from directories that complete it.
 
+use super::inventory::Salvage;
 use super::replica_files::ReplicaFiles;
 use super::tiers::{TieredPartition, Tiers};
 use super::{Import, Source};
@@ -32,7 +33,7 @@ impl Source {
             let partitions = tiers.replicas.entry(replica.name.topic().to_owned()).or_default();
             partitions.entry(replica.name.partition().0).or_default().push(files);
         }
-        tiers.salvages = true;
+        tiers.salvage = if how.accepts_gaps { Salvage::All } else { Salvage::Confirmed };
         let report = tiers.read(&how.selection, progress).await?;
         let notes: Vec<_> = report.partitions.iter().flat_map(|partition| partition.notes.clone()).collect();
         if !report.damage.is_empty() && !how.accepts_gaps {

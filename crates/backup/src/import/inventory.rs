@@ -19,6 +19,15 @@ struct Unlisted {
     is_sparse: bool,
 }
 
+/// Which unlisted objects are read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Salvage {
+    Nothing,
+    /// Those after a manifest only if a current replica shows whether an election has discarded them.
+    Confirmed,
+    All,
+}
+
 #[derive(Default)]
 pub(super) struct Inventory {
     /// In the order of their offsets.
@@ -34,12 +43,12 @@ pub(super) struct Inventory {
 }
 
 impl Inventory {
-    /// If it `salvages`, the manifest is extended by the objects after its end.
+    /// The manifest is extended by the salvaged objects after its end.
     /// One without a name stands for a lost one, and ends where the directories begin. `local` has their latest leader epochs.
     pub(super) async fn take(
         objects: &Objects<'_>,
         manifest: &mut Manifest,
-        salvages: bool,
+        salvage: Salvage,
         local: &EpochCache,
     ) -> Outcome<Self> {
         let (mut entries, mut lost_pages) = (manifest.entries.clone(), Vec::new());
@@ -55,7 +64,18 @@ impl Inventory {
         let is_later = |name: &ObjectName| manifest.name.is_none_or(|own| own.name < *name);
         let mut inventory =
             Self { later: names.iter().filter(|name| is_later(name)).count(), ..Self::default() };
-        for name in names.into_iter().filter(|name| salvages && (is_later(name) || !lost_pages.is_empty())) {
+        if salvage == Salvage::Confirmed
+            && manifest.name.is_some()
+            && local.latest().is_none()
+            && inventory.later > 0
+        {
+            names.retain(|name| !is_later(name));
+            inventory.notes.push(format!("{} objects after the tier end, offset {}, are left out: no manifest has them, and an election may have discarded their records. --accept-gaps takes them", inventory.later, manifest.tail.end));
+        }
+        for name in names
+            .into_iter()
+            .filter(|name| salvage != Salvage::Nothing && (is_later(name) || !lost_pages.is_empty()))
+        {
             inventory.describe(objects, name).await?;
         }
         inventory.remove_discarded(local);

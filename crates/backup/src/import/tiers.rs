@@ -1,7 +1,7 @@
 //! Reads tiered topics from their store alone: the newest manifest of each partition, and the objects that it lists.
 
 use super::assembly::Assembly;
-use super::inventory::Inventory;
+use super::inventory::{Inventory, Salvage};
 use super::markers::Transactions;
 use super::objects::{Item, Objects};
 use super::replica_files::ReplicaFiles;
@@ -27,8 +27,7 @@ pub struct Tiers {
     only: Option<TierId>,
     /// The directories of an import, by topic and partition.
     pub(super) replicas: BTreeMap<String, BTreeMap<i32, Vec<ReplicaFiles>>>,
-    /// Objects that no manifest lists are read too.
-    pub(super) salvages: bool,
+    pub(super) salvage: Salvage,
 }
 
 /// A partition as its newest manifest describes it.
@@ -92,7 +91,7 @@ impl TierReport {
 
 impl Tiers {
     fn new(store: Store, cluster: &str, only: Option<TierId>) -> Self {
-        Self { store, cluster: cluster.into(), only, replicas: BTreeMap::new(), salvages: false }
+        Self { store, cluster: cluster.into(), only, replicas: BTreeMap::new(), salvage: Salvage::Nothing }
     }
 
     /// Whether a directory, or a folder in it, has the marker of a cluster.
@@ -148,8 +147,10 @@ impl Tiers {
             let is_expected = expected.as_ref().is_none_or(|expected| expected.contains_key(&place));
             let mut report = self.settled((place, is_expected), selection, progress).await?;
             let lacks_manifest = report.partitions.is_empty() && !report.damage.is_empty();
-            if let Some(topic) =
-                expected.as_ref().and_then(|all| all.get(&place)).filter(|_| lacks_manifest && self.salvages)
+            if let Some(topic) = expected
+                .as_ref()
+                .and_then(|all| all.get(&place))
+                .filter(|_| lacks_manifest && self.salvage != Salvage::Nothing)
             {
                 self.salvage((place, topic), &mut report, progress).await?;
             }
@@ -349,14 +350,14 @@ impl Tiers {
             .map(|it| it.epochs.clone())
             .max_by_key(seglog::EpochCache::latest);
         let inventory =
-            Inventory::take(&objects, &mut history, self.salvages, &local.unwrap_or_default()).await?;
+            Inventory::take(&objects, &mut history, self.salvage, &local.unwrap_or_default()).await?;
         let named = |texts: &[String]| Vec::from_iter(texts.iter().map(|text| format!("{name}: {text}")));
         if history.name.is_none() && inventory.items.is_empty() {
             return Ok(TierReport { partitions: Vec::new(), damage: named(&inventory.damage) });
         }
         let entries: Vec<_> = inventory.items.iter().filter_map(Item::entry).collect();
         // Consumers need range requests. A loss of this object is reported below.
-        if let Some(first) = entries.first().filter(|_| !self.salvages) {
+        if let Some(first) = entries.first().filter(|_| self.salvage == Salvage::Nothing) {
             let _footer = objects.ask(Task::ReadFooter(**first)).await?;
         }
         let copy = history.clone();

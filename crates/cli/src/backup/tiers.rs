@@ -69,7 +69,7 @@ pub(crate) async fn verify(store: Store, output: Output) -> Done {
         errors
             .extend((!absent.is_empty()).then(|| format!("note: not in the store: {}\n", absent.join(", "))));
         errors.extend(partitions.iter().filter(|one| one.later_objects > 0).map(|one| {
-format!("note: {}-{} has {} objects that are newer than its manifest, and not checked. Unless an upload is under way or was interrupted, a later manifest is lost; an import takes them\n", one.topic, one.index, one.later_objects)}));
+format!("note: {}-{} has {} objects that are newer than its manifest, and not checked. Unless an upload is under way or was interrupted, a later manifest is lost; an import with --accept-gaps takes them\n", one.topic, one.index, one.later_objects)}));
         format!("{}\n{}{summary}", table(&header, partitions.iter().map(row)), errors.concat())
     };
     let json = || {

@@ -107,7 +107,9 @@ fn objects_are_imported_without_their_manifest() {
         0,
         "newer than its manifest",
     );
-    new.says(&import(&site, "stale", ""), 0, "no manifest has the offsets 2 to 5");
+    new.says(&import(&site, "listed", ""), 0, "offset 2, are left out");
+    new.continues("listed", &records[..2]);
+    new.says(&import(&site, "stale", "--accept-gaps"), 0, "no manifest has the offsets 2 to 5");
     new.continues("stale", &records);
 
     std::fs::remove_file(last).unwrap();
@@ -270,6 +272,6 @@ fn a_later_leader_epoch_replaces_the_objects_of_a_discarded_branch() {
     std::fs::remove_dir_all(&manifests).unwrap();
     site.copy("outdated", &manifests);
     site.copy("orphan", &orphan);
-    new.says(&import(&site, "remote", ""), 0, "its manifest is outdated");
+    new.says(&import(&site, "remote", "--accept-gaps"), 0, "its manifest is outdated");
     new.continues("remote", &records);
 }
