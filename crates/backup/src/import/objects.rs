@@ -82,7 +82,7 @@ impl Objects<'_> {
             assembly.report(&(entry.first.0..entry.end.0), Some(entry.greatest.0), loss)
         };
         let answer = match self.ask(Task::ReadObject(*entry)).await {
-            // As an archived one.
+            // The store refuses the object, for example because it is archived.
             Err(BackupError::Refused(cause)) if assembly.copy_of(entry).is_some() => {
                 return replace(assembly, &cause);
             }

@@ -18,7 +18,7 @@ pub(crate) fn store_among(paths: &[PathBuf], allows_instance_credentials: bool) 
         return refuse_stores(paths).map(|()| None);
     };
     if paths.len() > 1 {
-        return Err(bad_url("give one URL, or only directories", &scheme));
+        return Err(bad_url("give at most one URL. Only an import takes directories with it", &scheme));
     }
     let location =
         Location::with_directories(&url.to_string_lossy()).map_err(|cause| bad_url(&cause, &scheme))?;

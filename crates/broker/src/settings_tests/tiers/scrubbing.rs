@@ -1,4 +1,4 @@
-//! Objects that nobody reads become unreadable.
+//! The scrubber detects corrupt and archived objects without a consumer.
 
 use super::compaction::compacted;
 use super::{REMOTE, Site, TIERED, Trial, tiered};

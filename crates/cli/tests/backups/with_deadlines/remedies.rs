@@ -10,7 +10,7 @@ fn a_url_is_not_taken_for_a_directory() {
     for command in ["backup create", "backup list", "backup verify", "backup restore", "storage import"] {
         site.says(&format!("{command} ftp://host/prod"), 2, "the URL scheme ftp is not supported");
     }
-    site.says("storage import s3://bucket/prod s3://bucket/other", 2, "give one URL, or only directories");
+    site.says("storage import s3://bucket/prod s3://bucket/other", 2, "give at most one URL");
     for url in ["s3:http://127.0.0.1:1/bucket", "s3:bucket/prod", "azure:container:/prod"] {
         site.says(&format!("backup create {url}"), 2, "begin the path with ./");
     }
