@@ -4,7 +4,7 @@ use crate::health::{self, Finding, Report, Severity};
 use crate::tasks;
 use client::core::{ClusterSettings, Target};
 use client::{Address, Admin, AdminError, ClusterDescription, TopicDescription};
-use cluster::tier::Coverage;
+use cluster::tier::{CheckAge, Coverage};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A cluster's metadata, and what its brokers report.
@@ -68,6 +68,14 @@ impl Survey {
     /// What brokers know of any node, with repetitions.
     pub fn relayed(&self) -> impl Iterator<Item = &Finding> {
         self.relayed.values().flatten()
+    }
+
+    /// Whether the health of the cluster depends on a sweep of tiered objects that has not finished.
+    #[must_use]
+    pub fn awaits_sweep(&self) -> bool {
+        let is_healthy = |report: &Report| matches!(report, Report::Findings(all) if all.iter().all(|it| it.severity != Severity::Fault));
+        self.tier_coverage.is_some_and(|it| it.sweep == CheckAge::Unknown)
+            && self.reports.values().all(is_healthy)
     }
 
     /// Whether a broker reports a lost quorum, and none reports a controller.

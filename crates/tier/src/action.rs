@@ -22,6 +22,8 @@ pub enum Asker {
     Writer,
     /// Reads pages for the writer.
     Pager,
+    /// Rebuilds a lost manifest.
+    Rebuilder,
     /// The write of this data object.
     Upload(ObjectName),
     /// Deletes objects.

@@ -75,6 +75,9 @@ impl Collector {
         if !self.lost.is_empty() {
             let replaced = BTreeSet::from_iter(&garbage.objects);
             self.lost.retain(|lost| !replaced.contains(&lost.detail));
+            if self.lost.is_empty() && self.complete_at.is_none() {
+                self.sweep_soon();
+            }
         }
         if !self.suspects.is_empty() {
             let replaced = object_names(&garbage.objects);

@@ -1,7 +1,7 @@
 //! What is wrong with a store, an object or the local log.
 
 use crate::manifest::Entry;
-use crate::names::{Place, parse_object_path};
+use crate::names::{Place, parse_data_path};
 use base::EndOffset;
 use cluster::tier::ObjectName;
 use std::fmt;
@@ -64,8 +64,7 @@ impl Failure {
     /// The data object that is missing or corrupt, and the affected offsets.
     #[must_use]
     pub fn lost_data(&self) -> Option<(ObjectName, &Range<EndOffset>)> {
-        let path = Some(&self.detail).filter(|path| self.is_loss() && path.ends_with(".data"))?;
-        parse_object_path(path).zip(self.offsets.as_ref())
+        parse_data_path(&self.detail).filter(|_| self.is_loss()).zip(self.offsets.as_ref())
     }
 
     /// The data object that is corrupt. A sweep may not notice that.

@@ -34,6 +34,7 @@ mod settler;
 mod situation;
 mod suspects;
 mod sweep;
+mod unlisted;
 mod writer;
 
 pub use action::{Action, Asker, Built, Outcome, UploadPlan};
@@ -48,8 +49,8 @@ pub use lookup::{Found, Lookup, block_times, retry_failed_reads};
 pub use manifest::{Description, Entry, Manifest, Tail};
 pub use memory::MemoryStore;
 pub use names::{
-    CATALOG, MARKER, Place, cluster_folder, is_mutable, parse_manifest_path, parse_object_path,
-    parse_tier_folder, tier_folder,
+    CATALOG, MARKER, Place, cluster_folder, is_mutable, parse_data_path, parse_manifest_path,
+    parse_object_path, parse_tier_folder, tier_folder,
 };
 pub use object::{Block, Downloaded, Footer, Object};
 pub use partition::Partition;
@@ -59,3 +60,5 @@ pub use retained::RetainedLog;
 pub use scan::Scan;
 pub use settler::read_outcomes;
 pub use situation::{Facts, Settings, Situation, Sizes};
+pub use unlisted::{Replay, cover};
+pub use writer::Rebuild;

@@ -114,3 +114,9 @@ pub fn parse_object_path(path: &str) -> Option<ObjectName> {
     let file = path.rsplit_once("/objects/")?.1;
     parse_stem([".data", ".page", ".suspect"].into_iter().find_map(|suffix| file.strip_suffix(suffix))?)
 }
+
+/// The same for a data object only.
+#[must_use]
+pub fn parse_data_path(path: &str) -> Option<ObjectName> {
+    parse_object_path(path).filter(|_| path.ends_with(".data"))
+}

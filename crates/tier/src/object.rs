@@ -11,10 +11,13 @@ use std::ops::Range;
 use wire::record::{Batch, crc32c, parse_batches};
 
 const FOOTER_MAGIC: [u8; 4] = *b"OTTF";
+/// Records can contain the magic number any number of times, but a footer only by chance.
+const FOOTER_CANDIDATES_MAX: usize = 8;
 
 /// Batches that are downloaded and checked together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Block {
+    /// In an object's first block, it includes the offsets that compaction has removed before the first batch.
     pub(crate) first: EndOffset,
     pub(crate) end: EndOffset,
     pub(crate) position: u64,
@@ -133,6 +136,7 @@ impl Object {
         for block in &mut blocks {
             block.crc = crc32c(part(&batches, block.range())?);
         }
+        blocks.iter_mut().take(1).for_each(|block| block.first = block.first.min(first));
         let (end, greatest) = (blocks.last()?.end, blocks.iter().map(|block| block.greatest).max()?);
         let aborted = with_batches(aborted, &batches)
             .into_iter()
@@ -205,22 +209,28 @@ impl Entry {
     /// Derives the entry of a data object from its content, if that is intact.
     #[must_use]
     pub fn of_content(name: ObjectName, content: &Bytes) -> Option<Self> {
-        let batches = parse_batches(content).map_while(Result::ok);
-        let bytes: usize =
-            batches.take_while(|it| !it.bytes().starts_with(&FOOTER_MAGIC)).map(|it| it.bytes().len()).sum();
-        let Footer { blocks, .. } = unsealed(FOOTER_MAGIC, &content.slice(bytes..))?;
-        let greatest = blocks.iter().map(|block| block.greatest).max()?;
-        let entry = Self {
-            name,
-            first: blocks.first()?.first,
-            end: blocks.last()?.end,
-            bytes: bytes as u64,
-            footer_bytes: (content.len() - bytes) as u64,
-            greatest,
-            youngest: greatest,
-            settled_to: EndOffset::ZERO,
-        };
-        Downloaded::decode(content, &entry).map(|_| entry)
+        Self::of_suffix(name, content, 0).filter(|entry| Downloaded::decode(content, entry).is_some())
+    }
+
+    /// The same from its footer alone, which is searched in its bytes from a position on.
+    pub(crate) fn of_suffix(name: ObjectName, suffix: &Bytes, position: u64) -> Option<Self> {
+        let starts = (0..suffix.len()).rev().filter(|at| suffix[*at..].starts_with(&FOOTER_MAGIC));
+        starts.take(FOOTER_CANDIDATES_MAX).find_map(|at| {
+            let footer = suffix.slice(at..);
+            let Footer { blocks, .. } = unsealed(FOOTER_MAGIC, &footer)?;
+            let greatest = blocks.iter().map(|block| block.greatest).max()?;
+            let entry = Self {
+                name,
+                first: blocks.first()?.first,
+                end: blocks.last()?.end,
+                bytes: position + at as u64,
+                footer_bytes: footer.len() as u64,
+                greatest,
+                youngest: greatest,
+                settled_to: EndOffset::ZERO,
+            };
+            Footer::decode(&footer, &entry).map(|_| entry)
+        })
     }
 }
 

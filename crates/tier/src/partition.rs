@@ -8,7 +8,7 @@ use crate::names::Place;
 use crate::request::{Answer, Task};
 use crate::settler::Settler;
 use crate::situation::{Facts, Situation};
-use crate::writer::Writer;
+use crate::writer::{Rebuild, Writer};
 use base::{Instant, LeaderEpoch, Rng, Span};
 use cluster::tier::{CheckAge, Coverage, ObjectName};
 
@@ -104,17 +104,25 @@ impl Partition {
         self.writer.as_ref().is_some_and(|writer| writer.will_replace(failure, facts))
     }
 
+    /// What becomes of a lost manifest. `None` on a follower.
+    #[must_use]
+    pub fn rebuild(&self) -> Option<Rebuild> {
+        self.writer.as_ref().map(|writer| writer.rebuild())
+    }
+
     /// The list requests of one sweep. Followers do not sweep.
     #[must_use]
     pub fn lists_per_sweep(&self) -> u64 {
         self.writer.as_ref().map_or(0, |writer| writer.lists_per_sweep())
     }
 
-    /// How current this leader's checks of the store are.
+    /// How current this leader's checks of the store are. A sweep that has found flags counts once their failures are reported.
     #[must_use]
-    pub fn coverage(&self, now: Instant) -> Coverage {
+    pub fn coverage(&self, is_reported: bool, now: Instant) -> Coverage {
         let writer = self.writer.as_ref();
-        let sweep = writer.and_then(|writer| Some(now.since(writer.collector.complete_at?)));
+        let sweep = writer
+            .filter(|writer| is_reported || !writer.collector.suspects.has_flagged())
+            .and_then(|writer| Some(now.since(writer.collector.complete_at?)));
         let scrub = writer.filter(|it| it.collector.suspects.is_empty()).and_then(|it| it.scrubber.age(now));
         Coverage { sweep: CheckAge::from(sweep), scrub: CheckAge::from(scrub) }
     }

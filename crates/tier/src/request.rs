@@ -4,10 +4,11 @@ use crate::catalog::Catalog;
 use crate::checkpoint::Checkpoint;
 use crate::failure::{Failure, FailureKind};
 use crate::fingerprint::Fingerprint;
-use crate::manifest::{Entry, Manifest, sealed, unsealed};
+use crate::manifest::{Entry, Manifest, Tail, sealed, unsealed};
 use crate::names::{CATALOG, CHECKPOINT, MANIFESTS, MARKER, Place, tier_folder};
 use crate::object::{Block, Downloaded, Footer, Object, part};
 use crate::scan::Scan;
+use crate::unlisted::Replay;
 use base::EndOffset;
 use bytes::Bytes;
 use cluster::tier::{ManifestName, ObjectName};
@@ -54,6 +55,10 @@ pub enum Task {
     ReadBlocks(Entry, Vec<Block>),
     /// Get all of it.
     ReadObject(Entry),
+    /// Derive its entry from these last bytes.
+    FindFooter(ObjectName, Range<u64>),
+    /// Derive the state at its end.
+    Replay(Box<Replay>),
     /// Check that data objects exist with their sizes.
     CheckSizes(Vec<Entry>),
     /// Check all of their bytes.
@@ -138,6 +143,10 @@ pub enum Answer {
     Blocks(Vec<Result<Bytes, Failure>>),
     /// A whole data object.
     Object(Downloaded),
+    /// What its footer tells.
+    Entry(Entry),
+    /// Its whole entry, and the state at its end.
+    Replayed(Box<(Entry, Tail)>),
     /// Sizes by path below the cluster's folder.
     Listing(BTreeMap<String, u64>),
 }
@@ -155,6 +164,9 @@ impl Task {
     pub fn data_bytes(&self) -> u64 {
         if let Self::WriteObject(_, object) = self {
             return object.entry().size();
+        }
+        if let Self::Replay(replay) = self {
+            return replay.entry.size();
         }
         if let Self::ReadBack(entries) = self { entries.iter().map(Entry::size).sum() } else { 0 }
     }
@@ -190,7 +202,8 @@ impl Request {
             Task::ReadFooter(entry) | Task::ReadBlocks(entry, _) | Task::ReadObject(entry) => {
                 place.data(entry.name)
             }
-            Task::WriteObject(name, _) => place.data(*name),
+            Task::WriteObject(name, _) | Task::FindFooter(name, _) => place.data(*name),
+            Task::Replay(replay) => place.data(replay.entry.name),
             Task::ListManifests => format!("{}/{MANIFESTS}", place.folder()),
             Task::ListPartition | Task::CheckSizes(_) | Task::ReadBack(_) | Task::Delete(_) => place.folder(),
             Task::ListTier | Task::ListTiers => tier_folder(place.tier),
@@ -208,7 +221,9 @@ impl Request {
             | Task::ReadCheckpoint
             | Task::ReadManifest(_)
             | Task::ReadPage(_)
-            | Task::ReadObject(_) => Operation::Get(path, None),
+            | Task::ReadObject(_)
+            | Task::Replay(_) => Operation::Get(path, None),
+            Task::FindFooter(_, range) => Operation::Get(path, Some(range.clone())),
             Task::ReadFooter(entry) => Operation::Get(path, Some(entry.bytes..entry.size())),
             Task::ReadBlocks(_, blocks) => Operation::Get(path, span(blocks)),
             Task::CheckSizes(entries) => {
@@ -304,6 +319,13 @@ impl Request {
                 Some(Answer::Blocks(blocks.iter().map(checked).collect()))
             }
             Task::ReadObject(entry) => Downloaded::decode(&content, entry).map(Answer::Object),
+            Task::FindFooter(name, range) => {
+                Entry::of_suffix(*name, &content, range.start).map(Answer::Entry)
+            }
+            Task::Replay(replay) => replay
+                .run(&Downloaded::decode(&content, &replay.entry)?.batches)
+                .map(Box::new)
+                .map(Answer::Replayed),
             Task::MeasureMarker
             | Task::WriteMarker
             | Task::WriteCatalog(_)

@@ -4,6 +4,7 @@ use crate::manifest::Description;
 use base::{EndOffset, LeaderEpoch, Now, Span, Timestamp};
 use cluster::config::{Cut, TopicConfig};
 use cluster::tier::TierPoint;
+use seglog::EpochCache;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -57,6 +58,12 @@ pub struct Facts {
     pub log_start: EndOffset,
     /// The first local offset.
     pub local_start: EndOffset,
+    /// The log end offset.
+    pub log_end: EndOffset,
+    /// The leader epochs of the local records.
+    pub epochs: EpochCache,
+    /// How long the state of an idle producer is kept.
+    pub producer_expiration: Span,
     /// The records before this offset are read from the store, even if the log has them.
     pub remote_end: EndOffset,
     /// The tier end that the other facts refer to.

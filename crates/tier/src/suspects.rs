@@ -83,6 +83,10 @@ impl Suspects {
         self.known.is_empty()
     }
 
+    pub(crate) fn has_flagged(&self) -> bool {
+        self.known.values().any(|suspect| suspect.is_flagged)
+    }
+
     /// False during an outage, which would make every object a suspect.
     pub(crate) fn accepts_more(&self) -> bool {
         self.known.len() < SUSPECTS_MAX && self.known.values().all(Suspect::is_lost)

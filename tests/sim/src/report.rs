@@ -189,6 +189,7 @@ pub const NOT_DEMANDED: &[(&str, &str)] = &[
     ("tier_continued", TIERED),
     ("tier_holds_leader", TIERED),
     ("tier_local_dropped", TIERED),
+    ("tier_manifest_rebuilt", TIERED),
     ("tier_object_put_back", TIERED),
     ("tier_read", TIERED),
     ("tier_scrubbed", TIERED),

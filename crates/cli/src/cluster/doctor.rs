@@ -26,24 +26,40 @@ pub(crate) struct Doctor {
 /// The time limit of a check that may wait for a node that is known to be faulty.
 const DEGRADED_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How often, and at which interval, it asks again while a new leader checks its tiered objects.
+const SWEEP_RETRIES: (u32, Duration) = (20, Duration::from_millis(250));
+
 type Checked = Result<Vec<Finding>, String>;
 
 impl Doctor {
     pub(crate) fn run(self) -> Done {
         let (mut findings, coverage) = block_on(async {
-            let survey = Survey::take(self.connect.settings()?).await?;
+            let mut survey = Survey::take(self.connect.settings()?).await?;
+            for _ in 0..SWEEP_RETRIES.0 {
+                if !survey.awaits_sweep() {
+                    break;
+                }
+                tokio::time::sleep(SWEEP_RETRIES.1).await;
+                survey = Survey::take(self.connect.settings()?).await?;
+            }
             Ok((examine(&survey).await, survey.tier_coverage))
         })?;
+        let has_tier_fault = findings
+            .iter()
+            .any(|it| ["tier", "retained"].contains(&&*it.check) && it.severity == Severity::Fault);
+        let coverage = coverage.filter(|_| !has_tier_fault);
+        if coverage.is_some_and(|coverage| coverage.sweep == CheckAge::Unknown) {
+            let what = "Leaders of tiered partitions have not finished checking their objects, so losses may not be reported yet";
+            findings.push(Severity::Unknown.finding("tier", what, "Run `ottla doctor` again in a minute"));
+        }
         findings.sort();
         let text = || match findings.is_empty() {
             true => "no findings".to_owned(),
             false => findings.iter().map(text).collect::<Vec<_>>().join("\n"),
         };
         show(self.output, text, || findings.iter().map(json).collect())?;
-        let has_tier_fault = findings
-            .iter()
-            .any(|it| ["tier", "retained"].contains(&&*it.check) && it.severity == Severity::Fault);
-        if let Some(coverage) = coverage.filter(|_| !has_tier_fault) {
+
+        if let Some(coverage) = coverage {
             note(&tier_coverage(coverage));
         }
         match findings.first().map(|worst| worst.severity) {

@@ -13,6 +13,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 pub(super) struct Change {
+    pub(super) generation: u64,
     pub(super) start: EndOffset,
     pub(super) appended: Vec<Entry>,
     /// Each takes the place of the objects within its offsets.
@@ -43,7 +44,7 @@ pub(super) fn compose(
     situation: &Situation<'_>,
     next_name: &mut dyn FnMut() -> ObjectName,
 ) -> Composed {
-    let Change { start, appended, replacements, tail, cleaned_to } = change;
+    let Change { generation, start, appended, replacements, tail, cleaned_to } = change;
     let (mut full, mut entries, mut dead) = (old.pages.clone(), old.entries.clone(), Vec::new());
     let mut has_unlisted = false;
     if !replacements.is_empty() {
@@ -87,7 +88,7 @@ pub(super) fn compose(
         has_unlisted,
     };
 
-    let name = ManifestName { name: next_name(), generation: old.name.map_or(1, |old| old.generation + 1) };
+    let name = ManifestName { name: next_name(), generation };
     let manifest = Arc::new(Manifest {
         name: Some(name),
         written_at: situation.latest,

@@ -2,41 +2,36 @@
 
 mod compose;
 mod cut;
+mod rebuild;
 mod reupload;
 mod round;
+mod takeover;
+
+pub use rebuild::Rebuild;
 
 use crate::action::{Action, Asker, Outbox};
 use crate::cleaner::Cleaner;
 use crate::collector::Collector;
-use crate::failure::{Failure, FailureKind};
+use crate::failure::Failure;
 use crate::fingerprint::FIRST_SEQUENCE;
 use crate::line::Line;
 use crate::manifest::{Entry, Manifest, after};
-use crate::names::{Place, parse_manifest_path};
+use crate::names::Place;
 use crate::request::{Answer, Task};
 use crate::scrubber::Scrubber;
 use crate::situation::{Facts, Situation};
 use base::{EndOffset, Instant, LeaderEpoch, Rng, planted};
 use cluster::tier::{ManifestName, ObjectName, TierAction, TierPoint};
+use rebuild::Rebuilder;
 use reupload::Reuploads;
 use round::Round;
 use seglog::{Limits, may_delete};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use takeover::Takeover;
 
 /// The pages that are in memory.
 type Pages = BTreeMap<ObjectName, Arc<Vec<Entry>>>;
-
-/// How far a new leader has come.
-#[derive(Debug, PartialEq, Eq)]
-enum Takeover {
-    Begun,
-    /// The marker is written, and the metadata do not say so yet.
-    MarkerWritten,
-    MarkerFound,
-    Listed(Vec<ManifestName>),
-    Complete,
-}
 
 #[derive(Debug)]
 pub(crate) struct Writer {
@@ -45,6 +40,11 @@ pub(crate) struct Writer {
     rng: Rng,
     line: Line,
     takeover: Takeover,
+    /// The store may have commits that the metadata lack.
+    may_be_stale: bool,
+    rebuilder: Option<Box<Rebuilder>>,
+    /// The manifest is rebuilt and not committed yet. It may end before the tier end, so only a round uses it.
+    is_rebuilt: bool,
     /// Identifies this writer's claim.
     token: u64,
     highest_term: u64,
@@ -78,6 +78,9 @@ impl Writer {
             rng: Rng::new(seed),
             line: Line::default(),
             takeover: Takeover::Begun,
+            may_be_stale: false,
+            rebuilder: None,
+            is_rebuilt: false,
             token: seed | 1,
             highest_term: 0,
             term: None,
@@ -125,6 +128,7 @@ impl Writer {
             suspected(true).next(),
             suspects.refused().map(|(_, failure)| failure),
             manifest,
+            self.rebuilder.as_ref().and_then(|rebuilder| rebuilder.line.failure.as_ref()),
             self.collector.unreadable.as_ref(),
             self.reuploads.failure.as_ref(),
         ];
@@ -154,6 +158,8 @@ impl Writer {
         }
         self.is_obsolete |= self.term.is_some() && point.claim != self.token;
         self.is_obsolete |= self.takeover == Takeover::Complete && point.manifest != self.committed;
+        let lacking = self.manifest.tail.end.max(point.start)..point.end;
+        self.is_obsolete |= self.is_rebuilt && !lacking.is_empty() && !situation.facts.has_locally(&lacking);
         if self.is_obsolete {
             return;
         }
@@ -163,6 +169,9 @@ impl Writer {
         }
         if !self.take_over(point, situation, out) {
             return;
+        }
+        if self.is_rebuilt {
+            return self.drive_round(point, situation, out);
         }
         if !point.is_unverified {
             if !std::mem::replace(&mut self.is_published, true) {
@@ -180,63 +189,6 @@ impl Writer {
         }
     }
 
-    /// True once the writer has the manifest that it continues.
-    fn take_over(&mut self, point: &TierPoint, situation: &Situation<'_>, out: &mut Outbox<'_>) -> bool {
-        let now = situation.now.mono;
-        let task = match &self.takeover {
-            Takeover::Complete => return true,
-            _ if !self.line.is_free(now) => return false,
-            Takeover::Begun | Takeover::MarkerWritten if situation.has_marker => Task::ReadMarker,
-            Takeover::Begun => Task::WriteMarker,
-            Takeover::MarkerWritten => {
-                out.push(Action::Propose(TierAction::Marker));
-                return false;
-            }
-            Takeover::MarkerFound => Task::ListManifests,
-            Takeover::Listed(listed) => {
-                self.highest_term = listed.iter().map(|it| it.name.term).max().unwrap_or(0);
-                self.committed = point.manifest;
-                // A manifest that is lost is not needed once its records are deleted, unless the store has a later one.
-                let is_corrupt = self.line.failure.as_ref().is_some_and(|it| it.kind == FailureKind::Damaged);
-                let newest = listed.iter().copied().max();
-                let is_lost = !point.has_records()
-                    && (newest < point.manifest || (is_corrupt && newest == point.manifest));
-                match self.choose(listed, point) {
-                    Ok(Some(name)) if !is_lost => Task::ReadManifest(name),
-                    Ok(name) => {
-                        self.collector.wants_commit |= is_corrupt;
-                        self.manifest = Arc::new(Manifest { name, ..Manifest::default() });
-                        self.takeover = Takeover::Complete;
-                        self.line.succeed();
-                        return true;
-                    }
-                    Err(failure) => {
-                        self.takeover = Takeover::Begun;
-                        self.line.fail(failure, now);
-                        return false;
-                    }
-                }
-            }
-        };
-        if matches!(task, Task::ReadMarker) {
-            self.takeover = Takeover::MarkerWritten;
-        }
-        self.request(task, out);
-        false
-    }
-
-    /// After a recovery the highest manifest counts, and otherwise the committed one.
-    fn choose(&self, listed: &[ManifestName], point: &TierPoint) -> Result<Option<ManifestName>, Failure> {
-        if point.is_unverified {
-            return Ok(listed.iter().copied().max().max(point.manifest));
-        }
-        let generation = point.manifest.map_or(0, |own| own.generation);
-        match listed.iter().find(|it| it.generation > generation + 1 && !planted!(T17)) {
-            Some(later) => Err(Failure::new(FailureKind::Ahead, self.place.manifest(*later))),
-            None => Ok(point.manifest),
-        }
-    }
-
     fn request(&mut self, task: Task, out: &mut Outbox<'_>) {
         out.start(&mut self.line, Action::Request(Asker::Writer, task));
     }
@@ -249,6 +201,11 @@ impl Writer {
             Asker::Checkpoint => self.scrubber.checkpoint_answered(result, now),
             Asker::Suspects => self.collector.suspects.answered(result.map(drop), now),
             Asker::Upload(name) => self.uploaded(name, result.map(drop), now),
+            Asker::Rebuilder => {
+                if let Some(rebuilder) = &mut self.rebuilder {
+                    rebuilder.answered(result, now);
+                }
+            }
             Asker::Pager => {
                 if let Some(Answer::Page(entries)) = self.pager.end(result, now) {
                     self.pages.insert(self.reading, entries);
@@ -263,22 +220,6 @@ impl Writer {
                 self.takeover_answered(answer);
             }
         }
-    }
-
-    fn takeover_answered(&mut self, answer: Option<Answer>) {
-        self.takeover = match (&self.takeover, answer) {
-            (Takeover::Begun, Some(Answer::Done)) => Takeover::MarkerWritten,
-            (Takeover::MarkerWritten, Some(Answer::Done)) => Takeover::MarkerFound,
-            (_, Some(Answer::Listing(listed))) => {
-                Takeover::Listed(listed.keys().filter_map(|path| parse_manifest_path(path)).collect())
-            }
-            (_, Some(Answer::Manifest(manifest))) => {
-                self.manifest = manifest;
-                self.line.succeed();
-                Takeover::Complete
-            }
-            _ => Takeover::Begun,
-        };
     }
 
     /// True if the wanted pages are in memory. Otherwise the next one is requested.
@@ -342,7 +283,7 @@ impl Writer {
             return Some(facts.expired_to);
         }
         let front = match manifest.pages.first() {
-            _ if self.takeover != Takeover::Complete => return None,
+            _ if self.takeover != Takeover::Complete || self.is_rebuilt => return None,
             Some(page) => self.pages.get(&page.name)?,
             None => &manifest.entries,
         };

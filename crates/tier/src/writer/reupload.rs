@@ -68,7 +68,7 @@ fn local_object(failure: &Failure, facts: &Facts) -> Option<ObjectName> {
 impl Writer {
     /// Whether a later round will replace the object of this failure.
     pub(crate) fn will_replace(&self, failure: &Failure, facts: &Facts) -> bool {
-        self.collector.lost_manifest.as_ref() == Some(failure)
+        (self.collector.lost_manifest.as_ref() == Some(failure) && !self.is_rebuilt)
             || local_object(failure, facts).is_some_and(|name| !self.reuploads.impossible.contains_key(&name))
     }
 

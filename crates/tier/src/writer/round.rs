@@ -87,7 +87,11 @@ impl Writer {
     fn upload_target(&mut self, point: &TierPoint, situation: &Situation<'_>) -> EndOffset {
         let Situation { facts, now, settings, .. } = situation;
         let config = &facts.config;
-        if facts.stable_end <= point.end || config.tiering.is_copy_disabled || point.is_unverified {
+        if facts.stable_end <= point.end
+            || config.tiering.is_copy_disabled
+            || point.is_unverified
+            || self.is_rebuilt
+        {
             self.waiting_since = None;
             return point.end;
         }
@@ -106,7 +110,11 @@ impl Writer {
         let has_expired = self.manifest.units().next().is_some() && point.start > self.manifest.start;
         let has_other_work =
             has_expired || point.is_unverified || self.collector.wants_commit || self.cleaner.is_running();
-        let lost = if point.is_unverified { VecDeque::new() } else { self.plan_reuploads(situation, out) };
+        let lost = if point.is_unverified || self.is_rebuilt {
+            VecDeque::new()
+        } else {
+            self.plan_reuploads(situation, out)
+        };
         if target <= point.end && !has_other_work && lost.is_empty() {
             if self.line.is_free(now) {
                 self.line.succeed();
@@ -140,7 +148,7 @@ impl Writer {
             base,
             // Replicas have compacted their logs to different offsets. If another one continued the upload, it could lack the
             // tombstone of a value that this one has uploaded.
-            is_atomic: situation.facts.config.cleanup.compact && !point.has_records(),
+            is_atomic: self.is_rebuilt || (situation.facts.config.cleanup.compact && !point.has_records()),
             is_closed: false,
             is_building: false,
             lost,
@@ -194,6 +202,12 @@ impl Writer {
             if !round.is_building && round.uploads.iter().all(|upload| upload.is_stored) {
                 round.stage = Stage::FindingMarker;
                 let has_failed = self.line.failure.is_some() && is_unfinished && round.uploads.is_empty();
+                if self.is_rebuilt && is_unfinished {
+                    // The next round continues after these uploads.
+                    let manifest = Arc::make_mut(&mut self.manifest);
+                    manifest.entries.extend(round.uploads.iter().map(|upload| upload.entry));
+                    manifest.tail = round.tail().clone();
+                }
                 if has_failed || (round.is_atomic && is_unfinished) {
                     self.abandon_round();
                 }
@@ -331,10 +345,15 @@ impl Writer {
             return;
         }
         let Some(round) = &self.round else { return };
+        if self.is_rebuilt && round.tail().end.max(point.start) < point.end {
+            return self.is_obsolete = true;
+        }
         let entries = |is_new: bool| {
             round.uploads.iter().filter(move |it| it.tail.is_some() == is_new).map(|it| it.entry).collect()
         };
         let change = Change {
+            // A rebuilt manifest that is never committed must not look like a commit that the metadata have lost.
+            generation: self.manifest.name.map_or(0, |old| old.generation) + u64::from(!self.is_rebuilt),
             start: point.start.max(self.manifest.start),
             appended: entries(true),
             replacements: entries(false),
@@ -369,6 +388,7 @@ impl Writer {
             return;
         };
         hit!(tier_committed);
+        self.is_rebuilt = false;
         self.reuploads.failure.take_if(|_| uploads.iter().any(|upload| upload.tail.is_none()));
         let repaired = uploads.into_iter().filter_map(|upload| upload.repairs);
         let repaired: Vec<_> = repaired.chain(self.collector.lost_manifest.take()).collect();

@@ -1,7 +1,8 @@
 //! The store of tiered topics. It fails, hangs, loses responses, hides objects, and carries out requests after their senders have given up.
 
 use base::{Instant, Rng, Span};
-use broker::tier::{MemoryStore, Response};
+use broker::tier::{MemoryStore, Operation, Response, parse_manifest_path};
+use std::collections::BTreeSet;
 
 /// What can happen to a request.
 #[derive(Clone, Copy, Debug)]
@@ -21,11 +22,18 @@ pub(super) struct Store {
     pub(super) rng: Rng,
     /// A fault of all requests, and its end.
     outage: (Fault, Instant),
+    /// The manifests that have been read back.
+    checked: BTreeSet<String>,
 }
 
 impl Store {
     pub(super) fn new(rng: Rng) -> Self {
-        Self { objects: MemoryStore::default(), rng, outage: (Fault::Fails, Instant::ZERO) }
+        Self {
+            objects: MemoryStore::default(),
+            rng,
+            outage: (Fault::Fails, Instant::ZERO),
+            checked: BTreeSet::new(),
+        }
     }
 
     /// Sometimes removes a data object from a response, so that its leader uploads it again. The object stays,
@@ -42,6 +50,13 @@ impl Store {
             }
             Response::Scanned(_) | Response::Sizes(_) | Response::Done | Response::Content(_) => false,
         }
+    }
+
+    /// One manifest in eight cannot be read after its read-back, so a new leader rebuilds it.
+    pub(super) fn hides_a_manifest(&mut self, operation: &Operation) -> bool {
+        let Operation::Get(path, _) = operation else { return false };
+        parse_manifest_path(path).is_some_and(|it| it.name.random.is_multiple_of(8))
+            && !self.checked.insert(path.clone())
     }
 
     pub(super) fn fault(&mut self, now: Instant) -> Option<Fault> {

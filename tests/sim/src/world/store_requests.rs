@@ -4,7 +4,7 @@ use super::queue::{Arrival, Event, OwnerId};
 use super::store::Fault;
 use super::{Span, World};
 use broker::ObjectRequest;
-use broker::tier::Operation;
+use broker::tier::{Operation, Response};
 
 impl World {
     pub(super) fn send_to_store(&mut self, owner_id: OwnerId, request: ObjectRequest) {
@@ -49,7 +49,12 @@ impl World {
             | Operation::Folders(_)
             | Operation::Delete(_) => format!("{operation:?}"),
         });
-        let mut response = self.store.objects.apply(operation);
+        let mut response = if !self.calm && self.store.hides_a_manifest(&operation) {
+            self.report.count("store hides a manifest");
+            Response::Content(None)
+        } else {
+            self.store.objects.apply(operation)
+        };
         if !self.calm && self.store.hides_an_object(&mut response) {
             self.report.count("store hides an object");
         }

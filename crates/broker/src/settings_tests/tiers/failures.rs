@@ -66,21 +66,6 @@ fn a_missing_or_corrupt_object_is_named_with_its_offsets() {
 }
 
 #[test]
-fn a_lost_manifest_is_reported_until_its_records_are_deleted() {
-    let mut site = tiered(1, &[1], REMOTE);
-    site.stream(30).run(10_000);
-    let end = site.usage(1).tier_end;
-    site.store.objects.0.retain(|path, _| !path.contains("/manifests/"));
-    site.restart(1);
-    assert_eq!(site.read_all(), Err(ErrorCode::KafkaStorageError));
-    site.run(20_000);
-    assert!(site.findings(1).contains(&format!("before offset {end} ")), "{}", site.findings(1));
-    site.trim(end);
-    site.run(20_000);
-    assert_eq!(site.findings(1), "[]");
-}
-
-#[test]
 fn an_empty_store_is_not_taken_for_a_lost_object_and_can_be_marked_again() {
     let mut site = tiered(1, &[1], REMOTE);
     let end = site.stream(30).usage(1).tier_end;

@@ -19,7 +19,7 @@ impl Site {
         assert!(self.findings(id).contains(text), "{}", self.findings(id));
     }
 
-    fn sweep_age(&self) -> Option<CheckAge> {
+    pub(super) fn sweep_age(&self) -> Option<CheckAge> {
         self.node(1).unwrap().shared.health.tier_coverage().map(|coverage| coverage.sweep)
     }
 }
@@ -291,30 +291,6 @@ fn archived_objects_without_a_local_copy_are_a_fault_without_a_reader() {
         Some(|operation| matches!(operation, Operation::Get(path, _) if path.ends_with(".data")));
     site.run(70_000);
     site.reports(1, "is_fault: true, what: \"Consumers cannot read");
-}
-
-#[test]
-fn the_remedy_for_a_lost_manifest_saves_the_local_records() {
-    let mut site = tiered(1, &[1], TIERED);
-    site.stream(20).store.objects.0.retain(|path, _| !path.contains("/manifests/"));
-    site.restart(1);
-    site.run(10_000);
-    site.reports(1, "saved/t-0 --topic t --as NEW");
-}
-
-#[test]
-fn uploads_resume_once_the_records_of_a_corrupt_manifest_are_given_up() {
-    let mut site = tiered(1, &[1], REMOTE);
-    site.stream(20).run(5_000);
-    let manifest = site.store.objects.0.keys().rfind(|path| path.contains("/manifests/")).unwrap().clone();
-    site.store.corrupt(&manifest);
-    site.restart(1);
-    site.run(10_000);
-    site.reports(1, "import --replication-factor 1 --accept-gaps file:");
-    site.trim(20);
-    site.stream(10).run(20_000);
-    assert_eq!((site.usage(1).local_start, &*site.findings(1)), (30, "[]"));
-    site.has_exactly(20..30);
 }
 
 #[test]

@@ -4,6 +4,7 @@ mod compaction;
 mod failback;
 mod failures;
 mod losses;
+mod manifests;
 mod markers;
 mod reads;
 mod retained;

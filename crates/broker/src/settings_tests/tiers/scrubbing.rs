@@ -190,3 +190,19 @@ fn outages_and_compaction_are_no_losses() {
     assert_eq!((site.flags(), &*site.findings(1)), (0, "[]"));
     assert!(site.scrubbed_bytes() > 0 && !site.has_logged("delete-records"), "{:#?}", site.log);
 }
+
+#[test]
+fn a_new_leader_claims_no_sweep_before_it_reports_a_flagged_object() {
+    let mut site = tiered(1, &[1], REMOTE);
+    let path = site.stream(30).data_objects().remove(1);
+    site.store.corrupt(&path);
+    assert!(site.read_all().is_err());
+    site.run(10_000);
+    site.store.delay = 700;
+    site.restart(1);
+    for _ in 0..300 {
+        site.run(100);
+        assert!(site.sweep_age() == Some(CheckAge::Unknown) || site.findings(1).contains("is corrupt"));
+    }
+    site.reports(1, "is corrupt");
+}

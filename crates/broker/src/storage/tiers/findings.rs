@@ -173,9 +173,7 @@ impl Storage {
     }
 
     fn of_partitions(&self, now: Instant) -> Vec<Finding> {
-        let is_lasting =
-            |part: &&Part| part.troubled_since.is_some_and(|since| now.since(since) >= REPORTED_AFTER);
-        let troubled: Vec<_> = self.tiers.parts.values().filter(is_lasting).collect();
+        let troubled: Vec<_> = self.tiers.parts.values().filter(|part| part.is_reported(now)).collect();
         let mut failures: Vec<_> = troubled
             .iter()
             .flat_map(|part| part.failures().map(|it| (part.name(), it.clone(), part.affects_consumers(it))))

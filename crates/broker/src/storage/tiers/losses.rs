@@ -9,10 +9,13 @@ use cluster::tier::TierId;
 use seglog::dir::LogDir;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use tier::{Facts, Failure, FailureKind};
+use tier::{Facts, Failure, FailureKind, Rebuild};
 
 const PUT_BACK: &str = "Put the object back from a version or a copy of the store";
 const ELECT: &str = "(put it first with kafka-reassign-partitions, then run kafka-leader-election)";
+
+pub(super) const LEADER_REBUILDS: &str = "Check that all brokers have the same store. The leader rebuilds the manifest. Only if it reports that it cannot, ";
+const COPIES_FIRST: &str = ". If another broker reports a copy of these records, follow its finding first";
 
 /// `saving` is empty, or the steps before, which end with a comma.
 pub(super) fn last_resort(saving: &str, end: EndOffset) -> String {
@@ -71,13 +74,9 @@ impl Storage {
         let Some((part, facts)) = part.and_then(|part| Some((part, part.facts.as_ref()?))) else {
             return Finding::fault(format!("Remote records of {name} cannot be read: {cause}"), PUT_BACK);
         };
-        // All uploaded records depend on the manifest.
-        let offsets = &failure.offsets.clone().unwrap_or(facts.log_start..facts.tier_end);
-        let outlook = if facts.local_start < offsets.end || failure.offsets.is_none() {
-            self.tiers.watch.outlook()
-        } else {
-            String::new()
-        };
+        let Some(offsets) = &failure.offsets else { return self.of_lost_manifest(part, facts, failure) };
+        let outlook =
+            if facts.local_start < offsets.end { self.tiers.watch.outlook() } else { String::new() };
         let may_upload = failure.lost_data().is_some() && !facts.config.tiering.is_copy_disabled;
         if may_upload && part.leads_in.is_none() && facts.has_locally(offsets) && !part.replica.has_flaws() {
             return Finding::fault(
@@ -87,33 +86,91 @@ impl Storage {
                 format!("Make this broker the partition's leader {ELECT}, so that it uploads them again"),
             );
         }
-        let state =
-            self.image.topic_by_id(part.replica.topic).and_then(|it| it.partition(part.replica.index));
-        let point = part.place.and_then(|place| self.image.tiers.point(place.tier, place.partition));
-        let first = offsets.start.max(facts.log_start);
-        let is_replicated = state.is_some_and(|state| state.replicas.len() > 1);
-        let mut from_replica = String::new();
-        if is_replicated && may_upload && point.is_some_and(|point| point.cleaned_to <= first) {
-            from_replica = format!(
-                ", or make a replica whose ottla_tier_local_start_offset is at most {first} the leader {ELECT}"
-            );
-        }
-        if self.image.brokers().nth(1).is_some() {
-            from_replica += ". If another broker reports a copy of these records, follow its finding first";
-        }
+        let from_replica = self.other_copies(part, may_upload.then_some(offsets.start.max(facts.log_start)));
         // Once the log starts at the local start, the rest of the object is uploaded again.
         let is_partly_local =
             !facts.has_locally(offsets) && facts.has_locally(&(facts.local_start..offsets.end));
         let keeps_rest = may_upload && is_partly_local && !facts.config.cleanup.compact;
         let end = if keeps_rest { facts.local_start } else { offsets.end };
-        let same_store =
-            if failure.offsets.is_none() { "Check that all brokers have the same store. " } else { "" };
+
         Finding::fault(
             format!("Remote records of {name} cannot be read: {cause}{outlook}"),
             format!(
-                "{same_store}{PUT_BACK}{from_replica}. {}",
+                "{PUT_BACK}{from_replica}. {}",
                 last_resort(&self.saving_step(part, facts, (failure, end)), end)
             ),
+        )
+    }
+
+    /// The steps that use the records of other brokers. Another leader could upload them if it has those from `first` on.
+    fn other_copies(&self, part: &Part, first: Option<EndOffset>) -> String {
+        let state =
+            self.image.topic_by_id(part.replica.topic).and_then(|it| it.partition(part.replica.index));
+        let point = part.place.and_then(|place| self.image.tiers.point(place.tier, place.partition));
+        let is_replicated = state.is_some_and(|state| state.replicas.len() > 1);
+        let first =
+            first.filter(|first| is_replicated && point.is_some_and(|point| point.cleaned_to <= *first));
+        let election = first.map(|first| {
+            format!(", or make a replica whose ottla_tier_local_start_offset is at most {first} the leader {ELECT}")
+        });
+        election.unwrap_or_default() + self.image.brokers().nth(1).map_or("", |_| COPIES_FIRST)
+    }
+
+    /// Only the leader knows whether records are lost with it.
+    fn of_lost_manifest(&self, part: &Part, facts: &Facts, failure: &Failure) -> Finding {
+        let saving = self.saving_step(part, facts, (failure, facts.tier_end));
+        let (progress, remedy) = match part.machine.rebuild() {
+            None => (String::new(), format!("{LEADER_REBUILDS}{saving}follow its finding")),
+            Some(Rebuild::Running(at)) => (
+                format!(
+                    ". It is being rebuilt, now at offset {} of {}",
+                    at.max(facts.log_start),
+                    facts.tier_end
+                ),
+                format!(
+                    "Wait until all objects are downloaded, or put the manifest back. {}",
+                    self.find_the_cause()
+                ),
+            ),
+            Some(Rebuild::Blocked { missing, start }) => {
+                let cause = missing.as_ref().map_or_else(
+                    || "the compacted objects do not have the committed size".to_owned(),
+                    |it| {
+                        format!(
+                            "no intact, committed object has the offsets {} to {}",
+                            it.start,
+                            it.end.0 - 1
+                        )
+                    },
+                );
+                let is_disabled = facts.config.tiering.is_copy_disabled && facts.remote_end < start;
+                let enable = if is_disabled {
+                    "Set remote.log.copy.disable=false, and run `ottla doctor` again. "
+                } else {
+                    ""
+                };
+                let copies = self.other_copies(part, missing.map(|it| it.start));
+                (
+                    format!(". It cannot be rebuilt, because {cause}"),
+                    format!(
+                        "{enable}Put what is lost back from a version or a copy of the store{copies}. {}",
+                        last_resort(&saving, start)
+                    ),
+                )
+            }
+            Some(Rebuild::Refused) => (
+                ". It is not rebuilt, because the store may have later commits than the metadata".to_owned(),
+                format!(
+                    "{PUT_BACK}. If it is lost for good, copy a directory of each partition, run `ottla storage import --accept-gaps {} COPY… --topic {} --as NEW`, and delete the old topic once NEW is complete",
+                    shell_word(&self.folder()),
+                    part.replica.name
+                ),
+            ),
+        };
+        let (name, folder, outlook) = (part.name(), self.folder(), self.tiers.watch.outlook());
+        Finding::fault(
+            format!("Remote records of {name} cannot be read: in {folder}, {failure}{outlook}{progress}"),
+            remedy,
         )
     }
 
@@ -134,9 +191,15 @@ impl Storage {
         let url = format!("{}/{}", self.folder(), tier.map(tier::tier_folder).unwrap_or_default());
         let replicas = self.image.topic(topic).and_then(|it| Some(it.partitions.first()?.replicas.len()));
         let factor = replicas.map(|count| format!("--replication-factor {count} ")).unwrap_or_default();
-        let gaps = if directory.is_none() || loss.offsets.is_none() { "--accept-gaps " } else { "" };
+        let options = match (&loss.offsets, directory) {
+            // The records after the tier end stay in the original topic.
+            (Some(_), Some(_)) => "--skip-unverified",
+            (Some(_), None) => "--accept-gaps --skip-unverified",
+            (None, _) if replicas.is_some() => "--accept-gaps --like-original",
+            (None, _) => "--accept-gaps",
+        };
         let sources = [&*shell_word(&url)].into_iter().chain(directory).collect::<Vec<_>>().join(" ");
-        format!("ottla storage import {factor}{gaps}{sources} --topic {topic} --as NEW")
+        format!("ottla storage import {factor}{options} {sources} --topic {topic} --as NEW")
     }
 
     /// The step that saves what a deletion up to an offset would remove besides the lost records.
@@ -145,7 +208,8 @@ impl Storage {
         let is_partly_intact = failure.lost_data().is_none_or(|(_, offsets)| {
             offsets.start > facts.log_start || failure.kind == FailureKind::Damaged
         });
-        if facts.local_start < end {
+        // Without a manifest, only the leader epochs of a replica verify the objects.
+        if facts.local_start < end || failure.offsets.is_none() {
             // `mkdir` fails if an earlier copy is in the way.
             format!(
                 "save what the store and this broker's disk have as a new topic, with `mkdir saved && cp -r {} saved && {}`. Once that has succeeded, ",

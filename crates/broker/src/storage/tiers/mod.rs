@@ -21,8 +21,8 @@ use base::{EndOffset, Instant, LeaderEpoch, Now, PartitionIndex, Rng, Span};
 use cluster::Delta;
 use cluster::config::{Cut, Cuts, ResourceKind};
 use cluster::controller::Command;
-use cluster::tier::{Coverage, Phase, TierChange, TierId};
-use findings::Watch;
+use cluster::tier::{CheckAge, Coverage, Phase, TierChange, TierId};
+use findings::{REPORTED_AFTER, Watch};
 use flags::Flags;
 use replica::{Hold, Replica};
 use requests::{Purpose, Requests};
@@ -66,6 +66,10 @@ struct Part {
 impl Part {
     fn name(&self) -> String {
         format!("{}-{}", self.replica.name, self.replica.index)
+    }
+
+    fn is_reported(&self, now: Instant) -> bool {
+        self.troubled_since.is_some_and(|since| now.since(since) >= REPORTED_AFTER)
     }
 
     fn affects_consumers(&self, failure: &Failure) -> bool {
@@ -175,6 +179,12 @@ impl Storage {
             return tiers.urgent.extend(part.hold.map(|_| key));
         }
         place.into_iter().for_each(|place| replica.hold_manifest(place, None));
+        let point = place.and_then(|place| image.tiers.point(place.tier, key.1));
+        if leads_in.is_some() && point.is_some_and(|point| point.has_records()) {
+            self.shared
+                .health
+                .set_tier_coverage(Some(Coverage { sweep: CheckAge::Unknown, scrub: CheckAge::Unknown }));
+        }
         let nowhere = Place { partition: key.1, ..Place::NONE };
         let machine =
             Partition::new(place.unwrap_or(nowhere), leads_in.filter(|_| place.is_some()), &mut tiers.rng);
@@ -295,7 +305,7 @@ impl Storage {
         let coverage = |part: &Part| {
             let place = part.place.filter(|_| part.leads_in.is_some())?;
             self.image.tiers.point(place.tier, place.partition).filter(|point| point.has_records())?;
-            Some(part.machine.coverage(now))
+            Some(part.machine.coverage(part.is_reported(now), now))
         };
         self.shared
             .health

@@ -4,7 +4,7 @@
 //! renamed first, so no reassignment, ISR or election waits for the download.
 
 use super::findings::{NAMED_MAX, REPORTED_AFTER};
-use super::losses::last_resort;
+use super::losses::{LEADER_REBUILDS, last_resort};
 use super::requests::Purpose;
 use super::{Key, Storage};
 use crate::node::effects::{Effects, Level};
@@ -264,22 +264,24 @@ impl Storage {
         Retained { files, tier, topic, .. }: &Retained,
         loss: &Failure,
     ) -> Finding {
-        let tier_end = uploads_of(&self.image, *tier, key.1).map(|(_, point)| point.end).unwrap_or_default();
         let saving = format!(
             "save what the store and these files have as a new topic, with `{}` on this broker's machine. Add the directories of other such findings. Once that has succeeded, ",
             self.import_command((*tier, topic), loss, Some(&self.path_of(files.dir(), files.path())))
         );
-        let end = loss.offsets.as_ref().map_or(tier_end, |offsets| offsets.end);
+
         Finding::fault(
             format!(
                 "A former replica of {topic}-{} is kept, because it may have the last copy of records, and cannot restore their object: in {}, {loss}",
                 key.1,
                 self.folder()
             ),
-            format!(
-                "Put the object back. If the leader has these offsets on its disk, it uploads them again after its next sweep. {}",
-                last_resort(&saving, end)
-            ),
+            match &loss.offsets {
+                Some(offsets) => format!(
+                    "Put the object back. If the leader has these offsets on its disk, it uploads them again after its next sweep. {}",
+                    last_resort(&saving, offsets.end)
+                ),
+                None => format!("{LEADER_REBUILDS}{saving}follow its finding"),
+            },
         )
     }
 }

@@ -1,0 +1,226 @@
+//! A new leader finds its manifest missing or corrupt.
+
+use super::compaction::compacted;
+use super::{REMOTE, Site, TIERED, tiered};
+use cluster::config::ResourceKind;
+use tier::Operation;
+use wire::ErrorCode;
+
+impl Site {
+    fn restart_without(&mut self, is_lost: impl Fn(&str) -> bool) {
+        let via = self.via;
+        self.kill(via, 100);
+        self.store.objects.0.retain(|path, _| !is_manifest(path) && !is_lost(path));
+        self.bring_up(via);
+        self.run(30_000);
+    }
+
+    /// Uploads go on, and the store alone has these offsets and ten new ones.
+    #[track_caller]
+    fn has_recovered(&mut self, offsets: std::ops::Range<i64>) {
+        self.stream(10).expire_locally();
+        assert_eq!((self.usage(self.via).local_start, &*self.findings(self.via)), (offsets.end + 10, "[]"));
+        self.has_exactly(offsets.start..offsets.end + 10);
+    }
+
+    /// The offset before which the remedy gives up the records.
+    #[track_caller]
+    fn advised_start(&self) -> i64 {
+        self.reports(self.via, "records before offset ");
+        let findings = self.findings(self.via);
+        findings.split_once("records before offset ").unwrap().1.split(' ').next().unwrap().parse().unwrap()
+    }
+}
+
+fn is_manifest(path: &str) -> bool {
+    path.contains("/manifests/")
+}
+
+fn is_manifest_put(operation: &Operation) -> bool {
+    matches!(operation, Operation::Put(path, _) if is_manifest(path))
+}
+
+#[test]
+fn a_lost_manifest_is_rebuilt_without_deleted_records_or_another_upload() {
+    let mut site = tiered(1, &[1], REMOTE);
+    let all = site.stream(60).store.objects.0.clone();
+    site.trim(13);
+    site.run(5_000);
+    let objects = site.data_objects();
+    site.store.objects.0.extend(all);
+    site.restart_without(|path| path.ends_with(".page"));
+    assert!(site.data_objects() == objects && site.has_logged("have been uploaded again"));
+    site.has_recovered(13..60);
+}
+
+#[test]
+fn a_corrupt_manifest_is_rebuilt_and_nobody_advises_a_deletion_meanwhile() {
+    let mut site = tiered(3, &[2, 3], &format!("{TIERED} min.insync.replicas=1"));
+    site.stream(30).take_down(2);
+    site.take_down(3);
+    let manifest = site.store.objects.0.keys().rfind(|path| is_manifest(path)).unwrap().clone();
+    site.store.corrupt(&manifest);
+    site.store.delay = 3_000;
+    [3, 2].into_iter().for_each(|id| site.bring_up(id));
+    site.via = 3;
+    site.expire_locally();
+    site.reports(3, "It is being rebuilt");
+    site.reports(2, "The leader rebuilds");
+    site.store.delay = 0;
+    site.has_recovered(0..30);
+    assert!(!site.has_logged("delete-records"));
+}
+
+#[test]
+fn an_interrupted_rebuild_is_repeated() {
+    let mut site = tiered(1, &[1], REMOTE);
+    site.stream(30);
+    site.store.fails = Some(is_manifest_put);
+    site.store.loses_responses = true;
+    site.restart_without(|_| false);
+    site.kill(1, 100);
+    site.store.fails = None;
+    site.bring_up(1);
+    site.has_recovered(0..30);
+}
+
+#[test]
+fn a_store_that_is_reverted_gets_the_later_records_from_the_log() {
+    let mut site = tiered(1, &[1], REMOTE);
+    site.stream(30).set(ResourceKind::Topic, "t", "local.retention.ms=-2");
+    let earlier = site.store.objects.0.clone();
+    site.restart(1);
+    site.stream(30).kill(1, 100);
+    site.store.objects.0 = earlier;
+    site.bring_up(1);
+    site.has_recovered(0..60);
+}
+
+#[test]
+fn a_lost_folder_is_uploaded_again_unless_uploads_are_disabled() {
+    let mut site = tiered(1, &[1], TIERED);
+    site.stream(60).set(ResourceKind::Topic, "t", "remote.log.copy.disable=true");
+    site.restart_without(|path| path.contains("/0/"));
+    site.reports(1, "Set remote.log.copy.disable=false");
+    site.reports(1, "saved/t-0 --topic t --as NEW");
+    // Every tenth upload fails, so no single round uploads all.
+    site.store.fails = Some(
+        |operation| matches!(operation, Operation::Put(path, _) if path.ends_with(".data") && path.rsplit('/').next().unwrap()[11..].contains("5-")),
+    );
+    site.set(ResourceKind::Topic, "t", "remote.log.copy.disable=false");
+    site.has_recovered(0..60);
+}
+
+#[test]
+fn a_rebuild_waits_for_a_lost_object_or_the_deletion_of_its_records() {
+    for (is_corrupt, is_put_back) in [(false, false), (false, true), (true, false), (true, true)] {
+        let mut site = tiered(1, &[1], REMOTE);
+        let lost = site.stream(60).data_objects().remove(2);
+        let content = site.store.objects.0[&lost].clone();
+        site.store.corrupt(&lost);
+        site.restart_without(|path| path == lost && !is_corrupt);
+        assert_eq!(site.read_all(), Err(ErrorCode::KafkaStorageError));
+        site.run(300_000);
+        let start = site.advised_start();
+        assert!(start < 20, "{start}");
+        if is_put_back {
+            site.store.objects.0.insert(lost, content);
+        } else {
+            site.trim(start);
+        }
+        site.has_recovered(if is_put_back { 0 } else { start }..60);
+    }
+}
+
+#[test]
+fn uploads_resume_once_all_records_of_a_lost_manifest_are_given_up() {
+    for is_corrupt in [false, true] {
+        let mut site = tiered(1, &[1], REMOTE);
+        site.stream(20).run(5_000);
+        let manifest = site.store.objects.0.keys().rfind(|path| is_manifest(path)).unwrap().clone();
+        site.store.corrupt(&manifest);
+        site.store.objects.0.retain(|path, _| !path.contains("/0/") || (is_corrupt && *path == manifest));
+        site.restart(1);
+        site.run(10_000);
+        site.reports(1, "import --replication-factor 1 --accept-gaps --like-original file:");
+        site.trim(site.advised_start());
+        site.has_recovered(20..20);
+    }
+}
+
+#[test]
+fn objects_that_compaction_has_replaced_are_not_adopted() {
+    for loses_replacement in [false, true] {
+        let mut site = compacted();
+        (0..40).for_each(|key| site.put(key, true));
+        let earlier = site.stream(10).store.objects.0.clone();
+        (0..15).for_each(|key| site.put(key, false));
+        site.stream(10).stream(10).stream(10).run(10_000);
+        let (records, current) = (site.read_all().unwrap(), site.data_objects());
+        let first = current.iter().min_by_key(|path| site.store.objects.0[*path][7]).unwrap();
+        site.store.objects.0.extend(earlier);
+        site.restart_without(|path| loses_replacement && path == first);
+        if loses_replacement {
+            site.reports(1, "do not have the committed size");
+            assert_eq!(site.read_all(), Err(ErrorCode::KafkaStorageError));
+        } else {
+            assert_eq!((site.read_all(), site.data_objects()), (Ok(records), current));
+        }
+    }
+}
+
+#[test]
+fn an_orphan_of_a_discarded_branch_does_not_replace_a_lost_object() {
+    let mut site =
+        tiered(3, &[2, 3], &format!("{TIERED} min.insync.replicas=1 unclean.leader.election.enable=true"));
+    site.stream(10).take_down(3);
+    site.store.fails = Some(is_manifest_put);
+    assert_eq!(site.write_aged(0, b"discarded", Some(b"")), 0);
+    let earlier = site.stream(10).store.objects.0.clone();
+    site.take_down(2);
+    (site.store.fails, site.via) = (None, 3);
+    site.bring_up(3);
+    site.run(20_000);
+    let records = site.stream(20).read_all().unwrap();
+    site.store.objects.0 = earlier;
+    site.restart_without(|_| false);
+    site.has_recovered(0..30);
+    assert_eq!(site.read_all().unwrap()[..30], records);
+}
+
+#[test]
+fn metadata_from_a_snapshot_rebuild_nothing() {
+    for keeps_manifests in [false, true] {
+        let mut site = tiered(1, &[1], REMOTE);
+        let snapshot = site.stream(10).disk(1).crash_clone(&mut base::Rng::new(0), 100);
+        site.stream(1).run(5_000);
+        site.kill(1, 100);
+        site.store.objects.0.retain(|path, _| keeps_manifests || !is_manifest(path));
+        let objects = site.store.objects.0.clone();
+        site.replace_disk(1, snapshot);
+        site.bring_up(1);
+        site.stream(10).run(70_000);
+        assert!(site.store.objects.0 == objects);
+        site.reports(1, "may have later commits");
+    }
+}
+
+#[test]
+fn a_leader_without_a_log_gets_the_outcome_of_a_transaction_from_the_rebuilt_manifest() {
+    let mut site =
+        tiered(3, &[2, 3], &format!("{TIERED} min.insync.replicas=1 unclean.leader.election.enable=true"))
+            .with_coordinators();
+    site.take_down(3);
+    let abort = site.open_transaction();
+    site.stream(10);
+    assert_eq!(site.at_coordinator(|site| site.ask(5, &abort)).error_code, 0);
+    site.run(5_000);
+    assert_eq!(site.usage(2).tier_end, 11);
+    site.take_down(2);
+    site.store.objects.0.retain(|path, _| !is_manifest(path));
+    site.bring_up(3);
+    site.via = 3;
+    site.run(40_000);
+    assert!(site.has_logged("gets 1 lost transaction markers"), "{:#?}", site.log);
+    assert_eq!(site.poll(0).aborted_transactions.unwrap()[0].first_offset, 0);
+}

@@ -1,0 +1,139 @@
+//! A new leader finds the marker and the manifest that it continues. It keeps looking for a lost manifest while that is
+//! being rebuilt.
+
+use super::Writer;
+use super::rebuild::{Rebuild, Rebuilder};
+use crate::action::{Action, Outbox};
+use crate::failure::{Failure, FailureKind};
+use crate::manifest::Manifest;
+use crate::names::parse_manifest_path;
+use crate::request::{Answer, Task};
+use crate::situation::Situation;
+use base::{hit, planted};
+use cluster::tier::{ManifestName, TierAction, TierPoint};
+use std::sync::Arc;
+
+/// How far a new leader has come.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Takeover {
+    Begun,
+    /// The marker is written, and the metadata do not say so yet.
+    MarkerWritten,
+    MarkerFound,
+    Listed(Vec<ManifestName>),
+    Complete,
+}
+
+impl Writer {
+    /// True once the writer has the manifest that it continues.
+    pub(super) fn take_over(
+        &mut self,
+        point: &TierPoint,
+        situation: &Situation<'_>,
+        out: &mut Outbox<'_>,
+    ) -> bool {
+        let now = situation.now.mono;
+        self.rebuilder.take_if(|_| self.takeover == Takeover::Complete);
+        if let Some(rebuilder) = self.rebuilder.as_mut().filter(|_| !self.may_be_stale && point.has_records())
+        {
+            rebuilder.step(point, situation, out);
+        }
+        let task = match &self.takeover {
+            Takeover::Complete => return true,
+            _ if !self.line.is_free(now) => return false,
+            Takeover::Begun | Takeover::MarkerWritten if situation.has_marker => Task::ReadMarker,
+            Takeover::Begun => Task::WriteMarker,
+            Takeover::MarkerWritten => {
+                out.push(Action::Propose(TierAction::Marker));
+                return false;
+            }
+            Takeover::MarkerFound => Task::ListManifests,
+            Takeover::Listed(listed) => {
+                self.highest_term = listed.iter().map(|it| it.name.term).max().unwrap_or(0);
+                self.committed = point.manifest;
+                let generation = point.manifest.map(|own| own.generation);
+                let is_later = |it: &ManifestName| {
+                    Some(*it) > point.manifest && (point.is_unverified || Some(it.generation) > generation)
+                };
+                let has_later = listed.iter().any(is_later);
+                self.may_be_stale = has_later || point.is_unverified;
+                // A manifest that is lost is not needed once its records are deleted, unless the store has a later one.
+                let is_corrupt = self.line.failure.as_ref().is_some_and(|it| it.kind == FailureKind::Damaged);
+                let is_missing = point.manifest.is_some_and(|own| !listed.contains(&own));
+                let is_lost = !point.has_records() && !has_later && (is_missing || is_corrupt);
+                match self.choose(listed, point) {
+                    Ok(Some(name)) if !is_lost => Task::ReadManifest(name),
+                    Ok(name) => {
+                        self.collector.wants_commit |= is_corrupt;
+                        self.manifest = Arc::new(Manifest { name, ..Manifest::default() });
+                        self.takeover = Takeover::Complete;
+                        self.line.succeed();
+                        return true;
+                    }
+                    Err(failure) => {
+                        self.takeover = Takeover::Begun;
+                        self.line.fail(failure, now);
+                        return false;
+                    }
+                }
+            }
+        };
+        if matches!(task, Task::ReadMarker) {
+            self.takeover = Takeover::MarkerWritten;
+        }
+        self.request(task, out);
+        false
+    }
+
+    /// After a recovery the highest manifest counts, and otherwise the committed one.
+    fn choose(&self, listed: &[ManifestName], point: &TierPoint) -> Result<Option<ManifestName>, Failure> {
+        if point.is_unverified {
+            return Ok(listed.iter().copied().max().max(point.manifest));
+        }
+        let generation = point.manifest.map_or(0, |own| own.generation);
+        match listed.iter().find(|it| it.generation > generation + 1 && !planted!(T17)) {
+            Some(later) => Err(Failure::new(FailureKind::Ahead, self.place.manifest(*later))),
+            None => Ok(point.manifest),
+        }
+    }
+
+    pub(super) fn takeover_answered(&mut self, answer: Option<Answer>) {
+        self.takeover = match (&self.takeover, answer) {
+            (Takeover::Begun, Some(Answer::Done)) => Takeover::MarkerWritten,
+            (Takeover::MarkerWritten, Some(Answer::Done)) => Takeover::MarkerFound,
+            (_, Some(Answer::Listing(listed))) => {
+                Takeover::Listed(listed.keys().filter_map(|path| parse_manifest_path(path)).collect())
+            }
+            (_, Some(Answer::Manifest(manifest))) => {
+                self.manifest = manifest;
+                self.line.succeed();
+                Takeover::Complete
+            }
+            (Takeover::Listed(_), None) if self.line.failure.as_ref().is_some_and(Failure::is_loss) => {
+                self.manifest_lost()
+            }
+            _ => Takeover::Begun,
+        };
+    }
+
+    /// Begins a rebuild, or continues with its result.
+    fn manifest_lost(&mut self) -> Takeover {
+        let rebuilder = self.rebuilder.get_or_insert_with(|| Box::new(Rebuilder::new()));
+        let Some(manifest) = rebuilder.result.take_if(|_| !self.may_be_stale) else { return Takeover::Begun };
+        hit!(tier_manifest_rebuilt);
+        (self.manifest, self.is_rebuilt) = (Arc::new(manifest), true);
+        self.collector.lost_manifest = self.line.failure.take();
+        self.collector.wants_commit = true;
+        self.line.succeed();
+        Takeover::Complete
+    }
+
+    /// What becomes of a lost manifest.
+    pub(crate) fn rebuild(&self) -> Rebuild {
+        match &self.rebuilder {
+            Some(_) if self.may_be_stale => Rebuild::Refused,
+            Some(rebuilder) => rebuilder.state.clone(),
+            None => Rebuild::Running(self.manifest.tail.end),
+        }
+    }
+}
