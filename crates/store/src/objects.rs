@@ -7,7 +7,7 @@ use crate::providers::{PAUSE_MAX, RETRY_FOR, Settings, client};
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutPayload, UpdateVersion};
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode, PutPayload, UpdateVersion};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
@@ -97,8 +97,20 @@ impl Store {
     /// # Errors
     /// If the store fails.
     pub async fn size(&self, name: &str) -> Outcome<Option<u64>> {
+        Ok(self.head(name).await?.map(|found| found.size))
+    }
+
+    /// When an object was written, in milliseconds since 1970 by the store's clock.
+    ///
+    /// # Errors
+    /// If the store fails.
+    pub async fn modified_ms(&self, name: &str) -> Outcome<Option<i64>> {
+        Ok(self.head(name).await?.map(|found| found.last_modified.timestamp_millis()))
+    }
+
+    async fn head(&self, name: &str) -> Outcome<Option<ObjectMeta>> {
         let (path, subject) = (self.path(name)?, format!("cannot read {self}/{name}"));
-        Ok(existing(self.request(&subject, 0, || self.0.client.head(&path)).await)?.map(|found| found.size))
+        existing(self.request(&subject, 0, || self.0.client.head(&path)).await)
     }
 
     /// A whole object, provided that it has the expected size.

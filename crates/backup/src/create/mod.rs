@@ -164,7 +164,7 @@ async fn await_transactions(run: &Run<'_>, topic: &str, until: Instant) -> Resul
 }
 
 /// The log start offset and the high watermark of some partitions of a topic, or of all.
-async fn extents(
+pub(crate) async fn extents(
     run: &Run<'_>,
     topic: &str,
     partitions: Option<&[i32]>,

@@ -3,6 +3,7 @@
 
 use super::markers::{Aborts, Transactions};
 use super::replica_files::{ReplicaFiles, is_compacted};
+use super::unverified::{Doubt, Unverified};
 use crate::error::{BackupError, Outcome};
 use crate::manifest::{Partition, Segment};
 use crate::run::listed;
@@ -24,12 +25,20 @@ pub(super) struct Assembly<'a> {
     greatest: i64,
     /// Local records stand in for compacted ones. The tier may have removed their tombstones and markers.
     has_uncompacted: bool,
+    /// The offsets that are taken from unverified batches.
+    unverified: Vec<Range<i64>>,
+    pub(super) doubts: Vec<Doubt>,
     pub(super) damage: Vec<String>,
     pub(super) notes: Vec<String>,
 }
 
 fn in_words(gaps: &[Range<i64>]) -> String {
     listed(gaps.iter().map(|gap| format!("{} to {}", gap.start, gap.end - 1)))
+}
+
+fn append(ranges: &mut Vec<Range<i64>>, next: Range<i64>) {
+    let start = ranges.pop_if(|last| last.end == next.start).map_or(next.start, |last| last.start);
+    ranges.push(start..next.end);
 }
 
 /// The batches that neither compaction nor a repair has changed.
@@ -51,7 +60,7 @@ impl<'a> Assembly<'a> {
         let leader_epoch = manifest.tail.epochs.last().map_or(0, |(epoch, _)| epoch.0);
         transactions.ended_before = manifest.tail.end.0;
         let content = Partition { start, end: start, leader_epoch, ..Partition::default() };
-        let (gaps, damage, notes) = Default::default();
+        let (gaps, unverified, doubts, damage, notes) = Default::default();
         Self {
             name,
             manifest,
@@ -61,6 +70,8 @@ impl<'a> Assembly<'a> {
             gaps,
             greatest: -1,
             has_uncompacted: false,
+            unverified,
+            doubts,
             damage,
             notes,
         }
@@ -92,10 +103,7 @@ impl<'a> Assembly<'a> {
         let (next, cleaned_to) = (self.content.end, self.manifest.cleaned_to.0);
         if std::mem::take(&mut self.has_uncompacted) && next < cleaned_to {
             self.transactions.gap(next..next);
-            self.damage.push(format!(
-                "{}: no directory has the tombstones that compaction has removed from offset {next} on, so deleted keys may come back",
-                self.name
-            ));
+            self.doubts.push(Doubt::inseparable(format!("the records before offset {next}: no directory has the later tombstones that compaction has removed, so deleted keys may come back")));
         }
         for replica in self.replicas.iter_mut().filter(|replica| !replica.is_compared && next >= cleaned_to) {
             let local = replica.read(&(next..segment.end))?.and_then(|(_, own)| originals(&own).next());
@@ -118,7 +126,11 @@ impl<'a> Assembly<'a> {
     pub(super) fn fill(&mut self, end: i64, aborts: Option<&Aborts>) -> Outcome {
         while self.content.end < end {
             let wanted = self.content.end..end;
-            let nearest = self.replicas.iter().min_by_key(|replica| replica.first_of(&wanted).unwrap_or(end));
+            let nearest = self
+                .replicas
+                .iter()
+                .min_by_key(|it| (it.first_of(&wanted).unwrap_or(end), it.is_unverified_at(wanted.start)));
+            let is_unverified = nearest.is_some_and(|replica| replica.is_unverified_at(wanted.start));
             let found = nearest.map_or(Ok(None), |replica| replica.read(&wanted))?;
             self.skip_to(found.as_ref().map_or(end, |(segment, _)| segment.base));
             if let Some((segment, batches)) = found {
@@ -127,7 +139,11 @@ impl<'a> Assembly<'a> {
                 self.has_uncompacted |= is_cleaned;
                 let times = parse_batches(&batches).map_while(Result::ok).map(|it| it.header().max_timestamp);
                 self.greatest = times.fold(self.greatest, i64::max);
+                let base = segment.base;
                 self.add(segment, &batches, aborts.filter(|_| !is_cleaned));
+                if is_unverified {
+                    append(&mut self.unverified, base..self.content.end);
+                }
             }
         }
         Ok(())
@@ -139,8 +155,7 @@ impl<'a> Assembly<'a> {
             return;
         }
         self.transactions.gap(gap.clone());
-        let start = self.gaps.pop_if(|last| last.end == gap.start).map_or(gap.start, |last| last.start);
-        self.gaps.push(start..end);
+        append(&mut self.gaps, gap);
     }
 
     /// Says what has become of lost offsets. `expected` is their greatest timestamp, if that is known.
@@ -167,20 +182,38 @@ impl<'a> Assembly<'a> {
         Ok(())
     }
 
-    /// Adds the records after the tier end. As in an election, the latest leader epoch wins, and then the longest log.
-    pub(super) fn finish(&mut self, tier: TierId) -> Outcome {
+    /// The replica whose records follow the tier end. As in an election, the latest leader epoch wins, and then the longest log.
+    fn choose(&mut self, unverified: Unverified) -> Option<ReplicaFiles> {
+        let (tier_end, agreeing) =
+            (self.content.end, self.replicas.iter().filter(|it| it.diverges_at.is_none()));
+        let rank = |it: &&ReplicaFiles| {
+            (
+                it.end > tier_end || !it.is_retained,
+                it.latest_epoch(),
+                it.end,
+                !it.is_retained,
+                !it.has_corrupt_end,
+            )
+        };
+        let best = agreeing.clone().max_by_key(rank).filter(|it| it.end > tier_end || !it.is_retained)?;
+        let elected = agreeing.filter(|it| !it.is_retained).max_by_key(|it| (it.elected_epoch(), rank(it)));
+        self.doubts.push(match elected {
+Some(elected) if best.ends_like(elected) => return Some(best.clone()),
+Some(elected) if best.end <= tier_end.max(elected.first.unwrap_or(0)) => return Some(elected.clone()),
+Some(elected) if !best.is_retained => Doubt::of_election(&best.path, &elected.path),
+_ => Doubt::separable(format!("{} is of a former replica, so an election may have discarded its records from offset {tier_end} on", best.path.display())),
+});
+        if unverified == Unverified::Skip { elected } else { Some(best) }.cloned()
+    }
+
+    /// Adds the records after the tier end.
+    pub(super) fn finish(&mut self, tier: TierId, unverified: Unverified) -> Outcome {
         let tier_end = self.content.end.max(self.manifest.tail.end.0);
         self.content.end = tier_end;
         if let Some(replica) = self.replicas.iter().find(|replica| replica.is_foreign_to(tier)) {
             return Err(foreign(replica, "has another tier"));
         }
-        let current = self
-            .replicas
-            .iter()
-            .filter(|it| (!it.is_retained || it.is_last_resort) && it.diverges_at.is_none());
-        let best = current
-            .max_by_key(|it| (!it.is_retained, it.latest_epoch(), it.end, !it.has_corrupt_end))
-            .cloned();
+        let best = self.choose(unverified);
         let end = best.as_ref().map_or(tier_end, |best| best.end.max(tier_end));
         for replica in &self.replicas {
             let path = replica.path.display();
@@ -197,7 +230,6 @@ impl<'a> Assembly<'a> {
         let path = best.path.display();
         if best.is_retained && end > tier_end {
             self.transactions.ended_before = end;
-            self.notes.push(format!("{path} is of a former replica, so an election may have discarded its records from offset {tier_end} on"));
         }
         if best.has_corrupt_end {
             self.damage.push(format!(
@@ -205,14 +237,18 @@ impl<'a> Assembly<'a> {
                 self.name
             ));
         }
-        self.replicas
-            .iter_mut()
-            .filter(|other| other.path != best.path)
-            .for_each(|other| other.follow(&best));
+        self.replicas.sort_by_key(|it| (it.path != best.path, -it.latest_epoch()));
+        for at in 1..self.replicas.len() {
+            let (better, others) = self.replicas.split_at_mut(at);
+            others[0].follow(better, unverified != Unverified::Skip);
+        }
         self.fill(end, None)?;
+        if !self.unverified.is_empty() {
+            self.doubts.push(Doubt::separable(format!("the offsets {} of other directories: the leader epochs of {path} do not show whether an election has discarded them", in_words(&self.unverified))));
+        }
         if !self.gaps.is_empty() {
             self.damage.push(format!(
-                "{}: neither the tier nor {path} has the offsets {} intact. Other directories count only where its leader epochs confirm them, so import those separately",
+                "{}: neither the tier nor {path} has the offsets {} intact, nor a directory with its leader epochs",
                 self.name,
                 in_words(&self.gaps)
             ));

@@ -4,7 +4,7 @@ use super::Replica;
 use crate::directory::name_of;
 use crate::error::{BackupError, Outcome, at};
 use crate::manifest::{Partition, Topic};
-use base::{EndOffset, TopicId};
+use base::{BrokerId, EndOffset, TopicId};
 use broker::StoppedMetadata;
 use cluster::Image;
 use cluster::config::{Overrides, ResourceKind};
@@ -45,6 +45,8 @@ pub(super) struct Bounds {
     pub(super) committed: Option<i64>,
     /// Kafka's cleaner may have left gaps between the segments before it.
     pub(super) cleaned: i64,
+    /// The partition's leader epoch according to the replica's node, if the replica could lead in it.
+    pub(super) in_sync_epoch: Option<i32>,
 }
 
 impl DataDir {
@@ -95,6 +97,7 @@ impl DataDir {
                 start: durable.start,
                 is_start_exact: durable.end > 0,
                 flushed: durable.end,
+                in_sync_epoch: self.in_sync_epoch(BrokerId(own.identity().node_id), replica),
                 ..Bounds::default()
             };
         }
@@ -106,7 +109,22 @@ impl DataDir {
         };
         let [start, flushed, cleaned] =
             [&self.starts, &self.flushed, &self.cleaned].map(|all| offset(all).unwrap_or(0));
-        Bounds { start, is_start_exact: false, flushed, committed: offset(&self.committed), cleaned }
+        Bounds {
+            start,
+            is_start_exact: false,
+            flushed,
+            committed: offset(&self.committed),
+            cleaned,
+            in_sync_epoch: None,
+        }
+    }
+
+    fn in_sync_epoch(&self, node: BrokerId, replica: &Replica) -> Option<i32> {
+        let state =
+            self.image.as_ref()?.topic_by_id(replica.topic_id?)?.partition(replica.name.partition())?;
+        let is_current = replica.name.to_string() == name_of(&replica.path);
+        (is_current && (state.isr.contains(&node) || state.elr.contains(&node)))
+            .then_some(state.leader_epoch.0)
     }
 
     /// A topic as the metadata has it, with empty partitions. The defaults in the node's config file are unknown.
@@ -133,10 +151,10 @@ impl DataDir {
     }
 
     /// The tiers of a replica's topic, with the log start offset that each has for it.
-    pub(super) fn tiers(&self, replica: &Replica) -> Vec<(TierId, EndOffset)> {
+    pub(super) fn tiers(&self, replica: &Replica) -> Vec<(TierId, Option<EndOffset>)> {
         let Some((image, topic)) = self.image.as_ref().zip(replica.topic_id) else { return Vec::new() };
         let start = |id| image.tiers.point(id, replica.name.partition()).map(|point| point.start);
-        image.tiers.of(topic).map(|tier| (tier.id, start(tier.id).unwrap_or_default())).collect()
+        image.tiers.of(topic).map(|tier| (tier.id, start(tier.id))).collect()
     }
 
     pub(super) fn next_producer_id(&self) -> i64 {

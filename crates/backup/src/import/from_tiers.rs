@@ -1,6 +1,5 @@
 //! Makes the source of an import from what a store has of tiered topics, and from directories that complete it.
 
-use super::inventory::Salvage;
 use super::replica_files::ReplicaFiles;
 use super::tiers::{TieredPartition, Tiers};
 use super::{Import, Source};
@@ -26,14 +25,15 @@ impl Source {
         for replica in topics.values().flatten() {
             // Sorted, so the latest log start offset wins.
             let known: BTreeSet<_> = source.dirs.values().flat_map(|dir| dir.tiers(replica)).collect();
-            let (path, flushed) = (replica.path.clone(), source.bounds(replica)?.flushed);
-            let mut files =
-                ReplicaFiles::new(path, replica.is_retained, flushed, known.into_iter().collect())?;
-            files.is_last_resort = how.accepts_gaps;
+            let (path, bounds) = (replica.path.clone(), source.bounds(replica)?);
+            let files = ReplicaFiles::new(path, replica.is_retained, &bounds, known.into_iter().collect())?;
             let partitions = tiers.replicas.entry(replica.name.topic().to_owned()).or_default();
             partitions.entry(replica.name.partition().0).or_default().push(files);
         }
-        tiers.salvage = if how.accepts_gaps { Salvage::All } else { Salvage::Confirmed };
+        tiers.unverified = Some(how.unverified);
+        if let Some(originals) = &how.originals {
+            tiers.follow(originals)?;
+        }
         let report = tiers.read(&how.selection, progress).await?;
         let notes: Vec<_> = report.partitions.iter().flat_map(|partition| partition.notes.clone()).collect();
         if !report.damage.is_empty() && !how.accepts_gaps {
@@ -45,6 +45,7 @@ impl Source {
         source.notes.extend(report.damage.iter().map(|text| format!("left out: {text}")).chain(notes));
         for partition in &report.partitions {
             topics.entry(partition.topic.clone()).or_default();
+            source.doubts.extend(partition.doubts.iter().cloned());
         }
         if topics.is_empty() {
             return Err(BackupError::NotFound("the store has no topic that can be imported".to_owned()));

@@ -2,13 +2,15 @@
 //! committed records are ever uploaded, and each object describes itself.
 
 use super::objects::{Item, Objects};
+use super::replica_files::ReplicaFiles;
+use super::unverified::{Doubt, Unverified};
 use crate::error::Outcome;
 use base::{EndOffset, LeaderEpoch};
 use cluster::tier::ObjectName;
 use seglog::{EpochCache, EpochStart};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use tier::{Answer, Entry, Manifest, Task, parse_object_path};
+use tier::{Answer, Entry, Manifest, Task};
 use wire::record::parse_batches;
 
 /// An intact object that the manifest does not list.
@@ -17,15 +19,8 @@ struct Unlisted {
     epochs: EpochCache,
     /// It has fewer records than offsets, as after a compaction.
     is_sparse: bool,
-}
-
-/// Which unlisted objects are read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Salvage {
-    Nothing,
-    /// Those after a manifest only if a current replica shows whether an election has discarded them.
-    Confirmed,
-    All,
+    /// The manifest or a replica shows that no election has discarded its records.
+    is_verified: bool,
 }
 
 #[derive(Default)]
@@ -35,21 +30,46 @@ pub(super) struct Inventory {
     /// The number of data objects that are newer than the manifest.
     pub(super) later: usize,
     pub(super) damage: Vec<String>,
+    pub(super) doubts: Vec<Doubt>,
     pub(super) notes: Vec<String>,
-    /// By name, and by first offset once the discarded ones are removed.
+    /// By name, and by end offset once the discarded ones are removed.
     unlisted: Vec<Unlisted>,
     /// The first offset of each leader epoch in them.
     epochs: BTreeMap<LeaderEpoch, EndOffset>,
 }
 
+impl Unlisted {
+    fn add_epochs_to(&self, all: &mut BTreeMap<LeaderEpoch, EndOffset>) {
+        for &EpochStart { epoch, start } in self.epochs.starts() {
+            all.entry(epoch).and_modify(|known| *known = start.min(*known)).or_insert(start);
+        }
+    }
+}
+
+/// Where each epoch of a log ends.
+fn epoch_ends(epochs: &EpochCache, end: EndOffset) -> impl Iterator<Item = (LeaderEpoch, EndOffset)> {
+    let starts = epochs.starts().iter();
+    starts.clone().map(|it| it.epoch).zip(starts.skip(1).map(|it| it.start).chain([end]))
+}
+
+/// The doubt about the unverified ones among these objects.
+fn doubt_about<'a>(objects: impl Iterator<Item = &'a Unlisted>) -> Option<Doubt> {
+    let offsets = objects.filter(|it| !it.is_verified).map(|it| (it.entry.first, it.entry.end));
+    let (first, end) = offsets.reduce(|all, one| (all.0.min(one.0), all.1.max(one.1)))?;
+    Some(Doubt::separable(format!(
+        "objects with the offsets {first} to {}: no manifest lists them, and no replica's directory shows whether an election has discarded them",
+        end.0 - 1
+    )))
+}
+
 impl Inventory {
-    /// The manifest is extended by the salvaged objects after its end.
-    /// One without a name stands for a lost one, and ends where the directories begin. `local` has their latest leader epochs.
+    /// An import, which has `unverified`, extends the manifest by the objects after it. A manifest without a name stands for
+    /// a lost one, and ends where the partition is known to begin. `local` is the most current replica.
     pub(super) async fn take(
         objects: &Objects<'_>,
         manifest: &mut Manifest,
-        salvage: Salvage,
-        local: &EpochCache,
+        unverified: Option<Unverified>,
+        local: Option<&ReplicaFiles>,
     ) -> Outcome<Self> {
         let (mut entries, mut lost_pages) = (manifest.entries.clone(), Vec::new());
         for page in manifest.pages.iter().filter(|page| page.end > manifest.start) {
@@ -59,37 +79,71 @@ impl Inventory {
                 Err(failure) => lost_pages.push((page.first..page.end, format!("in {objects}, {failure}"))),
             }
         }
-        let mut names = data_objects(objects).await?;
-        entries.iter().for_each(|entry| _ = names.remove(&entry.name));
-        let is_later = |name: &ObjectName| manifest.name.is_none_or(|own| own.name < *name);
+        entries.retain(|entry| entry.end > manifest.start);
+        let (mut names, mark) = (objects.data_objects().await?, manifest.name.map(|own| own.name));
+        let missing = entries.iter().filter(|entry| !names.remove(&entry.name)).count();
+        let is_later = |name: &ObjectName| mark < Some(*name);
         let mut inventory =
             Self { later: names.iter().filter(|name| is_later(name)).count(), ..Self::default() };
-        if salvage == Salvage::Confirmed
-            && manifest.name.is_some()
-            && local.latest().is_none()
-            && inventory.later > 0
+        if let Some(newest) = names.last().filter(|name| mark.is_some() && is_later(name))
+            && local.is_none()
+            && unverified.unwrap_or_default() == Unverified::Refuse
+            && objects.are_being_uploaded(*newest).await?
         {
             names.retain(|name| !is_later(name));
-            inventory.notes.push(format!("{} objects after the tier end, offset {}, are left out: no manifest has them, and an election may have discarded their records. --accept-gaps takes them", inventory.later, manifest.tail.end));
         }
         for name in names
             .into_iter()
-            .filter(|name| salvage != Salvage::Nothing && (is_later(name) || !lost_pages.is_empty()))
+            .filter(|name| is_later(name) || (unverified.is_some() && !lost_pages.is_empty()))
         {
             inventory.describe(objects, name).await?;
         }
-        inventory.remove_discarded(local);
+        inventory.remove_discarded(&local.map(|it| it.epochs.clone()).unwrap_or_default());
+        inventory.verify(manifest, None);
+        // An interrupted compaction has written no record that the manifest lacks.
+        let has_news = inventory.unlisted.iter().any(|it| is_later(&it.entry.name) && !it.is_verified);
+        inventory.unlisted.retain(|it| match is_later(&it.entry.name) {
+            true => unverified.is_some() && (has_news || missing > 0 || !lost_pages.is_empty()),
+            false => it.is_verified,
+        });
+        inventory.damage.extend((has_news && unverified.is_none()).then(|| {
+            format!("{} objects are newer than its manifest, and no upload is under way. A later manifest is lost, or an upload was interrupted; a running cluster repairs both, or `ottla doctor` says why not", inventory.later)
+        }));
+        inventory.verify(manifest, local);
+        if unverified == Some(Unverified::Skip) {
+            inventory.doubts.extend(doubt_about(inventory.unlisted.iter()));
+            inventory.unlisted.retain(|it| it.is_verified);
+        }
         inventory.items.extend(entries.into_iter().map(Item::Object));
         for (offsets, loss) in lost_pages {
-            inventory.cover(offsets.start.max(manifest.start)..offsets.end, manifest.start, &loss);
+            inventory.cover(offsets.start.max(manifest.start)..offsets.end, &[], manifest.start, &loss);
         }
-        // Earlier ones after the tier end are those that a failback has cut off.
-        inventory.unlisted.retain(|it| is_later(&it.entry.name));
+        inventory.unlisted.retain(|it| is_later(&it.entry.name) && it.entry.end > manifest.start);
+        inventory.epochs = BTreeMap::new();
+        inventory.unlisted.iter().for_each(|object| object.add_epochs_to(&mut inventory.epochs));
         inventory.apply_failback(manifest);
         inventory.extend(manifest);
-        inventory.items.retain(|item| item.end() > manifest.start.0);
         inventory.items.sort_by_key(Item::end);
         Ok(inventory)
+    }
+
+    /// Two logs that have an offset in the same leader epoch are equal up to it. So an object is verified by the manifest, a
+    /// replica or a verified object that has its last epoch up to its end, and by a verified object that continues it.
+    fn verify(&mut self, manifest: &Manifest, local: Option<&ReplicaFiles>) {
+        let mut ends: BTreeSet<_> = epoch_ends(&manifest.tail.epoch_cache(), manifest.tail.end).collect();
+        if let Some(local) = local {
+            let end = if local.elected_epoch() > local.latest_epoch() { local.end } else { i64::MAX };
+            ends.extend(epoch_ends(&local.epochs, EndOffset(end)));
+        }
+        let mut continued = BTreeSet::new();
+        for Unlisted { entry, epochs, is_verified, .. } in self.unlisted.iter_mut().rev() {
+            let reaches_end = |epoch| ends.range((epoch, entry.end)..).next().is_some_and(|it| it.0 == epoch);
+            *is_verified = epochs.latest().is_some_and(reaches_end) || continued.contains(&entry.end);
+            if *is_verified {
+                ends.extend(epoch_ends(epochs, entry.end));
+                continued.insert(entry.first);
+            }
+        }
     }
 
     async fn describe(&mut self, objects: &Objects<'_>, name: ObjectName) -> Outcome {
@@ -108,7 +162,12 @@ impl Inventory {
             epochs.assign(LeaderEpoch(header.partition_leader_epoch), EndOffset(header.base_offset));
             records += i64::from(header.record_count);
         }
-        self.unlisted.push(Unlisted { entry, epochs, is_sparse: records < entry.end.0 - entry.first.0 });
+        self.unlisted.push(Unlisted {
+            entry,
+            epochs,
+            is_sparse: records < entry.end.0 - entry.first.0,
+            is_verified: false,
+        });
         Ok(())
     }
 
@@ -129,9 +188,7 @@ impl Inventory {
             {
                 continue;
             }
-            for &EpochStart { epoch, start } in object.epochs.starts() {
-                self.epochs.entry(epoch).and_modify(|known| *known = start.min(*known)).or_insert(start);
-            }
+            object.add_epochs_to(&mut self.epochs);
             self.unlisted.push(object);
         }
         if let count @ 1.. = count - self.unlisted.len() {
@@ -139,7 +196,7 @@ impl Inventory {
                 "{count} unlisted objects are left out, because a later leader epoch has their offsets"
             ));
         }
-        self.unlisted.sort_by_key(|it| it.entry.first);
+        self.unlisted.sort_by_key(|it| it.entry.end);
     }
 
     /// The same for the listed ones. The manifest is then from before a failback.
@@ -154,63 +211,44 @@ impl Inventory {
         ));
     }
 
-    /// Where unlisted objects overlap, the newest wins: it may be the result of a compaction.
-    fn cover(&mut self, Range { start: mut next, end }: Range<EndOffset>, log_start: EndOffset, loss: &str) {
-        let mut waiting = self.unlisted.iter().filter(|it| it.entry.end <= end).peekable();
-        let (mut begun, mut count, mut may_be_compacted) = (BTreeMap::new(), 0, false);
-        while next < end {
-            while let Some(object) = waiting.next_if(|it| it.entry.first <= next) {
-                begun.insert(object.entry.name, object);
+    /// Adds the items for these offsets from the unlisted objects, and from the `listed` ones that they have not replaced.
+    fn cover(&mut self, offsets: Range<EndOffset>, listed: &[Entry], log_start: EndOffset, loss: &str) {
+        let unlisted: BTreeMap<_, _> = self.unlisted.iter().map(|it| (it.entry.name, it)).collect();
+        let all = unlisted.values().map(|it| it.entry).chain(listed.iter().copied());
+        let (mut taken, mut compacted_from) = (Vec::new(), None);
+        for (Range { start, end }, entry) in tier::cover(all, offsets) {
+            self.items.push(entry.map_or_else(|| Item::Lost(start.0..end.0, loss.to_owned()), Item::Object));
+            let Some(&object) = entry.and_then(|entry| unlisted.get(&entry.name)) else { continue };
+            if start > log_start && (object.is_sparse || object.entry.first < start) {
+                compacted_from = Some(start);
             }
-            begun.retain(|_, it| it.entry.end > next);
-            let item = if let Some((_, Unlisted { entry, is_sparse, .. })) = begun.pop_last() {
-                may_be_compacted |= *is_sparse || (entry.first < next && next > log_start);
-                count += 1;
-                Item::Object(*entry)
-            } else {
-                Item::Lost(next.0..waiting.peek().map_or(end, |it| it.entry.first).0, loss.to_owned())
-            };
-            next = EndOffset(item.end());
-            self.items.push(item);
+            taken.push(object);
         }
-        self.notes
-            .extend((count > 0).then(|| format!("{loss}, so {count} objects are taken from a listing")));
-        // Nothing shows which earlier objects a compaction has replaced.
-        self.damage.extend(may_be_compacted.then(|| {
-            format!("{loss}. If the topic is compacted, their tombstones may be gone while earlier objects or directories have the old values, so deleted keys may come back")
+        if let count @ 1.. = taken.len() {
+            self.notes.push(format!("{loss}, so {count} objects are taken from a listing"));
+        }
+        self.doubts.extend(doubt_about(taken.into_iter()));
+        self.doubts.extend(compacted_from.map(|offset| {
+            Doubt::inseparable(format!("the records before offset {offset}: compaction may have removed later tombstones, and only a manifest shows whether it has also replaced these, so deleted keys may come back"))
         }));
     }
 
     fn extend(&mut self, manifest: &mut Manifest) {
-        let ends = self.unlisted.iter().map(|it| it.entry.end);
-        let Some((first, end)) = self.unlisted.first().map(|it| it.entry.first).zip(ends.max()) else {
-            return;
-        };
-        let from = match manifest.name {
-            Some(_) => manifest.tail.end.max(manifest.start),
-            None => {
-                manifest.start = manifest.start.max(first.min(manifest.tail.end));
-                manifest.start
-            }
-        };
-        self.cover(
-            from..end,
-            manifest.start,
-            &format!("no manifest has the offsets {from} to {}", end.0 - 1),
-        );
+        let first = self.unlisted.iter().map(|it| it.entry.first).min();
+        let Some((first, last)) = first.zip(self.unlisted.last()) else { return };
+        if manifest.name.is_none() {
+            manifest.start = manifest.start.max(first.min(manifest.tail.end));
+            manifest.tail.end = manifest.start;
+        }
+        let end = last.entry.end.max(manifest.tail.end);
+        let overlapped = self.items.extract_if(.., |item| item.end() > first.0);
+        let listed: Vec<_> = overlapped.filter_map(|item| item.entry().copied()).collect();
+        let from = self.items.iter().map(|item| EndOffset(item.end())).fold(manifest.start, Ord::max);
+        let loss = format!("no current manifest has the offsets {from} to {}", end.0 - 1);
+        self.cover(from..end, &listed, manifest.start, &loss);
         let latest = manifest.tail.epochs.last().map(|(epoch, _)| *epoch);
-        manifest
-            .tail
-            .epochs
-            .extend(std::mem::take(&mut self.epochs).into_iter().filter(|(epoch, _)| Some(*epoch) > latest));
-        manifest.tail.end = end.max(from);
+        let later = std::mem::take(&mut self.epochs).into_iter().filter(|(epoch, _)| Some(*epoch) > latest);
+        manifest.tail.epochs.extend(later);
+        manifest.tail.end = end;
     }
-}
-
-async fn data_objects(objects: &Objects<'_>) -> Outcome<BTreeSet<ObjectName>> {
-    let Ok(Answer::Listing(all)) = objects.ask(Task::ListPartition).await? else {
-        return Ok(BTreeSet::new());
-    };
-    let name = |path: &String| parse_object_path(path).filter(|name| objects.place.data(*name) == *path);
-    Ok(all.keys().filter_map(name).collect())
 }

@@ -9,8 +9,10 @@ mod inventory;
 mod log;
 pub(crate) mod markers;
 mod objects;
+pub(crate) mod originals;
 mod replica_files;
 pub(crate) mod tiers;
+pub(crate) mod unverified;
 
 use crate::directory::{entries, name_of};
 use crate::error::{BackupError, Outcome, at};
@@ -28,6 +30,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use tiers::TieredPartition;
+use unverified::{Doubt, Unverified};
 
 /// The most partitions of a topic that may have no directory.
 const MISSING_MAX: usize = 10_000;
@@ -47,6 +50,10 @@ pub struct Import {
     pub accepts_gaps: bool,
     /// What to do with deleted segments.
     pub deleted: DeletedSegments,
+    /// What to do with records that may have been discarded or deleted.
+    pub unverified: Unverified,
+    /// The topics as the cluster of their tier has them now.
+    pub originals: Option<Manifest>,
     /// About the transactions whose markers are missing.
     pub decisions: Vec<Decision>,
     /// The topic gets another name, so no mirror link continues it.
@@ -74,6 +81,7 @@ pub struct Source {
     pub notes: Vec<String>,
     dirs: BTreeMap<PathBuf, DataDir>,
     markers: Markers,
+    doubts: Vec<Doubt>,
     has_store: bool,
 }
 
@@ -84,6 +92,21 @@ struct Replica {
     topic_id: Option<TopicId>,
     /// It is a former replica of a tiered partition.
     is_retained: bool,
+}
+
+/// What one has.
+struct Scanned<'a> {
+    path: &'a Path,
+    in_sync_epoch: Option<i32>,
+    content: Partition,
+    transactions: Transactions,
+}
+
+impl Scanned<'_> {
+    /// The leader epoch of its last batch, and its end.
+    fn last(&self) -> (Option<i32>, i64) {
+        (self.content.segments.last().map(|last| last.last_batch.1), self.content.end)
+    }
 }
 
 impl Source {
@@ -111,8 +134,8 @@ impl Source {
     }
 
     fn new(how: &Import) -> Self {
-        let (manifest, notes, dirs) = Default::default();
-        Self { manifest, notes, dirs, markers: Markers::new(&how.decisions), has_store: false }
+        let (manifest, notes, dirs, doubts) = Default::default();
+        Self { manifest, notes, dirs, doubts, markers: Markers::new(&how.decisions), has_store: false }
     }
 
     fn find_topics(&mut self, how: &Import) -> Outcome<Topics> {
@@ -156,6 +179,7 @@ impl Source {
             self.manifest.topics.push(topic);
         }
         self.manifest.next_producer_id = self.dirs.values().map(DataDir::next_producer_id).fold(0, i64::max);
+        self.notes.extend(how.unverified.decide(&self.doubts)?);
         self.notes.extend(std::mem::take(&mut self.markers).finish()?);
         Ok(())
     }
@@ -248,13 +272,19 @@ impl Source {
         }
         let described = from_tiers::described(tiered)?;
         let id = described.as_ref().map(|topic| topic.id.clone()).or(ids.first().map(|id| id.0.to_string()));
-        let known =
-            ids.first().and_then(|id| self.dirs.values().find_map(|dir| dir.topic(*id))).or(described);
+        let original = how.originals.iter().flat_map(|all| &all.topics).find(|topic| topic.name == name);
+        let stored = ids.first().and_then(|id| self.dirs.values().find_map(|dir| dir.topic(*id)));
+        let known = original.cloned().or(stored).or(described);
         let mut found: BTreeMap<_, _> =
             tiered.iter().map(|it| (it.index, (it.content.clone(), it.transactions.clone()))).collect();
         let others: Vec<_> =
             replicas.iter().filter(|it| !found.contains_key(&it.name.partition().0)).collect();
         found.extend(self.scan_replicas(&others, how, progress)?);
+        for (index, now) in (0..).zip(original.iter().flat_map(|topic| &topic.partitions)) {
+            if now.start == now.end || found.contains_key(&index) {
+                originals::trim(&mut found.entry(index).or_default().0, now.start);
+            }
+        }
         let is_mirror =
             !how.renames && known.as_ref().is_some_and(|it| Mirroring::of(&it.explicit) == Mirroring::Copies);
         let mut partitions = BTreeMap::new();
@@ -293,28 +323,36 @@ impl Source {
         how: &Import,
         progress: &dyn Fn(Progress),
     ) -> Outcome<BTreeMap<i32, (Partition, Transactions)>> {
-        let mut partitions: BTreeMap<i32, (Partition, Transactions)> = BTreeMap::new();
+        let mut scanned: BTreeMap<i32, Vec<Scanned<'_>>> = BTreeMap::new();
         for replica in replicas {
             if replica.is_retained {
-                self.notes.push(replica.without_tier(replicas, how)?);
+                self.doubts.push(replica.without_tier(replicas)?);
             }
-            let (found, mut transactions) =
-                log::scan(&replica.path, self.bounds(replica)?, how, &mut self.notes, progress)?;
-            transactions.ended_before = if replica.is_retained { found.end } else { 0 };
-            // As in an election, the replica with the latest leader epoch wins, and then the longest one.
-            let rank = |partition: &Partition| {
-                (
-                    partition.segments.last().map(|last| last.last_batch.1),
-                    partition.end,
-                    (how.deleted == DeletedSegments::Include).then_some(-partition.start),
-                )
-            };
-            let best = partitions.entry(replica.name.partition().0).or_default();
-            if rank(&found) >= rank(&best.0) {
-                *best = (found, transactions);
-            }
+            let (path, bounds) = (&replica.path, self.bounds(replica)?);
+            let in_sync_epoch = bounds.in_sync_epoch;
+            let (content, mut transactions) = log::scan(path, bounds, how, &mut self.notes, progress)?;
+            transactions.ended_before = if replica.is_retained { content.end } else { 0 };
+            scanned.entry(replica.name.partition().0).or_default().push(Scanned {
+                path,
+                in_sync_epoch,
+                content,
+                transactions,
+            });
         }
-        Ok(partitions)
+        let best = |(index, all): (i32, Vec<Scanned<'_>>)| {
+            // As in an election, the replica with the latest leader epoch wins, and then the longest one.
+            let rank = |it: &&Scanned<'_>| {
+                (it.last(), (how.deleted == DeletedSegments::Include).then_some(-it.content.start))
+            };
+            let mut best = all.iter().max_by_key(rank)?;
+            let elected = all.iter().max_by_key(|it| (it.in_sync_epoch.max(it.last().0), rank(it)))?;
+            if elected.last() != best.last() && elected.content.start < best.content.end {
+                self.doubts.push(Doubt::of_election(best.path, elected.path));
+                best = if how.unverified == Unverified::Skip { elected } else { best };
+            }
+            Some((index, (best.content.clone(), best.transactions.clone())))
+        };
+        Ok(scanned.into_iter().filter_map(best).collect())
     }
 
     /// Adds empty partitions for those of a topic that no directory has.
@@ -381,20 +419,18 @@ impl Replica {
         }
     }
 
-    /// The note for a retained directory that no manifest vouches for.
-    fn without_tier(&self, all: &[&Self], how: &Import) -> Outcome<String> {
+    /// The doubt about a retained directory that no manifest vouches for.
+    fn without_tier(&self, all: &[&Self]) -> Outcome<Doubt> {
         let text = format!(
-            "{} is of a former replica, and only the manifest of its tier shows whether an unclean election has discarded some of its records",
+            "{} is of a former replica, and only the manifest of its tier shows whether an unclean election has discarded some of its records. Give the URL of its store too, unless the manifest is lost",
             self.path.display()
         );
-        let remedy = match all.iter().any(|other| other.name == self.name && other.path != self.path) {
-            false if how.accepts_gaps => return Ok(text),
-            false => "add --accept-gaps",
-            true => "import each directory of the partition as a topic of its own",
-        };
-        Err(BackupError::Refused(format!(
-            "{text}. Give the URL of its store too. If the manifest is lost, {remedy}"
-        )))
+        if all.iter().any(|other| other.name == self.name && other.path != self.path) {
+            return Err(BackupError::Refused(format!(
+                "{text}. In that case, import each directory of the partition as a topic of its own"
+            )));
+        }
+        Ok(Doubt::inseparable(text))
     }
 }
 

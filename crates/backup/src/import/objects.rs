@@ -5,17 +5,26 @@ use super::download::{ask, batches_of};
 use super::markers::Aborts;
 use crate::error::{BackupError, Outcome};
 use crate::manifest::Segment;
+use base::Timestamp;
+use cluster::tier::{ManifestName, ObjectName};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 use store::Store;
-use tier::{Answer, Entry, Failure, Place, Request, Task};
+use tier::{Answer, Entry, Failure, Place, Request, Task, parse_data_path, parse_manifest_path};
+
+/// A running upload writes its next object or its manifest within this time.
+const UPLOAD_PAUSE_MAX: Duration = Duration::from_secs(60);
+const POLL_EVERY: Duration = Duration::from_secs(1);
 
 /// The folder of a partition.
 pub(super) struct Objects<'a> {
     pub(super) store: &'a Store,
     pub(super) cluster: &'a Arc<str>,
     pub(super) place: Place,
+    pub(super) clock: fn() -> Timestamp,
 }
 
 /// What a partition has for a range of offsets.
@@ -52,6 +61,34 @@ impl Objects<'_> {
 
     pub(super) async fn ask(&self, task: Task) -> Outcome<Result<Answer, Failure>> {
         ask(self.store, &self.request(task)).await
+    }
+
+    pub(super) async fn newest_manifest(&self) -> Outcome<Option<ManifestName>> {
+        let Ok(Answer::Listing(all)) = self.ask(Task::ListManifests).await? else { return Ok(None) };
+        Ok(all.keys().filter_map(|path| parse_manifest_path(path)).max())
+    }
+
+    pub(super) async fn data_objects(&self) -> Outcome<BTreeSet<ObjectName>> {
+        let Ok(Answer::Listing(all)) = self.ask(Task::ListPartition).await? else {
+            return Ok(BTreeSet::new());
+        };
+        Ok(all.keys().filter_map(|path| parse_data_path(path)).collect())
+    }
+
+    /// Waits until a manifest or another object follows the newest object, or that is too old for a running upload.
+    pub(super) async fn are_being_uploaded(&self, newest: ObjectName) -> Outcome<bool> {
+        let modified =
+            self.store.modified_ms(&format!("{}/{}", self.cluster, self.place.data(newest))).await?;
+        let age = (self.clock)().since(Timestamp(modified.unwrap_or(0)));
+        let mut left = UPLOAD_PAUSE_MAX.saturating_sub(Duration::from_millis(age.as_millis()));
+        while self.newest_manifest().await?.is_none_or(|manifest| manifest.name < newest) {
+            if left.is_zero() {
+                return Ok(self.data_objects().await?.last() > Some(&newest));
+            }
+            tokio::time::sleep(POLL_EVERY).await;
+            left = left.saturating_sub(POLL_EVERY);
+        }
+        Ok(true)
     }
 
     fn segment(&self, entry: &Entry, task: Task) -> Segment {

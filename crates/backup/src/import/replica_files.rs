@@ -1,6 +1,7 @@
 //! Finds the batches of a replica's directory that are intact and belong to its tier's history. A leader epoch and an
 //! offset identify a batch, so the epochs in the manifest rule out what an unclean election has discarded.
 
+use super::data_dir::Bounds;
 use super::log;
 use crate::directory::entries;
 use crate::error::{Outcome, at};
@@ -25,6 +26,8 @@ struct Run {
     bytes: Range<u64>,
     /// Including those that compaction has removed.
     offsets: Range<i64>,
+    /// Nothing shows whether it is in the history of the replica that the import follows.
+    is_unverified: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -32,17 +35,18 @@ pub(super) struct ReplicaFiles {
     pub(super) path: PathBuf,
     /// Its replica has left the partition, so nothing shows that its records after the tier end were committed.
     pub(super) is_retained: bool,
-    /// Those records are taken nonetheless: with a lost or outdated manifest, they may be the last copy.
-    pub(super) is_last_resort: bool,
+    in_sync_epoch: Option<i32>,
     /// Where its log is known to have reached.
     pub(super) end: i64,
     last_epoch: i32,
-    /// Those of its checkpoint.
+    /// Those of its checkpoint, and the later ones of its batches.
     pub(super) epochs: EpochCache,
+    /// The checkpoint lacks some, as after a crash.
+    lacks_epochs: bool,
     /// The base offset of its first file.
     pub(super) first: Option<i64>,
     /// The tiers that it is known to belong to, with their log start offsets.
-    pub(super) tiers: BTreeMap<TierId, EndOffset>,
+    pub(super) tiers: BTreeMap<TierId, Option<EndOffset>>,
     /// The offset from which its batches are not those of the tier's history.
     pub(super) diverges_at: Option<i64>,
     /// Its last file ends with more than a torn batch, so `end` may be too low.
@@ -85,8 +89,8 @@ impl ReplicaFiles {
     pub(super) fn new(
         path: PathBuf,
         is_retained: bool,
-        flushed: i64,
-        mut tiers: BTreeMap<TierId, EndOffset>,
+        &Bounds { flushed, in_sync_epoch, .. }: &Bounds,
+        mut tiers: BTreeMap<TierId, Option<EndOffset>>,
     ) -> Outcome<Self> {
         let relied = std::fs::read_to_string(path.join(seglog::TIER_FILE)).ok();
         if let Some(id) = relied.and_then(|text| text.trim_start_matches('\u{feff}').trim().parse().ok()) {
@@ -94,7 +98,7 @@ impl ReplicaFiles {
         }
         let (first, epochs) =
             (entries(&path)?.iter().find_map(|file| log::base_offset(file)), log::epochs(&path));
-        Ok(Self { path, is_retained, first, end: flushed, tiers, epochs, ..Self::default() })
+        Ok(Self { path, is_retained, first, end: flushed, in_sync_epoch, tiers, epochs, ..Self::default() })
     }
 
     /// Whether it names other tiers only, and no batch has shown it to be of this one.
@@ -107,18 +111,39 @@ impl ReplicaFiles {
         self.last_epoch.max(self.epochs.latest().map_or(0, |epoch| epoch.0))
     }
 
-    /// Keeps only the batches that are in another replica's history.
-    pub(super) fn follow(&mut self, leader: &Self) {
-        // After a crash, the checkpoint may lack the last epochs.
-        let is_current = leader.epochs.latest() >= Some(LeaderEpoch(leader.last_epoch));
-        self.runs.retain_mut(|run| {
-            let end =
-                leader.epochs.end_of(run.epoch, EndOffset(leader.end)).filter(|it| it.epoch == run.epoch);
-            run.offsets.end = run.offsets.end.min(end.map_or(0, |it| it.end.0));
-            is_current
-                && !run.offsets.is_empty()
-                && leader.epochs.starts().iter().any(|it| it.epoch == run.epoch)
-        });
+    /// The same, with the epoch in which its node last knew it to be in sync.
+    pub(super) fn elected_epoch(&self) -> i32 {
+        self.latest_epoch().max(self.in_sync_epoch.unwrap_or(0))
+    }
+
+    pub(super) const fn ends_like(&self, other: &Self) -> bool {
+        self.end == other.end && (self.last_epoch == other.last_epoch || other.runs.is_empty())
+    }
+
+    /// Removes the batches that are not in the history of the first of `better`. Those of which its epochs say nothing are
+    /// unverified, and stay only on request, and unless one of `better` has their offsets in a later epoch.
+    pub(super) fn follow(&mut self, better: &[Self], keeps_unverified: bool) {
+        let Some(leader) = better.first() else { return };
+        let known = if leader.lacks_epochs { &[] } else { leader.epochs.starts() };
+        // Two logs that share a batch also share all before it.
+        let mut is_shared = false;
+        for run in self.runs.iter_mut().rev() {
+            run.is_unverified = !is_shared && known.first().is_none_or(|first| run.epoch < first.epoch);
+            let judges = if run.is_unverified { better } else { &better[..1] };
+            let later = judges.iter().flat_map(|it| it.epochs.starts()).filter(|it| it.epoch > run.epoch);
+            let is_kept = is_shared
+                || known.iter().any(|it| it.epoch == run.epoch)
+                || (run.is_unverified && keeps_unverified);
+            run.offsets.end =
+                later.map(|it| it.start.0).fold(if is_kept { run.offsets.end } else { 0 }, i64::min);
+            is_shared |= !run.is_unverified && !run.offsets.is_empty();
+        }
+        self.runs.retain(|run| !run.offsets.is_empty());
+    }
+
+    /// Whether its next batch from an offset on is unverified.
+    pub(super) fn is_unverified_at(&self, offset: i64) -> bool {
+        self.runs_after(offset).first().is_some_and(|run| run.is_unverified)
     }
 
     /// Reads all files.
@@ -130,6 +155,11 @@ impl ReplicaFiles {
         for (base, file) in all.iter().filter_map(|file| Some((log::base_offset(file)?, file))) {
             self.end = self.end.max(base);
             self.index_file(file, base, &history)?;
+        }
+        let latest = self.epochs.latest();
+        self.lacks_epochs = latest < Some(LeaderEpoch(self.last_epoch));
+        for run in self.runs.iter().filter(|run| self.lacks_epochs && Some(run.epoch) > latest) {
+            self.epochs.assign(run.epoch, EndOffset(run.offsets.start));
         }
         Ok(self)
     }
@@ -224,7 +254,7 @@ impl ReplicaFiles {
             {
                 (last.bytes.end, last.offsets.end) = (bytes.end, offsets.end);
             }
-            _ => self.runs.push(Run { file: file.to_owned(), epoch, bytes, offsets }),
+            _ => self.runs.push(Run { file: file.to_owned(), epoch, bytes, offsets, is_unverified: false }),
         }
     }
 

@@ -1,19 +1,20 @@
 //! Reads tiered topics from their store alone: the newest manifest of each partition, and the objects that it lists.
 
 use super::assembly::Assembly;
-use super::inventory::{Inventory, Salvage};
+use super::inventory::Inventory;
 use super::markers::Transactions;
 use super::objects::{Item, Objects};
 use super::replica_files::ReplicaFiles;
+use super::unverified::{Doubt, Unverified};
 use crate::error::{BackupError, Outcome};
-use crate::manifest::Partition;
+use crate::manifest::{Manifest, Partition};
 use crate::run::{Progress, Selection, blocking, each, listed};
-use base::{EndOffset, PartitionIndex};
+use base::{EndOffset, PartitionIndex, Timestamp};
 use cluster::tier::TierId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use store::Store;
-use tier::{Answer, Failure, Place, Task, parse_manifest_path, parse_tier_folder};
+use tier::{Answer, Failure, Place, Task, parse_tier_folder};
 
 /// How often a partition is read again if its cluster replaces the manifest meanwhile.
 const ATTEMPTS: usize = 3;
@@ -23,11 +24,15 @@ const ATTEMPTS: usize = 3;
 pub struct Tiers {
     store: Store,
     cluster: Arc<str>,
+    clock: fn() -> Timestamp,
     /// The tier that the URL names, if it names one.
     only: Option<TierId>,
     /// The directories of an import, by topic and partition.
     pub(super) replicas: BTreeMap<String, BTreeMap<i32, Vec<ReplicaFiles>>>,
-    pub(super) salvage: Salvage,
+    /// `None` unless it is read for an import.
+    pub(super) unverified: Option<Unverified>,
+    /// The log start offsets that its cluster has now, by topic and partition.
+    starts: BTreeMap<(String, i32), EndOffset>,
 }
 
 /// A partition as its newest manifest describes it.
@@ -56,6 +61,7 @@ pub struct TieredPartition {
     pub(super) transactions: Transactions,
     /// What is taken from directories, and what is not.
     pub(super) notes: Vec<String>,
+    pub(super) doubts: Vec<Doubt>,
 }
 
 impl TieredPartition {
@@ -90,8 +96,33 @@ impl TierReport {
 }
 
 impl Tiers {
-    fn new(store: Store, cluster: &str, only: Option<TierId>) -> Self {
-        Self { store, cluster: cluster.into(), only, replicas: BTreeMap::new(), salvage: Salvage::Nothing }
+    fn new(store: Store, cluster: &str, only: Option<TierId>, clock: fn() -> Timestamp) -> Self {
+        Self {
+            store,
+            cluster: cluster.into(),
+            clock,
+            only,
+            replicas: BTreeMap::new(),
+            unverified: None,
+            starts: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn follow(&mut self, originals: &Manifest) -> Outcome {
+        if tier::cluster_folder(&originals.cluster_id) != *self.cluster {
+            return Err(BackupError::Refused(format!(
+                "{self} belongs to another cluster than {}, so that has no original: leave --like-original out",
+                originals.cluster_id
+            )));
+        }
+        for topic in &originals.topics {
+            self.starts.extend(
+                (0..)
+                    .zip(&topic.partitions)
+                    .map(|(index, it)| ((topic.name.clone(), index), EndOffset(it.start))),
+            );
+        }
+        Ok(())
     }
 
     /// Whether a directory, or a folder in it, has the marker of a cluster.
@@ -105,7 +136,7 @@ impl Tiers {
     ///
     /// # Errors
     /// If the store fails, or has the folders of no cluster or of several.
-    pub async fn open(given: Store) -> Outcome<Self> {
+    pub async fn open(given: Store, clock: fn() -> Timestamp) -> Outcome<Self> {
         let has_tiers = async |store: &Store| {
             let folders = store.folders().await?;
             Outcome::Ok(
@@ -115,10 +146,10 @@ impl Tiers {
         };
         if let Some((parent, name)) = given.parent() {
             if has_tiers(&given).await? {
-                return Ok(Self::new(parent, &name, None));
+                return Ok(Self::new(parent, &name, None, clock));
             }
             if let Some((tier, (store, cluster))) = parse_tier_folder(&name).zip(parent.parent()) {
-                return Ok(Self::new(store, &cluster, Some(tier)));
+                return Ok(Self::new(store, &cluster, Some(tier), clock));
             }
         }
         let found = each(given.folders().await?, async |name| {
@@ -128,7 +159,7 @@ impl Tiers {
             [] => Err(BackupError::NotFound(format!(
                 "{given} has no tiered storage: give the brokers' ottla.remote.storage.url. For a backup, use `ottla backup`"
             ))),
-            [cluster] => Ok(Self::new(given, cluster, None)),
+            [cluster] => Ok(Self::new(given, cluster, None, clock)),
             several => Err(BackupError::Refused(format!(
                 "{given} has the tiered storage of several clusters. Add one of these folders to the URL: {}",
                 listed(several)
@@ -150,7 +181,7 @@ impl Tiers {
             if let Some(topic) = expected
                 .as_ref()
                 .and_then(|all| all.get(&place))
-                .filter(|_| lacks_manifest && self.salvage != Salvage::Nothing)
+                .filter(|_| lacks_manifest && self.unverified.is_some())
             {
                 self.salvage((place, topic), &mut report, progress).await?;
             }
@@ -257,16 +288,11 @@ impl Tiers {
     }
 
     const fn objects(&self, place: Place) -> Objects<'_> {
-        Objects { store: &self.store, cluster: &self.cluster, place }
+        Objects { store: &self.store, cluster: &self.cluster, place, clock: self.clock }
     }
 
     async fn ask(&self, place: Place, task: Task) -> Outcome<Result<Answer, Failure>> {
         self.objects(place).ask(task).await
-    }
-
-    async fn newest(&self, place: Place) -> Outcome<Option<cluster::tier::ManifestName>> {
-        let Ok(Answer::Listing(paths)) = self.ask(place, Task::ListManifests).await? else { return Ok(None) };
-        Ok(paths.keys().filter_map(|path| parse_manifest_path(path)).max())
     }
 
     /// A running cluster deletes what a later manifest no longer lists, which is not damage.
@@ -278,7 +304,7 @@ impl Tiers {
     ) -> Outcome<TierReport> {
         let (mut report, mut read) = (TierReport::default(), None);
         for _ in 0..ATTEMPTS {
-            let newest = self.newest(place).await?;
+            let newest = self.objects(place).newest_manifest().await?;
             if newest == read {
                 break;
             }
@@ -317,15 +343,42 @@ impl Tiers {
         topic.clone_into(&mut lost.description.topic);
         lost.description.settings.push((cluster::config::TIERING_KEY.to_owned(), "true".to_owned()));
         let TierReport { partitions, damage } = self.scan(place, Arc::new(lost), progress).await?;
-        let doubt = |one: &TieredPartition| {
+        let loss = |one: &TieredPartition| {
             let (index, Partition { start, end, .. }) = (one.index, &one.content);
             format!(
-                "{topic}-{index}: any records before offset {start} and from {end} on, and what only the manifest had: the topic's settings and number of partitions, and which records are deleted or discarded"
+                "{topic}-{index}: any records before offset {start} and from {end} on, and the manifest's copy of the topic's settings and number of partitions"
             )
         };
-        report.damage.extend(partitions.iter().map(doubt).chain(damage));
+        report.damage.extend(partitions.iter().map(loss).chain(damage));
         report.partitions = partitions;
         Ok(())
+    }
+
+    /// Also returns the manifest with what the objects, the directories and the cluster add to it.
+    async fn inventory(
+        &self,
+        place: Place,
+        mut history: tier::Manifest,
+        given: &[ReplicaFiles],
+    ) -> Outcome<(Inventory, tier::Manifest)> {
+        // Metadata may know of a later deletion than the store.
+        let of_cluster = self.starts.get(&(history.description.topic.clone(), place.partition.0)).copied();
+        let start = given.iter().filter_map(|it| *it.tiers.get(&place.tier)?).chain(of_cluster).max();
+        history.start = history.start.max(start.unwrap_or_default());
+        if history.name.is_none() {
+            let first = given.iter().filter_map(|it| it.first).min().unwrap_or(i64::MAX);
+            history.tail.end = start.unwrap_or(EndOffset(first));
+        }
+        let local = given.iter().filter(|it| !it.is_retained).max_by_key(|it| (it.elected_epoch(), it.end));
+        let mut inventory =
+            Inventory::take(&self.objects(place), &mut history, self.unverified, local).await?;
+        inventory.doubts.extend((history.name.is_none() && start.is_none()).then(|| {
+            Doubt::inseparable("its first records, which may be deleted. Without a manifest, only --like-original or a broker's data directory gives the log start offset".to_owned())
+        }));
+        if history.name.is_none() && inventory.items.is_empty() && self.unverified == Some(Unverified::Skip) {
+            inventory.damage.push("all objects, since none is verified".to_owned());
+        }
+        Ok((inventory, history))
     }
 
     async fn scan(
@@ -337,27 +390,14 @@ impl Tiers {
         let (topic, index) = (manifest.description.topic.clone(), place.partition.0);
         let given = self.replicas.get(&topic).and_then(|all| all.get(&index)).cloned().unwrap_or_default();
         let (objects, name) = (self.objects(place), format!("{topic}-{index}"));
-        let mut history = (*manifest).clone();
-        // The metadata of a data directory may know of a later deletion than the store.
-        history.start =
-            given.iter().filter_map(|it| it.tiers.get(&place.tier).copied()).fold(history.start, Ord::max);
-        if history.name.is_none() {
-            history.tail.end = EndOffset(given.iter().filter_map(|it| it.first).min().unwrap_or(i64::MAX));
-        }
-        let local = given
-            .iter()
-            .filter(|it| !it.is_retained)
-            .map(|it| it.epochs.clone())
-            .max_by_key(seglog::EpochCache::latest);
-        let inventory =
-            Inventory::take(&objects, &mut history, self.salvage, &local.unwrap_or_default()).await?;
+        let (inventory, history) = self.inventory(place, (*manifest).clone(), &given).await?;
         let named = |texts: &[String]| Vec::from_iter(texts.iter().map(|text| format!("{name}: {text}")));
         if history.name.is_none() && inventory.items.is_empty() {
             return Ok(TierReport { partitions: Vec::new(), damage: named(&inventory.damage) });
         }
         let entries: Vec<_> = inventory.items.iter().filter_map(Item::entry).collect();
         // Consumers need range requests. A loss of this object is reported below.
-        if let Some(first) = entries.first().filter(|_| self.salvage == Salvage::Nothing) {
+        if let Some(first) = entries.first().filter(|_| self.unverified.is_none()) {
             let _footer = objects.ask(Task::ReadFooter(**first)).await?;
         }
         let copy = history.clone();
@@ -368,8 +408,8 @@ impl Tiers {
             objects.read(item, &mut assembly).await?;
             progress(Progress::Bytes(item.entry().map_or(0, |entry| entry.bytes)));
         }
-        assembly.finish(place.tier)?;
-        let Assembly { content, transactions, damage, notes, .. } = assembly;
+        assembly.finish(place.tier, self.unverified.unwrap_or_default())?;
+        let Assembly { content, transactions, damage, notes, doubts, .. } = assembly;
         let (start, end) = (manifest.start.0, manifest.tail.end.0.max(manifest.start.0));
         let folder = place.folder();
         let partition = TieredPartition {
@@ -386,6 +426,7 @@ impl Tiers {
             content,
             transactions,
             notes,
+            doubts: inventory.doubts.iter().chain(&doubts).map(|doubt| doubt.of_partition(&name)).collect(),
         };
         Ok(TierReport { partitions: vec![partition], damage })
     }

@@ -9,6 +9,7 @@ use crate::decisions::Decisions;
 use crate::output::{Json, Output, note, show, table, time};
 use backup::{
     BackupError, DeletedSegments, Manifest, Part, Progress, Report, Selection, Source, TopicReport,
+    Unverified,
 };
 use base::Timestamp;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
@@ -128,6 +129,15 @@ pub(crate) struct Import {
     /// Leave those segments out.
     #[arg(long, conflicts_with = "include_deleted")]
     skip_deleted: bool,
+    /// Also import records that an election may have discarded, or that may have been deleted.
+    #[arg(long)]
+    include_unverified: bool,
+    /// Leave those records out.
+    #[arg(long, overrides_with = "include_unverified")]
+    skip_unverified: bool,
+    /// Take the settings, the number of partitions and the log start offsets from the tiered topic in this cluster.
+    #[arg(long, requires = "new_name")]
+    like_original: bool,
     #[command(flatten)]
     decisions: Decisions,
     #[command(flatten)]
@@ -297,7 +307,18 @@ impl Import {
         let (urls, paths): (Vec<_>, Vec<_>) =
             self.paths.into_iter().partition(|path| place::scheme(path).is_some());
         tiers::refuse_stores(&paths)?;
+        if self.like_original && urls.is_empty() {
+            return Err(Failure::usage("--like-original needs the URL of the topic's tier"));
+        }
+        let describe =
+            async { Ok(backup::describe_originals(self.target.connect.settings()?, &how.selection).await?) };
         let import = backup::Import {
+            originals: self.like_original.then(|| block_on(describe)).transpose()?,
+            unverified: match (self.include_unverified, self.skip_unverified) {
+                (true, _) => Unverified::Include,
+                (false, true) => Unverified::Skip,
+                (false, false) => Unverified::Refuse,
+            },
             paths,
             decisions: self.decisions.for_import()?,
             renames: how.new_name.is_some(),

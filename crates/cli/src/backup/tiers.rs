@@ -1,7 +1,7 @@
 //! `ottla storage verify URL`, and the source of `ottla storage import URL`.
 
-use super::Meter;
 use super::place::{bad_url, open, scheme};
+use super::{Meter, timestamp};
 use crate::connect::{Done, Failure};
 use crate::output::{Json, Output, show, table, time};
 use backup::{DeletedSegments, Selection, Source, TieredPartition, Tiers};
@@ -45,7 +45,7 @@ pub(super) async fn source(store: Store, how: &backup::Import, meter: &Meter) ->
         return Err(Failure::usage("--include-deleted and --skip-deleted are for directories"));
     }
     let (mut source, partitions) =
-        Source::read_with_tiers(Tiers::open(store).await?, how, &|step| meter.show(step)).await?;
+        Source::read_with_tiers(Tiers::open(store, timestamp).await?, how, &|step| meter.show(step)).await?;
     let end = |one: &TieredPartition| {
         let (name, written) = (format!("{}-{}", one.topic, one.index), time(one.written_ms));
         format!("{name} ends at offset {}, as of {written}. Later records are not in the store", one.end)
@@ -55,7 +55,7 @@ pub(super) async fn source(store: Store, how: &backup::Import, meter: &Meter) ->
 }
 
 pub(crate) async fn verify(store: Store, output: Output) -> Done {
-    let (tiers, meter) = (Tiers::open(store).await?, Meter::new());
+    let (tiers, meter) = (Tiers::open(store, timestamp).await?, Meter::new());
     let mut report = tiers.read(&Selection::default(), &|step| meter.show(step)).await?;
     report.damage.extend(tiers.damage_of_cluster().await?);
     drop(meter);
@@ -68,8 +68,6 @@ pub(crate) async fn verify(store: Store, output: Output) -> Done {
         let mut errors = damage.iter().map(|text| format!("error: {text}\n")).collect::<Vec<_>>();
         errors
             .extend((!absent.is_empty()).then(|| format!("note: not in the store: {}\n", absent.join(", "))));
-        errors.extend(partitions.iter().filter(|one| one.later_objects > 0).map(|one| {
-format!("note: {}-{} has {} objects that are newer than its manifest, and not checked. Unless an upload is under way or was interrupted, a later manifest is lost; an import with --accept-gaps takes them\n", one.topic, one.index, one.later_objects)}));
         format!("{}\n{}{summary}", table(&header, partitions.iter().map(row)), errors.concat())
     };
     let json = || {

@@ -18,4 +18,5 @@ mod with_deadlines {
     mod salvage;
     mod secure;
     mod tiers;
+    mod unverified;
 }

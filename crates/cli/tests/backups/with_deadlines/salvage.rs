@@ -7,7 +7,7 @@ const RETAINED: &str = "t-0.0123456789abcdef0123456789abcdef.0-retained";
 const FIRST: &str = "00000000000000000000.log";
 
 /// A node whose topic `t` uploads only on request.
-fn start<'a>(site: &'a Site, options: &str) -> Node<'a> {
+pub(super) fn start<'a>(site: &'a Site, options: &str) -> Node<'a> {
     let node = site.start_with("data", &[FAST]);
     node.ok(&format!(
         "topic create t -p 1 -c remote.storage.enable=true -c remote.log.copy.disable=true {options}"
@@ -16,21 +16,28 @@ fn start<'a>(site: &'a Site, options: &str) -> Node<'a> {
 }
 
 /// Returns the path of the new object.
-fn upload(site: &Site, node: &Node<'_>, end: i64) -> String {
+pub(super) fn upload(site: &Site, node: &Node<'_>, end: i64) -> String {
     node.ok("topic alter t -c remote.log.copy.disable=false");
     eventually(|| described(node), |tier| tier["end_offset"] == end);
     node.ok("topic alter t -c remote.log.copy.disable=true");
     objects(site).pop().unwrap()
 }
 
-fn objects(site: &Site) -> Vec<String> {
+pub(super) fn objects(site: &Site) -> Vec<String> {
     let files = only_partition(site).join("objects").read_dir().unwrap();
     let mut paths: Vec<_> = files.map(|file| file.unwrap().path().display().to_string()).collect();
     paths.sort();
     paths
 }
 
-fn import(site: &Site, name: &str, arguments: &str) -> String {
+/// So no command waits for their manifest.
+pub(super) fn age_objects(site: &Site) {
+    for path in objects(site) {
+        std::fs::File::open(path).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+    }
+}
+
+pub(super) fn import(site: &Site, name: &str, arguments: &str) -> String {
     format!("storage import file://{} {arguments} --topic t --as {name}", site.path("data/tier").display())
 }
 
@@ -99,21 +106,30 @@ fn objects_are_imported_without_their_manifest() {
 
     std::fs::remove_dir_all(&manifests).unwrap();
     new.says(&import(&site, "lost", ""), 1, "has objects but no manifest");
-    new.ok(&import(&site, "lost", "--accept-gaps"));
+    new.says(&import(&site, "lost", "--accept-gaps"), 1, "its first records, which may be deleted");
+    new.ok(&import(&site, "verified", "data --accept-gaps"));
+    new.continues("verified", &records[1..]);
+    new.ok(&import(&site, "lost", "--accept-gaps --include-unverified"));
     new.continues("lost", &records);
     site.copy("earlier", &manifests);
+    age_objects(&site);
     site.says(
         &format!("storage verify file://{}", site.path("data/tier").display()),
-        0,
+        4,
         "newer than its manifest",
     );
-    new.says(&import(&site, "listed", ""), 0, "offset 2, are left out");
+    new.says(&import(&site, "listed", "--accept-gaps"), 1, "objects with the offsets 2 to 5");
+    new.says(&import(&site, "listed", "--skip-unverified"), 0, "unverified, and left out");
     new.continues("listed", &records[..2]);
-    new.says(&import(&site, "stale", "--accept-gaps"), 0, "no manifest has the offsets 2 to 5");
+    new.says(
+        &import(&site, "stale", "--skip-unverified --include-unverified"),
+        0,
+        "no current manifest has the offsets 2 to 5",
+    );
     new.continues("stale", &records);
 
     std::fs::remove_file(last).unwrap();
-    let command = |name| import(&site, name, &format!("{RETAINED} --accept-gaps"));
+    let command = |name| import(&site, name, &format!("{RETAINED} --accept-gaps --include-unverified"));
     new.says(&command("outdated"), 0, "may have discarded its records from offset 2 on");
     std::fs::remove_dir_all(&manifests).unwrap();
     new.ok(&command("none"));
@@ -149,7 +165,7 @@ fn a_transaction_whose_marker_follows_a_retained_directory_keeps_its_outcome() {
         new.ok(&import(&site, "decided", &with(if commits { "--commit t-0@0" } else { "--abort all" })));
         new.continues("decided", &records);
         new.says(&format!("storage import {RETAINED}"), 1, "Give the URL of its store too");
-        new.says(&format!("storage import {}", with("")), 1, "t-0@0: of producer");
+        new.says(&format!("storage import {}", with("--include-unverified")), 1, "t-0@0: of producer");
     }
 }
 
@@ -230,7 +246,11 @@ fn a_directory_revives_no_key_that_the_tier_has_compacted_away() {
         objects(&site).into_iter().min_by_key(|path| std::fs::read(path).unwrap()[7]).unwrap(),
     )
     .unwrap();
-    new.says(&import(&site, "t", RETAINED), 1, "deleted keys may come back");
+    new.says(
+        &import(&site, "t", &format!("{RETAINED} --accept-gaps --skip-unverified")),
+        1,
+        "deleted keys may come back",
+    );
     new.ok(&import(&site, "t", "t-0 --config cleanup.policy=delete"));
     assert!(new.records("t") == records);
 }
@@ -272,6 +292,6 @@ fn a_later_leader_epoch_replaces_the_objects_of_a_discarded_branch() {
     std::fs::remove_dir_all(&manifests).unwrap();
     site.copy("outdated", &manifests);
     site.copy("orphan", &orphan);
-    new.says(&import(&site, "remote", "--accept-gaps"), 0, "its manifest is outdated");
+    new.says(&import(&site, "remote", "--include-unverified"), 0, "its manifest is outdated");
     new.continues("remote", &records);
 }

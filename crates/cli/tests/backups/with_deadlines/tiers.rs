@@ -17,7 +17,7 @@ pub(super) fn described(node: &Node<'_>) -> serde_json::Value {
 }
 
 /// Runs the command of a finding that saves a directory as the topic `NEW`.
-fn import_as_advised(site: &Site, node: &Node<'_>, said: &str) {
+pub(super) fn import_as_advised(site: &Site, node: &Node<'_>, said: &str) {
     let command = said.split('`').find(|part| part.ends_with("--as NEW")).unwrap();
     let (copy, import) = command.split_once("ottla storage").unwrap();
     let mut shell = std::process::Command::new("sh");

@@ -1,0 +1,63 @@
+//! Records that the sources of an import have, and that their topic may have discarded or deleted. Taking them and
+//! leaving them out can both be wrong, so the operator decides.
+
+use crate::error::{BackupError, Outcome};
+use std::path::Path;
+
+/// What an import does with them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Unverified {
+    /// It fails, and names them.
+    #[default]
+    Refuse,
+    /// It imports them.
+    Include,
+    /// It leaves them out, or fails if they cannot be told from the others.
+    Skip,
+}
+
+/// Such records, in words.
+#[derive(Clone, Debug)]
+pub(super) struct Doubt {
+    text: String,
+    is_separable: bool,
+}
+
+impl Doubt {
+    pub(super) const fn separable(text: String) -> Self {
+        Self { text, is_separable: true }
+    }
+
+    pub(super) const fn inseparable(text: String) -> Self {
+        Self { text, is_separable: false }
+    }
+
+    pub(super) fn of_election(loser: &Path, winner: &Path) -> Self {
+        Self::separable(format!(
+            "the last records of {}: {} lacks them and was in sync later, so an election has probably discarded them",
+            loser.display(),
+            winner.display()
+        ))
+    }
+
+    pub(super) fn of_partition(&self, name: &str) -> Self {
+        Self { text: format!("{name}: {}", self.text), ..*self }
+    }
+}
+
+impl Unverified {
+    /// The notes about the doubts, unless one is undecided.
+    pub(super) fn decide(self, doubts: &[Doubt]) -> Outcome<Vec<String>> {
+        let is_separable = doubts.iter().all(|doubt| doubt.is_separable);
+        let texts = doubts.iter().map(|doubt| doubt.text.as_str());
+        if doubts.is_empty() || self == Self::Include || (self == Self::Skip && is_separable) {
+            let verb = if self == Self::Include { "imported" } else { "left out" };
+            return Ok(texts.map(|text| format!("unverified, and {verb}: {text}")).collect());
+        }
+        Err(BackupError::Refused(format!(
+            "nothing was imported, because these records cannot be verified:\n  {}\nAdd --include-unverified to import them, as you should before you delete their source{}",
+            texts.collect::<Vec<_>>().join("\n  "),
+            if is_separable { ", or --skip-unverified to leave them out" } else { "" }
+        )))
+    }
+}

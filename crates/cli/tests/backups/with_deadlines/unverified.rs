@@ -1,0 +1,160 @@
+//! Imports of records that no current manifest verifies.
+
+use super::salvage::{age_objects, import, objects, start, upload};
+use super::tiers::{FAST, described, import_as_advised, only_partition};
+use crate::backups::node::{Site, eventually, finish};
+
+fn replace(site: &Site, from: &str, to: &str) {
+    std::fs::remove_dir_all(site.path(to)).unwrap();
+    site.copy(from, to);
+}
+
+fn await_catalog(site: &Site) {
+    let catalog = only_partition(site).parent().unwrap().with_file_name("catalog");
+    eventually(|| catalog.metadata().map_or(0, |it| it.len()), |bytes| *bytes > 32);
+}
+
+#[test]
+fn records_before_the_epochs_of_the_latest_directory_are_not_accepted_as_a_gap() {
+    let site = Site::new();
+    let (old, new) = (start(&site, ""), site.start("new"));
+    old.write("t", 0..1, "in the store");
+    upload(&site, &old, 1);
+    old.write("t", 1..3, "in the earlier directory");
+    old.stop();
+    site.copy("data", "earlier");
+    let old = site.start_with("data", &[FAST]);
+    upload(&site, &old, 3);
+    old.ok("topic alter t -c remote.log.copy.disable=false -c local.retention.ms=1");
+    eventually(|| described(&old), |tier| tier["local_start_offset"] == 3);
+    old.ok("topic alter t -c remote.log.copy.disable=true -c local.retention.ms=-2");
+    old.write("t", 3..4, "in the later one");
+    let records = old.records("t");
+    old.stop();
+    replace(&site, "earlier/tier", "data/tier");
+    new.says(&import(&site, "t", "earlier data --accept-gaps"), 1, "the offsets 1 to 2 of other directories");
+    new.says(&import(&site, "t", "earlier data --skip-unverified"), 1, "has the offsets 1 to 2 intact");
+    new.ok(&import(&site, "t", "earlier data --include-unverified"));
+    new.continues("t", &records);
+}
+
+#[test]
+fn an_election_counts_before_its_winner_has_written() {
+    let site = Site::new();
+    let (old, new) = (start(&site, ""), site.start("new"));
+    old.write("t", 0..1, "common");
+    upload(&site, &old, 1);
+    let common = old.records("t");
+    old.stop();
+    site.copy("data", "loser");
+    let loser = site.start_with("loser", &[FAST]);
+    loser.write("t", 1..3, "discarded");
+    let all = loser.records("t");
+    loser.stop();
+    site.copy("data/t-0/leader-epoch-checkpoint", "epochs");
+    for _election in 0..2 {
+        let winner = site.start_with("data", &[FAST]);
+        winner.records("t");
+        winner.stop();
+    }
+    // As after a crash, the checkpoint lacks the epochs without records.
+    site.copy("epochs", "data/t-0/leader-epoch-checkpoint");
+    for (name, command) in [
+        ("tier", import(&site, "tier", "loser data")),
+        ("plain", "storage import loser data --topic t --as plain".to_owned()),
+    ] {
+        new.says(&command, 1, "an election has probably discarded them");
+        new.ok(&format!("{command}-all --include-unverified"));
+        new.ok(&format!("{command} --skip-unverified"));
+        assert_eq!((&new.records(name), &new.records(&format!("{name}-all"))), (&common, &all));
+    }
+}
+
+#[test]
+fn objects_that_compaction_has_replaced_revive_no_key() {
+    let site = Site::new();
+    let (old, new) = (start(&site, "-c file.delete.delay.ms=0"), site.start("new"));
+    old.write("t", 0..1, "deleted");
+    upload(&site, &old, 1);
+    let folder = only_partition(&site).display().to_string();
+    site.copy(&folder, "earlier");
+    old.feed("produce t -K : -Z", "0:\n");
+    old.ok("topic alter t -c remote.log.copy.disable=false -c cleanup.policy=compact -c delete.retention.ms=0 -c min.cleanable.dirty.ratio=0");
+    let overwrite = || {
+        old.write("t", 1..2, "kept");
+        old.ok("consume t -e -f %k")
+    };
+    eventually(overwrite, |keys| !keys.contains('0'));
+    let records = eventually(|| old.records("t"), |records| records.len() == 1);
+    await_catalog(&site);
+    old.stop();
+    site.copy("earlier/.", &folder);
+    replace(&site, "earlier/manifests", &format!("{folder}/manifests"));
+    new.ok(&import(&site, "outdated", "--include-unverified"));
+    std::fs::remove_dir_all(format!("{folder}/manifests")).unwrap();
+    new.ok(&import(&site, "lost", "--accept-gaps --include-unverified"));
+    assert_eq!((&new.records("outdated"), &new.records("lost")), (&records, &records));
+}
+
+#[test]
+fn the_remedy_for_a_manifest_and_an_object_keeps_the_log_start_the_partitions_and_the_settings() {
+    let site = Site::new();
+    let node = start(&site, "-c max.message.bytes=777777");
+    node.write("t", 0..2, "partly deleted");
+    upload(&site, &node, 2);
+    node.write("t", 2..3, "lost");
+    let lost = upload(&site, &node, 3);
+    node.write("t", 3..4, "intact");
+    node.ok("topic alter t -c remote.log.copy.disable=false -c local.retention.ms=1");
+    eventually(|| described(&node), |tier| tier["local_start_offset"] == 4);
+    node.trim("t", 1);
+    node.ok("topic alter t --partitions 2");
+    let mut records = node.records("t");
+    await_catalog(&site);
+    node.stop();
+    std::fs::remove_file(lost).unwrap();
+    std::fs::remove_dir_all(only_partition(&site).join("manifests")).unwrap();
+    let node = site.start_with("data", &[FAST]);
+    let said = eventually(|| node.run("doctor", "").1, |said| said.contains("before offset 3 "));
+    import_as_advised(&site, &node, &said.replace("--like-original", "--like-original --include-unverified"));
+    records.remove(1);
+    assert_eq!(node.records("NEW"), records);
+    let new: serde_json::Value = serde_json::from_str(&node.ok("topic describe NEW --output json")).unwrap();
+    assert_eq!(new[0]["partitions"].as_array().unwrap().len(), 2);
+    node.says("config get --topic NEW", 0, "777777");
+    node.trim("t", 3);
+    eventually(|| node.run("doctor", ""), |(code, _)| *code == 0);
+    assert_eq!(node.records("t"), records[1..]);
+
+    let other = site.start("other");
+    other.ok("topic create t");
+    other.says(&import(&site, "NEW", "--like-original"), 1, "belongs to another cluster");
+}
+
+#[test]
+fn verify_waits_for_the_manifest_of_a_running_upload_and_checks_the_objects_without_one() {
+    let site = Site::new();
+    let node = start(&site, "");
+    node.write("t", 0..1, "first");
+    upload(&site, &node, 1);
+    let manifests = only_partition(&site).join("manifests").display().to_string();
+    site.copy(&manifests, "earlier");
+    node.write("t", 1..2, "second");
+    upload(&site, &node, 2);
+    await_catalog(&site);
+    node.stop();
+    site.copy(&manifests, "later");
+    replace(&site, "earlier", &manifests);
+    let verify = format!("storage verify file://{}", site.path("data/tier").display());
+    let running = site.command(&verify).spawn().unwrap();
+    site.start("meanwhile").stop();
+    for file in site.path("later").read_dir().unwrap().map(Result::unwrap) {
+        std::fs::rename(file.path(), site.path(&manifests).join(file.file_name())).unwrap();
+    }
+    assert_eq!(finish(running, "").0, 0);
+
+    replace(&site, "earlier", &manifests);
+    site.edit(&objects(&site)[1], |bytes| bytes[70] ^= 1);
+    age_objects(&site);
+    site.says(&verify, 4, "is corrupt, and no manifest has its offsets");
+}
