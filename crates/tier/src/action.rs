@@ -8,8 +8,9 @@ use crate::object::Object;
 use crate::request::Task;
 use base::{EndOffset, LeaderEpoch, ProducerEpoch, ProducerId};
 use cluster::tier::{ObjectName, TierAction};
+use seglog::producer::ProducerStates;
 use std::sync::Arc;
-use wire::record::EndTxn;
+use wire::record::{BatchHeader, EndTxn};
 
 /// The part of the machine that an answer belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,8 +23,8 @@ pub enum Asker {
     Writer,
     /// Reads pages for the writer.
     Pager,
-    /// Rebuilds a lost manifest.
-    Rebuilder,
+    /// Rebuilds a lost manifest, or this page of it.
+    Rebuilder(Option<ObjectName>),
     /// The write of this data object.
     Upload(ObjectName),
     /// Deletes objects.
@@ -58,6 +59,15 @@ pub struct Built {
     pub tail: Tail,
 }
 
+/// What the log of a leader adds to the rebuild of a manifest.
+#[derive(Debug, Default)]
+pub struct Inspection {
+    /// The batch with the requested offset.
+    pub batch: Option<BatchHeader>,
+    /// The producer state at the log end offset.
+    pub producers: ProducerStates,
+}
+
 /// A transaction that is open at the tier end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Outcome {
@@ -84,6 +94,8 @@ pub enum Action {
     Propose(TierAction),
     /// Read an object from the log, for [`Partition::built`](crate::Partition::built).
     Build(UploadPlan),
+    /// Look at the log, for [`Partition::inspected`](crate::Partition::inspected).
+    Inspect(EndOffset),
     /// Run a step of compaction, for [`Partition::compacted`](crate::Partition::compacted).
     Compact(CompactionStep),
     /// Delete the local records before an offset, and call [`Partition::kept`](crate::Partition::kept).

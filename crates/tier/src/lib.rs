@@ -37,7 +37,7 @@ mod sweep;
 mod unlisted;
 mod writer;
 
-pub use action::{Action, Asker, Built, Outcome, UploadPlan};
+pub use action::{Action, Asker, Built, Inspection, Outcome, UploadPlan};
 pub use buffers::{Buffer, Buffers};
 pub use cache::{Cache, Stop};
 pub use catalog::{Catalog, CatalogEntry};
@@ -60,5 +60,5 @@ pub use retained::RetainedLog;
 pub use scan::Scan;
 pub use settler::read_outcomes;
 pub use situation::{Facts, Settings, Situation, Sizes};
-pub use unlisted::{Replay, cover};
+pub use unlisted::{Replay, Replayed, cover};
 pub use writer::Rebuild;

@@ -121,6 +121,17 @@ pub(crate) fn before(entries: &[Entry], offset: EndOffset) -> &[Entry] {
     &entries[..entries.len() - after(entries, offset).len()]
 }
 
+impl Description {
+    /// Whether an import would create another topic. Pausing uploads and throttling replicas are temporary.
+    pub(crate) fn differs_from(&self, other: &Self) -> bool {
+        let lasts = |(key, _): &&(String, String)| {
+            key != "remote.log.copy.disable" && !key.ends_with(".throttled.replicas")
+        };
+        (&self.topic, self.partitions) != (&other.topic, other.partitions)
+            || self.settings.iter().filter(lasts).ne(other.settings.iter().filter(lasts))
+    }
+}
+
 impl Tail {
     /// One without a history.
     #[must_use]

@@ -1,6 +1,6 @@
 //! The machine of one replica of a tiered partition, in one leader epoch.
 
-use crate::action::{Action, Asker, Built, Outbox};
+use crate::action::{Action, Asker, Built, Inspection, Outbox};
 use crate::compaction_step::CompactionDone;
 use crate::failure::{Failure, FailureKind};
 use crate::keeper::{Goal, Keeper};
@@ -64,6 +64,13 @@ impl Partition {
         self.writer.as_mut()?.built(result, now)
     }
 
+    /// The log has been inspected.
+    pub fn inspected(&mut self, inspection: Inspection) {
+        if let Some(writer) = &mut self.writer {
+            writer.inspected(inspection);
+        }
+    }
+
     /// A step of compaction has ended.
     pub fn compacted(&mut self, done: CompactionDone, now: Instant) {
         if let Some(writer) = &mut self.writer {
@@ -104,7 +111,7 @@ impl Partition {
         self.writer.as_ref().is_some_and(|writer| writer.will_replace(failure, facts))
     }
 
-    /// What becomes of a lost manifest. `None` on a follower.
+    /// What becomes of a lost manifest or page. `None` on a follower.
     #[must_use]
     pub fn rebuild(&self) -> Option<Rebuild> {
         self.writer.as_ref().map(|writer| writer.rebuild())

@@ -4,11 +4,11 @@ use crate::catalog::Catalog;
 use crate::checkpoint::Checkpoint;
 use crate::failure::{Failure, FailureKind};
 use crate::fingerprint::Fingerprint;
-use crate::manifest::{Entry, Manifest, Tail, sealed, unsealed};
+use crate::manifest::{Entry, Manifest, sealed, unsealed};
 use crate::names::{CATALOG, CHECKPOINT, MANIFESTS, MARKER, Place, tier_folder};
 use crate::object::{Block, Downloaded, Footer, Object, part};
 use crate::scan::Scan;
-use crate::unlisted::Replay;
+use crate::unlisted::{Replay, Replayed};
 use base::EndOffset;
 use bytes::Bytes;
 use cluster::tier::{ManifestName, ObjectName};
@@ -146,7 +146,7 @@ pub enum Answer {
     /// What its footer tells.
     Entry(Entry),
     /// Its whole entry, and the state at its end.
-    Replayed(Box<(Entry, Tail)>),
+    Replayed(Box<Replayed>),
     /// Sizes by path below the cluster's folder.
     Listing(BTreeMap<String, u64>),
 }

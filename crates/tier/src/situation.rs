@@ -58,8 +58,7 @@ pub struct Facts {
     pub log_start: EndOffset,
     /// The first local offset.
     pub local_start: EndOffset,
-    /// The log end offset.
-    pub log_end: EndOffset,
+
     /// The leader epochs of the local records.
     pub epochs: EpochCache,
     /// How long the state of an idle producer is kept.

@@ -5,7 +5,7 @@ use base::{EndOffset, LeaderEpoch, Span, Timestamp};
 use seglog::{believable, marker_of, producer};
 use std::collections::BTreeMap;
 use std::ops::Range;
-use wire::record::parse_batches;
+use wire::record::{BatchHeader, parse_batches};
 
 /// Derives the leader epochs and the producer state at the end of an object from its batches.
 #[derive(Clone, Debug)]
@@ -17,9 +17,17 @@ pub struct Replay {
     pub(crate) producer_expiration: Span,
 }
 
+/// Its result.
+#[derive(Clone, Debug)]
+pub struct Replayed {
+    pub(crate) entry: Entry,
+    pub(crate) tail: Tail,
+    pub(crate) last_batch: BatchHeader,
+}
+
 impl Replay {
     /// Also completes the entry. `None` if a leader epoch goes back, so that the object is of another history.
-    pub(crate) fn run(&self, batches: &[u8]) -> Option<(Entry, Tail)> {
+    pub(crate) fn run(&self, batches: &[u8]) -> Option<Replayed> {
         let batches = || parse_batches(batches).map_while(Result::ok);
         let youngest = batches().map(|batch| believable(batch.header().max_timestamp, self.now)).max()?;
         let (mut producers, mut epochs) = (self.tail.producer_states(), self.tail.epoch_cache());
@@ -36,7 +44,8 @@ impl Replay {
         }
         let mut tail = Tail { producers: producer::encode(&producers).into(), ..Tail::at(self.entry.end) };
         tail.set_epochs(&epochs);
-        Some((Entry { youngest, settled_to: tail.settled_to(), ..self.entry }, tail))
+        let entry = Entry { youngest, settled_to: tail.settled_to(), ..self.entry };
+        Some(Replayed { entry, tail, last_batch: *batches().last()?.header() })
     }
 }
 

@@ -6,7 +6,7 @@ use base::{EndOffset, Now, Span, planted};
 use cluster::config::Limit;
 use cluster::tier::TierUsage;
 use seglog::{Candidate, Limits, may_delete};
-use tier::Facts;
+use tier::{Facts, Inspection};
 
 /// A crowded disk closes segments of this size.
 const CROWDED_SEGMENT_BYTES: u64 = 1 << 20;
@@ -66,6 +66,19 @@ impl Replica {
         let mut inner = self.inner();
         let hold = inner.held.is_some().then(|| inner.hold()).flatten();
         Some((facts, hold.or(inner.has_unknown_tier().then_some(Hold::UnknownTier))))
+    }
+
+    /// Waits for the disk.
+    #[must_use]
+    pub fn inspect_for_tier(&self, offset: EndOffset) -> Inspection {
+        let mut inner = self.inner();
+        if inner.role.leader().is_none() {
+            return Inspection::default();
+        }
+        Inspection {
+            batch: inner.log.header_at(offset).ok().flatten(),
+            producers: inner.log.producers().clone(),
+        }
     }
 
     /// The segment with an offset. It is opened without the lock.
@@ -150,7 +163,7 @@ impl Inner {
             leads_in: self.role.leader().map(|leader| leader.epoch),
             log_start: self.log_start().offset(),
             local_start: self.log.start(),
-            log_end: self.log.end(),
+
             epochs: self.log.epochs().clone(),
             producer_expiration: self.log.config().producer_expiration,
             remote_end: self.remote_end(),

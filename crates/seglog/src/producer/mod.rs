@@ -382,6 +382,17 @@ impl ProducerStates {
         });
     }
 
+    /// Takes those producers from a later state of the log that have no batch from `offset` on, and no open transaction.
+    pub fn adopt_idle(&mut self, later: &Self, offset: i64) {
+        for (id, state) in later.iter() {
+            let is_idle = state.batches().last().is_none_or(|batch| batch.last_offset < offset);
+            if is_idle && self.get(id).into_iter().chain([state]).all(|it| it.txn_first_offset.is_none()) {
+                self.producers.insert(id, state.clone());
+            }
+        }
+        self.keep_bounded();
+    }
+
     /// Forgets everything.
     pub fn clear(&mut self) {
         *self = Self::default();

@@ -15,6 +15,8 @@ use std::sync::Arc;
 pub(super) struct Change {
     pub(super) generation: u64,
     pub(super) start: EndOffset,
+    /// It is written again if it is in memory.
+    pub(super) lost_page: Option<ObjectName>,
     pub(super) appended: Vec<Entry>,
     /// Each takes the place of the objects within its offsets.
     pub(super) replacements: Vec<Entry>,
@@ -44,7 +46,7 @@ pub(super) fn compose(
     situation: &Situation<'_>,
     next_name: &mut dyn FnMut() -> ObjectName,
 ) -> Composed {
-    let Change { generation, start, appended, replacements, tail, cleaned_to } = change;
+    let Change { generation, start, lost_page, appended, replacements, tail, cleaned_to } = change;
     let (mut full, mut entries, mut dead) = (old.pages.clone(), old.entries.clone(), Vec::new());
     let mut has_unlisted = false;
     if !replacements.is_empty() {
@@ -70,14 +72,18 @@ pub(super) fn compose(
 
     let (mut writes, size) = (VecDeque::new(), situation.settings.sizes.page_entries);
     let paged: Vec<_> = entries.drain(..entries.len().saturating_sub(1) / size * size).collect();
+    let mut write_page = |chunk: &[Entry]| {
+        let name = Fingerprint::of_page(chunk).stamp(next_name());
+        let page = Entry::of_page(name, chunk)?;
+        writes.push_back([Task::WritePage(name, Arc::new(chunk.to_vec())), Task::ReadPage(page)]);
+        Some(page)
+    };
     for chunk in paged.chunks(size) {
         let same = old.pages.iter().find(|page| pages.get(&page.name).is_some_and(|known| **known == chunk));
-        full.extend(same.copied().or_else(|| {
-            let name = Fingerprint::of_page(chunk).stamp(next_name());
-            let page = Entry::of_page(name, chunk)?;
-            writes.push_back([Task::WritePage(name, Arc::new(chunk.to_vec())), Task::ReadPage(page)]);
-            Some(page)
-        }));
+        full.extend(same.copied().or_else(|| write_page(chunk)));
+    }
+    for page in full.iter_mut().filter(|page| Some(page.name) == lost_page) {
+        page.name = pages.get(&page.name).and_then(|entries| write_page(entries)).unwrap_or(*page).name;
     }
     let unused = old.pages.iter().filter(|page| full.iter().all(|kept| kept.name != page.name));
     let objects =

@@ -2,6 +2,7 @@
 
 mod compose;
 mod cut;
+mod lost_page;
 mod rebuild;
 mod reupload;
 mod round;
@@ -13,7 +14,7 @@ use crate::action::{Action, Asker, Outbox};
 use crate::cleaner::Cleaner;
 use crate::collector::Collector;
 use crate::failure::Failure;
-use crate::fingerprint::FIRST_SEQUENCE;
+use crate::fingerprint::COVERING_SEQUENCE;
 use crate::line::Line;
 use crate::manifest::{Entry, Manifest, after};
 use crate::names::Place;
@@ -22,6 +23,7 @@ use crate::scrubber::Scrubber;
 use crate::situation::{Facts, Situation};
 use base::{EndOffset, Instant, LeaderEpoch, Rng, planted};
 use cluster::tier::{ManifestName, ObjectName, TierAction, TierPoint};
+use lost_page::LostPage;
 use rebuild::Rebuilder;
 use reupload::Reuploads;
 use round::Round;
@@ -57,10 +59,13 @@ pub(crate) struct Writer {
     is_published: bool,
     pages: Pages,
     pager: Line,
+    lost_page: Option<Box<LostPage>>,
     /// The page that was requested last.
     reading: ObjectName,
     round: Option<Round>,
     last_round: Option<Instant>,
+    /// When the manifest was last found to describe the topic.
+    described_at: Instant,
     /// Since when there are stable records after the tier end.
     waiting_since: Option<Instant>,
     pub(crate) collector: Collector,
@@ -90,9 +95,11 @@ impl Writer {
             is_published: false,
             pages: Pages::new(),
             pager: Line::default(),
+            lost_page: None,
             reading: ObjectName::default(),
             round: None,
             last_round: None,
+            described_at: Instant::ZERO,
             waiting_since: None,
             collector: Collector::default(),
             cleaner: Cleaner::default(),
@@ -128,11 +135,24 @@ impl Writer {
             suspected(true).next(),
             suspects.refused().map(|(_, failure)| failure),
             manifest,
-            self.rebuilder.as_ref().and_then(|rebuilder| rebuilder.line.failure.as_ref()),
+            self.any_rebuilder().and_then(|rebuilder| rebuilder.line.failure.as_ref()),
             self.collector.unreadable.as_ref(),
             self.reuploads.failure.as_ref(),
         ];
         lines.into_iter().flatten().chain(others.into_iter().flatten())
+    }
+
+    fn any_rebuilder(&self) -> Option<&Rebuilder> {
+        self.rebuilder.as_deref().or(self.lost_page.as_ref().map(|lost| &lost.rebuilder))
+    }
+
+    /// What becomes of a lost manifest or page.
+    pub(crate) fn rebuild(&self) -> Rebuild {
+        match self.any_rebuilder() {
+            _ if self.may_be_stale && self.takeover != Takeover::Complete => Rebuild::Refused,
+            Some(rebuilder) => rebuilder.state.clone(),
+            None => Rebuild::Running(self.manifest.tail.end),
+        }
     }
 
     /// A store returns about as many objects per list request as a page has.
@@ -178,6 +198,7 @@ impl Writer {
                 out.push(Action::Publish(self.manifest.clone()));
             }
             self.collector.step((&self.manifest, self.term), situation, out);
+            self.rebuild_page(point, situation, out);
             self.collector.suspects.step(self.place, situation, out);
             self.scrubber.step(point, self.collector.suspects.are_flagged(), situation, out);
         }
@@ -201,7 +222,12 @@ impl Writer {
             Asker::Checkpoint => self.scrubber.checkpoint_answered(result, now),
             Asker::Suspects => self.collector.suspects.answered(result.map(drop), now),
             Asker::Upload(name) => self.uploaded(name, result.map(drop), now),
-            Asker::Rebuilder => {
+            Asker::Rebuilder(Some(_)) => {
+                if let Some(lost) = &mut self.lost_page {
+                    lost.rebuilder.answered(result, now);
+                }
+            }
+            Asker::Rebuilder(None) => {
                 if let Some(rebuilder) = &mut self.rebuilder {
                     rebuilder.answered(result, now);
                 }
@@ -305,7 +331,7 @@ impl Writer {
             true => ObjectName { term: 1, sequence: self.sequence, random: 0 },
             false => ObjectName {
                 term: self.term.unwrap_or_default(),
-                sequence: FIRST_SEQUENCE + self.sequence,
+                sequence: COVERING_SEQUENCE + self.sequence,
                 random: self.rng.next_u64(),
             },
         }

@@ -3,14 +3,15 @@
 //! The result has to cover all committed offsets: its commit makes garbage of every other object, also of one that is
 //! put back later.
 
-use crate::action::{Action, Asker, Outbox};
+use crate::action::{Action, Asker, Inspection, Outbox};
 use crate::failure::Failure;
+use crate::fingerprint::COVERING_SEQUENCE;
 use crate::line::Line;
 use crate::manifest::{Entry, Manifest, Tail};
 use crate::names::{parse_data_path, parse_manifest_path};
 use crate::request::{Answer, Task};
 use crate::situation::{Facts, Situation};
-use crate::unlisted::{Replay, cover};
+use crate::unlisted::{Replay, Replayed, cover};
 use base::{EndOffset, Instant, LeaderEpoch, Span};
 use cluster::tier::{ObjectName, TierPoint};
 use std::collections::BTreeMap;
@@ -21,7 +22,7 @@ const RETRY_AFTER: Span = Span::from_secs(30);
 /// A footer is larger than the first only with about 1,000 aborted transactions, and never than the second.
 const FOOTER_BYTES: (u64, u64) = (16 << 10, 4 << 20);
 
-/// The state of the rebuild of a lost manifest.
+/// The state of the rebuild of a lost manifest or page.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Rebuild {
     /// The objects before this offset have been read.
@@ -49,6 +50,8 @@ struct Plan {
     /// The last object after the tier end, until the log is known to have its records.
     later: Option<Entry>,
     is_refused: bool,
+    /// It has the batch at the end of `later`.
+    log: Option<Inspection>,
 }
 
 #[derive(Debug)]
@@ -56,6 +59,8 @@ pub(super) struct Rebuilder {
     pub(super) line: Line,
     pub(super) state: Rebuild,
     pub(super) result: Option<Manifest>,
+    /// Only this page is rebuilt, whose objects all have lower names.
+    page: Option<ObjectName>,
     /// The ranges that are still to be searched for footers. `None` before the listing.
     unread: Option<Vec<(ObjectName, Range<u64>)>>,
     found: BTreeMap<ObjectName, Entry>,
@@ -74,7 +79,11 @@ impl Plan {
         let mark = point.manifest.map(|manifest| manifest.name);
         let (earlier, later): (Vec<Entry>, Vec<Entry>) = found.values().partition(|it| Some(it.name) < mark);
         let (mut chain, mut holes) = (Vec::new(), Vec::new());
-        for (offsets, entry) in cover(earlier.iter().copied(), point.start..point.end) {
+        let mut pieces = cover(earlier.iter().copied(), point.start..point.end);
+        if pieces.iter().filter_map(|(_, entry)| Some(entry.as_ref()?.bytes)).sum::<u64>() == point.bytes {
+            close_gaps(&mut pieces);
+        }
+        for (offsets, entry) in pieces {
             match entry.filter(|entry| entry.first == offsets.start || offsets.start == point.start) {
                 Some(entry) => chain.extend(holes.is_empty().then_some(entry)),
                 None => holes.push(offsets),
@@ -88,7 +97,15 @@ impl Plan {
         }
         let later = later.into_iter().filter(|entry| entry.end > point.end).max_by_key(|entry| entry.end);
         let is_complete = holes.is_empty() && bytes == point.bytes;
-        Self { start: point.start, chain, holes, is_complete, later, is_refused: false }
+        Self {
+            start: point.start,
+            chain,
+            holes,
+            is_complete,
+            later,
+            is_refused: found.keys().any(|name| name.term > point.term),
+            log: None,
+        }
     }
 
     fn obstacle(&self, point: &TierPoint, facts: &Facts) -> Option<Rebuild> {
@@ -107,6 +124,17 @@ impl Plan {
     }
 }
 
+/// Gives the offsets before an object to it, if its footer cannot have them.
+fn close_gaps(pieces: &mut Vec<(Range<EndOffset>, Option<Entry>)>) {
+    pieces.dedup_by(|(offsets, entry), (gap, before)| {
+        let Some(entry) = entry.filter(|it| before.is_none() && it.name.sequence < COVERING_SEQUENCE) else {
+            return false;
+        };
+        (gap.end, *before) = (offsets.end, Some(Entry { first: gap.start, ..entry }));
+        true
+    });
+}
+
 /// The log of such a partition can replace all of its objects or none: it may lack tombstones that they need.
 fn is_compacted(point: &TierPoint, facts: &Facts) -> bool {
     facts.config.cleanup.compact || point.cleaned_to > EndOffset::ZERO
@@ -119,7 +147,7 @@ fn last_epoch(tail: &Tail) -> Option<LeaderEpoch> {
 /// The epoch of the leader's own record before an offset.
 fn local_epoch(facts: &Facts, end: EndOffset) -> Option<LeaderEpoch> {
     let last = EndOffset(end.0 - 1);
-    let is_local = facts.leads_in.is_some() && facts.has_locally(&(last..end)) && end <= facts.log_end;
+    let is_local = facts.leads_in.is_some() && facts.has_locally(&(last..end));
     facts.epochs.epoch_of(last).filter(|_| is_local)
 }
 
@@ -136,6 +164,7 @@ impl Rebuilder {
             line: Line::default(),
             state: Rebuild::Running(EndOffset::ZERO),
             result: None,
+            page: None,
             unread: None,
             found: BTreeMap::new(),
             newest_manifest: None,
@@ -145,6 +174,11 @@ impl Rebuilder {
             tail: Tail::default(),
             blocked_since: None,
         }
+    }
+
+    /// It does not read the footers of the previous one again.
+    pub(super) fn for_page(name: ObjectName, previous: Option<Self>) -> Self {
+        Self { page: Some(name), found: previous.map(|it| it.found).unwrap_or_default(), ..Self::new() }
     }
 
     pub(super) fn step(&mut self, point: &TierPoint, situation: &Situation<'_>, out: &mut Outbox<'_>) {
@@ -163,6 +197,10 @@ impl Rebuilder {
             Some([.., (name, range)]) => Some(Task::FindFooter(*name, range.clone())),
             Some([]) => {
                 let mut plan = self.plan.take().unwrap_or_else(|| self.plan(point));
+                if plan.log.is_none() && situation.facts.leads_in.is_some() {
+                    let end = self.plan.insert(plan).later.map_or(point.end, |later| later.end);
+                    return out.start(&mut self.line, Action::Inspect(EndOffset(end.0 - 1)));
+                }
                 self.check_answer(&mut plan, point, situation);
                 let task = self.advance(&plan, point, situation);
                 self.plan = Some(plan);
@@ -171,7 +209,7 @@ impl Rebuilder {
         };
         if let Some(task) = task {
             self.blocked_since = None;
-            out.start(&mut self.line, Action::Request(Asker::Rebuilder, task));
+            out.start(&mut self.line, Action::Request(Asker::Rebuilder(self.page), task));
         }
     }
 
@@ -187,15 +225,16 @@ impl Rebuilder {
     fn check_answer(&mut self, plan: &mut Plan, point: &TierPoint, situation: &Situation<'_>) {
         let Some(answer) = self.answer.take() else { return };
         let replayed = if let Answer::Replayed(replayed) = answer { Some(*replayed) } else { None };
-        if let Some(later) = plan.later.take() {
-            let own = local_epoch(situation.facts, later.end);
-            plan.is_refused = own.is_none() || replayed.is_some_and(|(_, tail)| last_epoch(&tail) != own);
+        if plan.later.take().is_some() {
+            // Restored disks use leader epochs again, so only the content counts.
+            let batches = plan.log.as_ref().and_then(|log| log.batch).zip(replayed);
+            plan.is_refused |= !batches.is_some_and(|(own, stored)| own.is_copy_of(&stored.last_batch));
             return;
         }
-        let is_accepted = |(entry, tail): &(Entry, Tail)| {
+        let is_accepted = |Replayed { entry, tail, .. }: &Replayed| {
             !is_discarded(tail, point, situation) && !self.may_be_orphan(plan, entry, tail, situation.facts)
         };
-        if let Some((entry, tail)) = replayed.filter(is_accepted) {
+        if let Some(Replayed { entry, tail, .. }) = replayed.filter(is_accepted) {
             // Compaction removes the first records of transactions.
             let settled_to = if entry.first < point.cleaned_to { EndOffset::ZERO } else { entry.settled_to };
             self.replayed.push(Entry { settled_to, ..entry });
@@ -238,10 +277,24 @@ impl Rebuilder {
             start: point.start,
             cleaned_to: point.cleaned_to,
             entries: self.replayed.clone(),
-            tail: Tail { end: self.tail.end.max(point.start), ..self.tail.clone() },
+            tail: self.final_tail(plan),
             ..Manifest::default()
         });
         None
+    }
+
+    /// The state of a producer outlives its batches.
+    fn final_tail(&self, plan: &Plan) -> Tail {
+        let (end, mut producers) = (self.tail.end.max(plan.start), self.tail.producer_states());
+        plan.log.iter().for_each(|log| producers.adopt_idle(&log.producers, end.0));
+        Tail { end, epochs: self.tail.epochs.clone(), producers: seglog::producer::encode(&producers).into() }
+    }
+
+    pub(super) fn inspected(&mut self, inspection: Inspection) {
+        self.line.is_busy = false;
+        if let Some(plan) = &mut self.plan {
+            plan.log = Some(inspection);
+        }
     }
 
     pub(super) fn answered(&mut self, result: Result<Answer, Failure>, now: Instant) {
@@ -261,12 +314,47 @@ impl Rebuilder {
     }
 
     fn listed(&mut self, listed: &BTreeMap<String, u64>) {
-        let sizes: BTreeMap<_, _> =
+        let mut sizes: BTreeMap<_, _> =
             listed.iter().filter_map(|(path, size)| Some((parse_data_path(path)?, *size))).collect();
+        sizes.retain(|name, _| self.page.is_none_or(|page| *name < page));
         self.found.retain(|name, entry| sizes.get(name) == Some(&entry.size()));
         let new = sizes.into_iter().filter(|(name, size)| *size > 0 && !self.found.contains_key(name));
         self.unread =
             Some(new.map(|(name, size)| (name, size.saturating_sub(FOOTER_BYTES.0)..size)).collect());
         self.newest_manifest = listed.keys().filter_map(|path| Some(parse_manifest_path(path)?.name)).max();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use base::Timestamp;
+    use cluster::tier::ManifestName;
+
+    #[test]
+    fn a_gap_before_an_object_of_an_earlier_release_is_no_loss_if_the_sizes_add_up() {
+        for (sequence, bytes, is_complete) in
+            [(1, 100, true), (1, 150, false), (COVERING_SEQUENCE, 100, false)]
+        {
+            let (name, end, time) =
+                (ObjectName { sequence, ..ObjectName::default() }, EndOffset(9), Timestamp::NONE);
+            let entry = Entry {
+                name,
+                first: EndOffset(5),
+                end,
+                bytes: 100,
+                footer_bytes: 30,
+                greatest: time,
+                youngest: time,
+                settled_to: end,
+            };
+            let manifest = Some(ManifestName { name: ObjectName { term: 1, ..name }, generation: 1 });
+            let plan = Plan::new(
+                &[(name, entry)].into(),
+                &TierPoint { end, bytes, manifest, ..TierPoint::at(EndOffset::ZERO) },
+            );
+            assert_eq!(plan.is_complete, is_complete);
+            assert_eq!(plan.chain.first().map(|it| it.first), is_complete.then_some(EndOffset::ZERO));
+        }
     }
 }

@@ -20,6 +20,9 @@ use std::sync::Arc;
 /// The interval between commits while the disk is filling, or the store has lost objects.
 const PRESSED_INTERVAL: Span = Span::from_secs(1);
 
+/// How often the topic is compared with its description.
+const DESCRIBE_EVERY: Span = Span::from_secs(5);
+
 #[derive(Debug)]
 pub(super) struct Round {
     began: Instant,
@@ -105,11 +108,26 @@ impl Writer {
         }
     }
 
+    /// An import applies the manifest's settings, so an outdated retention would delete records.
+    fn has_topic_changed(&mut self, point: &TierPoint, situation: &Situation<'_>) -> bool {
+        if !point.has_records() || situation.now.mono.since(self.described_at) < DESCRIBE_EVERY {
+            return false;
+        }
+        let has_changed = (situation.describe)().differs_from(&self.manifest.description);
+        if !has_changed {
+            self.described_at = situation.now.mono;
+        }
+        has_changed
+    }
+
     fn begin_round(&mut self, point: &TierPoint, situation: &Situation<'_>, out: &mut Outbox<'_>) {
         let (now, target) = (situation.now.mono, self.upload_target(point, situation));
         let has_expired = self.manifest.units().next().is_some() && point.start > self.manifest.start;
-        let has_other_work =
-            has_expired || point.is_unverified || self.collector.wants_commit || self.cleaner.is_running();
+        let has_other_work = has_expired
+            || point.is_unverified
+            || self.collector.wants_commit
+            || self.cleaner.is_running()
+            || self.has_topic_changed(point, situation);
         let lost = if point.is_unverified || self.is_rebuilt {
             VecDeque::new()
         } else {
@@ -355,6 +373,7 @@ impl Writer {
             // A rebuilt manifest that is never committed must not look like a commit that the metadata have lost.
             generation: self.manifest.name.map_or(0, |old| old.generation) + u64::from(!self.is_rebuilt),
             start: point.start.max(self.manifest.start),
+            lost_page: self.lost_page.as_ref().map(|lost| lost.name),
             appended: entries(true),
             replacements: entries(false),
             tail: round.tail().clone(),

@@ -2,8 +2,8 @@
 //! being rebuilt.
 
 use super::Writer;
-use super::rebuild::{Rebuild, Rebuilder};
-use crate::action::{Action, Outbox};
+use super::rebuild::Rebuilder;
+use crate::action::{Action, Inspection, Outbox};
 use crate::failure::{Failure, FailureKind};
 use crate::manifest::Manifest;
 use crate::names::parse_manifest_path;
@@ -116,6 +116,12 @@ impl Writer {
         };
     }
 
+    pub(crate) fn inspected(&mut self, inspection: Inspection) {
+        if let Some(rebuilder) = &mut self.rebuilder {
+            rebuilder.inspected(inspection);
+        }
+    }
+
     /// Begins a rebuild, or continues with its result.
     fn manifest_lost(&mut self) -> Takeover {
         let rebuilder = self.rebuilder.get_or_insert_with(|| Box::new(Rebuilder::new()));
@@ -126,14 +132,5 @@ impl Writer {
         self.collector.wants_commit = true;
         self.line.succeed();
         Takeover::Complete
-    }
-
-    /// What becomes of a lost manifest.
-    pub(crate) fn rebuild(&self) -> Rebuild {
-        match &self.rebuilder {
-            Some(_) if self.may_be_stale => Rebuild::Refused,
-            Some(rebuilder) => rebuilder.state.clone(),
-            None => Rebuild::Running(self.manifest.tail.end),
-        }
     }
 }

@@ -1,7 +1,7 @@
 //! The store of tiered topics. It fails, hangs, loses responses, hides objects, and carries out requests after their senders have given up.
 
 use base::{Instant, Rng, Span};
-use broker::tier::{MemoryStore, Operation, Response, parse_manifest_path};
+use broker::tier::{MemoryStore, Operation, Response, parse_manifest_path, parse_object_path};
 use std::collections::BTreeSet;
 
 /// What can happen to a request.
@@ -22,7 +22,7 @@ pub(super) struct Store {
     pub(super) rng: Rng,
     /// A fault of all requests, and its end.
     outage: (Fault, Instant),
-    /// The manifests that have been read back.
+    /// The manifests and pages that have been read back.
     checked: BTreeSet<String>,
 }
 
@@ -52,10 +52,14 @@ impl Store {
         }
     }
 
-    /// One manifest in eight cannot be read after its read-back, so a new leader rebuilds it.
+    /// One manifest or page in eight cannot be read after its read-back, so a leader rebuilds it.
     pub(super) fn hides_a_manifest(&mut self, operation: &Operation) -> bool {
         let Operation::Get(path, _) = operation else { return false };
-        parse_manifest_path(path).is_some_and(|it| it.name.random.is_multiple_of(8))
+        let page = parse_object_path(path).filter(|_| path.ends_with(".page"));
+        parse_manifest_path(path)
+            .map(|it| it.name)
+            .or(page)
+            .is_some_and(|name| (name.random >> 32).is_multiple_of(8))
             && !self.checked.insert(path.clone())
     }
 

@@ -10,8 +10,8 @@ use seglog::disk::DiskError;
 use std::ops::Range;
 use std::sync::Arc;
 use tier::{
-    Buffers, Built, CompactionDone, CompactionStep, Entry, Facts, Manifest, Object, Place, Sizes, Tail,
-    UploadPlan,
+    Buffers, Built, CompactionDone, CompactionStep, Entry, Facts, Inspection, Manifest, Object, Place, Sizes,
+    Tail, UploadPlan,
 };
 
 /// A disk that is half full closes segments at this share of its size.
@@ -40,6 +40,8 @@ pub enum TierWork {
     Build(UploadPlan, Sizes, Buffers),
     /// Compact a downloaded one.
     Compact(CompactionStep),
+    /// Read the producer state, and the batch with an offset.
+    Inspect(EndOffset),
     /// Delete local records.
     Drop(Place, EndOffset, Arc<Manifest>),
     /// Start the log over.
@@ -66,6 +68,8 @@ pub enum TierOutcome {
     Built(Result<Option<(Built, Range<EndOffset>)>, UploadError>),
     /// The next state of the compaction.
     Compacted(CompactionDone),
+    /// What the log has.
+    Inspected(Inspection),
     /// True if the deletion has repaired the replica.
     Dropped(Result<bool, DiskError>),
     /// Whether the log can be used, and whom to notify.
@@ -95,6 +99,7 @@ impl TierJob {
                 TierOutcome::Built(replica.build_upload(plan, (sizes, &buffers), now))
             }
             TierWork::Compact(step) => TierOutcome::Compacted(replica.compact_remotely(step)),
+            TierWork::Inspect(offset) => TierOutcome::Inspected(replica.inspect_for_tier(offset)),
             TierWork::Drop(place, to, manifest) => {
                 TierOutcome::Dropped(replica.drop_local(place, (to, &manifest), now))
             }

@@ -1,10 +1,11 @@
-//! A new leader finds its manifest missing or corrupt.
+//! A manifest or its pages are missing or corrupt.
 
 use super::compaction::compacted;
-use super::{REMOTE, Site, TIERED, tiered};
+use super::{REMOTE, Site, TIERED, batch, produce_request, tiered};
 use cluster::config::ResourceKind;
-use tier::Operation;
+use tier::{Answer, Manifest, Operation, Place, Request, Response, Task};
 use wire::ErrorCode;
+use wire::record::BatchMeta;
 
 impl Site {
     fn restart_without(&mut self, is_lost: impl Fn(&str) -> bool) {
@@ -13,6 +14,17 @@ impl Site {
         self.store.objects.0.retain(|path, _| !is_manifest(path) && !is_lost(path));
         self.bring_up(via);
         self.run(30_000);
+    }
+
+    fn newest_manifest(&self) -> std::sync::Arc<Manifest> {
+        let (path, content) = self.store.objects.0.iter().rfind(|(path, _)| is_manifest(path)).unwrap();
+        let task = Task::ReadManifest(tier::parse_manifest_path(path).unwrap());
+        let request = Request { cluster: "".into(), place: Place::NONE, task };
+        let Ok(Answer::Manifest(manifest)) = request.finish(Ok(Response::Content(Some(content.clone()))))
+        else {
+            panic!("{path}")
+        };
+        manifest
     }
 
     /// Uploads go on, and the store alone has these offsets and ten new ones.
@@ -190,16 +202,21 @@ fn an_orphan_of_a_discarded_branch_does_not_replace_a_lost_object() {
 
 #[test]
 fn metadata_from_a_snapshot_rebuild_nothing() {
-    for keeps_manifests in [false, true] {
+    for (keeps_manifests, has_term) in [(false, false), (true, false), (false, true)] {
         let mut site = tiered(1, &[1], REMOTE);
         let snapshot = site.stream(10).disk(1).crash_clone(&mut base::Rng::new(0), 100);
+        if has_term {
+            // Both branches then have the same leader epoch.
+            site.restart(1);
+        }
         site.stream(1).run(5_000);
         site.kill(1, 100);
         site.store.objects.0.retain(|path, _| keeps_manifests || !is_manifest(path));
         let objects = site.store.objects.0.clone();
         site.replace_disk(1, snapshot);
         site.bring_up(1);
-        site.stream(10).run(70_000);
+        site.stream(10).restart(1);
+        site.run(70_000);
         assert!(site.store.objects.0 == objects);
         site.reports(1, "may have later commits");
     }
@@ -223,4 +240,87 @@ fn a_leader_without_a_log_gets_the_outcome_of_a_transaction_from_the_rebuilt_man
     site.run(40_000);
     assert!(site.has_logged("gets 1 lost transaction markers"), "{:#?}", site.log);
     assert_eq!(site.poll(0).aborted_transactions.unwrap()[0].first_offset, 0);
+}
+
+#[test]
+fn lost_pages_are_rebuilt_unless_one_of_their_objects_is_lost_too() {
+    for loses_object in [false, true] {
+        let mut site = tiered(1, &[1], REMOTE);
+        site.stream(90).trim(7);
+        site.run(5_000);
+        let object = site.data_objects().remove(5);
+        site.store
+            .objects
+            .0
+            .retain(|path, _| !(path.ends_with(".page") || (loses_object && *path == object)));
+        site.run(150_000);
+        assert_eq!(site.has_logged("delete-records"), loses_object);
+        let start = if loses_object { site.advised_start() } else { 7 };
+        site.trim(start);
+        site.run(60_000);
+        site.restart(1);
+        site.has_recovered(start..90);
+    }
+}
+
+#[test]
+fn an_interrupted_upload_does_not_stop_a_rebuild() {
+    let mut site = tiered(1, &[1], REMOTE);
+    site.stream(20).store.fails = Some(is_manifest_put);
+    site.stream(10).store.fails = None;
+    site.restart_without(|_| false);
+    site.has_recovered(0..30);
+}
+
+#[test]
+fn a_rebuilt_manifest_has_the_epochs_and_the_producers_of_the_lost_one() {
+    let mut site = tiered(1, &[1], REMOTE);
+    for producer_id in [7, 8] {
+        let meta = BatchMeta { producer_id, producer_epoch: 0, base_sequence: 0, ..Default::default() };
+        let request = produce_request(batch(meta, site.now(), b"key", None).finish());
+        assert_eq!(site.ask(12, &request).responses[0].partition_responses[0].error_code, 0);
+        site.stream(20).restart(1);
+    }
+    site.trim(15);
+    site.run(5_000);
+    let state = |site: &Site| {
+        let tail = &site.newest_manifest().tail;
+        (
+            tail.epochs.clone(),
+            Vec::from_iter(tail.producer_states().iter().map(|(id, it)| (id, it.batches().to_vec()))),
+        )
+    };
+    let lost = state(&site);
+    site.restart_without(|_| false);
+    assert_eq!((lost.0.len(), lost.1.len()), (2, 2));
+    assert_eq!(state(&site), lost);
+}
+
+#[test]
+fn a_changed_setting_reaches_the_manifest_without_an_upload() {
+    let mut site = tiered(1, &[1], REMOTE);
+    site.stream(10).set(ResourceKind::Topic, "t", "retention.ms=-1");
+    site.run(10_000);
+    let manifest = site.newest_manifest();
+    assert!(manifest.description.settings.contains(&("retention.ms".into(), "-1".into())));
+    site.run(60_000);
+    assert_eq!(site.newest_manifest(), manifest);
+}
+
+#[test]
+fn a_leader_behind_a_reverted_store_makes_way_for_the_replica_with_the_records() {
+    let mut site =
+        tiered(3, &[2, 3], &format!("{TIERED} min.insync.replicas=1 unclean.leader.election.enable=true"));
+    site.stream(10).take_down(3);
+    let earlier = site.store.objects.0.clone();
+    site.stream(20).take_down(2);
+    site.store.objects.0 = earlier;
+    for id in [3, 2] {
+        site.bring_up(id);
+        site.run(20_000);
+    }
+    site.reports(3, "stop this broker until that one leads");
+    site.take_down(3);
+    site.run(20_000);
+    site.has_recovered(0..30);
 }

@@ -109,6 +109,7 @@ impl Storage {
                 tiers.requests.uploads += 1;
                 TierWork::Build(plan, tiers.sizes, tiers.requests.buffers.clone())
             }
+            (Action::Inspect(offset), _) => TierWork::Inspect(offset),
             (Action::Compact(step), _) => TierWork::Compact(step),
             (Action::Drop(to, manifest), Some(place)) => TierWork::Drop(place, to, manifest),
         };
@@ -148,6 +149,12 @@ impl Storage {
             TierOutcome::Compacted(done) => {
                 if let Some(part) = self.tiers.wake(addressee) {
                     part.machine.compacted(done, now.mono);
+                }
+                return;
+            }
+            TierOutcome::Inspected(found) => {
+                if let Some(part) = self.tiers.wake(addressee) {
+                    part.machine.inspected(found);
                 }
                 return;
             }

@@ -1,5 +1,6 @@
 //! What is wrong with the tiers of a node, for `ottla doctor` and the log.
 
+use super::losses::SAVE_LOCAL;
 use super::marker::Marker;
 use super::{Part, Storage};
 use crate::node::effects::{Effects, Level};
@@ -271,7 +272,7 @@ impl Storage {
             FailureKind::Ahead | FailureKind::Hole => Finding::fault(
                 format!("{stopped}. {}", self.lag()),
                 format!(
-                    "If this cluster is a copy of another, take its access to the store away. If its disks were restored, run `ottla storage import {folder} --topic TOPIC --as NEW`, and delete the old topic once NEW is complete"
+                    "If this cluster is a copy of another, take its access to the store away. If its disks were restored, run `ottla storage import {folder} --topic TOPIC --as NEW`. {SAVE_LOCAL}"
                 ),
             ),
             FailureKind::Local => Finding::warning(stopped, "Check the disk, and the findings about damage"),
@@ -280,7 +281,7 @@ impl Storage {
 
     fn of_hold(&self, part: &Part, hold: Hold) -> Finding {
         let (name, folder) = (part.name(), self.folder());
-        let remedy = "Make the store reachable from this broker";
+        let remedy = "Make the store reachable from this broker, or follow the finding about the manifest";
         match hold {
             Hold::Unverified => Finding::fault(
                 format!(

@@ -14,7 +14,9 @@ use tier::{Facts, Failure, FailureKind, Rebuild};
 const PUT_BACK: &str = "Put the object back from a version or a copy of the store";
 const ELECT: &str = "(put it first with kafka-reassign-partitions, then run kafka-leader-election)";
 
-pub(super) const LEADER_REBUILDS: &str = "Check that all brokers have the same store. The leader rebuilds the manifest. Only if it reports that it cannot, ";
+pub(super) const LEADER_REBUILDS: &str = "Check that all brokers have the same store. The leader rebuilds manifests and their pages. Only if it reports that it cannot, ";
+const ELECT_UNCLEANLY: &str = ". If another replica has the records, stop this broker until that one leads (kafka-leader-election --election-type unclean)";
+pub(super) const SAVE_LOCAL: &str = "NEW lacks the records that only the brokers have: stop the producers, and import copies of the partitions' directories as another topic, with --accept-gaps and without the URL. Only then delete the old topic";
 const COPIES_FIRST: &str = ". If another broker reports a copy of these records, follow its finding first";
 
 /// `saving` is empty, or the steps before, which end with a comma.
@@ -74,7 +76,12 @@ impl Storage {
         let Some((part, facts)) = part.and_then(|part| Some((part, part.facts.as_ref()?))) else {
             return Finding::fault(format!("Remote records of {name} cannot be read: {cause}"), PUT_BACK);
         };
-        let Some(offsets) = &failure.offsets else { return self.of_lost_manifest(part, facts, failure) };
+        // A page that cannot be rebuilt is given up like a data object.
+        let has_lost_records =
+            failure.lost_data().is_some() || matches!(part.machine.rebuild(), Some(Rebuild::Blocked { .. }));
+        let Some(offsets) = failure.offsets.as_ref().filter(|_| has_lost_records) else {
+            return self.of_lost_manifest(part, facts, failure);
+        };
         let outlook =
             if facts.local_start < offsets.end { self.tiers.watch.outlook() } else { String::new() };
         let may_upload = failure.lost_data().is_some() && !facts.config.tiering.is_copy_disabled;
@@ -116,10 +123,13 @@ impl Storage {
         election.unwrap_or_default() + self.image.brokers().nth(1).map_or("", |_| COPIES_FIRST)
     }
 
-    /// Only the leader knows whether records are lost with it.
+    /// Only the leader knows whether records are lost with a manifest or a page.
     fn of_lost_manifest(&self, part: &Part, facts: &Facts, failure: &Failure) -> Finding {
         let saving = self.saving_step(part, facts, (failure, facts.tier_end));
         let (progress, remedy) = match part.machine.rebuild() {
+            None if facts.local_start >= facts.tier_end || facts.must_restart => {
+                (String::new(), format!("{LEADER_REBUILDS}follow its finding"))
+            }
             None => (String::new(), format!("{LEADER_REBUILDS}{saving}follow its finding")),
             Some(Rebuild::Running(at)) => (
                 format!(
@@ -128,7 +138,7 @@ impl Storage {
                     facts.tier_end
                 ),
                 format!(
-                    "Wait until all objects are downloaded, or put the manifest back. {}",
+                    "Resolve any other finding about the store and wait, or put it back. {}",
                     self.find_the_cause()
                 ),
             ),
@@ -149,28 +159,38 @@ impl Storage {
                 } else {
                     ""
                 };
-                let copies = self.other_copies(part, missing.map(|it| it.start));
+                let (copies, last) = match part.hold {
+                    // No follower can join the ISR, and DeleteRecords fails.
+                    Some(_) => (ELECT_UNCLEANLY.to_owned(), self.replacing_topic(part)),
+                    None => {
+                        (self.other_copies(part, missing.map(|it| it.start)), last_resort(&saving, start))
+                    }
+                };
                 (
                     format!(". It cannot be rebuilt, because {cause}"),
                     format!(
-                        "{enable}Put what is lost back from a version or a copy of the store{copies}. {}",
-                        last_resort(&saving, start)
+                        "{enable}Put what is lost back from a version or a copy of the store{copies}. {last}"
                     ),
                 )
             }
             Some(Rebuild::Refused) => (
                 ". It is not rebuilt, because the store may have later commits than the metadata".to_owned(),
-                format!(
-                    "{PUT_BACK}. If it is lost for good, copy a directory of each partition, run `ottla storage import --accept-gaps {} COPY… --topic {} --as NEW`, and delete the old topic once NEW is complete",
-                    shell_word(&self.folder()),
-                    part.replica.name
-                ),
+                format!("{PUT_BACK}. {}", self.replacing_topic(part)),
             ),
         };
         let (name, folder, outlook) = (part.name(), self.folder(), self.tiers.watch.outlook());
         Finding::fault(
             format!("Remote records of {name} cannot be read: in {folder}, {failure}{outlook}{progress}"),
             remedy,
+        )
+    }
+
+    /// The last resort for a partition whose records cannot be deleted.
+    fn replacing_topic(&self, part: &Part) -> String {
+        format!(
+            "Only if it is lost for good, run `ottla storage import --accept-gaps {} --topic {} --as NEW`. {SAVE_LOCAL}",
+            shell_word(&self.folder()),
+            part.replica.name
         )
     }
 
@@ -212,7 +232,7 @@ impl Storage {
         if facts.local_start < end || failure.offsets.is_none() {
             // `mkdir` fails if an earlier copy is in the way.
             format!(
-                "save what the store and this broker's disk have as a new topic, with `mkdir saved && cp -r {} saved && {}`. Once that has succeeded, ",
+                "save what the store and this broker's disk have under an unused topic name, with `mkdir -p saved && mkdir saved/{name} && cp -r {} saved && {}`. Once that has succeeded, ",
                 self.path_of(&part.replica.dir(), &name),
                 self.import_command(tier, failure, Some(&format!("saved/{name}")))
             )

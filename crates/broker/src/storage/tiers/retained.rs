@@ -275,8 +275,8 @@ impl Storage {
                 key.1,
                 self.folder()
             ),
-            match &loss.offsets {
-                Some(offsets) => format!(
+            match loss.lost_data() {
+                Some((_, offsets)) => format!(
                     "Put the object back. If the leader has these offsets on its disk, it uploads them again after its next sweep. {}",
                     last_resort(&saving, offsets.end)
                 ),
