@@ -125,9 +125,13 @@ impl Collector {
         if let Some(sweep) = self.sweep.take_if(|sweep| sweep.next_task().is_none()) {
             self.end_sweep(sweep, (manifest, own_term), (now, facts.config.file_delete_delay));
         }
+        // What a lost object has replaced may be the last copy of its records, as in a store that was reverted.
+        let is_remote =
+            |lost: &Failure| lost.offsets.as_ref().is_some_and(|offsets| !facts.has_locally(offsets));
+        let may_delete = !self.lost.first().into_iter().chain(self.suspects.losses().next()).any(is_remote);
         let task = match (self.sweep.as_ref().and_then(Sweep::next_task), self.garbage.front()) {
             (Some(task), _) => task,
-            (None, Some((due, garbage))) if *due <= now => Task::Delete(
+            (None, Some((due, garbage))) if *due <= now && may_delete => Task::Delete(
                 if garbage.manifests.is_empty() { &garbage.objects } else { &garbage.manifests }.clone(),
             ),
             (None, _) => return,

@@ -205,14 +205,24 @@ pub(crate) fn part(content: &[u8], range: Range<u64>) -> Option<&[u8]> {
     content.get(range.start.try_into().ok()?..range.end.try_into().ok()?)
 }
 
+/// The offsets that a block covers, and its batches.
+type IntactBlock<'a> = (Range<EndOffset>, &'a [u8]);
+
 impl Entry {
-    /// Derives the entry of a data object from its content, if that is intact.
+    /// Derives the entry of a data object from its content, if its footer is intact. Also returns the intact blocks.
     #[must_use]
-    pub fn of_content(name: ObjectName, content: &Bytes) -> Option<Self> {
-        Self::of_suffix(name, content, 0).filter(|entry| Downloaded::decode(content, entry).is_some())
+    pub fn of_content(name: ObjectName, content: &Bytes) -> Option<(Self, Vec<IntactBlock<'_>>)> {
+        let entry = Self::of_suffix(name, content, 0)?;
+        let footer = Footer::decode(&content.slice_ref(part(content, entry.bytes..entry.size())?), &entry)?;
+        let mut next = entry.first;
+        let intact = |block: &Block| {
+            let offsets = std::mem::replace(&mut next, block.end)..block.end;
+            Some((offsets, part(content, block.range()).filter(|own| block.matches(own))?))
+        };
+        Some((entry, footer.blocks.iter().filter_map(intact).collect()))
     }
 
-    /// The same from its footer alone, which is searched in its bytes from a position on.
+    /// The entry alone, from the footer, which is searched in its bytes from a position on.
     pub(crate) fn of_suffix(name: ObjectName, suffix: &Bytes, position: u64) -> Option<Self> {
         let starts = (0..suffix.len()).rev().filter(|at| suffix[*at..].starts_with(&FOOTER_MAGIC));
         starts.take(FOOTER_CANDIDATES_MAX).find_map(|at| {

@@ -10,13 +10,15 @@ use cluster::tier::ObjectName;
 use seglog::{EpochCache, EpochStart};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use tier::{Answer, Entry, Manifest, Task};
+use tier::{Entry, Manifest};
 use wire::record::parse_batches;
 
-/// An intact object that the manifest does not list.
+/// An object that the manifest does not list.
 struct Unlisted {
     entry: Entry,
+    /// Those of its intact blocks, and where they end.
     epochs: EpochCache,
+    intact_end: EndOffset,
     /// It has fewer records than offsets, as after a compaction.
     is_sparse: bool,
     /// The manifest or a replica shows that no election has discarded its records.
@@ -71,17 +73,11 @@ impl Inventory {
         unverified: Option<Unverified>,
         local: Option<&ReplicaFiles>,
     ) -> Outcome<Self> {
-        let (mut entries, mut lost_pages) = (manifest.entries.clone(), Vec::new());
-        for page in manifest.pages.iter().filter(|page| page.end > manifest.start) {
-            match objects.ask(Task::ReadPage(*page)).await? {
-                Ok(Answer::Page(listed)) => entries.extend(listed.iter()),
-                Ok(_) => {}
-                Err(failure) => lost_pages.push((page.first..page.end, format!("in {objects}, {failure}"))),
-            }
-        }
-        entries.retain(|entry| entry.end > manifest.start);
+        let (entries, lost_pages) = objects.listed_by(manifest).await?;
         let (mut names, mark) = (objects.data_objects().await?, manifest.name.map(|own| own.name));
-        let missing = entries.iter().filter(|entry| !names.remove(&entry.name)).count();
+        let (present, missing): (Vec<_>, Vec<_>) =
+            entries.into_iter().partition(|entry| names.remove(&entry.name));
+        let has_losses = !missing.is_empty() || !lost_pages.is_empty();
         let is_later = |name: &ObjectName| mark < Some(*name);
         let mut inventory =
             Self { later: names.iter().filter(|name| is_later(name)).count(), ..Self::default() };
@@ -92,10 +88,7 @@ impl Inventory {
         {
             names.retain(|name| !is_later(name));
         }
-        for name in names
-            .into_iter()
-            .filter(|name| is_later(name) || (unverified.is_some() && !lost_pages.is_empty()))
-        {
+        for name in names.into_iter().filter(|name| is_later(name) || (unverified.is_some() && has_losses)) {
             inventory.describe(objects, name).await?;
         }
         inventory.remove_discarded(&local.map(|it| it.epochs.clone()).unwrap_or_default());
@@ -103,7 +96,7 @@ impl Inventory {
         // An interrupted compaction has written no record that the manifest lacks.
         let has_news = inventory.unlisted.iter().any(|it| is_later(&it.entry.name) && !it.is_verified);
         inventory.unlisted.retain(|it| match is_later(&it.entry.name) {
-            true => unverified.is_some() && (has_news || missing > 0 || !lost_pages.is_empty()),
+            true => unverified.is_some() && (has_news || has_losses),
             false => it.is_verified,
         });
         inventory.damage.extend((has_news && unverified.is_none()).then(|| {
@@ -114,7 +107,8 @@ impl Inventory {
             inventory.doubts.extend(doubt_about(inventory.unlisted.iter()));
             inventory.unlisted.retain(|it| it.is_verified);
         }
-        inventory.items.extend(entries.into_iter().map(Item::Object));
+        inventory.items.extend(present.into_iter().map(Item::Object));
+        missing.into_iter().for_each(|entry| inventory.substitute(entry, manifest));
         for (offsets, loss) in lost_pages {
             inventory.cover(offsets.start.max(manifest.start)..offsets.end, &[], manifest.start, &loss);
         }
@@ -152,22 +146,23 @@ impl Inventory {
         let Some((content, _)) = objects.store.get(&format!("{}/{path}", objects.cluster)).await? else {
             return Ok(());
         };
-        let Some(entry) = Entry::of_content(name, &content) else {
+        let Some((entry, blocks)) =
+            Entry::of_content(name, &content).filter(|(_, blocks)| !blocks.is_empty())
+        else {
             self.damage.push(format!("{objects}/{path} is corrupt, and no manifest has its offsets"));
             return Ok(());
         };
-        let headers = parse_batches(&content).map_while(Result::ok).map(|batch| *batch.header());
-        let (mut epochs, mut records) = (EpochCache::default(), 0);
-        for header in headers.take_while(|header| header.base_offset < entry.end.0) {
-            epochs.assign(LeaderEpoch(header.partition_leader_epoch), EndOffset(header.base_offset));
-            records += i64::from(header.record_count);
+        let (mut epochs, mut is_sparse, mut intact_end) = (EpochCache::default(), false, entry.first);
+        for (offsets, batches) in blocks {
+            let mut records = 0;
+            for header in parse_batches(batches).map_while(Result::ok).map(|batch| *batch.header()) {
+                epochs.assign(LeaderEpoch(header.partition_leader_epoch), EndOffset(header.base_offset));
+                records += i64::from(header.record_count);
+            }
+            is_sparse |= records < offsets.end.0 - offsets.start.0;
+            intact_end = offsets.end;
         }
-        self.unlisted.push(Unlisted {
-            entry,
-            epochs,
-            is_sparse: records < entry.end.0 - entry.first.0,
-            is_verified: false,
-        });
+        self.unlisted.push(Unlisted { entry, epochs, intact_end, is_sparse, is_verified: false });
         Ok(())
     }
 
@@ -182,7 +177,7 @@ impl Inventory {
         let is_current = all.iter().all(|it| it.epochs.latest() <= local.latest());
         let count = all.len();
         for object in all.into_iter().rev() {
-            let (epoch, end) = (object.epochs.latest(), object.entry.end);
+            let (epoch, end) = (object.epochs.latest(), object.intact_end);
             if (is_current && local.epoch_of(EndOffset(end.0 - 1)) > epoch)
                 || self.start_after(epoch).is_some_and(|start| start < end)
             {
@@ -209,6 +204,22 @@ impl Inventory {
         self.notes.push(format!(
             "its manifest is outdated: a later leader epoch has replaced the records from offset {cut} on"
         ));
+    }
+
+    /// Adds a missing object, or in its place those that it has replaced, if they are still there.
+    fn substitute(&mut self, missing: Entry, manifest: &Manifest) {
+        let Entry { first, end, name, .. } = missing;
+        let overlapping = self
+            .unlisted
+            .iter()
+            .map(|it| it.entry)
+            .filter(|it| it.first < end && it.end > first.max(manifest.start));
+        if overlapping.map(|it| it.name).max().is_none_or(|newest| newest > name) {
+            return self.items.push(Item::Object(missing));
+        }
+        let loss = format!("the object with the offsets {first} to {} is missing", end.0 - 1);
+        self.cover(first.max(manifest.start)..end, &[], manifest.start, &loss);
+        self.doubts.extend((first < manifest.cleaned_to).then(|| Doubt::inseparable(format!("the records before offset {end}, from objects that compaction has replaced, so deleted keys may come back"))));
     }
 
     /// Adds the items for these offsets from the unlisted objects, and from the `listed` ones that they have not replaced.

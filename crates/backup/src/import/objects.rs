@@ -5,7 +5,7 @@ use super::download::{ask, batches_of};
 use super::markers::Aborts;
 use crate::error::{BackupError, Outcome};
 use crate::manifest::Segment;
-use base::Timestamp;
+use base::{EndOffset, Timestamp};
 use cluster::tier::{ManifestName, ObjectName};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -13,7 +13,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use store::Store;
-use tier::{Answer, Entry, Failure, Place, Request, Task, parse_data_path, parse_manifest_path};
+use tier::{Answer, Entry, Failure, Manifest, Place, Request, Task, parse_data_path, parse_manifest_path};
 
 /// A running upload writes its next object or its manifest within this time.
 const UPLOAD_PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -66,6 +66,23 @@ impl Objects<'_> {
     pub(super) async fn newest_manifest(&self) -> Outcome<Option<ManifestName>> {
         let Ok(Answer::Listing(all)) = self.ask(Task::ListManifests).await? else { return Ok(None) };
         Ok(all.keys().filter_map(|path| parse_manifest_path(path)).max())
+    }
+
+    /// The entries of a manifest and its pages, and the offsets of each lost page with its loss in words.
+    pub(super) async fn listed_by(
+        &self,
+        manifest: &Manifest,
+    ) -> Outcome<(Vec<Entry>, Vec<(Range<EndOffset>, String)>)> {
+        let (mut entries, mut lost_pages) = (manifest.entries.clone(), Vec::new());
+        for page in manifest.pages.iter().filter(|page| page.end > manifest.start) {
+            match self.ask(Task::ReadPage(*page)).await? {
+                Ok(Answer::Page(listed)) => entries.extend(listed.iter()),
+                Ok(_) => {}
+                Err(failure) => lost_pages.push((page.first..page.end, format!("in {self}, {failure}"))),
+            }
+        }
+        entries.retain(|entry| entry.end > manifest.start);
+        Ok((entries, lost_pages))
     }
 
     pub(super) async fn data_objects(&self) -> Outcome<BTreeSet<ObjectName>> {

@@ -287,7 +287,7 @@ fn a_rebuilt_manifest_has_the_epochs_and_the_producers_of_the_lost_one() {
         let tail = &site.newest_manifest().tail;
         (
             tail.epochs.clone(),
-            Vec::from_iter(tail.producer_states().iter().map(|(id, it)| (id, it.batches().to_vec()))),
+            Vec::from_iter(tail.producer_states().iter().map(|(id, it)| (id, it.batches()[0].last_offset))),
         )
     };
     let lost = state(&site);
@@ -323,4 +323,20 @@ fn a_leader_behind_a_reverted_store_makes_way_for_the_replica_with_the_records()
     site.take_down(3);
     site.run(20_000);
     site.has_recovered(0..30);
+}
+
+#[test]
+fn replaced_objects_stay_while_their_replacement_is_lost() {
+    let mut site = compacted();
+    (0..20).for_each(|key| site.put(key, true));
+    let (replaced, earlier) = (site.stream(10).data_objects(), site.store.objects.0.clone());
+    (0..20).for_each(|key| site.put(key, true));
+    site.run(20_000);
+    let current = std::mem::replace(&mut site.store.objects.0, earlier);
+    site.run(200_000);
+    assert_eq!(site.data_objects(), replaced);
+    site.reports(1, "save any intact records");
+    site.store.objects.0.extend(current);
+    site.run(100_000);
+    assert!(!site.data_objects().contains(&replaced[0]) && site.findings(1) == "[]");
 }

@@ -225,9 +225,11 @@ impl Storage {
     /// The step that saves what a deletion up to an offset would remove besides the lost records.
     fn saving_step(&self, part: &Part, facts: &Facts, (failure, end): (&Failure, EndOffset)) -> String {
         let (tier, name) = ((part.place.map(|place| place.tier), &*part.replica.name), part.name());
-        let is_partly_intact = failure.lost_data().is_none_or(|(_, offsets)| {
-            offsets.start > facts.log_start || failure.kind == FailureKind::Damaged
-        });
+        // The store may have the objects that compaction has replaced.
+        let is_partly_intact = facts.config.cleanup.compact
+            || failure.lost_data().is_none_or(|(_, offsets)| {
+                offsets.start > facts.log_start || failure.kind == FailureKind::Damaged
+            });
         // Without a manifest, only the leader epochs of a replica verify the objects.
         if facts.local_start < end || failure.offsets.is_none() {
             // `mkdir` fails if an earlier copy is in the way.

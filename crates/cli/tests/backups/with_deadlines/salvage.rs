@@ -30,6 +30,11 @@ pub(super) fn objects(site: &Site) -> Vec<String> {
     paths
 }
 
+pub(super) fn await_catalog(site: &Site) {
+    let catalog = only_partition(site).parent().unwrap().with_file_name("catalog");
+    eventually(|| catalog.metadata().map_or(0, |it| it.len()), |bytes| *bytes > 32);
+}
+
 /// So no command waits for their manifest.
 pub(super) fn age_objects(site: &Site) {
     for path in objects(site) {
@@ -93,9 +98,8 @@ fn objects_are_imported_without_their_manifest() {
     old.transact("t", &[Some(false), Some(true)]);
     let last = upload(&site, &old, 6);
     site.copy("data/t-0", RETAINED);
-    let (records, catalog) =
-        (old.records("t"), only_partition(&site).parent().unwrap().with_file_name("catalog"));
-    eventually(|| catalog.metadata().map_or(0, |it| it.len()), |bytes| *bytes > 32);
+    let records = old.records("t");
+    await_catalog(&site);
     site.copy("data/tier", "untrimmed");
     old.trim("t", 1);
     old.stop();
@@ -217,11 +221,19 @@ fn the_intact_blocks_of_a_corrupt_object_are_imported() {
     let (old, new) = (start(&site, ""), site.start("new"));
     (0..3).for_each(|key| old.write("t", key..key + 1, &"x".repeat(600_000)));
     let (object, mut records) = (upload(&site, &old, 3), old.records("t"));
+    await_catalog(&site);
     old.stop();
     site.edit(&object, |bytes| bytes[900_000] ^= 1);
     new.says(&import(&site, "t", "--accept-gaps"), 0, "That affects the offsets 1 to 1");
     records.remove(1);
     new.continues("t", &records);
+    std::fs::remove_dir_all(only_partition(&site).join("manifests")).unwrap();
+    new.says(
+        &import(&site, "unlisted", "--accept-gaps --include-unverified"),
+        0,
+        "That affects the offsets 1 to 1",
+    );
+    new.continues("unlisted", &records);
 }
 
 #[test]

@@ -1,17 +1,12 @@
 //! Imports of records that no current manifest verifies.
 
-use super::salvage::{age_objects, import, objects, start, upload};
+use super::salvage::{age_objects, await_catalog, import, objects, start, upload};
 use super::tiers::{FAST, described, import_as_advised, only_partition};
 use crate::backups::node::{Site, eventually, finish};
 
 fn replace(site: &Site, from: &str, to: &str) {
     std::fs::remove_dir_all(site.path(to)).unwrap();
     site.copy(from, to);
-}
-
-fn await_catalog(site: &Site) {
-    let catalog = only_partition(site).parent().unwrap().with_file_name("catalog");
-    eventually(|| catalog.metadata().map_or(0, |it| it.len()), |bytes| *bytes > 32);
 }
 
 #[test]
@@ -78,6 +73,7 @@ fn objects_that_compaction_has_replaced_revive_no_key() {
     upload(&site, &old, 1);
     let folder = only_partition(&site).display().to_string();
     site.copy(&folder, "earlier");
+    let earlier = old.records("t");
     old.feed("produce t -K : -Z", "0:\n");
     old.ok("topic alter t -c remote.log.copy.disable=false -c cleanup.policy=compact -c delete.retention.ms=0 -c min.cleanable.dirty.ratio=0");
     let overwrite = || {
@@ -88,7 +84,12 @@ fn objects_that_compaction_has_replaced_revive_no_key() {
     let records = eventually(|| old.records("t"), |records| records.len() == 1);
     await_catalog(&site);
     old.stop();
-    site.copy("earlier/.", &folder);
+    site.copy(&folder, "current");
+    replace(&site, "earlier/objects", &format!("{folder}/objects"));
+    new.says(&import(&site, "reverted", "--accept-gaps"), 1, "objects that compaction has replaced");
+    new.ok(&import(&site, "reverted", "--accept-gaps --include-unverified"));
+    assert_eq!(new.records("reverted"), earlier);
+    site.copy("current/.", &folder);
     replace(&site, "earlier/manifests", &format!("{folder}/manifests"));
     new.ok(&import(&site, "outdated", "--include-unverified"));
     std::fs::remove_dir_all(format!("{folder}/manifests")).unwrap();
