@@ -7,7 +7,7 @@ use crate::manifest::{Partition, Topic};
 use base::{BrokerId, EndOffset, TopicId};
 use broker::StoppedMetadata;
 use cluster::Image;
-use cluster::config::{Overrides, ResourceKind};
+use cluster::config::{Cut, Cuts, Overrides, ResourceKind};
 use cluster::tier::TierId;
 use rustix::fs::{FlockOperation, fcntl_lock, flock};
 use seglog::dir::PartitionKey;
@@ -155,6 +155,13 @@ impl DataDir {
         let Some((image, topic)) = self.image.as_ref().zip(replica.topic_id) else { return Vec::new() };
         let start = |id| image.tiers.point(id, replica.name.partition()).map(|point| point.start);
         image.tiers.of(topic).map(|tier| (tier.id, start(tier.id))).collect()
+    }
+
+    /// Where the last failback has cut a replica's partition.
+    pub(super) fn cut(&self, replica: &Replica) -> Option<Cut> {
+        let image = self.image.as_ref()?;
+        let settings = image.overrides(ResourceKind::Topic, &image.topic_by_id(replica.topic_id?)?.name)?;
+        Cuts::of(settings).get(replica.name.partition())
     }
 
     pub(super) fn next_producer_id(&self) -> i64 {

@@ -27,6 +27,9 @@ impl Source {
             let known: BTreeSet<_> = source.dirs.values().flat_map(|dir| dir.tiers(replica)).collect();
             let (path, bounds) = (replica.path.clone(), source.bounds(replica)?);
             let files = ReplicaFiles::new(path, replica.is_retained, &bounds, known.into_iter().collect())?;
+            for cut in source.dirs.values().filter_map(|dir| dir.cut(replica)) {
+                tiers.add_cut(replica.name.topic(), cut);
+            }
             let partitions = tiers.replicas.entry(replica.name.topic().to_owned()).or_default();
             partitions.entry(replica.name.partition().0).or_default().push(files);
         }
@@ -52,7 +55,7 @@ impl Source {
         }
         source.add_topics(topics, &report.partitions, how, progress)?;
         source.notes.push(
-            "a tier has no committed offsets, schemas, users or ACLs. A topic keeps all records unless it had a retention of its own".to_owned(),
+            "a tier has no committed offsets, schemas, users or ACLs, nor its brokers' defaults. A topic keeps all records unless it had a retention or a cleanup.policy of its own".to_owned(),
         );
         Ok((source, report.partitions))
     }

@@ -6,6 +6,7 @@ use super::replica_files::ReplicaFiles;
 use super::unverified::{Doubt, Unverified};
 use crate::error::Outcome;
 use base::{EndOffset, LeaderEpoch};
+use cluster::config::Cut;
 use cluster::tier::ObjectName;
 use seglog::{EpochCache, EpochStart};
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,8 +60,19 @@ fn doubt_about<'a>(objects: impl Iterator<Item = &'a Unlisted>) -> Option<Doubt>
     let offsets = objects.filter(|it| !it.is_verified).map(|it| (it.entry.first, it.entry.end));
     let (first, end) = offsets.reduce(|all, one| (all.0.min(one.0), all.1.max(one.1)))?;
     Some(Doubt::separable(format!(
-        "objects with the offsets {first} to {}: no manifest lists them, and no replica's directory shows whether an election has discarded them",
+        "objects with the offsets {first} to {}: no manifest lists them, and no replica's leader-epoch-checkpoint shows whether an election has discarded them",
         end.0 - 1
+    )))
+}
+
+/// A replica can contradict the tier even if it has no batch left to compare.
+fn doubt_about_end(manifest: &Manifest, local: &ReplicaFiles) -> Option<Doubt> {
+    let &(latest, _) = manifest.tail.epochs.last()?;
+    let later = local.epochs.starts().iter().find(|it| it.epoch > latest && it.start < manifest.tail.end)?;
+    Some(Doubt::inseparable(format!(
+        "the last records of the tier: {} has a later leader epoch at offset {}, so a failback may have discarded them",
+        local.path.display(),
+        later.start
     )))
 }
 
@@ -71,7 +83,7 @@ impl Inventory {
         objects: &Objects<'_>,
         manifest: &mut Manifest,
         unverified: Option<Unverified>,
-        local: Option<&ReplicaFiles>,
+        (local, cut): (Option<&ReplicaFiles>, Option<Cut>),
     ) -> Outcome<Self> {
         let (entries, lost_pages) = objects.listed_by(manifest).await?;
         let (mut names, mark) = (objects.data_objects().await?, manifest.name.map(|own| own.name));
@@ -113,10 +125,16 @@ impl Inventory {
             inventory.cover(offsets.start.max(manifest.start)..offsets.end, &[], manifest.start, &loss);
         }
         inventory.unlisted.retain(|it| is_later(&it.entry.name) && it.entry.end > manifest.start);
+        if let Some(cut) = cut {
+            inventory.apply_cut(manifest, cut, local, unverified == Some(Unverified::Skip));
+        }
         inventory.epochs = BTreeMap::new();
         inventory.unlisted.iter().for_each(|object| object.add_epochs_to(&mut inventory.epochs));
         inventory.apply_failback(manifest);
         inventory.extend(manifest);
+        inventory
+            .doubts
+            .extend(local.and_then(|local| doubt_about_end(manifest, local)).filter(|_| cut.is_none()));
         inventory.items.sort_by_key(Item::end);
         Ok(inventory)
     }
@@ -198,8 +216,36 @@ impl Inventory {
     fn apply_failback(&mut self, manifest: &mut Manifest) {
         let Some(&(latest, _)) = manifest.tail.epochs.last() else { return };
         let Some(cut) = self.start_after(Some(latest)).filter(|cut| *cut < manifest.tail.end) else { return };
+        self.truncate(manifest, cut);
+    }
+
+    /// The same for a failback that the metadata know. It also cuts some records that the clusters share, and the objects may
+    /// be their last copy.
+    fn apply_cut(&mut self, manifest: &mut Manifest, cut: Cut, local: Option<&ReplicaFiles>, skips: bool) {
+        let is_cut =
+            |epoch: Option<LeaderEpoch>, end| end > cut.offset && epoch.is_some_and(|it| it < cut.epoch);
+        let is_outdated = is_cut(manifest.tail.epoch_cache().latest(), manifest.tail.end);
+        let is_object_cut = |it: &Unlisted| is_cut(it.epochs.latest(), it.intact_end);
+        let is_replaced = local.and_then(|it| it.first).is_some_and(|first| first <= cut.offset.0)
+            || self
+                .unlisted
+                .iter()
+                .any(|it| it.entry.first <= cut.offset && it.epochs.latest() >= Some(cut.epoch));
+        if !is_replaced && (is_outdated || self.unlisted.iter().any(is_object_cut)) {
+            self.doubts.push(Doubt::separable(format!("the objects from offset {} on, which a failback has discarded. The other cluster has the right records", cut.offset)));
+        }
+        if is_replaced || skips {
+            self.unlisted.retain(|it| !is_object_cut(it));
+            if is_outdated {
+                self.truncate(manifest, cut.offset);
+            }
+        }
+    }
+
+    fn truncate(&mut self, manifest: &mut Manifest, cut: EndOffset) {
         self.items.retain(|item| item.end() <= cut.0);
         manifest.tail.end = self.items.iter().map(Item::end).max().map_or(manifest.start, EndOffset);
+        manifest.cleaned_to = manifest.cleaned_to.min(manifest.tail.end);
         manifest.tail.epochs.retain(|(_, start)| *start < cut);
         self.notes.push(format!(
             "its manifest is outdated: a later leader epoch has replaced the records from offset {cut} on"

@@ -10,6 +10,7 @@ use crate::error::{BackupError, Outcome};
 use crate::manifest::{Manifest, Partition};
 use crate::run::{Progress, Selection, blocking, each, listed};
 use base::{EndOffset, PartitionIndex, Timestamp};
+use cluster::config::{Cut, Cuts};
 use cluster::tier::TierId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,6 +34,8 @@ pub struct Tiers {
     pub(super) unverified: Option<Unverified>,
     /// The log start offsets that its cluster has now, by topic and partition.
     starts: BTreeMap<(String, i32), EndOffset>,
+    /// The last failbacks that it or a directory knows of.
+    cuts: BTreeMap<(String, i32), Cut>,
 }
 
 /// A partition as its newest manifest describes it.
@@ -105,7 +108,13 @@ impl Tiers {
             replicas: BTreeMap::new(),
             unverified: None,
             starts: BTreeMap::new(),
+            cuts: BTreeMap::new(),
         }
+    }
+
+    pub(super) fn add_cut(&mut self, topic: &str, cut: Cut) {
+        let known = self.cuts.entry((topic.to_owned(), cut.partition.0)).or_insert(cut);
+        *known = std::cmp::max_by_key(*known, cut, |it| it.epoch);
     }
 
     pub(super) fn follow(&mut self, originals: &Manifest) -> Outcome {
@@ -116,11 +125,11 @@ impl Tiers {
             )));
         }
         for topic in &originals.topics {
-            self.starts.extend(
-                (0..)
-                    .zip(&topic.partitions)
-                    .map(|(index, it)| ((topic.name.clone(), index), EndOffset(it.start))),
-            );
+            let cuts = Cuts::of(&topic.explicit);
+            for (index, partition) in (0..).zip(&topic.partitions) {
+                self.starts.insert((topic.name.clone(), index), EndOffset(partition.start));
+                cuts.get(PartitionIndex(index)).into_iter().for_each(|cut| self.add_cut(&topic.name, cut));
+            }
         }
         Ok(())
     }
@@ -361,8 +370,9 @@ impl Tiers {
         mut history: tier::Manifest,
         given: &[ReplicaFiles],
     ) -> Outcome<(Inventory, tier::Manifest)> {
+        let key = (history.description.topic.clone(), place.partition.0);
         // Metadata may know of a later deletion than the store.
-        let of_cluster = self.starts.get(&(history.description.topic.clone(), place.partition.0)).copied();
+        let of_cluster = self.starts.get(&key).copied();
         let start = given.iter().filter_map(|it| *it.tiers.get(&place.tier)?).chain(of_cluster).max();
         history.start = history.start.max(start.unwrap_or_default());
         if history.name.is_none() {
@@ -370,8 +380,13 @@ impl Tiers {
             history.tail.end = start.unwrap_or(EndOffset(first));
         }
         let local = given.iter().filter(|it| !it.is_retained).max_by_key(|it| (it.elected_epoch(), it.end));
-        let mut inventory =
-            Inventory::take(&self.objects(place), &mut history, self.unverified, local).await?;
+        let mut inventory = Inventory::take(
+            &self.objects(place),
+            &mut history,
+            self.unverified,
+            (local, self.cuts.get(&key).copied()),
+        )
+        .await?;
         inventory.doubts.extend((history.name.is_none() && start.is_none()).then(|| {
             Doubt::inseparable("its first records, which may be deleted. Without a manifest, only --like-original or a broker's data directory gives the log start offset".to_owned())
         }));

@@ -253,6 +253,8 @@ fn a_directory_revives_no_key_that_the_tier_has_compacted_away() {
     let records = old.records("t");
     old.ok("topic alter t -c remote.log.copy.disable=false -c cleanup.policy=compact");
     eventually(|| objects(&site).contains(&first), |exists| !exists);
+    // The end of the pass can be in a later commit than its replacements.
+    eventually(|| described(&old), |tier| tier["local_start_offset"] == 201);
     old.stop();
     std::fs::remove_file(
         objects(&site).into_iter().min_by_key(|path| std::fs::read(path).unwrap()[7]).unwrap(),
@@ -298,6 +300,7 @@ fn a_later_leader_epoch_replaces_the_objects_of_a_discarded_branch() {
 
     site.copy("outdated/.", &manifests);
     new.says(&import(&site, "t", "data"), 1, "have a later leader epoch");
+    new.says(&import(&site, "t", "data --accept-gaps"), 1, "a failback may have discarded them");
     let old = site.start_with("data", &[FAST]);
     upload(&site, &old, 3);
     old.stop();

@@ -159,3 +159,29 @@ fn verify_waits_for_the_manifest_of_a_running_upload_and_checks_the_objects_with
     age_objects(&site);
     site.says(&verify, 4, "is corrupt, and no manifest has its offsets");
 }
+
+#[test]
+fn a_store_from_before_a_failback_does_not_bring_back_the_discarded_records() {
+    let site = Site::new();
+    let (east, west) = (start(&site, ""), site.start("west"));
+    east.write("t", 0..1, "common");
+    upload(&site, &east, 1);
+    let common = east.records("t");
+    west.ok(&format!("mirror link create east --from {}", east.address));
+    eventually(|| west.extent("t"), |extent| *extent == east.extent("t"));
+    west.ok("mirror failover --link east");
+    west.write("t", 1..2, "current");
+    east.write("t", 1..4, "discarded");
+    upload(&site, &east, 4);
+    site.copy("data/tier", "earlier");
+    east.ok(&format!("mirror link create west --from {}", west.address));
+    east.ok("mirror failback --link west");
+    eventually(|| east.extent("t"), |extent| *extent == west.extent("t"));
+    let command = format!("storage import file://{} --topic t --as NEW", site.path("earlier").display());
+    east.says(&format!("{command} --like-original --accept-gaps"), 1, "which a failback has discarded");
+    east.ok(&format!("{command} --like-original --skip-unverified"));
+    assert_eq!(east.records("NEW"), common);
+    east.stop();
+    west.ok(&format!("{command} data"));
+    assert_eq!(west.records("NEW"), west.records("t"));
+}
