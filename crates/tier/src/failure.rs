@@ -90,7 +90,7 @@ impl fmt::Display for Failure {
             FailureKind::Missing => write!(f, "the object {detail} is missing"),
             FailureKind::Damaged => write!(f, "the object {detail} is corrupt"),
             FailureKind::Ahead => {
-                write!(f, "the store has the manifest {detail}, which is newer than the metadata")
+                write!(f, "the store has the object {detail}, which is newer than the metadata")
             }
         }?;
         self.offsets

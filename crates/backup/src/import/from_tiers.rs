@@ -54,11 +54,29 @@ impl Source {
             return Err(BackupError::NotFound("the store has no topic that can be imported".to_owned()));
         }
         source.add_topics(topics, &report.partitions, how, progress)?;
+        source.notes.extend(
+            source
+                .manifest
+                .topics
+                .iter()
+                .filter(|_| how.paths.is_empty() && how.originals.is_none())
+                .filter_map(note_of_cleanup),
+        );
         source.notes.push(
             "a tier has no committed offsets, schemas, users or ACLs, nor its brokers' defaults. A topic keeps all records unless it had a retention or a cleanup.policy of its own".to_owned(),
         );
         Ok((source, report.partitions))
     }
+}
+
+/// A change of these settings does not reach a store that is down.
+fn note_of_cleanup(topic: &Topic) -> Option<String> {
+    let deletes = |(key, value): &(&String, &String)| {
+        (key.starts_with("retention.") && *value != "-1")
+            || (*key == "cleanup.policy" && value.contains("compact"))
+    };
+    let settings = listed(topic.explicit.iter().filter(deletes).map(|(key, value)| format!("{key}={value}")));
+    (!settings.is_empty()).then(|| format!("{}: its last manifest has {settings}, which removes records. If that was changed later, import it again with --config", topic.name))
 }
 
 /// The topic of these partitions as their manifests describe it, with empty partitions.

@@ -97,15 +97,7 @@ impl Plan {
         }
         let later = later.into_iter().filter(|entry| entry.end > point.end).max_by_key(|entry| entry.end);
         let is_complete = holes.is_empty() && bytes == point.bytes;
-        Self {
-            start: point.start,
-            chain,
-            holes,
-            is_complete,
-            later,
-            is_refused: found.keys().any(|name| name.term > point.term),
-            log: None,
-        }
+        Self { start: point.start, chain, holes, is_complete, later, is_refused: false, log: None }
     }
 
     fn obstacle(&self, point: &TierPoint, facts: &Facts) -> Option<Rebuild> {

@@ -6,7 +6,7 @@ use super::rebuild::Rebuilder;
 use crate::action::{Action, Inspection, Outbox};
 use crate::failure::{Failure, FailureKind};
 use crate::manifest::Manifest;
-use crate::names::parse_manifest_path;
+use crate::names::{parse_manifest_path, parse_object_path};
 use crate::request::{Answer, Task};
 use crate::situation::Situation;
 use base::{hit, planted};
@@ -20,7 +20,8 @@ pub(super) enum Takeover {
     /// The marker is written, and the metadata do not say so yet.
     MarkerWritten,
     MarkerFound,
-    Listed(Vec<ManifestName>),
+    /// The manifests, and the path of the newest object of any kind.
+    Listed(Vec<ManifestName>, String),
     Complete,
 }
 
@@ -47,21 +48,21 @@ impl Writer {
                 out.push(Action::Propose(TierAction::Marker));
                 return false;
             }
-            Takeover::MarkerFound => Task::ListManifests,
-            Takeover::Listed(listed) => {
-                self.highest_term = listed.iter().map(|it| it.name.term).max().unwrap_or(0);
+            Takeover::MarkerFound if self.rebuilder.is_some() && !point.is_unverified => Task::ListManifests,
+            Takeover::MarkerFound => Task::ListPartition,
+            Takeover::Listed(listed, newest) => {
                 self.committed = point.manifest;
                 let generation = point.manifest.map(|own| own.generation);
                 let is_later = |it: &ManifestName| {
                     Some(*it) > point.manifest && (point.is_unverified || Some(it.generation) > generation)
                 };
                 let has_later = listed.iter().any(is_later);
-                self.may_be_stale = has_later || point.is_unverified;
+                self.may_be_stale = has_later || point.is_unverified || self.highest_term > point.term;
                 // A manifest that is lost is not needed once its records are deleted, unless the store has a later one.
                 let is_corrupt = self.line.failure.as_ref().is_some_and(|it| it.kind == FailureKind::Damaged);
                 let is_missing = point.manifest.is_some_and(|own| !listed.contains(&own));
                 let is_lost = !point.has_records() && !has_later && (is_missing || is_corrupt);
-                match self.choose(listed, point) {
+                match self.choose(listed, newest, point) {
                     Ok(Some(name)) if !is_lost => Task::ReadManifest(name),
                     Ok(name) => {
                         self.collector.wants_commit |= is_corrupt;
@@ -86,14 +87,23 @@ impl Writer {
     }
 
     /// After a recovery the highest manifest counts, and otherwise the committed one.
-    fn choose(&self, listed: &[ManifestName], point: &TierPoint) -> Result<Option<ManifestName>, Failure> {
+    fn choose(
+        &self,
+        listed: &[ManifestName],
+        newest: &str,
+        point: &TierPoint,
+    ) -> Result<Option<ManifestName>, Failure> {
         if point.is_unverified {
             return Ok(listed.iter().copied().max().max(point.manifest));
         }
         let generation = point.manifest.map_or(0, |own| own.generation);
-        match listed.iter().find(|it| it.generation > generation + 1 && !planted!(T17)) {
-            Some(later) => Err(Failure::new(FailureKind::Ahead, self.place.manifest(*later))),
-            None => Ok(point.manifest),
+        // A term is committed before its first object is written.
+        let is_ahead =
+            self.highest_term > point.term || listed.iter().any(|it| it.generation > generation + 1);
+        if is_ahead && !planted!(T17) {
+            Err(Failure::new(FailureKind::Ahead, newest))
+        } else {
+            Ok(point.manifest)
         }
     }
 
@@ -102,14 +112,21 @@ impl Writer {
             (Takeover::Begun, Some(Answer::Done)) => Takeover::MarkerWritten,
             (Takeover::MarkerWritten, Some(Answer::Done)) => Takeover::MarkerFound,
             (_, Some(Answer::Listing(listed))) => {
-                Takeover::Listed(listed.keys().filter_map(|path| parse_manifest_path(path)).collect())
+                let name = |path| parse_object_path(path).or_else(|| Some(parse_manifest_path(path)?.name));
+                let (newest, path) =
+                    listed.keys().filter_map(|path| Some((name(path)?, &**path))).max().unwrap_or_default();
+                self.highest_term = newest.term;
+                Takeover::Listed(
+                    listed.keys().filter_map(|path| parse_manifest_path(path)).collect(),
+                    path.to_owned(),
+                )
             }
             (_, Some(Answer::Manifest(manifest))) => {
                 self.manifest = manifest;
                 self.line.succeed();
                 Takeover::Complete
             }
-            (Takeover::Listed(_), None) if self.line.failure.as_ref().is_some_and(Failure::is_loss) => {
+            (Takeover::Listed(..), None) if self.line.failure.as_ref().is_some_and(Failure::is_loss) => {
                 self.manifest_lost()
             }
             _ => Takeover::Begun,

@@ -218,7 +218,7 @@ fn metadata_from_a_snapshot_rebuild_nothing() {
         site.stream(10).restart(1);
         site.run(70_000);
         assert!(site.store.objects.0 == objects);
-        site.reports(1, "may have later commits");
+        site.reports(1, if has_term { "newer than the metadata" } else { "may have later commits" });
     }
 }
 
@@ -339,4 +339,22 @@ fn replaced_objects_stay_while_their_replacement_is_lost() {
     site.store.objects.0.extend(current);
     site.run(100_000);
     assert!(!site.data_objects().contains(&replaced[0]) && site.findings(1) == "[]");
+}
+
+#[test]
+fn a_disk_from_before_the_first_upload_deletes_no_object() {
+    for keeps_manifests in [false, true] {
+        let mut site = tiered(1, &[1], TIERED);
+        site.set(ResourceKind::Broker, "", "ottla.remote.upload.interval.ms=100");
+        site.run(2_000);
+        let snapshot = site.disk(1).crash_clone(&mut base::Rng::new(0), 100);
+        let objects = site.stream(1).data_objects();
+        site.kill(1, 100);
+        site.store.objects.0.retain(|path, _| keeps_manifests || !is_manifest(path));
+        site.replace_disk(1, snapshot);
+        site.bring_up(1);
+        site.stream(10).run(70_000);
+        assert_eq!((site.data_objects(), 1), (objects.clone(), objects.len()));
+        site.reports(1, "--as NEW` for each of t.");
+    }
 }

@@ -94,6 +94,19 @@ pub(super) fn and_others(count: usize) -> String {
     if count > 1 { format!(" and {} more", count - 1) } else { String::new() }
 }
 
+fn topics_of(partitions: &BTreeSet<String>) -> String {
+    let topics: BTreeSet<_> = partitions.iter().filter_map(|name| Some(name.rsplit_once('-')?.0)).collect();
+    listed(&Vec::from_iter(topics))
+}
+
+fn listed(names: &[&str]) -> String {
+    format!(
+        "{}{}",
+        names[..names.len().min(NAMED_MAX)].join(", "),
+        if names.len() > NAMED_MAX { " and others" } else { "" }
+    )
+}
+
 impl Storage {
     pub(super) fn note_tiering_requests(&mut self, delta: &Delta) {
         let configured = delta
@@ -272,7 +285,8 @@ impl Storage {
             FailureKind::Ahead | FailureKind::Hole => Finding::fault(
                 format!("{stopped}. {}", self.lag()),
                 format!(
-                    "If this cluster is a copy of another, take its access to the store away. If its disks were restored, run `ottla storage import {folder} --topic TOPIC --as NEW`. {SAVE_LOCAL}"
+                    "If this cluster is a copy of another, take its access to the store away. If its disks were restored, run `ottla storage import {folder} --topic TOPIC --as NEW` for each of {}. {SAVE_LOCAL}",
+                    topics_of(names)
                 ),
             ),
             FailureKind::Local => Finding::warning(stopped, "Check the disk, and the findings about damage"),
@@ -361,17 +375,10 @@ impl Storage {
 
     fn of_cluster(&self) -> Vec<Finding> {
         let (untiered, unknown) = (&self.tiers.watch.untiered, self.tiers.purger.unknown_folders());
-        let listed = |names: Vec<&str>| {
-            format!(
-                "{}{}",
-                names[..names.len().min(NAMED_MAX)].join(", "),
-                if names.len() > NAMED_MAX { " and others" } else { "" }
-            )
-        };
         let findings = [
             (!untiered.is_empty()).then(|| {
                 Finding::warning(
-                    format!("{TIERING_KEY} has no effect on {}, where it was set without a store", listed(untiered.iter().map(|it| &**it).collect())),
+                    format!("{TIERING_KEY} has no effect on {}, where it was set without a store", listed(&Vec::from_iter(untiered.iter().map(|it| &**it)))),
                     format!("Set {REMOTE_URL_KEY} on all brokers and set the key again, or remove it"),
                 )
             }),
@@ -383,7 +390,7 @@ impl Storage {
             }),
             (!unknown.is_empty()).then(|| {
                 Finding::warning(
-                    format!("{} has folders of no tier that the metadata know: {}", self.folder(), listed(unknown.iter().map(String::as_str).collect())),
+                    format!("{} has folders of no tier that the metadata know: {}", self.folder(), listed(&Vec::from_iter(unknown.iter().map(String::as_str)))),
                     format!("`ottla storage verify {}` shows their topics. Import what is needed, and delete the folders", self.folder()),
                 )
             }),

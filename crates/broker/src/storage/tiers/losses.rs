@@ -161,7 +161,10 @@ impl Storage {
                 };
                 let (copies, last) = match part.hold {
                     // No follower can join the ISR, and DeleteRecords fails.
-                    Some(_) => (ELECT_UNCLEANLY.to_owned(), self.replacing_topic(part)),
+                    Some(_) => (
+                        ELECT_UNCLEANLY.to_owned(),
+                        format!("Only if it is lost for good, {}", self.replacing_topic(part)),
+                    ),
                     None => {
                         (self.other_copies(part, missing.map(|it| it.start)), last_resort(&saving, start))
                     }
@@ -175,7 +178,10 @@ impl Storage {
             }
             Some(Rebuild::Refused) => (
                 ". It is not rebuilt, because the store may have later commits than the metadata".to_owned(),
-                format!("{PUT_BACK}. {}", self.replacing_topic(part)),
+                format!(
+                    "First {}. Putting the manifest back before the import can make the leader delete the later objects",
+                    self.replacing_topic(part)
+                ),
             ),
         };
         let (name, folder, outlook) = (part.name(), self.folder(), self.tiers.watch.outlook());
@@ -188,7 +194,7 @@ impl Storage {
     /// The last resort for a partition whose records cannot be deleted.
     fn replacing_topic(&self, part: &Part) -> String {
         format!(
-            "Only if it is lost for good, run `ottla storage import --accept-gaps {} --topic {} --as NEW`. {SAVE_LOCAL}",
+            "run `ottla storage import --accept-gaps {} --topic {} --as NEW`. {SAVE_LOCAL}",
             shell_word(&self.folder()),
             part.replica.name
         )

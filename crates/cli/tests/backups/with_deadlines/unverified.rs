@@ -87,7 +87,11 @@ fn objects_that_compaction_has_replaced_revive_no_key() {
     site.copy(&folder, "current");
     replace(&site, "earlier/objects", &format!("{folder}/objects"));
     new.says(&import(&site, "reverted", "--accept-gaps"), 1, "objects that compaction has replaced");
-    new.ok(&import(&site, "reverted", "--accept-gaps --include-unverified"));
+    new.says(
+        &import(&site, "reverted", "--accept-gaps --include-unverified"),
+        0,
+        "its last manifest has cleanup.policy=compact",
+    );
     assert_eq!(new.records("reverted"), earlier);
     site.copy("current/.", &folder);
     replace(&site, "earlier/manifests", &format!("{folder}/manifests"));
