@@ -64,6 +64,8 @@ pub struct Built {
 pub struct Inspection {
     /// The batch with the requested offset.
     pub batch: Option<BatchHeader>,
+    /// A repair has given up records at or after that offset.
+    pub is_repaired: bool,
     /// The producer state at the log end offset.
     pub producers: ProducerStates,
 }

@@ -77,6 +77,7 @@ impl Replica {
         }
         Inspection {
             batch: inner.log.header_at(offset).ok().flatten(),
+            is_repaired: offset < inner.log.repairs().end,
             producers: inner.log.producers().clone(),
         }
     }

@@ -50,6 +50,8 @@ pub(crate) struct Writer {
     /// Identifies this writer's claim.
     token: u64,
     highest_term: u64,
+    /// The newest data object of earlier leaders, until it is known to be dispensable or committed.
+    unchecked: Option<ObjectName>,
     term: Option<u64>,
     sequence: u64,
     /// The committed manifest, or the one that is being adopted.
@@ -88,6 +90,7 @@ impl Writer {
             is_rebuilt: false,
             token: seed | 1,
             highest_term: 0,
+            unchecked: None,
             term: None,
             sequence: 0,
             manifest: Arc::default(),
@@ -196,6 +199,9 @@ impl Writer {
         if !point.is_unverified {
             if !std::mem::replace(&mut self.is_published, true) {
                 out.push(Action::Publish(self.manifest.clone()));
+            }
+            if !self.check_leftovers(point, situation, out) {
+                return;
             }
             self.collector.step((&self.manifest, self.term), situation, out);
             self.rebuild_page(point, situation, out);

@@ -38,6 +38,16 @@ pub enum Rebuild {
     Refused,
 }
 
+/// Which objects are read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Scope {
+    Manifest,
+    /// Those of this page, which all have lower names.
+    Page(ObjectName),
+    /// Those above this mark. Nothing is rebuilt: an empty result means that the log has their records.
+    Leftovers(Option<ObjectName>),
+}
+
 /// The objects that one listing offers for the committed offsets.
 #[derive(Debug)]
 struct Plan {
@@ -59,8 +69,9 @@ pub(super) struct Rebuilder {
     pub(super) line: Line,
     pub(super) state: Rebuild,
     pub(super) result: Option<Manifest>,
-    /// Only this page is rebuilt, whose objects all have lower names.
-    page: Option<ObjectName>,
+    pub(super) scope: Scope,
+    /// The object after the tier end whose records the log lacks.
+    pub(super) foreign: Option<Entry>,
     /// The ranges that are still to be searched for footers. `None` before the listing.
     unread: Option<Vec<(ObjectName, Range<u64>)>>,
     found: BTreeMap<ObjectName, Entry>,
@@ -151,12 +162,13 @@ fn is_discarded(tail: &Tail, point: &TierPoint, Situation { facts, cut, .. }: &S
 }
 
 impl Rebuilder {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(scope: Scope) -> Self {
         Self {
             line: Line::default(),
             state: Rebuild::Running(EndOffset::ZERO),
             result: None,
-            page: None,
+            scope,
+            foreign: None,
             unread: None,
             found: BTreeMap::new(),
             newest_manifest: None,
@@ -170,7 +182,7 @@ impl Rebuilder {
 
     /// It does not read the footers of the previous one again.
     pub(super) fn for_page(name: ObjectName, previous: Option<Self>) -> Self {
-        Self { page: Some(name), found: previous.map(|it| it.found).unwrap_or_default(), ..Self::new() }
+        Self { found: previous.map(|it| it.found).unwrap_or_default(), ..Self::new(Scope::Page(name)) }
     }
 
     pub(super) fn step(&mut self, point: &TierPoint, situation: &Situation<'_>, out: &mut Outbox<'_>) {
@@ -201,7 +213,8 @@ impl Rebuilder {
         };
         if let Some(task) = task {
             self.blocked_since = None;
-            out.start(&mut self.line, Action::Request(Asker::Rebuilder(self.page), task));
+            let page = if let Scope::Page(name) = self.scope { Some(name) } else { None };
+            out.start(&mut self.line, Action::Request(Asker::Rebuilder(page), task));
         }
     }
 
@@ -217,10 +230,13 @@ impl Rebuilder {
     fn check_answer(&mut self, plan: &mut Plan, point: &TierPoint, situation: &Situation<'_>) {
         let Some(answer) = self.answer.take() else { return };
         let replayed = if let Answer::Replayed(replayed) = answer { Some(*replayed) } else { None };
-        if plan.later.take().is_some() {
+        if let Some(later) = plan.later.take() {
             // Restored disks use leader epochs again, so only the content counts.
-            let batches = plan.log.as_ref().and_then(|log| log.batch).zip(replayed);
-            plan.is_refused |= !batches.is_some_and(|(own, stored)| own.is_copy_of(&stored.last_batch));
+            let own = plan.log.as_ref().and_then(|log| log.batch);
+            let is_repaired = plan.log.as_ref().is_some_and(|log| log.is_repaired);
+            plan.is_refused = !is_repaired
+                && own.is_none_or(|own| replayed.is_some_and(|stored| !own.is_copy_of(&stored.last_batch)));
+            self.foreign = plan.is_refused.then_some(later);
             return;
         }
         let is_accepted = |Replayed { entry, tail, .. }: &Replayed| {
@@ -252,6 +268,10 @@ impl Rebuilder {
         };
         if let Some(later) = plan.later {
             return replay(later, Tail::default());
+        }
+        if matches!(self.scope, Scope::Leftovers(_)) && !plan.is_refused {
+            self.result = Some(Manifest::default());
+            return None;
         }
         if let Some(obstacle) = plan.obstacle(point, facts) {
             self.state = obstacle;
@@ -308,7 +328,11 @@ impl Rebuilder {
     fn listed(&mut self, listed: &BTreeMap<String, u64>) {
         let mut sizes: BTreeMap<_, _> =
             listed.iter().filter_map(|(path, size)| Some((parse_data_path(path)?, *size))).collect();
-        sizes.retain(|name, _| self.page.is_none_or(|page| *name < page));
+        sizes.retain(|name, _| match self.scope {
+            Scope::Manifest => true,
+            Scope::Page(page) => *name < page,
+            Scope::Leftovers(mark) => Some(*name) > mark,
+        });
         self.found.retain(|name, entry| sizes.get(name) == Some(&entry.size()));
         let new = sizes.into_iter().filter(|(name, size)| *size > 0 && !self.found.contains_key(name));
         self.unread =

@@ -2,11 +2,11 @@
 //! being rebuilt.
 
 use super::Writer;
-use super::rebuild::Rebuilder;
+use super::rebuild::{Rebuilder, Scope};
 use crate::action::{Action, Inspection, Outbox};
 use crate::failure::{Failure, FailureKind};
 use crate::manifest::Manifest;
-use crate::names::{parse_manifest_path, parse_object_path};
+use crate::names::{parse_data_path, parse_manifest_path, parse_object_path};
 use crate::request::{Answer, Task};
 use crate::situation::Situation;
 use base::{hit, planted};
@@ -34,8 +34,10 @@ impl Writer {
         out: &mut Outbox<'_>,
     ) -> bool {
         let now = situation.now.mono;
-        self.rebuilder.take_if(|_| self.takeover == Takeover::Complete);
-        if let Some(rebuilder) = self.rebuilder.as_mut().filter(|_| !self.may_be_stale && point.has_records())
+        let is_complete = self.takeover == Takeover::Complete;
+        self.rebuilder.take_if(|it| is_complete && it.scope == Scope::Manifest && !it.line.is_busy);
+        if let Some(rebuilder) =
+            self.rebuilder.as_mut().filter(|_| !is_complete && !self.may_be_stale && point.has_records())
         {
             rebuilder.step(point, situation, out);
         }
@@ -86,6 +88,41 @@ impl Writer {
         false
     }
 
+    /// True once the uncommitted objects of earlier leaders may become garbage. They have only committed records, so a log that
+    /// lacks those without a known cause is from a restored disk, and the objects are the only copy.
+    pub(super) fn check_leftovers(
+        &mut self,
+        point: &TierPoint,
+        situation: &Situation<'_>,
+        out: &mut Outbox<'_>,
+    ) -> bool {
+        let (facts, mark) = (situation.facts, point.manifest.map(|own| own.name));
+        if self.unchecked <= mark {
+            return true;
+        }
+        // Before the first upload, replicas have compacted their logs differently.
+        let may_differ = facts.config.unclean_leader_election
+            || facts.must_restart
+            || situation.cut.is_some()
+            || (facts.config.cleanup.compact && !point.has_records());
+        if !may_differ {
+            let check =
+                self.rebuilder.get_or_insert_with(|| Box::new(Rebuilder::new(Scope::Leftovers(mark))));
+            if facts.leads_in.is_some() {
+                check.step(point, situation, out);
+            }
+            let failure =
+                |entry| Failure { kind: FailureKind::Ahead, ..Failure::of_object(self.place, entry, true) };
+            self.line.failure = check.foreign.as_ref().map(failure);
+            if check.result.is_none() {
+                return false;
+            }
+        }
+        (self.unchecked, self.rebuilder) = (None, None);
+        self.line.succeed();
+        true
+    }
+
     /// After a recovery the highest manifest counts, and otherwise the committed one.
     fn choose(
         &self,
@@ -116,6 +153,8 @@ impl Writer {
                 let (newest, path) =
                     listed.keys().filter_map(|path| Some((name(path)?, &**path))).max().unwrap_or_default();
                 self.highest_term = newest.term;
+                self.unchecked =
+                    self.unchecked.max(listed.keys().filter_map(|path| parse_data_path(path)).max());
                 Takeover::Listed(
                     listed.keys().filter_map(|path| parse_manifest_path(path)).collect(),
                     path.to_owned(),
@@ -141,7 +180,7 @@ impl Writer {
 
     /// Begins a rebuild, or continues with its result.
     fn manifest_lost(&mut self) -> Takeover {
-        let rebuilder = self.rebuilder.get_or_insert_with(|| Box::new(Rebuilder::new()));
+        let rebuilder = self.rebuilder.get_or_insert_with(|| Box::new(Rebuilder::new(Scope::Manifest)));
         let Some(manifest) = rebuilder.result.take_if(|_| !self.may_be_stale) else { return Takeover::Begun };
         hit!(tier_manifest_rebuilt);
         (self.manifest, self.is_rebuilt) = (Arc::new(manifest), true);

@@ -358,3 +358,21 @@ fn a_disk_from_before_the_first_upload_deletes_no_object() {
         site.reports(1, "--as NEW` for each of t.");
     }
 }
+
+#[test]
+fn a_disk_that_is_one_commit_behind_deletes_no_object() {
+    let mut site = tiered(1, &[1], REMOTE);
+    let snapshot = site.stream(10).disk(1).crash_clone(&mut base::Rng::new(0), 100);
+    let earlier = site.store.objects.0.clone();
+    let objects = site.stream(1).data_objects();
+    site.kill(1, 100);
+    site.store.objects.0.extend(earlier);
+    site.replace_disk(1, snapshot);
+    site.bring_up(1);
+    site.stream(10).restart(1);
+    site.run(70_000);
+    assert_eq!(site.data_objects(), objects);
+    site.reports(1, "newer than the metadata (offsets 10 to 10)");
+    site.store.objects.0.remove(objects.last().unwrap());
+    site.has_recovered(0..20);
+}
