@@ -286,14 +286,20 @@ fn a_later_leader_epoch_replaces_the_objects_of_a_discarded_branch() {
     site.copy(&manifests, "outdated");
     std::fs::remove_dir_all(site.path("data")).unwrap();
     site.copy("common", "data");
-    // The other branch needs a later epoch.
+    // The other branch needs a later epoch, and a later term.
     let old = site.start_with("data", &[FAST]);
-    old.records("t");
+    old.ok("topic alter t -c retention.ms=-1");
+    let has_term = |file: std::fs::DirEntry| file.file_name().to_string_lossy().starts_with("0000000002-");
+    eventually(|| std::fs::read_dir(&manifests).unwrap().flatten().any(has_term), |exists| *exists);
     old.stop();
     let old = site.start_with("data", &[FAST]);
     old.write("t", 1..3, "current");
     let records = old.records("t");
     old.stop();
+    site.copy("data/tier", "current");
+    let of_common = manifests.replace("/data/tier/", "/common/tier/");
+    std::fs::remove_dir_all(&manifests).unwrap();
+    site.copy(&of_common, &manifests);
     site.copy("orphan", &orphan);
     new.says(&import(&site, "local", "data"), 0, "1 unlisted objects are left out");
     new.continues("local", &records);
@@ -301,6 +307,9 @@ fn a_later_leader_epoch_replaces_the_objects_of_a_discarded_branch() {
     site.copy("outdated/.", &manifests);
     new.says(&import(&site, "t", "data"), 1, "have a later leader epoch");
     new.says(&import(&site, "t", "data --accept-gaps"), 1, "a failback may have discarded them");
+    // A leader would stop at the objects of the discarded branch.
+    std::fs::remove_dir_all(site.path("data/tier")).unwrap();
+    site.copy("current", "data/tier");
     let old = site.start_with("data", &[FAST]);
     upload(&site, &old, 3);
     old.stop();
