@@ -245,6 +245,11 @@ bugs! {
     T26 Node "Keep a follower out of the ISR until it has deleted records beyond the high watermark.",
     T27 Node "Delete the files of a former replica without reading their objects back.",
     T28 Node "Accept an object that the store returns under another one's name.",
+    T29 Node "Delete an orphan whose records the log lacks.",
+    T30 Node "Rebuild a manifest with a rescued orphan.",
+    T31 Node "Rebuild a manifest with objects that compaction has replaced.",
+    T32 Node "Scrub an object by its size alone.",
+    T33 Node "Rebuild a manifest with an object whose successor follows another leader epoch.",
 }
 
 #[cfg(feature = "sim")]

@@ -4,11 +4,14 @@ use crate::compaction_step::CompactionStep;
 use crate::failure::Failure;
 use crate::line::Line;
 use crate::manifest::{Manifest, Tail};
+use crate::names::Place;
 use crate::object::Object;
 use crate::request::Task;
+use crate::situation::Facts;
 use base::{EndOffset, LeaderEpoch, ProducerEpoch, ProducerId};
-use cluster::tier::{ObjectName, TierAction};
+use cluster::tier::{ObjectName, TierAction, TierId};
 use seglog::producer::ProducerStates;
+use std::ops::Range;
 use std::sync::Arc;
 use wire::record::{BatchHeader, EndTxn};
 
@@ -25,6 +28,8 @@ pub enum Asker {
     Pager,
     /// Rebuilds a lost manifest, or this page of it.
     Rebuilder(Option<ObjectName>),
+    /// Checks and rescues uncommitted objects.
+    Orphans,
     /// The write of this data object.
     Upload(ObjectName),
     /// Deletes objects.
@@ -59,15 +64,39 @@ pub struct Built {
     pub tail: Tail,
 }
 
-/// What the log of a leader adds to the rebuild of a manifest.
+/// What the log of a leader has at an offset.
 #[derive(Debug, Default)]
 pub struct Inspection {
-    /// The batch with the requested offset.
+    /// False if the replica does not lead, so that nothing is known.
+    pub is_of_leader: bool,
+    /// The batch with the requested offset, or the next one.
     pub batch: Option<BatchHeader>,
     /// A repair has given up records at or after that offset.
     pub is_repaired: bool,
     /// The producer state at the log end offset.
     pub producers: ProducerStates,
+}
+
+impl Inspection {
+    /// Whether the log has the uploaded batch that ends at the offset. Restored disks use leader epochs again, so only the
+    /// content counts, unless a replica has compacted it before the topic was tiered.
+    pub(crate) fn has(&self, stored: &BatchHeader, facts: &Facts) -> bool {
+        let last = EndOffset(stored.end_offset().0 - 1);
+        let has_epoch = facts.epochs.epoch_of(last) == Some(LeaderEpoch(stored.partition_leader_epoch));
+        self.batch.is_some_and(|own| {
+            let is_compacted = own.base_offset > last.0 || own.is_compacted() || stored.is_compacted();
+            own.is_copy_of(stored) || (is_compacted && has_epoch && !self.is_repaired)
+        })
+    }
+}
+
+/// Uploaded records that the leader lacks.
+#[derive(Clone, Debug)]
+pub struct Rescued {
+    /// The tier that has them now.
+    pub tier: TierId,
+    /// Their offsets.
+    pub offsets: Range<EndOffset>,
 }
 
 /// A transaction that is open at the tier end.
@@ -92,6 +121,8 @@ pub struct Outcome {
 pub enum Action {
     /// Send a request, and pass its answer to [`Partition::answered`](crate::Partition::answered).
     Request(Asker, Task),
+    /// The same for any folder.
+    RequestAt(Place, Asker, Task),
     /// Propose a change to the controller.
     Propose(TierAction),
     /// Read an object from the log, for [`Partition::built`](crate::Partition::built).
@@ -111,6 +142,8 @@ pub enum Action {
     Publish(Arc<Manifest>),
     /// Report that a commit has replaced these lost objects.
     Reuploaded(Vec<Failure>),
+    /// Report that orphans have been copied to another folder.
+    Rescued(Rescued),
     /// Step again when the node has room for a data object.
     AwaitRoom,
 }

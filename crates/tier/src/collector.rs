@@ -126,8 +126,7 @@ impl Collector {
             self.end_sweep(sweep, (manifest, own_term), (now, facts.config.file_delete_delay));
         }
         // What a lost object has replaced may be the last copy of its records, as in a store that was reverted.
-        let is_remote =
-            |lost: &Failure| lost.offsets.as_ref().is_some_and(|offsets| !facts.has_locally(offsets));
+        let is_remote = |lost: &Failure| !facts.has_records_of(lost);
         let may_delete = !self.lost.first().into_iter().chain(self.suspects.losses().next()).any(is_remote);
         let task = match (self.sweep.as_ref().and_then(Sweep::next_task), self.garbage.front()) {
             (Some(task), _) => task,

@@ -6,7 +6,7 @@ use base::planted;
 use cluster::tier::ObjectName;
 use wire::record::crc32c;
 
-/// Writers count from here. The footers of lower names omit the offsets before their first batch.
+/// The footers of lower names omit the offsets before their first batch.
 pub(crate) const COVERING_SEQUENCE: u64 = 2_000_000_000;
 /// Names with a lower sequence number have no fingerprint.
 pub(crate) const FIRST_SEQUENCE: u64 = 1_000_000_000;

@@ -19,6 +19,7 @@ mod failure;
 mod fingerprint;
 mod keeper;
 mod line;
+mod lineage;
 mod lookup;
 mod manifest;
 mod memory;
@@ -37,7 +38,7 @@ mod sweep;
 mod unlisted;
 mod writer;
 
-pub use action::{Action, Asker, Built, Inspection, Outcome, UploadPlan};
+pub use action::{Action, Asker, Built, Inspection, Outcome, Rescued, UploadPlan};
 pub use buffers::{Buffer, Buffers};
 pub use cache::{Cache, Stop};
 pub use catalog::{Catalog, CatalogEntry};
@@ -45,11 +46,12 @@ pub use catalog_writer::CatalogWriter;
 pub use checkpoint::Checkpoint;
 pub use compaction_step::{CompactionDone, CompactionStep};
 pub use failure::{Failure, FailureKind};
+pub use lineage::may_follow;
 pub use lookup::{Found, Lookup, block_times, retry_failed_reads};
 pub use manifest::{Description, Entry, Manifest, Tail};
 pub use memory::MemoryStore;
 pub use names::{
-    CATALOG, MARKER, Place, cluster_folder, is_mutable, parse_data_path, parse_manifest_path,
+    CATALOG, MARKER, Place, cluster_folder, data_objects, is_mutable, parse_data_path, parse_manifest_path,
     parse_object_path, parse_tier_folder, tier_folder,
 };
 pub use object::{Block, Downloaded, Footer, Object};

@@ -28,7 +28,11 @@ impl Line {
     }
 
     pub(crate) fn fail(&mut self, failure: Failure, now: Instant) {
-        self.retry_at = now + (BACKOFF_MIN * (1 << self.failures.min(8))).min(BACKOFF_MAX);
+        self.fail_until(failure, now + (BACKOFF_MIN * (1 << self.failures.min(8))).min(BACKOFF_MAX));
+    }
+
+    pub(crate) fn fail_until(&mut self, failure: Failure, retry_at: Instant) {
+        self.retry_at = retry_at;
         (self.failure, self.failures) = (Some(failure), self.failures.saturating_add(1));
     }
 

@@ -2,6 +2,7 @@
 
 use base::{EndOffset, LeaderEpoch, Timestamp};
 use bytes::Bytes;
+use cluster::config::is_transient_key;
 use cluster::fields;
 use cluster::tier::{Field, ManifestName, ObjectName, TierPoint};
 use seglog::durable::{seal, unseal};
@@ -50,7 +51,7 @@ pub struct Description {
     pub topic: String,
     /// Its number of partitions.
     pub partitions: u32,
-    /// Its own settings.
+    /// Its own settings, and some that it inherits from the brokers.
     pub settings: Vec<(String, String)>,
 }
 
@@ -122,11 +123,9 @@ pub(crate) fn before(entries: &[Entry], offset: EndOffset) -> &[Entry] {
 }
 
 impl Description {
-    /// Whether an import would create another topic. Pausing uploads and throttling replicas are temporary.
+    /// Whether an import would create another topic.
     pub(crate) fn differs_from(&self, other: &Self) -> bool {
-        let lasts = |(key, _): &&(String, String)| {
-            key != "remote.log.copy.disable" && !key.ends_with(".throttled.replicas")
-        };
+        let lasts = |(key, _): &&(String, String)| !is_transient_key(key);
         (&self.topic, self.partitions) != (&other.topic, other.partitions)
             || self.settings.iter().filter(lasts).ne(other.settings.iter().filter(lasts))
     }

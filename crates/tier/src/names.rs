@@ -7,11 +7,13 @@
 //! TIER/PARTITION/objects/TERM-SEQUENCE-RANDOM.data
 //! TIER/PARTITION/objects/TERM-SEQUENCE-RANDOM.page
 //! TIER/PARTITION/objects/TERM-SEQUENCE-RANDOM.suspect
+//! TIER/PARTITION/objects/TERM-SEQUENCE-RANDOM.rescued
 //! TIER/PARTITION/scrub
 //! ```
 
-use base::{PartitionIndex, Uuid};
+use base::{PartitionIndex, Uuid, planted};
 use cluster::tier::{ManifestName, ObjectName, TierId};
+use std::collections::BTreeMap;
 
 /// The object that shows a folder to be that of a cluster.
 pub const MARKER: &str = "marker";
@@ -20,6 +22,7 @@ pub const CATALOG: &str = "catalog";
 /// The scrubber's checkpoint in a partition's folder.
 pub(crate) const CHECKPOINT: &str = "scrub";
 pub(crate) const MANIFESTS: &str = "manifests";
+const RESCUED: &str = ".rescued";
 
 /// A partition of a tier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,6 +56,11 @@ impl Place {
     /// The object that makes a data object a suspect.
     pub(crate) fn flag(self, name: ObjectName) -> String {
         format!("{}/objects/{}.suspect", self.folder(), stem(name))
+    }
+
+    /// The object that shows a data object not to be a part of the log.
+    pub(crate) fn rescue_flag(self, name: ObjectName) -> String {
+        format!("{}/objects/{}{RESCUED}", self.folder(), stem(name))
     }
 
     pub(crate) fn page(self, name: ObjectName) -> String {
@@ -112,11 +120,23 @@ pub fn parse_manifest_path(path: &str) -> Option<ManifestName> {
 #[must_use]
 pub fn parse_object_path(path: &str) -> Option<ObjectName> {
     let file = path.rsplit_once("/objects/")?.1;
-    parse_stem([".data", ".page", ".suspect"].into_iter().find_map(|suffix| file.strip_suffix(suffix))?)
+    parse_stem(
+        [".data", ".page", ".suspect", RESCUED].into_iter().find_map(|suffix| file.strip_suffix(suffix))?,
+    )
 }
 
 /// The same for a data object only.
 #[must_use]
 pub fn parse_data_path(path: &str) -> Option<ObjectName> {
     parse_object_path(path).filter(|_| path.ends_with(".data"))
+}
+
+/// The sizes of the data objects in a listing. Rescued ones are left out: the log has other records at their offsets (T30).
+#[must_use]
+pub fn data_objects(listed: &BTreeMap<String, u64>) -> BTreeMap<ObjectName, u64> {
+    let mut sizes: BTreeMap<_, _> =
+        listed.iter().filter_map(|(path, size)| Some((parse_data_path(path)?, *size))).collect();
+    let flags = listed.keys().filter(|path| path.ends_with(RESCUED) && !planted!(T30));
+    flags.filter_map(|path| parse_object_path(path)).for_each(|name| _ = sizes.remove(&name));
+    sizes
 }

@@ -65,9 +65,9 @@ impl Partition {
     }
 
     /// The log has been inspected.
-    pub fn inspected(&mut self, inspection: Inspection) {
+    pub fn inspected(&mut self, inspection: Inspection, now: Instant) {
         if let Some(writer) = &mut self.writer {
-            writer.inspected(inspection);
+            writer.inspected(inspection, now);
         }
     }
 

@@ -8,7 +8,7 @@ use crate::request::{Answer, Task};
 use base::{Instant, Now, Span, Timestamp, Uuid, planted};
 use cluster::tier::{Phase, TierAction, TierChange, TierId, Tiers};
 
-const LIST_EVERY: Span = Span::from_secs(24 * 3_600);
+const LIST_EVERY: Span = Span::from_secs(3_600);
 
 #[derive(Debug)]
 enum Stage {

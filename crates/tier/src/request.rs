@@ -21,6 +21,8 @@ const CATALOG_MAGIC: [u8; 4] = *b"OTTC";
 const PAGE_MAGIC: [u8; 4] = *b"OTTP";
 const CHECKPOINT_MAGIC: [u8; 4] = *b"OTTS";
 const FLAG_TEXT: &str = "A broker could not read the data object of this name.\n";
+const RESCUED_TEXT: &str =
+    "The leader lacked the records of the data object of this name, and has copied it.\n";
 const MARKER_TEXT: &str = "Ottla's tiered storage, format 1. Without this object the brokers stop tiering.\n";
 /// The objects of one [`Task::ReadBack`], which are downloaded in parallel.
 const READ_BACK_OBJECTS_MAX: usize = 8;
@@ -45,6 +47,10 @@ pub enum Task {
     WriteCheckpoint(Checkpoint),
     /// Make a data object a suspect.
     WriteFlag(ObjectName),
+    /// Copy it to another folder.
+    Copy(Entry, Place),
+    /// Record that it has been rescued.
+    FlagRescued(ObjectName),
     /// Get a manifest.
     ReadManifest(ManifestName),
     /// Get the entries of a page.
@@ -99,6 +105,8 @@ pub enum Operation {
     Put(String, Vec<Bytes>),
     /// Reads an object, or a range of it.
     Get(String, Option<Range<u64>>),
+    /// Writes the content of the first object to the second.
+    Copy(String, String),
     /// Passes the content of each object to its scan.
     Scan(Vec<(String, Scan)>),
     /// Returns the sizes of those objects that exist.
@@ -165,6 +173,9 @@ impl Task {
         if let Self::WriteObject(_, object) = self {
             return object.entry().size();
         }
+        if let Self::Copy(entry, _) = self {
+            return entry.size();
+        }
         if let Self::Replay(replay) = self {
             return replay.entry.size();
         }
@@ -197,11 +208,13 @@ impl Request {
             Task::ReadCatalog | Task::WriteCatalog(_) => CATALOG.into(),
             Task::ReadCheckpoint | Task::WriteCheckpoint(_) => format!("{}/{CHECKPOINT}", place.folder()),
             Task::WriteFlag(name) => place.flag(*name),
+            Task::FlagRescued(name) => place.rescue_flag(*name),
             Task::ReadManifest(name) | Task::WriteManifest(name, _) => place.manifest(*name),
             Task::ReadPage(Entry { name, .. }) | Task::WritePage(name, _) => place.page(*name),
-            Task::ReadFooter(entry) | Task::ReadBlocks(entry, _) | Task::ReadObject(entry) => {
-                place.data(entry.name)
-            }
+            Task::ReadFooter(entry)
+            | Task::ReadBlocks(entry, _)
+            | Task::ReadObject(entry)
+            | Task::Copy(entry, _) => place.data(entry.name),
             Task::WriteObject(name, _) | Task::FindFooter(name, _) => place.data(*name),
             Task::Replay(replay) => place.data(replay.entry.name),
             Task::ListManifests => format!("{}/{MANIFESTS}", place.folder()),
@@ -239,6 +252,8 @@ impl Request {
                 Operation::Put(path, vec![sealed(CHECKPOINT_MAGIC, checkpoint)])
             }
             Task::WriteFlag(_) => Operation::Put(path, vec![FLAG_TEXT.into()]),
+            Task::FlagRescued(_) => Operation::Put(path, vec![RESCUED_TEXT.into()]),
+            Task::Copy(entry, target) => Operation::Copy(path, full(&target.data(entry.name))),
             Task::WriteManifest(_, manifest) => {
                 Operation::Put(path, vec![sealed(MANIFEST_MAGIC, &**manifest)])
             }
@@ -331,6 +346,8 @@ impl Request {
             | Task::WriteCatalog(_)
             | Task::WriteCheckpoint(_)
             | Task::WriteFlag(_)
+            | Task::FlagRescued(_)
+            | Task::Copy(..)
             | Task::CheckSizes(_)
             | Task::ReadBack(_)
             | Task::WriteManifest(..)

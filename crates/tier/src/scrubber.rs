@@ -9,7 +9,7 @@ use crate::line::Line;
 use crate::manifest::{Entry, Manifest, after};
 use crate::request::{Answer, Task};
 use crate::situation::Situation;
-use base::{Instant, Now, Span, Timestamp, hit};
+use base::{Instant, Now, Span, Timestamp, hit, planted};
 use cluster::tier::{ObjectName, TierPoint};
 use std::sync::Arc;
 
@@ -123,7 +123,11 @@ impl Scrubber {
             if self.failed.take() == Some(entry.name) {
                 collector.suspects.add(*entry, false);
             } else if !collector.reports(entry) {
-                break Task::ReadBack(vec![*entry]);
+                break if planted!(T32) {
+                    Task::CheckSizes(vec![*entry])
+                } else {
+                    Task::ReadBack(vec![*entry])
+                };
             }
             pass.next = entry.end;
         };

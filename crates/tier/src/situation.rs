@@ -1,5 +1,6 @@
 //! What a step of a partition's machine goes by.
 
+use crate::failure::Failure;
 use crate::manifest::Description;
 use base::{EndOffset, LeaderEpoch, Now, Span, Timestamp};
 use cluster::config::{Cut, TopicConfig};
@@ -94,6 +95,11 @@ impl Facts {
     #[must_use]
     pub fn has_locally(&self, offsets: &Range<EndOffset>) -> bool {
         (self.remote_end.max(self.local_start)..offsets.end).contains(&offsets.start.max(self.log_start))
+    }
+
+    /// The same for the offsets of a lost object.
+    pub(crate) fn has_records_of(&self, lost: &Failure) -> bool {
+        lost.offsets.as_ref().is_some_and(|offsets| self.has_locally(offsets))
     }
 }
 

@@ -1,6 +1,7 @@
 //! What data objects tell about themselves when no manifest lists them.
 
 use crate::manifest::{Entry, Tail};
+use crate::situation::Situation;
 use base::{EndOffset, LeaderEpoch, Span, Timestamp};
 use seglog::{believable, marker_of, producer};
 use std::collections::BTreeMap;
@@ -12,9 +13,9 @@ use wire::record::{BatchHeader, parse_batches};
 pub struct Replay {
     pub(crate) entry: Entry,
     /// The state at its first offset.
-    pub(crate) tail: Tail,
-    pub(crate) now: Timestamp,
-    pub(crate) producer_expiration: Span,
+    tail: Tail,
+    now: Timestamp,
+    producer_expiration: Span,
 }
 
 /// Its result.
@@ -26,6 +27,11 @@ pub struct Replayed {
 }
 
 impl Replay {
+    pub(crate) fn new(entry: Entry, tail: Tail, situation: &Situation<'_>) -> Self {
+        let (now, producer_expiration) = (situation.latest, situation.facts.producer_expiration);
+        Self { entry, tail, now, producer_expiration }
+    }
+
     /// Also completes the entry. `None` if a leader epoch goes back, so that the object is of another history.
     pub(crate) fn run(&self, batches: &[u8]) -> Option<Replayed> {
         let batches = || parse_batches(batches).map_while(Result::ok);

@@ -22,6 +22,7 @@ mod share_group;
 mod store;
 mod store_requests;
 pub(crate) mod swarm;
+mod tier_checks;
 mod transactions;
 mod visitors;
 

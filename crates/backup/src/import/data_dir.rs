@@ -204,5 +204,13 @@ pub(super) fn read_text<T>(path: &Path, decode: fn(&[u8]) -> Option<T>) -> Outco
             path.display()
         ))
     };
-    (!text.is_empty()).then(|| decode(&text).ok_or_else(damaged)).transpose()
+    (!text.is_empty())
+        .then(|| decode(&text).or_else(|| decode(&normalized(&text)?)).ok_or_else(damaged))
+        .transpose()
+}
+
+/// Without the byte order mark and the white space that an editor may have added.
+fn normalized(text: &[u8]) -> Option<Vec<u8>> {
+    let lines = str::from_utf8(text).ok()?.trim_start_matches('\u{feff}').split(['\r', '\n']).map(str::trim);
+    Some(lines.filter(|line| !line.is_empty()).flat_map(|line| line.bytes().chain([b'\n'])).collect())
 }

@@ -63,7 +63,7 @@ impl Source {
                 .filter_map(note_of_cleanup),
         );
         source.notes.push(
-            "a tier has no committed offsets, schemas, users or ACLs, nor its brokers' defaults. A topic keeps all records unless it had a retention or a cleanup.policy of its own".to_owned(),
+            "a tier has no committed offsets, schemas, users or ACLs. A topic keeps all records unless a retention or a cleanup.policy was set on it or its brokers".to_owned(),
         );
         Ok((source, report.partitions))
     }

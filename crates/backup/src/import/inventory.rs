@@ -147,13 +147,15 @@ impl Inventory {
             let end = if local.elected_epoch() > local.latest_epoch() { local.end } else { i64::MAX };
             ends.extend(epoch_ends(&local.epochs, EndOffset(end)));
         }
-        let mut continued = BTreeSet::new();
-        for Unlisted { entry, epochs, is_verified, .. } in self.unlisted.iter_mut().rev() {
+        let mut continued = BTreeMap::new();
+        for Unlisted { entry, epochs, is_verified, is_sparse, .. } in self.unlisted.iter_mut().rev() {
             let reaches_end = |epoch| ends.range((epoch, entry.end)..).next().is_some_and(|it| it.0 == epoch);
-            *is_verified = epochs.latest().is_some_and(reaches_end) || continued.contains(&entry.end);
+            let follows = |next: &ObjectName| *is_sparse || tier::may_follow(*next, epochs.latest());
+            *is_verified =
+                epochs.latest().is_some_and(reaches_end) || continued.get(&entry.end).is_some_and(follows);
             if *is_verified {
                 ends.extend(epoch_ends(epochs, entry.end));
-                continued.insert(entry.first);
+                continued.insert(entry.first, entry.name);
             }
         }
     }

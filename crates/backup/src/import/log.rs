@@ -103,15 +103,15 @@ pub(super) fn scan(
     Ok((partition, transactions))
 }
 
-/// Empty if the checkpoint cannot be read.
-pub(super) fn epochs(directory: &Path) -> EpochCache {
-    let starts = read_text(&directory.join(seglog::EPOCHS_FILE), seglog::text::decode_epochs);
-    EpochCache::new(starts.ok().flatten().unwrap_or_default())
+/// Empty without a checkpoint.
+pub(super) fn epochs(directory: &Path) -> Outcome<EpochCache> {
+    let starts = read_text(&directory.join(seglog::EPOCHS_FILE), seglog::text::decode_epochs)?;
+    Ok(EpochCache::new(starts.unwrap_or_default()))
 }
 
 /// Kafka records the deletion of whole segments only in its leader epochs, and not at once.
 fn note_of_start(directory: &Path, first: i64, bounds: &Bounds) -> Option<String> {
-    let start = epochs(directory).starts().first()?.start.0.max(bounds.start);
+    let start = epochs(directory).ok()?.starts().first()?.start.0.max(bounds.start);
     (start < first && !bounds.is_start_exact).then(|| {
         format!("{}: its leader epochs begin at offset {start}, and its files at {first}. Unless retention has just deleted those between, a file is missing", directory.display())
     })

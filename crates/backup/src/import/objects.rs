@@ -13,7 +13,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 use store::Store;
-use tier::{Answer, Entry, Failure, Manifest, Place, Request, Task, parse_data_path, parse_manifest_path};
+use tier::{Answer, Entry, Failure, Manifest, Place, Request, Task, parse_manifest_path};
 
 /// A running upload writes its next object or its manifest within this time.
 const UPLOAD_PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -89,7 +89,7 @@ impl Objects<'_> {
         let Ok(Answer::Listing(all)) = self.ask(Task::ListPartition).await? else {
             return Ok(BTreeSet::new());
         };
-        Ok(all.keys().filter_map(|path| parse_data_path(path)).collect())
+        Ok(tier::data_objects(&all).into_keys().collect())
     }
 
     /// Waits until a manifest or another object follows the newest object, or that is too old for a running upload.

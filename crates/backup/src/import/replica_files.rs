@@ -97,7 +97,7 @@ impl ReplicaFiles {
             tiers.entry(TierId(id)).or_default();
         }
         let (first, epochs) =
-            (entries(&path)?.iter().find_map(|file| log::base_offset(file)), log::epochs(&path));
+            (entries(&path)?.iter().find_map(|file| log::base_offset(file)), log::epochs(&path)?);
         Ok(Self { path, is_retained, first, end: flushed, in_sync_epoch, tiers, epochs, ..Self::default() })
     }
 

@@ -84,7 +84,10 @@ pub use throttle::{
     FOLLOWER_RATE_KEY, FOLLOWER_THROTTLED_KEY, LEADER_RATE_KEY, LEADER_THROTTLED_KEY, ThrottleRates,
     Throttled,
 };
-pub use tiering::{Limit, TIERING_KEY, TierUpkeep, Tiering, is_tiering_key, is_tiering_requested};
+pub use tiering::{
+    Limit, TIERING_KEY, TierUpkeep, Tiering, is_tiering_key, is_tiering_requested, is_transient_key,
+    manifest_settings,
+};
 pub(crate) use tiering::{check_disabling, check_tier_compaction, check_tiering, is_purge_suspended};
 pub use topic::{Cleanup, Compression, Durability, TimestampType, TopicConfig};
 

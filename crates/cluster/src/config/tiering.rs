@@ -2,11 +2,12 @@
 
 use super::getter::Getter;
 use super::key::{ConfigError, items};
-use super::layers::{Layers, Overrides};
+use super::layers::{Layers, Overrides, Source};
 use super::node::remote_log::{
     COPY_RATE, FETCH_RATE, FREE_PERCENT, LIST_OFFSETS_TIMEOUT, PURGE_SUSPENDED_KEY, READ_BACK_KEY,
     REMOTE_SCRUB_INTERVAL_KEY, REMOTE_SCRUB_RATE_KEY, SWEEP_INTERVAL, UPLOAD_INTERVAL,
 };
+use super::throttle::{FOLLOWER_THROTTLED_KEY, LEADER_THROTTLED_KEY};
 use alloc::format;
 use base::Span;
 
@@ -14,6 +15,17 @@ use base::Span;
 pub const TIERING_KEY: &str = "remote.storage.enable";
 const COPY_DISABLE_KEY: &str = "remote.log.copy.disable";
 const DELETE_ON_DISABLE_KEY: &str = "remote.log.delete.on.disable";
+/// The keys that decide which records a topic accepts and keeps.
+const CONTENT_KEYS: [&str; 8] = [
+    "cleanup.policy",
+    "delete.retention.ms",
+    "max.compaction.lag.ms",
+    "max.message.bytes",
+    "message.timestamp.type",
+    "min.compaction.lag.ms",
+    "retention.bytes",
+    "retention.ms",
+];
 
 /// Limits by age and by size. Reaching one is enough, and `None` is never reached.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -136,6 +148,22 @@ pub fn is_tiering_requested(topic: &Overrides) -> bool {
 #[must_use]
 pub fn is_tiering_key(key: &str) -> bool {
     key.starts_with("remote.") || key.starts_with("local.retention.")
+}
+
+/// Whether a topic key is only set for a while, to pause uploads or to throttle replicas.
+#[must_use]
+pub fn is_transient_key(key: &str) -> bool {
+    [COPY_DISABLE_KEY, LEADER_THROTTLED_KEY, FOLLOWER_THROTTLED_KEY].contains(&key)
+}
+
+/// The settings that a manifest keeps for an import: the topic's own, and the brokers' that affect its content.
+#[must_use]
+pub fn manifest_settings(layers: &Layers<'_>, topic: &Overrides) -> Overrides {
+    let inherited = CONTENT_KEYS.into_iter().filter_map(|key| {
+        let (value, source) = layers.topic_value(topic, key);
+        value.filter(|_| source != Source::Default).map(|value| (key.into(), value.into_owned()))
+    });
+    inherited.chain(topic.clone()).collect()
 }
 
 /// The rules between the keys of a tiered topic.

@@ -76,6 +76,7 @@ impl Replica {
             return Inspection::default();
         }
         Inspection {
+            is_of_leader: true,
             batch: inner.log.header_at(offset).ok().flatten(),
             is_repaired: offset < inner.log.repairs().end,
             producers: inner.log.producers().clone(),

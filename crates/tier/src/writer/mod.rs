@@ -2,8 +2,11 @@
 
 mod compose;
 mod cut;
+mod footers;
 mod lost_page;
+mod orphans;
 mod rebuild;
+mod rescue;
 mod reupload;
 mod round;
 mod takeover;
@@ -14,8 +17,8 @@ use crate::action::{Action, Asker, Outbox};
 use crate::cleaner::Cleaner;
 use crate::collector::Collector;
 use crate::failure::Failure;
-use crate::fingerprint::COVERING_SEQUENCE;
 use crate::line::Line;
+use crate::lineage::LINKED_SEQUENCE;
 use crate::manifest::{Entry, Manifest, after};
 use crate::names::Place;
 use crate::request::{Answer, Task};
@@ -24,6 +27,7 @@ use crate::situation::{Facts, Situation};
 use base::{EndOffset, Instant, LeaderEpoch, Rng, planted};
 use cluster::tier::{ManifestName, ObjectName, TierAction, TierPoint};
 use lost_page::LostPage;
+use orphans::Orphans;
 use rebuild::Rebuilder;
 use reupload::Reuploads;
 use round::Round;
@@ -50,8 +54,9 @@ pub(crate) struct Writer {
     /// Identifies this writer's claim.
     token: u64,
     highest_term: u64,
-    /// The newest data object of earlier leaders, until it is known to be dispensable or committed.
-    unchecked: Option<ObjectName>,
+    /// The newest data object of earlier leaders.
+    newest_data: Option<ObjectName>,
+    orphans: Option<Box<Orphans>>,
     term: Option<u64>,
     sequence: u64,
     /// The committed manifest, or the one that is being adopted.
@@ -90,7 +95,8 @@ impl Writer {
             is_rebuilt: false,
             token: seed | 1,
             highest_term: 0,
-            unchecked: None,
+            newest_data: None,
+            orphans: None,
             term: None,
             sequence: 0,
             manifest: Arc::default(),
@@ -117,7 +123,7 @@ impl Writer {
         let (remote, local) = self.swept_losses(facts);
         let suspects = &self.collector.suspects;
         let suspected =
-            |is_local| suspects.losses().filter(move |lost| reupload::is_local(lost, facts) == is_local);
+            |is_local| suspects.losses().filter(move |lost| facts.has_records_of(lost) == is_local);
         let lines = [
             &self.line,
             &self.pager,
@@ -139,6 +145,7 @@ impl Writer {
             suspects.refused().map(|(_, failure)| failure),
             manifest,
             self.any_rebuilder().and_then(|rebuilder| rebuilder.line.failure.as_ref()),
+            self.orphans.as_ref().and_then(|orphans| orphans.line.failure.as_ref()),
             self.collector.unreadable.as_ref(),
             self.reuploads.failure.as_ref(),
         ];
@@ -194,13 +201,16 @@ impl Writer {
             return;
         }
         if self.is_rebuilt {
-            return self.drive_round(point, situation, out);
+            if self.check_orphans((point, start), situation, out) {
+                self.drive_round(point, situation, out);
+            }
+            return;
         }
         if !point.is_unverified {
             if !std::mem::replace(&mut self.is_published, true) {
                 out.push(Action::Publish(self.manifest.clone()));
             }
-            if !self.check_leftovers(point, situation, out) {
+            if !self.check_orphans((point, start), situation, out) {
                 return;
             }
             self.collector.step((&self.manifest, self.term), situation, out);
@@ -236,6 +246,11 @@ impl Writer {
             Asker::Rebuilder(None) => {
                 if let Some(rebuilder) = &mut self.rebuilder {
                     rebuilder.answered(result, now);
+                }
+            }
+            Asker::Orphans => {
+                if let Some(orphans) = &mut self.orphans {
+                    orphans.answered(result, now);
                 }
             }
             Asker::Pager => {
@@ -337,7 +352,7 @@ impl Writer {
             true => ObjectName { term: 1, sequence: self.sequence, random: 0 },
             false => ObjectName {
                 term: self.term.unwrap_or_default(),
-                sequence: COVERING_SEQUENCE + self.sequence,
+                sequence: LINKED_SEQUENCE + self.sequence,
                 random: self.rng.next_u64(),
             },
         }

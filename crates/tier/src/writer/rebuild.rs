@@ -3,24 +3,23 @@
 //! The result has to cover all committed offsets: its commit makes garbage of every other object, also of one that is
 //! put back later.
 
+use super::footers::Footers;
 use crate::action::{Action, Asker, Inspection, Outbox};
 use crate::failure::Failure;
 use crate::fingerprint::COVERING_SEQUENCE;
 use crate::line::Line;
+use crate::lineage::may_follow;
 use crate::manifest::{Entry, Manifest, Tail};
-use crate::names::{parse_data_path, parse_manifest_path};
 use crate::request::{Answer, Task};
 use crate::situation::{Facts, Situation};
 use crate::unlisted::{Replay, Replayed, cover};
-use base::{EndOffset, Instant, LeaderEpoch, Span};
+use base::{EndOffset, Instant, LeaderEpoch, Span, planted};
 use cluster::tier::{ObjectName, TierPoint};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// How soon it notices that objects are back.
 const RETRY_AFTER: Span = Span::from_secs(30);
-/// A footer is larger than the first only with about 1,000 aborted transactions, and never than the second.
-const FOOTER_BYTES: (u64, u64) = (16 << 10, 4 << 20);
 
 /// The state of the rebuild of a lost manifest or page.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,16 +35,6 @@ pub enum Rebuild {
     },
     /// The metadata may be older than the store, so nothing shows which objects are committed.
     Refused,
-}
-
-/// Which objects are read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Scope {
-    Manifest,
-    /// Those of this page, which all have lower names.
-    Page(ObjectName),
-    /// Those above this mark. Nothing is rebuilt: an empty result means that the log has their records.
-    Leftovers(Option<ObjectName>),
 }
 
 /// The objects that one listing offers for the committed offsets.
@@ -69,13 +58,9 @@ pub(super) struct Rebuilder {
     pub(super) line: Line,
     pub(super) state: Rebuild,
     pub(super) result: Option<Manifest>,
-    pub(super) scope: Scope,
-    /// The object after the tier end whose records the log lacks.
-    pub(super) foreign: Option<Entry>,
-    /// The ranges that are still to be searched for footers. `None` before the listing.
-    unread: Option<Vec<(ObjectName, Range<u64>)>>,
-    found: BTreeMap<ObjectName, Entry>,
-    newest_manifest: Option<ObjectName>,
+    /// The lost page, whose objects all have lower names. `None` for a manifest.
+    page: Option<ObjectName>,
+    footers: Footers,
     plan: Option<Plan>,
     /// The answer to a replay, until a step has checked it.
     answer: Option<Answer>,
@@ -121,7 +106,7 @@ impl Plan {
         let missing =
             self.holes.iter().rfind(|hole| hole.start < local || is_compacted(point, facts)).cloned();
         // An object that compaction has replaced may have values whose tombstones are gone.
-        let verified_from = if self.is_complete { point.start } else { point.cleaned_to };
+        let verified_from = if self.is_complete || planted!(T31) { point.start } else { point.cleaned_to };
         let start = missing.iter().map(|hole| hole.end.min(local)).fold(verified_from, Ord::max);
         (start > point.start).then_some(Rebuild::Blocked { missing, start })
     }
@@ -162,16 +147,13 @@ fn is_discarded(tail: &Tail, point: &TierPoint, Situation { facts, cut, .. }: &S
 }
 
 impl Rebuilder {
-    pub(super) fn new(scope: Scope) -> Self {
+    pub(super) fn new() -> Self {
         Self {
             line: Line::default(),
             state: Rebuild::Running(EndOffset::ZERO),
             result: None,
-            scope,
-            foreign: None,
-            unread: None,
-            found: BTreeMap::new(),
-            newest_manifest: None,
+            page: None,
+            footers: Footers::default(),
             plan: None,
             answer: None,
             replayed: Vec::new(),
@@ -182,7 +164,9 @@ impl Rebuilder {
 
     /// It does not read the footers of the previous one again.
     pub(super) fn for_page(name: ObjectName, previous: Option<Self>) -> Self {
-        Self { found: previous.map(|it| it.found).unwrap_or_default(), ..Self::new(Scope::Page(name)) }
+        let mut footers = previous.map(|it| it.footers).unwrap_or_default();
+        footers.list_again();
+        Self { page: Some(name), footers, ..Self::new() }
     }
 
     pub(super) fn step(&mut self, point: &TierPoint, situation: &Situation<'_>, out: &mut Outbox<'_>) {
@@ -194,12 +178,12 @@ impl Rebuilder {
             (self.answer, self.state) = (None, Rebuild::Running(point.start));
         }
         if self.blocked_since.take_if(|since| now.since(*since) >= RETRY_AFTER).is_some() {
-            (self.unread, self.plan) = (None, None);
+            self.footers.list_again();
+            self.plan = None;
         }
-        let task = match self.unread.as_deref() {
-            None => Some(Task::ListPartition),
-            Some([.., (name, range)]) => Some(Task::FindFooter(*name, range.clone())),
-            Some([]) => {
+        let task = match self.footers.next_task() {
+            Some(task) => Some(task),
+            None => {
                 let mut plan = self.plan.take().unwrap_or_else(|| self.plan(point));
                 if plan.log.is_none() && situation.facts.leads_in.is_some() {
                     let end = self.plan.insert(plan).later.map_or(point.end, |later| later.end);
@@ -213,13 +197,12 @@ impl Rebuilder {
         };
         if let Some(task) = task {
             self.blocked_since = None;
-            let page = if let Scope::Page(name) = self.scope { Some(name) } else { None };
-            out.start(&mut self.line, Action::Request(Asker::Rebuilder(page), task));
+            out.start(&mut self.line, Action::Request(Asker::Rebuilder(self.page), task));
         }
     }
 
     fn plan(&mut self, point: &TierPoint) -> Plan {
-        let (plan, name) = (Plan::new(&self.found, point), |entry: &Entry| entry.name);
+        let (plan, name) = (Plan::new(&self.footers.found, point), |entry: &Entry| entry.name);
         if !plan.chain.iter().take(self.replayed.len()).map(name).eq(self.replayed.iter().map(name)) {
             (self.replayed, self.tail) = Default::default();
         }
@@ -230,25 +213,36 @@ impl Rebuilder {
     fn check_answer(&mut self, plan: &mut Plan, point: &TierPoint, situation: &Situation<'_>) {
         let Some(answer) = self.answer.take() else { return };
         let replayed = if let Answer::Replayed(replayed) = answer { Some(*replayed) } else { None };
-        if let Some(later) = plan.later.take() {
-            // Restored disks use leader epochs again, so only the content counts.
-            let own = plan.log.as_ref().and_then(|log| log.batch);
-            let is_repaired = plan.log.as_ref().is_some_and(|log| log.is_repaired);
-            plan.is_refused = !is_repaired
-                && own.is_none_or(|own| replayed.is_some_and(|stored| !own.is_copy_of(&stored.last_batch)));
-            self.foreign = plan.is_refused.then_some(later);
+        if plan.later.take().is_some() {
+            plan.is_refused = !plan.log.as_ref().is_some_and(|log| {
+                log.is_repaired
+                    || replayed.map_or(log.batch.is_some(), |it| log.has(&it.last_batch, situation.facts))
+            });
             return;
         }
-        let is_accepted = |Replayed { entry, tail, .. }: &Replayed| {
-            !is_discarded(tail, point, situation) && !self.may_be_orphan(plan, entry, tail, situation.facts)
+        let is_accepted = |Replayed { entry, tail, last_batch }: &Replayed| {
+            let next = plan
+                .chain
+                .get(self.replayed.len() + 1)
+                .filter(|next| next.name > entry.name && next.first == last_batch.end_offset());
+            next.is_none_or(|next| may_follow(next.name, last_epoch(tail)))
+                && !is_discarded(tail, point, situation)
+                && !self.may_be_orphan(plan, entry, tail, situation.facts)
         };
         if let Some(Replayed { entry, tail, .. }) = replayed.filter(is_accepted) {
             // Compaction removes the first records of transactions.
             let settled_to = if entry.first < point.cleaned_to { EndOffset::ZERO } else { entry.settled_to };
             self.replayed.push(Entry { settled_to, ..entry });
             (self.state, self.tail) = (Rebuild::Running(tail.end), tail);
-        } else if let Some(entry) = plan.chain.drain(self.replayed.len()..).next() {
+        } else if let Some(entry) = plan.chain.split_off(self.replayed.len()).first() {
             plan.holes.insert(0, entry.first.max(plan.start)..entry.end);
+            if let Some(last) = self
+                .replayed
+                .last()
+                .filter(|last| self.may_be_orphan(plan, last, &self.tail, situation.facts))
+            {
+                plan.holes.insert(0, last.first.max(plan.start)..last.end);
+            }
         }
     }
 
@@ -257,21 +251,14 @@ impl Rebuilder {
         plan.holes.first().is_some_and(|hole| hole.start == entry.end)
             && local_epoch(facts, entry.end).is_none()
             && facts.epochs.epoch_of(entry.end) != last_epoch(tail)
-            && self.newest_manifest < Some(entry.name)
+            && self.footers.newest_manifest < Some(entry.name)
     }
 
     fn advance(&mut self, plan: &Plan, point: &TierPoint, situation: &Situation<'_>) -> Option<Task> {
-        let Situation { facts, now, latest, .. } = *situation;
-        let replay = |entry, tail| {
-            let producer_expiration = facts.producer_expiration;
-            Some(Task::Replay(Box::new(Replay { entry, tail, now: latest, producer_expiration })))
-        };
+        let Situation { facts, now, .. } = *situation;
+        let replay = |entry, tail| Some(Task::Replay(Replay::new(entry, tail, situation).into()));
         if let Some(later) = plan.later {
             return replay(later, Tail::default());
-        }
-        if matches!(self.scope, Scope::Leftovers(_)) && !plan.is_refused {
-            self.result = Some(Manifest::default());
-            return None;
         }
         if let Some(obstacle) = plan.obstacle(point, facts) {
             self.state = obstacle;
@@ -311,33 +298,14 @@ impl Rebuilder {
 
     pub(super) fn answered(&mut self, result: Result<Answer, Failure>, now: Instant) {
         let result =
-            result.or_else(|failure| if failure.is_loss() { Ok(Answer::Done) } else { Err(failure) });
+            result.map(Some).or_else(|failure| if failure.is_loss() { Ok(None) } else { Err(failure) });
         let Some(answer) = self.line.end(result, now) else { return };
         self.line.succeed();
-        match (self.unread.as_mut().and_then(Vec::pop), answer) {
-            (_, Answer::Listing(listed)) => self.listed(&listed),
-            (_, Answer::Entry(entry)) => _ = self.found.insert(entry.name, entry),
-            (Some((name, range)), _) => {
-                let wider = range.end.saturating_sub(FOOTER_BYTES.1)..range.end;
-                self.unread.get_or_insert_default().extend((wider != range).then_some((name, wider)));
-            }
-            (None, answer) => self.answer = Some(answer),
+        if self.footers.next_task().is_some() {
+            self.footers.answered(answer, |name| self.page.is_none_or(|page| name < page));
+        } else {
+            self.answer = Some(answer.unwrap_or(Answer::Done));
         }
-    }
-
-    fn listed(&mut self, listed: &BTreeMap<String, u64>) {
-        let mut sizes: BTreeMap<_, _> =
-            listed.iter().filter_map(|(path, size)| Some((parse_data_path(path)?, *size))).collect();
-        sizes.retain(|name, _| match self.scope {
-            Scope::Manifest => true,
-            Scope::Page(page) => *name < page,
-            Scope::Leftovers(mark) => Some(*name) > mark,
-        });
-        self.found.retain(|name, entry| sizes.get(name) == Some(&entry.size()));
-        let new = sizes.into_iter().filter(|(name, size)| *size > 0 && !self.found.contains_key(name));
-        self.unread =
-            Some(new.map(|(name, size)| (name, size.saturating_sub(FOOTER_BYTES.0)..size)).collect());
-        self.newest_manifest = listed.keys().filter_map(|path| Some(parse_manifest_path(path)?.name)).max();
     }
 }
 

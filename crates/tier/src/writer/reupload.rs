@@ -55,10 +55,6 @@ impl Reuploads {
     }
 }
 
-pub(super) fn is_local(lost: &Failure, facts: &Facts) -> bool {
-    lost.offsets.as_ref().is_some_and(|offsets| facts.has_locally(offsets))
-}
-
 /// The lost object of a failure, if its records are local and may be uploaded.
 fn local_object(failure: &Failure, facts: &Facts) -> Option<ObjectName> {
     let (name, offsets) = failure.lost_data()?;
@@ -74,7 +70,7 @@ impl Writer {
 
     /// The losses of the last sweep that begin before the local records, and the others.
     pub(super) fn swept_losses(&self, facts: &Facts) -> (&[Failure], &[Failure]) {
-        self.collector.lost.split_at(self.collector.lost.partition_point(|lost| !is_local(lost, facts)))
+        self.collector.lost.split_at(self.collector.lost.partition_point(|lost| !facts.has_records_of(lost)))
     }
 
     /// The objects for the next round, by offset. None until all pages are in memory.

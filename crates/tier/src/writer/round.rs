@@ -8,6 +8,7 @@ use super::reupload::Lost;
 use super::{Writer, cut};
 use crate::action::{Action, Asker, Built, Outbox, UploadPlan};
 use crate::failure::Failure;
+use crate::lineage::linked;
 use crate::manifest::{Entry, Tail, after};
 use crate::object::Object;
 use crate::request::Task;
@@ -248,7 +249,9 @@ impl Writer {
     }
 
     fn add_upload(&mut self, mut upload: Upload, object: Object) -> Option<Action> {
-        let name = object.fingerprint.stamp(self.next_name());
+        let previous =
+            self.round.as_ref()?.tail().epoch_cache().epoch_of(EndOffset(upload.entry.first.0 - 1));
+        let name = object.fingerprint.stamp(linked(self.next_name(), previous));
         upload.entry.name = name;
         self.round.as_mut()?.uploads.push(upload);
         Some(Action::Request(Asker::Upload(name), Task::WriteObject(name, object)))

@@ -2,16 +2,20 @@
 //! being rebuilt.
 
 use super::Writer;
-use super::rebuild::{Rebuilder, Scope};
+use super::orphans::Orphans;
+use super::rebuild::Rebuilder;
 use crate::action::{Action, Inspection, Outbox};
 use crate::failure::{Failure, FailureKind};
 use crate::manifest::Manifest;
 use crate::names::{parse_data_path, parse_manifest_path, parse_object_path};
 use crate::request::{Answer, Task};
 use crate::situation::Situation;
-use base::{hit, planted};
+use base::{EndOffset, Instant, Span, hit, planted};
 use cluster::tier::{ManifestName, TierAction, TierPoint};
 use std::sync::Arc;
+
+/// How often a stopped partition lists its objects.
+const RECHECK_STOP_AFTER: Span = Span::from_secs(60);
 
 /// How far a new leader has come.
 #[derive(Debug, PartialEq, Eq)]
@@ -35,7 +39,7 @@ impl Writer {
     ) -> bool {
         let now = situation.now.mono;
         let is_complete = self.takeover == Takeover::Complete;
-        self.rebuilder.take_if(|it| is_complete && it.scope == Scope::Manifest && !it.line.is_busy);
+        self.rebuilder.take_if(|it| is_complete && !it.line.is_busy);
         if let Some(rebuilder) =
             self.rebuilder.as_mut().filter(|_| !is_complete && !self.may_be_stale && point.has_records())
         {
@@ -68,14 +72,13 @@ impl Writer {
                     Ok(Some(name)) if !is_lost => Task::ReadManifest(name),
                     Ok(name) => {
                         self.collector.wants_commit |= is_corrupt;
-                        self.manifest = Arc::new(Manifest { name, ..Manifest::default() });
-                        self.takeover = Takeover::Complete;
-                        self.line.succeed();
+                        self.takeover =
+                            self.continue_with(Arc::new(Manifest { name, ..Manifest::default() }));
                         return true;
                     }
                     Err(failure) => {
                         self.takeover = Takeover::Begun;
-                        self.line.fail(failure, now);
+                        self.line.fail_until(failure, now + RECHECK_STOP_AFTER);
                         return false;
                     }
                 }
@@ -88,39 +91,27 @@ impl Writer {
         false
     }
 
-    /// True once the uncommitted objects of earlier leaders may become garbage. They have only committed records, so a log that
-    /// lacks those without a known cause is from a restored disk, and the objects are the only copy.
-    pub(super) fn check_leftovers(
+    /// True once the uncommitted objects of earlier leaders may become garbage. `start` is the next log start offset.
+    pub(super) fn check_orphans(
         &mut self,
-        point: &TierPoint,
+        (point, start): (&TierPoint, EndOffset),
         situation: &Situation<'_>,
         out: &mut Outbox<'_>,
     ) -> bool {
-        let (facts, mark) = (situation.facts, point.manifest.map(|own| own.name));
-        if self.unchecked <= mark {
-            return true;
+        // An abandoned rebuild may still wait for an inspection.
+        if self.rebuilder.is_none() {
+            self.orphans.take_if(|orphans| orphans.step(point.end.max(start), &mut self.rng, situation, out));
         }
-        // Before the first upload, replicas have compacted their logs differently.
-        let may_differ = facts.config.unclean_leader_election
-            || facts.must_restart
-            || situation.cut.is_some()
-            || (facts.config.cleanup.compact && !point.has_records());
-        if !may_differ {
-            let check =
-                self.rebuilder.get_or_insert_with(|| Box::new(Rebuilder::new(Scope::Leftovers(mark))));
-            if facts.leads_in.is_some() {
-                check.step(point, situation, out);
-            }
-            let failure =
-                |entry| Failure { kind: FailureKind::Ahead, ..Failure::of_object(self.place, entry, true) };
-            self.line.failure = check.foreign.as_ref().map(failure);
-            if check.result.is_none() {
-                return false;
-            }
-        }
-        (self.unchecked, self.rebuilder) = (None, None);
+        self.orphans.is_none()
+    }
+
+    fn continue_with(&mut self, manifest: Arc<Manifest>) -> Takeover {
+        let mark = manifest.name.map(|own| own.name);
+        let newest = self.newest_data.filter(|newest| Some(*newest) > mark);
+        self.orphans = newest.map(|newest| Box::new(Orphans::new(self.place, mark, newest.term)));
+        self.manifest = manifest;
         self.line.succeed();
-        true
+        Takeover::Complete
     }
 
     /// After a recovery the highest manifest counts, and otherwise the committed one.
@@ -153,18 +144,14 @@ impl Writer {
                 let (newest, path) =
                     listed.keys().filter_map(|path| Some((name(path)?, &**path))).max().unwrap_or_default();
                 self.highest_term = newest.term;
-                self.unchecked =
-                    self.unchecked.max(listed.keys().filter_map(|path| parse_data_path(path)).max());
+                self.newest_data =
+                    self.newest_data.max(listed.keys().filter_map(|path| parse_data_path(path)).max());
                 Takeover::Listed(
                     listed.keys().filter_map(|path| parse_manifest_path(path)).collect(),
                     path.to_owned(),
                 )
             }
-            (_, Some(Answer::Manifest(manifest))) => {
-                self.manifest = manifest;
-                self.line.succeed();
-                Takeover::Complete
-            }
+            (_, Some(Answer::Manifest(manifest))) => self.continue_with(manifest),
             (Takeover::Listed(..), None) if self.line.failure.as_ref().is_some_and(Failure::is_loss) => {
                 self.manifest_lost()
             }
@@ -172,21 +159,22 @@ impl Writer {
         };
     }
 
-    pub(crate) fn inspected(&mut self, inspection: Inspection) {
+    pub(crate) fn inspected(&mut self, inspection: Inspection, now: Instant) {
         if let Some(rebuilder) = &mut self.rebuilder {
             rebuilder.inspected(inspection);
+        } else if let Some(orphans) = &mut self.orphans {
+            orphans.inspected(inspection, now);
         }
     }
 
     /// Begins a rebuild, or continues with its result.
     fn manifest_lost(&mut self) -> Takeover {
-        let rebuilder = self.rebuilder.get_or_insert_with(|| Box::new(Rebuilder::new(Scope::Manifest)));
+        let rebuilder = self.rebuilder.get_or_insert_with(|| Box::new(Rebuilder::new()));
         let Some(manifest) = rebuilder.result.take_if(|_| !self.may_be_stale) else { return Takeover::Begun };
         hit!(tier_manifest_rebuilt);
-        (self.manifest, self.is_rebuilt) = (Arc::new(manifest), true);
+        self.is_rebuilt = true;
         self.collector.lost_manifest = self.line.failure.take();
         self.collector.wants_commit = true;
-        self.line.succeed();
-        Takeover::Complete
+        self.continue_with(Arc::new(manifest))
     }
 }

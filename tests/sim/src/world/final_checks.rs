@@ -82,6 +82,7 @@ impl World {
             self.hang_up(name);
         }
         self.clients.clear();
+        self.check_tiers()?;
         let mut name = 10_000;
         for partition in partitions {
             name += 1;

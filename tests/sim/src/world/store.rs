@@ -24,6 +24,8 @@ pub(super) struct Store {
     outage: (Fault, Instant),
     /// The manifests and pages that have been read back.
     checked: BTreeSet<String>,
+    /// The orphans that leaders have copied.
+    pub(super) rescued: BTreeSet<String>,
 }
 
 impl Store {
@@ -33,6 +35,7 @@ impl Store {
             rng,
             outage: (Fault::Fails, Instant::ZERO),
             checked: BTreeSet::new(),
+            rescued: BTreeSet::new(),
         }
     }
 

@@ -40,9 +40,13 @@ impl World {
         {
             return Err(format!("the object {path} is overwritten"));
         }
+        if let Operation::Copy(path, _) = &operation {
+            self.store.rescued.insert(path.clone());
+        }
         self.trace.event(self.now.as_nanos(), "store", || match &operation {
             Operation::Put(path, _) => format!("put {path}"),
             Operation::Get(..)
+            | Operation::Copy(..)
             | Operation::Scan(_)
             | Operation::Sizes(_)
             | Operation::List(_)

@@ -2,13 +2,14 @@
 
 use super::compaction::compacted;
 use super::{REMOTE, Site, TIERED, batch, produce_request, tiered};
+use base::plant::{Bug, assert_caught};
 use cluster::config::ResourceKind;
 use tier::{Answer, Manifest, Operation, Place, Request, Response, Task};
 use wire::ErrorCode;
 use wire::record::BatchMeta;
 
 impl Site {
-    fn restart_without(&mut self, is_lost: impl Fn(&str) -> bool) {
+    pub(super) fn restart_without(&mut self, is_lost: impl Fn(&str) -> bool) {
         let via = self.via;
         self.kill(via, 100);
         self.store.objects.0.retain(|path, _| !is_manifest(path) && !is_lost(path));
@@ -29,7 +30,7 @@ impl Site {
 
     /// Uploads go on, and the store alone has these offsets and ten new ones.
     #[track_caller]
-    fn has_recovered(&mut self, offsets: std::ops::Range<i64>) {
+    pub(super) fn has_recovered(&mut self, offsets: std::ops::Range<i64>) {
         self.stream(10).expire_locally();
         assert_eq!((self.usage(self.via).local_start, &*self.findings(self.via)), (offsets.end + 10, "[]"));
         self.has_exactly(offsets.start..offsets.end + 10);
@@ -48,7 +49,7 @@ fn is_manifest(path: &str) -> bool {
     path.contains("/manifests/")
 }
 
-fn is_manifest_put(operation: &Operation) -> bool {
+pub(super) fn is_manifest_put(operation: &Operation) -> bool {
     matches!(operation, Operation::Put(path, _) if is_manifest(path))
 }
 
@@ -305,6 +306,11 @@ fn a_changed_setting_reaches_the_manifest_without_an_upload() {
     assert!(manifest.description.settings.contains(&("retention.ms".into(), "-1".into())));
     site.run(60_000);
     assert_eq!(site.newest_manifest(), manifest);
+    site.set(ResourceKind::Broker, "", "log.cleaner.min.compaction.lag.ms=777");
+    site.run(10_000);
+    let mut inherited = site.newest_manifest().description.settings.clone();
+    inherited.retain(|setting| !manifest.description.settings.contains(setting));
+    assert_eq!(inherited, [("min.compaction.lag.ms".into(), "777".into())]);
 }
 
 #[test]
@@ -360,19 +366,6 @@ fn a_disk_from_before_the_first_upload_deletes_no_object() {
 }
 
 #[test]
-fn a_disk_that_is_one_commit_behind_deletes_no_object() {
-    let mut site = tiered(1, &[1], REMOTE);
-    let snapshot = site.stream(10).disk(1).crash_clone(&mut base::Rng::new(0), 100);
-    let earlier = site.store.objects.0.clone();
-    let objects = site.stream(1).data_objects();
-    site.kill(1, 100);
-    site.store.objects.0.extend(earlier);
-    site.replace_disk(1, snapshot);
-    site.bring_up(1);
-    site.stream(10).restart(1);
-    site.run(70_000);
-    assert_eq!(site.data_objects(), objects);
-    site.reports(1, "newer than the metadata (offsets 10 to 10)");
-    site.store.objects.0.remove(objects.last().unwrap());
-    site.has_recovered(0..20);
+fn without_its_rule_a_rebuild_would_revive_deleted_keys() {
+    assert_caught(Bug::T31, objects_that_compaction_has_replaced_are_not_adopted);
 }

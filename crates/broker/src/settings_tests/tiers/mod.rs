@@ -6,6 +6,7 @@ mod failures;
 mod losses;
 mod manifests;
 mod markers;
+mod orphans;
 mod reads;
 mod retained;
 mod retention;

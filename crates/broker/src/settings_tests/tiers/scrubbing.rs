@@ -3,6 +3,7 @@
 use super::compaction::compacted;
 use super::{REMOTE, Site, TIERED, Trial, tiered};
 use base::Span;
+use base::plant::{Bug, assert_caught};
 use cluster::config::ResourceKind;
 use cluster::tier::CheckAge;
 use std::sync::atomic::Ordering;
@@ -205,4 +206,9 @@ fn a_new_leader_claims_no_sweep_before_it_reports_a_flagged_object() {
         assert!(site.sweep_age() == Some(CheckAge::Unknown) || site.findings(1).contains("is corrupt"));
     }
     site.reports(1, "is corrupt");
+}
+
+#[test]
+fn without_its_rule_the_scrubber_would_miss_corruption() {
+    assert_caught(Bug::T32, corruption_stays_reported_across_failovers_until_it_is_repaired_or_deleted);
 }

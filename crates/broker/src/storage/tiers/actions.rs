@@ -6,9 +6,10 @@ use crate::node::effects::{Effects, Level};
 use crate::node::health::{Check, Finding};
 use crate::node::job::{Addressee, Fate, TierDone, TierJob, TierOutcome, TierWork};
 use crate::node::mail::ReplicationMail;
+use crate::node::view::Node;
 use base::{EndOffset, Now};
 use cluster::Image;
-use cluster::config::ResourceKind;
+use cluster::config::{ResourceKind, manifest_settings};
 use cluster::tier::TierChange;
 use replica::{ProduceError, Replica, UploadError};
 use std::ops::Range;
@@ -22,13 +23,15 @@ impl Tiers {
     }
 }
 
-fn describe(image: &Image, replica: &Replica) -> Description {
+fn describe(image: &Image, node: &Node, replica: &Replica) -> Description {
     let partitions = image.topic_by_id(replica.topic).map_or(0, |topic| topic.partitions.len());
-    let settings = image.overrides(ResourceKind::Topic, &replica.name).into_iter().flat_map(|set| set.iter());
+    let settings = image.overrides(ResourceKind::Topic, &replica.name).map(|own| {
+        image.with_layers(node.config.node_id, &node.fixed, |layers| manifest_settings(layers, own))
+    });
     Description {
         topic: replica.name.to_string(),
         partitions: partitions.try_into().unwrap_or(u32::MAX),
-        settings: settings.map(|(key, value)| (key.clone(), value.clone())).collect(),
+        settings: settings.into_iter().flatten().collect(),
     }
 }
 
@@ -59,7 +62,7 @@ impl Storage {
             point: place.and_then(|place| image.tiers.point(place.tier, place.partition)),
             cut: *cut,
             facts,
-            describe: &|| describe(image, replica),
+            describe: &|| describe(image, &self.node, replica),
             may_upload: tiers.requests.may_upload(now.mono),
             may_compact: tiers.compacting.is_none() && bounds.is_some(),
         });
@@ -87,7 +90,7 @@ impl Storage {
                 let request = (Purpose::Machine(addressee, asker), place, task);
                 return tiers.requests.queue_upload(request, self.local.settings.tiers.copy_rate, now.mono);
             }
-            (Action::Request(asker, task), Some(place)) => {
+            (Action::Request(asker, task), Some(place)) | (Action::RequestAt(place, asker, task), _) => {
                 return tiers.requests.queue_for((addressee, asker), place, task);
             }
             (Action::Propose(action), Some(place)) => {
@@ -103,6 +106,9 @@ impl Storage {
             }
             (Action::Reuploaded(lost), _) => {
                 return self.report_reuploads(&format!("{}-{}", replica.name, key.1), &lost, fx);
+            }
+            (Action::Rescued(rescued), _) => {
+                return self.report_rescue(&format!("{}-{}", replica.name, key.1), &rescued, fx);
             }
             (Action::AwaitRoom, _) => return tiers.requests.await_room(key),
             (Action::Build(plan), _) => {
@@ -154,7 +160,7 @@ impl Storage {
             }
             TierOutcome::Inspected(found) => {
                 if let Some(part) = self.tiers.wake(addressee) {
-                    part.machine.inspected(found);
+                    part.machine.inspected(found, now.mono);
                 }
                 return;
             }

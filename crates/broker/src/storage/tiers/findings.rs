@@ -25,8 +25,6 @@ const OVERDUE_AFTER: Span = Span::from_secs(60);
 const UNDELETED_AFTER: Span = Span::from_secs(600);
 /// The period over which the growth of a disk is measured.
 const GROWTH_OVER: Span = Span::from_secs(60);
-const DISCARDED: &str =
-    ". If an unclean election has discarded these records instead, delete that object, and tiering resumes";
 pub(super) const NAMED_MAX: usize = 5;
 
 #[derive(Debug, Default)]
@@ -287,13 +285,8 @@ impl Storage {
             FailureKind::Ahead | FailureKind::Hole => Finding::fault(
                 format!("{stopped}. {}", self.lag()),
                 format!(
-                    "If this cluster is a copy of another, take its access to the store away. If its disks were restored, run `ottla storage import {folder} --topic TOPIC --as NEW` for each of {}. {SAVE_LOCAL}{}",
-                    topics_of(names),
-                    if failure.kind == FailureKind::Ahead && failure.offsets.is_some() {
-                        DISCARDED
-                    } else {
-                        ""
-                    }
+                    "If this cluster is a copy of another, take its access to the store away. If its disks were restored, run `ottla storage import {folder} --topic TOPIC --as NEW` for each of {}. {SAVE_LOCAL}",
+                    topics_of(names)
                 ),
             ),
             FailureKind::Local => Finding::warning(stopped, "Check the disk, and the findings about damage"),

@@ -9,7 +9,7 @@ use cluster::tier::TierId;
 use seglog::dir::LogDir;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use tier::{Facts, Failure, FailureKind, Rebuild};
+use tier::{Facts, Failure, FailureKind, Rebuild, Rescued};
 
 const PUT_BACK: &str = "Put the object back from a version or a copy of the store";
 const ELECT: &str = "(put it first with kafka-reassign-partitions, then run kafka-leader-election)";
@@ -44,6 +44,23 @@ impl Storage {
         let finding = Finding::warning(what, remedy);
         fx.log(Level::Warn, finding.to_string());
         self.shared.health.note_loss(Check::Tier, "objects".into(), finding);
+    }
+
+    /// After this warning has expired, the folder is reported as unknown.
+    pub(super) fn report_rescue(&self, name: &str, Rescued { tier, offsets }: &Rescued, fx: &mut Effects) {
+        let url = format!("{}/{}", self.folder(), tier::tier_folder(*tier));
+        let what = format!(
+            "{name} has lost uploaded records, as after an unclean election or a restore of its disks. The objects with the offsets {} to {} are rescued in {url}",
+            offsets.start,
+            offsets.end.0 - 1
+        );
+        let remedy = format!(
+            "`ottla storage import {}` copies them to a new topic. Then delete that folder. If this cluster is a copy of another, take its access to the store away",
+            shell_word(&url)
+        );
+        let finding = Finding::warning(what, remedy);
+        fx.log(Level::Warn, finding.to_string());
+        self.shared.health.note_loss(Check::Tier, url, finding);
     }
 
     /// A store that has corrupted an object stays reported, also if it refuses the flag.

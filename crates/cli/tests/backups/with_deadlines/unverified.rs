@@ -189,3 +189,44 @@ fn a_store_from_before_a_failback_does_not_bring_back_the_discarded_records() {
     west.ok(&format!("{command} data"));
     assert_eq!(west.records("NEW"), west.records("t"));
 }
+
+#[test]
+fn the_records_that_a_restored_disk_lacks_are_imported_as_advised() {
+    let site = Site::new();
+    let node = start(&site, "");
+    node.write("t", 0..1, "common");
+    upload(&site, &node, 1);
+    site.copy("data", "snapshot");
+    node.transact("t", &[Some(false), Some(true)]);
+    upload(&site, &node, 5);
+    let records = node.records("t");
+    node.stop();
+    site.copy("data/tier/.", "snapshot/tier");
+    let node = site.start_with("snapshot", &[FAST]);
+    let said = eventually(|| node.run("doctor", "").1, |said| said.contains("offsets 1 to 4 are rescued"));
+    let command = said.split('`').find_map(|part| part.strip_prefix("ottla storage import")).unwrap();
+    node.ok(&format!("storage import{}", command.replace('\'', "")));
+    let topics = node.ok("topic list");
+    let name = topics.split_whitespace().find(|name| name.starts_with("t-0-rescued-")).unwrap();
+    assert_eq!(node.records(name), records[1..]);
+}
+
+#[test]
+fn an_edited_epoch_checkpoint_verifies_objects_and_a_malformed_one_is_named() {
+    let site = Site::new();
+    let (old, new) = (start(&site, ""), site.start("new"));
+    old.write("t", 0..2, "unlisted");
+    upload(&site, &old, 2);
+    let records = old.records("t");
+    await_catalog(&site);
+    old.stop();
+    std::fs::remove_dir_all(only_partition(&site).join("manifests")).unwrap();
+    let path = site.path("data/t-0/leader-epoch-checkpoint");
+    let edited = format!("\u{feff}{}\n", std::fs::read_to_string(&path).unwrap().replace('\n', " \r\n"));
+    let command = import(&site, "t", "data --accept-gaps");
+    std::fs::write(&path, "0\n1\n").unwrap();
+    new.says(&command, 1, "leader-epoch-checkpoint is not as brokers write it");
+    std::fs::write(&path, edited).unwrap();
+    new.ok(&command);
+    assert_eq!(new.records("t"), records);
+}

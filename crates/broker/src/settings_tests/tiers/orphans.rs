@@ -1,0 +1,203 @@
+//! A new leader finds objects that the metadata do not list.
+
+use super::manifests::is_manifest_put;
+use super::{FILE, REMOTE, Site, TIERED, tiered};
+use base::plant::{Bug, assert_caught};
+use cluster::config::ResourceKind;
+use std::collections::BTreeMap;
+use tier::Operation;
+use wire::ErrorCode;
+
+const UNCLEAN: &str = "min.insync.replicas=1 unclean.leader.election.enable=true";
+
+type Files = BTreeMap<String, bytes::Bytes>;
+
+impl Site {
+    /// The data objects in the topic's folder, or in all others, by file name.
+    fn files(&self, of_topic: bool) -> Files {
+        let folder = tier::tier_folder(self.image().tiers.iter().next().unwrap().id);
+        let paths = self.data_objects().into_iter().filter(|path| path.contains(&folder) == of_topic);
+        paths
+            .map(|path| (path.rsplit('/').next().unwrap().to_owned(), self.store.objects.0[&path].clone()))
+            .collect()
+    }
+
+    /// The objects that some work adds.
+    fn uploaded_by(&mut self, work: impl FnOnce(&mut Self)) -> Files {
+        let earlier = self.files(true);
+        work(self);
+        let new =
+            Files::from_iter(self.files(true).into_iter().filter(|(name, _)| !earlier.contains_key(name)));
+        assert!(!new.is_empty());
+        new
+    }
+
+    /// Uploads these records in one round, which never gets its manifest. One more record closes their segment.
+    fn upload_without_commit(&mut self, count: usize) {
+        self.set(ResourceKind::Topic, "t", "remote.log.copy.disable=true");
+        self.stream(count).stream(1).store.fails = Some(is_manifest_put);
+        self.set(ResourceKind::Topic, "t", "remote.log.copy.disable=false");
+        self.run(2_000);
+    }
+
+    /// Returns them by path.
+    fn remove(&mut self, files: &Files) -> Files {
+        self.store.objects.0.extract_if(.., |path, _| files.keys().any(|name| path.ends_with(name))).collect()
+    }
+
+    /// The store loses them and the manifest, and keeps later objects.
+    fn loses_next_uploads(&mut self, records: usize) {
+        let lost = self.uploaded_by(|site| site.stream(records).run(0));
+        self.stream(10).expire_locally();
+        self.remove(&lost);
+        self.restart_without(|_| false);
+        assert_eq!(self.read_all(), Err(ErrorCode::KafkaStorageError));
+    }
+
+    /// Broker 3 takes over from broker 2.
+    fn fail_over(&mut self, fails: Option<fn(&Operation) -> bool>) {
+        self.take_down(2);
+        (self.store.fails, self.via) = (fails, 3);
+        if self.node(3).is_none() {
+            self.bring_up(3);
+        }
+        self.run(20_000);
+    }
+}
+
+/// Only broker 2 and the returned orphans have the offsets 10 to 29.
+fn with_lone_leader(settings: &str) -> (Site, Files) {
+    let mut site = tiered(3, &[2, 3], &format!("{TIERED} {UNCLEAN} {settings}"));
+    site.set(ResourceKind::Broker, "", "ottla.remote.upload.interval.ms=500");
+    site.stream(10).take_down(3);
+    let orphans = site.uploaded_by(|site| site.upload_without_commit(20));
+    (site, orphans)
+}
+
+#[test]
+fn a_clean_failover_deletes_the_orphans() {
+    let mut site = tiered(3, &[2, 3], &format!("{TIERED} {UNCLEAN}"));
+    let orphans = site.stream(10).uploaded_by(|site| site.upload_without_commit(20));
+    site.fail_over(None);
+    site.has_recovered(0..31);
+    assert!(site.files(false).is_empty() && site.files(true).keys().all(|name| !orphans.contains_key(name)));
+}
+
+#[test]
+fn replicas_that_have_compacted_differently_rescue_nothing() {
+    let [eager, idle] = [100, 100_000_000].map(|pause| format!("{FILE} log.cleaner.backoff.ms={pause}"));
+    for nodes in [[FILE, &eager, &idle], [FILE, &idle, &eager]] {
+        let mut site = Site::start(&nodes);
+        let topic = "cleanup.policy=compact min.cleanable.dirty.ratio=0.01 min.insync.replicas=1";
+        assert_eq!(site.create("t", &[2, 3], topic), 0);
+        site.run(500);
+        site.via = 2;
+        (0..120).for_each(|key| site.put(key % 40, true));
+        site.stream(10).store.fails = Some(is_manifest_put);
+        site.set(ResourceKind::Topic, "t", TIERED);
+        site.run(5_000);
+        site.data_objects()[1..].iter().for_each(|path| drop(site.store.objects.0.remove(path)));
+        site.fail_over(None);
+        assert_eq!((site.usage(3).tier_end, site.files(false)), (130, Files::new()));
+    }
+}
+
+#[test]
+fn an_unclean_election_rescues_the_orphans_and_uploads_go_on() {
+    for is_corrupt in [false, true] {
+        let (mut site, mut orphans) = with_lone_leader("");
+        if is_corrupt {
+            let last = site.data_objects().pop().unwrap();
+            site.store.corrupt(&last);
+            orphans.extend(site.files(true).pop_last());
+        }
+        site.fail_over(None);
+        site.has_recovered(0..10);
+        assert!(site.files(false) == orphans && site.has_logged("offsets 10 to 29 are rescued in"));
+        assert!(site.store.objects.0.keys().all(|path| !path.ends_with(".rescued")));
+        site.restart(1);
+        site.run(10_000);
+        site.reports(1, "has folders of no tier");
+    }
+}
+
+#[test]
+fn nothing_is_committed_before_an_interrupted_rescue_is_complete() {
+    let failures: [fn(&Operation) -> bool; 3] = [
+        |operation| matches!(operation, Operation::Copy(..)),
+        is_manifest_put,
+        |operation| matches!(operation, Operation::Put(path, _) if path.ends_with(".rescued")),
+    ];
+    for fails in failures {
+        let (mut site, orphans) = with_lone_leader("");
+        site.fail_over(Some(fails));
+        assert_eq!(site.stream(25).usage(3).tier_end, 10);
+        site.reports(3, "uploads wait for a check of uncommitted objects");
+        site.kill(3, 100);
+        site.store.fails = None;
+        site.bring_up(3);
+        site.run(20_000);
+        site.has_recovered(0..35);
+        assert!(site.files(false) == orphans);
+        assert_eq!(site.data_objects().len(), site.files(true).len() + orphans.len());
+    }
+}
+
+#[test]
+fn a_disk_that_is_one_commit_behind_rescues_that_commit() {
+    for settings in ["", UNCLEAN] {
+        let mut site = tiered(1, &[1], &format!("{REMOTE} {settings}"));
+        let snapshot = site.stream(10).disk(1).crash_clone(&mut base::Rng::new(0), 100);
+        let earlier = site.store.objects.0.clone();
+        let later = site.uploaded_by(|site| site.stream(1).run(0));
+        site.kill(1, 100);
+        site.store.objects.0.extend(earlier);
+        site.replace_disk(1, snapshot);
+        site.bring_up(1);
+        site.stream(10).restart(1);
+        site.run(70_000);
+        site.reports(1, "has folders of no tier");
+        assert!(site.files(false) == later && site.usage(1).tier_end == 20);
+        site.has_exactly(0..20);
+    }
+}
+
+#[test]
+fn a_rescued_orphan_does_not_replace_a_lost_object() {
+    let (mut site, _) = with_lone_leader("file.delete.delay.ms=3600000");
+    site.fail_over(None);
+    site.loses_next_uploads(20);
+    site.reports(3, "no intact, committed object has the offsets 10 to 29");
+}
+
+#[test]
+fn an_orphan_that_arrives_after_the_takeover_does_not_replace_a_lost_object() {
+    let (mut site, orphans) = with_lone_leader("file.delete.delay.ms=3600000");
+    let late = site.remove(&orphans);
+    site.fail_over(None);
+    site.store.objects.0.extend(late);
+    site.loses_next_uploads(20);
+    site.reports(3, "records before offset 30 ");
+}
+
+#[test]
+fn the_log_does_not_continue_an_orphan_of_another_epoch() {
+    let (mut site, orphans) = with_lone_leader("");
+    let earlier = site.store.objects.0.clone();
+    site.remove(&orphans);
+    site.fail_over(None);
+    site.stream(20).expire_locally();
+    site.set(ResourceKind::Topic, "t", "local.retention.ms=-2");
+    site.stream(10).store.objects.0 = earlier;
+    site.restart(3);
+    site.run(30_000);
+    assert_eq!(site.read_all(), Err(ErrorCode::KafkaStorageError));
+    site.reports(3, "records before offset 30 ");
+}
+
+#[test]
+fn without_their_rules_orphans_would_be_lost_or_adopted() {
+    assert_caught(Bug::T29, a_disk_that_is_one_commit_behind_rescues_that_commit);
+    assert_caught(Bug::T30, a_rescued_orphan_does_not_replace_a_lost_object);
+    assert_caught(Bug::T33, an_orphan_that_arrives_after_the_takeover_does_not_replace_a_lost_object);
+}

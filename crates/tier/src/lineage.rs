@@ -1,0 +1,24 @@
+//! The name of a data object has the leader epoch of the record before it. Two logs with an offset in the same epoch are
+//! equal up to it, so an object rules out predecessors that an unclean election has discarded (T33).
+
+use base::{LeaderEpoch, planted};
+use cluster::tier::ObjectName;
+
+/// Names from this sequence number on have it.
+pub(crate) const LINKED_SEQUENCE: u64 = 3_000_000_000;
+/// It replaces the random bits from here up. Zero stands for an unknown epoch.
+const SHIFT: u32 = 48;
+
+fn tag(epoch: Option<LeaderEpoch>) -> u64 {
+    epoch.map_or(0, |epoch| 1 + u64::from(epoch.0.cast_unsigned()) % (u64::MAX >> SHIFT))
+}
+
+pub(crate) fn linked(name: ObjectName, previous: Option<LeaderEpoch>) -> ObjectName {
+    ObjectName { random: (tag(previous) << SHIFT) | (name.random % (1 << SHIFT)), ..name }
+}
+
+/// False if the record before this data object has another epoch.
+#[must_use]
+pub fn may_follow(name: ObjectName, previous: Option<LeaderEpoch>) -> bool {
+    name.sequence < LINKED_SEQUENCE || [0, tag(previous)].contains(&(name.random >> SHIFT)) || planted!(T33)
+}

@@ -1,0 +1,78 @@
+//! Copies orphans into the folder of a tier that the metadata do not know. No broker deletes that, and an import reads it.
+
+use crate::action::{Action, Asker, Rescued};
+use crate::manifest::{Description, Entry, Manifest, Tail};
+use crate::names::{Place, tier_folder};
+use crate::request::Task;
+use crate::situation::Situation;
+use base::{EndOffset, LeaderEpoch, PartitionIndex, Rng, Uuid};
+use cluster::tier::{ManifestName, ObjectName, TierId};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use wire::record::BatchHeader;
+
+/// An uncommitted data object.
+#[derive(Debug)]
+pub(super) struct Orphan {
+    pub(super) entry: Entry,
+    /// `None` if the object is corrupt.
+    pub(super) last_batch: Option<BatchHeader>,
+}
+
+#[derive(Debug)]
+pub(super) struct Rescue {
+    requests: VecDeque<(Place, Task)>,
+    pub(super) result: Rescued,
+}
+
+impl Rescue {
+    /// `orphans` are adjacent, the last first. `None` if they have no record from `from` on.
+    pub(super) fn new(
+        source: Place,
+        orphans: &[Orphan],
+        from: EndOffset,
+        rng: &mut Rng,
+        situation: &Situation<'_>,
+    ) -> Option<Self> {
+        let (first, last) = (orphans.last()?.entry, orphans.first()?.entry);
+        let offsets = Some(first.first.max(from)..last.end).filter(|offsets| !offsets.is_empty())?;
+        // A leader that repeats an interrupted rescue writes the same folder.
+        let id = (u128::from(first.name.random) << 64 | u128::from(last.name.random)).swap_bytes();
+        let tier = TierId(Uuid((id ^ u128::from_be_bytes(source.tier.0.0)).to_be_bytes()));
+        let (target, mut requests) = (Place { tier, partition: PartitionIndex(0) }, VecDeque::new());
+        for Orphan { entry, last_batch } in orphans {
+            let check = if last_batch.is_some() { Task::ReadBack } else { Task::CheckSizes };
+            requests.extend([(source, Task::Copy(*entry, target)), (target, check(vec![*entry]))]);
+        }
+        let newest = orphans.iter().map(|orphan| orphan.entry.name).max()?;
+        let name = ObjectName { sequence: newest.sequence + 1, random: rng.next_u64(), ..newest };
+        let name = ManifestName { name, generation: 1 };
+        let topic = (situation.describe)().topic;
+        let topic = format!("{topic:.200}-{}-rescued-{:.8}", source.partition, tier_folder(tier));
+        let last_batch = orphans.iter().find_map(|orphan| orphan.last_batch);
+        let epoch = last_batch.map(|it| (LeaderEpoch(it.partition_leader_epoch), EndOffset(it.base_offset)));
+        let manifest = Manifest {
+            name: Some(name),
+            written_at: situation.latest,
+            description: Description { topic, partitions: 1, settings: Vec::new() },
+            start: offsets.start,
+            entries: orphans.iter().rev().map(|orphan| orphan.entry).collect(),
+            tail: Tail { epochs: Vec::from_iter(epoch), ..Tail::at(offsets.end) },
+            ..Manifest::default()
+        };
+        let commit =
+            [Task::WriteManifest(name, Arc::new(manifest)), Task::ReadManifest(name), Task::ReadMarker];
+        requests.extend(commit.map(|task| (target, task)));
+        requests.extend(orphans.iter().map(|orphan| (source, Task::FlagRescued(orphan.entry.name))));
+        Some(Self { requests, result: Rescued { tier, offsets } })
+    }
+
+    /// `None` when it is complete.
+    pub(super) fn next_request(&self) -> Option<Action> {
+        self.requests.front().map(|(place, task)| Action::RequestAt(*place, Asker::Orphans, task.clone()))
+    }
+
+    pub(super) fn succeeded(&mut self) {
+        self.requests.pop_front();
+    }
+}

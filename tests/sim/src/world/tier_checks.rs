@@ -1,0 +1,59 @@
+//! What has to hold for tiered topics after the last fault.
+
+use super::{Span, World};
+use base::{EndOffset, PartitionIndex, TopicId};
+use cluster::config::Durability;
+use replica::{Isolation, Replica};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+impl World {
+    /// The tiered replicas that can upload all of their stable records.
+    fn uploadable_replicas(&self) -> impl Iterator<Item = Arc<Replica>> {
+        let views = self.nodes.iter().filter_map(|node| Some(node.booted()?.view()));
+        views.flat_map(|view| Vec::from_iter(view.replicas.values().cloned())).filter(|replica| {
+            let partition = (self.history.incarnations.latest(&replica.name), replica.index.0);
+            replica.tier_metrics().is_some()
+                && replica.config().durability == Durability::Flushed
+                && !self.history.is_damaged(&partition)
+        })
+    }
+
+    /// Uploads reach the present last stable offsets, and no leader has lacked the records of an orphan.
+    pub(super) fn check_tiers(&mut self) -> Result<(), String> {
+        let stable = |replica: Arc<Replica>| {
+            Some((
+                (replica.topic, replica.index),
+                replica.latest(Isolation::ReadCommitted, false).ok()?.offset,
+            ))
+        };
+        let targets: BTreeMap<(TopicId, PartitionIndex), EndOffset> =
+            self.uploadable_replicas().filter_map(stable).collect();
+        let lag = |replica: Arc<Replica>| {
+            let (end, target) =
+                (replica.tier_metrics()?.tier_end, targets.get(&(replica.topic, replica.index))?);
+            (end < target.0).then(|| {
+                format!("the uploads of {}-{} stay at offset {end} of {target}", replica.name, replica.index)
+            })
+        };
+        let until = self.now + Span::from_secs(60);
+        loop {
+            let Some(reason) = self.uploadable_replicas().find_map(lag) else { break };
+            if self.now > until {
+                return Err(reason);
+            }
+            let next_look = self.now + Span::from_millis(100);
+            while self.now < next_look {
+                self.step()?;
+            }
+        }
+        let view = self.nodes.iter().find_map(|node| Some(node.booted()?.view()));
+        let rescued = targets.keys().find_map(|&(topic, partition)| {
+            let folder =
+                broker::tier::Place { tier: view.as_ref()?.image.tiers.active(topic)?.id, partition }
+                    .folder();
+            self.store.rescued.iter().find(|path| path.contains(&format!("{folder}/")))
+        });
+        rescued.map_or(Ok(()), |path| Err(format!("a leader has lacked the records of {path}")))
+    }
+}
