@@ -197,12 +197,18 @@ impl<'a> Assembly<'a> {
         };
         let best = agreeing.clone().max_by_key(rank).filter(|it| it.end > tier_end || !it.is_retained)?;
         let elected = agreeing.filter(|it| !it.is_retained).max_by_key(|it| (it.elected_epoch(), rank(it)));
+        let of_former = format!(
+            "{} is of a former replica, so an election may have discarded its records from offset {tier_end} on",
+            best.path.display()
+        );
         self.doubts.push(match elected {
-Some(elected) if best.ends_like(elected) => return Some(best.clone()),
-Some(elected) if best.end <= tier_end.max(elected.first.unwrap_or(0)) => return Some(elected.clone()),
-Some(elected) if !best.is_retained => Doubt::of_election(&best.path, &elected.path),
-_ => Doubt::separable(format!("{} is of a former replica, so an election may have discarded its records from offset {tier_end} on", best.path.display())),
-});
+            Some(elected) if best.ends_like(elected) => return Some(best.clone()),
+            Some(elected) if best.end <= tier_end.max(elected.first.unwrap_or(0)) => {
+                return Some(elected.clone());
+            }
+            Some(elected) if !best.is_retained => Doubt::of_election(&best.path, &elected.path),
+            _ => Doubt::separable(of_former),
+        });
         if unverified == Unverified::Skip { elected } else { Some(best) }.cloned()
     }
 

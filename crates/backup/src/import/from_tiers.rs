@@ -62,6 +62,9 @@ impl Source {
                 .filter(|_| how.paths.is_empty() && how.originals.is_none())
                 .filter_map(note_of_cleanup),
         );
+        source
+            .notes
+            .extend(report.partitions.chunk_by(|a, b| a.topic == b.topic).filter_map(note_of_difference));
         source.notes.push(
             "a tier has no committed offsets, schemas, users or ACLs. A topic keeps all records unless a retention or a cleanup.policy was set on it or its brokers".to_owned(),
         );
@@ -79,6 +82,26 @@ fn note_of_cleanup(topic: &Topic) -> Option<String> {
     (!settings.is_empty()).then(|| format!("{}: its last manifest has {settings}, which removes records. If that was changed later, import it again with --config", topic.name))
 }
 
+fn is_cleanup_key(key: &str) -> bool {
+    key.starts_with("retention.")
+        || ["cleanup.policy", "delete.retention.ms", "min.compaction.lag.ms"].contains(&key)
+}
+
+/// Their leaders had different defaults, or a change has reached only some manifests. That of an empty partition is not updated.
+fn have_different_cleanup(found: &[TieredPartition]) -> bool {
+    let settings =
+        found.iter().filter(|one| one.end > one.start).map(|one| &one.manifest.description.settings);
+    let cleanups = settings.map(|all| Vec::from_iter(all.iter().filter(|(key, _)| is_cleanup_key(key))));
+    BTreeSet::from_iter(cleanups).len() > 1
+}
+
+fn note_of_difference(found: &[TieredPartition]) -> Option<String> {
+    let topic = &found.first().filter(|_| have_different_cleanup(found))?.topic;
+    Some(format!(
+        "{topic}: its manifests differ in cleanup.policy or retention, so neither is taken from them"
+    ))
+}
+
 /// The topic of these partitions as their manifests describe it, with empty partitions.
 pub(super) fn described(found: &[TieredPartition]) -> Outcome<Option<Topic>> {
     let Some(newest) = found.iter().max_by_key(|partition| partition.written_ms) else { return Ok(None) };
@@ -91,7 +114,10 @@ pub(super) fn described(found: &[TieredPartition]) -> Outcome<Option<Topic>> {
         )));
     }
     let count = found.iter().map(|one| one.manifest.description.partitions).max().unwrap_or(0);
-    let explicit: Overrides = newest.manifest.description.settings.iter().cloned().collect();
+    let mut explicit: Overrides = newest.manifest.description.settings.iter().cloned().collect();
+    if have_different_cleanup(found) {
+        explicit.retain(|key, _| !is_cleanup_key(key));
+    }
     Ok(Some(Topic {
         id: newest.url.rsplit('/').next().unwrap_or_default().to_owned(),
         effective: explicit.clone(),

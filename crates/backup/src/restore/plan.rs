@@ -7,9 +7,10 @@ use crate::run::{Run, each, is_job_state, listed};
 use base::{Timestamp, Uuid};
 use client::{AdminError, ConfigResource, ConfigSource, OffsetSpec, TopicDescription};
 use cluster::config::{
-    MIRROR_ADOPTING_KEY, MIRROR_FOLLOWS_START_KEY, MIRROR_LINK_KEY, MIRROR_ORIGINS_KEY, MIRROR_PROMOTED_KEY,
-    MIRROR_SKIPPED_KEY, MIRROR_SOURCE_ID_KEY, MIRROR_SOURCE_KEY, MIRROR_STATE_KEY, MIRROR_TRIMMED_KEY,
-    Mirroring, Overrides, REMOTE_URL_KEY, RESTORE_LINK, is_tiering_key, is_tiering_requested,
+    Layers, MIRROR_ADOPTING_KEY, MIRROR_FOLLOWS_START_KEY, MIRROR_LINK_KEY, MIRROR_ORIGINS_KEY,
+    MIRROR_PROMOTED_KEY, MIRROR_SKIPPED_KEY, MIRROR_SOURCE_ID_KEY, MIRROR_SOURCE_KEY, MIRROR_STATE_KEY,
+    MIRROR_TRIMMED_KEY, Mirroring, Overrides, REMOTE_URL_KEY, RESTORE_LINK, is_tiering_key,
+    is_tiering_requested,
 };
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -136,6 +137,24 @@ fn keep_tiering(explicit: &Overrides, defaults: &Overrides, set: &mut Overrides)
     None
 }
 
+/// Brokers refuse a tiered topic whose retention is below their default local retention.
+fn fit_local_retention(defaults: &Overrides, set: &mut Overrides) -> Option<String> {
+    let none = Overrides::new();
+    let layers = Layers { broker: &none, cluster: &none, fixed: defaults };
+    let number = |key| layers.topic_value(set, key).0?.parse::<i64>().ok();
+    let exceeds = |&(whole, local): &(&'static str, &'static str)| {
+        let limits = number(whole)
+            .zip(number(local))
+            .filter(|_| is_tiering_requested(set) && !set.contains_key(local));
+        limits.is_some_and(|(whole, local)| whole >= 0 && (local == -1 || local > whole))
+    };
+    let keys = [(RETENTION, "local.retention.ms"), ("retention.bytes", "local.retention.bytes")];
+    let keys: Vec<_> = keys.into_iter().filter(exceeds).map(|(_, local)| local).collect();
+    set.extend(keys.iter().map(|key| ((*key).to_owned(), "-2".to_owned())));
+    (!keys.is_empty())
+        .then(|| format!("set to -2, because the brokers' default exceeds its retention: {}", listed(keys)))
+}
+
 fn token(topic: &Topic) -> String {
     let mut crc = Crc32c::new();
     for partition in &topic.partitions {
@@ -258,6 +277,7 @@ impl Planned<'_> {
             }
         }
         set.extend(how.configs.clone());
+        notes.extend(fit_local_retention(defaults, &mut set));
         self.settings = set;
         notes
     }

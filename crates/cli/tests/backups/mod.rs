@@ -14,6 +14,7 @@ mod with_deadlines {
     mod mirrored;
     mod queues;
     mod remedies;
+    mod rescues;
     mod restore;
     mod salvage;
     mod secure;

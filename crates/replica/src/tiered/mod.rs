@@ -1,5 +1,6 @@
 //! A replica of a tiered partition has two starts. Its local start is that of its files, and its log start is in the metadata.
 
+mod inspection;
 mod local;
 mod markers;
 mod reads;

@@ -6,7 +6,7 @@ use base::{EndOffset, Now, Span, planted};
 use cluster::config::Limit;
 use cluster::tier::TierUsage;
 use seglog::{Candidate, Limits, may_delete};
-use tier::{Facts, Inspection};
+use tier::Facts;
 
 /// A crowded disk closes segments of this size.
 const CROWDED_SEGMENT_BYTES: u64 = 1 << 20;
@@ -66,21 +66,6 @@ impl Replica {
         let mut inner = self.inner();
         let hold = inner.held.is_some().then(|| inner.hold()).flatten();
         Some((facts, hold.or(inner.has_unknown_tier().then_some(Hold::UnknownTier))))
-    }
-
-    /// Waits for the disk.
-    #[must_use]
-    pub fn inspect_for_tier(&self, offset: EndOffset) -> Inspection {
-        let mut inner = self.inner();
-        if inner.role.leader().is_none() {
-            return Inspection::default();
-        }
-        Inspection {
-            is_of_leader: true,
-            batch: inner.log.header_at(offset).ok().flatten(),
-            is_repaired: offset < inner.log.repairs().end,
-            producers: inner.log.producers().clone(),
-        }
     }
 
     /// The segment with an offset. It is opened without the lock.

@@ -14,14 +14,17 @@ use crate::situation::{Facts, Situation};
 use crate::unlisted::{Replay, cover};
 use base::{EndOffset, Instant, Rng, hit, planted};
 use cluster::tier::ObjectName;
+use std::sync::Arc;
 
 #[derive(Debug)]
 enum Stage {
     /// Reads the footers and then the marker, because an unmounted share lists nothing.
     Searching,
-    /// Downloads the last object of the last run.
-    Downloading,
-    Comparing(Orphan, Option<Box<Inspection>>),
+    /// Reads the log at the last object of the last run.
+    Inspecting,
+    /// The object is downloaded unless that settles it.
+    Inspected(Arc<Inspection>),
+    Comparing(Orphan, Arc<Inspection>),
     Rescuing(Rescue),
 }
 
@@ -34,9 +37,11 @@ pub(super) struct Orphans {
     last_term: u64,
     stage: Stage,
     footers: Footers,
-    /// Adjacent objects of one writer. If the log has one, it has those before it.
+    /// Adjacent objects of one writer.
     runs: Vec<Vec<Entry>>,
-    /// Those of the last run that the log lacks, the last first.
+    /// The log has a batch of the last run, so the rest of that is of the same history.
+    is_shared: bool,
+    /// The adjacent ones of it that the log lacks, the last first.
     lacking: Vec<Orphan>,
     /// The failure that has caused this stays reported, since it may recur.
     has_restarted: bool,
@@ -50,6 +55,11 @@ fn runs_of(entries: &[Entry]) -> Vec<Vec<Entry>> {
         runs.map(|run| run.iter().filter_map(|(_, entry)| *entry).collect()).collect::<Vec<_>>()
     };
     entries.chunk_by(|one, next| one.name.term == next.name.term).flat_map(of_term).collect()
+}
+
+/// Whether the log has lost no batch at the offsets of an object. Deletions and compaction change their size too.
+fn is_whole(log: &Inspection, entry: &Entry) -> bool {
+    log.intact_bytes.is_some_and(|bytes| bytes == entry.bytes || !log.is_repaired)
 }
 
 /// Consumers depend on no orphan, so its loss is only a failure of the store.
@@ -76,6 +86,7 @@ impl Orphans {
             footers,
             runs,
             lacking,
+            is_shared: false,
             has_restarted: false,
         }
     }
@@ -99,49 +110,59 @@ impl Orphans {
                     Some(action) => out.start(&mut self.line, action),
                     None => {
                         out.push(Action::Rescued(rescue.result.clone()));
-                        self.stage = Stage::Downloading;
+                        self.stage = Stage::Inspecting;
                     }
                 },
                 (_, None) if self.runs.is_empty() => return true,
                 (_, None) => {
                     self.runs.pop();
-                    let lacking = std::mem::take(&mut self.lacking);
-                    let rescue = Rescue::new(self.place, &lacking, from, rng, situation);
-                    self.stage = rescue.map_or(Stage::Downloading, Stage::Rescuing);
+                    self.is_shared = false;
+                    self.rescue_lacking(from, rng, situation);
                 }
                 _ if situation.facts.leads_in.is_none() => break,
-                (Stage::Downloading, Some(entry)) => {
+                (Stage::Inspecting, Some(entry)) => {
+                    out.start(&mut self.line, Action::Inspect(entry.first.max(from)..entry.end));
+                }
+                (Stage::Inspected(log), Some(entry))
+                    if (self.is_shared && is_whole(log, entry)) || planted!(T29) =>
+                {
+                    hit!(tier_orphan_in_log);
+                    self.runs.last_mut().and_then(Vec::pop);
+                    self.rescue_lacking(from, rng, situation);
+                }
+                (Stage::Inspected(_), Some(entry)) => {
                     let replay = Replay::new(*entry, Tail::default(), situation);
                     out.start(&mut self.line, request(Task::Replay(replay.into())));
                 }
-                (Stage::Comparing(_, None), Some(entry)) => {
-                    out.start(&mut self.line, Action::Inspect(EndOffset(entry.end.0 - 1)));
+                (Stage::Comparing(orphan, log), Some(_)) => {
+                    self.compare(*orphan, log.clone(), situation.facts)
                 }
-                (Stage::Comparing(..), Some(_)) => self.compare(from, situation.facts),
             }
         }
         false
     }
 
-    fn compare(&mut self, from: EndOffset, facts: &Facts) {
-        let stage = std::mem::replace(&mut self.stage, Stage::Downloading);
-        let (Stage::Comparing(orphan, Some(log)), Some(run)) = (stage, self.runs.last_mut()) else { return };
-        // A log begins after the tier end if only the metadata have been restored.
-        let has_start = run.first().is_some_and(|first| facts.local_start <= first.first.max(from));
-        if (has_start && orphan.last_batch.is_some_and(|stored| log.has(&stored, facts))) || planted!(T29) {
-            hit!(tier_orphan_in_log);
-            run.clear();
+    fn compare(&mut self, orphan: Orphan, log: Arc<Inspection>, facts: &Facts) {
+        self.is_shared |= orphan.last_batch.is_some_and(|stored| log.has(&stored, facts));
+        self.stage = if self.is_shared && is_whole(&log, &orphan.entry) {
+            Stage::Inspected(log)
         } else {
-            run.pop();
+            self.runs.last_mut().and_then(Vec::pop);
             self.lacking.push(orphan);
-        }
+            Stage::Inspecting
+        };
+    }
+
+    fn rescue_lacking(&mut self, from: EndOffset, rng: &mut Rng, situation: &Situation<'_>) {
+        let rescue = Rescue::new(self.place, &std::mem::take(&mut self.lacking), from, rng, situation);
+        self.stage = rescue.map_or(Stage::Inspecting, Stage::Rescuing);
     }
 
     pub(super) fn inspected(&mut self, inspection: Inspection, now: Instant) {
-        let result = Some(Box::new(inspection)).filter(|it| it.is_of_leader);
+        let result = Some(inspection).filter(|it| it.is_of_leader);
         let result = result.ok_or_else(|| Failure::new(FailureKind::Local, "its log is offline"));
-        if let Stage::Comparing(_, log) = &mut self.stage {
-            *log = self.line.end(result, now);
+        if let Some(log) = self.line.end(result, now) {
+            self.stage = Stage::Inspected(Arc::new(log));
         }
     }
 
@@ -171,13 +192,14 @@ impl Orphans {
             }
             Stage::Searching => {
                 self.runs = runs_of(&Vec::from_iter(self.footers.found.values().copied()));
-                self.stage = Stage::Downloading;
+                (self.stage, self.is_shared) = (Stage::Inspecting, false);
             }
-            Stage::Downloading | Stage::Comparing(..) => {
+            Stage::Inspecting | Stage::Comparing(..) => {}
+            Stage::Inspected(log) => {
                 let last_batch =
                     if let Some(Answer::Replayed(it)) = answer { Some(it.last_batch) } else { None };
                 if let Some(&entry) = self.runs.last().and_then(|run| run.last()) {
-                    self.stage = Stage::Comparing(Orphan { entry, last_batch }, None);
+                    self.stage = Stage::Comparing(Orphan { entry, last_batch }, log.clone());
                 }
             }
             Stage::Rescuing(rescue) => rescue.succeeded(),

@@ -187,7 +187,7 @@ impl Rebuilder {
                 let mut plan = self.plan.take().unwrap_or_else(|| self.plan(point));
                 if plan.log.is_none() && situation.facts.leads_in.is_some() {
                     let end = self.plan.insert(plan).later.map_or(point.end, |later| later.end);
-                    return out.start(&mut self.line, Action::Inspect(EndOffset(end.0 - 1)));
+                    return out.start(&mut self.line, Action::Inspect(EndOffset(end.0 - 1)..end));
                 }
                 self.check_answer(&mut plan, point, situation);
                 let task = self.advance(&plan, point, situation);

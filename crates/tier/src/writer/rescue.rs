@@ -12,7 +12,7 @@ use std::sync::Arc;
 use wire::record::BatchHeader;
 
 /// An uncommitted data object.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct Orphan {
     pub(super) entry: Entry,
     /// `None` if the object is corrupt.

@@ -98,11 +98,20 @@ impl Writer {
         situation: &Situation<'_>,
         out: &mut Outbox<'_>,
     ) -> bool {
+        // The objects of a later term may be those of a successor. The claim then fails.
+        if self.orphans.is_some() && self.highest_term > point.term {
+            self.claim_term(out);
+            return false;
+        }
         // An abandoned rebuild may still wait for an inspection.
         if self.rebuilder.is_none() {
             self.orphans.take_if(|orphans| orphans.step(point.end.max(start), &mut self.rng, situation, out));
         }
         self.orphans.is_none()
+    }
+
+    pub(super) fn claim_term(&self, out: &mut Outbox<'_>) {
+        out.push(Action::Propose(TierAction::Claim { token: self.token, above: self.highest_term }));
     }
 
     fn continue_with(&mut self, manifest: Arc<Manifest>) -> Takeover {
@@ -128,7 +137,9 @@ impl Writer {
         // A term is committed before its first object is written.
         let is_ahead =
             self.highest_term > point.term || listed.iter().any(|it| it.generation > generation + 1);
-        if is_ahead && !planted!(T17) {
+        // No import finds objects that never had a manifest, so those are rescued instead.
+        let has_manifest = point.manifest.is_some() || !listed.is_empty();
+        if is_ahead && has_manifest && !planted!(T17) {
             Err(Failure::new(FailureKind::Ahead, newest))
         } else {
             Ok(point.manifest)

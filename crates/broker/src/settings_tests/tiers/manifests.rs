@@ -348,7 +348,7 @@ fn replaced_objects_stay_while_their_replacement_is_lost() {
 }
 
 #[test]
-fn a_disk_from_before_the_first_upload_deletes_no_object() {
+fn a_disk_from_before_the_first_upload_loses_no_object() {
     for keeps_manifests in [false, true] {
         let mut site = tiered(1, &[1], TIERED);
         site.set(ResourceKind::Broker, "", "ottla.remote.upload.interval.ms=100");
@@ -360,8 +360,14 @@ fn a_disk_from_before_the_first_upload_deletes_no_object() {
         site.replace_disk(1, snapshot);
         site.bring_up(1);
         site.stream(10).run(70_000);
-        assert_eq!((site.data_objects(), 1), (objects.clone(), objects.len()));
-        site.reports(1, "--as NEW` for each of t.");
+        if keeps_manifests {
+            assert_eq!((site.data_objects(), 1), (objects.clone(), objects.len()));
+            site.reports(1, "--as NEW` for each of t.");
+        } else {
+            let file = objects[0].rsplit('/').next().unwrap();
+            assert!(site.data_objects().iter().any(|path| path.ends_with(file)));
+            assert!(site.has_logged("offsets 0 to 0 are rescued") && site.usage(1).tier_end == 10);
+        }
     }
 }
 

@@ -115,7 +115,7 @@ impl Storage {
                 tiers.requests.uploads += 1;
                 TierWork::Build(plan, tiers.sizes, tiers.requests.buffers.clone())
             }
-            (Action::Inspect(offset), _) => TierWork::Inspect(offset),
+            (Action::Inspect(offsets), _) => TierWork::Inspect(offsets),
             (Action::Compact(step), _) => TierWork::Compact(step),
             (Action::Drop(to, manifest), Some(place)) => TierWork::Drop(place, to, manifest),
         };

@@ -50,7 +50,7 @@ impl Storage {
     pub(super) fn report_rescue(&self, name: &str, Rescued { tier, offsets }: &Rescued, fx: &mut Effects) {
         let url = format!("{}/{}", self.folder(), tier::tier_folder(*tier));
         let what = format!(
-            "{name} has lost uploaded records, as after an unclean election or a restore of its disks. The objects with the offsets {} to {} are rescued in {url}",
+            "{name} has lost uploaded records, as after an unclean election, disk corruption or a restore of its disks. The objects with the offsets {} to {} are rescued in {url}",
             offsets.start,
             offsets.end.0 - 1
         );

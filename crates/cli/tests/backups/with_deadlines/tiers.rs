@@ -167,6 +167,23 @@ fn doctor_says_how_old_its_sweep_is_and_finds_a_removed_object() {
 }
 
 #[test]
+fn doctor_fails_until_a_new_leader_has_swept() {
+    let site = Site::new();
+    let node = site.start_with("data", &[FAST]);
+    node.ok("topic create t -p 1 -c remote.storage.enable=true");
+    node.write("t", 0..1, "uploaded");
+    eventually(|| described(&node), |tier| tier["end_offset"] == 1);
+    node.stop();
+    let marker = only_partition(&site).parent().unwrap().with_file_name("marker");
+    std::fs::remove_file(&marker).unwrap();
+    // Reading it hangs.
+    assert!(std::process::Command::new("mkfifo").arg(marker).status().unwrap().success());
+    let node = site.start_with("data", &[FAST]);
+    node.records("t");
+    node.says("doctor", 1, "have not finished checking their objects");
+}
+
+#[test]
 fn a_drained_broker_with_the_last_copy_is_not_removed_until_its_records_are_saved() {
     let site = Site::new();
     let (node, _) = site.start_cluster("data", 3, &format!("{FAST} --set ottla.balancer.enable=false"));

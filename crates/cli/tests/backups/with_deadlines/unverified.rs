@@ -191,27 +191,6 @@ fn a_store_from_before_a_failback_does_not_bring_back_the_discarded_records() {
 }
 
 #[test]
-fn the_records_that_a_restored_disk_lacks_are_imported_as_advised() {
-    let site = Site::new();
-    let node = start(&site, "");
-    node.write("t", 0..1, "common");
-    upload(&site, &node, 1);
-    site.copy("data", "snapshot");
-    node.transact("t", &[Some(false), Some(true)]);
-    upload(&site, &node, 5);
-    let records = node.records("t");
-    node.stop();
-    site.copy("data/tier/.", "snapshot/tier");
-    let node = site.start_with("snapshot", &[FAST]);
-    let said = eventually(|| node.run("doctor", "").1, |said| said.contains("offsets 1 to 4 are rescued"));
-    let command = said.split('`').find_map(|part| part.strip_prefix("ottla storage import")).unwrap();
-    node.ok(&format!("storage import{}", command.replace('\'', "")));
-    let topics = node.ok("topic list");
-    let name = topics.split_whitespace().find(|name| name.starts_with("t-0-rescued-")).unwrap();
-    assert_eq!(node.records(name), records[1..]);
-}
-
-#[test]
 fn an_edited_epoch_checkpoint_verifies_objects_and_a_malformed_one_is_named() {
     let site = Site::new();
     let (old, new) = (start(&site, ""), site.start("new"));
@@ -229,4 +208,31 @@ fn an_edited_epoch_checkpoint_verifies_objects_and_a_malformed_one_is_named() {
     std::fs::write(&path, edited).unwrap();
     new.ok(&command);
     assert_eq!(new.records("t"), records);
+}
+
+#[test]
+fn inherited_cleanup_settings_are_imported_unless_the_manifests_differ() {
+    let site = Site::new();
+    let old = site.start_with("data", &[FAST, "--set log.retention.ms=7777000"]);
+    let new = site.start_with("new", &["--set log.local.retention.ms=9999000"]);
+    old.ok("topic create t -p 2 -c remote.storage.enable=true");
+    (0..2).for_each(|index| old.feed(&format!("produce t -p {index}"), "record\n"));
+    let verify = format!("storage verify file://{}", site.path("data/tier").display());
+    eventually(
+        || finish(site.command(&verify).spawn().unwrap(), "").1,
+        |said| said.contains("2 partitions checked"),
+    );
+    new.says(&import(&site, "same", ""), 0, "exceeds its retention: local.retention.ms");
+    new.says("config get --topic same", 0, "7777000");
+
+    let manifests = |index: &str| only_partition(&site).with_file_name(index).join("manifests");
+    let of_first = manifests("0").display().to_string();
+    site.copy(&of_first, "earlier");
+    old.ok("topic alter t -c retention.ms=5555000");
+    let is_second = |file: std::fs::DirEntry| file.file_name().to_string_lossy().ends_with("-2");
+    eventually(|| manifests("1").read_dir().unwrap().flatten().any(is_second), |exists| *exists);
+    old.stop();
+    replace(&site, "earlier", &of_first);
+    new.says(&import(&site, "mixed", ""), 0, "its manifests differ");
+    assert!(!new.ok("config get --topic mixed").contains("5555000"));
 }

@@ -1,0 +1,52 @@
+//! Imports of the objects that a leader has rescued.
+
+use super::salvage::{start, upload};
+use super::tiers::{FAST, only_partition};
+use crate::backups::node::{Node, Site, eventually};
+
+/// Returns the name of the new topic.
+fn import_rescued(node: &Node<'_>, offsets: &str) -> String {
+    let finding = format!("offsets {offsets} are rescued");
+    let said = eventually(|| node.run("doctor", "").1, |said| said.contains(&finding));
+    let command = said.split_once(&finding).unwrap().1.split('`').nth(1).unwrap();
+    node.ok(&command.strip_prefix("ottla ").unwrap().replace('\'', ""));
+    node.ok("topic list").split_whitespace().find(|name| name.starts_with("t-0-rescued-")).unwrap().to_owned()
+}
+
+#[test]
+fn the_last_commit_survives_the_restore_of_a_disk() {
+    let site = Site::new();
+    let node = start(&site, "");
+    node.write("t", 0..1, "common");
+    upload(&site, &node, 1);
+    site.copy("data", "snapshot");
+    node.transact("t", &[Some(false), Some(true)]);
+    upload(&site, &node, 5);
+    let records = node.records("t");
+    node.stop();
+    site.copy("data/tier/.", "snapshot/tier");
+    let node = site.start_with("snapshot", &[FAST]);
+    assert_eq!(node.records(&import_rescued(&node, "1 to 4")), records[1..]);
+}
+
+#[test]
+fn an_unfinished_upload_survives_a_corrupt_batch_in_its_range() {
+    let site = Site::new();
+    let node = start(&site, "");
+    (0..3).for_each(|key| node.write("t", key..key + 1, "uploaded"));
+    let records = node.records("t");
+    node.stop();
+    site.copy("data", "corrupt");
+    let node = site.start_with("data", &[FAST]);
+    upload(&site, &node, 3);
+    node.stop();
+    std::fs::remove_dir_all(only_partition(&site).join("manifests")).unwrap();
+    site.copy("data/tier/.", "corrupt/tier");
+    site.edit("corrupt/t-0/00000000000000000000.log", |bytes| bytes[70] ^= 1);
+    site.copy("corrupt", "repaired");
+    site.says("storage repair repaired", 0, "t-0");
+    for directory in ["corrupt", "repaired"] {
+        let node = site.start_with(directory, &[FAST]);
+        assert_eq!(node.records(&import_rescued(&node, "0 to 2")), records);
+    }
+}
