@@ -161,7 +161,8 @@ impl Quorum {
         if is_heartbeat && message.commit > last {
             return Err(QuorumError(format!(
                 "this member's log ends at {last}, but it had confirmed {} to the leader: its disk has lost data. \
-                 Remove it from the quorum and let it join again with an empty directory.",
+                 Remove it from the quorum if it votes, and let it join again with an empty directory. \
+                 Keep the old one: `ottla storage import` reads the partitions that have no other replica.",
                 message.commit
             )));
         }

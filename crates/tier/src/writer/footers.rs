@@ -18,11 +18,20 @@ pub(super) struct Footers {
     pub(super) newest_manifest: Option<ObjectName>,
 }
 
+fn wider(range: &Range<u64>) -> Option<Range<u64>> {
+    Some(range.end.saturating_sub(FOOTER_BYTES.1)..range.end).filter(|wider| wider != range)
+}
+
 impl Footers {
     /// `None` when all are read.
     pub(super) fn next_task(&self) -> Option<Task> {
         let Some(unread) = &self.unread else { return Some(Task::ListPartition) };
         unread.last().map(|(name, range)| Task::FindFooter(*name, range.clone()))
+    }
+
+    /// Whether the next task may fail only because its range is too short.
+    pub(super) fn can_widen(&self) -> bool {
+        self.unread.iter().flatten().next_back().is_some_and(|(_, range)| wider(range).is_some())
     }
 
     /// Known footers are not read again.
@@ -36,8 +45,7 @@ impl Footers {
             (_, Some(Answer::Listing(listed))) => self.listed(&listed, is_wanted),
             (_, Some(Answer::Entry(entry))) => _ = self.found.insert(entry.name, entry),
             (Some((name, range)), _) => {
-                let wider = range.end.saturating_sub(FOOTER_BYTES.1)..range.end;
-                self.unread.get_or_insert_default().extend((wider != range).then_some((name, wider)));
+                self.unread.get_or_insert_default().extend(wider(&range).map(|range| (name, range)));
             }
             (None, _) => {}
         }

@@ -200,6 +200,7 @@ impl Writer {
         if !self.take_over(point, situation, out) {
             return;
         }
+        self.find_orphans(situation);
         if self.is_rebuilt {
             if self.check_orphans((point, start), situation, out) {
                 self.drive_round(point, situation, out);

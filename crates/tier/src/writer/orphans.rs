@@ -12,9 +12,12 @@ use crate::names::Place;
 use crate::request::{Answer, Task};
 use crate::situation::{Facts, Situation};
 use crate::unlisted::{Replay, cover};
-use base::{EndOffset, Instant, Rng, hit, planted};
+use base::{EndOffset, Instant, Rng, Span, hit, planted};
 use cluster::tier::ObjectName;
 use std::sync::Arc;
+
+/// Each attempt lists the partition, and downloads an object.
+const RETRY_CORRUPT_AFTER: Span = Span::from_secs(15);
 
 #[derive(Debug)]
 enum Stage {
@@ -67,7 +70,11 @@ fn as_reported(failure: Failure) -> Failure {
     if failure.kind == FailureKind::NoMarker {
         return failure;
     }
-    let remedy = if failure.is_loss() { ". Check the store, and who else writes to it" } else { "" };
+    let remedy = if failure.is_loss() {
+        ". Check the store and the network to it; if that object stays unreadable, move it out of the store"
+    } else {
+        ""
+    };
     Failure::new(
         FailureKind::Store,
         format!("uploads wait for a check of uncommitted objects: {failure}{remedy}"),
@@ -143,7 +150,7 @@ impl Orphans {
     }
 
     fn compare(&mut self, orphan: Orphan, log: Arc<Inspection>, facts: &Facts) {
-        self.is_shared |= orphan.last_batch.is_some_and(|stored| log.has(&stored, facts));
+        self.is_shared |= log.has(&orphan.last_batch, facts);
         self.stage = if self.is_shared && is_whole(&log, &orphan.entry) {
             Stage::Inspected(log)
         } else {
@@ -172,18 +179,24 @@ impl Orphans {
             Ok(()) if self.has_restarted => {}
             Ok(()) => self.line.succeed(),
             Err(failure) => {
+                let is_lasting = self.has_restarted && failure.kind == FailureKind::Damaged;
                 if failure.kind != FailureKind::Store {
                     self.footers.list_again();
                     (self.stage, self.lacking, self.has_restarted) = (Stage::Searching, Vec::new(), true);
                 }
-                self.line.fail(as_reported(failure), now);
+                if is_lasting {
+                    self.line.fail_until(as_reported(failure), now + RETRY_CORRUPT_AFTER);
+                } else {
+                    self.line.fail(as_reported(failure), now);
+                }
             }
         }
     }
 
     fn advance(&mut self, result: Result<Answer, Failure>) -> Result<(), Failure> {
+        // A corrupt download does not show that the object is corrupt, so none is given up.
         let answer = match result {
-            Err(it) if it.kind == FailureKind::Damaged && !matches!(self.stage, Stage::Rescuing(_)) => None,
+            Err(it) if it.kind == FailureKind::Damaged && self.footers.can_widen() => None,
             result => Some(result?),
         };
         match &mut self.stage {
@@ -196,10 +209,9 @@ impl Orphans {
             }
             Stage::Inspecting | Stage::Comparing(..) => {}
             Stage::Inspected(log) => {
-                let last_batch =
-                    if let Some(Answer::Replayed(it)) = answer { Some(it.last_batch) } else { None };
-                if let Some(&entry) = self.runs.last().and_then(|run| run.last()) {
-                    self.stage = Stage::Comparing(Orphan { entry, last_batch }, log.clone());
+                if let Some(Answer::Replayed(it)) = answer {
+                    self.stage =
+                        Stage::Comparing(Orphan { entry: it.entry, last_batch: it.last_batch }, log.clone());
                 }
             }
             Stage::Rescuing(rescue) => rescue.succeeded(),

@@ -15,8 +15,7 @@ use wire::record::BatchHeader;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Orphan {
     pub(super) entry: Entry,
-    /// `None` if the object is corrupt.
-    pub(super) last_batch: Option<BatchHeader>,
+    pub(super) last_batch: BatchHeader,
 }
 
 #[derive(Debug)]
@@ -34,30 +33,28 @@ impl Rescue {
         rng: &mut Rng,
         situation: &Situation<'_>,
     ) -> Option<Self> {
-        let (first, last) = (orphans.last()?.entry, orphans.first()?.entry);
+        let (first, Orphan { entry: last, last_batch }) = (orphans.last()?.entry, orphans.first()?);
         let offsets = Some(first.first.max(from)..last.end).filter(|offsets| !offsets.is_empty())?;
         // A leader that repeats an interrupted rescue writes the same folder.
         let id = (u128::from(first.name.random) << 64 | u128::from(last.name.random)).swap_bytes();
         let tier = TierId(Uuid((id ^ u128::from_be_bytes(source.tier.0.0)).to_be_bytes()));
         let (target, mut requests) = (Place { tier, partition: PartitionIndex(0) }, VecDeque::new());
-        for Orphan { entry, last_batch } in orphans {
-            let check = if last_batch.is_some() { Task::ReadBack } else { Task::CheckSizes };
-            requests.extend([(source, Task::Copy(*entry, target)), (target, check(vec![*entry]))]);
+        for Orphan { entry, .. } in orphans {
+            requests.extend([(source, Task::Copy(*entry, target)), (target, Task::ReadBack(vec![*entry]))]);
         }
         let newest = orphans.iter().map(|orphan| orphan.entry.name).max()?;
         let name = ObjectName { sequence: newest.sequence + 1, random: rng.next_u64(), ..newest };
         let name = ManifestName { name, generation: 1 };
         let topic = (situation.describe)().topic;
         let topic = format!("{topic:.200}-{}-rescued-{:.8}", source.partition, tier_folder(tier));
-        let last_batch = orphans.iter().find_map(|orphan| orphan.last_batch);
-        let epoch = last_batch.map(|it| (LeaderEpoch(it.partition_leader_epoch), EndOffset(it.base_offset)));
+        let epoch = (LeaderEpoch(last_batch.partition_leader_epoch), EndOffset(last_batch.base_offset));
         let manifest = Manifest {
             name: Some(name),
             written_at: situation.latest,
             description: Description { topic, partitions: 1, settings: Vec::new() },
             start: offsets.start,
             entries: orphans.iter().rev().map(|orphan| orphan.entry).collect(),
-            tail: Tail { epochs: Vec::from_iter(epoch), ..Tail::at(offsets.end) },
+            tail: Tail { epochs: vec![epoch], ..Tail::at(offsets.end) },
             ..Manifest::default()
         };
         let commit =

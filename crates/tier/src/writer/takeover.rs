@@ -6,12 +6,13 @@ use super::orphans::Orphans;
 use super::rebuild::Rebuilder;
 use crate::action::{Action, Inspection, Outbox};
 use crate::failure::{Failure, FailureKind};
+use crate::lineage::LINKED_SEQUENCE;
 use crate::manifest::Manifest;
 use crate::names::{parse_data_path, parse_manifest_path, parse_object_path};
 use crate::request::{Answer, Task};
 use crate::situation::Situation;
 use base::{EndOffset, Instant, Span, hit, planted};
-use cluster::tier::{ManifestName, TierAction, TierPoint};
+use cluster::tier::{ManifestName, ObjectName, TierAction, TierPoint};
 use std::sync::Arc;
 
 /// How often a stopped partition lists its objects.
@@ -91,6 +92,15 @@ impl Writer {
         false
     }
 
+    /// Runs before the writer's first commit.
+    pub(super) fn find_orphans(&mut self, situation: &Situation<'_>) {
+        if let Some(newest) = self.newest_data.take() {
+            let mark = self.checked_to(situation);
+            self.orphans =
+                (Some(newest) > mark).then(|| Box::new(Orphans::new(self.place, mark, newest.term)));
+        }
+    }
+
     /// True once the uncommitted objects of earlier leaders may become garbage. `start` is the next log start offset.
     pub(super) fn check_orphans(
         &mut self,
@@ -114,10 +124,16 @@ impl Writer {
         out.push(Action::Propose(TierAction::Claim { token: self.token, above: self.highest_term }));
     }
 
+    /// The name above which objects may not have been checked. After a recovery, the first manifest of a term is committed
+    /// before the check. One that applies a failback leaves out objects on purpose.
+    fn checked_to(&self, situation: &Situation<'_>) -> Option<ObjectName> {
+        let own = self.manifest.name?.name;
+        let may_be_adopted =
+            own.sequence == LINKED_SEQUENCE + 1 && !self.is_rebuilt && situation.cut.is_none();
+        if may_be_adopted { self.manifest.units().map(|unit| unit.name).max() } else { Some(own) }
+    }
+
     fn continue_with(&mut self, manifest: Arc<Manifest>) -> Takeover {
-        let mark = manifest.name.map(|own| own.name);
-        let newest = self.newest_data.filter(|newest| Some(*newest) > mark);
-        self.orphans = newest.map(|newest| Box::new(Orphans::new(self.place, mark, newest.term)));
         self.manifest = manifest;
         self.line.succeed();
         Takeover::Complete

@@ -104,20 +104,36 @@ fn replicas_that_have_compacted_differently_rescue_nothing() {
 
 #[test]
 fn an_unclean_election_rescues_the_orphans_and_uploads_go_on() {
-    for is_corrupt in [false, true] {
+    let (mut site, orphans) = with_lone_leader("");
+    site.fail_over(None);
+    site.has_recovered(0..10);
+    assert!(site.files(false) == orphans && site.has_logged("offsets 10 to 29 are rescued in"));
+    assert!(site.store.objects.0.keys().all(|path| !path.ends_with(".rescued")));
+    site.restart(1);
+    site.run(10_000);
+    site.reports(1, "has folders of no tier");
+}
+
+#[test]
+fn uploads_wait_until_a_corrupt_orphan_is_intact_or_removed() {
+    for (is_in_footer, recovers) in [(false, false), (false, true), (true, false), (true, true)] {
         let (mut site, mut orphans) = with_lone_leader("");
-        if is_corrupt {
-            let last = site.data_objects().pop().unwrap();
-            site.store.corrupt(&last);
-            orphans.extend(site.files(true).pop_last());
-        }
+        let path = site.data_objects().pop().unwrap();
+        let mut content = site.store.objects.0[&path].to_vec();
+        let at = if is_in_footer { content.len() - 1 } else { 70 };
+        content[at] ^= 1;
+        let intact = site.store.objects.0.insert(path.clone(), content.into()).unwrap();
         site.fail_over(None);
+        site.run(100_000);
+        site.reports(3, &format!("{} is corrupt", path.split_once('/').unwrap().1));
+        if recovers {
+            site.store.objects.0.insert(path, intact);
+        } else {
+            site.store.objects.0.remove(&path);
+            orphans.pop_last();
+        }
         site.has_recovered(0..10);
-        assert!(site.files(false) == orphans && site.has_logged("offsets 10 to 29 are rescued in"));
-        assert!(site.store.objects.0.keys().all(|path| !path.ends_with(".rescued")));
-        site.restart(1);
-        site.run(10_000);
-        site.reports(1, "has folders of no tier");
+        assert!(site.files(false) == orphans);
     }
 }
 
@@ -141,6 +157,19 @@ fn nothing_is_committed_before_an_interrupted_rescue_is_complete() {
         assert!(site.files(false) == orphans);
         assert_eq!(site.data_objects().len(), site.files(true).len() + orphans.len());
     }
+}
+
+#[test]
+fn a_first_commit_without_objects_does_not_count_as_a_check() {
+    let (mut site, orphans) = with_lone_leader("");
+    let unchecked = site.remove(&orphans);
+    site.fail_over(None);
+    site.set(ResourceKind::Topic, "t", "retention.ms=-1");
+    site.run(10_000);
+    site.store.objects.0.extend(unchecked);
+    site.restart(3);
+    site.run(20_000);
+    assert!(site.files(false) == orphans);
 }
 
 #[test]
