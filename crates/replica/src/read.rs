@@ -441,7 +441,11 @@ impl Inner {
     }
 
     fn end_of_epoch(&mut self, epoch: LeaderEpoch) -> Option<seglog::EpochEnd> {
-        let local = self.log.end_of_epoch(epoch).ok().flatten()?;
+        // A damaged log cannot confirm the cache. Without an answer, a consumer would reset its offset.
+        let local = self
+            .log
+            .end_of_epoch(epoch)
+            .unwrap_or_else(|_| self.log.epochs().end_of(epoch, self.log.end()))?;
         Some(self.remote_end_of(epoch).unwrap_or(local))
     }
 

@@ -91,6 +91,15 @@ impl Replica {
         step
     }
 
+    /// Keeps readers from the damage that a read from this offset on has met. Checks one segment, and waits for the disk.
+    pub(crate) fn quarantine_from(&self, offset: EndOffset) {
+        if self.inner().log.flawed_to(EndOffset(i64::MAX)) > Some(offset) {
+            return;
+        }
+        let mut cursor = ScrubCursor::at(offset);
+        while !self.scrub(&mut cursor, u64::MAX).is_last && cursor.segment.is_some() {}
+    }
+
     /// True if the log has batches that are known to be damaged.
     #[must_use]
     pub fn has_flaws(&self) -> bool {

@@ -7,11 +7,12 @@ use crate::action::{Action, Asker, Outbox};
 use crate::failure::Failure;
 use crate::line::Line;
 use crate::manifest::{Entry, Manifest};
-use crate::names::{Place, parse_manifest_path, parse_object_path};
+use crate::names::{Place, data_objects, parse_manifest_path, parse_object_path};
 use crate::request::{Answer, Task};
 use crate::situation::Situation;
 use crate::suspects::Suspects;
 use crate::sweep::Sweep;
+use crate::unchecked::Unchecked;
 use base::{EndOffset, Instant, Rng, Span, planted};
 use cluster::tier::ObjectName;
 use std::collections::{BTreeSet, VecDeque};
@@ -44,6 +45,7 @@ pub(crate) struct Collector {
     /// The data objects that the last sweep has not found with their sizes, by offset.
     pub(crate) lost: Vec<Failure>,
     pub(crate) suspects: Suspects,
+    pub(crate) unchecked: Unchecked,
     /// The committed manifest is missing or corrupt.
     pub(crate) lost_manifest: Option<Failure>,
     /// The store has listed a data object, and refused to return it.
@@ -148,9 +150,12 @@ impl Collector {
         let (mark, mut garbage) = (manifest.name.map(|own| own.name), Garbage::default());
         let queued: BTreeSet<_> =
             self.garbage.iter().flat_map(|(_, it)| it.manifests.iter().chain(&it.objects)).cloned().collect();
+        let mut unchecked = data_objects(&sweep.rest);
+        unchecked.retain(|name, _| self.unchecked.contains(*name));
         for path in sweep.rest.into_keys().filter(|path| !queued.contains(path)) {
             let of_manifest = parse_manifest_path(&path).map(|found| found.name);
             match of_manifest.or_else(|| parse_object_path(&path)) {
+                Some(name) if unchecked.contains_key(&name) => self.unchecked.is_due = true,
                 Some(name) if Some(name) < mark && of_manifest.is_some() => garbage.manifests.push(path),
                 Some(name) if Some(name) < mark => garbage.objects.push(path),
                 Some(name) if Some(name) == mark || Some(name.term) == own_term => {}

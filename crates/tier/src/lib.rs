@@ -35,6 +35,7 @@ mod settler;
 mod situation;
 mod suspects;
 mod sweep;
+mod unchecked;
 mod unlisted;
 mod writer;
 

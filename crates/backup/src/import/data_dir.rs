@@ -211,6 +211,11 @@ pub(super) fn read_text<T>(path: &Path, decode: fn(&[u8]) -> Option<T>) -> Outco
 
 /// Without the byte order mark and the white space that an editor may have added.
 fn normalized(text: &[u8]) -> Option<Vec<u8>> {
-    let lines = str::from_utf8(text).ok()?.trim_start_matches('\u{feff}').split(['\r', '\n']).map(str::trim);
-    Some(lines.filter(|line| !line.is_empty()).flat_map(|line| line.bytes().chain([b'\n'])).collect())
+    let lines = str::from_utf8(text).ok()?.trim_start_matches('\u{feff}').split_inclusive(['\r', '\n']);
+    let lines = lines.filter(|line| !line.trim().is_empty());
+    Some(
+        lines
+            .flat_map(|line| line.trim().bytes().chain(line.ends_with(['\r', '\n']).then_some(b'\n')))
+            .collect(),
+    )
 }

@@ -105,7 +105,9 @@ pub(super) fn scan(
 
 /// Empty without a checkpoint.
 pub(super) fn epochs(directory: &Path) -> Outcome<EpochCache> {
-    let starts = read_text(&directory.join(seglog::EPOCHS_FILE), seglog::text::decode_epochs)?;
+    // A file that is cut within its last offset would discard the records after that.
+    let decode = |text: &[u8]| seglog::text::decode_epochs(text).filter(|_| text.ends_with(b"\n"));
+    let starts = read_text(&directory.join(seglog::EPOCHS_FILE), decode)?;
     Ok(EpochCache::new(starts.unwrap_or_default()))
 }
 

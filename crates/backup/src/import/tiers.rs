@@ -408,7 +408,10 @@ impl Tiers {
         let (inventory, history) = self.inventory(place, (*manifest).clone(), &given).await?;
         let named = |texts: &[String]| Vec::from_iter(texts.iter().map(|text| format!("{name}: {text}")));
         if history.name.is_none() && inventory.items.is_empty() {
-            return Ok(TierReport { partitions: Vec::new(), damage: named(&inventory.damage) });
+            return Ok(TierReport {
+                partitions: Vec::new(),
+                damage: named(&[inventory.damage, inventory.notes].concat()),
+            });
         }
         let entries: Vec<_> = inventory.items.iter().filter_map(Item::entry).collect();
         // Consumers need range requests. A loss of this object is reported below.

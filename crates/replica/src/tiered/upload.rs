@@ -76,16 +76,23 @@ impl Replica {
         };
         while collected.end < to && self.leads_in(epoch) {
             let room = sizes.object_bytes.saturating_sub(collected.batches.as_ref().len() as u64);
+            let at = collected.end;
+            let quarantined = |error: UploadError| {
+                if matches!(error, UploadError::Damaged(_)) {
+                    self.quarantine_from(at);
+                }
+                error
+            };
             // An object is full when the next batch has been read, which shows that the offsets of its last one are sound.
             match self.committed_slice(collected.end..to, room.clamp(1, READ_BYTES)) {
                 Ok(Some((slice, aborted))) => {
                     collected.aborted.extend(aborted);
-                    if !collected.add(&slice, to, sizes.object_bytes)? {
+                    if !collected.add(&slice, to, sizes.object_bytes).map_err(quarantined)? {
                         break;
                     }
                 }
                 Ok(None) | Err(ReadError::OutOfRange { .. }) => break,
-                Err(error) => return Err(error.into()),
+                Err(error) => return Err(quarantined(error.into())),
             }
         }
         let Collected { batches, mut aborted, end, youngest } = collected;

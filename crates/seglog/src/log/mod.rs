@@ -363,12 +363,14 @@ impl Log {
     }
 
     fn rebuild_epochs(&mut self) -> Result<(), ReadError> {
+        let previous = self.epochs.clone();
         self.epochs.clear();
         self.for_each_batch(i64::MIN..i64::MAX, |log, _, located| {
             let epoch = LeaderEpoch(located.header.partition_leader_epoch);
             log.epochs.assign(epoch, EndOffset(located.header.base_offset));
             Ok(())
-        })?;
+        })
+        .inspect_err(|_| self.epochs = previous)?;
         self.epochs.truncate_start(self.start);
         Ok(())
     }

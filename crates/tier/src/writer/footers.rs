@@ -15,6 +15,8 @@ pub(super) struct Footers {
     /// The ranges that are still to be searched. `None` before the listing.
     unread: Option<Vec<(ObjectName, Range<u64>)>>,
     pub(super) found: BTreeMap<ObjectName, Entry>,
+    /// One that is listed with a size of zero.
+    pub(super) empty: Option<ObjectName>,
     pub(super) newest_manifest: Option<ObjectName>,
 }
 
@@ -55,6 +57,7 @@ impl Footers {
         let mut sizes = data_objects(listed);
         sizes.retain(|name, _| is_wanted(*name));
         self.found.retain(|name, entry| sizes.get(name) == Some(&entry.size()));
+        self.empty = sizes.iter().find(|(_, size)| **size == 0).map(|(name, _)| *name);
         let new = sizes.into_iter().filter(|(name, size)| *size > 0 && !self.found.contains_key(name));
         self.unread =
             Some(new.map(|(name, size)| (name, size.saturating_sub(FOOTER_BYTES.0)..size)).collect());

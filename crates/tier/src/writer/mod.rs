@@ -56,6 +56,7 @@ pub(crate) struct Writer {
     highest_term: u64,
     /// The newest data object of earlier leaders.
     newest_data: Option<ObjectName>,
+    has_found_orphans: bool,
     orphans: Option<Box<Orphans>>,
     term: Option<u64>,
     sequence: u64,
@@ -96,6 +97,7 @@ impl Writer {
             token: seed | 1,
             highest_term: 0,
             newest_data: None,
+            has_found_orphans: false,
             orphans: None,
             term: None,
             sequence: 0,
@@ -200,7 +202,7 @@ impl Writer {
         if !self.take_over(point, situation, out) {
             return;
         }
-        self.find_orphans(situation);
+        self.find_orphans(point, situation);
         if self.is_rebuilt {
             if self.check_orphans((point, start), situation, out) {
                 self.drive_round(point, situation, out);

@@ -1,4 +1,4 @@
-//! Compares the uncommitted objects of earlier leaders with the log, before a commit makes them garbage (ADR 0051).
+//! Compares the uncommitted objects of earlier leaders with the log, before they are deleted (ADR 0051).
 //!
 //! They hold only acknowledged records. Those that the log lacks may be the last copy, so they are rescued (T29).
 
@@ -11,9 +11,9 @@ use crate::manifest::{Entry, Tail};
 use crate::names::Place;
 use crate::request::{Answer, Task};
 use crate::situation::{Facts, Situation};
+use crate::unchecked::Unchecked;
 use crate::unlisted::{Replay, cover};
-use base::{EndOffset, Instant, Rng, Span, hit, planted};
-use cluster::tier::ObjectName;
+use base::{EndOffset, Instant, LeaderEpoch, Span, hit, planted};
 use std::sync::Arc;
 
 /// Each attempt lists the partition, and downloads an object.
@@ -35,11 +35,9 @@ enum Stage {
 pub(super) struct Orphans {
     pub(super) line: Line,
     place: Place,
-    /// The orphans lie above this mark, up to this term.
-    mark: Option<ObjectName>,
-    last_term: u64,
+    unchecked: Unchecked,
     stage: Stage,
-    footers: Footers,
+    pub(super) footers: Footers,
     /// Adjacent objects of one writer.
     runs: Vec<Vec<Entry>>,
     /// The log has a batch of the last run, so the rest of that is of the same history.
@@ -71,7 +69,7 @@ fn as_reported(failure: Failure) -> Failure {
         return failure;
     }
     let remedy = if failure.is_loss() {
-        ". Check the store and the network to it; if that object stays unreadable, move it out of the store"
+        ". Check the store and the network to it; if that object stays unreadable, move it out of the store and keep it, as it may be the last copy of its records"
     } else {
         ""
     };
@@ -82,13 +80,12 @@ fn as_reported(failure: Failure) -> Failure {
 }
 
 impl Orphans {
-    pub(super) fn new(place: Place, mark: Option<ObjectName>, last_term: u64) -> Self {
+    pub(super) fn new(place: Place, unchecked: Unchecked) -> Self {
         let (line, footers, runs, lacking) = Default::default();
         Self {
             line,
             place,
-            mark,
-            last_term,
+            unchecked,
             stage: Stage::Searching,
             footers,
             runs,
@@ -98,14 +95,15 @@ impl Orphans {
         }
     }
 
-    /// True once all may be deleted. The records before `from` are committed or deleted.
+    /// True once all may be deleted. Takes the log start offset, and the state at the tier end.
     pub(super) fn step(
         &mut self,
-        from: EndOffset,
-        rng: &mut Rng,
+        (start, tail): (EndOffset, &Tail),
+
         situation: &Situation<'_>,
         out: &mut Outbox<'_>,
     ) -> bool {
+        let from = self.unchecked.from.max(start);
         let request = |task| Action::Request(Asker::Orphans, task);
         while self.line.is_free(situation.now.mono) {
             let next = self.runs.last().and_then(|run| run.last()).filter(|entry| entry.end > from);
@@ -124,34 +122,44 @@ impl Orphans {
                 (_, None) => {
                     self.runs.pop();
                     self.is_shared = false;
-                    self.rescue_lacking(from, rng, situation);
+                    self.rescue_lacking(from, situation);
                 }
                 _ if situation.facts.leads_in.is_none() => break,
                 (Stage::Inspecting, Some(entry)) => {
-                    out.start(&mut self.line, Action::Inspect(entry.first.max(from)..entry.end));
+                    out.start(
+                        &mut self.line,
+                        Action::Inspect(entry.first.max(from).max(tail.end)..entry.end),
+                    );
                 }
                 (Stage::Inspected(log), Some(entry))
                     if (self.is_shared && is_whole(log, entry)) || planted!(T29) =>
                 {
                     hit!(tier_orphan_in_log);
                     self.runs.last_mut().and_then(Vec::pop);
-                    self.rescue_lacking(from, rng, situation);
+                    self.rescue_lacking(from, situation);
                 }
                 (Stage::Inspected(_), Some(entry)) => {
                     let replay = Replay::new(*entry, Tail::default(), situation);
                     out.start(&mut self.line, request(Task::Replay(replay.into())));
                 }
                 (Stage::Comparing(orphan, log), Some(_)) => {
-                    self.compare(*orphan, log.clone(), situation.facts)
+                    self.compare(*orphan, log.clone(), tail, situation.facts);
                 }
             }
         }
         false
     }
 
-    fn compare(&mut self, orphan: Orphan, log: Arc<Inspection>, facts: &Facts) {
-        self.is_shared |= log.has(&orphan.last_batch, facts);
-        self.stage = if self.is_shared && is_whole(&log, &orphan.entry) {
+    fn compare(&mut self, orphan: Orphan, log: Arc<Inspection>, tail: &Tail, facts: &Facts) {
+        let Orphan { entry, last_batch } = orphan;
+        // The offsets of a late arrival may have been uploaded again, and have left the disk.
+        self.is_shared |= if log.batch.is_none() && entry.end <= tail.end {
+            tail.epoch_cache().epoch_of(EndOffset(entry.end.0 - 1))
+                == Some(LeaderEpoch(last_batch.partition_leader_epoch))
+        } else {
+            log.has(&last_batch, facts)
+        };
+        self.stage = if self.is_shared && is_whole(&log, &entry) {
             Stage::Inspected(log)
         } else {
             self.runs.last_mut().and_then(Vec::pop);
@@ -160,8 +168,8 @@ impl Orphans {
         };
     }
 
-    fn rescue_lacking(&mut self, from: EndOffset, rng: &mut Rng, situation: &Situation<'_>) {
-        let rescue = Rescue::new(self.place, &std::mem::take(&mut self.lacking), from, rng, situation);
+    fn rescue_lacking(&mut self, from: EndOffset, situation: &Situation<'_>) {
+        let rescue = Rescue::new(self.place, &std::mem::take(&mut self.lacking), from, situation);
         self.stage = rescue.map_or(Stage::Inspecting, Stage::Rescuing);
     }
 
@@ -181,8 +189,7 @@ impl Orphans {
             Err(failure) => {
                 let is_lasting = self.has_restarted && failure.kind == FailureKind::Damaged;
                 if failure.kind != FailureKind::Store {
-                    self.footers.list_again();
-                    (self.stage, self.lacking, self.has_restarted) = (Stage::Searching, Vec::new(), true);
+                    self.restart();
                 }
                 if is_lasting {
                     self.line.fail_until(as_reported(failure), now + RETRY_CORRUPT_AFTER);
@@ -193,6 +200,17 @@ impl Orphans {
         }
     }
 
+    fn restart(&mut self) {
+        self.has_restarted = true;
+        if let Stage::Rescuing(rescue) = &mut self.stage
+            && rescue.restart()
+        {
+            return;
+        }
+        self.footers.list_again();
+        (self.stage, self.lacking) = (Stage::Searching, Vec::new());
+    }
+
     fn advance(&mut self, result: Result<Answer, Failure>) -> Result<(), Failure> {
         // A corrupt download does not show that the object is corrupt, so none is given up.
         let answer = match result {
@@ -201,9 +219,12 @@ impl Orphans {
         };
         match &mut self.stage {
             Stage::Searching if self.footers.next_task().is_some() => {
-                self.footers.answered(answer, |name| Some(name) > self.mark && name.term <= self.last_term);
+                self.footers.answered(answer, |name| self.unchecked.contains(name));
             }
             Stage::Searching => {
+                if let Some(name) = self.footers.empty {
+                    return Err(Failure::new(FailureKind::Damaged, self.place.data(name)));
+                }
                 self.runs = runs_of(&Vec::from_iter(self.footers.found.values().copied()));
                 (self.stage, self.is_shared) = (Stage::Inspecting, false);
             }

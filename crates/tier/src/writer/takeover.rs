@@ -11,6 +11,7 @@ use crate::manifest::Manifest;
 use crate::names::{parse_data_path, parse_manifest_path, parse_object_path};
 use crate::request::{Answer, Task};
 use crate::situation::Situation;
+use crate::unchecked::Unchecked;
 use base::{EndOffset, Instant, Span, hit, planted};
 use cluster::tier::{ManifestName, ObjectName, TierAction, TierPoint};
 use std::sync::Arc;
@@ -93,12 +94,18 @@ impl Writer {
     }
 
     /// Runs before the writer's first commit.
-    pub(super) fn find_orphans(&mut self, situation: &Situation<'_>) {
-        if let Some(newest) = self.newest_data.take() {
-            let mark = self.checked_to(situation);
-            self.orphans =
-                (Some(newest) > mark).then(|| Box::new(Orphans::new(self.place, mark, newest.term)));
+    pub(super) fn find_orphans(&mut self, point: &TierPoint, situation: &Situation<'_>) {
+        if std::mem::replace(&mut self.has_found_orphans, true) {
+            return;
         }
+        let mark = self.checked_to(situation);
+        self.collector.unchecked = Unchecked {
+            mark,
+            last_term: self.highest_term.max(point.term),
+            from: self.manifest.tail.end.max(point.end),
+            is_due: self.newest_data > mark,
+            ..Unchecked::default()
+        };
     }
 
     /// True once the uncommitted objects of earlier leaders may become garbage. `start` is the next log start offset.
@@ -108,6 +115,9 @@ impl Writer {
         situation: &Situation<'_>,
         out: &mut Outbox<'_>,
     ) -> bool {
+        if std::mem::take(&mut self.collector.unchecked.is_due) {
+            self.orphans = Some(Box::new(Orphans::new(self.place, self.collector.unchecked.clone())));
+        }
         // The objects of a later term may be those of a successor. The claim then fails.
         if self.orphans.is_some() && self.highest_term > point.term {
             self.claim_term(out);
@@ -115,7 +125,8 @@ impl Writer {
         }
         // An abandoned rebuild may still wait for an inspection.
         if self.rebuilder.is_none() {
-            self.orphans.take_if(|orphans| orphans.step(point.end.max(start), &mut self.rng, situation, out));
+            let done = self.orphans.take_if(|it| it.step((start, &self.manifest.tail), situation, out));
+            self.collector.unchecked.checked.extend(done.iter().flat_map(|done| done.footers.found.keys()));
         }
         self.orphans.is_none()
     }

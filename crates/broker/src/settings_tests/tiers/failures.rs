@@ -175,6 +175,28 @@ fn damage_below_the_tier_end_is_repaired_without_another_replica() {
 }
 
 #[test]
+fn a_corrupt_batch_that_an_upload_finds_is_not_served() {
+    let mut site = tiered(1, &[1], &format!("{TIERED} remote.log.copy.disable=true"));
+    site.stream(30).disk(1).flip_bit("t-0/00000000000000000000.log", 500 * 8).unwrap();
+    site.set(ResourceKind::Topic, "t", "remote.log.copy.disable=false");
+    site.run(3_000);
+    let codes = [0, 1, 2].map(|offset| ErrorCode::from_code(site.poll(offset).error_code));
+    assert_eq!(codes, [ErrorCode::None, ErrorCode::CorruptMessage, ErrorCode::None]);
+}
+
+#[test]
+fn a_truncated_segment_does_not_make_a_leader_epoch_unknown() {
+    let mut site = tiered(1, &[1], &format!("{TIERED} segment.ms=600000"));
+    let file =
+        site.stream(10).disk(1).open("t-0/00000000000000000000.log", seglog::disk::OpenMode::Write).unwrap();
+    file.truncate(400).unwrap();
+    let view = site.node(1).unwrap().view();
+    let replica = view.replica(view.image.topic("t").unwrap().id, base::PartitionIndex(0)).unwrap();
+    let epoch = base::LeaderEpoch(0);
+    assert_eq!(replica.end_of_epoch(epoch), Some((epoch, base::EndOffset(10))));
+}
+
+#[test]
 fn a_corrupt_batch_is_served_from_the_store_before_its_segment_is_deleted() {
     let mut site = Site::start(&[&format!("{FILE} ottla.scrub.interval.ms=1000")]);
     site.create("t", &[1], TIERED);

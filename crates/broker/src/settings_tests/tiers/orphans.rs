@@ -13,9 +13,13 @@ const UNCLEAN: &str = "min.insync.replicas=1 unclean.leader.election.enable=true
 type Files = BTreeMap<String, bytes::Bytes>;
 
 impl Site {
+    fn folder(&self) -> String {
+        tier::tier_folder(self.image().tiers.iter().next().unwrap().id)
+    }
+
     /// The data objects in the topic's folder, or in all others, by file name.
     fn files(&self, of_topic: bool) -> Files {
-        let folder = tier::tier_folder(self.image().tiers.iter().next().unwrap().id);
+        let folder = self.folder();
         let paths = self.data_objects().into_iter().filter(|path| path.contains(&folder) == of_topic);
         paths
             .map(|path| (path.rsplit('/').next().unwrap().to_owned(), self.store.objects.0[&path].clone()))
@@ -46,10 +50,11 @@ impl Site {
     }
 
     /// The store loses them and the manifest, and keeps later objects.
-    fn loses_next_uploads(&mut self, records: usize) {
+    fn loses_next_uploads(&mut self, records: usize, late: Files) {
         let lost = self.uploaded_by(|site| site.stream(records).run(0));
         self.stream(10).expire_locally();
         self.remove(&lost);
+        self.store.objects.0.extend(late);
         self.restart_without(|_| false);
         assert_eq!(self.read_all(), Err(ErrorCode::KafkaStorageError));
     }
@@ -116,12 +121,12 @@ fn an_unclean_election_rescues_the_orphans_and_uploads_go_on() {
 
 #[test]
 fn uploads_wait_until_a_corrupt_orphan_is_intact_or_removed() {
-    for (is_in_footer, recovers) in [(false, false), (false, true), (true, false), (true, true)] {
+    let faults: [fn(&mut Vec<u8>); 3] = [|it| it[70] ^= 1, |it| *it.last_mut().unwrap() ^= 1, Vec::clear];
+    for (corrupt, recovers) in faults.into_iter().flat_map(|it| [(it, false), (it, true)]) {
         let (mut site, mut orphans) = with_lone_leader("");
         let path = site.data_objects().pop().unwrap();
         let mut content = site.store.objects.0[&path].to_vec();
-        let at = if is_in_footer { content.len() - 1 } else { 70 };
-        content[at] ^= 1;
+        corrupt(&mut content);
         let intact = site.store.objects.0.insert(path.clone(), content.into()).unwrap();
         site.fail_over(None);
         site.run(100_000);
@@ -144,14 +149,18 @@ fn nothing_is_committed_before_an_interrupted_rescue_is_complete() {
         is_manifest_put,
         |operation| matches!(operation, Operation::Put(path, _) if path.ends_with(".rescued")),
     ];
-    for fails in failures {
+    for (fails, is_deleted) in failures.into_iter().flat_map(|it| [(it, false), (it, true)]) {
         let (mut site, orphans) = with_lone_leader("");
         site.fail_over(Some(fails));
         assert_eq!(site.stream(25).usage(3).tier_end, 10);
         site.reports(3, "uploads wait for a check of uncommitted objects");
-        site.kill(3, 100);
         site.store.fails = None;
-        site.bring_up(3);
+        if is_deleted {
+            let own = site.folder();
+            site.store.objects.0.retain(|path, _| path.contains(&own) || !path.contains("/0/"));
+        } else {
+            site.restart(3);
+        }
         site.run(20_000);
         site.has_recovered(0..35);
         assert!(site.files(false) == orphans);
@@ -160,12 +169,31 @@ fn nothing_is_committed_before_an_interrupted_rescue_is_complete() {
 }
 
 #[test]
+fn late_orphans_are_rescued_unless_the_tier_has_their_records() {
+    for (is_clean, is_local) in [(false, false), (false, true), (true, false), (true, true)] {
+        let mut site = tiered(3, &[2, 3], &format!("{TIERED} {UNCLEAN}"));
+        site.set(ResourceKind::Broker, "", "ottla.remote.upload.interval.ms=500");
+        site.stream(10);
+        (!is_clean).then(|| site.take_down(3));
+        let orphans = site.uploaded_by(|site| site.upload_without_commit(20));
+        let late = site.remove(&orphans);
+        site.fail_over(None);
+        site.stream(30);
+        (!is_local).then(|| site.expire_locally());
+        site.store.objects.0.extend(late);
+        site.run(130_000);
+        assert!(site.files(true).keys().all(|name| !orphans.contains_key(name)));
+        assert!(site.files(false) == if is_clean { Files::new() } else { orphans });
+    }
+}
+
+#[test]
 fn a_first_commit_without_objects_does_not_count_as_a_check() {
     let (mut site, orphans) = with_lone_leader("");
     let unchecked = site.remove(&orphans);
     site.fail_over(None);
-    site.set(ResourceKind::Topic, "t", "retention.ms=-1");
-    site.run(10_000);
+    // The orphaned pages have caused it.
+    assert!(site.store.objects.0.keys().any(|path| path.contains("/manifests/0000000002-3000000001-")));
     site.store.objects.0.extend(unchecked);
     site.restart(3);
     site.run(20_000);
@@ -195,7 +223,7 @@ fn a_disk_that_is_one_commit_behind_rescues_that_commit() {
 fn a_rescued_orphan_does_not_replace_a_lost_object() {
     let (mut site, _) = with_lone_leader("file.delete.delay.ms=3600000");
     site.fail_over(None);
-    site.loses_next_uploads(20);
+    site.loses_next_uploads(20, Files::new());
     site.reports(3, "no intact, committed object has the offsets 10 to 29");
 }
 
@@ -204,8 +232,7 @@ fn an_orphan_that_arrives_after_the_takeover_does_not_replace_a_lost_object() {
     let (mut site, orphans) = with_lone_leader("file.delete.delay.ms=3600000");
     let late = site.remove(&orphans);
     site.fail_over(None);
-    site.store.objects.0.extend(late);
-    site.loses_next_uploads(20);
+    site.loses_next_uploads(20, late);
     site.reports(3, "records before offset 30 ");
 }
 

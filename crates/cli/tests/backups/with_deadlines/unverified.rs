@@ -203,7 +203,7 @@ fn an_edited_epoch_checkpoint_verifies_objects_and_a_malformed_one_is_named() {
     let path = site.path("data/t-0/leader-epoch-checkpoint");
     let edited = format!("\u{feff}{}\n", std::fs::read_to_string(&path).unwrap().replace('\n', " \r\n"));
     let command = import(&site, "t", "data --accept-gaps");
-    std::fs::write(&path, "0\n1\n").unwrap();
+    std::fs::write(&path, "0\n2\n0 0\n6 1").unwrap();
     new.says(&command, 1, "leader-epoch-checkpoint is not as brokers write it");
     std::fs::write(&path, edited).unwrap();
     new.ok(&command);
