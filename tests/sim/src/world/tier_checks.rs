@@ -7,6 +7,9 @@ use replica::{Isolation, Replica};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// With these a leader may be unable to read its own copy of an orphan, which it then has to rescue.
+const READ_FAULTS: [&str; 4] = ["bit flip", "read error", "out of memory", "out of open files"];
+
 impl World {
     /// The tiered replicas that can upload all of their stable records.
     fn uploadable_replicas(&self) -> impl Iterator<Item = Arc<Replica>> {
@@ -46,6 +49,9 @@ impl World {
             while self.now < next_look {
                 self.step()?;
             }
+        }
+        if READ_FAULTS.iter().any(|name| self.report.faults.get(name).is_some_and(|count| *count > 0)) {
+            return Ok(());
         }
         let view = self.nodes.iter().find_map(|node| Some(node.booted()?.view()));
         let rescued = targets.keys().find_map(|&(topic, partition)| {
