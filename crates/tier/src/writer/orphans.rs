@@ -99,7 +99,6 @@ impl Orphans {
     pub(super) fn step(
         &mut self,
         (start, tail): (EndOffset, &Tail),
-
         situation: &Situation<'_>,
         out: &mut Outbox<'_>,
     ) -> bool {

@@ -30,7 +30,6 @@ impl Rescue {
         source: Place,
         orphans: &[Orphan],
         from: EndOffset,
-
         situation: &Situation<'_>,
     ) -> Option<Self> {
         let (first, Orphan { entry: last, last_batch }) = (orphans.last()?.entry, orphans.first()?);
