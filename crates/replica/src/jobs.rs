@@ -20,7 +20,7 @@ pub enum Job {
         /// The segments.
         segments: DeleteJob,
     },
-    /// Checks whether the batches are damaged here that a follower has received damaged.
+    /// Checks whether the batches are damaged here that a reader has received damaged, and quarantines them.
     Verify {
         /// The partition.
         replica: Arc<Replica>,
@@ -102,6 +102,9 @@ impl Job {
             }
             Self::Verify { replica, from, bytes_max } => {
                 let is_damaged = replica.is_damaged_from(from, bytes_max);
+                if is_damaged {
+                    replica.quarantine_at(from);
+                }
                 JobDone::Verified { replica, is_damaged }
             }
             Self::Checkpoint { replica, checkpoint } => {
@@ -117,6 +120,9 @@ impl Job {
                     Some((wall, latest)) => replica.compact(Now { wall, ..now }, latest),
                     None => Ok(Compaction::TooEarly),
                 };
+                if matches!(outcome, Err(CompactError::Damaged(_))) {
+                    replica.quarantine_all();
+                }
                 JobDone::Compacted { replica, outcome }
             }
         }

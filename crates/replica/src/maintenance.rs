@@ -144,6 +144,7 @@ impl Maintenance {
         let compaction = outcome.unwrap_or_else(|error| {
             let text = format!("Compaction of {}-{} failed: {error}", replica.name, replica.index);
             fx.log(Level::Warn, text);
+            fx.events.extend(replica.has_flaws().then(|| Event::Damaged(replica.clone())));
             replica.not_compacted()
         });
         let mut state = self.state();

@@ -92,12 +92,21 @@ impl Replica {
     }
 
     /// Keeps readers from the damage that a read from this offset on has met. Checks one segment, and waits for the disk.
-    pub(crate) fn quarantine_from(&self, offset: EndOffset) {
-        if self.inner().log.flawed_to(EndOffset(i64::MAX)) > Some(offset) {
+    pub fn quarantine_at(&self, offset: EndOffset) {
+        if self.inner().log.is_flawed_at(offset) {
             return;
         }
         let mut cursor = ScrubCursor::at(offset);
         while !self.scrub(&mut cursor, u64::MAX).is_last && cursor.segment.is_some() {}
+    }
+
+    /// The same for a read of the whole log. Known damage explains its failure, so a retry does not repeat the check.
+    pub(crate) fn quarantine_all(&self) {
+        if self.has_flaws() {
+            return;
+        }
+        let mut cursor = ScrubCursor::default();
+        while !self.scrub(&mut cursor, u64::MAX).is_last {}
     }
 
     /// True if the log has batches that are known to be damaged.

@@ -30,8 +30,16 @@ fn read<C: Coordinator>(replica: &Replica) -> Result<Loaded, ScanError> {
     let (start, end) = replica.extent();
     let plain_max = u64::from(replica.config().max_decompressed_bytes);
     let mut hard = C::Hard::default();
-    let slice = |from| replica.slice(from, end);
-    each_batch_of(slice, start, end, |batch| replay_batch::<C>(batch, plain_max, &mut hard))?;
+    let mut last_read = start;
+    let slice = |from| {
+        last_read = from;
+        replica.slice(from, end)
+    };
+    let scanned = each_batch_of(slice, start, end, |batch| replay_batch::<C>(batch, plain_max, &mut hard));
+    if scanned.as_ref().is_err_and(ScanError::is_corruption) {
+        replica.quarantine_at(last_read);
+    }
+    scanned?;
     Ok(Loaded { state: Box::new(hard), end })
 }
 

@@ -63,6 +63,19 @@ fn a_damaged_record_is_repaired_from_another_replica() {
     }
 }
 
+#[test]
+fn a_corrupt_batch_that_compaction_finds_is_reported_and_not_served() {
+    let mut site =
+        Site::start(&["ottla.scrub.bytes.per.second=0 log.cleaner.backoff.ms=100 log.roll.ms=1000"]);
+    site.create("t", &[1], "cleanup.policy=compact");
+    site.fill(3, 1_000);
+    damage(&mut site, 1);
+    site.run(2_000);
+    site.fill(1, 1_000).run(70_000);
+    assert!(site.has_logged("A batch of t-0 is damaged"), "{:#?}", site.log);
+    assert_eq!(fetch_error(&mut site, 1), ErrorCode::CorruptMessage as i16);
+}
+
 fn replaced(site: &Site, node: usize) -> usize {
     let entries = seglog::disk::Disk::list(site.disk(node), "").unwrap();
     entries.iter().filter(|entry| entry.name.ends_with("-replaced")).count()

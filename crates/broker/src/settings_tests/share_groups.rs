@@ -91,6 +91,17 @@ fn without_the_rule_the_loss_of_a_queue_would_be_silent() {
 }
 
 #[test]
+fn a_corrupt_batch_that_a_share_group_finds_is_not_served_to_consumers() {
+    let mut site = Site::start(&["ottla.scrub.bytes.per.second=0"]).with_coordinators();
+    site.create("t", &[1], "");
+    site.fill(3, 1_000).disk(1).flip_bit("t-0/00000000000000000000.log", 1_500 * 8).unwrap();
+    let mut worker = Worker::new(site, "share.auto.offset.reset=earliest");
+    (0..3).for_each(|_| _ = worker.after(300));
+    assert!(worker.site.has_logged("A batch of t-0 is damaged"));
+    assert_eq!(worker.site.fetch(1).responses[0].partitions[0].error_code, ErrorCode::CorruptMessage as i16);
+}
+
+#[test]
 fn records_from_a_slow_store_are_delivered_in_the_order_of_their_key() {
     let mut site = tiered(1, &[1], REMOTE).with_coordinators();
     site.stream(20).store.delay = 300;

@@ -79,7 +79,7 @@ impl Replica {
             let at = collected.end;
             let quarantined = |error: UploadError| {
                 if matches!(error, UploadError::Damaged(_)) {
-                    self.quarantine_from(at);
+                    self.quarantine_at(at);
                 }
                 error
             };

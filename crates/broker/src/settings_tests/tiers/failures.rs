@@ -185,6 +185,19 @@ fn a_corrupt_batch_that_an_upload_finds_is_not_served() {
 }
 
 #[test]
+fn later_damage_does_not_keep_an_upload_from_quarantining_a_batch() {
+    let mut site = tiered(1, &[1], &format!("{TIERED} remote.log.copy.disable=true segment.ms=600000"));
+    site.stream(30).disk(1).flip_bit("t-0/00000000000000000000.log", 3_200 * 8).unwrap();
+    site.run(70_000);
+    assert!(site.has_logged("The scrubber has found damage in t-0: offsets 10 to 10"));
+    site.disk(1).flip_bit("t-0/00000000000000000000.log", 500 * 8).unwrap();
+    site.set(ResourceKind::Broker, "", "ottla.remote.upload.interval.ms=500");
+    site.set(ResourceKind::Topic, "t", "remote.log.copy.disable=false");
+    site.run(3_000);
+    assert_eq!(ErrorCode::from_code(site.poll(1).error_code), ErrorCode::CorruptMessage);
+}
+
+#[test]
 fn a_truncated_segment_does_not_make_a_leader_epoch_unknown() {
     let mut site = tiered(1, &[1], &format!("{TIERED} segment.ms=600000"));
     let file =
