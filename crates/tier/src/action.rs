@@ -64,23 +64,19 @@ pub struct Built {
     pub tail: Tail,
 }
 
-/// What the log of a leader has in a range of offsets.
+/// What the log of a leader has at an offset.
 #[derive(Debug, Default)]
 pub struct Inspection {
-    /// False if the replica does not lead, so that nothing is known.
-    pub is_of_leader: bool,
-    /// The batch with its last offset, or the next one.
+    /// The batch with that offset, or the next one.
     pub batch: Option<BatchHeader>,
-    /// The size of its batches. `None` if one is missing or corrupt.
-    pub intact_bytes: Option<u64>,
-    /// A repair, here or on an earlier leader, may have given up some of its records.
+    /// A repair, here or on an earlier leader, may have given up its record.
     pub is_repaired: bool,
     /// The producer state at the log end offset.
     pub producers: ProducerStates,
 }
 
 impl Inspection {
-    /// Whether the log has the uploaded batch that ends the range. Restored disks use leader epochs again, so only the
+    /// Whether the log has the uploaded batch that ends at the offset. Restored disks use leader epochs again, so only the
     /// content counts, unless a replica has compacted it before the topic was tiered.
     pub(crate) fn has(&self, stored: &BatchHeader, facts: &Facts) -> bool {
         let last = EndOffset(stored.end_offset().0 - 1);
@@ -130,7 +126,7 @@ pub enum Action {
     /// Read an object from the log, for [`Partition::built`](crate::Partition::built).
     Build(UploadPlan),
     /// Look at the log, for [`Partition::inspected`](crate::Partition::inspected).
-    Inspect(Range<EndOffset>),
+    Inspect(EndOffset),
     /// Run a step of compaction, for [`Partition::compacted`](crate::Partition::compacted).
     Compact(CompactionStep),
     /// Delete the local records before an offset, and call [`Partition::kept`](crate::Partition::kept).

@@ -1,18 +1,18 @@
 //! Deletes the objects that commits have replaced, and sweeps the partition's folder for orphans and missing objects.
 //!
 //! Garbage is what lies below the mark of a committed manifest and is not reached by it. Superseded manifests go before any
-//! object, so that restored metadata never find their manifest without its objects.
+//! object, so that restored metadata never find their manifest without its objects. A data object that a sweep finds
+//! becomes garbage only after the writer has checked it.
 
 use crate::action::{Action, Asker, Outbox};
 use crate::failure::Failure;
 use crate::line::Line;
 use crate::manifest::{Entry, Manifest};
-use crate::names::{Place, data_objects, parse_manifest_path, parse_object_path};
+use crate::names::{Place, parse_data_path, parse_manifest_path, parse_object_path};
 use crate::request::{Answer, Task};
 use crate::situation::Situation;
 use crate::suspects::Suspects;
-use crate::sweep::Sweep;
-use crate::unchecked::Unchecked;
+use crate::sweep::{Orphan, Sweep};
 use base::{EndOffset, Instant, Rng, Span, planted};
 use cluster::tier::ObjectName;
 use std::collections::{BTreeSet, VecDeque};
@@ -45,7 +45,10 @@ pub(crate) struct Collector {
     /// The data objects that the last sweep has not found with their sizes, by offset.
     pub(crate) lost: Vec<Failure>,
     pub(crate) suspects: Suspects,
-    pub(crate) unchecked: Unchecked,
+    /// Those of the last sweep, until the writer takes them.
+    pub(crate) orphans: Option<Vec<Orphan>>,
+    /// That sweep has found no data object of another writer above the mark.
+    pub(crate) has_all_orphans: bool,
     /// The committed manifest is missing or corrupt.
     pub(crate) lost_manifest: Option<Failure>,
     /// The store has listed a data object, and refused to return it.
@@ -95,10 +98,25 @@ impl Collector {
         }
     }
 
+    /// Queues the paths of checked orphans, behind the manifests that may reach them.
+    pub(crate) fn release(&mut self, objects: Vec<String>, due: Instant) {
+        if !objects.is_empty() {
+            self.garbage.push_back((due, Garbage { objects, ..Garbage::default() }));
+        }
+    }
+
     /// Whether an object is already known to be lost or suspect.
     pub(crate) fn reports(&self, entry: &Entry) -> bool {
         let end = |lost: &Failure| lost.offsets.as_ref().map(|offsets| offsets.end);
         self.suspects.contains(entry) || self.lost.binary_search_by_key(&Some(entry.end), end).is_ok()
+    }
+
+    /// Has an object read again, unless it is known or has been replaced.
+    pub(crate) fn suspect(&mut self, place: Place, entry: Entry) {
+        let path = place.data(entry.name);
+        if !self.reports(&entry) && self.garbage.iter().all(|(_, it)| !it.objects.contains(&path)) {
+            self.suspects.add(entry, false);
+        }
     }
 
     pub(crate) const fn sweep_soon(&mut self) {
@@ -108,7 +126,7 @@ impl Collector {
     /// `own_term` is that of the writer, whose objects above the mark are being uploaded.
     pub(crate) fn step(
         &mut self,
-        (manifest, own_term): (&Arc<Manifest>, Option<u64>),
+        (place, manifest, own_term): (Place, &Arc<Manifest>, Option<u64>),
         Situation { now, facts, settings, .. }: &Situation<'_>,
         out: &mut Outbox<'_>,
     ) {
@@ -125,7 +143,7 @@ impl Collector {
                 (Some(Sweep::new(manifest.clone(), sample, &self.lost, now)), Some(now));
         }
         if let Some(sweep) = self.sweep.take_if(|sweep| sweep.next_task().is_none()) {
-            self.end_sweep(sweep, (manifest, own_term), (now, facts.config.file_delete_delay));
+            self.end_sweep(sweep, (place, manifest, own_term), (now, facts.config.file_delete_delay));
         }
         // What a lost object has replaced may be the last copy of its records, as in a store that was reverted.
         let is_remote = |lost: &Failure| !facts.has_records_of(lost);
@@ -142,20 +160,24 @@ impl Collector {
 
     fn end_sweep(
         &mut self,
-        sweep: Sweep,
-        (latest, own_term): (&Manifest, Option<u64>),
+        mut sweep: Sweep,
+        (place, latest, own_term): (Place, &Manifest, Option<u64>),
         (now, delay): (Instant, Span),
     ) {
-        let manifest = sweep.manifest;
+        let manifest = sweep.manifest.clone();
         let (mark, mut garbage) = (manifest.name.map(|own| own.name), Garbage::default());
         let queued: BTreeSet<_> =
             self.garbage.iter().flat_map(|(_, it)| it.manifests.iter().chain(&it.objects)).cloned().collect();
-        let mut unchecked = data_objects(&sweep.rest);
-        unchecked.retain(|name, _| self.unchecked.contains(*name));
-        for path in sweep.rest.into_keys().filter(|path| !queued.contains(path)) {
+        sweep.rest.retain(|path, _| !queued.contains(path));
+        self.orphans = Some(sweep.take_orphans(place));
+        self.has_all_orphans = sweep
+            .rest
+            .keys()
+            .filter_map(|path| parse_data_path(path))
+            .all(|name| Some(name.term) == own_term);
+        for path in sweep.rest.into_keys() {
             let of_manifest = parse_manifest_path(&path).map(|found| found.name);
             match of_manifest.or_else(|| parse_object_path(&path)) {
-                Some(name) if unchecked.contains_key(&name) => self.unchecked.is_due = true,
                 Some(name) if Some(name) < mark && of_manifest.is_some() => garbage.manifests.push(path),
                 Some(name) if Some(name) < mark => garbage.objects.push(path),
                 Some(name) if Some(name) == mark || Some(name.term) == own_term => {}

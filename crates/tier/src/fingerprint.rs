@@ -12,13 +12,18 @@ pub(crate) const COVERING_SEQUENCE: u64 = 2_000_000_000;
 pub(crate) const FIRST_SEQUENCE: u64 = 1_000_000_000;
 
 /// The lower half of a name's random number.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Fingerprint(u32);
 
 impl Fingerprint {
     /// A footer has the checksums of all batches.
     pub(crate) fn of_footer(footer: &[u8]) -> Self {
         Self(crc32c(footer))
+    }
+
+    pub(crate) fn of_name(name: ObjectName) -> Option<Self> {
+        let lower = u32::try_from(name.random & u64::from(u32::MAX)).ok()?;
+        (name.sequence >= FIRST_SEQUENCE).then_some(Self(lower))
     }
 
     pub(crate) fn of_page(entries: &[Entry]) -> Self {

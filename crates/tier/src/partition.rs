@@ -65,9 +65,9 @@ impl Partition {
     }
 
     /// The log has been inspected.
-    pub fn inspected(&mut self, inspection: Inspection, now: Instant) {
+    pub fn inspected(&mut self, inspection: Inspection) {
         if let Some(writer) = &mut self.writer {
-            writer.inspected(inspection, now);
+            writer.inspected(inspection);
         }
     }
 
@@ -128,6 +128,7 @@ impl Partition {
     pub fn coverage(&self, is_reported: bool, now: Instant) -> Coverage {
         let writer = self.writer.as_ref();
         let sweep = writer
+            .filter(|writer| writer.orphans.has_checked)
             .filter(|writer| is_reported || !writer.collector.suspects.has_flagged())
             .and_then(|writer| Some(now.since(writer.collector.complete_at?)));
         let scrub = writer.filter(|it| it.collector.suspects.is_empty()).and_then(|it| it.scrubber.age(now));
@@ -167,6 +168,12 @@ impl Partition {
             .into_iter()
             .chain(suspect)
             .any(|(first, refusal)| refusal == failure && first < facts.remote_end)
+    }
+
+    /// The first few orphans that are kept because they are corrupt.
+    #[must_use]
+    pub fn unreadable_orphans(&self) -> &[Failure] {
+        self.writer.as_ref().map_or(&[], |writer| &writer.orphans.unreadable)
     }
 
     /// What fails at present.

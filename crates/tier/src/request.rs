@@ -2,6 +2,7 @@
 
 use crate::catalog::Catalog;
 use crate::checkpoint::Checkpoint;
+use crate::digest::Digest;
 use crate::failure::{Failure, FailureKind};
 use crate::fingerprint::Fingerprint;
 use crate::manifest::{Entry, Manifest, sealed, unsealed};
@@ -15,6 +16,7 @@ use cluster::tier::{ManifestName, ObjectName};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
+use wire::record::BatchHeader;
 
 const MANIFEST_MAGIC: [u8; 4] = *b"OTTM";
 const CATALOG_MAGIC: [u8; 4] = *b"OTTC";
@@ -65,6 +67,8 @@ pub enum Task {
     FindFooter(ObjectName, Range<u64>),
     /// Derive the state at its end.
     Replay(Box<Replay>),
+    /// Compute the digest of these offsets in it.
+    Digest(Entry, Range<EndOffset>),
     /// Check that data objects exist with their sizes.
     CheckSizes(Vec<Entry>),
     /// Check all of their bytes.
@@ -155,6 +159,8 @@ pub enum Answer {
     Entry(Entry),
     /// Its whole entry, and the state at its end.
     Replayed(Box<Replayed>),
+    /// The digest of a range in it, and its last batch.
+    Digest(Range<EndOffset>, Digest, Box<BatchHeader>),
     /// Sizes by path below the cluster's folder.
     Listing(BTreeMap<String, u64>),
 }
@@ -173,7 +179,7 @@ impl Task {
         if let Self::WriteObject(_, object) = self {
             return object.entry().size();
         }
-        if let Self::Copy(entry, _) = self {
+        if let Self::Copy(entry, _) | Self::Digest(entry, _) = self {
             return entry.size();
         }
         if let Self::Replay(replay) = self {
@@ -187,7 +193,11 @@ impl Task {
         if let Self::ReadBlocks(_, blocks) = self {
             return Some(blocks.first()?.first..blocks.last()?.end);
         }
-        let (Self::ReadPage(entry) | Self::ReadFooter(entry) | Self::ReadObject(entry)) = self else {
+        let (Self::ReadPage(entry)
+        | Self::ReadFooter(entry)
+        | Self::ReadObject(entry)
+        | Self::Digest(entry, _)) = self
+        else {
             return None;
         };
         Some(entry.first..entry.end)
@@ -214,6 +224,7 @@ impl Request {
             Task::ReadFooter(entry)
             | Task::ReadBlocks(entry, _)
             | Task::ReadObject(entry)
+            | Task::Digest(entry, _)
             | Task::Copy(entry, _) => place.data(entry.name),
             Task::WriteObject(name, _) | Task::FindFooter(name, _) => place.data(*name),
             Task::Replay(replay) => place.data(replay.entry.name),
@@ -235,6 +246,7 @@ impl Request {
             | Task::ReadManifest(_)
             | Task::ReadPage(_)
             | Task::ReadObject(_)
+            | Task::Digest(..)
             | Task::Replay(_) => Operation::Get(path, None),
             Task::FindFooter(_, range) => Operation::Get(path, Some(range.clone())),
             Task::ReadFooter(entry) => Operation::Get(path, Some(entry.bytes..entry.size())),
@@ -341,6 +353,10 @@ impl Request {
                 .run(&Downloaded::decode(&content, &replay.entry)?.batches)
                 .map(Box::new)
                 .map(Answer::Replayed),
+            Task::Digest(entry, offsets) => {
+                let (digest, last) = Digest::of(&Downloaded::decode(&content, entry)?.batches, offsets)?;
+                Some(Answer::Digest(offsets.clone(), digest, Box::new(last)))
+            }
             Task::MeasureMarker
             | Task::WriteMarker
             | Task::WriteCatalog(_)

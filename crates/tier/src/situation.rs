@@ -5,7 +5,7 @@ use crate::manifest::Description;
 use base::{EndOffset, LeaderEpoch, Now, Span, Timestamp};
 use cluster::config::{Cut, TopicConfig};
 use cluster::tier::TierPoint;
-use seglog::EpochCache;
+use seglog::{EpochCache, Repairs};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -59,7 +59,10 @@ pub struct Facts {
     pub log_start: EndOffset,
     /// The first local offset.
     pub local_start: EndOffset,
-
+    /// The log end offset.
+    pub log_end: EndOffset,
+    /// Where a repair may have given up records.
+    pub repairs: Repairs,
     /// The leader epochs of the local records.
     pub epochs: EpochCache,
     /// How long the state of an idle producer is kept.

@@ -3,8 +3,9 @@
 //! It reads the manifest and its pages, but of the data objects only their sizes and two footers.
 
 use crate::failure::Failure;
+use crate::fingerprint::Fingerprint;
 use crate::manifest::{Entry, Manifest, after};
-use crate::names::Place;
+use crate::names::{Place, parse_data_path};
 use crate::request::{Answer, Task};
 use base::{EndOffset, Instant};
 use cluster::tier::ObjectName;
@@ -25,6 +26,16 @@ enum Stage {
     Finished,
 }
 
+/// A data object below the mark that the manifest does not reach.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Orphan {
+    pub(crate) name: ObjectName,
+    pub(crate) size: u64,
+    pub(crate) is_rescued: bool,
+    /// A committed object has the same fingerprint.
+    pub(crate) has_twin: bool,
+}
+
 #[derive(Debug)]
 pub(crate) struct Sweep {
     stage: Stage,
@@ -33,6 +44,8 @@ pub(crate) struct Sweep {
     sample: (Option<EndOffset>, Option<Entry>),
     /// The objects that the last sweep has missed. What is put back in their place may have other content.
     missed: BTreeSet<ObjectName>,
+    /// Those of the committed objects that it has found.
+    fingerprints: BTreeSet<Fingerprint>,
     pub(crate) began: Instant,
     /// It was committed before the listing began.
     pub(crate) manifest: Arc<Manifest>,
@@ -64,6 +77,7 @@ impl Sweep {
             oldest: None,
             sample: (sample, None),
             missed: missed.iter().filter_map(|lost| Some(lost.lost_data()?.0)).collect(),
+            fingerprints: BTreeSet::new(),
             suspects: Vec::new(),
             unreadable: None,
         }
@@ -126,13 +140,32 @@ impl Sweep {
         Ok(())
     }
 
+    /// Removes them and their rescue flags from the rest.
+    pub(crate) fn take_orphans(&mut self, place: Place) -> Vec<Orphan> {
+        let mark = self.manifest.name.map(|own| own.name);
+        let names = self.rest.keys().filter_map(|path| parse_data_path(path));
+        let names: Vec<_> = names.filter(|name| Some(*name) < mark).collect();
+        let orphan = |name| {
+            Some(Orphan {
+                name,
+                size: self.rest.remove(&place.data(name))?,
+                is_rescued: self.rest.remove(&place.rescue_flag(name)).is_some(),
+                has_twin: Fingerprint::of_name(name).is_some_and(|it| self.fingerprints.contains(&it)),
+            })
+        };
+        names.into_iter().filter_map(orphan).collect()
+    }
+
     fn reach(&mut self, place: Place, entries: &[Entry]) {
         for entry in after(entries, self.manifest.start) {
             let is_oldest = *self.oldest.get_or_insert(*entry) == *entry;
             let is_flagged = self.rest.remove(&place.flag(entry.name)).is_some();
             if let Some(lost) = Failure::of_size(place, entry, self.rest.remove(&place.data(entry.name))) {
                 self.lost.push(lost);
-            } else if is_flagged || self.missed.contains(&entry.name) {
+                continue;
+            }
+            self.fingerprints.extend(Fingerprint::of_name(entry.name));
+            if is_flagged || self.missed.contains(&entry.name) {
                 self.suspects.push((*entry, is_flagged));
             } else if !is_oldest
                 && self.sample.0.is_some_and(|offset| (entry.first..entry.end).contains(&offset))

@@ -190,7 +190,7 @@ pub const NOT_DEMANDED: &[(&str, &str)] = &[
     ("tier_holds_leader", TIERED),
     ("tier_local_dropped", TIERED),
     ("tier_manifest_rebuilt", TIERED),
-    ("tier_orphan_in_log", TIERED),
+    ("tier_orphan_in_tier", TIERED),
     ("tier_object_put_back", TIERED),
     ("tier_read", TIERED),
     ("tier_scrubbed", TIERED),

@@ -150,7 +150,8 @@ impl Inner {
             leads_in: self.role.leader().map(|leader| leader.epoch),
             log_start: self.log_start().offset(),
             local_start: self.log.start(),
-
+            log_end: self.log.end(),
+            repairs: self.log.repairs(),
             epochs: self.log.epochs().clone(),
             producer_expiration: self.log.config().producer_expiration,
             remote_end: self.remote_end(),

@@ -10,7 +10,7 @@ use tier::{Buffer, Buffers, Built, CompactionDone, CompactionStep, Entry, Object
 use wire::record::{BatchError, parse_batches};
 
 /// So much is read at a time, and checked while it is in the CPU's cache.
-pub(super) const READ_BYTES: u64 = 4 << 20;
+const READ_BYTES: u64 = 4 << 20;
 
 /// Why an object was not made.
 #[derive(Debug)]
@@ -105,7 +105,7 @@ impl Replica {
     }
 
     /// What a reader of committed records gets, after the lookups that it needs.
-    pub(super) fn committed_slice(
+    fn committed_slice(
         &self,
         offsets: std::ops::Range<EndOffset>,
         bytes_max: u64,

@@ -4,7 +4,7 @@
 use super::Pages;
 use crate::failure::{Failure, FailureKind};
 use crate::manifest::{Manifest, Tail, after, before};
-use base::EndOffset;
+use base::{EndOffset, LeaderEpoch};
 use cluster::config::{Cut, MIRROR_CUTS_KEY};
 use cluster::tier::TierPoint;
 
@@ -13,6 +13,11 @@ pub(super) fn pending(cut: Option<Cut>, manifest: &Manifest, point: &TierPoint) 
     let cut = cut.filter(|cut| point.is_unverified && cut.offset < manifest.tail.end)?;
     let predates = manifest.tail.epochs.last().map_or(point.end <= cut.offset, |(last, _)| *last < cut.epoch);
     predates.then_some(cut.offset)
+}
+
+/// Whether a cut has removed the record before `end`, which has this leader epoch.
+pub(super) fn discards(cut: Option<Cut>, end: EndOffset, epoch: Option<LeaderEpoch>) -> bool {
+    cut.is_some_and(|cut| end > cut.offset && epoch < Some(cut.epoch))
 }
 
 /// The manifest up to an offset. `pages` has the page with that offset.

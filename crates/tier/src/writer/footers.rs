@@ -15,12 +15,15 @@ pub(super) struct Footers {
     /// The ranges that are still to be searched. `None` before the listing.
     unread: Option<Vec<(ObjectName, Range<u64>)>>,
     pub(super) found: BTreeMap<ObjectName, Entry>,
-    /// One that is listed with a size of zero.
-    pub(super) empty: Option<ObjectName>,
     pub(super) newest_manifest: Option<ObjectName>,
 }
 
-fn wider(range: &Range<u64>) -> Option<Range<u64>> {
+/// Where the footer of an object of this size is searched first.
+pub(super) const fn footer_range(size: u64) -> Range<u64> {
+    size.saturating_sub(FOOTER_BYTES.0)..size
+}
+
+pub(super) fn wider(range: &Range<u64>) -> Option<Range<u64>> {
     Some(range.end.saturating_sub(FOOTER_BYTES.1)..range.end).filter(|wider| wider != range)
 }
 
@@ -29,11 +32,6 @@ impl Footers {
     pub(super) fn next_task(&self) -> Option<Task> {
         let Some(unread) = &self.unread else { return Some(Task::ListPartition) };
         unread.last().map(|(name, range)| Task::FindFooter(*name, range.clone()))
-    }
-
-    /// Whether the next task may fail only because its range is too short.
-    pub(super) fn can_widen(&self) -> bool {
-        self.unread.iter().flatten().next_back().is_some_and(|(_, range)| wider(range).is_some())
     }
 
     /// Known footers are not read again.
@@ -57,10 +55,8 @@ impl Footers {
         let mut sizes = data_objects(listed);
         sizes.retain(|name, _| is_wanted(*name));
         self.found.retain(|name, entry| sizes.get(name) == Some(&entry.size()));
-        self.empty = sizes.iter().find(|(_, size)| **size == 0).map(|(name, _)| *name);
         let new = sizes.into_iter().filter(|(name, size)| *size > 0 && !self.found.contains_key(name));
-        self.unread =
-            Some(new.map(|(name, size)| (name, size.saturating_sub(FOOTER_BYTES.0)..size)).collect());
+        self.unread = Some(new.map(|(name, size)| (name, footer_range(size))).collect());
         self.newest_manifest = listed.keys().filter_map(|path| Some(parse_manifest_path(path)?.name)).max();
     }
 }

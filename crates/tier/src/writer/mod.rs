@@ -4,6 +4,7 @@ mod compose;
 mod cut;
 mod footers;
 mod lost_page;
+mod orphan_check;
 mod orphans;
 mod rebuild;
 mod rescue;
@@ -54,10 +55,6 @@ pub(crate) struct Writer {
     /// Identifies this writer's claim.
     token: u64,
     highest_term: u64,
-    /// The newest data object of earlier leaders.
-    newest_data: Option<ObjectName>,
-    has_found_orphans: bool,
-    orphans: Option<Box<Orphans>>,
     term: Option<u64>,
     sequence: u64,
     /// The committed manifest, or the one that is being adopted.
@@ -77,6 +74,7 @@ pub(crate) struct Writer {
     /// Since when there are stable records after the tier end.
     waiting_since: Option<Instant>,
     pub(crate) collector: Collector,
+    pub(crate) orphans: Orphans,
     pub(crate) cleaner: Cleaner,
     pub(crate) reuploads: Reuploads,
     pub(crate) scrubber: Scrubber,
@@ -96,9 +94,6 @@ impl Writer {
             is_rebuilt: false,
             token: seed | 1,
             highest_term: 0,
-            newest_data: None,
-            has_found_orphans: false,
-            orphans: None,
             term: None,
             sequence: 0,
             manifest: Arc::default(),
@@ -113,6 +108,7 @@ impl Writer {
             described_at: Instant::ZERO,
             waiting_since: None,
             collector: Collector::default(),
+            orphans: Orphans::new(place),
             cleaner: Cleaner::default(),
             reuploads: Reuploads::default(),
             scrubber: Scrubber::default(),
@@ -147,7 +143,7 @@ impl Writer {
             suspects.refused().map(|(_, failure)| failure),
             manifest,
             self.any_rebuilder().and_then(|rebuilder| rebuilder.line.failure.as_ref()),
-            self.orphans.as_ref().and_then(|orphans| orphans.line.failure.as_ref()),
+            self.orphans.failure.as_ref(),
             self.collector.unreadable.as_ref(),
             self.reuploads.failure.as_ref(),
         ];
@@ -195,6 +191,9 @@ impl Writer {
         if self.is_obsolete {
             return;
         }
+        if serves && !point.is_unverified {
+            self.orphans.note_takeover(point, situation.facts);
+        }
         let start = self.next_start(point, situation);
         if serves && start > point.start {
             out.push(Action::Propose(TierAction::Trim(start)));
@@ -202,21 +201,15 @@ impl Writer {
         if !self.take_over(point, situation, out) {
             return;
         }
-        self.find_orphans(point, situation);
         if self.is_rebuilt {
-            if self.check_orphans((point, start), situation, out) {
-                self.drive_round(point, situation, out);
-            }
-            return;
+            return self.drive_round(point, situation, out);
         }
         if !point.is_unverified {
             if !std::mem::replace(&mut self.is_published, true) {
                 out.push(Action::Publish(self.manifest.clone()));
             }
-            if !self.check_orphans((point, start), situation, out) {
-                return;
-            }
-            self.collector.step((&self.manifest, self.term), situation, out);
+            self.collector.step((self.place, &self.manifest, self.term), situation, out);
+            self.orphans.step((&self.manifest, self.term), &mut self.collector, situation, out);
             self.rebuild_page(point, situation, out);
             self.collector.suspects.step(self.place, situation, out);
             self.scrubber.step(point, self.collector.suspects.are_flagged(), situation, out);
@@ -251,11 +244,7 @@ impl Writer {
                     rebuilder.answered(result, now);
                 }
             }
-            Asker::Orphans => {
-                if let Some(orphans) = &mut self.orphans {
-                    orphans.answered(result, now);
-                }
-            }
+            Asker::Orphans => self.orphans.answered(result, &mut self.collector, now),
             Asker::Pager => {
                 if let Some(Answer::Page(entries)) = self.pager.end(result, now) {
                     self.pages.insert(self.reading, entries);

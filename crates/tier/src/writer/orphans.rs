@@ -1,241 +1,246 @@
-//! Compares the uncommitted objects of earlier leaders with the log, before they are deleted (ADR 0051).
+//! Checks the orphans of a sweep one by one, and rescues those that may be the last copy of their records (ADR 0051).
 //!
-//! They hold only acknowledged records. Those that the log lacks may be the last copy, so they are rescued (T29).
+//! No orphan is deleted without a verdict, so uploads need not wait for one.
 
-use super::footers::Footers;
-use super::rescue::{Orphan, Rescue};
-use crate::action::{Action, Asker, Inspection, Outbox};
+use super::orphan_check::{Check, Inherited, Verdict};
+use super::rescue::{Lacking, Rescue};
+use crate::action::{Action, Asker, Outbox};
+use crate::collector::Collector;
 use crate::failure::{Failure, FailureKind};
 use crate::line::Line;
-use crate::manifest::{Entry, Tail};
+use crate::manifest::Manifest;
 use crate::names::Place;
-use crate::request::{Answer, Task};
+use crate::request::Answer;
 use crate::situation::{Facts, Situation};
-use crate::unchecked::Unchecked;
-use crate::unlisted::{Replay, cover};
-use base::{EndOffset, Instant, LeaderEpoch, Span, hit, planted};
-use std::sync::Arc;
+use crate::sweep::Orphan;
+use base::{EndOffset, Instant, Span};
+use cluster::tier::{ObjectName, TierPoint};
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 
-/// Each attempt lists the partition, and downloads an object.
-const RETRY_CORRUPT_AFTER: Span = Span::from_secs(15);
+/// The pause after a pass that has failed doubles within these limits.
+const RETRY_AFTER: (Span, Span) = (Span::from_secs(1), Span::from_secs(30));
+/// The paths of one bulk deletion.
+const RELEASED_MAX: usize = 1_000;
+const UNREADABLE_NAMED_MAX: usize = 10;
 
-#[derive(Debug)]
-enum Stage {
-    /// Reads the footers and then the marker, because an unmounted share lists nothing.
-    Searching,
-    /// Reads the log at the last object of the last run.
-    Inspecting,
-    /// The object is downloaded unless that settles it.
-    Inspected(Arc<Inspection>),
-    Comparing(Orphan, Arc<Inspection>),
-    Rescuing(Rescue),
+/// The work on the orphans of one sweep.
+#[derive(Debug, Default)]
+struct Pass {
+    unchecked: Vec<Orphan>,
+    check: Option<Check>,
+    /// Paths that may be deleted.
+    released: Vec<String>,
+    lacking: Vec<Lacking>,
+    rescues: Vec<Rescue>,
+    unreadable: Vec<Failure>,
+    /// Why the store has refused a check.
+    refusal: Option<Failure>,
+    has_failed: bool,
+    /// A later sweep may have found more.
+    is_outdated: bool,
 }
 
 #[derive(Debug)]
-pub(super) struct Orphans {
-    pub(super) line: Line,
+pub(crate) struct Orphans {
     place: Place,
-    unchecked: Unchecked,
-    stage: Stage,
-    pub(super) footers: Footers,
-    /// Adjacent objects of one writer.
-    runs: Vec<Vec<Entry>>,
-    /// The log has a batch of the last run, so the rest of that is of the same history.
-    is_shared: bool,
-    /// The adjacent ones of it that the log lacks, the last first.
-    lacking: Vec<Orphan>,
-    /// The failure that has caused this stays reported, since it may recur.
-    has_restarted: bool,
-}
-
-/// `entries` are sorted by name.
-fn runs_of(entries: &[Entry]) -> Vec<Vec<Entry>> {
-    let of_term = |entries: &[Entry]| {
-        let pieces = cover(entries.iter().copied(), EndOffset::ZERO..EndOffset(i64::MAX));
-        let runs = pieces.split(|(_, entry)| entry.is_none());
-        runs.map(|run| run.iter().filter_map(|(_, entry)| *entry).collect()).collect::<Vec<_>>()
-    };
-    entries.chunk_by(|one, next| one.name.term == next.name.term).flat_map(of_term).collect()
-}
-
-/// Whether the log has lost no batch at the offsets of an object. Deletions and compaction change their size too.
-fn is_whole(log: &Inspection, entry: &Entry) -> bool {
-    log.intact_bytes.is_some_and(|bytes| bytes == entry.bytes || !log.is_repaired)
+    line: Line,
+    inherited: Option<Inherited>,
+    pass: Option<Box<Pass>>,
+    /// The ends of those whose offsets are not uploaded yet.
+    pending: BTreeMap<ObjectName, EndOffset>,
+    /// The lowest of them, until a sweep is requested for it.
+    awaited_end: Option<EndOffset>,
+    /// Zero unless the last pass has failed.
+    pause: Span,
+    retry_at: Option<Instant>,
+    /// Why a check or a rescue does not succeed.
+    pub(super) failure: Option<Failure>,
+    /// A corrupt download does not show that the object is corrupt, so these are kept.
+    pub(crate) unreadable: Vec<Failure>,
+    /// All that earlier leaders have left has a verdict, or is reported.
+    pub(crate) has_checked: bool,
 }
 
 /// Consumers depend on no orphan, so its loss is only a failure of the store.
-fn as_reported(failure: Failure) -> Failure {
+fn as_reported(work: &str, failure: &Failure) -> Failure {
     if failure.kind == FailureKind::NoMarker {
-        return failure;
+        return failure.clone();
     }
-    let remedy = if failure.is_loss() {
-        ". Check the store and the network to it; if that object stays unreadable, move it out of the store and keep it, as it may be the last copy of its records"
-    } else {
-        ""
-    };
-    Failure::new(
-        FailureKind::Store,
-        format!("uploads wait for a check of uncommitted objects: {failure}{remedy}"),
-    )
+    Failure::new(FailureKind::Store, format!("{work} has failed: {failure}"))
+}
+
+impl Pass {
+    fn release_rescued(&mut self, place: Place, name: ObjectName) {
+        self.released.extend([place.data(name), place.rescue_flag(name)]);
+    }
+
+    /// The orphan of a check is missing or corrupt.
+    fn note_unreadable(&mut self, check: &Check, failure: Failure) {
+        if check.has_known_copy() {
+            return self.released.push(failure.detail);
+        }
+        self.has_failed = true;
+        if self.unreadable.len() < UNREADABLE_NAMED_MAX {
+            self.unreadable.push(failure);
+        }
+    }
+
+    /// Takes the next orphan that needs a request, unless one is being checked.
+    fn begin_check(&mut self, place: Place, own_term: Option<u64>) {
+        while self.check.is_none()
+            && let Some(orphan) = self.unchecked.pop()
+        {
+            let check = Check::new(orphan, Some(orphan.name.term) == own_term);
+            if orphan.is_rescued {
+                self.release_rescued(place, orphan.name);
+            } else if orphan.size == 0 {
+                self.note_unreadable(&check, Failure::new(FailureKind::Damaged, place.data(orphan.name)));
+            } else {
+                self.check = Some(check);
+            }
+        }
+    }
 }
 
 impl Orphans {
-    pub(super) fn new(place: Place, unchecked: Unchecked) -> Self {
-        let (line, footers, runs, lacking) = Default::default();
+    pub(super) fn new(place: Place) -> Self {
         Self {
-            line,
             place,
-            unchecked,
-            stage: Stage::Searching,
-            footers,
-            runs,
-            lacking,
-            is_shared: false,
-            has_restarted: false,
+            line: Line::default(),
+            inherited: None,
+            pass: None,
+            pending: BTreeMap::new(),
+            awaited_end: None,
+            pause: Span::ZERO,
+            retry_at: None,
+            failure: None,
+            unreadable: Vec::new(),
+            has_checked: false,
         }
     }
 
-    /// True once all may be deleted. Takes the log start offset, and the state at the tier end.
+    /// Only the first call counts. It has to precede the writer's first trim.
+    pub(super) fn note_takeover(&mut self, point: &TierPoint, facts: &Facts) {
+        self.inherited.get_or_insert_with(|| Inherited::new(point, facts));
+    }
+
+    /// Takes the committed manifest, and the writer's term.
     pub(super) fn step(
         &mut self,
-        (start, tail): (EndOffset, &Tail),
+        (manifest, own_term): (&Manifest, Option<u64>),
+        collector: &mut Collector,
         situation: &Situation<'_>,
         out: &mut Outbox<'_>,
-    ) -> bool {
-        let from = self.unchecked.from.max(start);
-        let request = |task| Action::Request(Asker::Orphans, task);
-        while self.line.is_free(situation.now.mono) {
-            let next = self.runs.last().and_then(|run| run.last()).filter(|entry| entry.end > from);
-            match (&self.stage, next) {
-                (Stage::Searching, _) => {
-                    out.start(&mut self.line, request(self.footers.next_task().unwrap_or(Task::ReadMarker)));
-                }
-                (Stage::Rescuing(rescue), _) => match rescue.next_request() {
-                    Some(action) => out.start(&mut self.line, action),
-                    None => {
-                        out.push(Action::Rescued(rescue.result.clone()));
-                        self.stage = Stage::Inspecting;
+    ) {
+        let now = situation.now.mono;
+        let start = situation.point.map_or(manifest.start, |point| point.start.max(manifest.start));
+        self.begin_pass(manifest.tail.end.max(start), collector, now);
+        let (Some(pass), Some(inherited)) = (&mut self.pass, &self.inherited) else { return };
+        while self.line.is_free(now) {
+            pass.begin_check(self.place, own_term);
+            if pass.check.is_none() || pass.released.len() >= RELEASED_MAX {
+                collector.release(
+                    std::mem::take(&mut pass.released),
+                    now + situation.facts.config.file_delete_delay,
+                );
+            }
+            if let Some(mut check) = pass.check.take() {
+                let name = check.orphan.name;
+                match check.next((manifest, start), inherited, situation) {
+                    ControlFlow::Continue(task) => {
+                        pass.check = Some(check);
+                        out.start(&mut self.line, Action::Request(Asker::Orphans, task));
                     }
-                },
-                (_, None) if self.runs.is_empty() => return true,
-                (_, None) => {
-                    self.runs.pop();
-                    self.is_shared = false;
-                    self.rescue_lacking(from, situation);
+                    ControlFlow::Break(Verdict::Redundant) => pass.released.push(self.place.data(name)),
+                    ControlFlow::Break(Verdict::Pending(end)) => _ = self.pending.insert(name, end),
+                    ControlFlow::Break(Verdict::Lacking(lacking)) => pass.lacking.push(lacking),
                 }
-                _ if situation.facts.leads_in.is_none() => break,
-                (Stage::Inspecting, Some(entry)) => {
-                    out.start(
-                        &mut self.line,
-                        Action::Inspect(entry.first.max(from).max(tail.end)..entry.end),
-                    );
-                }
-                (Stage::Inspected(log), Some(entry))
-                    if (self.is_shared && is_whole(log, entry)) || planted!(T29) =>
-                {
-                    hit!(tier_orphan_in_log);
-                    self.runs.last_mut().and_then(Vec::pop);
-                    self.rescue_lacking(from, situation);
-                }
-                (Stage::Inspected(_), Some(entry)) => {
-                    let replay = Replay::new(*entry, Tail::default(), situation);
-                    out.start(&mut self.line, request(Task::Replay(replay.into())));
-                }
-                (Stage::Comparing(orphan, log), Some(_)) => {
-                    self.compare(*orphan, log.clone(), tail, situation.facts);
-                }
-            }
-        }
-        false
-    }
-
-    fn compare(&mut self, orphan: Orphan, log: Arc<Inspection>, tail: &Tail, facts: &Facts) {
-        let Orphan { entry, last_batch } = orphan;
-        // The offsets of a late arrival may have been uploaded again, and have left the disk.
-        self.is_shared |= if log.batch.is_none() && entry.end <= tail.end {
-            tail.epoch_cache().epoch_of(EndOffset(entry.end.0 - 1))
-                == Some(LeaderEpoch(last_batch.partition_leader_epoch))
-        } else {
-            log.has(&last_batch, facts)
-        };
-        self.stage = if self.is_shared && is_whole(&log, &entry) {
-            Stage::Inspected(log)
-        } else {
-            self.runs.last_mut().and_then(Vec::pop);
-            self.lacking.push(orphan);
-            Stage::Inspecting
-        };
-    }
-
-    fn rescue_lacking(&mut self, from: EndOffset, situation: &Situation<'_>) {
-        let rescue = Rescue::new(self.place, &std::mem::take(&mut self.lacking), from, situation);
-        self.stage = rescue.map_or(Stage::Inspecting, Stage::Rescuing);
-    }
-
-    pub(super) fn inspected(&mut self, inspection: Inspection, now: Instant) {
-        let result = Some(inspection).filter(|it| it.is_of_leader);
-        let result = result.ok_or_else(|| Failure::new(FailureKind::Local, "its log is offline"));
-        if let Some(log) = self.line.end(result, now) {
-            self.stage = Stage::Inspected(Arc::new(log));
-        }
-    }
-
-    pub(super) fn answered(&mut self, result: Result<Answer, Failure>, now: Instant) {
-        self.line.is_busy = false;
-        match self.advance(result) {
-            Ok(()) if self.has_restarted => {}
-            Ok(()) => self.line.succeed(),
-            Err(failure) => {
-                let is_lasting = self.has_restarted && failure.kind == FailureKind::Damaged;
-                if failure.kind != FailureKind::Store {
-                    self.restart();
-                }
-                if is_lasting {
-                    self.line.fail_until(as_reported(failure), now + RETRY_CORRUPT_AFTER);
-                } else {
-                    self.line.fail(as_reported(failure), now);
-                }
+            } else if !pass.lacking.is_empty() {
+                pass.rescues = Rescue::plan(self.place, std::mem::take(&mut pass.lacking), situation);
+            } else if let Some(request) = pass.rescues.last().and_then(Rescue::next_request) {
+                out.start(&mut self.line, request);
+            } else if let Some(rescue) = pass.rescues.pop() {
+                rescue.originals.iter().for_each(|name| pass.release_rescued(self.place, *name));
+                out.push(Action::Rescued(rescue.result));
+            } else {
+                return self.end_pass(collector, now);
             }
         }
     }
 
-    fn restart(&mut self) {
-        self.has_restarted = true;
-        if let Stage::Rescuing(rescue) = &mut self.stage
-            && rescue.restart()
+    /// Takes the result of a sweep, or requests one.
+    fn begin_pass(&mut self, tier_end: EndOffset, collector: &mut Collector, now: Instant) {
+        if let Some(pass) = &mut self.pass {
+            pass.is_outdated |= collector.orphans.take().is_some();
+        } else if let Some(mut unchecked) = collector.orphans.take() {
+            self.pending.retain(|_, end| *end > tier_end);
+            unchecked.retain(|orphan| !self.pending.contains_key(&orphan.name));
+            self.pass = Some(Box::new(Pass { unchecked, ..Pass::default() }));
+        } else if self.awaited_end.take_if(|end| *end <= tier_end).is_some()
+            || self.retry_at.take_if(|at| *at <= now).is_some()
         {
-            return;
+            collector.sweep_soon();
         }
-        self.footers.list_again();
-        (self.stage, self.lacking) = (Stage::Searching, Vec::new());
     }
 
-    fn advance(&mut self, result: Result<Answer, Failure>) -> Result<(), Failure> {
-        // A corrupt download does not show that the object is corrupt, so none is given up.
-        let answer = match result {
-            Err(it) if it.kind == FailureKind::Damaged && self.footers.can_widen() => None,
-            result => Some(result?),
-        };
-        match &mut self.stage {
-            Stage::Searching if self.footers.next_task().is_some() => {
-                self.footers.answered(answer, |name| self.unchecked.contains(name));
-            }
-            Stage::Searching => {
-                if let Some(name) = self.footers.empty {
-                    return Err(Failure::new(FailureKind::Damaged, self.place.data(name)));
-                }
-                self.runs = runs_of(&Vec::from_iter(self.footers.found.values().copied()));
-                (self.stage, self.is_shared) = (Stage::Inspecting, false);
-            }
-            Stage::Inspecting | Stage::Comparing(..) => {}
-            Stage::Inspected(log) => {
-                if let Some(Answer::Replayed(it)) = answer {
-                    self.stage =
-                        Stage::Comparing(Orphan { entry: it.entry, last_batch: it.last_batch }, log.clone());
-                }
-            }
-            Stage::Rescuing(rescue) => rescue.succeeded(),
+    fn end_pass(&mut self, collector: &Collector, now: Instant) {
+        let Some(pass) = self.pass.take() else { return };
+        // The previous leader may just have deleted an object.
+        let is_confirmed = !pass.has_failed || self.pause > Span::ZERO;
+        if is_confirmed {
+            self.unreadable = pass.unreadable;
+            self.has_checked |= collector.has_all_orphans && !pass.is_outdated;
         }
-        Ok(())
+        self.pause =
+            if pass.has_failed { (self.pause * 2).clamp(RETRY_AFTER.0, RETRY_AFTER.1) } else { Span::ZERO };
+        self.retry_at = (pass.has_failed || pass.is_outdated).then(|| now + self.pause);
+        (self.failure, self.awaited_end) = (pass.refusal, self.pending.values().copied().min());
+        self.line.succeed();
+    }
+
+    pub(super) fn answered(
+        &mut self,
+        result: Result<Answer, Failure>,
+        collector: &mut Collector,
+        now: Instant,
+    ) {
+        self.line.is_busy = false;
+        let Some(pass) = &mut self.pass else { return };
+        let Some(mut check) = pass.check.take() else { return self.rescue_answered(result.map(drop), now) };
+        match check.answered(result) {
+            Ok(()) => pass.check = Some(check),
+            Err(failure) if failure.is_loss() && check.reads_orphan() => {
+                pass.note_unreadable(&check, failure)
+            }
+            Err(failure) => {
+                // The next sweep reports what is missing.
+                if failure.kind == FailureKind::Damaged {
+                    check
+                        .committed_entry()
+                        .into_iter()
+                        .for_each(|entry| collector.suspect(self.place, entry));
+                } else if !failure.is_loss() {
+                    let work = format!("the check of the orphan {}", self.place.data(check.orphan.name));
+                    pass.refusal = Some(as_reported(&work, &failure));
+                    self.failure.clone_from(&pass.refusal);
+                }
+                pass.has_failed = true;
+                self.line.fail(failure, now);
+            }
+        }
+    }
+
+    fn rescue_answered(&mut self, result: Result<(), Failure>, now: Instant) {
+        let Some(pass) = &mut self.pass else { return };
+        let Err(failure) = result else {
+            return pass.rescues.last_mut().into_iter().for_each(Rescue::succeeded);
+        };
+        if failure.kind != FailureKind::Store {
+            pass.has_failed |= pass.rescues.pop_if(|rescue| !rescue.restart()).is_some();
+        }
+        self.failure =
+            Some(as_reported("the rescue of uploaded records that the partition has lost", &failure));
+        self.line.fail(failure, now);
     }
 }

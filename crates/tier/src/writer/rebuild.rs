@@ -143,7 +143,7 @@ fn local_epoch(facts: &Facts, end: EndOffset) -> Option<LeaderEpoch> {
 fn is_discarded(tail: &Tail, point: &TierPoint, Situation { facts, cut, .. }: &Situation<'_>) -> bool {
     let committed = Some(point.last_epoch).filter(|it| *it != LeaderEpoch::UNKNOWN && tail.end == point.end);
     committed.or_else(|| local_epoch(facts, tail.end)).is_some_and(|epoch| last_epoch(tail) != Some(epoch))
-        || cut.is_some_and(|cut| tail.end > cut.offset && last_epoch(tail) < Some(cut.epoch))
+        || super::cut::discards(*cut, tail.end, last_epoch(tail))
 }
 
 impl Rebuilder {
@@ -187,7 +187,7 @@ impl Rebuilder {
                 let mut plan = self.plan.take().unwrap_or_else(|| self.plan(point));
                 if plan.log.is_none() && situation.facts.leads_in.is_some() {
                     let end = self.plan.insert(plan).later.map_or(point.end, |later| later.end);
-                    return out.start(&mut self.line, Action::Inspect(EndOffset(end.0 - 1)..end));
+                    return out.start(&mut self.line, Action::Inspect(EndOffset(end.0 - 1)));
                 }
                 self.check_answer(&mut plan, point, situation);
                 let task = self.advance(&plan, point, situation);

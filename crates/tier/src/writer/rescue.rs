@@ -5,43 +5,65 @@ use crate::manifest::{Description, Entry, Manifest, Tail};
 use crate::names::{Place, tier_folder};
 use crate::request::Task;
 use crate::situation::Situation;
+use crate::unlisted::cover;
 use base::{EndOffset, LeaderEpoch, PartitionIndex, Uuid};
 use cluster::tier::{ManifestName, ObjectName, TierId};
 use std::sync::Arc;
 use wire::record::BatchHeader;
 
-/// An uncommitted data object.
+/// An orphan whose records the partition lacks.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Orphan {
+pub(super) struct Lacking {
     pub(super) entry: Entry,
     pub(super) last_batch: BatchHeader,
+    /// Its records before this offset have been deleted.
+    pub(super) from: EndOffset,
 }
 
 #[derive(Debug)]
 pub(super) struct Rescue {
     requests: Vec<(Place, Task)>,
     next: usize,
+    /// The orphans whose records it copies.
+    pub(super) originals: Vec<ObjectName>,
     pub(super) result: Rescued,
 }
 
 impl Rescue {
-    /// `orphans` are adjacent, the last first. `None` if they have no record from `from` on.
-    pub(super) fn new(
+    /// One for each range of offsets that a writer has uploaded.
+    pub(super) fn plan(source: Place, mut all: Vec<Lacking>, situation: &Situation<'_>) -> Vec<Self> {
+        all.sort_by_key(|it| it.entry.name);
+        let mut rescues = Vec::new();
+        for of_term in all.chunk_by(|one, next| one.entry.name.term == next.entry.name.term) {
+            let pieces = cover(of_term.iter().map(|it| it.entry), EndOffset::ZERO..EndOffset(i64::MAX));
+            for run in pieces.split(|(_, entry)| entry.is_none()) {
+                let entries = run.iter().filter_map(|(_, entry)| *entry).collect();
+                rescues.extend(Self::new(source, entries, of_term, situation));
+            }
+        }
+        rescues
+    }
+
+    /// `entries` are adjacent. The others of their term within their offsets are repeated uploads of the same records.
+    fn new(
         source: Place,
-        orphans: &[Orphan],
-        from: EndOffset,
+        entries: Vec<Entry>,
+        of_term: &[Lacking],
         situation: &Situation<'_>,
     ) -> Option<Self> {
-        let (first, Orphan { entry: last, last_batch }) = (orphans.last()?.entry, orphans.first()?);
-        let offsets = Some(first.first.max(from)..last.end).filter(|offsets| !offsets.is_empty())?;
+        let (first, last) = (*entries.first()?, *entries.last()?);
+        let covered = || of_term.iter().filter(|it| first.first < it.entry.end && it.entry.end <= last.end);
+        let originals: Vec<_> = covered().map(|it| it.entry.name).collect();
+        let offsets = covered().map(|it| it.from).min()?..last.end;
+        let last_batch = covered().find(|it| it.entry == last)?.last_batch;
         // A leader that repeats an interrupted rescue writes the same folder.
         let id = (u128::from(first.name.random) << 64 | u128::from(last.name.random)).swap_bytes();
         let tier = TierId(Uuid((id ^ u128::from_be_bytes(source.tier.0.0)).to_be_bytes()));
         let (target, mut requests) = (Place { tier, partition: PartitionIndex(0) }, Vec::new());
-        for Orphan { entry, .. } in orphans {
+        for entry in &entries {
             requests.extend([(source, Task::Copy(*entry, target)), (target, Task::ReadBack(vec![*entry]))]);
         }
-        let newest = orphans.iter().map(|orphan| orphan.entry.name).max()?;
+        let newest = entries.iter().map(|entry| entry.name).max()?;
         // It has to sort after the manifest of a failed attempt, which may be corrupt.
         let name =
             ObjectName { sequence: newest.sequence + 1, random: situation.latest.0.unsigned_abs(), ..newest };
@@ -54,7 +76,7 @@ impl Rescue {
             written_at: situation.latest,
             description: Description { topic, partitions: 1, settings: Vec::new() },
             start: offsets.start,
-            entries: orphans.iter().rev().map(|orphan| orphan.entry).collect(),
+            entries,
             tail: Tail { epochs: vec![epoch], ..Tail::at(offsets.end) },
             ..Manifest::default()
         };
@@ -63,9 +85,9 @@ impl Rescue {
             .map(|task| (target, task));
         requests.push((target, Task::WriteManifest(name, Arc::new(manifest))));
         requests.extend(checks.clone());
-        requests.extend(orphans.iter().map(|orphan| (source, Task::FlagRescued(orphan.entry.name))));
+        requests.extend(originals.iter().map(|name| (source, Task::FlagRescued(*name))));
         requests.extend(checks);
-        Some(Self { requests, next: 0, result: Rescued { tier, offsets } })
+        Some(Self { requests, next: 0, originals, result: Rescued { tier, offsets } })
     }
 
     /// `None` when it is complete.

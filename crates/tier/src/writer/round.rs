@@ -146,7 +146,8 @@ impl Writer {
             return;
         }
         if self.term.is_none() {
-            return self.claim_term(out);
+            return out
+                .push(Action::Propose(TierAction::Claim { token: self.token, above: self.highest_term }));
         }
         let base = if point.start > self.manifest.tail.end {
             Tail::at(point.start)

@@ -2,18 +2,15 @@
 //! being rebuilt.
 
 use super::Writer;
-use super::orphans::Orphans;
 use super::rebuild::Rebuilder;
 use crate::action::{Action, Inspection, Outbox};
 use crate::failure::{Failure, FailureKind};
-use crate::lineage::LINKED_SEQUENCE;
 use crate::manifest::Manifest;
-use crate::names::{parse_data_path, parse_manifest_path, parse_object_path};
+use crate::names::{parse_manifest_path, parse_object_path};
 use crate::request::{Answer, Task};
 use crate::situation::Situation;
-use crate::unchecked::Unchecked;
-use base::{EndOffset, Instant, Span, hit, planted};
-use cluster::tier::{ManifestName, ObjectName, TierAction, TierPoint};
+use base::{Span, hit, planted};
+use cluster::tier::{ManifestName, TierAction, TierPoint};
 use std::sync::Arc;
 
 /// How often a stopped partition lists its objects.
@@ -93,57 +90,6 @@ impl Writer {
         false
     }
 
-    /// Runs before the writer's first commit.
-    pub(super) fn find_orphans(&mut self, point: &TierPoint, situation: &Situation<'_>) {
-        if std::mem::replace(&mut self.has_found_orphans, true) {
-            return;
-        }
-        let mark = self.checked_to(situation);
-        self.collector.unchecked = Unchecked {
-            mark,
-            last_term: self.highest_term.max(point.term),
-            from: self.manifest.tail.end.max(point.end),
-            is_due: self.newest_data > mark,
-            ..Unchecked::default()
-        };
-    }
-
-    /// True once the uncommitted objects of earlier leaders may become garbage. `start` is the next log start offset.
-    pub(super) fn check_orphans(
-        &mut self,
-        (point, start): (&TierPoint, EndOffset),
-        situation: &Situation<'_>,
-        out: &mut Outbox<'_>,
-    ) -> bool {
-        if std::mem::take(&mut self.collector.unchecked.is_due) {
-            self.orphans = Some(Box::new(Orphans::new(self.place, self.collector.unchecked.clone())));
-        }
-        // The objects of a later term may be those of a successor. The claim then fails.
-        if self.orphans.is_some() && self.highest_term > point.term {
-            self.claim_term(out);
-            return false;
-        }
-        // An abandoned rebuild may still wait for an inspection.
-        if self.rebuilder.is_none() {
-            let done = self.orphans.take_if(|it| it.step((start, &self.manifest.tail), situation, out));
-            self.collector.unchecked.checked.extend(done.iter().flat_map(|done| done.footers.found.keys()));
-        }
-        self.orphans.is_none()
-    }
-
-    pub(super) fn claim_term(&self, out: &mut Outbox<'_>) {
-        out.push(Action::Propose(TierAction::Claim { token: self.token, above: self.highest_term }));
-    }
-
-    /// The name above which objects may not have been checked. After a recovery, the first manifest of a term is committed
-    /// before the check. One that applies a failback leaves out objects on purpose.
-    fn checked_to(&self, situation: &Situation<'_>) -> Option<ObjectName> {
-        let own = self.manifest.name?.name;
-        let may_be_adopted =
-            own.sequence == LINKED_SEQUENCE + 1 && !self.is_rebuilt && situation.cut.is_none();
-        if may_be_adopted { self.manifest.units().map(|unit| unit.name).max() } else { Some(own) }
-    }
-
     fn continue_with(&mut self, manifest: Arc<Manifest>) -> Takeover {
         self.manifest = manifest;
         self.line.succeed();
@@ -182,8 +128,6 @@ impl Writer {
                 let (newest, path) =
                     listed.keys().filter_map(|path| Some((name(path)?, &**path))).max().unwrap_or_default();
                 self.highest_term = newest.term;
-                self.newest_data =
-                    self.newest_data.max(listed.keys().filter_map(|path| parse_data_path(path)).max());
                 Takeover::Listed(
                     listed.keys().filter_map(|path| parse_manifest_path(path)).collect(),
                     path.to_owned(),
@@ -197,11 +141,9 @@ impl Writer {
         };
     }
 
-    pub(crate) fn inspected(&mut self, inspection: Inspection, now: Instant) {
+    pub(crate) fn inspected(&mut self, inspection: Inspection) {
         if let Some(rebuilder) = &mut self.rebuilder {
             rebuilder.inspected(inspection);
-        } else if let Some(orphans) = &mut self.orphans {
-            orphans.inspected(inspection, now);
         }
     }
 

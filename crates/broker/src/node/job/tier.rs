@@ -41,7 +41,7 @@ pub enum TierWork {
     /// Compact a downloaded one.
     Compact(CompactionStep),
     /// Read the producer state, and the batch with an offset.
-    Inspect(std::ops::Range<EndOffset>),
+    Inspect(EndOffset),
     /// Delete local records.
     Drop(Place, EndOffset, Arc<Manifest>),
     /// Start the log over.
@@ -99,7 +99,7 @@ impl TierJob {
                 TierOutcome::Built(replica.build_upload(plan, (sizes, &buffers), now))
             }
             TierWork::Compact(step) => TierOutcome::Compacted(replica.compact_remotely(step)),
-            TierWork::Inspect(offsets) => TierOutcome::Inspected(replica.inspect_for_tier(&offsets)),
+            TierWork::Inspect(offset) => TierOutcome::Inspected(replica.inspect_for_tier(offset)),
             TierWork::Drop(place, to, manifest) => {
                 TierOutcome::Dropped(replica.drop_local(place, (to, &manifest), now))
             }

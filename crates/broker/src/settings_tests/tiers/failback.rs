@@ -62,7 +62,7 @@ fn the_records_before_a_cut_stay_and_the_objects_after_it_go() {
         site.run(3_000);
         site.has_new_from(cut);
         assert!(site.usage(1).tier_end > cut && !site.data_objects().contains(before.last().unwrap()));
-        assert_eq!(site.findings(1), "[]");
+        assert_eq!((&*site.findings(1), site.has_logged("are rescued")), ("[]", false));
     }
 }
 

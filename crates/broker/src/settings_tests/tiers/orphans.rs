@@ -38,10 +38,19 @@ impl Site {
 
     /// Uploads these records in one round, which never gets its manifest. One more record closes their segment.
     fn upload_without_commit(&mut self, count: usize) {
-        self.set(ResourceKind::Topic, "t", "remote.log.copy.disable=true");
+        self.upload_after_pause(count, ["remote.log.copy.disable=true", "remote.log.copy.disable=false"]);
+    }
+
+    fn upload_after_pause(&mut self, count: usize, [pause, resume]: [&str; 2]) {
+        self.set(ResourceKind::Topic, "t", pause);
         self.stream(count).stream(1).store.fails = Some(is_manifest_put);
-        self.set(ResourceKind::Topic, "t", "remote.log.copy.disable=false");
+        self.set(ResourceKind::Topic, "t", resume);
         self.run(2_000);
+    }
+
+    fn keeps(&self, files: &Files) -> bool {
+        let own = self.files(true);
+        files.keys().all(|name| own.contains_key(name))
     }
 
     /// Returns them by path.
@@ -120,7 +129,7 @@ fn an_unclean_election_rescues_the_orphans_and_uploads_go_on() {
 }
 
 #[test]
-fn uploads_wait_until_a_corrupt_orphan_is_intact_or_removed() {
+fn a_corrupt_orphan_is_kept_and_reported_while_uploads_go_on() {
     let faults: [fn(&mut Vec<u8>); 3] = [|it| it[70] ^= 1, |it| *it.last_mut().unwrap() ^= 1, Vec::clear];
     for (corrupt, recovers) in faults.into_iter().flat_map(|it| [(it, false), (it, true)]) {
         let (mut site, mut orphans) = with_lone_leader("");
@@ -129,7 +138,8 @@ fn uploads_wait_until_a_corrupt_orphan_is_intact_or_removed() {
         corrupt(&mut content);
         let intact = site.store.objects.0.insert(path.clone(), content.into()).unwrap();
         site.fail_over(None);
-        site.run(100_000);
+        site.stream(25).run(100_000);
+        assert!(site.usage(3).tier_end == 35 && site.data_objects().contains(&path));
         site.reports(3, &format!("{} is corrupt", path.split_once('/').unwrap().1));
         if recovers {
             site.store.objects.0.insert(path, intact);
@@ -137,23 +147,26 @@ fn uploads_wait_until_a_corrupt_orphan_is_intact_or_removed() {
             site.store.objects.0.remove(&path);
             orphans.pop_last();
         }
-        site.has_recovered(0..10);
+        site.has_recovered(0..35);
         assert!(site.files(false) == orphans);
     }
 }
 
 #[test]
-fn nothing_is_committed_before_an_interrupted_rescue_is_complete() {
+fn no_orphan_is_deleted_before_an_interrupted_rescue_is_complete() {
     let failures: [fn(&Operation) -> bool; 3] = [
         |operation| matches!(operation, Operation::Copy(..)),
-        is_manifest_put,
+        |operation| {
+            is_manifest_put(operation) && matches!(operation, Operation::Put(path, _) if path.ends_with("-1"))
+        },
         |operation| matches!(operation, Operation::Put(path, _) if path.ends_with(".rescued")),
     ];
     for (fails, is_deleted) in failures.into_iter().flat_map(|it| [(it, false), (it, true)]) {
         let (mut site, orphans) = with_lone_leader("");
         site.fail_over(Some(fails));
-        assert_eq!(site.stream(25).usage(3).tier_end, 10);
-        site.reports(3, "uploads wait for a check of uncommitted objects");
+        site.stream(25).run(70_000);
+        assert!(site.usage(3).tier_end == 35 && site.keeps(&orphans));
+        site.reports(3, "the rescue of uploaded records");
         site.store.fails = None;
         if is_deleted {
             let own = site.folder();
@@ -170,7 +183,7 @@ fn nothing_is_committed_before_an_interrupted_rescue_is_complete() {
 
 #[test]
 fn late_orphans_are_rescued_unless_the_tier_has_their_records() {
-    for (is_clean, is_local) in [(false, false), (false, true), (true, false), (true, true)] {
+    for [is_clean, is_local, restarts] in (0..8).map(|bits| [1, 2, 4].map(|bit| bits & bit != 0)) {
         let mut site = tiered(3, &[2, 3], &format!("{TIERED} {UNCLEAN}"));
         site.set(ResourceKind::Broker, "", "ottla.remote.upload.interval.ms=500");
         site.stream(10);
@@ -180,11 +193,66 @@ fn late_orphans_are_rescued_unless_the_tier_has_their_records() {
         site.fail_over(None);
         site.stream(30);
         (!is_local).then(|| site.expire_locally());
+        restarts.then(|| site.restart(3));
         site.store.objects.0.extend(late);
         site.run(130_000);
         assert!(site.files(true).keys().all(|name| !orphans.contains_key(name)));
         assert!(site.files(false) == if is_clean { Files::new() } else { orphans });
     }
+}
+
+#[test]
+fn a_deletion_before_the_check_removes_only_the_orphans_of_its_own_history() {
+    for is_clean in [false, true] {
+        let mut site = tiered(3, &[2, 3], &format!("{TIERED} {UNCLEAN}"));
+        site.set(ResourceKind::Broker, "", "ottla.remote.upload.interval.ms=500");
+        site.stream(10);
+        (!is_clean).then(|| site.take_down(3));
+        let orphans = site.uploaded_by(|site| site.upload_without_commit(20));
+        site.fail_over(Some(|_| true));
+        site.stream(30).trim(35);
+        site.store.fails = None;
+        site.run(20_000);
+        assert!(site.files(true).keys().all(|name| !orphans.contains_key(name)));
+        assert!(site.files(false) == if is_clean { Files::new() } else { orphans });
+    }
+}
+
+#[test]
+fn an_orphan_stays_until_its_records_are_committed() {
+    let (pause, resume) = ("remote.copy.lag.ms=600000", "remote.copy.lag.ms=0");
+    for policy in ["delete", "compact"] {
+        let mut site = tiered(1, &[1], &format!("{TIERED} cleanup.policy={policy}"));
+        let orphans = site.stream(10).uploaded_by(|site| site.upload_after_pause(20, [pause, resume]));
+        site.set(ResourceKind::Topic, "t", pause);
+        site.kill(1, 100);
+        site.store.fails = None;
+        site.bring_up(1);
+        site.run(70_000);
+        assert!(site.keeps(&orphans) && site.findings(1) == "[]");
+        site.take_down(1);
+        site.lose_and_repair(1, 15..22);
+        site.bring_up(1);
+        site.set(ResourceKind::Topic, "t", resume);
+        site.stream(10).run(20_000);
+        let rescued = site.files(false);
+        assert!(!rescued.is_empty() && rescued.iter().all(|(name, content)| orphans[name] == content));
+        assert!(site.files(true).keys().all(|name| !orphans.contains_key(name)));
+    }
+}
+
+#[test]
+fn what_compaction_has_replaced_before_a_restart_is_not_rescued() {
+    let mut site = super::compaction::compacted();
+    site.store.fails = Some(|operation| matches!(operation, Operation::Delete(_)));
+    (0..200).for_each(|key| site.put(key % 20, key % 7 != 0));
+    let before = site.data_objects().len();
+    site.kill(1, 100);
+    site.store.fails = None;
+    site.bring_up(1);
+    site.run(20_000);
+    assert!(site.files(false).is_empty() && site.data_objects().len() < before / 4);
+    assert_eq!(site.findings(1), "[]");
 }
 
 #[test]

@@ -115,7 +115,7 @@ impl Storage {
                 tiers.requests.uploads += 1;
                 TierWork::Build(plan, tiers.sizes, tiers.requests.buffers.clone())
             }
-            (Action::Inspect(offsets), _) => TierWork::Inspect(offsets),
+            (Action::Inspect(offset), _) => TierWork::Inspect(offset),
             (Action::Compact(step), _) => TierWork::Compact(step),
             (Action::Drop(to, manifest), Some(place)) => TierWork::Drop(place, to, manifest),
         };
@@ -160,7 +160,7 @@ impl Storage {
             }
             TierOutcome::Inspected(found) => {
                 if let Some(part) = self.tiers.wake(addressee) {
-                    part.machine.inspected(found, now.mono);
+                    part.machine.inspected(found);
                 }
                 return;
             }

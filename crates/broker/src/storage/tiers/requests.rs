@@ -94,7 +94,7 @@ impl Requests {
 
     /// The same for the machine of a partition.
     pub(super) fn queue_for(&mut self, (addressee, asker): (Addressee, Asker), place: Place, task: Task) {
-        if matches!(task, Task::ReadBack(_) | Task::Replay(_) | Task::Copy(..)) {
+        if matches!(task, Task::ReadBack(_) | Task::Replay(_) | Task::Digest(..) | Task::Copy(..)) {
             self.read_backs.queue(ReadBack { addressee, asker, place, task });
         } else {
             self.queue(Purpose::Machine(addressee, asker), place, task);

@@ -43,10 +43,11 @@ fn an_unfinished_upload_survives_a_corrupt_batch_in_its_range() {
     std::fs::remove_dir_all(only_partition(&site).join("manifests")).unwrap();
     site.copy("data/tier/.", "corrupt/tier");
     site.edit("corrupt/t-0/00000000000000000000.log", |bytes| bytes[70] ^= 1);
-    site.copy("corrupt", "repaired");
-    site.says("storage repair repaired", 0, "t-0");
-    for directory in ["corrupt", "repaired"] {
-        let node = site.start_with(directory, &[FAST]);
-        assert_eq!(node.records(&import_rescued(&node, "0 to 2")), records);
-    }
+    let node = site.start_with("corrupt", &[FAST]);
+    node.ok("topic alter t -c remote.log.copy.disable=false");
+    eventually(|| node.run("doctor", "").1, |said| said.contains("t-0 is damaged"));
+    node.stop();
+    site.says("storage repair corrupt", 0, "t-0");
+    let node = site.start_with("corrupt", &[FAST]);
+    assert_eq!(node.records(&import_rescued(&node, "0 to 2")), records);
 }

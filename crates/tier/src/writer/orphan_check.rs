@@ -1,0 +1,187 @@
+//! Decides whether an orphan may be deleted: only if the committed objects have its records, or those were removed on purpose
+//! (T29). The verdict follows from the store, so the next leader reaches it too.
+
+use super::cut;
+use super::footers::{footer_range, wider};
+use super::rescue::Lacking;
+use crate::digest::Digest;
+use crate::failure::{Failure, FailureKind};
+use crate::manifest::{Entry, Manifest, after};
+use crate::request::{Answer, Task};
+use crate::situation::{Facts, Situation};
+use crate::sweep::Orphan;
+use base::{EndOffset, LeaderEpoch, hit, planted};
+use cluster::tier::TierPoint;
+use seglog::EpochCache;
+use std::ops::ControlFlow::{self, Break, Continue};
+use std::ops::Range;
+use std::sync::Arc;
+use wire::record::BatchHeader;
+
+/// The partition when this leader began to serve. Later deletions at the offsets that it lacked are about other records.
+#[derive(Debug)]
+pub(super) struct Inherited {
+    log_start: EndOffset,
+    tier_end: EndOffset,
+    log_end: EndOffset,
+    epochs: EpochCache,
+}
+
+impl Inherited {
+    pub(super) fn new(point: &TierPoint, facts: &Facts) -> Self {
+        let mut epochs = facts.epochs.clone();
+        epochs.truncate_start(point.end);
+        Self { log_start: point.start, tier_end: point.end, log_end: facts.log_end, epochs }
+    }
+
+    /// Whether it had no record of this epoch before `end`, which is after the tier end.
+    fn lacks(&self, end: EndOffset, epoch: LeaderEpoch) -> bool {
+        end > self.log_end || self.epochs.epoch_of(EndOffset(end.0 - 1)).is_some_and(|own| own != epoch)
+    }
+}
+
+#[derive(Debug)]
+pub(super) enum Verdict {
+    Redundant,
+    /// It is checked again when the tier ends here.
+    Pending(EndOffset),
+    Lacking(Lacking),
+}
+
+/// An orphan's records from the log start on, and the committed ones at their offsets.
+#[derive(Debug)]
+struct Comparison {
+    offsets: Range<EndOffset>,
+    last_batch: BatchHeader,
+    orphaned: Digest,
+    committed: Digest,
+    /// The end of the range of `committed`.
+    read_to: EndOffset,
+    /// The page that was read last.
+    page: Arc<Vec<Entry>>,
+    /// The committed object that is being read.
+    reading: Option<Entry>,
+}
+
+#[derive(Debug)]
+pub(super) struct Check {
+    pub(super) orphan: Orphan,
+    /// This writer has made it from the same log as its other uploads.
+    is_own: bool,
+    footer: Range<u64>,
+    entry: Option<Entry>,
+    comparison: Option<Comparison>,
+}
+
+impl Check {
+    pub(super) const fn new(orphan: Orphan, is_own: bool) -> Self {
+        Self { orphan, is_own, footer: footer_range(orphan.size), entry: None, comparison: None }
+    }
+
+    /// Whether it may be deleted even if it is corrupt.
+    pub(super) const fn has_known_copy(&self) -> bool {
+        self.is_own || self.orphan.has_twin
+    }
+
+    /// Whether the last task has read the orphan itself.
+    pub(super) const fn reads_orphan(&self) -> bool {
+        self.comparison.is_none()
+    }
+
+    /// The committed data object of the last task.
+    pub(super) fn committed_entry(&self) -> Option<Entry> {
+        self.comparison.as_ref()?.reading
+    }
+
+    pub(super) fn next(
+        &mut self,
+        (manifest, start): (&Manifest, EndOffset),
+        inherited: &Inherited,
+        situation: &Situation<'_>,
+    ) -> ControlFlow<Verdict, Task> {
+        let Some(entry) = self.entry else {
+            return Continue(Task::FindFooter(self.orphan.name, self.footer.clone()));
+        };
+        let (is_deleted, is_new) = (entry.end <= start, entry.end > inherited.tier_end);
+        let is_pending = !is_deleted && entry.end > manifest.tail.end;
+        if self.is_own || (is_deleted && !is_new) || planted!(T29) {
+            return Break(if is_pending { Verdict::Pending(entry.end) } else { Verdict::Redundant });
+        }
+        let offsets = entry.first.max(start).min(entry.end)..entry.end;
+        self.comparison.take_if(|it| it.offsets != offsets);
+        let Some(comparison) = &mut self.comparison else { return Continue(Task::Digest(entry, offsets)) };
+        let (last_batch, epoch) = (comparison.last_batch, comparison.last_epoch());
+        let lacking = |start| Verdict::Lacking(Lacking { entry, last_batch, from: entry.first.max(start) });
+        Break(if cut::discards(situation.cut, entry.end, Some(epoch)) {
+            Verdict::Redundant
+        } else if is_new && inherited.lacks(entry.end, epoch) {
+            lacking(inherited.log_start)
+        } else if is_pending {
+            Verdict::Pending(entry.end)
+        } else if let Some(task) = comparison.next_read(manifest) {
+            return Continue(task);
+        } else if comparison.orphaned == comparison.committed
+            || comparison.is_compaction(manifest, situation.facts)
+        {
+            hit!(tier_orphan_in_tier);
+            Verdict::Redundant
+        } else {
+            lacking(start)
+        })
+    }
+
+    /// Fails if the check cannot go on.
+    pub(super) fn answered(&mut self, result: Result<Answer, Failure>) -> Result<(), Failure> {
+        match (result, &mut self.comparison) {
+            (Err(failure), _) => {
+                let may_be_longer = failure.kind == FailureKind::Damaged && self.entry.is_none();
+                self.footer = wider(&self.footer).filter(|_| may_be_longer).ok_or(failure)?;
+            }
+            (Ok(Answer::Entry(entry)), _) => self.entry = Some(entry),
+            (Ok(Answer::Digest(offsets, orphaned, last_batch)), None) => {
+                self.comparison = Some(Comparison {
+                    read_to: offsets.start,
+                    offsets,
+                    last_batch: *last_batch,
+                    orphaned,
+                    committed: Digest::default(),
+                    page: Arc::default(),
+                    reading: None,
+                });
+            }
+            (Ok(Answer::Digest(offsets, digest, _)), Some(comparison)) => {
+                comparison.committed.add(digest);
+                comparison.read_to = offsets.end;
+            }
+            (Ok(Answer::Page(entries)), Some(comparison)) => comparison.page = entries,
+            (Ok(_), _) => {}
+        }
+        Ok(())
+    }
+}
+
+impl Comparison {
+    const fn last_epoch(&self) -> LeaderEpoch {
+        LeaderEpoch(self.last_batch.partition_leader_epoch)
+    }
+
+    /// `None` once the committed digest is complete.
+    fn next_read(&mut self, manifest: &Manifest) -> Option<Task> {
+        let from = Some(self.read_to).filter(|from| *from < self.offsets.end)?;
+        let page = after(&manifest.pages, from).first();
+        self.reading =
+            after(if page.is_some() { &self.page } else { &manifest.entries }, from).first().copied();
+        let digest = self.reading.map(|entry| Task::Digest(entry, from..entry.end.min(self.offsets.end)));
+        digest.or_else(|| page.copied().map(Task::ReadPage))
+    }
+
+    /// Whether the two differ because compaction has removed records of the same history from either.
+    fn is_compaction(&self, manifest: &Manifest, facts: &Facts) -> bool {
+        let Range { start, end } = self.offsets;
+        let is_repaired = facts.repairs.start < end && start < facts.repairs.end;
+        (facts.config.cleanup.compact || start < manifest.cleaned_to)
+            && manifest.tail.epoch_cache().epoch_of(EndOffset(end.0 - 1)) == Some(self.last_epoch())
+            && (self.orphaned.is_sparse(&self.offsets)
+                || (self.committed.is_sparse(&self.offsets) && !is_repaired))
+    }
+}
