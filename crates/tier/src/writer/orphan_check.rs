@@ -1,5 +1,5 @@
 //! Decides whether an orphan may be deleted: only if the committed objects have its records, or those were removed on purpose
-//! (T29). The verdict follows from the store, so the next leader reaches it too.
+//! (T29). Above the log start, the next leader reaches the same verdict.
 
 use super::cut;
 use super::footers::{footer_range, wider};

@@ -4,6 +4,7 @@ use super::manifests::is_manifest_put;
 use super::{FILE, REMOTE, Site, TIERED, tiered};
 use base::plant::{Bug, assert_caught};
 use cluster::config::ResourceKind;
+use cluster::tier::CheckAge;
 use std::collections::BTreeMap;
 use tier::Operation;
 use wire::ErrorCode;
@@ -98,6 +99,17 @@ fn a_clean_failover_deletes_the_orphans() {
 }
 
 #[test]
+fn a_corrupt_orphan_is_deleted_once_an_identical_object_is_committed() {
+    let mut site = tiered(3, &[2, 3], &format!("{TIERED} {UNCLEAN}"));
+    let orphans = site.stream(10).uploaded_by(|site| site.upload_without_commit(20));
+    let first = site.data_objects().into_iter().nth_back(orphans.len() - 1).unwrap();
+    site.store.corrupt(&first);
+    site.fail_over(None);
+    site.has_recovered(0..31);
+    assert!(site.files(false).is_empty() && !site.data_objects().contains(&first));
+}
+
+#[test]
 fn replicas_that_have_compacted_differently_rescue_nothing() {
     let [eager, idle] = [100, 100_000_000].map(|pause| format!("{FILE} log.cleaner.backoff.ms={pause}"));
     for nodes in [[FILE, &eager, &idle], [FILE, &idle, &eager]] {
@@ -167,6 +179,7 @@ fn no_orphan_is_deleted_before_an_interrupted_rescue_is_complete() {
         site.stream(25).run(70_000);
         assert!(site.usage(3).tier_end == 35 && site.keeps(&orphans));
         site.reports(3, "the rescue of uploaded records");
+        assert_eq!(site.node(3).unwrap().shared.health.tier_coverage().unwrap().sweep, CheckAge::Unknown);
         site.store.fails = None;
         if is_deleted {
             let own = site.folder();
@@ -256,7 +269,7 @@ fn what_compaction_has_replaced_before_a_restart_is_not_rescued() {
 }
 
 #[test]
-fn a_first_commit_without_objects_does_not_count_as_a_check() {
+fn a_late_orphan_beyond_the_log_end_is_rescued_after_a_restart() {
     let (mut site, orphans) = with_lone_leader("");
     let unchecked = site.remove(&orphans);
     site.fail_over(None);

@@ -65,12 +65,14 @@ impl Storage {
 
     pub(super) fn of_orphans(&self, part: &Part) -> Option<Finding> {
         let causes: Vec<_> = part.machine.unreadable_orphans().iter().map(ToString::to_string).collect();
-        (!causes.is_empty()).then(|| {
-        Finding::warning(
-            format!("{} keeps orphaned objects that it cannot check: in {}, {}", part.name(), self.folder(), causes.join(", ")),
+        if causes.is_empty() {
+            return None;
+        }
+        let (name, folder, causes) = (part.name(), self.folder(), causes.join(", "));
+        Some(Finding::warning(
+            format!("{name} keeps orphaned objects that it cannot check: in {folder}, {causes}"),
             "Check the store and the network to it. If they stay unreadable, move them out of the store. Consumers do not need them, but after an unclean election, a repair or a restore of the disks they may be the last copy of their records",
-        )
-    })
+        ))
     }
 
     /// A store that has corrupted an object stays reported, also if it refuses the flag.
