@@ -100,6 +100,7 @@ bugs! {
     B38 Node "Stage an append whose response does not wait for a flush.",
     B39 Node "Flush the file system without writing the staged appends.",
     B40 Node "Repair a log without restoring the transaction markers among its losses.",
+    B41 Node "Serve a batch that another reader has found corrupt.",
     C1 Node "Let a transaction begin in a partition without its coordinator.",
     C2 Node "Let a late request end a later transaction.",
     C3 Node "Accept a late marker of an earlier transaction.",
@@ -245,11 +246,12 @@ bugs! {
     T26 Node "Keep a follower out of the ISR until it has deleted records beyond the high watermark.",
     T27 Node "Delete the files of a former replica without reading their objects back.",
     T28 Node "Accept an object that the store returns under another one's name.",
-    T29 Node "Delete an orphan whose records the log lacks.",
+    T29 Node "Delete an orphan whose records the committed objects lack.",
     T30 Node "Rebuild a manifest with a rescued orphan.",
     T31 Node "Rebuild a manifest with objects that compaction has replaced.",
     T32 Node "Scrub an object by its size alone.",
     T33 Node "Rebuild a manifest with an object whose successor follows another leader epoch.",
+    T34 Node "Trust the leader epochs of objects that restored metadata do not know.",
 }
 
 #[cfg(feature = "sim")]

@@ -1,7 +1,7 @@
 //! The scrubber's steps through one partition. The lock is held only between reads.
 
 use crate::Replica;
-use base::EndOffset;
+use base::{EndOffset, planted};
 use seglog::SegmentScrub;
 use seglog::disk::{DiskError, DiskErrorKind};
 
@@ -91,9 +91,9 @@ impl Replica {
         step
     }
 
-    /// Keeps readers from the damage that a read from this offset on has met. Checks one segment, and waits for the disk.
+    /// Keeps readers from the damage that a read from this offset on has met (B41). Checks one segment, and waits for the disk.
     pub fn quarantine_at(&self, offset: EndOffset) {
-        if self.inner().log.is_flawed_at(offset) {
+        if self.inner().log.is_flawed_at(offset) || planted!(B41) {
             return;
         }
         let mut cursor = ScrubCursor::at(offset);
@@ -102,7 +102,7 @@ impl Replica {
 
     /// The same for a read of the whole log. Known damage explains its failure, so a retry does not repeat the check.
     pub(crate) fn quarantine_all(&self) {
-        if self.has_flaws() {
+        if self.has_flaws() || planted!(B41) {
             return;
         }
         let mut cursor = ScrubCursor::default();

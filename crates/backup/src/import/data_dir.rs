@@ -19,6 +19,13 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
+/// What the metadata know about a partition of a tier.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct TierState {
+    pub(super) start: EndOffset,
+    pub(super) term: u64,
+}
+
 /// A directory with partitions. It need not be a broker's.
 #[derive(Debug)]
 pub(super) struct DataDir {
@@ -150,11 +157,16 @@ impl DataDir {
         })
     }
 
-    /// The tiers of a replica's topic, with the log start offset that each has for it.
-    pub(super) fn tiers(&self, replica: &Replica) -> Vec<(TierId, Option<EndOffset>)> {
+    /// The tiers of a replica's topic, with the state that each has for it.
+    pub(super) fn tiers(&self, replica: &Replica) -> Vec<(TierId, Option<TierState>)> {
         let Some((image, topic)) = self.image.as_ref().zip(replica.topic_id) else { return Vec::new() };
-        let start = |id| image.tiers.point(id, replica.name.partition()).map(|point| point.start);
-        image.tiers.of(topic).map(|tier| (tier.id, start(tier.id))).collect()
+        let state = |id| {
+            image
+                .tiers
+                .point(id, replica.name.partition())
+                .map(|it| TierState { start: it.start, term: it.term })
+        };
+        image.tiers.of(topic).map(|tier| (tier.id, state(tier.id))).collect()
     }
 
     /// Where the last failback has cut a replica's partition.

@@ -100,7 +100,13 @@ impl Inventory {
         {
             names.retain(|name| !is_later(name));
         }
-        for name in names.into_iter().filter(|name| is_later(name) || (unverified.is_some() && has_losses)) {
+        let known = local.and_then(|it| *it.tiers.get(&objects.place.tier)?).map(|state| state.term);
+        let term = names.last().copied().max(mark).map(|name| name.term).max(known).unwrap_or_default();
+        names.retain(|name| is_later(name) || (unverified.is_some() && has_losses));
+        if let count @ 1.. = names.extract_if(.., |name| tier::is_abandoned(*name, term)).count() {
+            inventory.notes.push(format!("{count} unlisted objects are left out, because a restore of the brokers' disks has discarded them"));
+        }
+        for name in names {
             inventory.describe(objects, name).await?;
         }
         inventory.remove_discarded(&local.map(|it| it.epochs.clone()).unwrap_or_default());

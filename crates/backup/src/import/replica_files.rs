@@ -2,6 +2,7 @@
 //! offset identify a batch, so the epochs in the manifest rule out what an unclean election has discarded.
 
 use super::data_dir::Bounds;
+use super::data_dir::TierState;
 use super::log;
 use crate::directory::entries;
 use crate::error::{Outcome, at};
@@ -45,8 +46,8 @@ pub(super) struct ReplicaFiles {
     lacks_epochs: bool,
     /// The base offset of its first file.
     pub(super) first: Option<i64>,
-    /// The tiers that it is known to belong to, with their log start offsets.
-    pub(super) tiers: BTreeMap<TierId, Option<EndOffset>>,
+    /// The tiers that it is known to belong to.
+    pub(super) tiers: BTreeMap<TierId, Option<TierState>>,
     /// The offset from which its batches are not those of the tier's history.
     pub(super) diverges_at: Option<i64>,
     /// Its last file ends with more than a torn batch, so `end` may be too low.
@@ -90,7 +91,7 @@ impl ReplicaFiles {
         path: PathBuf,
         is_retained: bool,
         &Bounds { flushed, in_sync_epoch, .. }: &Bounds,
-        mut tiers: BTreeMap<TierId, Option<EndOffset>>,
+        mut tiers: BTreeMap<TierId, Option<TierState>>,
     ) -> Outcome<Self> {
         let relied = std::fs::read_to_string(path.join(seglog::TIER_FILE)).ok();
         if let Some(id) = relied.and_then(|text| text.trim_start_matches('\u{feff}').trim().parse().ok()) {

@@ -373,7 +373,12 @@ impl Tiers {
         let key = (history.description.topic.clone(), place.partition.0);
         // Metadata may know of a later deletion than the store.
         let of_cluster = self.starts.get(&key).copied();
-        let start = given.iter().filter_map(|it| *it.tiers.get(&place.tier)?).chain(of_cluster).max();
+        let start = given
+            .iter()
+            .filter_map(|it| *it.tiers.get(&place.tier)?)
+            .map(|it| it.start)
+            .chain(of_cluster)
+            .max();
         history.start = history.start.max(start.unwrap_or_default());
         if history.name.is_none() {
             let first = given.iter().filter_map(|it| it.first).min().unwrap_or(i64::MAX);

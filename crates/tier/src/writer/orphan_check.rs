@@ -6,6 +6,7 @@ use super::footers::{footer_range, wider};
 use super::rescue::Lacking;
 use crate::digest::Digest;
 use crate::failure::{Failure, FailureKind};
+use crate::lineage::is_abandoned;
 use crate::manifest::{Entry, Manifest, after};
 use crate::request::{Answer, Task};
 use crate::situation::{Facts, Situation};
@@ -112,6 +113,7 @@ impl Check {
         let Some(comparison) = &mut self.comparison else { return Continue(Task::Digest(entry, offsets)) };
         let (last_batch, epoch) = (comparison.last_batch, comparison.last_epoch());
         let lacking = |start| Verdict::Lacking(Lacking { entry, last_batch, from: entry.first.max(start) });
+        let shares_epochs = situation.point.is_none_or(|point| !is_abandoned(entry.name, point.term));
         Break(if cut::discards(situation.cut, entry.end, Some(epoch)) {
             Verdict::Redundant
         } else if is_new && inherited.lacks(entry.end, epoch) {
@@ -121,7 +123,7 @@ impl Check {
         } else if let Some(task) = comparison.next_read(manifest) {
             return Continue(task);
         } else if comparison.orphaned == comparison.committed
-            || comparison.is_compaction(manifest, situation.facts)
+            || (shares_epochs && comparison.is_compaction(manifest, situation.facts))
         {
             hit!(tier_orphan_in_tier);
             Verdict::Redundant

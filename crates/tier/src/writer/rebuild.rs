@@ -8,7 +8,7 @@ use crate::action::{Action, Asker, Inspection, Outbox};
 use crate::failure::Failure;
 use crate::fingerprint::COVERING_SEQUENCE;
 use crate::line::Line;
-use crate::lineage::may_follow;
+use crate::lineage::{is_abandoned, may_follow};
 use crate::manifest::{Entry, Manifest, Tail};
 use crate::request::{Answer, Task};
 use crate::situation::{Facts, Situation};
@@ -73,7 +73,8 @@ pub(super) struct Rebuilder {
 impl Plan {
     fn new(found: &BTreeMap<ObjectName, Entry>, point: &TierPoint) -> Self {
         let mark = point.manifest.map(|manifest| manifest.name);
-        let (earlier, later): (Vec<Entry>, Vec<Entry>) = found.values().partition(|it| Some(it.name) < mark);
+        let current = found.values().filter(|it| !is_abandoned(it.name, point.term));
+        let (earlier, later): (Vec<Entry>, Vec<Entry>) = current.partition(|it| Some(it.name) < mark);
         let (mut chain, mut holes) = (Vec::new(), Vec::new());
         let mut pieces = cover(earlier.iter().copied(), point.start..point.end);
         if pieces.iter().filter_map(|(_, entry)| Some(entry.as_ref()?.bytes)).sum::<u64>() == point.bytes {

@@ -146,8 +146,7 @@ impl Writer {
             return;
         }
         if self.term.is_none() {
-            return out
-                .push(Action::Propose(TierAction::Claim { token: self.token, above: self.highest_term }));
+            return out.push(Action::Propose(self.claim(point)));
         }
         let base = if point.start > self.manifest.tail.end {
             Tail::at(point.start)

@@ -5,6 +5,7 @@ use super::Writer;
 use super::rebuild::Rebuilder;
 use crate::action::{Action, Inspection, Outbox};
 use crate::failure::{Failure, FailureKind};
+use crate::lineage::next_timeline;
 use crate::manifest::Manifest;
 use crate::names::{parse_manifest_path, parse_object_path};
 use crate::request::{Answer, Task};
@@ -88,6 +89,13 @@ impl Writer {
         }
         self.request(task, out);
         false
+    }
+
+    /// Requests a term above all in the store.
+    pub(super) fn claim(&self, point: &TierPoint) -> TierAction {
+        let is_restored = self.highest_term > point.term && self.manifest.name.is_none();
+        let above = if is_restored { next_timeline(self.highest_term) } else { self.highest_term };
+        TierAction::Claim { token: self.token, above }
     }
 
     fn continue_with(&mut self, manifest: Arc<Manifest>) -> Takeover {

@@ -13,6 +13,10 @@ const UNCLEAN: &str = "min.insync.replicas=1 unclean.leader.election.enable=true
 
 type Files = BTreeMap<String, bytes::Bytes>;
 
+fn is_among(path: &str, files: &Files) -> bool {
+    files.keys().any(|name| path.ends_with(name))
+}
+
 impl Site {
     fn folder(&self) -> String {
         tier::tier_folder(self.image().tiers.iter().next().unwrap().id)
@@ -56,7 +60,7 @@ impl Site {
 
     /// Returns them by path.
     fn remove(&mut self, files: &Files) -> Files {
-        self.store.objects.0.extract_if(.., |path, _| files.keys().any(|name| path.ends_with(name))).collect()
+        self.store.objects.0.extract_if(.., |path, _| is_among(path, files)).collect()
     }
 
     /// The store loses them and the manifest, and keeps later objects.
@@ -215,6 +219,33 @@ fn late_orphans_are_rescued_unless_the_tier_has_their_records() {
 }
 
 #[test]
+fn an_orphan_stays_while_its_check_fails_or_its_replacement_is_corrupt() {
+    for is_corrupt in [false, true] {
+        let mut site = tiered(3, &[2, 3], &format!("{TIERED} {UNCLEAN}"));
+        let orphans = site.stream(10).uploaded_by(|site| site.upload_without_commit(20));
+        let (orphan, content) = site.remove(&orphans).pop_first().unwrap();
+        site.fail_over(None);
+        site.expire_locally();
+        let twin =
+            site.data_objects().into_iter().find(|path| site.store.objects.0[path] == content).unwrap();
+        if is_corrupt {
+            site.store.corrupt(&twin);
+        } else {
+            site.store.archived = Some(twin.clone());
+        }
+        site.store.objects.0.insert(orphan.clone(), content.clone());
+        site.run(130_000);
+        assert!(site.data_objects().contains(&orphan));
+        site.reports(3, if is_corrupt { "is corrupt" } else { "it is away" });
+        site.store.objects.0.insert(twin, content);
+        site.store.archived = None;
+        site.run(130_000);
+        site.has_recovered(0..31);
+        assert!(site.files(false).is_empty() && !site.data_objects().contains(&orphan));
+    }
+}
+
+#[test]
 fn a_deletion_before_the_check_removes_only_the_orphans_of_its_own_history() {
     for is_clean in [false, true] {
         let mut site = tiered(3, &[2, 3], &format!("{TIERED} {UNCLEAN}"));
@@ -318,6 +349,28 @@ fn an_orphan_that_arrives_after_the_takeover_does_not_replace_a_lost_object() {
 }
 
 #[test]
+fn an_orphan_of_restored_disks_does_not_replace_a_lost_object() {
+    for knows_term in [true, false] {
+        let mut site = tiered(1, &[1], TIERED);
+        site.set(ResourceKind::Broker, "", "ottla.remote.upload.interval.ms=500");
+        site.stream(if knows_term { 10 } else { 0 });
+        let snapshot = site.disk(1).crash_clone(&mut base::Rng::new(0), 100);
+        // The restored disk will use this leader epoch again.
+        (!knows_term).then(|| site.restart(1));
+        site.run(2_000);
+        let orphans = site.uploaded_by(|site| site.upload_without_commit(20));
+        site.kill(1, 100);
+        let unflagged =
+            site.store.objects.0.clone().extract_if(.., |path, _| is_among(path, &orphans)).collect();
+        site.replace_disk(1, snapshot);
+        site.store.fails = None;
+        site.bring_up(1);
+        site.run(10_000);
+        site.loses_next_uploads(20, unflagged);
+    }
+}
+
+#[test]
 fn the_log_does_not_continue_an_orphan_of_another_epoch() {
     let (mut site, orphans) = with_lone_leader("");
     let earlier = site.store.objects.0.clone();
@@ -337,4 +390,5 @@ fn without_their_rules_orphans_would_be_lost_or_adopted() {
     assert_caught(Bug::T29, a_disk_that_is_one_commit_behind_rescues_that_commit);
     assert_caught(Bug::T30, a_rescued_orphan_does_not_replace_a_lost_object);
     assert_caught(Bug::T33, an_orphan_that_arrives_after_the_takeover_does_not_replace_a_lost_object);
+    assert_caught(Bug::T34, an_orphan_of_restored_disks_does_not_replace_a_lost_object);
 }

@@ -1,7 +1,7 @@
 //! Imports of the objects that a leader has rescued.
 
-use super::salvage::{start, upload};
-use super::tiers::{FAST, only_partition};
+use super::salvage::{import, start, upload};
+use super::tiers::{FAST, described, only_partition};
 use crate::backups::node::{Node, Site, eventually};
 
 /// Returns the name of the new topic.
@@ -50,4 +50,30 @@ fn an_unfinished_upload_survives_a_corrupt_batch_in_its_range() {
     site.says("storage repair corrupt", 0, "t-0");
     let node = site.start_with("corrupt", &[FAST]);
     assert_eq!(node.records(&import_rescued(&node, "0 to 2")), records);
+}
+
+#[test]
+fn an_import_does_not_take_an_orphan_of_restored_disks_for_a_lost_object() {
+    let site = Site::new();
+    start(&site, "").stop();
+    site.copy("data", "snapshot");
+    let node = site.start_with("data", &[FAST]);
+    node.write("t", 0..1, "discarded");
+    let orphan = upload(&site, &node, 1);
+    node.stop();
+    let (partition, content) = (only_partition(&site), std::fs::read(&orphan).unwrap());
+    std::fs::remove_dir_all(partition.join("manifests")).unwrap();
+    site.copy("data/tier/.", "snapshot/tier");
+    std::fs::remove_dir_all(site.path("data")).unwrap();
+    site.copy("snapshot", "data");
+    let node = site.start_with("data", &[FAST]);
+    node.write("t", 0..1, "committed");
+    node.ok("topic alter t -c remote.log.copy.disable=false");
+    eventually(|| described(&node), |tier| tier["end_offset"] == 1);
+    node.stop();
+    std::fs::remove_dir_all(partition.join("objects")).unwrap();
+    std::fs::create_dir(partition.join("objects")).unwrap();
+    std::fs::write(orphan, content).unwrap();
+    let new = site.start("new");
+    new.says(&import(&site, "t", ""), 1, "is missing");
 }
