@@ -101,6 +101,7 @@ bugs! {
     B39 Node "Flush the file system without writing the staged appends.",
     B40 Node "Repair a log without restoring the transaction markers among its losses.",
     B41 Node "Serve a batch that another reader has found corrupt.",
+    B42 Node "Take a raised base offset for a gap from compaction.",
     C1 Node "Let a transaction begin in a partition without its coordinator.",
     C2 Node "Let a late request end a later transaction.",
     C3 Node "Accept a late marker of an earlier transaction.",
@@ -252,6 +253,7 @@ bugs! {
     T32 Node "Scrub an object by its size alone.",
     T33 Node "Rebuild a manifest with an object whose successor follows another leader epoch.",
     T34 Node "Trust the leader epochs of objects that restored metadata do not know.",
+    T35 Node "Delete a pinned orphan because the log start has passed it.",
 }
 
 #[cfg(feature = "sim")]

@@ -100,8 +100,10 @@ impl Replica {
     /// # Errors
     /// When the records are damaged or cannot be appended.
     pub fn store_fetched(&self, fetched: &Fetched<'_>, now: Now) -> Result<Stored, FetchedError> {
+        let records =
+            crate::scan::with_sound_offsets(fetched.records, None).map_err(FetchedError::Damaged)?;
         // The CRC is checked without the lock (B9).
-        let batches = CheckedBatches::from_leader(fetched.records, fetched.requested.offset);
+        let batches = CheckedBatches::from_leader(records, fetched.requested.offset);
         let mut inner = self.inner();
         let response = LeaderResponse {
             request_epoch: fetched.requested.leader_epoch,

@@ -20,7 +20,14 @@ pub enum Job {
         /// The segments.
         segments: DeleteJob,
     },
-    /// Checks whether the batches are damaged here that a reader has received damaged, and quarantines them.
+    /// Quarantines and reports the damage that a local read has met.
+    Quarantine {
+        /// The partition.
+        replica: Arc<Replica>,
+        /// The first offset of that read.
+        from: EndOffset,
+    },
+    /// Checks whether the batches are damaged here that a follower has received damaged, and quarantines them.
     Verify {
         /// The partition.
         replica: Arc<Replica>,
@@ -59,7 +66,7 @@ pub enum JobDone {
         /// Whether the segments are deleted.
         outcome: Result<(), DiskError>,
     },
-    /// Of [`Job::Verify`].
+    /// Of [`Job::Verify`] and [`Job::Quarantine`].
     Verified {
         /// The partition.
         replica: Arc<Replica>,
@@ -99,6 +106,10 @@ impl Job {
             Self::Flush(turn) => JobDone::Flushed(flushers[turn.dir].run(turn)),
             Self::Delete { replica, segments } => {
                 JobDone::Deleted { outcome: replica.delete_segments(segments), replica }
+            }
+            Self::Quarantine { replica, from } => {
+                replica.quarantine_at(from);
+                JobDone::Verified { replica, is_damaged: true }
             }
             Self::Verify { replica, from, bytes_max } => {
                 let is_damaged = replica.is_damaged_from(from, bytes_max);

@@ -310,10 +310,7 @@ impl Inner {
             aborted: Vec::new(),
             waits: false,
             has_new_offsets: false,
-            diverges: self
-                .must_start_over(request, from)
-                .then_some((request.epoch, EndOffset::ZERO))
-                .or_else(|| self.diverges_from(request)),
+            diverges: self.truncation_of(request, from),
             seen_bytes: self.bytes,
             is_throttled: false,
             look_up: None,
@@ -343,6 +340,9 @@ impl Inner {
         read.has_new_offsets = from.high_watermark.is_none_or(|known| known < read.high_watermark)
             || from.log_start.is_some_and(|known| known < log_start.offset());
         read.is_throttled = self.is_throttled(index, from.follower.id);
+        if request.from < read.high_watermark {
+            self.log.distrust_recent(request.from);
+        }
         if request.from == end {
             read.waits = true;
             self.waiters.watch_end(request.reader, self.bytes);
@@ -373,6 +373,25 @@ impl Inner {
         let (start, end) = (self.log.start(), self.log.end());
         let first = self.log.read(start, 1, end, true).ok().flatten();
         first.map_or(start, |first| EndOffset(first.base.0).min(start))
+    }
+
+    /// The diverging epoch of a response. The metadata know the epoch before a log that starts at the tier end, so a follower
+    /// that ends in it rejoins without the store.
+    fn truncation_of(
+        &mut self,
+        request: &ReadRequest,
+        from: &FollowerFetch,
+    ) -> Option<(LeaderEpoch, EndOffset)> {
+        if !self.must_start_over(request, from) {
+            return self.diverges_from(request);
+        }
+        let shared = self.last_uploaded().filter(|&(epoch, end)| {
+            request.last_epoch == Some(epoch)
+                && end == self.log.start()
+                && (from.own_start..=request.from).contains(&end)
+        });
+        shared
+            .map_or(Some((request.epoch, EndOffset::ZERO)), |(_, end)| shared.filter(|_| end < request.from))
     }
 
     /// Where the log of a follower differs from this one. The file of leader epochs is compared with the log first.

@@ -140,6 +140,8 @@ struct Inner {
     /// The start of the log after a power loss.
     durable_start: EndOffset,
     background: Background,
+    /// When a reader has last started a [`Job::Quarantine`].
+    quarantined_at: Option<base::Instant>,
     /// `None` unless the topic has or had a tier.
     tier: Option<Box<tiered::Tiered>>,
     /// The state that makes this broker the leader, while its tier does not let it serve.
@@ -281,6 +283,7 @@ impl Replica {
             background: Background::default(),
             tier: None,
             held: None,
+            quarantined_at: None,
         };
         Self {
             topic,

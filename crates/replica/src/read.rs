@@ -11,7 +11,7 @@ use cluster::Leader;
 use seglog::{AbortedTransaction, LookUp, NonEmpty, PartitionName, ReadSlice, RecordCodec};
 use std::sync::Arc;
 use wire::ErrorCode;
-use wire::record::{BatchError, CheckedBatches, Compression};
+use wire::record::{CheckedBatches, Compression};
 
 /// A longer audit continues in another lookup, so that other jobs get the thread.
 const AUDIT_STEPS_MAX: u32 = 64;
@@ -257,7 +257,7 @@ impl Replica {
             inner.log.read(from, bytes_max, end, true)
         };
         match slice {
-            Ok(Some(slice)) => is_damaged(&slice, from),
+            Ok(Some(slice)) => is_damaged(&slice),
             Ok(None) | Err(seglog::ReadError::OutOfRange { .. } | seglog::ReadError::Disk(_)) => false,
             Err(seglog::ReadError::Damaged(_)) => true,
         }
@@ -497,16 +497,11 @@ impl Inner {
     }
 }
 
-fn is_damaged(slice: &ReadSlice, from: EndOffset) -> bool {
-    let mut bytes = vec![0; usize::try_from(slice.length).unwrap_or(0)];
-    match slice.file.read_at(&mut bytes, slice.position) {
-        Ok(length) if length == bytes.len() => match CheckedBatches::from_leader(&bytes, from) {
-            // A log may begin within a batch.
-            Ok(_) | Err(BatchError::OffsetsNotIncreasing { .. }) => false,
-            Err(_) => true,
-        },
-        Ok(_) | Err(_) => false,
-    }
+fn is_damaged(slice: &ReadSlice) -> bool {
+    crate::scan::bytes_of(slice).is_ok_and(|bytes| {
+        crate::scan::with_sound_offsets(&bytes, Some(slice.base)).is_err()
+            || CheckedBatches::from_leader(&bytes, EndOffset::ZERO).is_err()
+    })
 }
 
 fn compare_epochs(requested: LeaderEpoch, own: LeaderEpoch) -> Result<(), ReadError> {

@@ -1,6 +1,6 @@
 //! Reads a whole log: the metadata log when a node starts, or the partition of a coordinator when it is loaded.
 
-use base::EndOffset;
+use base::{EndOffset, LastOffset};
 use seglog::disk::{DiskError, DiskErrorKind};
 use seglog::{Log, ReadError, ReadSlice};
 use wire::record::{Batch, BatchError, parse_batches};
@@ -76,7 +76,7 @@ pub fn each_batch_of(
         let Some(slice) = read(next).map_err(ScanError::Read)? else { return Ok(()) };
         let bytes = bytes_of(&slice)?;
         let before = next;
-        for batch in parse_batches(&bytes) {
+        for batch in parse_batches(with_sound_offsets(&bytes, Some(slice.base)).map_err(ScanError::Batch)?) {
             let batch = match batch {
                 Ok(batch) => batch,
                 // A chunk may end within a batch: the next one begins with it.
@@ -92,6 +92,25 @@ pub fn each_batch_of(
         }
     }
     Ok(())
+}
+
+/// The part of a read whose base offsets, which no CRC covers, are confirmed. A last batch after a gap is left to the next
+/// read, where the log checks it. `first` is the base offset that the log has for the first batch.
+///
+/// # Errors
+/// If that differs, or two batches overlap.
+pub fn with_sound_offsets(bytes: &[u8], first: Option<LastOffset>) -> Result<&[u8], BatchError> {
+    let (mut next, mut position, mut sound) = (first.map(|first| first.0), 0, bytes);
+    for batch in parse_batches(bytes).map_while(Result::ok) {
+        let found = batch.header().base_offset;
+        let expected = next.unwrap_or(found);
+        if found < expected || (position == 0 && found > expected) {
+            return Err(BatchError::OffsetsNotIncreasing { expected, found });
+        }
+        sound = if found > expected { &bytes[..position] } else { bytes };
+        (next, position) = (Some(batch.header().end_offset().0), position + batch.bytes().len());
+    }
+    Ok(sound)
 }
 
 /// Reads a slice into memory.

@@ -1,12 +1,15 @@
 //! The scrubber's steps through one partition. The lock is held only between reads.
 
-use crate::Replica;
-use base::{EndOffset, planted};
+use crate::{Job, Replica};
+use base::{EndOffset, Instant, Span, planted};
 use seglog::SegmentScrub;
 use seglog::disk::{DiskError, DiskErrorKind};
+use std::sync::Arc;
 
 /// What opening a segment counts as, so that the rate limits small files too.
 const SEGMENT_COST: u64 = 64 << 10;
+/// A quarantine reads a whole segment, and consumers retry at once.
+const QUARANTINE_INTERVAL: Span = Span::from_secs(10);
 
 /// How far the check of a replica has come.
 #[derive(Debug, Default)]
@@ -89,6 +92,16 @@ impl Replica {
             false => ScrubCursor { from: offsets.start, segment: Some(segment) },
         };
         step
+    }
+
+    /// The job for a read that has met damage, unless one has just run.
+    #[must_use]
+    pub fn quarantine_job(self: &Arc<Self>, from: EndOffset, now: Instant) -> Option<Job> {
+        let last = &mut self.inner().quarantined_at;
+        last.is_none_or(|at| now.since(at) >= QUARANTINE_INTERVAL).then(|| {
+            *last = Some(now);
+            Job::Quarantine { replica: self.clone(), from }
+        })
     }
 
     /// Keeps readers from the damage that a read from this offset on has met (B41). Checks one segment, and waits for the disk.

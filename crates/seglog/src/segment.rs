@@ -384,7 +384,7 @@ impl Segment {
         Ok(header_scan.expected())
     }
 
-    fn is_recent(&self, target: i64) -> bool {
+    pub(crate) fn is_recent(&self, target: i64) -> bool {
         self.recent.front().is_some_and(|first| first.base_offset <= target)
     }
 

@@ -4,7 +4,7 @@ use super::fetch::DelayedFetch;
 use super::reader::{CachedPartition, LogOffsets, Reader};
 use super::session::FetchContext;
 use crate::node::effects::Effects;
-use crate::node::job::ColdRange;
+use crate::node::job::{ColdRange, Job};
 use crate::node::mail::StorageMail;
 use crate::node::request::{EncodedFrame, Fragment};
 use crate::node::view::{BrokerEndpoint, View};
@@ -195,7 +195,7 @@ fn read_replica(
     let read = read.map_err(|ReadError { code }| {
         let mut data = error(&place.wanted, code);
         if code == ErrorCode::CorruptMessage {
-            fx.send(StorageMail::Damaged(replica.clone()));
+            fx.jobs.extend(replica.quarantine_job(request.from, now.mono).map(Job::Partition));
         } else if code == ErrorCode::KafkaStorageError && request.from >= replica.local_extent().0 {
             fx.send(StorageMail::ReadFailed(replica.clone()));
         }

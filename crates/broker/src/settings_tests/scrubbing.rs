@@ -1,6 +1,8 @@
 //! The scrubber.
 
+use super::coordinators::commit;
 use super::{Case, Site, case, check};
+use base::plant::{Bug, assert_caught};
 use cluster::config::ResourceKind;
 use seglog::disk::{Disk as _, Fault, OpenMode, Operation};
 use std::sync::atomic::Ordering;
@@ -74,6 +76,69 @@ fn a_corrupt_batch_that_compaction_finds_is_reported_and_not_served() {
     site.fill(1, 1_000).run(70_000);
     assert!(site.has_logged("A batch of t-0 is damaged"), "{:#?}", site.log);
     assert_eq!(fetch_error(&mut site, 1), ErrorCode::CorruptMessage as i16);
+}
+
+/// Raises the base offset of one of four equal batches on node 1, by 4 or by 65,536.
+pub(super) fn raise_base_offset(site: &Site, batch: u64, is_far: bool) {
+    let size = seglog::durable::read_small(site.disk(1), SEGMENT).unwrap().unwrap().len() as u64 / 4;
+    site.disk(1).flip_bit(SEGMENT, batch * size * 8 + if is_far { 5 * 8 } else { 7 * 8 + 2 }).unwrap();
+}
+
+/// Four batches, and perhaps a second segment with eight.
+pub(super) fn fill_segments(site: &mut Site, has_second: bool) {
+    site.fill(4, 1_000).run(2_000);
+    site.fill(if has_second { 8 } else { 0 }, 1_000).run(2_000);
+}
+
+#[test]
+fn a_corrupt_batch_that_a_follower_finds_is_not_copied_or_served() {
+    for (batch, is_far, has_second) in [
+        (1, None, false),
+        (1, Some(false), true),
+        (1, Some(true), false),
+        (3, Some(false), true),
+        (3, Some(true), true),
+        (3, Some(false), false),
+    ] {
+        let mut site = Site::start(&["ottla.scrub.bytes.per.second=0 log.roll.ms=1000"; 3]);
+        site.create("t", &[1, 2], "min.insync.replicas=1");
+        site.take_down(2);
+        fill_segments(&mut site, has_second);
+        match is_far {
+            Some(is_far) => raise_base_offset(&site, batch, is_far),
+            None => damage(&mut site, 1),
+        }
+        site.bring_up(2);
+        site.run(30_000);
+        let offset = batch.cast_signed();
+        assert_eq!((site.replica(2).end.0, site.batches(0).len() as u64), (offset, batch), "{:#?}", site.log);
+        assert_eq!(fetch_error(&mut site, offset), ErrorCode::CorruptMessage as i16);
+        assert!(site.has_logged("A batch of t-0 is damaged"));
+    }
+}
+
+#[test]
+fn without_its_rule_a_raised_base_offset_would_skip_records() {
+    assert_caught(Bug::B42, a_corrupt_batch_that_a_follower_finds_is_not_copied_or_served);
+}
+
+#[test]
+fn a_corrupt_batch_that_a_coordinator_finds_is_quarantined() {
+    let mut site = Site::start(&["ottla.scrub.bytes.per.second=0"]).with_coordinators();
+    site.create("t", &[1], "");
+    (0..20).for_each(|_| assert_eq!(commit(&mut site, 1_000), 0));
+    site.take_down(1);
+    site.disk(1).flip_bit("__consumer_offsets-0/00000000000000000000.log", 500 * 8).unwrap();
+    site.bring_up(1);
+    site.run(3_000);
+    assert!(site.node(1).unwrap().view().replicas.values().any(|replica| replica.has_flaws()));
+}
+
+#[test]
+fn without_the_quarantine_corrupt_batches_would_be_served() {
+    assert_caught(Bug::B41, a_corrupt_batch_that_compaction_finds_is_reported_and_not_served);
+    assert_caught(Bug::B41, a_corrupt_batch_that_a_follower_finds_is_not_copied_or_served);
+    assert_caught(Bug::B41, a_corrupt_batch_that_a_coordinator_finds_is_quarantined);
 }
 
 fn replaced(site: &Site, node: usize) -> usize {

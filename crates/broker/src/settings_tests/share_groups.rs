@@ -2,6 +2,7 @@
 
 use super::coordinators::{ready, rejects};
 use super::requests::{batch, produce_request};
+use super::scrubbing::{fill_segments, raise_base_offset};
 use super::tiers::{REMOTE, tiered};
 use super::{Case, Site, Trial, case, check};
 use crate::{CensusCallback, ConnId, GroupsMail, Input, Loss, Owner};
@@ -99,6 +100,21 @@ fn a_corrupt_batch_that_a_share_group_finds_is_not_served_to_consumers() {
     (0..3).for_each(|_| _ = worker.after(300));
     assert!(worker.site.has_logged("A batch of t-0 is damaged"));
     assert_eq!(worker.site.fetch(1).responses[0].partitions[0].error_code, ErrorCode::CorruptMessage as i16);
+}
+
+#[test]
+fn a_batch_with_a_raised_base_offset_is_delivered_from_the_store() {
+    for (batch, is_far) in [(0, false), (1, false), (1, true), (3, false), (3, true)] {
+        let mut site = tiered(1, &[1], "remote.storage.enable=true segment.ms=1000").with_coordinators();
+        fill_segments(&mut site, true);
+        raise_base_offset(&site, batch, is_far);
+        let mut worker = Worker::new(site, "share.auto.offset.reset=earliest");
+        (0..20).for_each(|_| _ = worker.after(300));
+        assert_eq!(worker.received, 12, "{batch} {is_far} {:#?}", worker.site.log);
+        assert!(
+            worker.site.replica(1).local_start.0 >= 4 && !worker.site.has_logged("A batch of t-0 is damaged")
+        );
+    }
 }
 
 #[test]

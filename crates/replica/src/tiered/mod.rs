@@ -270,6 +270,11 @@ impl Inner {
             || (from < self.log.start() && from < self.first_batch())
     }
 
+    /// The leader epoch of the last uploaded record, and the tier end.
+    pub(crate) fn last_uploaded(&self) -> Option<(LeaderEpoch, EndOffset)> {
+        self.point().filter(|point| point.has_records()).map(|point| (point.last_epoch, point.end))
+    }
+
     /// Whether an empty follower at this offset has the tier's history.
     pub(crate) fn is_within_tier(&self, offset: EndOffset) -> bool {
         self.point().is_some_and(|point| offset <= point.end)

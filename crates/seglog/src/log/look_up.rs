@@ -59,6 +59,10 @@ impl LookUp {
         let find = |segment: &Segment| {
             if let Ok(Some(first)) = segment.find(self.target) {
                 read_headers(segment, first.position, self.header_bytes);
+                if first.base_offset > self.target {
+                    let _repeated_by_the_read =
+                        super::read::overlap(&*segment.file, first.position, self.until);
+                }
             }
         };
         let segment = match self.place {

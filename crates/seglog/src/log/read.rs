@@ -4,7 +4,7 @@ use super::{Log, ReadError};
 use crate::disk::DiskFile;
 use crate::scan::{Damage, ScanError};
 use crate::segment::{BatchLocation, Segment};
-use base::{EndOffset, LastOffset};
+use base::{EndOffset, LastOffset, planted};
 use std::sync::Arc;
 use wire::record::{BatchError, BatchHeader, HEADER_BYTES};
 
@@ -69,14 +69,34 @@ impl Log {
             }
             match (found, self.next_base(base)) {
                 (Found::Slice(slice), Some(next)) if next < up_to.0 => {
-                    let slice = ReadSlice { end: SliceEnd::Boundary, ..slice };
-                    return self.before_flaws((base, from), slice).map(Some);
+                    return self
+                        .checked((base, from), ReadSlice { end: SliceEnd::Boundary, ..slice })
+                        .map(Some);
                 }
-                (Found::Slice(slice), _) => return self.before_flaws((base, from), slice).map(Some),
+                (Found::Slice(slice), _) => return self.checked((base, from), slice).map(Some),
                 (Found::Nothing, Some(next)) if next < up_to.0 => base = next,
                 (Found::Nothing | Found::TooLarge, _) => return Ok(None),
             }
         }
+    }
+
+    /// Makes a read from this offset check the header in the file, although the log remembers it. On a quiet partition even
+    /// the latest batches are old.
+    pub fn distrust_recent(&mut self, from: EndOffset) {
+        if self.active.is_recent(from.0) {
+            self.active.forget_recent();
+        }
+    }
+
+    /// No checksum covers a base offset. A raised one looks like a gap from compaction, but overlaps the next batch (B42).
+    fn checked(&self, (base, from): (i64, EndOffset), slice: ReadSlice) -> Result<ReadSlice, ReadError> {
+        let slice = self.before_flaws((base, from), slice)?;
+        if slice.base.0 <= from.0 || planted!(B42) {
+            return Ok(slice);
+        }
+        let until = self.next_base(base).unwrap_or(self.end.0);
+        overlap(&*slice.file, slice.position, until)
+            .map_or(Ok(slice), |damage| Err(ReadError::scan(base, ScanError::Damaged(damage))))
     }
 
     /// A segment that ends before the next one begins is never kept open, but its own batches are served.
@@ -103,6 +123,21 @@ impl Log {
         slice.file.read_at(&mut head, slice.position).map_err(ReadError::Disk)?;
         Ok(BatchHeader::decode(&head).ok())
     }
+}
+
+/// Whether the batch at a position ends after `until`, or after the next batch begins. Other damage is left to the reader.
+pub(super) fn overlap(file: &dyn DiskFile, position: u64, until: i64) -> Option<Damage> {
+    let header_at = |position| {
+        let mut head = [0; HEADER_BYTES];
+        let read = file.read_at(&mut head, position).ok()?;
+        BatchHeader::decode(&head[..read]).ok().filter(|header| header.check().is_ok())
+    };
+    let header = header_at(position)?;
+    let expected = header.end_offset().0;
+    let found =
+        if expected < until { header_at(position + header.total_bytes())?.base_offset } else { until };
+    (found < expected)
+        .then_some(Damage { position, cause: BatchError::OffsetsNotIncreasing { expected, found } })
 }
 
 struct Wanted {

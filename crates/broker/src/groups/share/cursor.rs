@@ -17,8 +17,6 @@ use wire::record::{Batch, BatchError, BatchHeader, Compression, HEADER_BYTES, Re
 pub(super) const STEP_BYTES: u64 = 4 << 20;
 const CHUNK_BYTES_MIN: u64 = 8 << 10;
 const YIELD: Span = Span::from_micros(100);
-/// A verification reads a whole segment, and consumers retry at once.
-const VERIFY_INTERVAL: Span = Span::from_secs(10);
 
 /// What a share partition remembers between reads.
 #[derive(Debug, Default)]
@@ -32,8 +30,6 @@ pub(super) struct Reading {
     pub(super) resumes_at: Option<Instant>,
     /// The size of a record, lately.
     record_bytes: u64,
-    /// When it has last had a corrupt batch verified.
-    verified_at: Option<Instant>,
 }
 
 impl Reading {
@@ -172,31 +168,16 @@ impl<'a> Cursor<'a> {
                     }
                     is_fresh = true;
                 }
-                Err(error) => {
-                    self.verify(fx);
-                    // The verification sees only one batch, so it may miss a wrong offset.
-                    if !matches!(error, BatchError::CrcMismatch { .. }) {
-                        fx.send(StorageMail::Damaged(self.replica.clone()));
-                    }
-                    return Err(ErrorCode::CorruptMessage);
-                }
+                Err(_) => return Err(self.corrupt(fx)),
             }
         }
         Ok(self.current.clone())
     }
 
-    /// Has the next batch quarantined and reported, if it is corrupt on the disk.
-    fn verify(&mut self, fx: &mut Effects) {
-        if self.reading.verified_at.is_none_or(|at| self.now.since(at) >= VERIFY_INTERVAL) {
-            self.reading.verified_at = Some(self.now);
-            let from =
-                self.current.as_ref().map_or(self.request.from, |found| EndOffset(found.offsets().end));
-            fx.jobs.push(Job::Partition(replica::Job::Verify {
-                replica: self.replica.clone(),
-                from,
-                bytes_max: 1,
-            }));
-        }
+    /// Has the damage quarantined and reported.
+    fn corrupt(&self, fx: &mut Effects) -> ErrorCode {
+        fx.jobs.extend(self.replica.quarantine_job(self.request.from, self.now).map(Job::Partition));
+        ErrorCode::CorruptMessage
     }
 
     fn next_in_chunk(&mut self) -> Result<Found, BatchError> {
@@ -240,12 +221,8 @@ impl<'a> Cursor<'a> {
             Ok(read) => Some(read),
             // The start offset was set beyond the end, or retention has just passed it.
             Err(error) if error.code == ErrorCode::OffsetOutOfRange => None,
-            Err(error) => {
-                if error.code == ErrorCode::CorruptMessage {
-                    self.verify(fx);
-                }
-                return Err(error.code);
-            }
+            Err(error) if error.code == ErrorCode::CorruptMessage => return Err(self.corrupt(fx)),
+            Err(error) => return Err(error.code),
         };
         let (slice, look_up, waits) = read.map_or((None, None, false), |read| {
             if read.needs_download {
@@ -268,7 +245,10 @@ impl<'a> Cursor<'a> {
             }
             return Ok(false);
         };
-        let chunk = replica::scan::bytes_of(&slice).map_err(|_disk| ErrorCode::KafkaStorageError)?;
+        let mut chunk = replica::scan::bytes_of(&slice).map_err(|_disk| ErrorCode::KafkaStorageError)?;
+        let sound = replica::scan::with_sound_offsets(&chunk, Some(slice.base))
+            .map_err(|_overlap| self.corrupt(fx))?;
+        chunk.truncate(sound.len());
         (self.chunk, self.position) = (chunk.into(), 0);
         self.read_bytes += slice.length;
         Ok(true)

@@ -270,7 +270,7 @@ impl Job {
             | Self::Prefetch(_)
             | Self::Search(_)
             | Self::Truncate { .. }
-            | Self::Partition(replica::Job::Verify { .. })
+            | Self::Partition(replica::Job::Verify { .. } | replica::Job::Quarantine { .. })
             | Self::Open(_)
             | Self::Discard(_) => Lane::Requests,
             Self::SnapshotMetadata { .. }

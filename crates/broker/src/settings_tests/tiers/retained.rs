@@ -67,8 +67,9 @@ fn a_follower_that_its_leader_cannot_compare_with_keeps_the_last_copy() {
     let object = site.stream(20).data_objects().remove(0);
     site.take_down(3);
     site.expire_locally();
+    site.set(ResourceKind::Topic, "t", "local.retention.ms=-2");
     site.restart(2);
-    site.store.corrupt(&object);
+    site.stream(10).store.corrupt(&object);
     site.bring_up(3);
     site.puts_back(3, &object);
     assert!(site.partition().isr.len() == 2 && !site.has_logged("records are lost"), "{:#?}", site.log);
