@@ -142,6 +142,8 @@ pub enum Action {
     Reuploaded(Vec<Failure>),
     /// Report that orphans have been copied to another folder.
     Rescued(Rescued),
+    /// Log that orphans within these offsets, which are below the log start, are deleted without a comparison.
+    Expired(Range<EndOffset>),
     /// Step again when the node has room for a data object.
     AwaitRoom,
 }

@@ -10,7 +10,7 @@ use crate::line::Line;
 use crate::manifest::{Entry, Manifest};
 use crate::names::{Place, parse_data_path, parse_manifest_path, parse_object_path};
 use crate::request::{Answer, Task};
-use crate::situation::Situation;
+use crate::situation::{Facts, Situation};
 use crate::suspects::Suspects;
 use crate::sweep::{Orphan, Sweep};
 use base::{EndOffset, Instant, Rng, Span, planted};
@@ -109,6 +109,12 @@ impl Collector {
     pub(crate) fn reports(&self, entry: &Entry) -> bool {
         let end = |lost: &Failure| lost.offsets.as_ref().map(|offsets| offsets.end);
         self.suspects.contains(entry) || self.lost.binary_search_by_key(&Some(entry.end), end).is_ok()
+    }
+
+    /// The confirmed loss of an object that the log cannot replace.
+    pub(crate) fn loss_of(&self, entry: &Entry, facts: &Facts) -> Option<&Failure> {
+        let names = |lost: &Failure| lost.lost_data().is_some_and(|(name, _)| name == entry.name);
+        self.lost.iter().chain(self.suspects.losses()).find(|lost| names(lost) && !facts.has_records_of(lost))
     }
 
     /// Has an object read again, unless it is known or has been replaced.

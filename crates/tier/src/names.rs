@@ -23,6 +23,7 @@ pub const CATALOG: &str = "catalog";
 pub(crate) const CHECKPOINT: &str = "scrub";
 pub(crate) const MANIFESTS: &str = "manifests";
 const RESCUED: &str = ".rescued";
+const PINNED: &str = ".pinned";
 
 /// A partition of a tier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,6 +62,11 @@ impl Place {
     /// The object that shows a data object not to be a part of the log.
     pub(crate) fn rescue_flag(self, name: ObjectName) -> String {
         format!("{}/objects/{}{RESCUED}", self.folder(), stem(name))
+    }
+
+    /// The object that keeps an orphan from being taken for an expired object.
+    pub(crate) fn pin(self, name: ObjectName) -> String {
+        format!("{}/objects/{}{PINNED}", self.folder(), stem(name))
     }
 
     pub(crate) fn page(self, name: ObjectName) -> String {
@@ -121,7 +127,9 @@ pub fn parse_manifest_path(path: &str) -> Option<ManifestName> {
 pub fn parse_object_path(path: &str) -> Option<ObjectName> {
     let file = path.rsplit_once("/objects/")?.1;
     parse_stem(
-        [".data", ".page", ".suspect", RESCUED].into_iter().find_map(|suffix| file.strip_suffix(suffix))?,
+        [".data", ".page", ".suspect", RESCUED, PINNED]
+            .into_iter()
+            .find_map(|suffix| file.strip_suffix(suffix))?,
     )
 }
 

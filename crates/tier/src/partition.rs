@@ -184,5 +184,6 @@ impl Partition {
             .iter()
             .chain(&self.settler.line.failure)
             .chain(self.writer.iter().flat_map(|writer| writer.failures(facts)))
+            .filter(|failure| failure.lost_data().is_none_or(|(_, offsets)| offsets.end > facts.log_start))
     }
 }

@@ -23,6 +23,7 @@ const CATALOG_MAGIC: [u8; 4] = *b"OTTC";
 const PAGE_MAGIC: [u8; 4] = *b"OTTP";
 const CHECKPOINT_MAGIC: [u8; 4] = *b"OTTS";
 const FLAG_TEXT: &str = "A broker could not read the data object of this name.\n";
+const PINNED_TEXT: &str = "The data object of this name may have records that its partition has lost.\n";
 const RESCUED_TEXT: &str =
     "The leader lacked the records of the data object of this name, and has copied it.\n";
 const MARKER_TEXT: &str = "Ottla's tiered storage, format 1. Without this object the brokers stop tiering.\n";
@@ -53,6 +54,8 @@ pub enum Task {
     Copy(Entry, Place),
     /// Record that it has been rescued.
     FlagRescued(ObjectName),
+    /// Record that it may have records which the partition has lost.
+    Pin(ObjectName),
     /// Get a manifest.
     ReadManifest(ManifestName),
     /// Get the entries of a page.
@@ -219,6 +222,7 @@ impl Request {
             Task::ReadCheckpoint | Task::WriteCheckpoint(_) => format!("{}/{CHECKPOINT}", place.folder()),
             Task::WriteFlag(name) => place.flag(*name),
             Task::FlagRescued(name) => place.rescue_flag(*name),
+            Task::Pin(name) => place.pin(*name),
             Task::ReadManifest(name) | Task::WriteManifest(name, _) => place.manifest(*name),
             Task::ReadPage(Entry { name, .. }) | Task::WritePage(name, _) => place.page(*name),
             Task::ReadFooter(entry)
@@ -265,6 +269,7 @@ impl Request {
             }
             Task::WriteFlag(_) => Operation::Put(path, vec![FLAG_TEXT.into()]),
             Task::FlagRescued(_) => Operation::Put(path, vec![RESCUED_TEXT.into()]),
+            Task::Pin(_) => Operation::Put(path, vec![PINNED_TEXT.into()]),
             Task::Copy(entry, target) => Operation::Copy(path, full(&target.data(entry.name))),
             Task::WriteManifest(_, manifest) => {
                 Operation::Put(path, vec![sealed(MANIFEST_MAGIC, &**manifest)])
@@ -363,6 +368,7 @@ impl Request {
             | Task::WriteCheckpoint(_)
             | Task::WriteFlag(_)
             | Task::FlagRescued(_)
+            | Task::Pin(_)
             | Task::Copy(..)
             | Task::CheckSizes(_)
             | Task::ReadBack(_)

@@ -32,6 +32,7 @@ pub(crate) struct Orphan {
     pub(crate) name: ObjectName,
     pub(crate) size: u64,
     pub(crate) is_rescued: bool,
+    pub(crate) is_pinned: bool,
     /// A committed object has the same fingerprint.
     pub(crate) has_twin: bool,
 }
@@ -140,7 +141,7 @@ impl Sweep {
         Ok(())
     }
 
-    /// Removes them and their rescue flags from the rest.
+    /// Removes them and their flags from the rest.
     pub(crate) fn take_orphans(&mut self, place: Place) -> Vec<Orphan> {
         let mark = self.manifest.name.map(|own| own.name);
         let names = self.rest.keys().filter_map(|path| parse_data_path(path));
@@ -150,6 +151,7 @@ impl Sweep {
                 name,
                 size: self.rest.remove(&place.data(name))?,
                 is_rescued: self.rest.remove(&place.rescue_flag(name)).is_some(),
+                is_pinned: self.rest.remove(&place.pin(name)).is_some(),
                 has_twin: Fingerprint::of_name(name).is_some_and(|it| self.fingerprints.contains(&it)),
             })
         };

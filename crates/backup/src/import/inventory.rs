@@ -32,6 +32,8 @@ pub(super) struct Inventory {
     pub(super) items: Vec<Item>,
     /// The number of data objects that are newer than the manifest.
     pub(super) later: usize,
+    /// The store has data objects that the manifest does not list.
+    pub(super) has_orphans: bool,
     pub(super) damage: Vec<String>,
     pub(super) doubts: Vec<Doubt>,
     pub(super) notes: Vec<String>,
@@ -79,20 +81,26 @@ fn doubt_about_end(manifest: &Manifest, local: &ReplicaFiles) -> Option<Doubt> {
 impl Inventory {
     /// An import, which has `unverified`, extends the manifest by the objects after it. A manifest without a name stands for
     /// a lost one, and ends where the partition is known to begin. `local` is the most current replica.
+    /// Orphans stand in for the `corrupt` objects as for missing ones.
     pub(super) async fn take(
         objects: &Objects<'_>,
         manifest: &mut Manifest,
         unverified: Option<Unverified>,
         (local, cut): (Option<&ReplicaFiles>, Option<Cut>),
+        corrupt: &BTreeSet<ObjectName>,
     ) -> Outcome<Self> {
         let (entries, lost_pages) = objects.listed_by(manifest).await?;
         let (mut names, mark) = (objects.data_objects().await?, manifest.name.map(|own| own.name));
-        let (present, missing): (Vec<_>, Vec<_>) =
-            entries.into_iter().partition(|entry| names.remove(&entry.name));
+        let (present, missing): (Vec<_>, Vec<_>) = entries
+            .into_iter()
+            .partition(|entry| names.remove(&entry.name) && !corrupt.contains(&entry.name));
         let has_losses = !missing.is_empty() || !lost_pages.is_empty();
         let is_later = |name: &ObjectName| mark < Some(*name);
-        let mut inventory =
-            Self { later: names.iter().filter(|name| is_later(name)).count(), ..Self::default() };
+        let mut inventory = Self {
+            later: names.iter().filter(|name| is_later(name)).count(),
+            has_orphans: !names.is_empty(),
+            ..Self::default()
+        };
         if let Some(newest) = names.last().filter(|name| mark.is_some() && is_later(name))
             && local.is_none()
             && unverified.unwrap_or_default() == Unverified::Refuse
@@ -126,7 +134,9 @@ impl Inventory {
             inventory.unlisted.retain(|it| it.is_verified);
         }
         inventory.items.extend(present.into_iter().map(Item::Object));
-        missing.into_iter().for_each(|entry| inventory.substitute(entry, manifest));
+        missing
+            .into_iter()
+            .for_each(|entry| inventory.substitute(entry, corrupt.contains(&entry.name), manifest));
         for (offsets, loss) in lost_pages {
             inventory.cover(offsets.start.max(manifest.start)..offsets.end, &[], manifest.start, &loss);
         }
@@ -260,19 +270,23 @@ impl Inventory {
         ));
     }
 
-    /// Adds a missing object, or in its place those that it has replaced, if they are still there.
-    fn substitute(&mut self, missing: Entry, manifest: &Manifest) {
-        let Entry { first, end, name, .. } = missing;
-        let overlapping = self
-            .unlisted
-            .iter()
-            .map(|it| it.entry)
-            .filter(|it| it.first < end && it.end > first.max(manifest.start));
-        if overlapping.map(|it| it.name).max().is_none_or(|newest| newest > name) {
-            return self.items.push(Item::Object(missing));
+    /// Adds a lost object, or in its place those that it has replaced, if they are still there. The intact blocks of a corrupt
+    /// one continue them.
+    fn substitute(&mut self, lost: Entry, is_corrupt: bool, manifest: &Manifest) {
+        let (Entry { first, end, name, .. }, from) = (lost, lost.first.max(manifest.start));
+        let overlapping =
+            self.unlisted.iter().map(|it| it.entry).filter(|it| it.first < end && it.end > from);
+        let hole = tier::cover(overlapping.clone(), from..end)
+            .into_iter()
+            .find(|(_, it)| is_corrupt && it.is_none());
+        let to = hole.map_or(end, |(offsets, _)| offsets.start);
+        if to == from || overlapping.map(|it| it.name).max().is_none_or(|newest| newest > name) {
+            return self.items.push(Item::Object(lost));
         }
-        let loss = format!("the object with the offsets {first} to {} is missing", end.0 - 1);
-        self.cover(first.max(manifest.start)..end, &[], manifest.start, &loss);
+        let state = if is_corrupt { "corrupt" } else { "missing" };
+        let loss = format!("the object with the offsets {first} to {} is {state}", end.0 - 1);
+        self.cover(from..to, &[], manifest.start, &loss);
+        self.items.extend((to < end).then_some(Item::Object(lost)));
         self.doubts.extend((first < manifest.cleaned_to).then(|| Doubt::inseparable(format!("the records before offset {end}, from objects that compaction has replaced, so deleted keys may come back"))));
     }
 

@@ -11,7 +11,7 @@ use crate::manifest::{Manifest, Partition};
 use crate::run::{Progress, Selection, blocking, each, listed};
 use base::{EndOffset, PartitionIndex, Timestamp};
 use cluster::config::{Cut, Cuts};
-use cluster::tier::TierId;
+use cluster::tier::{ObjectName, TierId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use store::Store;
@@ -369,6 +369,7 @@ impl Tiers {
         place: Place,
         mut history: tier::Manifest,
         given: &[ReplicaFiles],
+        corrupt: &BTreeSet<ObjectName>,
     ) -> Outcome<(Inventory, tier::Manifest)> {
         let key = (history.description.topic.clone(), place.partition.0);
         // Metadata may know of a later deletion than the store.
@@ -390,6 +391,7 @@ impl Tiers {
             &mut history,
             self.unverified,
             (local, self.cuts.get(&key).copied()),
+            corrupt,
         )
         .await?;
         inventory.doubts.extend((history.name.is_none() && start.is_none()).then(|| {
@@ -401,16 +403,32 @@ impl Tiers {
         Ok((inventory, history))
     }
 
+    /// An import that meets corrupt objects reads the partition again, with orphans in their place.
     async fn scan(
         &self,
         place: Place,
         manifest: Arc<tier::Manifest>,
         progress: &dyn Fn(Progress),
     ) -> Outcome<TierReport> {
+        let mut corrupt = BTreeSet::new();
+        let report = self.scan_once(place, manifest.clone(), &mut corrupt, progress).await?;
+        if corrupt.is_empty() || self.unverified.is_none() {
+            return Ok(report);
+        }
+        self.scan_once(place, manifest, &mut corrupt, progress).await
+    }
+
+    async fn scan_once(
+        &self,
+        place: Place,
+        manifest: Arc<tier::Manifest>,
+        corrupt: &mut BTreeSet<ObjectName>,
+        progress: &dyn Fn(Progress),
+    ) -> Outcome<TierReport> {
         let (topic, index) = (manifest.description.topic.clone(), place.partition.0);
         let given = self.replicas.get(&topic).and_then(|all| all.get(&index)).cloned().unwrap_or_default();
         let (objects, name) = (self.objects(place), format!("{topic}-{index}"));
-        let (inventory, history) = self.inventory(place, (*manifest).clone(), &given).await?;
+        let (inventory, history) = self.inventory(place, (*manifest).clone(), &given, corrupt).await?;
         let named = |texts: &[String]| Vec::from_iter(texts.iter().map(|text| format!("{name}: {text}")));
         if history.name.is_none() && inventory.items.is_empty() {
             return Ok(TierReport {
@@ -428,7 +446,11 @@ impl Tiers {
         let mut assembly = Assembly::new(name.clone(), &history, replicas);
         (assembly.damage, assembly.notes) = (named(&inventory.damage), named(&inventory.notes));
         for item in &inventory.items {
+            let known = assembly.damage.len();
             objects.read(item, &mut assembly).await?;
+            if inventory.has_orphans && assembly.damage.len() > known {
+                corrupt.extend(item.entry().map(|entry| entry.name));
+            }
             progress(Progress::Bytes(item.entry().map_or(0, |entry| entry.bytes)));
         }
         assembly.finish(place.tier, self.unverified.unwrap_or_default())?;

@@ -217,7 +217,7 @@ impl Writer {
         if serves {
             self.maintain(situation, out);
         }
-        if serves || point.is_unverified {
+        if (serves && self.orphans.are_pinned()) || point.is_unverified {
             self.drive_round(point, situation, out);
         }
     }

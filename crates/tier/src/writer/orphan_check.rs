@@ -1,9 +1,10 @@
 //! Decides whether an orphan may be deleted: only if the committed objects have its records, or those were removed on purpose
-//! (T29). Above the log start, the next leader reaches the same verdict.
+//! (T29). A pin keeps the next leader from taking it for an expired object (T35).
 
 use super::cut;
 use super::footers::{footer_range, wider};
 use super::rescue::Lacking;
+use crate::collector::Collector;
 use crate::digest::Digest;
 use crate::failure::{Failure, FailureKind};
 use crate::lineage::is_abandoned;
@@ -44,6 +45,8 @@ impl Inherited {
 #[derive(Debug)]
 pub(super) enum Verdict {
     Redundant,
+    /// Its offsets are deleted, and nothing shows it to be of another history.
+    Expired(Range<EndOffset>),
     /// It is checked again when the tier ends here.
     Pending(EndOffset),
     Lacking(Lacking),
@@ -74,6 +77,14 @@ pub(super) struct Check {
     comparison: Option<Comparison>,
 }
 
+/// Whether an import takes an orphan of the same history in place of a lost object. Any other has to be rescued before an
+/// operator gives up those offsets.
+fn is_substitute(orphan: &Entry, lost: &Entry, loss: &Failure) -> bool {
+    orphan.name < lost.name
+        && orphan.end <= lost.end
+        && (loss.kind == FailureKind::Missing || orphan.first <= lost.first)
+}
+
 impl Check {
     pub(super) const fn new(orphan: Orphan, is_own: bool) -> Self {
         Self { orphan, is_own, footer: footer_range(orphan.size), entry: None, comparison: None }
@@ -97,7 +108,7 @@ impl Check {
     pub(super) fn next(
         &mut self,
         (manifest, start): (&Manifest, EndOffset),
-        inherited: &Inherited,
+        (inherited, collector): (&Inherited, &Collector),
         situation: &Situation<'_>,
     ) -> ControlFlow<Verdict, Task> {
         let Some(entry) = self.entry else {
@@ -105,23 +116,38 @@ impl Check {
         };
         let (is_deleted, is_new) = (entry.end <= start, entry.end > inherited.tier_end);
         let is_pending = !is_deleted && entry.end > manifest.tail.end;
-        if self.is_own || (is_deleted && !is_new) || planted!(T29) {
+        if self.is_own || planted!(T29) {
             return Break(if is_pending { Verdict::Pending(entry.end) } else { Verdict::Redundant });
+        }
+        if is_deleted && !is_new && (!self.orphan.is_pinned || planted!(T35)) {
+            return Break(Verdict::Expired(entry.first..entry.end));
         }
         let offsets = entry.first.max(start).min(entry.end)..entry.end;
         self.comparison.take_if(|it| it.offsets != offsets);
         let Some(comparison) = &mut self.comparison else { return Continue(Task::Digest(entry, offsets)) };
         let (last_batch, epoch) = (comparison.last_batch, comparison.last_epoch());
-        let lacking = |start| Verdict::Lacking(Lacking { entry, last_batch, from: entry.first.max(start) });
+        // A deletion at its offsets may then have been about other records.
+        let may_diverge =
+            self.orphan.is_pinned && inherited.epochs.epoch_of(inherited.tier_end) != Some(epoch);
+        let lacking = |start| {
+            let from = if may_diverge { entry.first } else { entry.first.max(start) };
+            Verdict::Lacking(Lacking { entry, last_batch, from })
+        };
+        let is_lost = if is_new { inherited.lacks(entry.end, epoch) } else { is_deleted && may_diverge };
         let shares_epochs = situation.point.is_none_or(|point| !is_abandoned(entry.name, point.term));
         Break(if cut::discards(situation.cut, entry.end, Some(epoch)) {
             Verdict::Redundant
-        } else if is_new && inherited.lacks(entry.end, epoch) {
+        } else if is_lost {
             lacking(inherited.log_start)
         } else if is_pending {
             Verdict::Pending(entry.end)
         } else if let Some(task) = comparison.next_read(manifest) {
-            return Continue(task);
+            let lost = comparison.reading.and_then(|it| Some((it, collector.loss_of(&it, situation.facts)?)));
+            let is_in_history = shares_epochs && comparison.is_in_history(manifest);
+            if lost.is_none_or(|(lost, loss)| is_in_history && is_substitute(&entry, &lost, loss)) {
+                return Continue(task);
+            }
+            lacking(start)
         } else if comparison.orphaned == comparison.committed
             || (shares_epochs && comparison.is_compaction(manifest, situation.facts))
         {
@@ -177,12 +203,16 @@ impl Comparison {
         digest.or_else(|| page.copied().map(Task::ReadPage))
     }
 
+    fn is_in_history(&self, manifest: &Manifest) -> bool {
+        manifest.tail.epoch_cache().epoch_of(EndOffset(self.offsets.end.0 - 1)) == Some(self.last_epoch())
+    }
+
     /// Whether the two differ because compaction has removed records of the same history from either.
     fn is_compaction(&self, manifest: &Manifest, facts: &Facts) -> bool {
         let Range { start, end } = self.offsets;
         let is_repaired = facts.repairs.start < end && start < facts.repairs.end;
         (facts.config.cleanup.compact || start < manifest.cleaned_to)
-            && manifest.tail.epoch_cache().epoch_of(EndOffset(end.0 - 1)) == Some(self.last_epoch())
+            && self.is_in_history(manifest)
             && (self.orphaned.is_sparse(&self.offsets)
                 || (self.committed.is_sparse(&self.offsets) && !is_repaired))
     }

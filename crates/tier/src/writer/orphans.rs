@@ -10,13 +10,13 @@ use crate::failure::{Failure, FailureKind};
 use crate::line::Line;
 use crate::manifest::Manifest;
 use crate::names::Place;
-use crate::request::Answer;
+use crate::request::{Answer, Task};
 use crate::situation::{Facts, Situation};
 use crate::sweep::Orphan;
 use base::{EndOffset, Instant, Span};
 use cluster::tier::{ObjectName, TierPoint};
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 
 /// The pause after a pass that has failed doubles within these limits.
 const RETRY_AFTER: (Span, Span) = (Span::from_secs(1), Span::from_secs(30));
@@ -31,6 +31,8 @@ struct Pass {
     check: Option<Check>,
     /// Paths that may be deleted.
     released: Vec<String>,
+    /// The offsets of those that are released for being below the log start.
+    expired: Option<Range<EndOffset>>,
     lacking: Vec<Lacking>,
     rescues: Vec<Rescue>,
     unreadable: Vec<Failure>,
@@ -46,6 +48,10 @@ pub(crate) struct Orphans {
     place: Place,
     line: Line,
     inherited: Option<Inherited>,
+    /// The data objects at the takeover, until the first step.
+    pub(super) listed: Vec<ObjectName>,
+    /// They get a pin before any other request.
+    unpinned: Vec<ObjectName>,
     pass: Option<Box<Pass>>,
     /// The ends of those whose offsets are not uploaded yet.
     pending: BTreeMap<ObjectName, EndOffset>,
@@ -71,8 +77,13 @@ fn as_reported(work: &str, failure: &Failure) -> Failure {
 }
 
 impl Pass {
+    fn release(&mut self, place: Place, orphan: Orphan) {
+        self.released.push(place.data(orphan.name));
+        self.released.extend(orphan.is_pinned.then(|| place.pin(orphan.name)));
+    }
+
     fn release_rescued(&mut self, place: Place, name: ObjectName) {
-        self.released.extend([place.data(name), place.rescue_flag(name)]);
+        self.released.extend([place.data(name), place.pin(name), place.rescue_flag(name)]);
     }
 
     /// The orphan of a check is missing or corrupt.
@@ -109,6 +120,8 @@ impl Orphans {
             place,
             line: Line::default(),
             inherited: None,
+            listed: Vec::new(),
+            unpinned: Vec::new(),
             pass: None,
             pending: BTreeMap::new(),
             awaited_end: None,
@@ -125,6 +138,11 @@ impl Orphans {
         self.inherited.get_or_insert_with(|| Inherited::new(point, facts));
     }
 
+    /// A commit waits for this, since only the mark shows that an object was never committed.
+    pub(super) const fn are_pinned(&self) -> bool {
+        self.unpinned.is_empty()
+    }
+
     /// Takes the committed manifest, and the writer's term.
     pub(super) fn step(
         &mut self,
@@ -136,10 +154,18 @@ impl Orphans {
         let now = situation.now.mono;
         let start = situation.point.map_or(manifest.start, |point| point.start.max(manifest.start));
         self.begin_pass(manifest.tail.end.max(start), collector, now);
-        let (Some(pass), Some(inherited)) = (&mut self.pass, &self.inherited) else { return };
+        let may_diverge = situation.facts.config.unclean_leader_election;
+        let listed = std::mem::take(&mut self.listed).into_iter();
+        self.unpinned
+            .extend(listed.filter(|name| may_diverge && Some(*name) > manifest.name.map(|own| own.name)));
         while self.line.is_free(now) {
+            if let Some(name) = self.unpinned.last() {
+                return out.start(&mut self.line, Action::Request(Asker::Orphans, Task::Pin(*name)));
+            }
+            let (Some(pass), Some(inherited)) = (&mut self.pass, &self.inherited) else { return };
             pass.begin_check(self.place, own_term);
             if pass.check.is_none() || pass.released.len() >= RELEASED_MAX {
+                pass.expired.take().into_iter().for_each(|offsets| out.push(Action::Expired(offsets)));
                 collector.release(
                     std::mem::take(&mut pass.released),
                     now + situation.facts.config.file_delete_delay,
@@ -147,14 +173,22 @@ impl Orphans {
             }
             if let Some(mut check) = pass.check.take() {
                 let name = check.orphan.name;
-                match check.next((manifest, start), inherited, situation) {
+                match check.next((manifest, start), (inherited, collector), situation) {
                     ControlFlow::Continue(task) => {
                         pass.check = Some(check);
                         out.start(&mut self.line, Action::Request(Asker::Orphans, task));
                     }
-                    ControlFlow::Break(Verdict::Redundant) => pass.released.push(self.place.data(name)),
+                    ControlFlow::Break(Verdict::Redundant) => pass.release(self.place, check.orphan),
+                    ControlFlow::Break(Verdict::Expired(offsets)) => {
+                        pass.release(self.place, check.orphan);
+                        let all = pass.expired.get_or_insert(offsets.clone());
+                        *all = all.start.min(offsets.start)..all.end.max(offsets.end);
+                    }
                     ControlFlow::Break(Verdict::Pending(end)) => _ = self.pending.insert(name, end),
-                    ControlFlow::Break(Verdict::Lacking(lacking)) => pass.lacking.push(lacking),
+                    ControlFlow::Break(Verdict::Lacking(lacking)) => {
+                        self.unpinned.extend((!check.orphan.is_pinned).then_some(name));
+                        pass.lacking.push(lacking);
+                    }
                 }
             } else if !pass.lacking.is_empty() {
                 pass.rescues = Rescue::plan(self.place, std::mem::take(&mut pass.lacking), situation);
@@ -206,6 +240,9 @@ impl Orphans {
         now: Instant,
     ) {
         self.line.is_busy = false;
+        if !self.are_pinned() {
+            return self.pin_answered(result.map(drop), now);
+        }
         let Some(pass) = &mut self.pass else { return };
         let Some(mut check) = pass.check.take() else { return self.rescue_answered(result.map(drop), now) };
         match check.answered(result) {
@@ -228,6 +265,13 @@ impl Orphans {
                 pass.has_failed = true;
                 self.line.fail(failure, now);
             }
+        }
+    }
+
+    fn pin_answered(&mut self, result: Result<(), Failure>, now: Instant) {
+        self.failure = result.as_ref().err().cloned();
+        if self.line.end(result, now).is_some() {
+            self.unpinned.pop();
         }
     }
 

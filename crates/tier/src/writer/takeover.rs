@@ -7,7 +7,7 @@ use crate::action::{Action, Inspection, Outbox};
 use crate::failure::{Failure, FailureKind};
 use crate::lineage::next_timeline;
 use crate::manifest::Manifest;
-use crate::names::{parse_manifest_path, parse_object_path};
+use crate::names::{parse_data_path, parse_manifest_path, parse_object_path};
 use crate::request::{Answer, Task};
 use crate::situation::Situation;
 use base::{Span, hit, planted};
@@ -136,6 +136,7 @@ impl Writer {
                 let (newest, path) =
                     listed.keys().filter_map(|path| Some((name(path)?, &**path))).max().unwrap_or_default();
                 self.highest_term = newest.term;
+                self.orphans.listed = listed.keys().filter_map(|path| parse_data_path(path)).collect();
                 Takeover::Listed(
                     listed.keys().filter_map(|path| parse_manifest_path(path)).collect(),
                     path.to_owned(),

@@ -1,12 +1,14 @@
 //! Stores that fail, are not shared or have lost objects, and replicas that are behind them.
 
-use super::{FILE, REMOTE, Site, TIERED, tiered};
+use super::{FILE, REMOTE, Site, TIERED, batch, tiered};
 use base::plant::{Bug, assert_caught};
 use cluster::config::ResourceKind;
 use seglog::disk::Disk as _;
 use std::collections::BTreeSet;
 use tier::Operation;
 use wire::ErrorCode;
+
+use wire::record::BatchMeta;
 
 #[test]
 fn an_outage_fails_old_reads_and_deletes_nothing() {
@@ -129,6 +131,67 @@ fn segments_are_kept_while_the_store_lists_their_objects_but_does_not_return_the
         assert!(site.usage(1).local_start > 0);
         site.has_exactly(0..30);
     }
+}
+
+#[test]
+fn a_former_leader_with_an_unreplicated_batch_rejoins_without_the_store() {
+    let mut site =
+        tiered(3, &[2, 3], &format!("{REMOTE} min.insync.replicas=1 unclean.leader.election.enable=true"));
+    site.set(ResourceKind::Broker, "", "ottla.remote.upload.interval.ms=500");
+    let meta = BatchMeta { producer_id: 7, producer_epoch: 0, base_sequence: 0, ..Default::default() };
+    let idempotent = batch(meta, site.now(), b"key", None).finish();
+    assert_eq!(site.produce(idempotent.clone()), 0);
+    site.stream(9).expire_locally();
+    site.store.fails = Some(|_| true);
+    site.take_down(3);
+    site.stream(1);
+    assert_eq!((site.replica(2).local_start.0, site.replica(2).end.0), (10, 11));
+    site.kill(2, 100);
+    site.bring_up(3);
+    site.via = 3;
+    site.run(20_000);
+    site.stream(5).bring_up(2);
+    site.run(20_000);
+    assert_eq!(site.partition().isr.len(), 2, "{:#?}", site.log);
+    site.take_down(3);
+    (site.via, site.store.fails) = (2, None);
+    site.run(20_000);
+    assert_eq!(site.produce(idempotent), 0);
+    site.has_exactly(0..15);
+}
+
+#[test]
+fn a_store_without_tiers_can_be_removed() {
+    let mut site = tiered(1, &[1], &format!("{TIERED} remote.log.delete.on.disable=true"));
+    site.stream(10).set(ResourceKind::Topic, "t", "remote.storage.enable=false");
+    site.run(20_000);
+    site.edit_file(1, "ottla.remote.storage.url", "");
+    site.store.fails = Some(|_| true);
+    site.restart(1);
+    site.run(70_000);
+    assert_eq!(site.findings(1), "[]");
+}
+
+#[test]
+fn a_lost_object_is_no_finding_once_its_records_are_deleted() {
+    let mut site = tiered(1, &[1], REMOTE);
+    let lost = site.stream(20).data_objects().remove(0);
+    site.store.objects.0.remove(&lost);
+    site.run(70_000);
+    site.reports(1, "is missing");
+    site.store.delay = 60_000;
+    site.trim(15);
+    site.run(5_000);
+    assert!(!site.findings(1).contains("is missing"), "{}", site.findings(1));
+}
+
+#[test]
+fn an_outage_counts_only_partitions() {
+    let mut site = tiered(1, &[1], TIERED);
+    site.stream(10).store.fails = Some(|_| true);
+    site.restart(1);
+    site.run(70_000);
+    site.reports(1, "The store fails for t-0: ");
 }
 
 #[test]

@@ -246,6 +246,22 @@ fn an_orphan_stays_while_its_check_fails_or_its_replacement_is_corrupt() {
 }
 
 #[test]
+fn an_orphan_that_no_import_would_take_for_a_lost_object_is_rescued() {
+    let mut site = tiered(1, &[1], REMOTE);
+    let lost = site.stream(20).data_objects().remove(0);
+    // A newer object with its records, as from an interrupted compaction.
+    let orphan = lost.replace("-3000000001-", "-3000000002-");
+    let content = site.store.objects.0[&lost].clone();
+    site.store.corrupt(&lost);
+    site.store.objects.0.insert(orphan, content.clone());
+    site.restart(1);
+    site.run(30_000);
+    site.trim(15);
+    site.run(70_000);
+    assert_eq!(Vec::from_iter(site.files(false).into_values()), [content]);
+}
+
+#[test]
 fn a_deletion_before_the_check_removes_only_the_orphans_of_its_own_history() {
     for is_clean in [false, true] {
         let mut site = tiered(3, &[2, 3], &format!("{TIERED} {UNCLEAN}"));
@@ -259,6 +275,63 @@ fn a_deletion_before_the_check_removes_only_the_orphans_of_its_own_history() {
         site.run(20_000);
         assert!(site.files(true).keys().all(|name| !orphans.contains_key(name)));
         assert!(site.files(false) == if is_clean { Files::new() } else { orphans });
+    }
+}
+
+#[test]
+fn a_deletion_and_another_election_do_not_prevent_a_rescue() {
+    let failures: [fn(&Operation) -> bool; 3] = [
+        |_| true,
+        |operation| matches!(operation, Operation::Get(path, _) if path.ends_with(".data")),
+        |operation| matches!(operation, Operation::Copy(..)),
+    ];
+    for (fails, start) in failures.into_iter().flat_map(|it| [(it, 15), (it, 35), (it, 40)]) {
+        let (mut site, orphans) = with_lone_leader("");
+        site.fail_over(Some(fails));
+        site.stream(30).trim(start);
+        site.kill(3, 100);
+        site.store.fails = None;
+        site.bring_up(3);
+        site.run(30_000);
+        assert!(
+            site.files(false) == orphans && site.has_logged("offsets 10 to 29 are rescued"),
+            "{:#?}",
+            site.log
+        );
+        assert!(site.store.objects.0.keys().all(|path| !path.ends_with(".pinned")));
+    }
+}
+
+#[test]
+fn a_late_orphan_is_pinned_before_its_rescue() {
+    let (mut site, orphans) = with_lone_leader("");
+    let late = site.remove(&orphans);
+    site.fail_over(Some(|operation| matches!(operation, Operation::Copy(..))));
+    site.stream(30).store.objects.0.extend(late);
+    site.run(70_000);
+    site.trim(35);
+    site.restart(3);
+    site.store.fails = None;
+    site.run(30_000);
+    assert!(site.files(false) == orphans);
+}
+
+#[test]
+fn records_that_were_deleted_before_a_clean_failover_are_not_rescued() {
+    for settings in ["min.insync.replicas=1", UNCLEAN] {
+        let mut site = tiered(3, &[2, 3], &format!("{TIERED} {settings}"));
+        let orphans = site.stream(10).uploaded_by(|site| site.upload_without_commit(20));
+        site.stream(10).trim(35);
+        site.fail_over(None);
+        assert!(
+            site.files(false).is_empty() && site.files(true).keys().all(|name| !orphans.contains_key(name))
+        );
+        assert!(
+            settings == UNCLEAN
+                || site.has_logged("t-0: deleting orphans below the log start, offsets 8 to 29"),
+            "{:#?}",
+            site.log
+        );
     }
 }
 
@@ -391,4 +464,5 @@ fn without_their_rules_orphans_would_be_lost_or_adopted() {
     assert_caught(Bug::T30, a_rescued_orphan_does_not_replace_a_lost_object);
     assert_caught(Bug::T33, an_orphan_that_arrives_after_the_takeover_does_not_replace_a_lost_object);
     assert_caught(Bug::T34, an_orphan_of_restored_disks_does_not_replace_a_lost_object);
+    assert_caught(Bug::T35, a_late_orphan_is_pinned_before_its_rescue);
 }

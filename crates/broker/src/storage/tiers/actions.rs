@@ -110,6 +110,14 @@ impl Storage {
             (Action::Rescued(rescued), _) => {
                 return self.report_rescue(&format!("{}-{}", replica.name, key.1), &rescued, fx);
             }
+            (Action::Expired(offsets), _) => {
+                let (name, first, last) = (&replica.name, offsets.start, offsets.end.0 - 1);
+                let text = format!(
+                    "{name}-{}: deleting orphans below the log start, offsets {first} to {last}",
+                    key.1
+                );
+                return fx.log(Level::Info, text);
+            }
             (Action::AwaitRoom, _) => return tiers.requests.await_room(key),
             (Action::Build(plan), _) => {
                 tiers.requests.uploads += 1;

@@ -204,13 +204,7 @@ impl Storage {
         for (name, failure, _) in failures.iter().filter(|(.., is_read)| *is_read) {
             self.remember_corruption(name, failure);
         }
-        failures.extend(
-            self.tiers
-                .purger
-                .failure()
-                .filter(|_| self.is_purger())
-                .map(|it| ("the removal of unused objects".into(), it.clone(), false)),
-        );
+
         let (marker, outage) =
             (self.tiers.requests.marker.found, self.tiers.requests.marker.failure.as_ref());
         let of_all = outage
@@ -218,6 +212,10 @@ impl Storage {
             .or((marker == Marker::Missing).then(|| Failure::new(FailureKind::NoMarker, tier::MARKER)));
         let tiered = self.tiers.parts.values().filter(|part| part.place.is_some());
         failures.extend(tiered.filter_map(|part| Some((part.name(), of_all.clone()?, false))));
+        let is_new =
+            |own: &&Failure| self.is_purger() && failures.iter().all(|(_, it, _)| it.kind != own.kind);
+        let of_purger = self.tiers.purger.failure().filter(is_new);
+        failures.extend(of_purger.map(|it| ("the removal of unused objects".into(), it.clone(), false)));
         let of_catalog = self.tiers.catalog.failure().filter(|_| failures.is_empty() && self.is_purger());
         failures.extend(of_catalog.map(|it| ("the catalog".into(), it.clone(), false)));
         // A group is reported with the failure of its first partition.

@@ -281,8 +281,10 @@ impl Storage {
             self.pace_sweeps(now.mono);
             self.plan_scrubs(now.mono);
             self.flag_suspects(now.mono);
-            self.step_purger(now);
-            self.step_catalog(now.mono);
+            if !self.has_retired_store() {
+                self.step_purger(now);
+                self.step_catalog(now.mono);
+            }
             self.report_tiers(now, fx);
         }
         let tiers = &mut self.tiers;
@@ -310,6 +312,12 @@ impl Storage {
         self.shared
             .health
             .set_tier_coverage(self.tiers.parts.values().filter_map(coverage).reduce(Coverage::worst));
+    }
+
+    /// The store has been removed from the settings, and nothing is left in it.
+    fn has_retired_store(&self) -> bool {
+        self.node.config.remote.url.is_none()
+            && self.image.tiers.iter().all(|tier| tier.phase == Phase::Purged)
     }
 
     /// The serving broker with the lowest id purges, and reports what is about no partition.

@@ -77,3 +77,17 @@ fn an_import_does_not_take_an_orphan_of_restored_disks_for_a_lost_object() {
     let new = site.start("new");
     new.says(&import(&site, "t", ""), 1, "is missing");
 }
+
+#[test]
+fn an_import_takes_an_orphan_in_place_of_a_corrupt_object() {
+    let site = Site::new();
+    let node = start(&site, "");
+    node.write("t", 0..3, "uploaded twice");
+    let (committed, records) = (upload(&site, &node, 3), node.records("t"));
+    node.stop();
+    std::fs::copy(&committed, committed.replace("/0000000001-", "/0000000000-")).unwrap();
+    site.edit(&committed, |bytes| bytes[70] ^= 1);
+    let new = site.start("new");
+    new.says(&import(&site, "t", ""), 0, "is corrupt, so 1 objects are taken from a listing");
+    assert_eq!(new.records("t"), records);
+}
