@@ -23,8 +23,8 @@ const BYTES_PER_SECOND_MIN: u64 = 128 << 10;
 /// How often a request without a response is sent.
 const ATTEMPTS: usize = 2;
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
-/// How many objects one request deletes.
-const DELETED_AT_ONCE: usize = 256;
+/// How many deletions share a deadline. Without bulk requests, the library sends up to 20 at a time.
+const DELETED_AT_ONCE: usize = 40;
 const SIZES_AT_ONCE: usize = 8;
 
 type Outcome<T = ()> = Result<T, StoreError>;

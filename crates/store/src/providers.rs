@@ -53,11 +53,17 @@ impl Settings {
         settings
     }
 
-    /// Whether they name another S3 server than Amazon's, and say nothing about the checksums of uploads.
+    /// Whether they name another S3 server than Amazon's.
+    fn has_endpoint(&self) -> bool {
+        self.keys("AWS_")
+            .any(|(key, _)| matches!(key, AmazonS3ConfigKey::Endpoint | AmazonS3ConfigKey::S3Endpoint))
+    }
+
+    /// The same, and they say nothing about the checksums of uploads.
     pub(crate) fn leaves_checksum_open(&self) -> bool {
         use AmazonS3ConfigKey as Key;
-        let has = |wanted: [Key; 2]| self.keys::<Key>("AWS_").any(|(key, _)| wanted.contains(&key));
-        has([Key::Endpoint, Key::S3Endpoint]) && !has([Key::Checksum, Key::UnsignedPayload])
+        self.has_endpoint()
+            && !self.keys("AWS_").any(|(key, _)| matches!(key, Key::Checksum | Key::UnsignedPayload))
     }
 
     /// The values that no message may have.
@@ -137,7 +143,9 @@ fn amazon(settings: &Settings, mut options: ClientOptions) -> Result<AmazonS3Bui
     if let Some(file) = settings.get("AWS_CA_BUNDLE") {
         options = certificates(file)?.into_iter().fold(options, ClientOptions::with_root_certificate);
     }
-    let builder = AmazonS3Builder::new().with_client_options(options);
+    // The library panics if the response to a bulk deletion names another key, as that of a gateway that rewrites keys.
+    let builder =
+        AmazonS3Builder::new().with_client_options(options).with_disable_bulk_delete(settings.has_endpoint());
     let builder =
         settings.keys("AWS_").fold(builder, |builder, (key, value)| builder.with_config(key, value));
     let builder = with_checksum(builder, settings);
@@ -163,10 +171,8 @@ fn amazon(settings: &Settings, mut options: ClientOptions) -> Result<AmazonS3Bui
 /// A CRC replaces the signed hash of the payload on Amazon S3, or if the variables ask for it. Other servers are probed later.
 fn with_checksum(builder: AmazonS3Builder, settings: &Settings) -> AmazonS3Builder {
     use AmazonS3ConfigKey as Key;
-    let is_amazon =
-        [Key::Endpoint, Key::S3Endpoint].iter().all(|key| builder.get_config_value(key).is_none());
     let builder = match builder.get_config_value(&Key::Checksum) {
-        None if is_amazon => builder.with_checksum_algorithm(Checksum::CRC64NVME),
+        None if !settings.has_endpoint() => builder.with_checksum_algorithm(Checksum::CRC64NVME),
         None => return builder,
         Some(_) => builder,
     };
@@ -252,14 +258,25 @@ mod tests {
         client(&url.parse().unwrap(), &settings).err().map(|error| error.to_string()).unwrap_or_default()
     }
 
+    fn builder_with(variables: &[(&str, &str)]) -> AmazonS3Builder {
+        let all = [("AWS_ACCESS_KEY_ID", "a"), ("AWS_SECRET_ACCESS_KEY", "b")].iter().chain(variables);
+        let variables = all.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        amazon(&Settings { variables, allows_instance_credentials: false }, ClientOptions::new()).unwrap()
+    }
+
+    #[test]
+    fn only_amazon_gets_bulk_deletions_by_default() {
+        let other = ("AWS_ENDPOINT_URL", "http://127.0.0.1:1");
+        let disabled = [&[][..], &[other], &[other, ("AWS_DISABLE_BULK_DELETE", "false")]].map(|variables| {
+            builder_with(variables).get_config_value(&AmazonS3ConfigKey::DisableBulkDelete).unwrap()
+        });
+        assert_eq!(disabled, ["false", "true", "false"]);
+    }
+
     #[test]
     fn every_upload_has_a_signed_hash_or_a_checksum() {
         let sent = |variables: &[(&str, &str)]| {
-            let all = [("AWS_ACCESS_KEY_ID", "a"), ("AWS_SECRET_ACCESS_KEY", "b")].iter().chain(variables);
-            let variables = all.map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-            let builder =
-                amazon(&Settings { variables, allows_instance_credentials: false }, ClientOptions::new())
-                    .unwrap();
+            let builder = builder_with(variables);
             let get = |key| builder.get_config_value(&key).unwrap_or_default();
             (get(AmazonS3ConfigKey::UnsignedPayload) == "false", get(AmazonS3ConfigKey::Checksum))
         };

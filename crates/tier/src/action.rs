@@ -95,6 +95,8 @@ pub struct Rescued {
     pub tier: TierId,
     /// Their offsets.
     pub offsets: Range<EndOffset>,
+    /// The log start has passed some of them, so they may have been deleted on purpose.
+    pub has_expired: bool,
 }
 
 /// A transaction that is open at the tier end.

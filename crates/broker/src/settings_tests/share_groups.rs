@@ -112,7 +112,8 @@ fn a_batch_with_a_raised_base_offset_is_delivered_from_the_store() {
         (0..20).for_each(|_| _ = worker.after(300));
         assert_eq!(worker.received, 12, "{batch} {is_far} {:#?}", worker.site.log);
         assert!(
-            worker.site.replica(1).local_start.0 >= 4 && !worker.site.has_logged("A batch of t-0 is damaged")
+            worker.site.replica(1).local_start.0 >= 4
+                && worker.site.has_logged("t-0 has a corrupt local batch")
         );
     }
 }

@@ -76,6 +76,13 @@ impl Storage {
     pub(super) fn damaged(&mut self, replica: &Arc<Replica>, fx: &mut Effects) {
         let key = (replica.topic, replica.index);
         if replica.is_repaired_by_tier() {
+            fx.log(
+                Level::Warn,
+                format!(
+                    "{} has a corrupt local batch, which is read from the store instead",
+                    self.name_of(key)
+                ),
+            );
             return self.tiers.hurry(key);
         }
         if self.is_open(replica) && self.damage.open.insert(key) {

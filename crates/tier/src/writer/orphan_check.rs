@@ -27,13 +27,26 @@ pub(super) struct Inherited {
     tier_end: EndOffset,
     log_end: EndOffset,
     epochs: EpochCache,
+    own_epoch: Option<LeaderEpoch>,
 }
 
 impl Inherited {
     pub(super) fn new(point: &TierPoint, facts: &Facts) -> Self {
         let mut epochs = facts.epochs.clone();
         epochs.truncate_start(point.end);
-        Self { log_start: point.start, tier_end: point.end, log_end: facts.log_end, epochs }
+        Self {
+            log_start: point.start,
+            tier_end: point.end,
+            log_end: facts.log_end,
+            epochs,
+            own_epoch: facts.leads_in,
+        }
+    }
+
+    /// Whether the records before its log start were those of this epoch's leader: no other has written there or led since.
+    fn has_deleted_in(&self, epoch: LeaderEpoch) -> bool {
+        self.epochs.epoch_of(self.tier_end) == Some(epoch)
+            || self.own_epoch == Some(LeaderEpoch(epoch.0.saturating_add(1)))
     }
 
     /// Whether it had no record of this epoch before `end`, which is after the tier end.
@@ -127,8 +140,7 @@ impl Check {
         let Some(comparison) = &mut self.comparison else { return Continue(Task::Digest(entry, offsets)) };
         let (last_batch, epoch) = (comparison.last_batch, comparison.last_epoch());
         // A deletion at its offsets may then have been about other records.
-        let may_diverge =
-            self.orphan.is_pinned && inherited.epochs.epoch_of(inherited.tier_end) != Some(epoch);
+        let may_diverge = self.orphan.is_pinned && !inherited.has_deleted_in(epoch);
         let lacking = |start| {
             let from = if may_diverge { entry.first } else { entry.first.max(start) };
             Verdict::Lacking(Lacking { entry, last_batch, from })

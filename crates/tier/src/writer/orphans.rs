@@ -154,10 +154,8 @@ impl Orphans {
         let now = situation.now.mono;
         let start = situation.point.map_or(manifest.start, |point| point.start.max(manifest.start));
         self.begin_pass(manifest.tail.end.max(start), collector, now);
-        let may_diverge = situation.facts.config.unclean_leader_election;
         let listed = std::mem::take(&mut self.listed).into_iter();
-        self.unpinned
-            .extend(listed.filter(|name| may_diverge && Some(*name) > manifest.name.map(|own| own.name)));
+        self.unpinned.extend(listed.filter(|name| Some(*name) > manifest.name.map(|own| own.name)));
         while self.line.is_free(now) {
             if let Some(name) = self.unpinned.last() {
                 return out.start(&mut self.line, Action::Request(Asker::Orphans, Task::Pin(*name)));

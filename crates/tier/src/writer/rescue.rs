@@ -87,7 +87,8 @@ impl Rescue {
         requests.extend(checks.clone());
         requests.extend(originals.iter().map(|name| (source, Task::FlagRescued(*name))));
         requests.extend(checks);
-        Some(Self { requests, next: 0, originals, result: Rescued { tier, offsets } })
+        let has_expired = offsets.start < situation.facts.log_start;
+        Some(Self { requests, next: 0, originals, result: Rescued { tier, offsets, has_expired } })
     }
 
     /// `None` when it is complete.

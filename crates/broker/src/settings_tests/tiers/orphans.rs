@@ -288,6 +288,7 @@ fn a_deletion_and_another_election_do_not_prevent_a_rescue() {
     for (fails, start) in failures.into_iter().flat_map(|it| [(it, 15), (it, 35), (it, 40)]) {
         let (mut site, orphans) = with_lone_leader("");
         site.fail_over(Some(fails));
+        site.set(ResourceKind::Topic, "t", "unclean.leader.election.enable=false");
         site.stream(30).trim(start);
         site.kill(3, 100);
         site.store.fails = None;
@@ -318,21 +319,28 @@ fn a_late_orphan_is_pinned_before_its_rescue() {
 
 #[test]
 fn records_that_were_deleted_before_a_clean_failover_are_not_rescued() {
-    for settings in ["min.insync.replicas=1", UNCLEAN] {
-        let mut site = tiered(3, &[2, 3], &format!("{TIERED} {settings}"));
+    for start in [15, 35, 41] {
+        let mut site = tiered(3, &[2, 3], &format!("{TIERED} {UNCLEAN}"));
         let orphans = site.stream(10).uploaded_by(|site| site.upload_without_commit(20));
-        site.stream(10).trim(35);
+        site.stream(10).trim(start);
         site.fail_over(None);
         assert!(
             site.files(false).is_empty() && site.files(true).keys().all(|name| !orphans.contains_key(name))
         );
-        assert!(
-            settings == UNCLEAN
-                || site.has_logged("t-0: deleting orphans below the log start, offsets 8 to 29"),
-            "{:#?}",
-            site.log
-        );
     }
+}
+
+#[test]
+fn expired_objects_that_a_former_leader_has_left_are_deleted_and_logged() {
+    let mut site = tiered(3, &[2, 3], &format!("{TIERED} {UNCLEAN}"));
+    site.stream(20).store.fails = Some(|operation| matches!(operation, Operation::Delete(_)));
+    site.trim(20);
+    site.run(2_000);
+    site.fail_over(None);
+    assert!(
+        site.data_objects().is_empty()
+            && site.has_logged("t-0: deleting orphans below the log start, offsets 0 to")
+    );
 }
 
 #[test]

@@ -47,10 +47,16 @@ impl Storage {
     }
 
     /// After this warning has expired, the folder is reported as unknown.
-    pub(super) fn report_rescue(&self, name: &str, Rescued { tier, offsets }: &Rescued, fx: &mut Effects) {
+    pub(super) fn report_rescue(&self, name: &str, rescued: &Rescued, fx: &mut Effects) {
+        let Rescued { tier, offsets, has_expired } = rescued;
+        let (has, caveat) = if *has_expired {
+            ("may have", ". Those below the log start may be deleted records")
+        } else {
+            ("has", "")
+        };
         let url = format!("{}/{}", self.folder(), tier::tier_folder(*tier));
         let what = format!(
-            "{name} has lost uploaded records, as after an unclean election, disk corruption or a restore of its disks. The objects with the offsets {} to {} are rescued in {url}",
+            "{name} {has} lost uploaded records, as after an unclean election, disk corruption or a restore of its disks. The objects with the offsets {} to {} are rescued in {url}{caveat}",
             offsets.start,
             offsets.end.0 - 1
         );
