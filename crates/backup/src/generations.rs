@@ -16,7 +16,7 @@ use crate::manifest::{Manifest, Segment, Topic};
 use crate::place::Place;
 use crate::run::{Progress, Selection};
 use crate::sealed::damaged;
-use crate::segment::damage_of;
+use crate::segment::{damage_of, overlap_at};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::path::PathBuf;
@@ -126,6 +126,10 @@ impl Backup {
         for generation in generations {
             match self.manifest(Some(*generation)).await {
                 Ok(manifest) => {
+                    let partitions = manifest.topics.iter().flat_map(|topic| &topic.partitions);
+                    let pairs = partitions.flat_map(|partition| partition.segments.array_windows());
+                    let overlapping = pairs.filter(|[one, next]| next.base < one.end);
+                    damage.extend(overlapping.map(|[_, next]| next.with_damage(&overlap_at(next.base))));
                     segments.extend(manifest.segments().map(|one| (one.path.clone(), one.clone())))
                 }
                 Err(BackupError::Damaged(text)) => damage.push(text),

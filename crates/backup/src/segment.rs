@@ -13,7 +13,7 @@ use std::io::{ErrorKind, Write as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use store::{Download, Store};
-use wire::record::{BatchHeader, Crc32c, parse_batches};
+use wire::record::{BatchHeader, Crc32c, HEADER_BYTES, parse_batches};
 
 /// How many bytes are read, fetched or produced at once, unless a batch is larger.
 pub(crate) const CHUNK_BYTES: u32 = 4 << 20;
@@ -31,6 +31,40 @@ enum Target {
     File(File),
     /// Its bytes so far.
     Object(Store, Vec<Bytes>),
+}
+
+/// What the check of a file has found so far.
+struct Check {
+    crc: Crc32c,
+    /// The start of a header that is cut off.
+    header: Vec<u8>,
+    /// The bytes before the next header.
+    skipped: u64,
+    end: i64,
+    /// The first base offset that is not after the batch before it.
+    overlap: Option<i64>,
+}
+
+impl Check {
+    fn new() -> Self {
+        Self { crc: Crc32c::new(), header: Vec::new(), skipped: 0, end: 0, overlap: None }
+    }
+
+    fn update(&mut self, mut piece: &[u8]) {
+        self.crc.update(piece);
+        while let Some(rest) = usize::try_from(self.skipped).ok().and_then(|skipped| piece.get(skipped..)) {
+            let head;
+            (head, piece) = rest.split_at(rest.len().min(HEADER_BYTES - self.header.len()));
+            self.header.extend(head);
+            self.skipped = 0;
+            let Ok(header) = BatchHeader::decode(&self.header) else { return };
+            self.overlap = self.overlap.or(Some(header.base_offset).filter(|base| *base < self.end));
+            self.end = header.end_offset().0;
+            self.skipped = header.total_bytes().saturating_sub(HEADER_BYTES as u64);
+            self.header.clear();
+        }
+        self.skipped -= piece.len() as u64;
+    }
 }
 
 impl Segment {
@@ -132,14 +166,14 @@ impl Segment {
     fn damage_on_disk(&self) -> std::io::Result<Option<String>> {
         let file = File::open(&self.path)?;
         let bytes = file.metadata()?.len();
-        let (mut crc, mut buffer) = (Crc32c::new(), vec![0; CHECK_BYTES]);
+        let (mut check, mut buffer) = (Check::new(), vec![0; CHECK_BYTES]);
         for position in (0..bytes).step_by(CHECK_BYTES).take_while(|_| bytes == self.bytes) {
             let piece = &mut buffer
                 [..usize::try_from(bytes - position).map_or(CHECK_BYTES, |left| left.min(CHECK_BYTES))];
             file.read_exact_at(piece, position)?;
-            crc.update(piece);
+            check.update(piece);
         }
-        Ok(self.difference(bytes, crc))
+        Ok(self.difference(bytes, check))
     }
 
     /// Its content, or what is wrong with it. That is confirmed by a second download, since the network may have caused it.
@@ -153,9 +187,9 @@ impl Segment {
                 Download::OtherSize(bytes) => (bytes, Bytes::new()),
                 Download::Missing => return Outcome::Ok(Err("it is missing".to_owned())),
             };
-            let mut crc = Crc32c::new();
-            crc.update(&content);
-            Ok(self.difference(bytes, crc).map_or(Ok(content), Err))
+            let mut check = Check::new();
+            check.update(&content);
+            Ok(self.difference(bytes, check).map_or(Ok(content), Err))
         };
         match attempt().await? {
             Err(_) => attempt().await,
@@ -163,12 +197,15 @@ impl Segment {
         }
     }
 
-    /// How a file with a size and a checksum differs from it.
-    fn difference(&self, bytes: u64, crc: Crc32c) -> Option<String> {
+    /// What is wrong with a file of this size.
+    fn difference(&self, bytes: u64, check: Check) -> Option<String> {
         if bytes != self.bytes {
             return Some(format!("it has {bytes} bytes instead of {}", self.bytes));
         }
-        (crc.finish() != self.crc32c).then(|| "its checksum is wrong".to_owned())
+        if check.crc.finish() != self.crc32c {
+            return Some("its checksum is wrong".to_owned());
+        }
+        check.overlap.map(overlap_at)
     }
 }
 
@@ -226,6 +263,11 @@ impl Writer {
     }
 }
 
+/// Earlier releases have copied batches with a corrupt base offset.
+pub(crate) fn overlap_at(offset: i64) -> String {
+    format!("two batches have offset {offset}")
+}
+
 /// Reads files completely, and returns what is wrong with them.
 pub(crate) async fn damage_of(segments: Vec<&Segment>, progress: &dyn Fn(Progress)) -> Outcome<Vec<String>> {
     progress(Progress::Stage("verifying", Some(segments.iter().map(|segment| segment.bytes).sum())));
@@ -268,4 +310,21 @@ fn larger_batch(chunk: &[u8], left: u64) -> Option<u64> {
 
 fn whole_batches(bytes: &[u8]) -> usize {
     parse_batches(bytes).map_while(Result::ok).map(|batch| batch.bytes().len()).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_overlap_is_found_however_a_file_is_cut_into_pieces() {
+        for (offsets, overlap) in [([3, 4, 9, 10], None), ([3, 5, 5, 6], Some(5)), ([3, 4, 9, 8], Some(8))] {
+            let file: Vec<u8> = offsets.into_iter().flat_map(mirror::admin::placeholder).collect();
+            for size in 1..=file.len() {
+                let mut check = Check::new();
+                file.chunks(size).for_each(|piece| check.update(piece));
+                assert_eq!(check.overlap, overlap, "pieces of {size} bytes");
+            }
+        }
+    }
 }

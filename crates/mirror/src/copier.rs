@@ -35,6 +35,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use wire::Records;
 use wire::fetch::PartitionData;
+use wire::record::SoundOffsets;
 
 /// The most bytes of one partition in a fetch.
 const PARTITION_BYTES_MAX: i32 = 1 << 20;
@@ -298,7 +299,16 @@ impl<N: Node> Copier<N> {
             known.bytes_max = i32::try_from(needed).unwrap_or(i32::MAX).saturating_add(PARTITION_BYTES_MAX);
             return None;
         }
-        let records = self.with_lost_markers(part, records).await;
+        let (from, end) = (EndOffset(known.next.unwrap_or(0)), EndOffset(data.high_watermark));
+        let Ok(length) = SoundOffsets::of_fetch(&records, from, end) else {
+            self.fail(
+                part,
+                format!("the source's batch at offset {from} has a corrupt base offset"),
+                LONG_PAUSE,
+            );
+            return None;
+        };
+        let records = self.with_lost_markers(part, records.slice(..length)).await;
         let records = records.map_err(|(error, pause)| self.fail(part, error, pause)).ok()?;
         Some(Fetched { part: part.clone(), source_end: data.high_watermark, records })
     }

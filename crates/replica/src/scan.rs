@@ -3,7 +3,7 @@
 use base::{EndOffset, LastOffset};
 use seglog::disk::{DiskError, DiskErrorKind};
 use seglog::{Log, ReadError, ReadSlice};
-use wire::record::{Batch, BatchError, parse_batches};
+use wire::record::{Batch, BatchError, SoundOffsets, parse_batches};
 
 /// Bytes that are read at a time; one batch may be larger.
 pub const CHUNK_BYTES: u64 = 1 << 20;
@@ -94,23 +94,18 @@ pub fn each_batch_of(
     Ok(())
 }
 
-/// The part of a read whose base offsets, which no CRC covers, are confirmed. A last batch after a gap is left to the next
-/// read, where the log checks it. `first` is the base offset that the log has for the first batch.
+/// The part of a read with [`SoundOffsets`]. `first` is the base offset that the log has for the first batch.
 ///
 /// # Errors
 /// If that differs, or two batches overlap.
 pub fn with_sound_offsets(bytes: &[u8], first: Option<LastOffset>) -> Result<&[u8], BatchError> {
-    let (mut next, mut position, mut sound) = (first.map(|first| first.0), 0, bytes);
-    for batch in parse_batches(bytes).map_while(Result::ok) {
-        let found = batch.header().base_offset;
-        let expected = next.unwrap_or(found);
-        if found < expected || (position == 0 && found > expected) {
-            return Err(BatchError::OffsetsNotIncreasing { expected, found });
-        }
-        sound = if found > expected { &bytes[..position] } else { bytes };
-        (next, position) = (Some(batch.header().end_offset().0), position + batch.bytes().len());
+    let Some(Ok(batch)) = parse_batches(bytes).next() else { return Ok(bytes) };
+    let found = batch.header().base_offset;
+    if let Some(LastOffset(expected)) = first.filter(|first| first.0 != found) {
+        return Err(BatchError::OffsetsNotIncreasing { expected, found });
     }
-    Ok(sound)
+    let sound = SoundOffsets::of(bytes, EndOffset(found));
+    sound.overlap.map_or(Ok(&bytes[..sound.length]), Err)
 }
 
 /// Reads a slice into memory.

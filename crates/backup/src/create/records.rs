@@ -17,7 +17,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use wire::Records;
 use wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
-use wire::record::{BatchHeader, CheckedBatches, parse_batches};
+use wire::record::{BatchHeader, CheckedBatches, SoundOffsets, parse_batches};
 
 /// How often the finished files are recorded for the next run, in case this one is killed.
 const SAVE_EVERY: Span = Span::from_secs(2);
@@ -25,6 +25,8 @@ const SAVE_EVERY: Span = Span::from_secs(2);
 const COMPACTED_GROWTH_BYTES: u64 = 64 << 20;
 /// How often retention may overtake the copy of a partition.
 const OVERTAKEN_MAX: u32 = 20;
+const DAMAGE_REMEDY: &str =
+    "Stop its leader and run `ottla storage verify`, or leave the topic out with --exclude";
 
 /// Copies the partitions of a run.
 pub(super) struct Copier<'a> {
@@ -228,8 +230,8 @@ impl<'a> Copier<'a> {
                 Some(fetched) => fetched,
                 None => self.fetch(source, next, CHUNK_BYTES).await,
             };
-            let taken = fetched
-                .and_then(|fetched| take(fetched, (&mut next, goal), partition.is_compacted, rejects_holes));
+            let taken =
+                fetched.and_then(|fetched| take(fetched, (&mut next, goal), partition, rejects_holes));
             let Ok((base, batches)) = taken.map_err(|cause| stop = Some(cause)) else { break };
             let bytes = batches.len() as u64;
             let directory = self.backup.partition_path(&source.topic.name, source.index);
@@ -292,7 +294,10 @@ impl<'a> Copier<'a> {
             (ErrorCode::None, Some(Records::Bytes(batches)))
                 if parse_batches(&batches).next().is_some_and(|first| first.is_ok()) =>
             {
-                Ok(Fetched { batches, high_watermark: data.high_watermark })
+                let high_watermark = data.high_watermark;
+                SoundOffsets::of_fetch(&batches, EndOffset(fetch_offset), EndOffset(high_watermark))
+                    .map(|length| Fetched { batches: batches.slice(..length), high_watermark })
+                    .map_err(|_| misplaced(fetch_offset))
             }
             (ErrorCode::None, _) => {
                 Err(Stop::Moved(format!("broker {leader} returns no batch at offset {fetch_offset}")))
@@ -341,7 +346,7 @@ impl<'a> Copier<'a> {
 fn take(
     fetched: Fetched,
     (next, goal): (&mut i64, &mut i64),
-    is_compacted: bool,
+    partition: &Partition,
     rejects_holes: bool,
 ) -> Result<(i64, Bytes), Stop> {
     let (mut base, mut length) = (None, 0);
@@ -350,17 +355,15 @@ fn take(
         if *next >= *goal {
             break;
         }
-        if header.end_offset().0 <= *next {
-            return Err(Stop::Moved(format!(
-                "its leader returns offset {} for offset {next}",
-                header.base_offset
-            )));
+        // Only the log start can be within a batch.
+        if header.end_offset().0 <= *next || (header.base_offset < *next && *next > partition.start) {
+            return Err(misplaced(*next));
         }
         if header.base_offset > *next || header.is_compacted() {
             if rejects_holes {
                 return Err(Stop::Compacted);
             }
-            if is_compacted {
+            if partition.is_compacted {
                 *goal = fetched.high_watermark.max(*goal);
             }
         }
@@ -370,11 +373,13 @@ fn take(
     Ok((base.unwrap_or(*next), fetched.batches.slice(..length)))
 }
 
+fn misplaced(offset: i64) -> Stop {
+    Stop::Moved(format!("the batch at offset {offset} has a corrupt base offset. {DAMAGE_REMEDY}"))
+}
+
 fn check_batches(partition: &str, batches: &[u8]) -> Outcome {
     CheckedBatches::from_leader(batches, EndOffset::ZERO).map(drop).map_err(|error| {
-        BackupError::Damaged(format!(
-            "{partition} has a damaged batch: {error}. Stop its leader and run `ottla storage verify`, or leave the topic out with --exclude"
-        ))
+        BackupError::Damaged(format!("{partition} has a damaged batch: {error}. {DAMAGE_REMEDY}"))
     })
 }
 
@@ -410,18 +415,23 @@ mod tests {
         Fetched { batches: batches.into(), high_watermark: 100 }
     }
 
+    fn compacted() -> Partition {
+        Partition { is_compacted: true, ..Partition::default() }
+    }
+
     #[test]
     fn batches_beyond_the_goal_are_left_for_the_next_run() {
         let (mut next, mut goal) = (5, 7);
-        let (base, batches) = take(fetched(&[5, 6, 7, 8]), (&mut next, &mut goal), true, true).ok().unwrap();
+        let (base, batches) =
+            take(fetched(&[5, 6, 7, 8]), (&mut next, &mut goal), &compacted(), true).ok().unwrap();
         assert_eq!((base, next, goal, batches), (5, 7, 7, fetched(&[5, 6]).batches));
     }
 
     #[test]
     fn a_hole_in_a_compacted_partition_moves_the_goal_behind_the_record_that_has_caused_it() {
         let (mut next, mut goal) = (5, 7);
-        assert!(take(fetched(&[5, 8, 9]), (&mut next, &mut goal), true, false).is_ok());
+        assert!(take(fetched(&[5, 8, 9]), (&mut next, &mut goal), &compacted(), false).is_ok());
         assert_eq!((next, goal), (10, 100));
-        assert!(matches!(take(fetched(&[5, 8]), (&mut 5, &mut 7), true, true), Err(Stop::Compacted)));
+        assert!(matches!(take(fetched(&[5, 8]), (&mut 5, &mut 7), &compacted(), true), Err(Stop::Compacted)));
     }
 }

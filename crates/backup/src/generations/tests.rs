@@ -111,8 +111,10 @@ impl Stepped {
         };
         match self.steps {
             2 => {
-                let mut writer = Writer::create(&backup.partition_path("t", 0), backup.new_segment(None, 0))?;
-                writer.append(mirror::admin::placeholder(0).into())?;
+                let base = self.segments.last().map_or(0, |last| last.end);
+                let mut writer =
+                    Writer::create(&backup.partition_path("t", 0), backup.new_segment(None, base))?;
+                writer.append(mirror::admin::placeholder(base).into())?;
                 self.segments.push(writer.finish().await?);
                 backup.save_unfinished(topics(self.segments.clone())).await
             }

@@ -2,6 +2,7 @@
 
 use crate::Replica;
 use crate::read::FETCH_CODEC;
+use crate::scan::with_sound_offsets;
 use base::{EndOffset, Now, Span, Timestamp, planted};
 use seglog::dir::RemoveDirJob;
 use seglog::{AbortedTransaction, ReadError, ReadSlice, believable, marker_of};
@@ -173,7 +174,9 @@ impl Collected {
         let damaged = |at: EndOffset, error: BatchError| {
             UploadError::Damaged(format!("the batch at offset {at} is damaged: {error}"))
         };
-        for batch in parse_batches(&room[..read]) {
+        let sound =
+            with_sound_offsets(&room[..read], Some(slice.base)).map_err(|error| damaged(self.end, error))?;
+        for batch in parse_batches(sound) {
             let batch = match batch {
                 Err(BatchError::Truncated { .. }) if kept > before => break,
                 other => other.map_err(|error| damaged(self.end, error))?,

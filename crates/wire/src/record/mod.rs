@@ -13,6 +13,7 @@ mod crc;
 mod error;
 mod header;
 mod murmur2;
+mod offsets;
 mod stamp;
 mod varint;
 mod walk;
@@ -28,6 +29,7 @@ pub use crc::{Crc32c, crc32c, crc32c_after_prefix_change, crc32c_combine};
 pub use error::{BatchError, RecordError};
 pub use header::{Batch, BatchHeader};
 pub use murmur2::murmur2;
+pub use offsets::SoundOffsets;
 pub use stamp::stamp_log_append_time;
 pub use walk::{HEADERS_MAX, Headers, Record, RecordHeader, Records};
 

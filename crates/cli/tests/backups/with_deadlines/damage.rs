@@ -1,6 +1,6 @@
 //! A backup that is truncated, changed or foreign is refused before anything is written.
 
-use crate::backups::node::Site;
+use crate::backups::node::{Site, eventually};
 
 const SEGMENT: &str = "topics/b-0/00000000000000000000.0.log";
 
@@ -45,4 +45,37 @@ fn a_damaged_backup_is_refused_before_anything_is_written() {
     std::fs::remove_file(site.path("copy-0/ottla-backup")).unwrap();
     new.ok("backup restore copy-0");
     new.continues("b", &old.records("b"));
+}
+
+#[test]
+fn no_reader_takes_a_corrupt_base_offset_for_a_gap() {
+    let site = Site::new();
+    let east = site.start_with("east", &["--set", "ottla.scrub.bytes.per.second=0"]);
+    let west = site.start("west");
+    // Which of four batches of ten records gets which base offset.
+    let cases = [("far", 1, 65_546_i64), ("near", 2, 21), ("last", 3, 31), ("lower", 2, 19)];
+    for (topic, batch, offset) in cases {
+        east.ok(&format!("topic create {topic} -p 1"));
+        let file = format!("east/{topic}-0/00000000000000000000.log");
+        let positions = (0..4).map(|number| {
+            let size = || site.path(&file).metadata().map_or(0, |it| usize::try_from(it.len()).unwrap());
+            let position = size();
+            east.write(topic, number * 10..number * 10 + 10, "value");
+            eventually(size, |size| *size > position);
+            position
+        });
+        let at = Vec::from_iter(positions)[batch];
+        site.edit(&file, |bytes| bytes[at..at + 8].copy_from_slice(&offset.to_be_bytes()));
+    }
+    west.ok(&format!("mirror link create east --from {}", east.address));
+    let check = |(topic, batch, _): (&str, usize, i64)| {
+        let create = format!("backup create {topic} --topic {topic} -b {} --timeout 2", east.address);
+        site.says(&create, 4, &format!("{topic}-0 cannot be read"));
+        let (exit, said) = east.run(&format!("consume {topic} -o beginning -e -f <%o=%k>"), "");
+        let is_in_place = |number| said.contains(&format!("<{number}={number}>"));
+        assert!(exit != 0 && (0..batch * 10).all(is_in_place), "{said}");
+        assert!(topic == "lower" || said.matches('=').count() == batch * 10, "{said}");
+        eventually(|| west.extent(topic), |own| *own == Some(0..i64::try_from(batch * 10).unwrap()));
+    };
+    std::thread::scope(|scope| cases.into_iter().for_each(|case| drop(scope.spawn(move || check(case)))));
 }

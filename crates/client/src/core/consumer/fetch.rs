@@ -8,6 +8,7 @@ use crate::core::error::{CallError, code_of};
 use base::{EndOffset, Now, Span};
 use std::collections::BTreeMap;
 use wire::fetch::{FetchRequest, FetchResponse, PartitionData};
+use wire::record::SoundOffsets;
 use wire::{ErrorCode, Records, Str};
 
 /// How much longer than its own wait a fetch may take.
@@ -178,14 +179,8 @@ impl Consumer {
         if code == ErrorCode::OffsetOutOfRange {
             return self.settle_out_of_range(now, partition);
         }
-        if code == ErrorCode::CorruptMessage
-            && let Some(state) =
-                self.partitions.get(partition).filter(|state| state.failures >= DAMAGED_AFTER_FAILURES)
-            && let Position::At(offset) = state.position
-        {
-            let reason =
-                "the broker refuses it (CORRUPT_MESSAGE), and no other replica has taken over".to_owned();
-            return self.fail(now, partition, ConsumeError::Corrupt { offset, reason });
+        if code == ErrorCode::CorruptMessage {
+            return self.settle_corrupt(now, partition, "the broker refuses it (CORRUPT_MESSAGE)");
         }
         if code != ErrorCode::None {
             if code.is_retriable() {
@@ -196,14 +191,18 @@ impl Consumer {
         let committed = self.isolation_level() == 1;
         let Some(state) = self.partitions.get_mut(partition) else { return };
         let Position::At(offset) = state.position else { return };
+        let mut bytes = match data.records {
+            Some(Records::Bytes(bytes)) => bytes,
+            Some(Records::Elsewhere { .. }) | None => bytes::Bytes::new(),
+        };
+        match SoundOffsets::of_fetch(&bytes, offset, EndOffset(data.high_watermark)) {
+            Ok(length) => bytes.truncate(length),
+            Err(_) => return self.settle_corrupt(now, partition, "its base offset is wrong"),
+        }
         state.succeeded();
         let end = if committed { data.last_stable_offset } else { data.high_watermark };
         state.end = Some(EndOffset(end));
         state.confirmed = Some((EndOffset(data.high_watermark), now.mono));
-        let bytes = match data.records {
-            Some(Records::Bytes(bytes)) => bytes,
-            Some(Records::Elsewhere { .. }) | None => bytes::Bytes::new(),
-        };
         if bytes.is_empty() {
             state.tell_end(partition, &mut self.events);
             return;
@@ -212,6 +211,19 @@ impl Consumer {
         let aborted = data.aborted_transactions.unwrap_or_default();
         let aborted = aborted.iter().map(|txn| (txn.producer_id, txn.first_offset)).collect();
         state.unread = Some(Unread::new(bytes, offset, aborted, &self.settings));
+    }
+
+    /// Another replica may take over, so the first failures are retried.
+    fn settle_corrupt(&mut self, now: Now, partition: &TopicPartition, cause: &str) {
+        if let Some(state) =
+            self.partitions.get(partition).filter(|state| state.failures >= DAMAGED_AFTER_FAILURES)
+            && let Position::At(offset) = state.position
+        {
+            let reason = format!("{cause}, and no other replica has taken over");
+            return self.fail(now, partition, ConsumeError::Corrupt { offset, reason });
+        }
+        self.cluster.metadata_mut().forget_leader(&partition.topic, partition.partition);
+        self.fail(now, partition, ConsumeError::Refused(ErrorCode::CorruptMessage));
     }
 
     fn settle_out_of_range(&mut self, now: Now, partition: &TopicPartition) {
