@@ -20,6 +20,8 @@ pub(crate) struct TestStore {
     pub(crate) corrupts: Option<fn(&str) -> bool>,
     /// The milliseconds that a request takes.
     pub(crate) delay: u64,
+    /// The operations without that delay.
+    pub(crate) is_prompt: Option<fn(&Operation) -> bool>,
     /// A node that is configured with another, empty store.
     pub(crate) hidden_from: Option<usize>,
     /// The number of reads.
@@ -49,7 +51,12 @@ impl TestStore {
 
 impl TestCluster {
     pub(super) fn send_to_store(&mut self, at: usize, request: ObjectRequest) {
-        self.push(HOP + Span::from_millis(self.store.delay), at, Event::Store(request));
+        let is_prompt = self.store.is_prompt.is_some_and(|is_prompt| is_prompt(&request.operation()));
+        self.push(
+            HOP + Span::from_millis(if is_prompt { 0 } else { self.store.delay }),
+            at,
+            Event::Store(request),
+        );
     }
 
     pub(super) fn arrive_at_store(&mut self, at: usize, request: ObjectRequest) {

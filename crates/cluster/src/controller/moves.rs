@@ -121,7 +121,7 @@ pub(super) fn elect(
     });
     let mut outcomes = Vec::new();
     for (topic, index) in partitions {
-        let outcome = elect_one(image, election, &topic, index).map(|record| records.push(record));
+        let outcome = elect_one(image, election, &topic, index).map(|new| records.extend(new));
         let is_reported = !matches!(&outcome, Err(refusal) if refusal.code == ErrorCode::ElectionNotNeeded);
         if is_reported || !is_all {
             outcomes.push((topic, index, outcome));
@@ -130,7 +130,7 @@ pub(super) fn elect(
     Reply::Elected(outcomes)
 }
 
-fn elect_one(image: &Image, election: Election, topic: &str, index: PartitionIndex) -> Outcome<Record> {
+fn elect_one(image: &Image, election: Election, topic: &str, index: PartitionIndex) -> Outcome<Vec<Record>> {
     let (topic, state) = find(image, topic, index)?;
     let alive = |id: BrokerId| image.serves(id);
     let refuse =
@@ -154,7 +154,11 @@ fn elect_one(image: &Image, election: Election, topic: &str, index: PartitionInd
         Election::Unclean => state.elect_unclean(alive),
     };
     match (next, election) {
-        (Some(state), _) => Ok(Record::Partition { topic: topic.id, index, state }),
+        (Some(state), _) => {
+            let of_tier = super::tiers::of_unclean_election(image, topic.id, index)
+                .filter(|_| election == Election::Unclean);
+            Ok(of_tier.into_iter().chain([Record::Partition { topic: topic.id, index, state }]).collect())
+        }
         (None, Election::Preferred) => refuse(
             ErrorCode::PreferredLeaderNotAvailable,
             "the preferred replica is not in sync, or not there",

@@ -133,6 +133,13 @@ pub(super) fn of_restored(image: &Image, deleted: TopicId, id: TopicId) -> Outco
     tiers.map(|tier| Ok(Record::Tier(TierRecord::Tier(hand_over(tier)?)))).collect()
 }
 
+/// Tells the next writer that uncommitted objects may have records which the log has lost.
+pub(super) fn of_unclean_election(image: &Image, topic: TopicId, index: PartitionIndex) -> Option<Record> {
+    let tier = image.tiers.active(topic)?.id;
+    let point = TierPoint { claim: TierPoint::UNCLEAN_CLAIM, ..*image.tiers.point(tier, index)? };
+    Some(Record::Tier(TierRecord::Point((tier, index), point)))
+}
+
 /// Lowers the ends of a partition's tiers to the cut of a failback, which nothing else does. The leader then truncates the manifest
 /// before it serves.
 pub(super) fn cut(image: &Image, topic: &Topic, cut: &Cut) -> Outcome<Vec<Record>> {

@@ -119,6 +119,9 @@ pub struct Tiers {
 }
 
 impl TierPoint {
+    /// The claim from an unclean election until the next term. The tokens of writers are odd.
+    pub const UNCLEAN_CLAIM: u64 = 2;
+
     /// The point of a partition that has uploaded nothing.
     #[must_use]
     pub const fn at(start: EndOffset) -> Self {

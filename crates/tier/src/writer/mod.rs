@@ -6,6 +6,7 @@ mod footers;
 mod lost_page;
 mod orphan_check;
 mod orphans;
+mod pins;
 mod rebuild;
 mod rescue;
 mod reupload;
@@ -217,7 +218,7 @@ impl Writer {
         if serves {
             self.maintain(situation, out);
         }
-        if (serves && self.orphans.are_pinned()) || point.is_unverified {
+        if (serves && self.orphans.pins.next_task().is_none()) || point.is_unverified {
             self.drive_round(point, situation, out);
         }
     }

@@ -49,6 +49,12 @@ impl Inherited {
             || self.own_epoch == Some(LeaderEpoch(epoch.0.saturating_add(1)))
     }
 
+    /// Whether it lacked the last record of a manifest that the metadata do not know, at an offset that was not deleted.
+    pub(super) fn lacks_commit(&self, Manifest { tail, .. }: &Manifest) -> bool {
+        let epoch = tail.epoch_cache().epoch_of(EndOffset(tail.end.0 - 1));
+        tail.end > self.tier_end && epoch.is_some_and(|epoch| self.lacks(tail.end, epoch))
+    }
+
     /// Whether it had no record of this epoch before `end`, which is after the tier end.
     fn lacks(&self, end: EndOffset, epoch: LeaderEpoch) -> bool {
         end > self.log_end || self.epochs.epoch_of(EndOffset(end.0 - 1)).is_some_and(|own| own != epoch)

@@ -3,6 +3,7 @@
 //! No orphan is deleted without a verdict, so uploads need not wait for one.
 
 use super::orphan_check::{Check, Inherited, Verdict};
+use super::pins::Pins;
 use super::rescue::{Lacking, Rescue};
 use crate::action::{Action, Asker, Outbox};
 use crate::collector::Collector;
@@ -10,7 +11,7 @@ use crate::failure::{Failure, FailureKind};
 use crate::line::Line;
 use crate::manifest::Manifest;
 use crate::names::Place;
-use crate::request::{Answer, Task};
+use crate::request::Answer;
 use crate::situation::{Facts, Situation};
 use crate::sweep::Orphan;
 use base::{EndOffset, Instant, Span};
@@ -48,10 +49,8 @@ pub(crate) struct Orphans {
     place: Place,
     line: Line,
     inherited: Option<Inherited>,
-    /// The data objects at the takeover, until the first step.
-    pub(super) listed: Vec<ObjectName>,
-    /// They get a pin before any other request.
-    unpinned: Vec<ObjectName>,
+    /// They precede any other request, and a commit, since only the mark shows that an object was never committed.
+    pub(super) pins: Pins,
     pass: Option<Box<Pass>>,
     /// The ends of those whose offsets are not uploaded yet.
     pending: BTreeMap<ObjectName, EndOffset>,
@@ -120,8 +119,7 @@ impl Orphans {
             place,
             line: Line::default(),
             inherited: None,
-            listed: Vec::new(),
-            unpinned: Vec::new(),
+            pins: Pins::default(),
             pass: None,
             pending: BTreeMap::new(),
             awaited_end: None,
@@ -138,11 +136,6 @@ impl Orphans {
         self.inherited.get_or_insert_with(|| Inherited::new(point, facts));
     }
 
-    /// A commit waits for this, since only the mark shows that an object was never committed.
-    pub(super) const fn are_pinned(&self) -> bool {
-        self.unpinned.is_empty()
-    }
-
     /// Takes the committed manifest, and the writer's term.
     pub(super) fn step(
         &mut self,
@@ -154,11 +147,9 @@ impl Orphans {
         let now = situation.now.mono;
         let start = situation.point.map_or(manifest.start, |point| point.start.max(manifest.start));
         self.begin_pass(manifest.tail.end.max(start), collector, now);
-        let listed = std::mem::take(&mut self.listed).into_iter();
-        self.unpinned.extend(listed.filter(|name| Some(*name) > manifest.name.map(|own| own.name)));
         while self.line.is_free(now) {
-            if let Some(name) = self.unpinned.last() {
-                return out.start(&mut self.line, Action::Request(Asker::Orphans, Task::Pin(*name)));
+            if let Some(task) = self.pins.next_task().filter(|_| self.inherited.is_some()) {
+                return out.start(&mut self.line, Action::Request(Asker::Orphans, task));
             }
             let (Some(pass), Some(inherited)) = (&mut self.pass, &self.inherited) else { return };
             pass.begin_check(self.place, own_term);
@@ -184,7 +175,9 @@ impl Orphans {
                     }
                     ControlFlow::Break(Verdict::Pending(end)) => _ = self.pending.insert(name, end),
                     ControlFlow::Break(Verdict::Lacking(lacking)) => {
-                        self.unpinned.extend((!check.orphan.is_pinned).then_some(name));
+                        if !check.orphan.is_pinned {
+                            self.pins.add(name);
+                        }
                         pass.lacking.push(lacking);
                     }
                 }
@@ -238,8 +231,11 @@ impl Orphans {
         now: Instant,
     ) {
         self.line.is_busy = false;
-        if !self.are_pinned() {
-            return self.pin_answered(result.map(drop), now);
+        if self.pins.next_task().is_some() {
+            let result = self.pins.answered(result, self.inherited.as_ref());
+            self.failure = result.as_ref().err().cloned();
+            self.line.end(result, now);
+            return;
         }
         let Some(pass) = &mut self.pass else { return };
         let Some(mut check) = pass.check.take() else { return self.rescue_answered(result.map(drop), now) };
@@ -263,13 +259,6 @@ impl Orphans {
                 pass.has_failed = true;
                 self.line.fail(failure, now);
             }
-        }
-    }
-
-    fn pin_answered(&mut self, result: Result<(), Failure>, now: Instant) {
-        self.failure = result.as_ref().err().cloned();
-        if self.line.end(result, now).is_some() {
-            self.unpinned.pop();
         }
     }
 

@@ -2,6 +2,7 @@
 //! being rebuilt.
 
 use super::Writer;
+use super::pins::Pins;
 use super::rebuild::Rebuilder;
 use crate::action::{Action, Inspection, Outbox};
 use crate::failure::{Failure, FailureKind};
@@ -11,7 +12,7 @@ use crate::names::{parse_data_path, parse_manifest_path, parse_object_path};
 use crate::request::{Answer, Task};
 use crate::situation::Situation;
 use base::{Span, hit, planted};
-use cluster::tier::{ManifestName, TierAction, TierPoint};
+use cluster::tier::{ManifestName, ObjectName, TierAction, TierPoint};
 use std::sync::Arc;
 
 /// How often a stopped partition lists its objects.
@@ -24,8 +25,12 @@ pub(super) enum Takeover {
     /// The marker is written, and the metadata do not say so yet.
     MarkerWritten,
     MarkerFound,
-    /// The manifests, and the path of the newest object of any kind.
-    Listed(Vec<ManifestName>, String),
+    Listed {
+        manifests: Vec<ManifestName>,
+        data: Vec<ObjectName>,
+        /// The path of the newest object of any kind.
+        newest: String,
+    },
     Complete,
 }
 
@@ -56,13 +61,15 @@ impl Writer {
             }
             Takeover::MarkerFound if self.rebuilder.is_some() && !point.is_unverified => Task::ListManifests,
             Takeover::MarkerFound => Task::ListPartition,
-            Takeover::Listed(listed, newest) => {
+            Takeover::Listed { manifests: listed, data, newest } => {
                 self.committed = point.manifest;
                 let generation = point.manifest.map(|own| own.generation);
                 let is_later = |it: &ManifestName| {
                     Some(*it) > point.manifest && (point.is_unverified || Some(it.generation) > generation)
                 };
-                let has_later = listed.iter().any(is_later);
+                let later = listed.iter().copied().filter(is_later).max();
+                let has_later = later.is_some();
+                self.orphans.pins = Pins::plan(data.clone(), later, point);
                 self.may_be_stale = has_later || point.is_unverified || self.highest_term > point.term;
                 // A manifest that is lost is not needed once its records are deleted, unless the store has a later one.
                 let is_corrupt = self.line.failure.as_ref().is_some_and(|it| it.kind == FailureKind::Damaged);
@@ -136,14 +143,14 @@ impl Writer {
                 let (newest, path) =
                     listed.keys().filter_map(|path| Some((name(path)?, &**path))).max().unwrap_or_default();
                 self.highest_term = newest.term;
-                self.orphans.listed = listed.keys().filter_map(|path| parse_data_path(path)).collect();
-                Takeover::Listed(
-                    listed.keys().filter_map(|path| parse_manifest_path(path)).collect(),
-                    path.to_owned(),
-                )
+                Takeover::Listed {
+                    manifests: listed.keys().filter_map(|path| parse_manifest_path(path)).collect(),
+                    data: listed.keys().filter_map(|path| parse_data_path(path)).collect(),
+                    newest: path.to_owned(),
+                }
             }
             (_, Some(Answer::Manifest(manifest))) => self.continue_with(manifest),
-            (Takeover::Listed(..), None) if self.line.failure.as_ref().is_some_and(Failure::is_loss) => {
+            (Takeover::Listed { .. }, None) if self.line.failure.as_ref().is_some_and(Failure::is_loss) => {
                 self.manifest_lost()
             }
             _ => Takeover::Begun,

@@ -8,6 +8,7 @@ use cluster::tier::CheckAge;
 use std::collections::BTreeMap;
 use tier::Operation;
 use wire::ErrorCode;
+use wire::elect_leaders::ElectLeadersRequest;
 
 const UNCLEAN: &str = "min.insync.replicas=1 unclean.leader.election.enable=true";
 
@@ -15,6 +16,10 @@ type Files = BTreeMap<String, bytes::Bytes>;
 
 fn is_among(path: &str, files: &Files) -> bool {
     files.keys().any(|name| path.ends_with(name))
+}
+
+fn is_data_read(operation: &Operation) -> bool {
+    matches!(operation, Operation::Get(path, _) if path.ends_with(".data"))
 }
 
 impl Site {
@@ -199,6 +204,21 @@ fn no_orphan_is_deleted_before_an_interrupted_rescue_is_complete() {
 }
 
 #[test]
+fn a_hanging_check_keeps_its_orphans_and_delays_no_upload() {
+    let (mut site, orphans) = with_lone_leader("");
+    site.store.delay = 120_000;
+    site.store.is_prompt = Some(|it| !is_data_read(it));
+    site.fail_over(None);
+    site.stream(25).run(70_000);
+    assert!(site.usage(3).tier_end == 35 && site.keeps(&orphans));
+    assert_eq!(site.node(3).unwrap().shared.health.tier_coverage().unwrap().sweep, CheckAge::Unknown);
+    site.store.delay = 0;
+    site.run(60_000);
+    site.has_recovered(0..35);
+    assert!(site.files(false) == orphans);
+}
+
+#[test]
 fn late_orphans_are_rescued_unless_the_tier_has_their_records() {
     for [is_clean, is_local, restarts] in (0..8).map(|bits| [1, 2, 4].map(|bit| bits & bit != 0)) {
         let mut site = tiered(3, &[2, 3], &format!("{TIERED} {UNCLEAN}"));
@@ -280,11 +300,8 @@ fn a_deletion_before_the_check_removes_only_the_orphans_of_its_own_history() {
 
 #[test]
 fn a_deletion_and_another_election_do_not_prevent_a_rescue() {
-    let failures: [fn(&Operation) -> bool; 3] = [
-        |_| true,
-        |operation| matches!(operation, Operation::Get(path, _) if path.ends_with(".data")),
-        |operation| matches!(operation, Operation::Copy(..)),
-    ];
+    let failures: [fn(&Operation) -> bool; 3] =
+        [|_| true, is_data_read, |operation| matches!(operation, Operation::Copy(..))];
     for (fails, start) in failures.into_iter().flat_map(|it| [(it, 15), (it, 35), (it, 40)]) {
         let (mut site, orphans) = with_lone_leader("");
         site.fail_over(Some(fails));
@@ -301,6 +318,21 @@ fn a_deletion_and_another_election_do_not_prevent_a_rescue() {
         );
         assert!(site.store.objects.0.keys().all(|path| !path.ends_with(".pinned")));
     }
+}
+
+#[test]
+fn a_forced_election_pins_the_orphans() {
+    let (mut site, orphans) = with_lone_leader("");
+    site.set(ResourceKind::Topic, "t", "unclean.leader.election.enable=false");
+    site.fail_over(Some(|_| true));
+    assert_eq!(site.leader(), None);
+    site.ask(1, &ElectLeadersRequest { election_type: 1, topic_partitions: None, ..Default::default() });
+    site.run(1_000);
+    site.stream(30).trim(35);
+    site.restart(3);
+    site.store.fails = None;
+    site.run(30_000);
+    assert!(site.files(false) == orphans);
 }
 
 #[test]
@@ -323,11 +355,28 @@ fn records_that_were_deleted_before_a_clean_failover_are_not_rescued() {
         let mut site = tiered(3, &[2, 3], &format!("{TIERED} {UNCLEAN}"));
         let orphans = site.stream(10).uploaded_by(|site| site.upload_without_commit(20));
         site.stream(10).trim(start);
-        site.fail_over(None);
+        site.fail_over(Some(|_| true));
+        site.restart(3);
+        site.store.fails = None;
+        site.run(30_000);
         assert!(
             site.files(false).is_empty() && site.files(true).keys().all(|name| !orphans.contains_key(name))
         );
     }
+}
+
+#[test]
+fn an_interrupted_commit_does_not_revive_deleted_records() {
+    let mut site = tiered(3, &[2, 3], &format!("{TIERED} {UNCLEAN}"));
+    site.stream(10).store.loses_responses = true;
+    let orphans = site.uploaded_by(|site| site.upload_without_commit(20));
+    site.store.loses_responses = false;
+    site.fail_over(Some(is_data_read));
+    site.stream(10).trim(35);
+    site.restart(3);
+    site.store.fails = None;
+    site.run(30_000);
+    assert!(site.files(false).is_empty() && site.files(true).keys().all(|name| !orphans.contains_key(name)));
 }
 
 #[test]
@@ -409,6 +458,27 @@ fn a_disk_that_is_one_commit_behind_rescues_that_commit() {
         site.reports(1, "has folders of no tier");
         assert!(site.files(false) == later && site.usage(1).tier_end == 20);
         site.has_exactly(0..20);
+    }
+}
+
+#[test]
+fn a_lost_commit_is_rescued_unless_its_offsets_are_deleted_before_a_leader_sees_it() {
+    for is_listed in [true, false] {
+        let mut site = tiered(1, &[1], REMOTE);
+        let snapshot = site.stream(10).disk(1).crash_clone(&mut base::Rng::new(0), 100);
+        let earlier = site.store.objects.0.clone();
+        let later = site.uploaded_by(|site| site.stream(1).run(0));
+        site.kill(1, 100);
+        site.store.objects.0.extend(earlier);
+        site.replace_disk(1, snapshot);
+        site.store.fails = Some(if is_listed { is_data_read } else { |_| true });
+        site.bring_up(1);
+        site.stream(20).trim(15);
+        site.restart(1);
+        site.store.fails = None;
+        site.run(70_000);
+        assert!(site.files(false) == if is_listed { later } else { Files::new() }, "{:#?}", site.log);
+        assert!(is_listed || site.has_logged("deleting orphans below the log start"));
     }
 }
 
