@@ -7,8 +7,12 @@ use crate::names::{parse_manifest_path, parse_tier_folder};
 use crate::request::{Answer, Task};
 use base::{Instant, Now, Span, Timestamp, Uuid, planted};
 use cluster::tier::{Phase, TierAction, TierChange, TierId, Tiers};
+use std::collections::{BTreeMap, BTreeSet};
 
 const LIST_EVERY: Span = Span::from_secs(3_600);
+const LIST_SOON: Span = Span::from_secs(60);
+/// Longer than an upload can be in flight.
+const WATCHED_FOR: Span = Span::from_secs(600);
 
 #[derive(Debug)]
 enum Stage {
@@ -26,6 +30,14 @@ pub struct Purger {
     purge: Option<(TierId, Stage)>,
     list_at: Instant,
     folders: Vec<String>,
+    /// Until when an upload may still land in the tiers that it has emptied.
+    watched: BTreeMap<TierId, Instant>,
+    /// Those in which one has.
+    refilled: BTreeSet<TierId>,
+}
+
+fn is_gone(tiers: &Tiers, id: TierId) -> bool {
+    tiers.get(id).is_none_or(|tier| tier.phase == Phase::Purged)
 }
 
 impl Purger {
@@ -51,9 +63,13 @@ impl Purger {
         if !self.line.is_free(now.mono) || !tiers.has_marker {
             return None;
         }
-        let is_purging = |id| tiers.get(id).is_some_and(|tier| tier.phase == Phase::Purging);
-        if self.purge.as_ref().is_none_or(|(id, _)| !is_purging(*id)) {
-            self.purge = tiers.iter().find(|tier| is_purging(tier.id)).map(|tier| (tier.id, Stage::Marker));
+        self.refilled.retain(|id| is_gone(tiers, *id));
+        let is_purging = |id: &TierId| {
+            self.refilled.contains(id) || tiers.get(*id).is_some_and(|tier| tier.phase == Phase::Purging)
+        };
+        if self.purge.as_ref().is_none_or(|(id, _)| !is_purging(id)) {
+            let mut ids = tiers.iter().map(|tier| tier.id).chain(self.refilled.iter().copied());
+            self.purge = ids.find(is_purging).map(|id| (id, Stage::Marker));
         }
         let request = match &self.purge {
             Some((id, Stage::Marker)) => (*id, Task::ReadMarker),
@@ -73,13 +89,9 @@ impl Purger {
     /// The request has ended. `tiers` are the metadata at this time.
     pub fn answered(&mut self, result: Result<Answer, Failure>, tiers: &Tiers, now: Instant) {
         let answer = self.line.end(result, now);
-        let Some((_, stage)) = &mut self.purge else {
+        let Some((id, stage)) = &mut self.purge else {
             if let Some(Answer::Listing(folders)) = answer {
-                let is_unknown =
-                    |name: &String| parse_tier_folder(name).is_none_or(|id| tiers.get(id).is_none());
-                self.folders = folders.into_keys().filter(is_unknown).collect();
-                self.list_at = now + if self.folders.is_empty() { LIST_EVERY } else { Span::from_secs(60) };
-                self.line.succeed();
+                self.note_folders(folders.into_keys(), tiers, now);
             }
             return;
         };
@@ -87,6 +99,9 @@ impl Purger {
             (Stage::Marker, Some(Answer::Done)) => Stage::List,
             (Stage::List, Some(Answer::Listing(listed))) if listed.is_empty() => {
                 self.line.succeed();
+                self.refilled.remove(id);
+                self.watched.entry(*id).or_insert(now + WATCHED_FOR);
+                self.list_at = self.list_at.min(now + LIST_SOON);
                 Stage::Empty
             }
             (Stage::List, Some(Answer::Listing(listed))) => {
@@ -96,6 +111,27 @@ impl Purger {
             }
             _ => Stage::Marker,
         };
+    }
+
+    fn note_folders(&mut self, names: impl Iterator<Item = String>, tiers: &Tiers, now: Instant) {
+        self.folders.clear();
+        for name in names {
+            match parse_tier_folder(&name) {
+                Some(id) if !is_gone(tiers, id) => {}
+                Some(id) if self.watched.contains_key(&id) => _ = self.refilled.insert(id),
+                Some(_) | None => self.folders.push(name),
+            }
+        }
+        self.watched.retain(|id, until| now < *until || self.refilled.contains(id));
+        self.list_at =
+            now + if self.folders.is_empty() && !self.is_watching() { LIST_EVERY } else { LIST_SOON };
+        self.line.succeed();
+    }
+
+    /// Whether it has to be stepped even without any tier.
+    #[must_use]
+    pub fn is_watching(&self) -> bool {
+        !self.watched.is_empty()
     }
 
     /// Why purges or listings fail.

@@ -123,8 +123,7 @@ impl Writer {
 
     fn begin_round(&mut self, point: &TierPoint, situation: &Situation<'_>, out: &mut Outbox<'_>) {
         let (now, target) = (situation.now.mono, self.upload_target(point, situation));
-        let has_expired = self.manifest.units().next().is_some() && point.start > self.manifest.start;
-        let has_other_work = has_expired
+        let has_other_work = self.has_expired(point)
             || point.is_unverified
             || self.collector.wants_commit
             || self.cleaner.is_running()
@@ -180,7 +179,7 @@ impl Writer {
         if self.round.is_none() {
             self.begin_round(point, situation, out);
         }
-        self.upload(situation, out);
+        self.upload(point, situation, out);
         let now = situation.now.mono;
         let Some(round) = self.round.as_ref().filter(|_| self.line.is_free(now)) else { return };
         let task = match &round.stage {
@@ -205,7 +204,14 @@ impl Writer {
         self.request(task, out);
     }
 
-    fn upload(&mut self, situation: &Situation<'_>, out: &mut Outbox<'_>) {
+    /// Whether the log start has moved into or past objects, which only a commit releases.
+    fn has_expired(&self, point: &TierPoint) -> bool {
+        self.manifest.units().next().is_some() && point.start > self.manifest.start
+    }
+
+    fn upload(&mut self, point: &TierPoint, situation: &Situation<'_>, out: &mut Outbox<'_>) {
+        // A full store accepts no data until that commit has made room.
+        let must_commit = self.has_expired(point) && !self.is_rebuilt;
         let Some(round) = self.round.as_mut().filter(|round| matches!(round.stage, Stage::Uploading)) else {
             return;
         };
@@ -226,9 +232,15 @@ impl Writer {
                     manifest.entries.extend(round.uploads.iter().map(|upload| upload.entry));
                     manifest.tail = round.tail().clone();
                 }
-                if has_failed || (round.is_atomic && is_unfinished) {
-                    self.abandon_round();
+                if !has_failed && !(round.is_atomic && is_unfinished) {
+                    return;
                 }
+                if !must_commit {
+                    return self.abandon_round();
+                }
+                self.collector.wants_commit |= !std::mem::take(&mut round.uploads).is_empty();
+                round.cleaned_to = None;
+                self.cleaner.abandon();
             }
         } else if !situation.may_upload && (may_build || self.cleaner.has_replacement()) {
             out.push(Action::AwaitRoom);

@@ -238,6 +238,33 @@ fn damage_below_the_tier_end_is_repaired_without_another_replica() {
 }
 
 #[test]
+fn uploads_that_are_disabled_during_an_outage_do_not_lag() {
+    let mut site = tiered(1, &[1], TIERED);
+    site.stream(10).store.fails = Some(|it| matches!(it, Operation::Put(..)));
+    site.stream(10).set(ResourceKind::Topic, "t", "remote.log.copy.disable=true");
+    site.store.fails = None;
+    site.run(130_000);
+    assert_eq!(site.findings(1), "[]");
+}
+
+#[test]
+fn a_deletion_frees_a_store_that_accepts_no_more_data() {
+    for (policy, start) in [("delete", 20), ("delete", 35), ("compact,delete", 35)] {
+        let mut site = tiered(1, &[1], &format!("{TIERED} cleanup.policy={policy}"));
+        let before = site.stream(30).data_objects().len();
+        site.store.fails = Some(|it| matches!(it, Operation::Put(path, _) if path.ends_with(".data")));
+        site.stream(20).trim(start);
+        site.run(20_000);
+        assert!(site.data_objects().len() <= if start < 30 { before / 2 } else { 0 });
+        site.reports(1, "it is away");
+        site.store.fails = None;
+        site.run(10_000);
+        assert!(site.usage(1).tier_end > 40 && site.findings(1) == "[]");
+        (policy == "delete").then(|| site.has_recovered(start..50));
+    }
+}
+
+#[test]
 fn a_corrupt_batch_that_an_upload_finds_is_not_served() {
     let mut site = tiered(1, &[1], &format!("{TIERED} remote.log.copy.disable=true"));
     site.stream(30).disk(1).flip_bit("t-0/00000000000000000000.log", 500 * 8).unwrap();
@@ -245,6 +272,23 @@ fn a_corrupt_batch_that_an_upload_finds_is_not_served() {
     site.run(3_000);
     let codes = [0, 1, 2].map(|offset| ErrorCode::from_code(site.poll(offset).error_code));
     assert_eq!(codes, [ErrorCode::None, ErrorCode::CorruptMessage, ErrorCode::None]);
+}
+
+#[test]
+fn an_upload_skips_no_records_after_a_raised_base_offset_at_the_end_of_a_segment() {
+    let (mut site, segment) =
+        (tiered(1, &[1], &format!("{TIERED} remote.log.copy.disable=true")), "t-0/00000000000000000000.log");
+    let content = seglog::durable::read_small(site.stream(10).disk(1), segment).unwrap().unwrap();
+    let last = wire::record::parse_batches(&content).last().unwrap().unwrap();
+    let (offset, position) = (last.header().base_offset, (content.len() - last.bytes().len()) as u64);
+    assert_eq!(offset, 3, "it becomes the last offset of the next segment");
+    site.disk(1).flip_bit(segment, (position + 7) * 8 + 2).unwrap();
+    site.set(ResourceKind::Topic, "t", "remote.log.copy.disable=false");
+    site.run(3_000);
+    assert!(site.usage(1).tier_end <= offset && site.has_logged("A batch of t-0 is damaged"));
+    assert!(site.node(1).unwrap().view().replicas.values().any(|it| it.has_flaws()), "{:#?}", site.log);
+    let codes = [0, offset - 1, offset].map(|at| ErrorCode::from_code(site.poll(at).error_code));
+    assert_eq!(codes, [ErrorCode::None, ErrorCode::None, ErrorCode::CorruptMessage]);
 }
 
 #[test]

@@ -125,3 +125,24 @@ fn without_their_rules_too_much_or_too_little_would_be_deleted() {
     assert_caught(Bug::T7, a_deleted_topic_is_restored_with_its_tier_or_purged);
     assert_caught(Bug::T18, a_deleted_topic_is_restored_with_its_tier_or_purged);
 }
+
+#[test]
+fn an_upload_that_lands_after_the_purge_is_deleted_unless_it_is_much_later() {
+    for (is_disabled, is_much_later) in [(false, false), (true, false), (true, true)] {
+        let mut site = tiered(1, &[1], &format!("{TIERED} remote.log.delete.on.disable=true"));
+        let path = site.stream(10).data_objects().remove(0);
+        let content = site.store.objects.0[&path].clone();
+        if is_disabled {
+            site.set(ResourceKind::Topic, "t", "remote.storage.enable=false");
+        } else {
+            site.delete("t");
+        }
+        site.run(if is_much_later { 700_000 } else { 100_000 });
+        assert!(site.data_objects().is_empty());
+        site.store.objects.0.insert(path, content);
+        is_much_later.then(|| site.restart(1));
+        site.run(70_000);
+        assert_eq!(site.data_objects().len(), usize::from(is_much_later));
+        assert_eq!(site.findings(1).contains("has folders of no tier"), is_much_later);
+    }
+}

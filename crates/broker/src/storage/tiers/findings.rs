@@ -133,15 +133,13 @@ impl Storage {
         for part in self.tiers.parts.values_mut() {
             let is_troubled = part.hold.is_some() || part.failures().next().is_some();
             part.troubled_since = is_troubled.then(|| part.troubled_since.unwrap_or(now.mono));
-            let Some(facts) = part.facts.as_ref().filter(|facts| !facts.config.tiering.is_copy_disabled)
-            else {
-                continue;
-            };
+            let Some(facts) = &part.facts else { continue };
+            let uploads = part.place.is_some() && !facts.config.tiering.is_copy_disabled;
             let due = Some((facts.due_end, now.mono));
             part.overdue = [part.overdue, due]
                 .into_iter()
                 .flatten()
-                .find(|(end, _)| *end > facts.tier_end.max(facts.log_start) && part.place.is_some());
+                .find(|(end, _)| *end > facts.tier_end.max(facts.log_start) && uploads);
         }
         let mut findings = self.of_partitions(now.mono);
         findings.extend(
@@ -390,7 +388,7 @@ impl Storage {
             (!unknown.is_empty()).then(|| {
                 Finding::warning(
                     format!("{} has folders of no tier that the metadata know: {}", self.folder(), listed(&Vec::from_iter(unknown.iter().map(String::as_str)))),
-                    format!("`ottla storage verify {}` shows their topics. Import what is needed, and delete the folders", self.folder()),
+                    format!("`ottla storage verify {}` shows their topics, unless they have only interrupted uploads. Import what is needed, and delete the folders", self.folder()),
                 )
             }),
         ];
