@@ -6,47 +6,28 @@ nothing is lost. Pauses are printed and not judged: the simulator checks the dea
 It has to run as root in new network, mount and PID namespaces, as `cargo xtask grey` does.
 """
 
-import os
 import shutil
-import subprocess
 import sys
 import tempfile
 import time
-import traceback
 from pathlib import Path
 
 from faults import FAULTS
 from load import PARTITIONS, QUEUES, TOPICS, Load
-from nodes import Cluster, until
-
-
-def mount_file_system(path):
-    """Only a file system of its own can be frozen."""
-    image = path.with_suffix(".img")
-    path.mkdir()
-    subprocess.run(["mkfs.ext4", "-q", image, "512M"], check=True, stdout=subprocess.DEVNULL)
-    subprocess.run(["mount", "-o", "loop", image, path], check=True)
+from nodes import Cluster, mount_file_system, run_and_exit, until
 
 
 def prepare(cluster, names):
     for node in cluster.nodes:
         if "frozen" in names:
-            mount_file_system(cluster.data(node))
+            # Only a file system of its own can be frozen.
+            mount_file_system(cluster.data(node), "512M")
         cluster.start(node)
     until("all nodes are ready", lambda: all(map(cluster.is_ready, cluster.nodes)))
     for topic in TOPICS:
         cluster.must(f"topic create {topic} --partitions {PARTITIONS} -r 3")
     for queue in QUEUES:
         cluster.must(f"config set --group {queue} share.auto.offset.reset=earliest")
-
-
-def await_health(cluster):
-    def is_healthy():
-        findings = cluster.json("doctor")
-        # The machine's disk may be nearly full.
-        return findings is not None and all(finding["check"] == "disk" for finding in findings)
-
-    until("doctor has no findings", is_healthy, 300)
 
 
 def check_demotion(cluster, load):
@@ -89,19 +70,17 @@ def endure(cluster, load, name, turn):
             print(f"{name} on node {victim}:", cluster.run("doctor", witness).stdout, sep="\n", file=sys.stderr)
             raise
     print(f"| {name} | {pauses} |", flush=True)
-    await_health(cluster)
+    cluster.await_health()
     until("the victim leads again", lambda: cluster.leads(victim, witness))
 
 
 def main(ottla, jars, count, min_isr, *names):
-    assert os.getpid() == 1, "this needs namespaces of its own"
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
     cluster = Cluster(ottla, Path(tempfile.mkdtemp(prefix="ottla-grey-")), int(count), min_isr)
     print(f"A failed run leaves the logs in {cluster.root}", file=sys.stderr)
     prepare(cluster, names)
     load = Load(cluster.brokers, jars)
     load.await_progress()
-    await_health(cluster)
+    cluster.await_health()
     check_demotion(cluster, load)
     print(f"| longest pause in seconds | {' | '.join(TOPICS)} |", flush=True)
     for turn, name in enumerate(names):
@@ -110,18 +89,8 @@ def main(ottla, jars, count, min_isr, *names):
     print(f"{load.verify()} records acknowledged, 0 lost, 0 duplicated, 0 reordered; both queues have delivered all")
     load.stop()
     cluster.stop()
-    for mounted in filter(Path.is_mount, map(cluster.data, cluster.nodes)):
-        subprocess.run(["umount", mounted], check=True)
     shutil.rmtree(cluster.root)
 
 
 if __name__ == "__main__":
-    code = 0
-    try:
-        main(*sys.argv[1:])
-    except Exception:
-        traceback.print_exc()
-        code = 1
-    sys.stdout.flush()
-    # Clients may be blocked in their library. The end of this process ends all others in its PID namespace.
-    os._exit(code)
+    run_and_exit(main)

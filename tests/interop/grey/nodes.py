@@ -6,9 +6,12 @@ Each node runs with a group id of its own, by which the packet filter tells it f
 import json
 import os
 import subprocess
+import sys
 import time
+import traceback
 import urllib.error
 import urllib.request
+from pathlib import Path
 
 CLIENTS, QUORUM, REPLICATION, HTTP = 9092, 9093, 9094, 8080
 
@@ -30,9 +33,30 @@ def until(what, attempt, seconds=120):
     return result
 
 
+def run_and_exit(main):
+    """Clients may be blocked in their library. The end of this process ends all others in its PID namespace."""
+    code = 0
+    try:
+        assert os.getpid() == 1, "this needs namespaces of its own"
+        subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+        main(*sys.argv[1:])
+    except Exception:
+        traceback.print_exc()
+        code = 1
+    sys.stdout.flush()
+    os._exit(code)
+
+
+def mount_file_system(path, size):
+    image = path.with_suffix(".img")
+    path.mkdir()
+    subprocess.run(["mkfs.ext4", "-q", image, size], check=True, stdout=subprocess.DEVNULL)
+    subprocess.run(["mount", "-o", "loop", image, path], check=True)
+
+
 class Cluster:
-    def __init__(self, ottla, root, count, min_isr):
-        self.ottla, self.root, self.min_isr = ottla, root, min_isr
+    def __init__(self, ottla, root, count, min_isr, settings=None):
+        self.ottla, self.root, self.min_isr, self.settings = ottla, root, min_isr, settings or {}
         self.nodes = list(range(1, count + 1))
         self.brokers = ",".join(f"{host(node)}:{CLIENTS}" for node in self.nodes)
         self.processes = {}
@@ -58,7 +82,7 @@ class Cluster:
             # A node with a wrong clock gets its chance to delete records within the test.
             "log.retention.check.interval.ms": 2_000,
             "leader.imbalance.check.interval.seconds": 5,
-        }
+        } | self.settings
         file = self.root / f"{node}.properties"
         file.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
         with open(self.root / f"{node}.log", "a") as log:
@@ -79,6 +103,16 @@ class Cluster:
         for process in self.processes.values():
             process.kill()
             process.wait()
+        for mounted in filter(Path.is_mount, map(self.data, self.nodes)):
+            subprocess.run(["umount", mounted], check=True)
+
+    def await_health(self):
+        def is_healthy():
+            findings = self.json("doctor")
+            # The machine's disk may be nearly full.
+            return findings is not None and all(finding["check"] == "disk" for finding in findings)
+
+        until("doctor has no findings", is_healthy, 300)
 
     def run(self, command, via=1):
         arguments = [self.ottla, *command.split(), "-b", f"{host(via)}:{CLIENTS}"]

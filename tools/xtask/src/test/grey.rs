@@ -1,7 +1,7 @@
 //! Half-broken nodes under Java and librdkafka clients, by `tests/interop/grey`. Needs root.
 
 use super::{Extent, packages};
-use crate::shell::{capture, say};
+use crate::shell::{self, capture, say};
 
 /// The nodes, `min.insync.replicas`, and the faults in turn.
 const ORDINARY: &str = "5 2 hung-controller isolated clock-ahead";
@@ -23,10 +23,23 @@ pub(crate) fn alone(arguments: &[&str]) -> Result<(), String> {
     if arguments.is_empty() { lane(Extent::Long) } else { run(arguments) }
 }
 
+/// Ten times as much history as a disk holds, on the release build.
+pub(super) fn long_history() -> Result<(), String> {
+    for package in ["ottla-cli", "ottla-sql"] {
+        shell::run("cargo", &["build", "--quiet", "--locked", "--release", "--package", package])?;
+    }
+    run_script("python3", ["tests/interop/grey/long_history.py", "target/release/ottla"], &[])
+}
+
 fn run(arguments: &[&str]) -> Result<(), String> {
-    let (python, jars) = (packages::environment("confluent")?, packages::jars("pom.xml", "java")?);
+    let python = packages::environment("confluent")?;
+    run_script(&python.to_string_lossy(), ["tests/interop/grey/main.py", "target/debug/ottla"], arguments)
+}
+
+fn run_script(python: &str, [script, ottla]: [&str; 2], arguments: &[&str]) -> Result<(), String> {
+    let jars = packages::jars("pom.xml", "java")?;
     let namespaces = ["--net", "--pid", "--fork", "--kill-child", "--mount-proc"];
-    let script = [&python.to_string_lossy(), "-B", "tests/interop/grey/main.py", "target/debug/ottla", &jars];
-    say(capture("unshare", &[&namespaces, &script, arguments].concat())?.trim_end());
+    say(capture("unshare", &[&namespaces, &[python, "-B", script, ottla, &jars], arguments].concat())?
+        .trim_end());
     Ok(())
 }

@@ -196,6 +196,18 @@ pub(super) const SLICES: &[Slice] = &[
     },
     Slice {
         lane: Lane {
+            name: "process-tiers",
+            what: "10 GB through disks of 1 GB, while nodes and MinIO are killed and a node joins",
+            needs: "root loop-devices java python mkfs.ext4 ip minio",
+            minutes: 35,
+            stage: None,
+            queue: Queue::Long,
+            run: grey::long_history,
+        },
+        rounds: 1,
+    },
+    Slice {
+        lane: Lane {
             name: "streams-kills",
             what: "60 kills of nodes and 30 of instances, per protocol",
             needs: "procps java",
