@@ -68,15 +68,15 @@ def written(cluster):
 
 
 def cause_faults(cluster, store, producer, records):
-    """One fault after each tenth of the records. Each begins with full ISRs, so no acknowledged record may be lost."""
+    """One fault after each tenth of the records. Disks fill meanwhile, so ISRs need not be full."""
     victims = random.Random(os.environ.get("TEST_SEED")).sample([1, 2, 3], 3)
     for tenth, fault in enumerate([victims[0], "store", victims[1], "join", victims[2], "store", 4], 1):
 
         def is_due(count=records * tenth // 10):
-            assert producer.poll() in (None, 0), "the producer has failed"
-            return written(cluster) >= count and all(len(it["isr"]) >= 3 for it in partitions(cluster))
+            assert producer.poll() is None, "the producer has ended before the faults"
+            return written(cluster) >= count
 
-        until(f"{tenth} tenths are written and in sync", is_due, 900)
+        until(f"{tenth} tenths are written", is_due, 900)
         print(f"after {written(cluster)} records: {fault}", flush=True)
         if fault == "store":
             kill(store.process)

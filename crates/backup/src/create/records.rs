@@ -54,6 +54,8 @@ enum Stop {
     Overtaken,
     /// Compaction has removed records that the backup never got, perhaps tombstones for keys that it has.
     Compacted,
+    /// The batch at this offset overlaps a copied one. Either may be corrupt, so another attempt would begin at the start.
+    Overlaps(i64),
     Failed(BackupError),
 }
 
@@ -110,6 +112,12 @@ impl<'a> Copier<'a> {
             match self.attempt(&source, extent).await {
                 Ok(partition) => return Ok(Some(partition)),
                 Err(Stop::Failed(error)) => return Err(error),
+                Err(Stop::Overlaps(offset)) => {
+                    return Err(BackupError::Damaged(format!(
+                        "{source} cannot be read: {}",
+                        misplaced(offset)
+                    )));
+                }
                 Err(Stop::Compacted) => self.store(&source, Partition::default()).await?,
                 Err(Stop::Overtaken) if overtaken == OVERTAKEN_MAX => {
                     let text = format!(
@@ -297,7 +305,7 @@ impl<'a> Copier<'a> {
                 let high_watermark = data.high_watermark;
                 SoundOffsets::of_fetch(&batches, EndOffset(fetch_offset), EndOffset(high_watermark))
                     .map(|length| Fetched { batches: batches.slice(..length), high_watermark })
-                    .map_err(|_| misplaced(fetch_offset))
+                    .map_err(|_| Stop::Moved(misplaced(fetch_offset)))
             }
             (ErrorCode::None, _) => {
                 Err(Stop::Moved(format!("broker {leader} returns no batch at offset {fetch_offset}")))
@@ -357,7 +365,7 @@ fn take(
         }
         // Only the log start can be within a batch.
         if header.end_offset().0 <= *next || (header.base_offset < *next && *next > partition.start) {
-            return Err(misplaced(*next));
+            return Err(Stop::Overlaps(*next));
         }
         if header.base_offset > *next || header.is_compacted() {
             if rejects_holes {
@@ -373,8 +381,8 @@ fn take(
     Ok((base.unwrap_or(*next), fetched.batches.slice(..length)))
 }
 
-fn misplaced(offset: i64) -> Stop {
-    Stop::Moved(format!("the batch at offset {offset} has a corrupt base offset. {DAMAGE_REMEDY}"))
+fn misplaced(offset: i64) -> String {
+    format!("a batch at offset {offset} has a corrupt base offset. {DAMAGE_REMEDY}")
 }
 
 fn check_batches(partition: &str, batches: &[u8]) -> Outcome {

@@ -232,7 +232,7 @@ impl Writer {
                     manifest.entries.extend(round.uploads.iter().map(|upload| upload.entry));
                     manifest.tail = round.tail().clone();
                 }
-                if !has_failed && !(round.is_atomic && is_unfinished) {
+                if !(has_failed || (round.is_atomic && is_unfinished)) {
                     return;
                 }
                 if !must_commit {

@@ -2,13 +2,13 @@
 
 use super::records::Unread;
 use super::session::Asked;
-use super::{Call, ConsumeError, Consumer, Position, TopicPartition};
+use super::{Call, ConsumeError, Consumer, Partition, Position, TopicPartition};
 use crate::core::cluster::{Answer, Target};
 use crate::core::error::{CallError, code_of};
 use base::{EndOffset, Now, Span};
 use std::collections::BTreeMap;
 use wire::fetch::{FetchRequest, FetchResponse, PartitionData};
-use wire::record::SoundOffsets;
+use wire::record::{Batch, SoundOffsets, parse_batches};
 use wire::{ErrorCode, Records, Str};
 
 /// How much longer than its own wait a fetch may take.
@@ -195,9 +195,8 @@ impl Consumer {
             Some(Records::Bytes(bytes)) => bytes,
             Some(Records::Elsewhere { .. }) | None => bytes::Bytes::new(),
         };
-        match SoundOffsets::of_fetch(&bytes, offset, EndOffset(data.high_watermark)) {
-            Ok(length) => bytes.truncate(length),
-            Err(_) => return self.settle_corrupt(now, partition, "its base offset is wrong"),
+        if !state.keep_sound(&mut bytes, offset, EndOffset(data.high_watermark)) {
+            return self.settle_corrupt(now, partition, "its base offset or the one before it is wrong");
         }
         state.succeeded();
         let end = if committed { data.last_stable_offset } else { data.high_watermark };
@@ -234,5 +233,28 @@ impl Consumer {
             Some(seek) => state.position = Position::Wanted(seek),
             None => self.fail(now, partition, ConsumeError::OutOfRange { offset }),
         }
+    }
+}
+
+impl Partition {
+    /// Cuts a response before its first doubtful base offset. False if that leaves nothing. Kafka does not check the batch
+    /// after a gap, so an overlap may show only in the next response.
+    fn keep_sound(&mut self, bytes: &mut bytes::Bytes, from: EndOffset, high_watermark: EndOffset) -> bool {
+        let Ok(length) = SoundOffsets::of_fetch(bytes, from, high_watermark) else { return false };
+        let offsets = |batch: Batch<'_>| batch.header().base_offset..batch.header().end_offset().0;
+        let mut batches = parse_batches(bytes).map_while(Result::ok).map(offsets);
+        let (Some(first), second) = (batches.next(), batches.next()) else { return true };
+        // Some brokers merge batches, so one that begins early is corrupt only with another sign.
+        let is_odd = second.map_or(first.end <= from.0, |second| second.start > first.end);
+        if first.start < from.0
+            && self.last_batch.is_some_and(|(end, is_unconfirmed)| end == from && (is_unconfirmed || is_odd))
+        {
+            return false;
+        }
+        let is_unconfirmed = length < bytes.len() || first.start > from.0;
+        bytes.truncate(length);
+        let last = parse_batches(bytes).map_while(Result::ok).last();
+        self.last_batch = last.map(|batch| (batch.header().end_offset(), is_unconfirmed));
+        true
     }
 }

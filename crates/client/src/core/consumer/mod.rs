@@ -144,6 +144,8 @@ struct Partition {
     failures: u32,
     /// Leader epoch of the last batch read, −1 before.
     last_epoch: i32,
+    /// The end of the last response's batches, and whether a gap or an overlap leaves that unconfirmed.
+    last_batch: Option<(EndOffset, bool)>,
     /// End of what may be read, as of the last answer.
     end: Option<EndOffset>,
     /// The high watermark in that answer, and when it was last confirmed.
@@ -416,6 +418,7 @@ impl Partition {
             not_before: Instant::ZERO,
             failures: 0,
             last_epoch: -1,
+            last_batch: None,
             end: None,
             confirmed: None,
             told_end: false,
