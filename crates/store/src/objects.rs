@@ -11,7 +11,7 @@ use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode, PutPay
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tier::Scan;
 use tokio::time::Instant;
@@ -362,15 +362,20 @@ impl Store {
     /// If the store fails. Some may be deleted then.
     pub async fn delete(&self, names: Vec<String>) -> Outcome {
         for some in names.chunks(DELETED_AT_ONCE) {
-            let paths = some.iter().map(|name| self.path(name)).collect::<Outcome<Vec<_>>>()?;
+            // Without bulk requests, a retry of all would rarely succeed if single ones fail often.
+            let left = Mutex::new(some.iter().map(|name| self.path(name)).collect::<Outcome<Vec<_>>>()?);
+            let left = || left.lock().unwrap_or_else(PoisonError::into_inner);
             let request = || async {
-                let mut outcomes = self.0.client.delete_stream(stream::iter(paths.clone()).map(Ok).boxed());
+                let (paths, mut result) = (left().clone(), Ok(()));
+                let mut outcomes = self.0.client.delete_stream(stream::iter(paths).map(Ok).boxed());
                 while let Some(outcome) = outcomes.next().await {
-                    if !matches!(outcome, Err(object_store::Error::NotFound { .. })) {
-                        outcome?;
+                    match outcome {
+                        Ok(deleted) => left().retain(|path| *path != deleted),
+                        Err(object_store::Error::NotFound { .. }) => {}
+                        Err(error) => result = result.and(Err(error)),
                     }
                 }
-                Ok(())
+                result
             };
             self.request(&format!("cannot delete objects of {self}"), 0, request).await?;
         }
