@@ -78,6 +78,17 @@ impl Site {
         assert_eq!(self.read_all(), Err(ErrorCode::KafkaStorageError));
     }
 
+    /// Leaves node 1 down, with a disk that has ten records. Returns the objects of the commit that it lacks.
+    fn restore_before_last_commit(&mut self) -> Files {
+        let snapshot = self.stream(10).disk(1).crash_clone(&mut base::Rng::new(0), 100);
+        let earlier = self.store.objects.0.clone();
+        let later = self.uploaded_by(|site| site.stream(1).run(0));
+        self.kill(1, 100);
+        self.store.objects.0.extend(earlier);
+        self.replace_disk(1, snapshot);
+        later
+    }
+
     /// Broker 3 takes over from broker 2.
     fn fail_over(&mut self, fails: Option<fn(&Operation) -> bool>) {
         self.take_down(2);
@@ -446,12 +457,7 @@ fn a_late_orphan_beyond_the_log_end_is_rescued_after_a_restart() {
 fn a_disk_that_is_one_commit_behind_rescues_that_commit() {
     for settings in ["", UNCLEAN] {
         let mut site = tiered(1, &[1], &format!("{REMOTE} {settings}"));
-        let snapshot = site.stream(10).disk(1).crash_clone(&mut base::Rng::new(0), 100);
-        let earlier = site.store.objects.0.clone();
-        let later = site.uploaded_by(|site| site.stream(1).run(0));
-        site.kill(1, 100);
-        site.store.objects.0.extend(earlier);
-        site.replace_disk(1, snapshot);
+        let later = site.restore_before_last_commit();
         site.bring_up(1);
         site.stream(10).restart(1);
         site.run(70_000);
@@ -465,12 +471,7 @@ fn a_disk_that_is_one_commit_behind_rescues_that_commit() {
 fn a_lost_commit_is_rescued_unless_its_offsets_are_deleted_before_a_leader_sees_it() {
     for is_listed in [true, false] {
         let mut site = tiered(1, &[1], REMOTE);
-        let snapshot = site.stream(10).disk(1).crash_clone(&mut base::Rng::new(0), 100);
-        let earlier = site.store.objects.0.clone();
-        let later = site.uploaded_by(|site| site.stream(1).run(0));
-        site.kill(1, 100);
-        site.store.objects.0.extend(earlier);
-        site.replace_disk(1, snapshot);
+        let later = site.restore_before_last_commit();
         site.store.fails = Some(if is_listed { is_data_read } else { |_| true });
         site.bring_up(1);
         site.stream(20).trim(15);
