@@ -20,7 +20,6 @@ enum Stage {
     Marker,
     List,
     Delete(Vec<String>),
-    Empty,
 }
 
 /// The machine.
@@ -29,15 +28,17 @@ pub struct Purger {
     line: Line,
     purge: Option<(TierId, Stage)>,
     list_at: Instant,
+    listed_at: Instant,
     folders: Vec<String>,
-    /// Until when an upload may still land in the tiers that it has emptied.
+    /// Until when an upload may still land in the tiers that it has emptied. Their purge ends only then, so that another broker
+    /// can take over.
     watched: BTreeMap<TierId, Instant>,
     /// Those in which one has.
     refilled: BTreeSet<TierId>,
 }
 
-fn is_gone(tiers: &Tiers, id: TierId) -> bool {
-    tiers.get(id).is_none_or(|tier| tier.phase == Phase::Purged)
+fn is_purging(tiers: &Tiers, id: TierId) -> bool {
+    tiers.get(id).is_some_and(|tier| tier.phase == Phase::Purging)
 }
 
 impl Purger {
@@ -49,6 +50,8 @@ impl Purger {
         proposals: &mut Vec<TierChange>,
     ) -> Option<(TierId, Task)> {
         let mut propose = |tier, action| proposals.push(TierChange { tier, partition: None, action });
+        self.watched.retain(|id, _| is_purging(tiers, *id));
+        self.refilled.retain(|id| is_purging(tiers, *id));
         for tier in tiers.iter() {
             match tier.phase {
                 Phase::Retired(delay) => propose(tier.id, TierAction::Schedule(latest.plus(delay))),
@@ -56,29 +59,23 @@ impl Purger {
                     propose(tier.id, TierAction::Purge(at))
                 }
                 // Nothing is uploaded before the marker is known.
-                Phase::Purging if !tiers.has_marker => propose(tier.id, TierAction::Purged),
+                Phase::Purging if !tiers.has_marker || self.has_stayed_empty(tier.id) => {
+                    propose(tier.id, TierAction::Purged)
+                }
                 Phase::Active | Phase::Scheduled(_) | Phase::Purging | Phase::Purged => {}
             }
         }
         if !self.line.is_free(now.mono) || !tiers.has_marker {
             return None;
         }
-        self.refilled.retain(|id| is_gone(tiers, *id));
-        let is_purging = |id: &TierId| {
-            self.refilled.contains(id) || tiers.get(*id).is_some_and(|tier| tier.phase == Phase::Purging)
-        };
-        if self.purge.as_ref().is_none_or(|(id, _)| !is_purging(id)) {
-            let mut ids = tiers.iter().map(|tier| tier.id).chain(self.refilled.iter().copied());
-            self.purge = ids.find(is_purging).map(|id| (id, Stage::Marker));
+        let is_due = |id: &TierId| is_purging(tiers, *id) && self.emptied_until(*id).is_none();
+        if self.purge.as_ref().is_none_or(|(id, _)| !is_due(id)) {
+            self.purge = tiers.iter().map(|tier| tier.id).find(is_due).map(|id| (id, Stage::Marker));
         }
         let request = match &self.purge {
             Some((id, Stage::Marker)) => (*id, Task::ReadMarker),
             Some((id, Stage::List)) => (*id, Task::ListTier),
             Some((id, Stage::Delete(paths))) => (*id, Task::Delete(paths.clone())),
-            Some((id, Stage::Empty)) => {
-                propose(*id, TierAction::Purged);
-                return None;
-            }
             None if now.mono >= self.list_at => (TierId(Uuid::ZERO), Task::ListTiers),
             None => return None,
         };
@@ -102,7 +99,7 @@ impl Purger {
                 self.refilled.remove(id);
                 self.watched.entry(*id).or_insert(now + WATCHED_FOR);
                 self.list_at = self.list_at.min(now + LIST_SOON);
-                Stage::Empty
+                Stage::Marker
             }
             (Stage::List, Some(Answer::Listing(listed))) => {
                 let (manifests, objects): (Vec<_>, _) =
@@ -117,21 +114,24 @@ impl Purger {
         self.folders.clear();
         for name in names {
             match parse_tier_folder(&name) {
-                Some(id) if !is_gone(tiers, id) => {}
                 Some(id) if self.watched.contains_key(&id) => _ = self.refilled.insert(id),
+                Some(id) if tiers.get(id).is_some_and(|tier| tier.phase != Phase::Purged) => {}
                 Some(_) | None => self.folders.push(name),
             }
         }
-        self.watched.retain(|id, until| now < *until || self.refilled.contains(id));
+        self.listed_at = now;
         self.list_at =
-            now + if self.folders.is_empty() && !self.is_watching() { LIST_EVERY } else { LIST_SOON };
+            now + if self.folders.is_empty() && self.watched.is_empty() { LIST_EVERY } else { LIST_SOON };
         self.line.succeed();
     }
 
-    /// Whether it has to be stepped even without any tier.
-    #[must_use]
-    pub fn is_watching(&self) -> bool {
-        !self.watched.is_empty()
+    /// The end of a tier's watch, unless it is known to have objects.
+    fn emptied_until(&self, id: TierId) -> Option<Instant> {
+        self.watched.get(&id).copied().filter(|_| !self.refilled.contains(&id))
+    }
+
+    fn has_stayed_empty(&self, id: TierId) -> bool {
+        self.emptied_until(id).is_some_and(|until| until <= self.listed_at)
     }
 
     /// Why purges or listings fail.

@@ -164,7 +164,7 @@ fn a_former_leader_with_an_unreplicated_batch_rejoins_without_the_store() {
 fn a_store_without_tiers_can_be_removed() {
     let mut site = tiered(1, &[1], &format!("{TIERED} remote.log.delete.on.disable=true"));
     site.stream(10).set(ResourceKind::Topic, "t", "remote.storage.enable=false");
-    site.run(20_000);
+    site.run(15 * 60_000);
     site.edit_file(1, "ottla.remote.storage.url", "");
     site.store.fails = Some(|_| true);
     site.restart(1);

@@ -99,7 +99,9 @@ fn a_deleted_topic_is_restored_with_its_tier_or_purged() {
     site.delete("t");
     site.run(60_000);
     let left = Vec::from_iter(site.store.objects.0.keys().filter_map(|path| path.rsplit('/').next()));
-    assert_eq!((left, site.image().tiers.iter().count()), (vec![tier::CATALOG, tier::MARKER], 0));
+    assert_eq!(left, [tier::CATALOG, tier::MARKER]);
+    site.run(660_000);
+    assert_eq!(site.image().tiers.iter().count(), 0);
 }
 
 #[test]
@@ -128,7 +130,9 @@ fn without_their_rules_too_much_or_too_little_would_be_deleted() {
 
 #[test]
 fn an_upload_that_lands_after_the_purge_is_deleted_unless_it_is_much_later() {
-    for (is_disabled, is_much_later) in [(false, false), (true, false), (true, true)] {
+    for (is_disabled, restarts, is_much_later) in
+        [(false, false, false), (false, true, false), (true, true, false), (true, true, true)]
+    {
         let mut site = tiered(1, &[1], &format!("{TIERED} remote.log.delete.on.disable=true"));
         let path = site.stream(10).data_objects().remove(0);
         let content = site.store.objects.0[&path].clone();
@@ -137,10 +141,10 @@ fn an_upload_that_lands_after_the_purge_is_deleted_unless_it_is_much_later() {
         } else {
             site.delete("t");
         }
-        site.run(if is_much_later { 700_000 } else { 100_000 });
+        site.run(if is_much_later { 800_000 } else { 100_000 });
         assert!(site.data_objects().is_empty());
         site.store.objects.0.insert(path, content);
-        is_much_later.then(|| site.restart(1));
+        restarts.then(|| site.restart(1));
         site.run(70_000);
         assert_eq!(site.data_objects().len(), usize::from(is_much_later));
         assert_eq!(site.findings(1).contains("has folders of no tier"), is_much_later);
