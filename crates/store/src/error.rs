@@ -97,6 +97,8 @@ impl StoreError {
             (ErrorKind::Refused, "Let the store and its proxy accept requests of at least 32 MiB")
         } else if matches!(status, 400 | 405 | 501) && whole.contains("?delete") && !has(&BROKEN_UPLOADS) {
             (ErrorKind::Refused, "Set AWS_DISABLE_BULK_DELETE=true")
+        } else if status == 500 && has(&["no space left on device"]) {
+            (ErrorKind::Unavailable, "Free some space in the store")
         } else if matches!(status, 408 | 429 | 500 | 502..)
             || has(&BROKEN_UPLOADS)
             || chain().any(|error| error.is::<HttpError>())
@@ -149,5 +151,13 @@ mod tests {
             assert!(error.text.starts_with(&format!("x: {status}: Bad: No key ***. Check the ")), "{error}");
             assert_eq!(error.kind, kind);
         }
+    }
+
+    #[test]
+    fn a_full_disk_of_the_store_has_its_own_remedy() {
+        let body = "<Error><Code>InternalError</Code><Message>cause(write: no space left on device)</Message></Error>";
+        let source = format!("Error performing PUT - Server returned {STATUS}500 Internal: {body}").into();
+        let error = StoreError::of(&object_store::Error::Generic { store: "S3", source }, "x", &[]);
+        assert!(error.text.ends_with("Free some space in the store"), "{error}");
     }
 }
