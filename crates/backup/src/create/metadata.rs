@@ -21,7 +21,16 @@ pub(super) async fn capture(run: &Run<'_>, selection: &Selection) -> Outcome<Man
         ..Manifest::default()
     };
     if selection.has(Part::Offsets) {
-        offsets(run, selection, &mut manifest).await?;
+        // Every broker is asked for its groups, also one that has just stopped and is still listed.
+        let patience = run.patience();
+        loop {
+            match offsets(run, selection, &mut manifest).await {
+                Err(BackupError::Admin(AdminError::Call(error))) if error.is_retriable() => {
+                    patience.wait(|| format!("the groups cannot be listed: {error}")).await?
+                }
+                listed => break listed?,
+            }
+        }
     }
     if selection.topics.is_empty() {
         resources(run, selection, &mut manifest).await?;

@@ -60,6 +60,17 @@ fn killed_commands_are_finished_by_running_them_again() {
 }
 
 #[test]
+fn a_backup_begins_while_a_stopped_broker_is_still_listed() {
+    let site = Site::new();
+    let (nodes, pids) = site.start_three("nodes");
+    nodes.ok("topic create t -p 1 --replication-factor 3");
+    nodes.write("t", 0..10, "value");
+    signal("TERM", pids[2]);
+    eventually(|| std::path::Path::new(&format!("/proc/{}/exe", pids[2])).exists(), |runs| !runs);
+    nodes.says("backup create backup", 0, "generation 1 is complete");
+}
+
+#[test]
 fn a_backup_and_a_restore_outlast_the_death_of_a_leader() {
     let site = Site::new();
     let kill_leader = |nodes: &Node<'_>, pids: &[u32]| {
