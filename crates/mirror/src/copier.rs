@@ -35,7 +35,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use wire::Records;
 use wire::fetch::PartitionData;
-use wire::record::SoundOffsets;
+use wire::record::FetchCheck;
 
 /// The most bytes of one partition in a fetch.
 const PARTITION_BYTES_MAX: i32 = 1 << 20;
@@ -62,6 +62,7 @@ struct Part {
     /// It had all records at the latest response.
     is_caught_up: bool,
     stall: Option<Stall>,
+    check: FetchCheck,
 }
 
 struct Copier<N> {
@@ -166,6 +167,7 @@ impl<N: Node> Copier<N> {
                 is_matched: false,
                 is_caught_up: false,
                 stall: None,
+                check: FetchCheck::default(),
             };
             self.parts.entry(part.clone()).or_insert_with(new);
         }
@@ -238,7 +240,7 @@ impl<N: Node> Copier<N> {
             known.next = Some(next);
             let position = Asked {
                 topic_id: Uuid::ZERO,
-                offset: EndOffset(next),
+                offset: known.check.fetch_offset(EndOffset(next)),
                 leader_epoch: -1,
                 last_epoch: -1,
                 bytes_max: known.bytes_max,
@@ -252,6 +254,9 @@ impl<N: Node> Copier<N> {
     #[expect(clippy::wildcard_enum_match_arm, reason = "Kafka's codes are many, these are the exceptions")]
     async fn take(&mut self, part: &TopicPartition, data: PartitionData) -> Option<Fetched> {
         let known = self.parts.get_mut(part)?;
+        if data.error_code != 0 {
+            known.check = FetchCheck::default();
+        }
         match ErrorCode::from_code(data.error_code) {
             ErrorCode::None => {}
             ErrorCode::OffsetOutOfRange => {
@@ -278,10 +283,8 @@ impl<N: Node> Copier<N> {
         } else {
             self.starts_due.get_or_insert(self.responded_at);
         }
-        let records = match data.records {
-            Some(Records::Bytes(bytes)) => bytes,
-            Some(Records::Elsewhere { .. }) | None => Bytes::new(),
-        };
+        let records = self.usable(part, data.records, EndOffset(data.high_watermark))?;
+        let known = self.parts.get_mut(part)?;
         if records.is_empty() {
             let next = known.next;
             let (_, end) = self.extent(part)?;
@@ -299,18 +302,31 @@ impl<N: Node> Copier<N> {
             known.bytes_max = i32::try_from(needed).unwrap_or(i32::MAX).saturating_add(PARTITION_BYTES_MAX);
             return None;
         }
-        let (from, end) = (EndOffset(known.next.unwrap_or(0)), EndOffset(data.high_watermark));
-        let Ok(length) = SoundOffsets::of_fetch(&records, from, end) else {
-            self.fail(
-                part,
-                format!("the source's batch at offset {from} has a corrupt base offset"),
-                LONG_PAUSE,
-            );
-            return None;
-        };
-        let records = self.with_lost_markers(part, records.slice(..length)).await;
+        let records = self.with_lost_markers(part, records).await;
         let records = records.map_err(|(error, pause)| self.fail(part, error, pause)).ok()?;
         Some(Fetched { part: part.clone(), source_end: data.high_watermark, records })
+    }
+
+    /// The batches whose base offsets are confirmed. `None` if the first one has to be fetched again.
+    fn usable(&mut self, part: &TopicPartition, records: Option<Records>, end: EndOffset) -> Option<Bytes> {
+        let records = match records {
+            Some(Records::Bytes(bytes)) => bytes,
+            Some(Records::Elsewhere { .. }) | None => Bytes::new(),
+        };
+        let known = self.parts.get_mut(part)?;
+        let from = EndOffset(known.next.unwrap_or(0));
+        match known.check.usable(&records, from, end) {
+            Ok(0) if !records.is_empty() => known.is_caught_up = false,
+            Ok(length) => return Some(records.slice(..length)),
+            Err(_) => {
+                let error = format!(
+                    "a batch of the source at offset {from} has a corrupt base offset. Make another replica the leader there"
+                );
+                self.note_source_end(part, end.0);
+                self.fail(part, error, LONG_PAUSE);
+            }
+        }
+        None
     }
 
     /// The log start offset and the log end offset here.

@@ -340,9 +340,7 @@ impl Inner {
         read.has_new_offsets = from.high_watermark.is_none_or(|known| known < read.high_watermark)
             || from.log_start.is_some_and(|known| known < log_start.offset());
         read.is_throttled = self.is_throttled(index, from.follower.id);
-        if request.from < read.high_watermark {
-            self.log.distrust_recent(request.from);
-        }
+        self.log.expire_recent(now);
         if request.from == end {
             read.waits = true;
             self.waiters.watch_end(request.reader, self.bytes);

@@ -4,8 +4,8 @@ use crate::accept::codec_of;
 use crate::role::Role;
 use crate::{Inner, LogStart, Replica, Waiter};
 use base::{
-    BrokerId, EndOffset, LastOffset, LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId, Timestamp, hit,
-    planted,
+    BrokerId, EndOffset, Instant, LastOffset, LeaderEpoch, PartitionIndex, ProducerEpoch, ProducerId,
+    Timestamp, hit, planted,
 };
 use cluster::Leader;
 use seglog::{AbortedTransaction, LookUp, NonEmpty, PartitionName, ReadSlice, RecordCodec};
@@ -157,7 +157,16 @@ impl Replica {
     /// # Errors
     /// The error code for the client.
     pub fn read(&self, request: &ReadRequest) -> Result<Read, ReadError> {
+        self.read_at(request, Instant::default())
+    }
+
+    /// The same with the time, which decides whether the header of one of the last batches is checked.
+    ///
+    /// # Errors
+    /// The error code for the client.
+    pub fn read_at(&self, request: &ReadRequest, now: Instant) -> Result<Read, ReadError> {
         let mut inner = self.inner();
+        inner.log.expire_recent(now);
         inner.check_readable(request)?;
         // The bound is read once for the whole request (A20).
         let high_watermark = inner.visible_end(Isolation::ReadUncommitted, request.hides_promotion);

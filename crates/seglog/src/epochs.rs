@@ -1,7 +1,8 @@
 //! Which leader epoch wrote which stretch of a log (KIP-101, KIP-279).
 
 use crate::text::EpochStart;
-use base::{EndOffset, LeaderEpoch};
+use base::{EndOffset, LeaderEpoch, planted};
+use wire::record::BatchHeader;
 
 /// The starts of all leader epochs of one log, increasing in epoch and offset.
 #[derive(Clone, Debug, Default)]
@@ -20,6 +21,14 @@ pub struct EpochEnd {
     pub epoch: LeaderEpoch,
     /// Where it ends.
     pub end: EndOffset,
+}
+
+/// The leader epochs of the batches around one, as far as they are known.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Neighbours {
+    pub(crate) before: Option<i32>,
+    /// For the last batch, the epoch that was recorded for the end of the log.
+    pub(crate) after: Option<i32>,
 }
 
 impl EpochCache {
@@ -55,6 +64,22 @@ impl EpochCache {
     pub fn epoch_of(&self, offset: EndOffset) -> Option<LeaderEpoch> {
         let index = self.starts.partition_point(|entry| entry.start <= offset);
         index.checked_sub(1).and_then(|index| self.starts.get(index)).map(|entry| entry.epoch)
+    }
+
+    /// Whether a batch has an epoch other than the cached one.
+    pub(crate) fn contradicts(&self, header: &BatchHeader) -> bool {
+        let own = LeaderEpoch(header.partition_leader_epoch);
+        own != LeaderEpoch::UNKNOWN && self.epoch_of(EndOffset(header.last_offset().0)) != Some(own)
+    }
+
+    /// The right epoch of a batch whose own is corrupt (B43): it is out of order with its neighbours, and the cached one is not.
+    /// If both fit, the cache is taken to be wrong.
+    pub(crate) fn corrected(&self, header: &BatchHeader, around: Neighbours) -> Option<LeaderEpoch> {
+        let possible = around.before.unwrap_or(0).max(0)..=around.after.unwrap_or(i32::MAX);
+        let implied = around.before.filter(|_| around.before == around.after).map(LeaderEpoch);
+        let right = self.epoch_of(EndOffset(header.last_offset().0)).or(implied)?;
+        let is_corrupt = self.contradicts(header) && !possible.contains(&header.partition_leader_epoch);
+        (is_corrupt && possible.contains(&right.0) && !planted!(B43)).then_some(right)
     }
 
     /// Where `epoch` ends in a log that ends at `log_end`; `None` for an unknown epoch or one later than all.

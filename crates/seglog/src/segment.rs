@@ -1,6 +1,7 @@
 //! One segment: a stretch of batches in one file, and its indexes.
 
 mod index_files;
+mod recent;
 
 pub(crate) use index_files::{IndexWrite, open_index, read_index};
 
@@ -12,13 +13,9 @@ use crate::index::{
 use crate::names::{FileKind, Stage, segment_file};
 use crate::scan::{Damage, HeaderScan, LocatedBatch, ScanError};
 use base::{Timestamp, hit, planted};
-use std::collections::VecDeque;
+use recent::Recent;
 use std::sync::Arc;
 use wire::record::{BatchError, BatchHeader};
-
-/// Number of batches at the end of the active segment whose positions are kept in memory, so that readers at the end of
-/// the log need no index.
-const RECENT: usize = 32;
 
 /// Where a segment's indexes are.
 #[derive(Debug)]
@@ -43,7 +40,7 @@ pub(crate) struct Segment {
     pub(crate) modified: Timestamp,
     /// Index entries that are in the files already.
     pub(crate) written: (usize, usize),
-    recent: VecDeque<BatchLocation>,
+    pub(crate) recent: Recent,
     /// Up to where space in the file system is reserved.
     reserved: u64,
     /// A failed write has left bytes behind `size`.
@@ -73,20 +70,12 @@ pub(crate) struct ScanEnd {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct BatchLocation {
     pub(crate) base_offset: i64,
-    pub(crate) last_offset: i64,
     pub(crate) position: u64,
     pub(crate) bytes: u64,
-}
-
-impl From<LocatedBatch> for BatchLocation {
-    fn from(located: LocatedBatch) -> Self {
-        Self {
-            base_offset: located.header.base_offset,
-            last_offset: located.header.last_offset().0,
-            position: located.position,
-            bytes: located.header.total_bytes(),
-        }
-    }
+    /// As it is in the file. `None` if the place is remembered.
+    pub(crate) header: Option<BatchHeader>,
+    /// The batch before it in the file ends earlier, and no index entry confirms its offsets.
+    pub(crate) follows_gap: bool,
 }
 
 /// The path of a segment's file in the partition directory `dir`.
@@ -108,7 +97,7 @@ impl Segment {
     }
 
     pub(crate) fn with_index(base: i64, file: Arc<dyn DiskFile>, size: u64, index: Index) -> Self {
-        let (latest, recent) = (TimePoint::NONE, VecDeque::new());
+        let (latest, recent) = (TimePoint::NONE, Recent::default());
         Self {
             base,
             file,
@@ -295,25 +284,12 @@ impl Segment {
         }
     }
 
-    /// Keeps the place of a batch that was just appended.
-    pub(crate) fn note_recent(&mut self, location: BatchLocation) {
-        if self.recent.len() == RECENT {
-            self.recent.pop_front();
-        }
-        self.recent.push_back(location);
-    }
-
     /// Bytes of the longer index, if it is in memory.
     pub(crate) fn index_bytes(&self) -> usize {
         match &self.index {
             Index::Memory(index) => index.bytes(),
             Index::Files { .. } => 0,
         }
-    }
-
-    /// Drops the places that only speed up reading.
-    pub(crate) fn forget_recent(&mut self) {
-        self.recent = VecDeque::new();
     }
 
     /// No batch will follow: the time index gets its last entry, as in Kafka.
@@ -325,8 +301,8 @@ impl Segment {
 
     /// The first batch that ends at or after `target`. `None` if all end before.
     pub(crate) fn find(&self, target: i64) -> Result<Option<BatchLocation>, ScanError> {
-        if self.is_recent(target) {
-            return Ok(self.recent.get(self.recent.partition_point(|it| it.last_offset < target)).copied());
+        if self.recent.covers(target) {
+            return Ok(self.recent.find(target));
         }
         let entry = match relative(self.base, target) {
             None => None,
@@ -337,13 +313,13 @@ impl Segment {
                 }
             },
         };
-        Ok(self.walk_to(entry, target)?.map(BatchLocation::from))
+        self.walk_to(entry, target)
     }
 
     /// The files that have to be read from the device to find an offset. `None` if the data is in memory, as far as
     /// that is known.
     pub(crate) fn unread_for(&self, target: i64) -> Option<Self> {
-        if self.is_recent(target) {
+        if self.recent.covers(target) {
             return None;
         }
         let target = relative(self.base, target);
@@ -377,23 +353,36 @@ impl Segment {
 
     /// The offset after the last batch before `position`, where a batch begins or the segment ends.
     pub(crate) fn end_before(&self, position: u64) -> Result<i64, ScanError> {
-        let Some(before) = position.checked_sub(1) else { return Ok(self.base) };
+        Ok(self.header_before(position)?.map_or(self.base, |header| header.end_offset().0))
+    }
+
+    /// The header of that batch.
+    pub(crate) fn header_before(&self, position: u64) -> Result<Option<BatchHeader>, ScanError> {
+        let Some(before) = position.checked_sub(1) else { return Ok(None) };
         let start = self.floor_position(before)?.unwrap_or(0);
-        let mut header_scan = HeaderScan::new(&*self.file, start, position, self.base);
-        while header_scan.next()?.is_some() {}
-        Ok(header_scan.expected())
-    }
-
-    pub(crate) fn is_recent(&self, target: i64) -> bool {
-        self.recent.front().is_some_and(|first| first.base_offset <= target)
-    }
-
-    fn walk_to(&self, entry: Option<OffsetEntry>, target: i64) -> Result<Option<LocatedBatch>, ScanError> {
-        let mut header_scan = self.walk_from(entry)?;
+        let (mut header_scan, mut last) = (HeaderScan::new(&*self.file, start, position, self.base), None);
         while let Some(located) = header_scan.next()? {
-            if located.header.last_offset().0 >= target {
-                return Ok(Some(located));
+            last = Some(located.header);
+        }
+        Ok(last)
+    }
+
+    fn walk_to(&self, entry: Option<OffsetEntry>, target: i64) -> Result<Option<BatchLocation>, ScanError> {
+        let mut header_scan = self.walk_from(entry)?;
+        let mut expected = if entry.is_some() { i64::MAX } else { self.base };
+        while let Some(LocatedBatch { header, position }) = header_scan.next()? {
+            if header.last_offset().0 >= target {
+                let (base_offset, bytes) = (header.base_offset, header.total_bytes());
+                let follows_gap = base_offset > expected;
+                return Ok(Some(BatchLocation {
+                    base_offset,
+                    position,
+                    bytes,
+                    header: Some(header),
+                    follows_gap,
+                }));
             }
+            expected = header_scan.expected();
         }
         Ok(None)
     }
@@ -512,7 +501,7 @@ impl Segment {
     pub(crate) fn cut(&mut self, position: u64, interval: u32) -> Result<(), ScanError> {
         self.file.truncate(position)?;
         self.size = position;
-        self.forget_recent();
+        self.recent.clear();
         let mut index = match std::mem::replace(&mut self.index, Index::Memory(SegmentIndex::default())) {
             Index::Memory(index) => index,
             Index::Files { offsets, times } => {

@@ -17,7 +17,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use wire::Records;
 use wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
-use wire::record::{BatchHeader, CheckedBatches, SoundOffsets, parse_batches};
+use wire::record::{BatchHeader, CheckedBatches, FetchCheck, parse_batches};
 
 /// How often the finished files are recorded for the next run, in case this one is killed.
 const SAVE_EVERY: Span = Span::from_secs(2);
@@ -263,8 +263,21 @@ impl<'a> Copier<'a> {
         }
     }
 
-    /// Returns at least one batch. The leader epoch makes it fail after any election, even if the same broker leads.
-    async fn fetch(&self, source: &Source<'_>, fetch_offset: i64, bytes: u32) -> Result<Fetched, Stop> {
+    /// Returns at least one batch, and only those whose base offsets are confirmed.
+    async fn fetch(&self, source: &Source<'_>, from: i64, bytes: u32) -> Result<Fetched, Stop> {
+        let (mut check, from) = (FetchCheck::default(), EndOffset(from));
+        loop {
+            let mut fetched = self.fetch_once(source, check.fetch_offset(from).0, bytes).await?;
+            let usable = check.usable(&fetched.batches, from, EndOffset(fetched.high_watermark));
+            fetched.batches.truncate(usable.map_err(|_| Stop::Moved(misplaced(from.0)))?);
+            if !fetched.batches.is_empty() {
+                return Ok(fetched);
+            }
+        }
+    }
+
+    /// The leader epoch makes it fail after any election, even if the same broker leads.
+    async fn fetch_once(&self, source: &Source<'_>, fetch_offset: i64, bytes: u32) -> Result<Fetched, Stop> {
         let ((leader, current_leader_epoch), max_bytes) = (source.leader()?, bytes.cast_signed());
         let partition = FetchPartition {
             partition: source.number(),
@@ -302,10 +315,7 @@ impl<'a> Copier<'a> {
             (ErrorCode::None, Some(Records::Bytes(batches)))
                 if parse_batches(&batches).next().is_some_and(|first| first.is_ok()) =>
             {
-                let high_watermark = data.high_watermark;
-                SoundOffsets::of_fetch(&batches, EndOffset(fetch_offset), EndOffset(high_watermark))
-                    .map(|length| Fetched { batches: batches.slice(..length), high_watermark })
-                    .map_err(|_| Stop::Moved(misplaced(fetch_offset)))
+                Ok(Fetched { batches, high_watermark: data.high_watermark })
             }
             (ErrorCode::None, _) => {
                 Err(Stop::Moved(format!("broker {leader} returns no batch at offset {fetch_offset}")))

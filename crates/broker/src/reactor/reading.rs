@@ -189,7 +189,7 @@ fn read_replica(
         None => find_replica(view, place, waiting)?.clone(),
     };
     let read = match follower {
-        None => replica.read(request),
+        None => replica.read_at(request, now.mono),
         Some(follower) => fx.with_replica(|fx| replica.read_for_follower(request, follower, now.mono, fx)),
     };
     let read = read.map_err(|ReadError { code }| {

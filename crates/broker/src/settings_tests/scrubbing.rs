@@ -78,10 +78,15 @@ fn a_corrupt_batch_that_compaction_finds_is_reported_and_not_served() {
     assert_eq!(fetch_error(&mut site, 1), ErrorCode::CorruptMessage as i16);
 }
 
-/// Raises the base offset of one of four equal batches on node 1, by 4 or by 65,536.
-pub(super) fn raise_base_offset(site: &Site, batch: u64, is_far: bool) {
+/// Flips a bit in one of four equal batches on node 1.
+fn flip(site: &Site, batch: u64, bit: u64) {
     let size = seglog::durable::read_small(site.disk(1), SEGMENT).unwrap().unwrap().len() as u64 / 4;
-    site.disk(1).flip_bit(SEGMENT, batch * size * 8 + if is_far { 5 * 8 } else { 7 * 8 + 2 }).unwrap();
+    site.disk(1).flip_bit(SEGMENT, batch * size * 8 + bit).unwrap();
+}
+
+/// Raises its base offset by 4 or by 65,536.
+pub(super) fn raise_base_offset(site: &Site, batch: u64, is_far: bool) {
+    flip(site, batch, if is_far { 5 * 8 } else { 7 * 8 + 2 });
 }
 
 /// Four batches, and perhaps a second segment with eight.
@@ -120,6 +125,46 @@ fn a_corrupt_batch_that_a_follower_finds_is_not_copied_or_served() {
 #[test]
 fn without_its_rule_a_raised_base_offset_would_skip_records() {
     assert_caught(Bug::B42, a_corrupt_batch_that_a_follower_finds_is_not_copied_or_served);
+}
+
+#[test]
+fn a_new_replica_gets_the_intact_copy_of_a_batch_with_a_corrupt_leader_epoch() {
+    for (batch, has_second) in [(0, false), (1, false), (3, false), (3, true)] {
+        let mut site = Site::start(&["ottla.scrub.bytes.per.second=0 log.roll.ms=1000"; 3]);
+        site.create("t", &[1, 2], "");
+        fill_segments(&mut site, has_second);
+        let intact = seglog::durable::read_small(site.disk(2), SEGMENT).unwrap().unwrap();
+        flip(&site, batch, 13 * 8);
+        site.reassign(&[1, 2, 3]);
+        site.run(30_000);
+        assert_eq!(site.partition().isr.len(), 3, "{:#?}", site.log);
+        for node in 1..=3 {
+            assert!(
+                seglog::durable::read_small(site.disk(node), SEGMENT).unwrap().unwrap().starts_with(&intact)
+            );
+        }
+        assert!(!site.has_logged("records are lost"), "{:#?}", site.log);
+    }
+}
+
+#[test]
+fn a_consumer_finds_a_corrupt_header_among_the_last_batches() {
+    // A lowered and a raised base offset, and a leader epoch.
+    for (batch, bit, offset) in [(3, 7 * 8, 3), (1, 7 * 8, 1), (2, 7 * 8, 3), (3, 13 * 8, 3)] {
+        let mut site = Site::start(&["ottla.scrub.bytes.per.second=0"]);
+        site.create("t", &[1], "");
+        fill_segments(&mut site, false);
+        flip(&site, batch, bit);
+        assert_eq!(fetch_error(&mut site, offset), ErrorCode::CorruptMessage as i16, "batch {batch}");
+        site.run(1_000);
+        assert!(findings(&site).contains("t-0 is damaged"));
+    }
+}
+
+#[test]
+fn without_their_rules_corrupt_headers_would_be_trusted() {
+    assert_caught(Bug::B43, a_new_replica_gets_the_intact_copy_of_a_batch_with_a_corrupt_leader_epoch);
+    assert_caught(Bug::B44, a_consumer_finds_a_corrupt_header_among_the_last_batches);
 }
 
 #[test]

@@ -56,6 +56,7 @@ impl Replica {
     ) -> Result<Option<(Built, std::ops::Range<EndOffset>)>, UploadError> {
         let UploadPlan { epoch, tail, to } = plan;
         let mut inner = self.inner();
+        inner.log.expire_recent(now.mono);
         let gap = tail.end.max(inner.log_start().offset())..inner.log.start();
         if !gap.is_empty() && inner.relies() {
             return Err(UploadError::Hole(gap));

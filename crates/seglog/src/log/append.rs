@@ -7,7 +7,7 @@ use crate::disk::DiskError;
 use crate::index::relative;
 use crate::producer::{ProducerBatch, Verdict};
 use crate::scan::LocatedBatch;
-use crate::segment::{BatchLocation, Segment};
+use crate::segment::Segment;
 use base::{EndOffset, LastOffset, LeaderEpoch, Now, Span, Timestamp, hit, planted};
 use std::io::IoSlice;
 use wire::record::{
@@ -260,7 +260,7 @@ impl Log {
         let mut position = position;
         for (header, payload) in headers.iter().zip(payloads(batches, headers)) {
             self.active.note(header, position, self.config.index_interval_bytes);
-            self.active.note_recent(BatchLocation::from(LocatedBatch { header: *header, position }));
+            self.active.recent.note(&LocatedBatch { header: *header, position }, now.mono);
             let epoch = LeaderEpoch(header.partition_leader_epoch);
             self.epochs.assign(epoch, EndOffset(header.base_offset));
             self.flush.last_epoch = Some(epoch);
@@ -349,7 +349,7 @@ impl Log {
         hit!(segment_rolled);
         rolled.note_end();
         rolled.release();
-        rolled.forget_recent();
+        rolled.recent.clear();
         self.flush.note_rolled(&rolled);
         self.checkpoint.note_rolled(now, base, &self.producers);
         let base = rolled.base;

@@ -191,7 +191,7 @@ impl Log {
 
     /// Closes all files that the next use opens again, and drops caches.
     pub fn release(&mut self) {
-        self.active.forget_recent();
+        self.active.recent.clear();
         self.aborted.forget_saved(0);
         self.release_closed(0);
     }

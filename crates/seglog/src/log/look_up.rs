@@ -59,7 +59,7 @@ impl LookUp {
         let find = |segment: &Segment| {
             if let Ok(Some(first)) = segment.find(self.target) {
                 read_headers(segment, first.position, self.header_bytes);
-                if first.base_offset > self.target {
+                if first.base_offset > self.target || first.follows_gap {
                     let _repeated_by_the_read =
                         super::read::overlap(&*segment.file, first.position, self.until);
                 }

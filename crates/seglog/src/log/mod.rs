@@ -12,6 +12,7 @@ mod closed;
 mod compaction;
 mod config;
 mod empty;
+mod epochs;
 mod error;
 mod flush;
 mod inventory;
@@ -65,7 +66,7 @@ pub use untimed::{ScannedTimes, TimeQuery, TimeScan};
 use crate::aborted::AbortedIndex;
 use crate::audit::Audit;
 use crate::dir::{GapRule, Indexed, LogDir, PartitionKey};
-use crate::epochs::{EpochCache, EpochEnd};
+use crate::epochs::EpochCache;
 use crate::names::PartitionName;
 use crate::producer::ProducerStates;
 use crate::scan::{LocatedBatch, ScanError};
@@ -215,20 +216,6 @@ impl Log {
         self.epochs.truncate_end(self.end);
     }
 
-    /// The end of a leader epoch (KIP-101). If the result contradicts the log, the epochs are read from the log again.
-    ///
-    /// # Errors
-    /// [`ReadError`].
-    pub fn end_of_epoch(&mut self, epoch: LeaderEpoch) -> Result<Option<EpochEnd>, ReadError> {
-        let epoch_end = self.epochs.end_of(epoch, self.end);
-        if self.epoch_end_is_true(epoch, epoch_end)? {
-            return Ok(epoch_end);
-        }
-        hit!(epochs_rebuilt);
-        self.rebuild_epochs()?;
-        Ok(self.epochs.end_of(epoch, self.end))
-    }
-
     /// Removes the states of producers that have been inactive for long.
     pub fn expire_producers(&mut self, now: Now) {
         self.producers.expire(now.wall, self.config.producer_expiration);
@@ -360,50 +347,6 @@ impl Log {
             visit(self, &view, &located)?;
         }
         Ok(())
-    }
-
-    fn rebuild_epochs(&mut self) -> Result<(), ReadError> {
-        let previous = self.epochs.clone();
-        self.epochs.clear();
-        self.for_each_batch(i64::MIN..i64::MAX, |log, _, located| {
-            let epoch = LeaderEpoch(located.header.partition_leader_epoch);
-            log.epochs.assign(epoch, EndOffset(located.header.base_offset));
-            Ok(())
-        })
-        .inspect_err(|_| self.epochs = previous)?;
-        self.epochs.truncate_start(self.start);
-        Ok(())
-    }
-
-    /// Checks that the batches on both sides of an epoch's end have epochs that agree with the result.
-    fn epoch_end_is_true(
-        &mut self,
-        requested: LeaderEpoch,
-        epoch_end: Option<EpochEnd>,
-    ) -> Result<bool, ReadError> {
-        let end = epoch_end.map_or(self.end, |epoch_end| epoch_end.end);
-        let before = if end > self.start { self.epoch_at(end.0 - 1)? } else { None };
-        let Some(epoch_end) = epoch_end else {
-            return Ok(requested == LeaderEpoch::UNKNOWN || before.is_none_or(|before| before < requested));
-        };
-        let after = if end < self.end { self.epoch_at(end.0)? } else { None };
-        let entry = self.epochs.starts().iter().find(|entry| entry.epoch == epoch_end.epoch);
-        // An epoch without records has no batch to check.
-        let before_is_true = match entry {
-            Some(entry) if entry.start < end => before.is_none_or(|before| before == epoch_end.epoch),
-            Some(_) => true,
-            None => before.is_none(),
-        };
-        Ok(before_is_true && after.is_none_or(|after| after > requested))
-    }
-
-    /// The epoch of the first batch that ends at or after `offset`.
-    fn epoch_at(&mut self, offset: i64) -> Result<Option<LeaderEpoch>, ReadError> {
-        let base = self.floor_base(offset);
-        let located = self
-            .ask(base, |segment| segment.find_located(offset))
-            .map_err(|error| ReadError::scan(base, error))?;
-        Ok(located.map(|located| LeaderEpoch(located.header.partition_leader_epoch)))
     }
 
     /// Moves the bounds of the log together (rule A15).

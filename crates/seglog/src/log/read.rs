@@ -1,10 +1,10 @@
 //! Reading: ranges of files, never bytes.
 
-use super::{Log, ReadError};
+use super::{Log, LogDamage, ReadError};
 use crate::disk::DiskFile;
 use crate::scan::{Damage, ScanError};
 use crate::segment::{BatchLocation, Segment};
-use base::{EndOffset, LastOffset, planted};
+use base::{EndOffset, Instant, LastOffset, planted};
 use std::sync::Arc;
 use wire::record::{BatchError, BatchHeader, HEADER_BYTES};
 
@@ -64,39 +64,47 @@ impl Log {
                 .ask(base, |segment| read_segment(segment, &wanted, covers))
                 .or_else(|error| self.read_before_gap(base, &wanted, &error).ok_or(error))
                 .map_err(|error| ReadError::scan(base, error))?;
-            if let Found::Slice(slice) = &found {
-                self.note_read(base, slice.position);
-            }
             match (found, self.next_base(base)) {
-                (Found::Slice(slice), Some(next)) if next < up_to.0 => {
-                    return self
-                        .checked((base, from), ReadSlice { end: SliceEnd::Boundary, ..slice })
-                        .map(Some);
+                (Found::Slice(mut slice, first), next) => {
+                    self.note_read(base, slice.position);
+                    if next.is_some_and(|next| next < up_to.0) {
+                        slice.end = SliceEnd::Boundary;
+                    }
+                    let slice = self.before_flaws((base, from), slice)?;
+                    return self.check_first((base, from), &*slice.file, &first).map(|()| Some(slice));
                 }
-                (Found::Slice(slice), _) => return self.checked((base, from), slice).map(Some),
                 (Found::Nothing, Some(next)) if next < up_to.0 => base = next,
                 (Found::Nothing | Found::TooLarge, _) => return Ok(None),
             }
         }
     }
 
-    /// Makes a read from this offset check the header in the file, although the log remembers it. On a quiet partition even
-    /// the latest batches are old.
-    pub fn distrust_recent(&mut self, from: EndOffset) {
-        if self.active.is_recent(from.0) {
-            self.active.forget_recent();
-        }
+    /// Makes reads check the headers of the last batches too, unless they were just appended.
+    pub fn expire_recent(&mut self, now: Instant) {
+        self.active.recent.expire(now);
     }
 
-    /// No checksum covers a base offset. A raised one looks like a gap from compaction, but overlaps the next batch (B42).
-    fn checked(&self, (base, from): (i64, EndOffset), slice: ReadSlice) -> Result<ReadSlice, ReadError> {
-        let slice = self.before_flaws((base, from), slice)?;
-        if slice.base.0 <= from.0 || planted!(B42) {
-            return Ok(slice);
-        }
+    /// Checks the fields that no checksum covers. A raised base offset looks like a gap from compaction, but overlaps the next
+    /// batch (B42).
+    fn check_first(
+        &mut self,
+        (base, from): (i64, EndOffset),
+        file: &dyn DiskFile,
+        first: &BatchLocation,
+    ) -> Result<(), ReadError> {
+        let Some(header) = first.header else { return Ok(()) };
+        let (start, end) = (header.base_offset, header.end_offset().0);
         let until = self.next_base(base).unwrap_or(self.end.0);
-        overlap(&*slice.file, slice.position, until)
-            .map_or(Ok(slice), |damage| Err(ReadError::scan(base, ScanError::Damaged(damage))))
+        if (start > from.0 || first.follows_gap || end > until)
+            && !planted!(B42)
+            && let Some(damage) = overlap(file, first.position, until)
+        {
+            return Err(ReadError::scan(base, ScanError::Damaged(damage)));
+        }
+        if self.has_corrupt_epoch(&header) {
+            return Err(ReadError::Damaged(LogDamage::Quarantined { start, end }));
+        }
+        Ok(())
     }
 
     /// A segment that ends before the next one begins is never kept open, but its own batches are served.
@@ -134,8 +142,7 @@ pub(super) fn overlap(file: &dyn DiskFile, position: u64, until: i64) -> Option<
     };
     let header = header_at(position)?;
     let expected = header.end_offset().0;
-    let found =
-        if expected < until { header_at(position + header.total_bytes())?.base_offset } else { until };
+    let found = header_at(position + header.total_bytes()).map_or(until, |next| next.base_offset.min(until));
     (found < expected)
         .then_some(Damage { position, cause: BatchError::OffsetsNotIncreasing { expected, found } })
 }
@@ -148,7 +155,8 @@ struct Wanted {
 }
 
 enum Found {
-    Slice(ReadSlice),
+    /// With its first batch.
+    Slice(ReadSlice, BatchLocation),
     /// No batch of the segment ends at or after the offset.
     Nothing,
     /// Not even one batch is visible, or fits.
@@ -176,14 +184,15 @@ fn read_segment(segment: &Segment, wanted: &Wanted, covers: bool) -> Result<Foun
         length = align(segment, &first, length)?;
     }
     let file = Arc::clone(&segment.file);
-    Ok(Found::Slice(ReadSlice {
+    let slice = ReadSlice {
         file,
         position: first.position,
         length,
         base: LastOffset(first.base_offset),
         end: if length < available { SliceEnd::Limit } else { SliceEnd::CaughtUp },
         begins_empty: first.bytes == HEADER_BYTES as u64,
-    }))
+    };
+    Ok(Found::Slice(slice, first))
 }
 
 /// Ends the range where an indexed batch begins, if one does after the first batch: what would be cut off is

@@ -4,12 +4,13 @@ use super::Log;
 use super::quarantine::{Flaw, fingerprint};
 use crate::dir::GapRule;
 use crate::disk::{DiskError, DiskFile, OpenMode};
+use crate::epochs::EpochCache;
 use crate::names::{FileKind, Stage};
 use crate::scan::{ChecksumScan, Damage, HeaderScan, LocatedBatch, Order, ScanError};
 use crate::segment::path;
 use base::EndOffset;
 use std::sync::Arc;
-use wire::record::BatchError;
+use wire::record::{BatchError, BatchHeader};
 
 /// After this many damaged batches, the rest of a segment counts as damaged.
 const FLAWS_MAX: u32 = 100;
@@ -32,6 +33,11 @@ pub struct SegmentScrub {
     /// the batch after it.
     after_gap: Option<(u64, i64)>,
     flaws: u32,
+    epochs: EpochCache,
+    /// The leader epoch of the batch before the next one.
+    epoch: Option<i32>,
+    /// The batch of the last step's flaw, if only its leader epoch is in doubt. Its neighbours may be in other segments.
+    suspect: Option<BatchHeader>,
 }
 
 impl Log {
@@ -59,6 +65,9 @@ impl Log {
             next: (0, base),
             after_gap: None,
             flaws: 0,
+            epochs: self.epochs.clone(),
+            epoch: None,
+            suspect: None,
         }))
     }
 
@@ -68,10 +77,13 @@ impl Log {
         scrub.generation == self.checkpoint.lease().generation() && scrub.until > self.start.0
     }
 
-    /// Keeps readers from a flaw. Returns whether it is new, and `None` if its offsets are no longer in the log. Waits for the
-    /// device.
+    /// Keeps readers from the flaw of the last step. Returns whether it is new, and `None` if its offsets are no longer in the
+    /// log, or the log does not confirm it. Waits for the device.
     pub fn found_flaw(&mut self, scrub: &SegmentScrub, flaw: Flaw) -> Option<bool> {
-        (self.still_has(scrub) && flaw.offsets.end > self.start.0).then(|| self.quarantine(flaw))
+        let is_damage = self.still_has(scrub)
+            && flaw.offsets.end > self.start.0
+            && scrub.suspect.is_none_or(|header| self.has_corrupt_epoch(&header));
+        is_damage.then(|| self.quarantine(flaw))
     }
 }
 
@@ -108,9 +120,15 @@ impl SegmentScrub {
     pub fn step(&mut self, bytes: u64) -> Result<Option<Flaw>, DiskError> {
         let (file, (from, expected)) = (Arc::clone(&self.file), self.next);
         let mut scan = ChecksumScan::new(&*file, from, self.size, expected, Order::Increasing);
+        self.suspect = None;
         while !self.is_done() && self.next.0 - from < bytes {
             match scan.next() {
-                Ok(Some(batch)) if self.has_room_for(&batch) => self.pass(&batch),
+                Ok(Some(batch)) if self.has_room_for(&batch) => {
+                    self.pass(&batch);
+                    if self.suspect.is_some() {
+                        return self.flaw_of(&batch).map(Some);
+                    }
+                }
                 Ok(_) => return self.skip(self.next, None).map(Some),
                 Err(ScanError::Damaged(Damage { cause: BatchError::CrcMismatch { .. }, .. })) => {
                     return self.skip_batch().map(Some);
@@ -131,6 +149,19 @@ impl SegmentScrub {
     fn pass(&mut self, batch: &LocatedBatch) {
         self.after_gap = (batch.header.base_offset > self.next.1).then_some(self.next);
         self.next = (batch.end_position(), batch.header.end_offset().0);
+        let epoch = Some(batch.header.partition_leader_epoch);
+        let is_new = std::mem::replace(&mut self.epoch, epoch) != epoch;
+        self.suspect = (is_new && self.epochs.contradicts(&batch.header)).then_some(batch.header);
+    }
+
+    fn flaw_of(&self, batch: &LocatedBatch) -> Result<Flaw, DiskError> {
+        Ok(Flaw {
+            offsets: batch.header.base_offset..batch.header.end_offset().0,
+            segment: self.base,
+            bytes: batch.position..batch.end_position(),
+            fingerprint: fingerprint(&*self.file, batch.position)?,
+            is_in_records: false,
+        })
     }
 
     /// The checksum of the next batch is wrong. Its length is right if a whole batch follows.

@@ -6,10 +6,8 @@ use super::patch::{is_copy_of, segments_with};
 use super::{StoppedDir, StoppedError, Verified};
 use crate::dir::PartitionKey;
 use crate::disk::{Disk, OpenMode};
-use crate::durable::read_small;
-use crate::names::LEADER_EPOCHS;
 use crate::scan::{HeaderScan, LocatedBatch, until_damage};
-use crate::text::{EpochStart, decode_epochs};
+use crate::text::EpochStart;
 use base::planted;
 
 /// How far a copy has the history of a log. Between the two offsets, that is unknown.
@@ -40,8 +38,7 @@ impl StoppedDir {
         if !is_copy_of(log, copy)? {
             return Ok(lineage);
         }
-        let checkpoint = read_small(&*self.disk, &format!("{}/{LEADER_EPOCHS}", log.name))?;
-        let checkpoint = checkpoint.as_deref().and_then(decode_epochs).unwrap_or_default();
+        let checkpoint = self.epochs_of(&log.name)?;
         let key = log.topic.map(|topic| PartitionKey { topic, partition: log.name.partition() });
         let point = key.and_then(|key| self.points.get(&key)).copied().unwrap_or_default();
         for (base, name) in segments_with(copy, &log.offsets)? {
@@ -59,7 +56,7 @@ impl StoppedDir {
                 // The flush point only refutes: it confirms nothing about the log's own files, which may be a copy too.
                 let (has_end, own) = (
                     point.ends_with(&header),
-                    has_epoch(log, &checkpoint, last, header.partition_leader_epoch),
+                    has_epoch(log, checkpoint.starts(), last, header.partition_leader_epoch),
                 );
                 lineage.has_end |= has_end == Some(true);
                 if has_end == Some(false) {

@@ -23,9 +23,10 @@ use crate::dir::{
 };
 use crate::disk::{Disk, DiskError, DiskFile};
 use crate::durable::{read_small, write_small};
+use crate::epochs::EpochCache;
 use crate::names::{self, PartitionName};
 use crate::text::{self, DirIdentity};
-use base::{EndOffset, TopicId};
+use base::{EndOffset, LeaderEpoch, TopicId};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
@@ -83,6 +84,8 @@ pub struct Loss {
     pub damage: Option<DamagedBytes>,
     /// The leader epoch of the batch before them.
     epoch: i32,
+    /// They are one whole batch, which has another leader epoch than this one.
+    right_epoch: Option<LeaderEpoch>,
 }
 
 /// Bytes of a segment that are not batches.
@@ -202,6 +205,12 @@ impl StoppedDir {
         topic_in(&*self.disk, &name.to_string())
     }
 
+    /// Empty if the checkpoint is missing or malformed.
+    fn epochs_of(&self, name: &PartitionName) -> Result<EpochCache, DiskError> {
+        let checkpoint = read_small(&*self.disk, &format!("{name}/{}", names::LEADER_EPOCHS))?;
+        Ok(EpochCache::new(checkpoint.as_deref().and_then(text::decode_epochs).unwrap_or_default()))
+    }
+
     /// A repair writes what it has read, and after a failed flush that may not be what the device has.
     ///
     /// # Errors
@@ -243,6 +252,7 @@ impl fmt::Display for Loss {
             return f.write_str(": missing");
         };
         let file = names::segment_file(*segment, names::FileKind::Log, names::Stage::Live);
+        let cause = self.right_epoch.map_or_else(|| cause.to_string(), |_| "corrupt leader epoch".to_owned());
         write!(
             f,
             ": {} bytes at position {} of {file} are damaged ({cause})",

@@ -1,7 +1,7 @@
 //! Replaces damaged batches by those of another copy of the partition, or by corrections of themselves.
 
 use super::evidence::MARKER_BYTES;
-use super::{Lineage, Loss, StoppedDir, StoppedError, Verified};
+use super::{DamagedBytes, Lineage, Loss, StoppedDir, StoppedError, Verified};
 use crate::disk::{Disk, DiskError, OpenMode};
 use crate::durable::read_small;
 use crate::names::{FileKind, PARTITION_METADATA, Stage, parse_segment_file};
@@ -63,13 +63,10 @@ impl StoppedDir {
             damage.cause,
             BatchError::OffsetsNotIncreasing { .. } | BatchError::InvalidOffsetRange { .. }
         );
-        if !is_in_offsets || size > PATCH_BYTES_MAX {
+        if !is_in_offsets || loss.right_epoch.is_some() || size > PATCH_BYTES_MAX {
             return Ok(None);
         }
-        let mut bytes = vec![0; size];
-        self.journal()
-            .open(&*self.disk, &log.name.to_string(), damage.segment)?
-            .read_at(&mut bytes, damage.bytes.start)?;
+        let mut bytes = self.damaged_bytes(log, damage)?;
         let (mut position, mut next) = (0, loss.offsets.start);
         while let Some(base_offset) = bytes[position..].first_chunk_mut() {
             *base_offset = next.to_be_bytes();
@@ -85,6 +82,25 @@ impl StoppedDir {
         Ok((position == size && next == loss.offsets.end).then_some(bytes))
     }
 
+    /// The batch of a loss, if only its leader epoch is corrupt.
+    ///
+    /// # Errors
+    /// As the disk.
+    pub fn corrected_epoch(&self, log: &Verified, loss: &Loss) -> Result<Option<Vec<u8>>, StoppedError> {
+        let Some((damage, epoch)) = loss.damage.as_ref().zip(loss.right_epoch) else { return Ok(None) };
+        let mut bytes = self.damaged_bytes(log, damage)?;
+        bytes[12..16].copy_from_slice(&epoch.0.to_be_bytes());
+        Ok(Some(bytes))
+    }
+
+    fn damaged_bytes(&self, log: &Verified, damage: &DamagedBytes) -> Result<Vec<u8>, StoppedError> {
+        let mut bytes = vec![0; usize::try_from(damage.bytes.end - damage.bytes.start).unwrap_or(0)];
+        self.journal()
+            .open(&*self.disk, &log.name.to_string(), damage.segment)?
+            .read_at(&mut bytes, damage.bytes.start)?;
+        Ok(bytes)
+    }
+
     /// The transaction marker of a loss, if only one of its bytes is corrupt. It is so short that its checksum leaves one candidate.
     ///
     /// # Errors
@@ -95,10 +111,7 @@ impl StoppedDir {
         else {
             return Ok(None);
         };
-        let mut bytes = vec![0; MARKER_BYTES];
-        self.journal()
-            .open(&*self.disk, &log.name.to_string(), damage.segment)?
-            .read_at(&mut bytes, damage.bytes.start)?;
+        let mut bytes = self.damaged_bytes(log, damage)?;
         let is_right = |bytes: &[u8]| {
             Batch::parse(bytes).is_ok_and(|batch| {
                 batch.check_crc().is_ok()
@@ -139,6 +152,7 @@ impl StoppedDir {
             offsets,
             damage: None,
             epoch: last.partition_leader_epoch,
+            right_epoch: None,
         }))
     }
 

@@ -160,8 +160,12 @@ impl Loss {
         let starts = std::iter::once((self.offsets.start, self.epoch))
             .chain(refills.iter().map(|it| (it.offsets.end, it.last.1)));
         let ends = refills.iter().map(|it| it.offsets.start).chain([self.offsets.end]);
-        let all =
-            starts.zip(ends).map(|((start, epoch), end)| Self { offsets: start..end, damage: None, epoch });
+        let all = starts.zip(ends).map(|((start, epoch), end)| Self {
+            offsets: start..end,
+            damage: None,
+            epoch,
+            right_epoch: None,
+        });
         all.filter(|loss| !loss.offsets.is_empty()).collect()
     }
 }

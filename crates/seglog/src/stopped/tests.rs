@@ -95,14 +95,14 @@ fn has_all_but(disk: &MemDisk, lost: &[(i64, i64)]) {
 
 #[test]
 fn any_flipped_bit_costs_only_its_batch() {
-    /// The leader epoch, which nothing covers.
-    const EPOCH: Range<u64> = 12..16;
+    /// A lower leader epoch of a log's first batch looks like an earlier leader's.
+    const FIRST_EPOCH: Range<u64> = 15 * 8..15 * 8 + 2;
     let whole = written();
     assert_eq!(lost(&whole), []);
     for (base, bit) in
         [0, 12].into_iter().flat_map(|base| (0..3 * BATCH_BYTES * 8).map(move |bit| (base, bit)))
     {
-        if EPOCH.contains(&(bit / 8 % BATCH_BYTES)) {
+        if base == 0 && FIRST_EPOCH.contains(&bit) {
             continue;
         }
         let disk = whole.crash_clone(&mut Rng::new(1), 100);
@@ -139,6 +139,21 @@ fn a_batch_gets_its_base_offset_from_its_neighbours_if_nothing_else_is_corrupt()
                 has_all_but(&disk, &[]);
             }
         }
+    }
+}
+
+#[test]
+fn a_corrupt_leader_epoch_is_corrected() {
+    let whole = written_in("333336666");
+    let bytes = |disk: &MemDisk, base| read_small(disk, &segment(base)).unwrap();
+    for (base, batch) in [0, 6, 12].into_iter().flat_map(|base| (0..3).map(move |batch| (base, batch))) {
+        let disk = whole.crash_clone(&mut Rng::new(1), 100);
+        disk.flip_bit(&segment(base), (batch * BATCH_BYTES + 13) * 8).unwrap();
+        let (log, dir) = (verify(&disk), StoppedDir::open(Arc::new(disk.clone())).unwrap());
+        let [loss] = &log.losses[..] else { panic!("{log:?}") };
+        assert!(loss.to_string().contains("corrupt leader epoch") && (log.epoch, log.diverged) == (6, None));
+        dir.patch(&log, loss, &dir.corrected_epoch(&log, loss).unwrap().unwrap()).unwrap();
+        assert_eq!(bytes(&disk, base), bytes(&whole, base));
     }
 }
 

@@ -3,8 +3,10 @@
 use super::{Begin, DamagedBytes, Loss, Piece, StoppedDir, StoppedError, Verified, WholeBatch};
 use crate::dir::{FlushPoint, PartitionKey};
 use crate::disk::{DiskError, DiskFile};
+use crate::epochs::{EpochCache, Neighbours};
 use crate::names::{FileKind, PartitionName, Stage, parse_segment_file};
-use crate::scan::{ChecksumScan, HeaderScan, LocatedBatch, Order, ScanError, is_confirmed};
+use crate::scan::{ChecksumScan, HeaderScan, LocatedBatch, Order, ScanError, is_confirmed, until_damage};
+use base::LeaderEpoch;
 use std::ops::Range;
 use wire::record::{BatchError, BatchHeader, HEADER_BYTES};
 
@@ -18,6 +20,7 @@ struct Walk<'v> {
     point: FlushPoint,
     /// That of the last batch.
     epoch: i32,
+    checkpoint: EpochCache,
     visit: &'v mut dyn FnMut(Piece<'_>),
 }
 
@@ -27,6 +30,8 @@ struct SegmentFile<'f> {
     size: u64,
     /// The base offset of the next segment.
     next: Option<i64>,
+    /// The leader epoch with which that begins.
+    next_epoch: Option<i32>,
 }
 
 impl StoppedDir {
@@ -81,7 +86,8 @@ impl StoppedDir {
             diverged: None,
         };
         let (flushed, point) = (point.map(|point| point.end.0), point.copied().unwrap_or_default());
-        let mut walk = Walk { found, flushed, point, epoch: 0, visit: &mut visit };
+        let checkpoint = self.epochs_of(&found.name)?;
+        let mut walk = Walk { found, flushed, point, epoch: 0, checkpoint, visit: &mut visit };
         for (at, &base) in bases.iter().enumerate() {
             // Apache Kafka's cleaner leaves gaps between segments.
             if base > walk.expected() && !(self.was_kafkas && at > 0) {
@@ -92,8 +98,9 @@ impl StoppedDir {
             }
             walk.found.offsets.end = base;
             let file = self.journal().open(&*self.disk, &dir, base)?;
-            let segment =
-                SegmentFile { file: &*file, base, size: file.length()?, next: bases.get(at + 1).copied() };
+            let next = bases.get(at + 1).copied();
+            let next_epoch = next.and_then(|next| self.first_epoch(&dir, next));
+            let segment = SegmentFile { file: &*file, base, size: file.length()?, next, next_epoch };
             if !walk.segment(&segment)? {
                 break;
             }
@@ -101,6 +108,13 @@ impl StoppedDir {
         walk.flushed.into_iter().for_each(|flushed| walk.lose(flushed, None));
         walk.found.offsets.end = walk.expected().max(start);
         Ok(walk.found)
+    }
+
+    /// `None` if the segment is empty or unreadable, which its own walk reports.
+    fn first_epoch(&self, dir: &str, base: i64) -> Option<i32> {
+        let file = self.journal().open(&*self.disk, dir, base).ok()?;
+        let first = HeaderScan::new(&*file, 0, file.length().ok()?, base).next().ok()??;
+        Some(first.header.partition_leader_epoch)
     }
 
     /// The base offsets, in order.
@@ -122,6 +136,18 @@ pub(super) fn is_compacted(header: &BatchHeader, expected: i64) -> bool {
     i64::from(header.record_count) < header.end_offset().0 - expected.min(header.base_offset)
 }
 
+fn with_corrupt_epoch(segment: i64, batch: &LocatedBatch, right: LeaderEpoch) -> Loss {
+    let BatchHeader { base_offset, last_offset_delta, .. } = batch.header;
+    // The released variants have none for it.
+    let cause = BatchError::InvalidOffsetRange { base_offset, last_offset_delta };
+    Loss {
+        offsets: base_offset..batch.header.end_offset().0,
+        damage: Some(DamagedBytes { segment, bytes: batch.position..batch.end_position(), cause }),
+        epoch: right.0,
+        right_epoch: Some(right),
+    }
+}
+
 impl Walk<'_> {
     const fn expected(&self) -> i64 {
         self.found.offsets.end
@@ -134,10 +160,12 @@ impl Walk<'_> {
 
     /// Continues at a later offset.
     fn lose(&mut self, until: i64, damage: Option<DamagedBytes>) {
-        let offsets = self.expected()..until;
-        self.found.offsets.end = offsets.end.max(offsets.start);
-        let loss = Loss { offsets, damage, epoch: self.epoch };
-        if until <= self.found.offsets.start {
+        self.note(Loss { offsets: self.expected()..until, damage, epoch: self.epoch, right_epoch: None });
+    }
+
+    fn note(&mut self, loss: Loss) {
+        self.found.offsets.end = loss.offsets.end.max(loss.offsets.start);
+        if loss.offsets.end <= self.found.offsets.start {
             self.found.deleted_damage.extend(Some(loss).filter(|loss| loss.damage.is_some()));
         } else if loss.damage.is_some() || !loss.offsets.is_empty() {
             (self.visit)(Piece::Loss(&loss));
@@ -182,6 +210,24 @@ impl Walk<'_> {
                 && is_confirmed(segment.file, segment.size, batch, segment.next)?))
     }
 
+    /// See [`EpochCache::corrected`].
+    fn corrected_epoch(
+        &self,
+        segment: &SegmentFile<'_>,
+        batch: &LocatedBatch,
+    ) -> Result<Option<LeaderEpoch>, DiskError> {
+        let (header, end) = (&batch.header, batch.header.end_offset());
+        let is_unchanged = self.found.bytes > 0 && header.partition_leader_epoch == self.epoch;
+        if is_unchanged || end.0 <= self.found.offsets.start || !self.checkpoint.contradicts(header) {
+            return Ok(None);
+        }
+        let next =
+            until_damage(HeaderScan::new(segment.file, batch.end_position(), segment.size, end.0).next())?;
+        let recorded = self.point.last_epoch.filter(|_| end == self.point.end).map(|epoch| epoch.0);
+        let after = next.map(|next| next.header.partition_leader_epoch).or(segment.next_epoch).or(recorded);
+        Ok(self.checkpoint.corrected(header, Neighbours { before: Some(self.epoch), after }))
+    }
+
     /// Visits whole batches, and returns the position of the first other bytes and what is wrong with them.
     fn batches(
         &mut self,
@@ -204,10 +250,15 @@ impl Walk<'_> {
                     BatchError::OffsetsNotIncreasing { expected: self.expected(), found: header.base_offset };
                 return Ok(Some((position, cause)));
             }
-            let found = &mut self.found;
-            if is_compacted(&header, found.offsets.end) {
-                found.compacted_to = header.end_offset().0;
+            if is_compacted(&header, self.expected()) {
+                self.found.compacted_to = header.end_offset().0;
             }
+            if let Some(epoch) = self.corrected_epoch(segment, &located)? {
+                self.note(with_corrupt_epoch(segment.base, &located, epoch));
+                self.epoch = epoch.0;
+                continue;
+            }
+            let found = &mut self.found;
             (found.offsets.end, self.epoch) = (header.end_offset().0, header.partition_leader_epoch);
             match found.epochs.last_mut() {
                 _ if header.record_count == 0 => {}

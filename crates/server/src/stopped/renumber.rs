@@ -1,4 +1,4 @@
-//! Corrects the base offsets of batches that are otherwise whole, and single bytes of transaction markers. That loses nothing, so other replicas do not matter.
+//! Corrects the base offsets and leader epochs of batches that are otherwise whole, and single bytes of transaction markers. That loses nothing, so other replicas do not matter.
 
 use super::{Examination, Repair, Step, StoppedNode};
 use crate::ServerError;
@@ -41,8 +41,9 @@ fn renumber_log(
     let mut has_corrected = false;
     for loss in std::mem::take(&mut log.losses) {
         let renumbered = dir.renumbered(log, &loss)?.map(|batches| (batches, "base offset"));
+        let in_header = renumbered.or(dir.corrected_epoch(log, &loss)?.map(|batch| (batch, "leader epoch")));
         let Some((batches, what)) =
-            renumbered.or(dir.corrected_marker(log, &loss)?.map(|batch| (batch, "transaction marker")))
+            in_header.or(dir.corrected_marker(log, &loss)?.map(|batch| (batch, "transaction marker")))
         else {
             log.losses.push(loss);
             continue;

@@ -1,10 +1,11 @@
-//! Confirms the base offsets of batches that are read, which no CRC covers.
+//! Confirms the base offsets and leader epochs of batches that are read, which no CRC covers.
 //!
-//! A raised one looks like a gap from compaction, until the next batch overlaps it. So a batch after a gap counts only
-//! together with its successor. Otherwise it is left to the next read, whose first batch the log checks.
+//! A raised offset looks like a gap from compaction, and a raised epoch like an election, until the next batch contradicts it. So
+//! a batch after either counts only together with its successor. Otherwise it is left to the next read, whose first batch the
+//! log checks.
 
-use super::{Batch, BatchError, parse_batches};
-use base::EndOffset;
+use super::{BatchError, BatchHeader, parse_batches};
+use base::{EndOffset, planted};
 
 /// The front of a read that may be used, and the overlap that ends it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,42 +15,40 @@ pub struct SoundOffsets {
     pub length: usize,
     /// Two batches have the same offsets.
     pub overlap: Option<BatchError>,
+    /// Its last whole batch.
+    pub(super) last: Option<BatchHeader>,
 }
 
 impl SoundOffsets {
     /// Walks the headers of a read from an offset.
     #[must_use]
     pub fn of(bytes: &[u8], from: EndOffset) -> Self {
-        let (mut expected, mut position, mut length) = (from.0, 0, bytes.len());
+        let mut sound = Self { length: bytes.len(), overlap: None, last: None };
+        let (mut previous, mut position, mut has_new_epoch) = (None::<BatchHeader>, 0, false);
         for batch in parse_batches(bytes).map_while(Result::ok) {
-            let found = batch.header().base_offset;
+            let header = *batch.header();
+            let (expected, found) = (previous.map_or(from, |it| it.end_offset()).0, header.base_offset);
             if position > 0 && found < expected {
                 let overlap = Some(BatchError::OffsetsNotIncreasing { expected, found });
-                return Self { length: length.min(position), overlap };
+                return Self { length: sound.length.min(position), overlap, ..sound };
             }
-            length = if found > expected { position } else { bytes.len() };
-            (expected, position) = (batch.header().end_offset().0, position + batch.bytes().len());
+            let epoch = header.partition_leader_epoch;
+            let earlier = previous.filter(|_| !planted!(B43)).map_or(epoch, |it| it.partition_leader_epoch);
+            if epoch < earlier {
+                return if has_new_epoch {
+                    sound
+                } else {
+                    Self { length: position, last: previous, ..sound }
+                };
+            }
+            has_new_epoch = epoch > earlier;
+            (sound.length, sound.last) = if found > expected || has_new_epoch {
+                (position, previous)
+            } else {
+                (bytes.len(), Some(header))
+            };
+            (previous, position) = (Some(header), position + batch.bytes().len());
         }
-        Self { length, overlap: None }
-    }
-
-    /// How many bytes of a fetch response a client may use. It fetches the rest again, so that the broker finds the damage.
-    ///
-    /// # Errors
-    /// If that would not advance it: the first batch overlaps its successor, or is not between `from` and the high watermark.
-    pub fn of_fetch(bytes: &[u8], from: EndOffset, high_watermark: EndOffset) -> Result<usize, BatchError> {
-        let Self { length, overlap } = Self::of(bytes, from);
-        if length == bytes.len() {
-            return Ok(length);
-        }
-        let end_of = |batch: Result<Batch<'_>, _>| Some(batch.ok()?.header().end_offset().0);
-        let in_order = |expected, found| {
-            if found < expected { Err(BatchError::OffsetsNotIncreasing { expected, found }) } else { Ok(()) }
-        };
-        if let Some(end) = parse_batches(&bytes[..length]).filter_map(end_of).last() {
-            return in_order(from.0, end - 1).map(|()| length);
-        }
-        overlap.map_or(Ok(()), Err)?;
-        in_order(parse_batches(bytes).find_map(end_of).unwrap_or(0), high_watermark.0).map(|()| bytes.len())
+        sound
     }
 }

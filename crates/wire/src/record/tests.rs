@@ -353,24 +353,3 @@ fn a_batch_may_be_left_empty() {
     assert_eq!((header.last_sequence(), header.max_timestamp), (9, 99));
     assert_eq!(Records::new(batch.payload(), 0).count(), 0);
 }
-
-#[test]
-fn a_client_uses_a_batch_after_a_gap_only_if_something_confirms_its_offsets() {
-    let batch = sample(BatchMeta::default(), 10);
-    let used = |bases: &[i64]| {
-        let bytes = Vec::from_iter(bases.iter().flat_map(|base| patch(&batch, |it| it.base_offset = *base)));
-        SoundOffsets::of_fetch(&bytes, EndOffset(15), EndOffset(100)).ok().map(|length| length / batch.len())
-    };
-    assert_eq!([used(&[]), used(&[10]), used(&[10, 20, 30])], [Some(0), Some(1), Some(3)]);
-    assert_eq!(
-        [used(&[90]), used(&[20, 40, 50]), used(&[20, 40, 60])],
-        [Some(1), Some(3), Some(2)],
-        "compacted"
-    );
-    assert_eq!(
-        [used(&[10, 21]), used(&[10, 21, 30]), used(&[10, 19, 30])],
-        [Some(1); 3],
-        "left to the broker"
-    );
-    assert_eq!([used(&[91]), used(&[16, 25]), used(&[5, 20])], [None; 3]);
-}

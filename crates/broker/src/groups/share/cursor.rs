@@ -213,11 +213,8 @@ impl<'a> Cursor<'a> {
         let wanted = records.saturating_mul(self.reading.record_bytes).saturating_add(4 * CHUNK_BYTES_MIN);
         let bytes_max =
             if records == 1 { CHUNK_BYTES_MIN } else { wanted }.max(self.read_bytes / 4).min(STEP_BYTES);
-        let read = match self.replica.read(&ReadRequest {
-            bytes_max,
-            must_not_wait: !is_prefetched,
-            ..self.request
-        }) {
+        let request = ReadRequest { bytes_max, must_not_wait: !is_prefetched, ..self.request };
+        let read = match self.replica.read_at(&request, self.now) {
             Ok(read) => Some(read),
             // The start offset was set beyond the end, or retention has just passed it.
             Err(error) if error.code == ErrorCode::OffsetOutOfRange => None,

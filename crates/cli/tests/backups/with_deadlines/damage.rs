@@ -70,12 +70,13 @@ fn no_reader_takes_a_corrupt_base_offset_for_a_gap() {
     west.ok(&format!("mirror link create east --from {}", east.address));
     let check = |(topic, batch, _): (&str, usize, i64)| {
         let create = format!("backup create {topic} --topic {topic} -b {} --timeout 2", east.address);
-        site.says(&create, if topic == "lower" { 1 } else { 4 }, &format!("{topic}-0 cannot be read"));
+        site.says(&create, 4, &format!("{topic}-0 cannot be read"));
         let (exit, said) = east.run(&format!("consume {topic} -o beginning -e -f <%o=%k>"), "");
         let is_in_place = |number| said.contains(&format!("<{number}={number}>"));
         assert!(exit != 0 && (0..batch * 10).all(is_in_place), "{said}");
         assert!(said.matches('=').count() == batch * 10, "{said}");
         eventually(|| west.extent(topic), |own| *own == Some(0..i64::try_from(batch * 10).unwrap()));
+        east.says("doctor", 4, &format!("{topic}-0"));
     };
     std::thread::scope(|scope| cases.into_iter().for_each(|case| drop(scope.spawn(move || check(case)))));
 }

@@ -8,7 +8,6 @@ use crate::core::error::{CallError, code_of};
 use base::{EndOffset, Now, Span};
 use std::collections::BTreeMap;
 use wire::fetch::{FetchRequest, FetchResponse, PartitionData};
-use wire::record::{Batch, SoundOffsets, parse_batches};
 use wire::{ErrorCode, Records, Str};
 
 /// How much longer than its own wait a fetch may take.
@@ -40,7 +39,7 @@ impl Consumer {
             let topic_id = metadata.topics.get(&partition.topic).map(|topic| topic.id).unwrap_or_default();
             let asked = Asked {
                 topic_id,
-                offset,
+                offset: state.check.fetch_offset(offset),
                 leader_epoch: known.leader_epoch,
                 last_epoch: state.last_epoch,
                 bytes_max: self.settings.partition_bytes_max,
@@ -176,8 +175,13 @@ impl Consumer {
 
     fn settle_partition(&mut self, now: Now, partition: &TopicPartition, data: PartitionData) {
         let code = code_of(data.error_code);
+        let was_probe =
+            code != ErrorCode::None && self.partitions.get_mut(partition).is_some_and(Partition::end_check);
         if code == ErrorCode::OffsetOutOfRange {
-            return self.settle_out_of_range(now, partition);
+            if !was_probe {
+                self.settle_out_of_range(now, partition);
+            }
+            return;
         }
         if code == ErrorCode::CorruptMessage {
             return self.settle_corrupt(now, partition, "the broker refuses it (CORRUPT_MESSAGE)");
@@ -195,8 +199,12 @@ impl Consumer {
             Some(Records::Bytes(bytes)) => bytes,
             Some(Records::Elsewhere { .. }) | None => bytes::Bytes::new(),
         };
-        if !state.keep_sound(&mut bytes, offset, EndOffset(data.high_watermark)) {
-            return self.settle_corrupt(now, partition, "its base offset or the one before it is wrong");
+        match state.check.usable(&bytes, offset, EndOffset(data.high_watermark)) {
+            Ok(0) if !bytes.is_empty() => return,
+            Ok(length) => bytes.truncate(length),
+            Err(_) => {
+                return self.settle_corrupt(now, partition, "its base offset or a neighbour's is wrong");
+            }
         }
         state.succeeded();
         let end = if committed { data.last_stable_offset } else { data.high_watermark };
@@ -237,24 +245,9 @@ impl Consumer {
 }
 
 impl Partition {
-    /// Cuts a response before its first doubtful base offset. False if that leaves nothing. Kafka does not check the batch
-    /// after a gap, so an overlap may show only in the next response.
-    fn keep_sound(&mut self, bytes: &mut bytes::Bytes, from: EndOffset, high_watermark: EndOffset) -> bool {
-        let Ok(length) = SoundOffsets::of_fetch(bytes, from, high_watermark) else { return false };
-        let offsets = |batch: Batch<'_>| batch.header().base_offset..batch.header().end_offset().0;
-        let mut batches = parse_batches(bytes).map_while(Result::ok).map(offsets);
-        let (Some(first), second) = (batches.next(), batches.next()) else { return true };
-        // Some brokers merge batches, so one that begins early is corrupt only with another sign.
-        let is_odd = second.map_or(first.end <= from.0, |second| second.start > first.end);
-        if first.start < from.0
-            && self.last_batch.is_some_and(|(end, is_unconfirmed)| end == from && (is_unconfirmed || is_odd))
-        {
-            return false;
-        }
-        let is_unconfirmed = length < bytes.len() || first.start > from.0;
-        bytes.truncate(length);
-        let last = parse_batches(bytes).map_while(Result::ok).last();
-        self.last_batch = last.map(|batch| (batch.header().end_offset(), is_unconfirmed));
-        true
+    /// True if the last fetch was a probe, so that its error is not about the position.
+    fn end_check(&mut self) -> bool {
+        let check = std::mem::take(&mut self.check);
+        matches!(self.position, Position::At(offset) if check.fetch_offset(offset) != offset)
     }
 }

@@ -144,8 +144,7 @@ struct Partition {
     failures: u32,
     /// Leader epoch of the last batch read, −1 before.
     last_epoch: i32,
-    /// The end of the last response's batches, and whether a gap or an overlap leaves that unconfirmed.
-    last_batch: Option<(EndOffset, bool)>,
+    check: wire::record::FetchCheck,
     /// End of what may be read, as of the last answer.
     end: Option<EndOffset>,
     /// The high watermark in that answer, and when it was last confirmed.
@@ -409,7 +408,7 @@ impl Consumer {
 const TOLD_FROM_FAILURE: u32 = 3;
 
 impl Partition {
-    const fn new(position: Position, generation: u64) -> Self {
+    fn new(position: Position, generation: u64) -> Self {
         Self {
             position,
             paused: false,
@@ -418,7 +417,7 @@ impl Partition {
             not_before: Instant::ZERO,
             failures: 0,
             last_epoch: -1,
-            last_batch: None,
+            check: wire::record::FetchCheck::default(),
             end: None,
             confirmed: None,
             told_end: false,

@@ -504,6 +504,30 @@ fn a_damaged_batch_stops_the_partition_and_a_seek_goes_on() {
 }
 
 #[test]
+fn a_lone_batch_after_a_gap_is_delivered_only_if_a_probe_confirms_it() {
+    for is_corrupt in [false, true] {
+        let mut world = World::new(|_| {});
+        ["a", "b", "c"].iter().for_each(|value| world.broker.plain(0, &[value]));
+        let log = world.broker.logs.get_mut(&0).unwrap();
+        if is_corrupt {
+            log[1].0[7] = 2;
+        } else {
+            log.remove(1);
+        }
+        world.assign(&[0], Seek::Beginning);
+        world.run(SECOND * 30);
+        let has_failed = world.events.iter().any(|event| {
+            matches!(
+                event,
+                ConsumerEvent::Partition { error: ConsumeError::Corrupt { offset: EndOffset(1), .. }, .. }
+            )
+        });
+        assert_eq!(world.values(), ["0:0 a", "0:2 c"][..if is_corrupt { 1 } else { 2 }]);
+        assert_eq!(has_failed, is_corrupt);
+    }
+}
+
+#[test]
 fn a_member_reads_what_the_group_assigns_and_commits_what_it_has_read() {
     let mut world = World::new(|settings| settings.group = Some(GroupSettings::new("g")));
     world.broker.plain(0, &["a", "b"]);

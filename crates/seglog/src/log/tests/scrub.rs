@@ -47,9 +47,8 @@ fn unreadable(log: &mut Log) -> Vec<i64> {
 
 #[test]
 fn whichever_byte_of_a_batch_is_damaged_it_is_found_and_not_served() {
-    const LEADER_EPOCH: std::ops::Range<u64> = 12..16;
     let length = plain(2).len() as u64;
-    for byte in (0..length).filter(|byte| !LEADER_EPOCH.contains(byte)) {
+    for byte in 0..length {
         let disk = MemDisk::new();
         let mut log = filled(&disk);
         assert_eq!(scrub(&mut log), []);
@@ -124,6 +123,41 @@ fn a_missing_segment_is_found_and_withholds_only_its_own_offsets_until_it_is_bac
             !log.has_flaws()
                 && unreadable(&mut log).is_empty()
                 && log.inventory().unwrap().suspects().is_empty()
+        );
+    }
+}
+
+#[test]
+fn a_corrupt_leader_epoch_is_not_served_or_adopted_and_a_stale_checkpoint_is_no_damage() {
+    const CHECKPOINT: &str = "t-0/leader-epoch-checkpoint";
+    let (bytes, whole) = (plain(2), MemDisk::new());
+    let config = || LogConfig { segment_bytes: 3 * u32::try_from(bytes.len()).unwrap(), ..small() };
+    let mut log = create_with(&whole, config());
+    for epoch in [3, 3, 3, 3, 3, 6, 6, 6, 6] {
+        log.append(&CheckedBatches::from_produce(&bytes).unwrap(), CLIENT, LeaderEpoch(epoch), at(0))
+            .unwrap();
+    }
+    flush_twice(&mut log);
+    let ends = |log: &mut Log| [3, 6, 7].map(|epoch| log.end_of_epoch(LeaderEpoch(epoch)).unwrap());
+    let right = ends(&mut log);
+    let copy = || whole.crash_clone(&mut base::Rng::new(1), 100);
+    let flips = (0..9).flat_map(|batch| [(batch, 13 * 8), (batch, 12 * 8 + 7)]);
+    for (batch, bit) in flips.chain([(2, 15 * 8), (3, 15 * 8), (6, 15 * 8 + 1), (8, 15 * 8 + 1)]) {
+        let (disk, offset) = (copy(), 2 * i64::from(batch));
+        let position = u64::from(batch % 3_u8) * bytes.len() as u64;
+        disk.flip_bit(&format!("t-0/{:020}.log", batch / 3 * 6), position * 8 + bit).unwrap();
+        let mut log = open_with(&disk, config()).unwrap().0;
+        let refused = Vec::from_iter((0..18).filter(|at| log.header_at(EndOffset(*at)).is_err()));
+        assert_eq!((refused, ends(&mut log)), (vec![offset, offset + 1], right), "batch {batch}, bit {bit}");
+        assert_eq!(scrub(&mut log), std::slice::from_ref(&(offset..offset + 2)));
+    }
+    for stale in ["0\n1\n3 0\n", "0\n2\n3 0\n6 12\n", "0\n2\n2 0\n7 10\n", "0\n0\n"] {
+        let disk = copy();
+        crate::durable::write_small(&disk, CHECKPOINT, stale.as_bytes()).unwrap();
+        let mut log = open_with(&disk, config()).unwrap().0;
+        assert!(
+            scrub(&mut log).is_empty() && (0..18).all(|at| log.header_at(EndOffset(at)).is_ok()),
+            "{stale}"
         );
     }
 }
