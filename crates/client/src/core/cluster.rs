@@ -43,7 +43,7 @@ pub struct ClusterSettings {
     /// The largest answer that is read.
     pub response_bytes_max: usize,
     /// Give up as soon as every address has refused once, instead of trying until each call's deadline. For
-    /// command lines.
+    /// command lines. A call after the back-off dials again.
     pub fail_fast: bool,
     /// What random choices follow from, so that a simulation can be repeated. By default they differ from run to run.
     pub seed: Option<u64>,

@@ -111,7 +111,7 @@ impl Links {
     }
 
     /// Opens a connection for `target` unless back-off forbids it. Fails when there is nobody to dial, or
-    /// all have refused and the settings say not to insist.
+    /// all have refused, one of them just now, and the settings say not to insist.
     pub(super) fn dial(
         &mut self,
         now: Instant,
@@ -129,7 +129,8 @@ impl Links {
             Target::Any | Target::Controller => everybody(metadata, settings),
         };
         let free: Vec<_> = candidates.iter().filter(|(_, address)| self.may_dial(now, address)).collect();
-        let have_failed = candidates.iter().all(|(_, address)| self.failures.contains_key(address));
+        let have_failed = free.len() < candidates.len()
+            && candidates.iter().all(|(_, address)| self.failures.contains_key(address));
         if let Some(failure) = self.last_failure.as_ref().filter(|_| settings.fail_fast && have_failed) {
             return Err(failure.clone());
         }
@@ -210,17 +211,28 @@ impl Links {
             let error = CallError::Disconnected { address: link.address.clone(), reason: reason.to_owned() };
             done.push_back(Completion { call, outcome: Err(error) });
         }
-        if link.opening.is_some() {
-            self.note_failure(now, link.address, reason, settings);
+        if let Some(until) = link.opening {
+            self.note_failure(now, link.address, (reason, now >= until), settings);
         }
     }
 
-    fn note_failure(&mut self, now: Instant, address: Address, reason: &str, settings: &ClusterSettings) {
+    fn note_failure(
+        &mut self,
+        now: Instant,
+        address: Address,
+        (reason, is_late): (&str, bool),
+        settings: &ClusterSettings,
+    ) {
         self.last_failure =
             Some(CallError::Unreachable { address: address.clone(), reason: reason.to_owned() });
         let failure = self.failures.entry(address).or_insert(Failure { count: 0, retry_at: now });
         failure.count += 1;
-        failure.retry_at = now + doubled(settings.reconnect_backoff, failure.count);
+        // A command must not wait for a silent broker again in each of its calls.
+        failure.retry_at = now
+            + match is_late && settings.fail_fast {
+                true => settings.connect_timeout,
+                false => doubled(settings.reconnect_backoff, failure.count),
+            };
     }
 
     /// Closes connections that open or answer too slowly.
