@@ -257,6 +257,7 @@ bugs! {
     T33 Node "Rebuild a manifest with an object whose successor follows another leader epoch.",
     T34 Node "Trust the leader epochs of objects that restored metadata do not know.",
     T35 Node "Delete a pinned orphan because the log start has passed it.",
+    T36 Node "Purge a tier that has objects of a later term than the metadata know.",
 }
 
 #[cfg(feature = "sim")]

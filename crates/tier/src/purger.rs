@@ -3,10 +3,10 @@
 
 use crate::failure::Failure;
 use crate::line::Line;
-use crate::names::{parse_manifest_path, parse_tier_folder};
+use crate::names::{parse_manifest_path, parse_object_path, parse_tier_folder};
 use crate::request::{Answer, Task};
-use base::{Instant, Now, Span, Timestamp, Uuid, planted};
-use cluster::tier::{Phase, TierAction, TierChange, TierId, Tiers};
+use base::{Instant, Now, PartitionIndex, Span, Timestamp, Uuid, planted};
+use cluster::tier::{ObjectName, Phase, TierAction, TierChange, TierId, Tiers};
 use std::collections::{BTreeMap, BTreeSet};
 
 const LIST_EVERY: Span = Span::from_secs(3_600);
@@ -35,10 +35,22 @@ pub struct Purger {
     watched: BTreeMap<TierId, Instant>,
     /// Those in which one has.
     refilled: BTreeSet<TierId>,
+    /// Watched tiers whose folders stay, and count as unknown.
+    spared: BTreeSet<TierId>,
 }
 
 fn is_purging(tiers: &Tiers, id: TierId) -> bool {
     tiers.get(id).is_some_and(|tier| tier.phase == Phase::Purging)
+}
+
+/// Whether an object has a term that the metadata have not given out. They are then from before a restore of the topic (T36).
+fn is_later(tiers: &Tiers, id: TierId, path: &str) -> bool {
+    let name = parse_manifest_path(path).map(|manifest| manifest.name).or_else(|| parse_object_path(path));
+    let partition = path.split('/').nth(1).and_then(|index| index.parse().ok()).map(PartitionIndex);
+    let is_later = |(name, partition): (ObjectName, _)| {
+        tiers.point(id, partition).is_none_or(|point| name.term > point.term)
+    };
+    name.zip(partition).is_some_and(is_later) && !planted!(T36)
 }
 
 impl Purger {
@@ -52,6 +64,7 @@ impl Purger {
         let mut propose = |tier, action| proposals.push(TierChange { tier, partition: None, action });
         self.watched.retain(|id, _| is_purging(tiers, *id));
         self.refilled.retain(|id| is_purging(tiers, *id));
+        self.spared.retain(|id| is_purging(tiers, *id));
         for tier in tiers.iter() {
             match tier.phase {
                 Phase::Retired(delay) => propose(tier.id, TierAction::Schedule(latest.plus(delay))),
@@ -59,7 +72,7 @@ impl Purger {
                     propose(tier.id, TierAction::Purge(at))
                 }
                 // Nothing is uploaded before the marker is known.
-                Phase::Purging if !tiers.has_marker || self.has_stayed_empty(tier.id) => {
+                Phase::Purging if !tiers.has_marker || self.is_watch_over(tier.id) => {
                     propose(tier.id, TierAction::Purged)
                 }
                 Phase::Active | Phase::Scheduled(_) | Phase::Purging | Phase::Purged => {}
@@ -101,6 +114,16 @@ impl Purger {
                 self.list_at = self.list_at.min(now + LIST_SOON);
                 Stage::Marker
             }
+            (Stage::List, Some(Answer::Listing(listed)))
+                if listed.keys().any(|path| is_later(tiers, *id, path)) =>
+            {
+                self.line.succeed();
+                self.refilled.remove(id);
+                self.spared.insert(*id);
+                self.watched.insert(*id, now + LIST_SOON);
+                self.list_at = now;
+                Stage::Marker
+            }
             (Stage::List, Some(Answer::Listing(listed))) => {
                 let (manifests, objects): (Vec<_>, _) =
                     listed.into_keys().partition(|path| parse_manifest_path(path).is_some());
@@ -114,6 +137,7 @@ impl Purger {
         self.folders.clear();
         for name in names {
             match parse_tier_folder(&name) {
+                Some(id) if self.spared.contains(&id) => self.folders.push(name),
                 Some(id) if self.watched.contains_key(&id) => _ = self.refilled.insert(id),
                 Some(id) if tiers.get(id).is_some_and(|tier| tier.phase != Phase::Purged) => {}
                 Some(_) | None => self.folders.push(name),
@@ -130,7 +154,7 @@ impl Purger {
         self.watched.get(&id).copied().filter(|_| !self.refilled.contains(&id))
     }
 
-    fn has_stayed_empty(&self, id: TierId) -> bool {
+    fn is_watch_over(&self, id: TierId) -> bool {
         self.emptied_until(id).is_some_and(|until| until <= self.listed_at)
     }
 
