@@ -82,7 +82,7 @@ impl Log {
         self.epochs.corrected(header, Neighbours { before, after }).unwrap_or(own)
     }
 
-    fn stored_header(&mut self, offset: i64) -> Result<Option<BatchHeader>, ReadError> {
+    pub(super) fn stored_header(&mut self, offset: i64) -> Result<Option<BatchHeader>, ReadError> {
         let base = self.floor_base(offset);
         let located = self.ask(base, |segment| segment.find_located(offset));
         Ok(located.map_err(|error| ReadError::scan(base, error))?.map(|located| located.header))

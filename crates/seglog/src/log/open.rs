@@ -150,9 +150,6 @@ impl Log {
         }
         let name = name.clone();
         let mut log = recovery.into_log(LogLocation { dir: Arc::clone(dir), name, key, start, now })?;
-        if listing.has_quarantine {
-            log.load_flaws()?;
-        }
         if listing.has_tier {
             log.load_tier()?;
         }
@@ -161,6 +158,9 @@ impl Log {
         }
         log.load_epochs(&epochs)?;
         log.check_last_epoch(point.unwrap_or_default())?;
+        if listing.has_quarantine {
+            log.load_flaws()?;
+        }
         log.note_aborted_files(&listing.aborted);
         log.load_producers(listing.snapshots, point, now)?;
         if let Some(metadata) = metadata {

@@ -11,7 +11,7 @@ use crate::scan::{ChecksumScan, Order};
 use crate::segment::path;
 use base::EndOffset;
 use std::ops::Range;
-use wire::record::{HEADER_BYTES, crc32c};
+use wire::record::{BatchHeader, HEADER_BYTES, crc32c};
 
 const MAGIC: [u8; 4] = *b"OTQA";
 const VERSION: u32 = 1;
@@ -102,9 +102,26 @@ impl Log {
                     flaw.is_in(&*file) && !(flaw.is_in_records && is_whole())
                 })
         };
-        self.flaws =
+        let mut flaws: Vec<_> =
             body.as_chunks().0.as_chunks().0.iter().filter_map(Flaw::decode).filter(is_left).collect();
-        if self.flaws.is_empty() { remove_if_there(&**disk, &file) } else { Ok(()) }
+        flaws.retain(|flaw| !self.fits_by_now(flaw));
+        self.flaws = flaws;
+        if self.flaws.is_empty() { remove_if_there(&**self.dir.disk(), &file) } else { Ok(()) }
+    }
+
+    /// Whether a flaw is only a leader epoch that later batches have put in order. No repair would find it.
+    fn fits_by_now(&mut self, flaw: &Flaw) -> bool {
+        let is_its_batch = |header: &BatchHeader| {
+            flaw.offsets == (header.base_offset..header.end_offset().0)
+                && flaw.bytes.end - flaw.bytes.start == header.total_bytes()
+        };
+        !flaw.is_in_records
+            && self
+                .stored_header(flaw.offsets.start)
+                .ok()
+                .flatten()
+                .filter(is_its_batch)
+                .is_some_and(|header| !self.has_corrupt_epoch(&header))
     }
 
     /// Ends a slice of a segment before its first flaw, and fails if it begins in one.

@@ -252,7 +252,13 @@ impl fmt::Display for Loss {
             return f.write_str(": missing");
         };
         let file = names::segment_file(*segment, names::FileKind::Log, names::Stage::Live);
-        let cause = self.right_epoch.map_or_else(|| cause.to_string(), |_| "corrupt leader epoch".to_owned());
+        let cause = if self.right_epoch.is_some() {
+            "corrupt leader epoch".to_owned()
+        } else if matches!(cause, BatchError::OffsetsNotIncreasing { expected, found } if found > expected) {
+            "corrupt base offset".to_owned()
+        } else {
+            cause.to_string()
+        };
         write!(
             f,
             ": {} bytes at position {} of {file} are damaged ({cause})",

@@ -29,12 +29,16 @@ fn append(log: &mut Log) -> i64 {
     append_in(log, 3)
 }
 
-fn append_in(log: &mut Log, epoch: u8) -> i64 {
-    let mut batch = BatchBuilder::new(BatchMeta::default());
+fn two_records(meta: BatchMeta) -> Vec<u8> {
+    let mut batch = BatchBuilder::new(meta);
     for value in [b"ab", b"cd"] {
         batch.push(&RecordFields { value: Some(value), ..RecordFields::default() });
     }
-    let bytes = batch.finish();
+    batch.finish()
+}
+
+fn append_in(log: &mut Log, epoch: u8) -> i64 {
+    let bytes = two_records(BatchMeta::default());
     let batches = CheckedBatches::from_broker(&bytes).unwrap();
     log.append(&batches, Origin::Broker, LeaderEpoch(epoch.into()), Now::default()).unwrap().base.0
 }
@@ -139,6 +143,41 @@ fn a_batch_gets_its_base_offset_from_its_neighbours_if_nothing_else_is_corrupt()
                 has_all_but(&disk, &[]);
             }
         }
+    }
+}
+
+#[test]
+fn no_batch_is_kept_at_guessed_offsets_after_a_gap() {
+    // The true base offsets, the one that the third batch gets, and the batches that stay.
+    let cases: [([i64; 4], i64, &[i64]); 4] = [
+        ([0, 4, 6, 8], 5, &[0, 8]),
+        ([0, 3, 5, 7], 3, &[0, 3, 7]),
+        ([0, 2, 6, 8], 7, &[0, 2, 8]),
+        ([0, 2, 6, 10], 9, &[0, 2, 10]),
+    ];
+    for (bases, corrupt, kept) in cases {
+        let disk = written();
+        let (dir, mut log) = open(&disk);
+        log.truncate_to(EndOffset::ZERO, Now::default()).unwrap();
+        log.configure(LogConfig::default());
+        for base_offset in bases {
+            let bytes = two_records(BatchMeta { base_offset, ..BatchMeta::default() });
+            let batches = CheckedBatches::from_leader(&bytes, EndOffset::ZERO).unwrap().unwrap();
+            log.append_copy(&batches, LeaderEpoch(3), Now::default()).unwrap();
+        }
+        dir.flush_round(Vec::from_iter(log.flush_job())).unwrap();
+        dir.flush_round(Vec::new()).unwrap();
+        drop((log, dir));
+        let file = disk.open(&segment(0), OpenMode::Write).unwrap();
+        file.write_at(&mut [IoSlice::new(&corrupt.to_be_bytes())], 2 * BATCH_BYTES).unwrap();
+        let mut whole = Vec::new();
+        let visit = |piece: Piece<'_>| {
+            if let Piece::Batch(batch) = piece {
+                whole.push(batch.header.base_offset);
+            }
+        };
+        StoppedDir::open(Arc::new(disk)).unwrap().verify(&name(), visit).unwrap();
+        assert_eq!(whole, kept, "{bases:?}");
     }
 }
 

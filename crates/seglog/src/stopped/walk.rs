@@ -136,6 +136,11 @@ pub(super) fn is_compacted(header: &BatchHeader, expected: i64) -> bool {
     i64::from(header.record_count) < header.end_offset().0 - expected.min(header.base_offset)
 }
 
+/// How many offsets a batch and the next one share. Negative for a gap.
+fn overlap(batch: &LocatedBatch, next: &LocatedBatch) -> i64 {
+    batch.header.end_offset().0.saturating_sub(next.header.base_offset)
+}
+
 fn with_corrupt_epoch(segment: i64, batch: &LocatedBatch, right: LeaderEpoch) -> Loss {
     let BatchHeader { base_offset, last_offset_delta, .. } = batch.header;
     // The released variants have none for it.
@@ -205,7 +210,11 @@ impl Walk<'_> {
 
     /// Whether a batch can follow a gap. In a newer copy of a compacted log, the gap may cover the flush point.
     fn has_place(&self, segment: &SegmentFile<'_>, batch: &LocatedBatch) -> Result<bool, DiskError> {
-        Ok(segment.fits(batch, self.bound(segment))?
+        let gap = batch.header.base_offset - self.expected();
+        // Then the next batch is the corrupt one.
+        let is_overlap_wider = segment.after(batch)?.is_some_and(|next| overlap(batch, &next) > gap);
+        Ok(is_overlap_wider
+            || segment.fits(batch, self.bound(segment))?
             || (segment.fits(batch, segment.next)?
                 && is_confirmed(segment.file, segment.size, batch, segment.next)?))
     }
@@ -221,8 +230,7 @@ impl Walk<'_> {
         if is_unchanged || end.0 <= self.found.offsets.start || !self.checkpoint.contradicts(header) {
             return Ok(None);
         }
-        let next =
-            until_damage(HeaderScan::new(segment.file, batch.end_position(), segment.size, end.0).next())?;
+        let next = segment.after(batch)?;
         let recorded = self.point.last_epoch.filter(|_| end == self.point.end).map(|epoch| epoch.0);
         let after = next.map(|next| next.header.partition_leader_epoch).or(segment.next_epoch).or(recorded);
         Ok(self.checkpoint.corrected(header, Neighbours { before: Some(self.epoch), after }))
@@ -285,20 +293,37 @@ impl Walk<'_> {
 }
 
 impl SegmentFile<'_> {
+    /// The header that follows a batch, whatever its offsets are.
+    fn after(&self, batch: &LocatedBatch) -> Result<Option<LocatedBatch>, DiskError> {
+        until_damage(HeaderScan::new(self.file, batch.end_position(), self.size, i64::MIN).next())
+    }
+
     /// Whether a batch ends within a bound, and before the batch after it.
     fn fits(&self, batch: &LocatedBatch, bound: Option<i64>) -> Result<bool, DiskError> {
-        let end = batch.header.end_offset().0;
-        match HeaderScan::new(self.file, batch.end_position(), self.size, i64::MIN).next() {
-            Err(ScanError::Disk(error)) => Err(error),
-            Ok(Some(next)) if next.header.base_offset < end => Ok(false),
-            Ok(_) | Err(ScanError::Damaged(_)) => Ok(bound.is_none_or(|bound| end <= bound)),
-        }
+        Ok(self.after(batch)?.is_none_or(|next| overlap(batch, &next) <= 0)
+            && bound.is_none_or(|bound| batch.header.end_offset().0 <= bound))
+    }
+
+    /// The successor of a batch, if they overlap and it has room to lie later. Either base offset may then be the corrupt one.
+    fn rival(&self, batch: &LocatedBatch, bound: i64) -> Result<Option<LocatedBatch>, DiskError> {
+        let Some(next) = self.after(batch)?.filter(|next| overlap(batch, next) > 0) else { return Ok(None) };
+        let is_whole = ChecksumScan::new(self.file, batch.position, self.size, i64::MIN, Order::Increasing)
+            .next()
+            .is_ok();
+        let limit = self.after(&next)?.map_or(bound, |third| third.header.base_offset);
+        let room = limit.saturating_sub(next.header.end_offset().0);
+        Ok((is_whole && room >= overlap(batch, &next)).then_some(next))
     }
 
     /// The first whole batch after the damage at a position. It begins within `offsets`, or at their end.
     fn search(&self, damaged: u64, offsets: Range<i64>) -> Result<Option<LocatedBatch>, DiskError> {
         // A value may itself be a batch, so the records of a batch whose length holds are not searched.
         let skipped = HeaderScan::new(self.file, damaged, self.size, i64::MIN).next().ok().flatten();
+        let rival = skipped.map_or(Ok(None), |batch| self.rival(&batch, offsets.end))?;
+        if let Some(rival) = rival {
+            let next = self.whole_at(rival.end_position(), &offsets)?;
+            return if next.is_some() { Ok(next) } else { self.search(rival.position, offsets) };
+        }
         if let Some(end) = skipped.map(|batch| batch.end_position()) {
             let next = self.whole_at(end, &offsets)?;
             let follows = |next: &LocatedBatch| {

@@ -161,3 +161,22 @@ fn a_corrupt_leader_epoch_is_not_served_or_adopted_and_a_stale_checkpoint_is_no_
         );
     }
 }
+
+#[test]
+fn the_quarantine_of_a_leader_epoch_lasts_only_while_a_repair_would_find_it() {
+    for (later_epoch, is_out_of_order) in [(4, true), (10, false)] {
+        let (disk, bytes) = (MemDisk::new(), plain(2));
+        let mut log = create_with(&disk, small());
+        let append_in = |log: &mut Log, epoch| {
+            log.append(&CheckedBatches::from_produce(&bytes).unwrap(), CLIENT, LeaderEpoch(epoch), at(0))
+                .unwrap();
+            flush_twice(log);
+        };
+        (0..2).for_each(|_| append_in(&mut log, 4));
+        disk.flip_bit(SEGMENT, (bytes.len() as u64 + 15) * 8).unwrap();
+        assert_eq!(scrub(&mut log), std::slice::from_ref(&(2..4)));
+        append_in(&mut log, later_epoch);
+        drop(log);
+        assert_eq!(open_with(&disk, small()).unwrap().0.has_flaws(), is_out_of_order);
+    }
+}
