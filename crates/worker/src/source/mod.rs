@@ -9,6 +9,7 @@ mod start;
 mod streams;
 mod topic;
 mod watch;
+mod withheld;
 
 pub(crate) use file::File;
 pub(crate) use leaders::RETRY_MILLIS;

@@ -139,10 +139,9 @@ impl<'a> Poller<'a> {
         if self.stalled < self.cluster.timeout() {
             return Ok(());
         }
-        let cause = self
-            .problem
-            .clone()
-            .unwrap_or_else(|| format!("a partition of {topic} has no leader that responds"));
+        let cause = self.problem.clone().unwrap_or_else(|| {
+            format!("a partition of {topic} has no leader that responds, or its tiered storage is slow")
+        });
         Err(Stop::Retry(format!("{cause}; --timeout allows more time")))
     }
 }

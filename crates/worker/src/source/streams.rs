@@ -257,6 +257,7 @@ impl<'a> Streams<'a> {
                 has_more |= own.add_partitions(watch.update(described)?.into_iter());
             }
             self.described_at = clock::now();
+            self.note_withheld();
         }
         self.note_stalls();
         if has_more || before != self.open_partitions().count() {
@@ -314,6 +315,20 @@ impl<'a> Streams<'a> {
             }
         }
         has_returned
+    }
+
+    fn note_withheld(&mut self) {
+        let now = clock::now();
+        for (topic, watch) in &mut self.watches {
+            let own = &self.progress[topic];
+            for (&index, &position) in &own.positions {
+                let is_fetched = !own.is_finished(index) && !self.paused.contains(&(topic.clone(), index));
+                let fetched = self.poller.consumer.fetched(&partition(topic, index));
+                let age = fetched.filter(|it| is_fetched && position < it.end.0).map(|it| it.age.as_millis());
+                let responded_at = age.and_then(|age| now.checked_sub(Duration::from_millis(age)));
+                watch.withheld.observe(index, responded_at.map(|at| (position, at)));
+            }
+        }
     }
 
     fn note_stalls(&mut self) {
@@ -453,6 +468,14 @@ impl<'a> Streams<'a> {
             self.captures.iter().find_map(|(name, capture)| Some(format!("{name}: {}", capture.outage()?)))
         {
             return Some(outage);
+        }
+        let is_withheld = |(topic, index, position): &(&str, i32, i64)| {
+            self.watches.get(*topic).is_some_and(|watch| watch.withheld.contains(*index, *position))
+        };
+        if let Some((topic, index, _)) = self.partitions().find(is_withheld) {
+            return Some(format!(
+                "{topic}-{index}: its leader responds without the next records. Check its tiered storage and its quotas"
+            ));
         }
         let is_read = |topic: &str, index| {
             self.paused.contains(&(topic.to_owned(), index)) || self.backlog(topic, index).is_some()

@@ -2,6 +2,7 @@
 
 use super::log_ends::LogEnds;
 use super::stalls::Stalls;
+use super::withheld::Withheld;
 use base::Uuid;
 use client::{AdminError, TopicDescription};
 use sql::{Error, Result};
@@ -26,6 +27,7 @@ pub(super) struct Watch {
     /// Stands in for the first of those until a partition has a response.
     resumed_at: Option<Instant>,
     pub(super) stalls: Stalls,
+    pub(super) withheld: Withheld,
     /// Only a topic with a watermark has them.
     pub(super) log_ends: Option<LogEnds>,
 }
@@ -40,6 +42,7 @@ impl Watch {
             responses: BTreeMap::new(),
             resumed_at: None,
             stalls: Stalls::default(),
+            withheld: Withheld::default(),
             log_ends: None,
         }
     }
