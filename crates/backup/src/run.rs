@@ -161,6 +161,26 @@ impl<'a> Run<'a> {
         self.report.borrow_mut().failures.push(text);
     }
 
+    /// Repeats requests to brokers that may have failed, with new metadata.
+    pub(crate) async fn retried<T>(
+        &self,
+        failure: &str,
+        mut work: impl AsyncFnMut() -> Outcome<T>,
+    ) -> Outcome<T> {
+        let mut patience = None;
+        loop {
+            match work().await {
+                Err(BackupError::Admin(AdminError::Call(error))) if error.is_retriable() => {
+                    patience
+                        .get_or_insert_with(|| self.patience())
+                        .wait(|| format!("{failure}: {error}"))
+                        .await?
+                }
+                outcome => return outcome,
+            }
+        }
+    }
+
     /// Long enough for a request that gets no response, and for the election after it.
     pub(crate) fn patience(&self) -> Patience<'_> {
         Patience {

@@ -6,8 +6,8 @@ use crate::manifest::{Acl, CommittedOffset, Credential, Manifest, Quota, Resourc
 use crate::run::{Part, Run, Selection, check, each, listed};
 use client::core::Target;
 use client::{AclFilter, AdminError, CallError, ConfigResource, ConfigSource, ErrorCode, TopicDescription};
+use cluster::AUDIT_TOPIC;
 use cluster::config::{MIRROR_LINK_KEY, RESTORE_LINK, ResourceKind};
-use cluster::{AUDIT_TOPIC, OFFSETS_TOPIC};
 use std::collections::BTreeSet;
 use wire::describe_scram_keys::DescribeScramKeysRequest;
 use wire::export_configs::{ExportConfigsRequest, ExportConfigsResponse};
@@ -22,15 +22,8 @@ pub(super) async fn capture(run: &Run<'_>, selection: &Selection) -> Outcome<Man
     };
     if selection.has(Part::Offsets) {
         // Every broker is asked for its groups, also one that has just stopped and is still listed.
-        let patience = run.patience();
-        loop {
-            match offsets(run, selection, &mut manifest).await {
-                Err(BackupError::Admin(AdminError::Call(error))) if error.is_retriable() => {
-                    patience.wait(|| format!("the groups cannot be listed: {error}")).await?
-                }
-                listed => break listed?,
-            }
-        }
+        run.retried("the groups cannot be listed", async || offsets(run, selection, &mut manifest).await)
+            .await?;
     }
     if selection.topics.is_empty() {
         resources(run, selection, &mut manifest).await?;
@@ -114,20 +107,7 @@ pub(crate) async fn with_settings(run: &Run<'_>, described: &TopicDescription) -
 }
 
 pub(crate) async fn offsets(run: &Run<'_>, selection: &Selection, manifest: &mut Manifest) -> Outcome {
-    // The groups of a partition without a leader are in no broker's list.
-    let shards = match run.admin.describe_topics(&[OFFSETS_TOPIC]).await {
-        Err(error) if error.code() == ErrorCode::TopicAuthorizationFailed => None,
-        described => unless_deleted(described)?,
-    };
-    if let Some(shard) =
-        shards.iter().flatten().flat_map(|topic| &topic.partitions).find(|shard| shard.leader.is_none())
-    {
-        return Err(BackupError::Unready(format!(
-            "{OFFSETS_TOPIC}-{} has no leader, so the backup would lack groups. `ottla doctor` shows why; --skip offsets leaves them out",
-            shard.index
-        )));
-    }
-    let groups = each(run.admin.list_groups().await?, async |group| {
+    let groups = each(super::groups::list(run).await?, async |group| {
         let is_share = group.protocol_type == client::SHARE_PROTOCOL;
         let offsets = match is_share {
             true => run.admin.share_start_offsets(&group.id).await,

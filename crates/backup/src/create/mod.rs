@@ -3,6 +3,7 @@
 //! The order gives the consistency. What refers to records is captured before them: committed offsets, and the state of jobs.
 //! What records refer to is captured after them: the schemas.
 
+mod groups;
 mod metadata;
 mod records;
 
@@ -98,10 +99,15 @@ async fn copy_stage(
     manifest: &mut Manifest,
 ) -> Outcome {
     let until = run.admin.transport().now() + TRANSACTION_WAIT;
-    each(&topics, async |(topic, _)| unless_deleted(await_transactions(run, &topic.name, until).await))
-        .await?;
-    let extents =
-        each(&topics, async |(topic, _)| unless_deleted(extents(run, &topic.name, None).await)).await?;
+    let failure = "the end offsets cannot be read";
+    each(&topics, async |(topic, _)| {
+        run.retried(failure, async || unless_deleted(await_transactions(run, &topic.name, until).await)).await
+    })
+    .await?;
+    let extents = each(&topics, async |(topic, _)| {
+        run.retried(failure, async || unless_deleted(extents(run, &topic.name, None).await)).await
+    })
+    .await?;
     let parts =
         topics.iter().zip(&extents).flat_map(|((topic, described), extents)| {
             described.partitions.iter().enumerate().map(move |(index, _)| {
