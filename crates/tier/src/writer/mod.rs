@@ -216,6 +216,11 @@ impl Writer {
             self.scrubber.step(point, self.collector.suspects.are_flagged(), situation, out);
         }
         if serves {
+            if self.orphans.pins.are_owed() && self.term.is_none() && point.claim != TierPoint::UNCLEAN_CLAIM
+            {
+                // If the store refuses them, the next leader has to write them, whatever is deleted by then.
+                out.push(Action::Propose(self.claim(point, TierPoint::UNCLEAN_CLAIM)));
+            }
             self.maintain(situation, out);
         }
         if (serves && self.orphans.pins.next_task().is_none()) || point.is_unverified {

@@ -13,6 +13,8 @@ pub(super) struct Pins {
     unpinned: Vec<ObjectName>,
     /// They need one only if the log has lacked the records of this manifest.
     later: Option<ManifestName>,
+    /// Those of the takeover are written.
+    has_added: bool,
 }
 
 impl Pins {
@@ -20,14 +22,20 @@ impl Pins {
     pub(super) fn plan(mut listed: Vec<ObjectName>, later: Option<ManifestName>, point: &TierPoint) -> Self {
         listed.retain(|name| Some(*name) > point.manifest.map(|own| own.name) && !point.is_unverified);
         if point.claim == TierPoint::UNCLEAN_CLAIM || listed.iter().any(|name| name.term > point.term) {
-            return Self { unpinned: listed, later: None };
+            return Self { unpinned: listed, ..Self::default() };
         }
         listed.retain(|name| later.is_some_and(|later| later.name.term == name.term));
-        Self { later: later.filter(|_| !listed.is_empty()), unpinned: listed }
+        Self { later: later.filter(|_| !listed.is_empty()), unpinned: listed, has_added: false }
     }
 
     pub(super) fn add(&mut self, name: ObjectName) {
         self.unpinned.push(name);
+        self.has_added = true;
+    }
+
+    /// Whether the takeover needs pins that are not written yet.
+    pub(super) const fn are_owed(&self) -> bool {
+        self.later.is_none() && !self.unpinned.is_empty() && !self.has_added
     }
 
     /// `None` if all are written.

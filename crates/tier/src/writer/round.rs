@@ -145,7 +145,7 @@ impl Writer {
             return;
         }
         if self.term.is_none() {
-            return out.push(Action::Propose(self.claim(point)));
+            return out.push(Action::Propose(self.claim(point, self.token)));
         }
         let base = if point.start > self.manifest.tail.end {
             Tail::at(point.start)

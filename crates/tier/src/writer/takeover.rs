@@ -99,10 +99,10 @@ impl Writer {
     }
 
     /// Requests a term above all in the store.
-    pub(super) fn claim(&self, point: &TierPoint) -> TierAction {
+    pub(super) fn claim(&self, point: &TierPoint, token: u64) -> TierAction {
         let is_restored = self.highest_term > point.term && self.manifest.name.is_none();
         let above = if is_restored { next_timeline(self.highest_term) } else { self.highest_term };
-        TierAction::Claim { token: self.token, above }
+        TierAction::Claim { token, above }
     }
 
     fn continue_with(&mut self, manifest: Arc<Manifest>) -> Takeover {

@@ -469,10 +469,13 @@ fn a_disk_that_is_one_commit_behind_rescues_that_commit() {
 
 #[test]
 fn a_lost_commit_is_rescued_unless_its_offsets_are_deleted_before_a_leader_sees_it() {
-    for is_listed in [true, false] {
+    let is_put = |operation: &Operation| matches!(operation, Operation::Put(..));
+    for (fails, is_listed) in
+        [(is_data_read as fn(&Operation) -> bool, true), (is_put, true), (|_| true, false)]
+    {
         let mut site = tiered(1, &[1], REMOTE);
         let later = site.restore_before_last_commit();
-        site.store.fails = Some(if is_listed { is_data_read } else { |_| true });
+        site.store.fails = Some(fails);
         site.bring_up(1);
         site.stream(20).trim(15);
         site.restart(1);
