@@ -19,6 +19,8 @@ use tier::{Failure, FailureKind};
 /// A failure that ends sooner is no finding: an object may have been replaced while it was read.
 pub(super) const REPORTED_AFTER: Span = Span::from_secs(2);
 const SLOW_AFTER: Span = Span::from_secs(10);
+/// A slow request is reported until the next one can have proved slow too.
+const SLOW_FOR: Span = Span::from_secs(15);
 /// How long an upload may be due, beyond the interval between commits.
 const OVERDUE_AFTER: Span = Span::from_secs(60);
 /// How long a local copy may wait for its deletion, unless its disk is crowded.
@@ -38,6 +40,8 @@ pub(super) struct Watch {
     untiered: BTreeSet<Arc<str>>,
     /// The remedies of the present findings, each of which is logged once.
     logged: BTreeSet<String>,
+    /// When a request was last found slow, and how long it had waited.
+    slow: Option<(Instant, Span)>,
 }
 
 impl Watch {
@@ -130,6 +134,8 @@ impl Storage {
     }
 
     pub(super) fn report_tiers(&mut self, now: Now, fx: &mut Effects) {
+        let recent = self.tiers.watch.slow.filter(|(at, _)| now.mono.since(*at) < SLOW_FOR);
+        self.tiers.watch.slow = self.slow_request(now.mono).map(|(span, _)| (now.mono, span)).or(recent);
         for part in self.tiers.parts.values_mut() {
             let is_troubled = part.hold.is_some() || part.failures().next().is_some();
             part.troubled_since = is_troubled.then(|| part.troubled_since.unwrap_or(now.mono));
@@ -319,23 +325,25 @@ impl Storage {
         }
     }
 
-    fn of_delays(&self, now: Instant) -> Option<Finding> {
+    /// How long it has waited, and whether for a consumer.
+    fn slow_request(&self, now: Instant) -> Option<(Span, bool)> {
         let reading = self.shared.downloads.lock().unwrap_or_else(PoisonError::into_inner).waiting_since();
         let waited = |since: Option<Instant>| {
             since.map(|since| now.since(since)).filter(|waited| *waited >= SLOW_AFTER)
         };
-        if let Some(span) = waited(reading).or(waited(self.tiers.requests.waiting_since())) {
+        Some((waited(reading).or(waited(self.tiers.requests.waiting_since()))?, waited(reading).is_some()))
+    }
+
+    fn of_delays(&self, now: Instant) -> Option<Finding> {
+        let recent = self.tiers.watch.slow.map(|(_, span)| (span, false));
+        if let Some((span, is_fault)) = self.slow_request(now).or(recent) {
             let what = format!(
                 "A request to {} has waited for {} seconds. {}",
                 self.folder(),
                 span.as_millis() / 1_000,
                 self.lag()
             );
-            return Some(Finding {
-                is_fault: waited(reading).is_some(),
-                what,
-                remedy: "Check the store, and the network to it".into(),
-            });
+            return Some(Finding { is_fault, what, remedy: "Check the store, and the network to it".into() });
         }
         let limit = self.node.config.remote.commit_interval + OVERDUE_AFTER;
         let late: Vec<_> = self
