@@ -24,13 +24,18 @@ impl SoundOffsets {
     #[must_use]
     pub fn of(bytes: &[u8], from: EndOffset) -> Self {
         let mut sound = Self { length: bytes.len(), overlap: None, last: None };
-        let (mut previous, mut position, mut has_new_epoch) = (None::<BatchHeader>, 0, false);
+        let (mut previous, mut position) = (None::<BatchHeader>, 0);
+        let (mut follows_gap, mut has_new_epoch) = (false, false);
         for batch in parse_batches(bytes).map_while(Result::ok) {
             let header = *batch.header();
             let (expected, found) = (previous.map_or(from, |it| it.end_offset()).0, header.base_offset);
             if position > 0 && found < expected {
                 let overlap = Some(BatchError::OffsetsNotIncreasing { expected, found });
-                return Self { length: sound.length.min(position), overlap, ..sound };
+                return if follows_gap {
+                    Self { overlap, ..sound }
+                } else {
+                    Self { length: position, overlap, last: previous }
+                };
             }
             let epoch = header.partition_leader_epoch;
             let earlier = previous.filter(|_| !planted!(B43)).map_or(epoch, |it| it.partition_leader_epoch);
@@ -41,12 +46,9 @@ impl SoundOffsets {
                     Self { length: position, last: previous, ..sound }
                 };
             }
-            has_new_epoch = epoch > earlier;
-            (sound.length, sound.last) = if found > expected || has_new_epoch {
-                (position, previous)
-            } else {
-                (bytes.len(), Some(header))
-            };
+            (follows_gap, has_new_epoch) = (found > expected, epoch > earlier);
+            (sound.length, sound.last) =
+                if follows_gap || has_new_epoch { (position, previous) } else { (bytes.len(), Some(header)) };
             (previous, position) = (Some(header), position + batch.bytes().len());
         }
         sound

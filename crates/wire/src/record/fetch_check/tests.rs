@@ -110,3 +110,12 @@ fn a_change_of_the_leader_epoch_counts_only_with_the_next_batch() {
     assert_eq!([used(&[9]), used(&[4, 5, 5]), used(&[4, 5, 6, 6])], [1, 3, 4]);
     assert_eq!([used(&[4, 9]), used(&[4, 9, 4]), used(&[4, 0, 4]), used(&[9, 4, 4])], [1; 4]);
 }
+
+#[test]
+fn the_probe_of_an_overlap_begins_there_also_after_an_election() {
+    let mut batches = [batch(0, 3), batch(3, 3), batch(5, 1)];
+    batches[1..].iter_mut().for_each(|batch| batch[12..16].copy_from_slice(&7_i32.to_be_bytes()));
+    let (mut check, from, end) = (FetchCheck::default(), EndOffset(3), EndOffset(7));
+    assert_eq!(check.usable(&batches.concat(), EndOffset::ZERO, end), Ok(batches[0].len()));
+    assert_eq!((check.usable(&batches[1..].concat(), from, end), check.fetch_offset(from).0), (Ok(0), 6));
+}
