@@ -53,6 +53,23 @@ impl EpochCache {
         self.changes += 1;
     }
 
+    /// Takes the epoch and the base offset of each batch past the flush point. One that is out of order with its neighbours is left
+    /// out, so that it counts as corrupt (B43).
+    pub(crate) fn replay(&mut self, batches: &[(LeaderEpoch, i64)]) {
+        let Some((_, first)) = batches.first() else { return };
+        let checkpoint = self.clone();
+        // These entries may belong to batches that were lost.
+        self.truncate_end(EndOffset(*first));
+        for (at, &(own, base)) in batches.iter().enumerate() {
+            let before = self.latest().map_or(0, |epoch| epoch.0);
+            let after = batches.get(at + 1).map_or(i32::MAX, |(epoch, _)| epoch.0);
+            let is_raised = own.0 > after && checkpoint.epoch_of(EndOffset(base)) != Some(own);
+            if before > after || !(own.0 < before || is_raised) || planted!(B43) {
+                self.assign(own, EndOffset(base));
+            }
+        }
+    }
+
     /// The latest epoch in the log.
     #[must_use]
     pub fn latest(&self) -> Option<LeaderEpoch> {
@@ -156,6 +173,19 @@ mod tests {
 
     fn end(cache: &EpochCache, epoch: i32) -> Option<(i32, i64)> {
         cache.end_of(LeaderEpoch(epoch), EndOffset(100)).map(|e| (e.epoch.0, e.end.0))
+    }
+
+    #[test]
+    fn a_replay_leaves_out_a_single_epoch_that_is_out_of_order() {
+        let replayed = |epochs: &[i32]| {
+            let mut cache = cache(&[(0, 0)]);
+            cache.replay(&Vec::from_iter(epochs.iter().map(|epoch| LeaderEpoch(*epoch)).zip(1..)));
+            pairs(&cache)
+        };
+        for epochs in [&[2, 4, 0][..], &[2, 4, 0, 4], &[2, 4, 9, 4], &[2, 4, -5, 4], &[2, 4, 4, 4]] {
+            assert_eq!(replayed(epochs), [(0, 0), (2, 1), (4, 2)], "{epochs:?}");
+        }
+        assert_eq!(replayed(&[4, 4, 2, 2]), [(0, 0), (2, 3)], "two batches are no corruption");
     }
 
     #[test]

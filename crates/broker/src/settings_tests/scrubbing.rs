@@ -162,6 +162,20 @@ fn a_consumer_finds_a_corrupt_header_among_the_last_batches() {
 }
 
 #[test]
+fn corruption_past_the_flush_point_is_logged_or_quarantined() {
+    for (bit, text) in [(100 * 8, "t-0 is truncated to offset 2"), (13 * 8, "damage in t-0: offsets 2 to 2")]
+    {
+        let mut site = Site::start(&["ottla.durability=replicated ottla.scrub.interval.ms=1000"]);
+        site.create("t", &[1], "");
+        site.fill(4, 1_000).kill(1, 100);
+        flip(&site, 2, bit);
+        site.bring_up(1);
+        site.run(5_000);
+        assert!(site.has_logged(text), "{:#?}", site.log);
+    }
+}
+
+#[test]
 fn without_their_rules_corrupt_headers_would_be_trusted() {
     assert_caught(Bug::B43, a_new_replica_gets_the_intact_copy_of_a_batch_with_a_corrupt_leader_epoch);
     assert_caught(Bug::B44, a_consumer_finds_a_corrupt_header_among_the_last_batches);

@@ -188,13 +188,7 @@ impl Log {
             }
             None => {}
         }
-        if let Some((_, first)) = swept.first() {
-            // Entries for batches past the flush point may belong to batches that were lost.
-            self.epochs.truncate_end(EndOffset(*first));
-        }
-        for (epoch, offset) in swept {
-            self.epochs.assign(*epoch, EndOffset(*offset));
-        }
+        self.epochs.replay(swept);
         self.epochs.truncate_end(self.end);
         self.epochs.truncate_start(self.start);
         Ok(())

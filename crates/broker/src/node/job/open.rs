@@ -7,9 +7,10 @@ use base::{Now, PartitionIndex, TopicId, Uuid, hit};
 use cluster::Image;
 use replica::Opening;
 use seglog::dir::{LogDir, RemoveDirJob};
-use seglog::{Log, LogDamage, OpenLogError, PartitionName, Unsettled};
+use seglog::{Log, LogDamage, OpenLogError, PartitionName, Truncation, Unsettled};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use wire::record::BatchError;
 
 /// Topics that are known to be deleted, each with its deletion if the files stay for a while.
 pub(crate) type Deletions = BTreeMap<TopicId, Option<Arc<Deletion>>>;
@@ -149,6 +150,7 @@ impl<'a> Opener<'a> {
         for (wanted, name, opening) in partitions {
             match self.recover(&opening, &name, wanted.is_replaceable) {
                 Ok(log) => {
+                    self.opened.lines.extend(log.report().truncation.map(|cut| truncation_line(&name, cut)));
                     openings.push((opening, name, wanted.is_replaceable));
                     logs.push(log);
                 }
@@ -230,4 +232,16 @@ impl<'a> Opener<'a> {
             .map(|removal| self.opened.removals.extend(removal))
             .is_ok()
     }
+}
+
+/// A killed process can leave only an incomplete last batch.
+fn truncation_line(name: &PartitionName, Truncation { end, cause }: Truncation) -> LogLine {
+    let text = format!("Replica {name} is truncated to offset {end}, past its flush point: {cause}");
+    if matches!(cause, BatchError::Truncated { .. }) {
+        return LogLine { level: Level::Info, text };
+    }
+    let text = format!(
+        "{text}. Unless the machine has lost power, that is corruption, and acknowledged records may be lost"
+    );
+    LogLine { level: Level::Warn, text }
 }
