@@ -16,7 +16,7 @@ const QUARANTINE_INTERVAL: Span = Span::from_secs(10);
 pub struct ScrubCursor {
     /// The first offset of the segment that is being checked, or is next.
     pub from: EndOffset,
-    segment: Option<SegmentScrub>,
+    segment: Option<Box<SegmentScrub>>,
 }
 
 /// The result of a step.
@@ -61,7 +61,7 @@ impl Replica {
             Some(segment) => Ok(Some(segment)),
             None => {
                 step.cost = SEGMENT_COST;
-                inner.log.scrub_from(cursor.from)
+                inner.log.scrub_from(cursor.from).map(|segment| segment.map(Box::new))
             }
         };
         drop(inner);
